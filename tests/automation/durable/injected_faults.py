@@ -69,12 +69,12 @@ FAULTS = (
 
 
 @contextlib.contextmanager
-def injected_faults(running, pause, faults=FAULTS):
-    """Cause a fault after each pause; yield the number of each kind."""
+def injected_faults(running, pause, faults=FAULTS, *, once=False):
+    """Cause a fault after each pause, again and again or each one `once`; yield the number of each kind."""
     ended, caused, scale = threading.Event(), Counter(), running.silent / SILENT_SECONDS
 
     def cause():
-        while True:
+        while not (once and caused):
             for fault, seconds in faults:
                 if ended.wait(pause):
                     return

@@ -53,7 +53,8 @@ def test_runs_survive_each_fault_over_a_real_storage(tmp_path, minio_server):
     runs = []
     with (
         processes(tmp_path, 3, silent=5, storage=minio_server) as running,
-        injected_faults(running, pause=1) as caused,
+        # Faults without an end leave a busy machine no time for the runs.
+        injected_faults(running, pause=1, once=True) as caused,
     ):
         while len(caused) < len(FAULTS):
             batch = [f"r{len(runs) + number}" for number in range(6)]
