@@ -1,13 +1,11 @@
 """The facade that the service uses; `automation.assembly` creates its parts."""
 
 import asyncio
-import contextlib
 import datetime
 import time
 from collections.abc import Callable, Coroutine, Mapping
 from dataclasses import replace
 from functools import partial
-from itertools import islice
 from typing import Any, Final, cast
 
 from automation import carry_out, pending_plans, planning
@@ -47,21 +45,19 @@ from automation.events.model import (
 )
 from automation.function_stacks import records
 from automation.function_stacks.function_list import Page, Query
-from automation.functions import approvals, build_results, replies, texts
+from automation.functions import build_results, replies
 from automation.functions.approvals import Ending
 from automation.functions.build_queue import BuildQueue
 from automation.functions.build_results import others_code
 from automation.functions.deployments import admit
-from automation.functions.description import describe
-from automation.functions.needs import need_of
 from automation.functions.pending_approval import PendingApproval
 from automation.functions.plan_summary import Line
-from automation.functions.program import function_name
 from automation.functions.restoration import Action, Restoration
-from automation.functions.rollouts import USUAL_START
-from automation.functions.state import BuildAdmitted, BuildStatus, FunctionState, InternalStimulus, Rollout
+from automation.functions.state import BuildAdmitted, FunctionState, InternalStimulus
+from automation.functions.status import Status
 from automation.logs.kept import KeptLogs
 from automation.logs.queries import CorrelatedLogs, FunctionLogs
+from automation.observations import Observations
 from automation.outbox import cloudevents
 from automation.outbox.outbox import Outbox
 from automation.outbox.sinks import EventRefused
@@ -69,54 +65,15 @@ from automation.parts import Parts
 from automation.periodic_tasks import BUILDS, LOGS, ROLLOUTS, RUNS, PeriodicTasks
 from automation.provenance import chains
 from automation.provenance.recorder import ProvenanceQueries
-from automation.runs.list import Failures, Runs
-from automation.runs.record import FAILED, JOB, Run
+from automation.runs.list import Runs
+from automation.runs.record import Run
 from automation.threads import BoundedExecutor
 from components import naming
 from components.manifests import function_connections
 from components.manifests.function_connections import FUNCTIONS
 
-# What is told of one function: its record, its address, and what it waits for.
-
-
-def details(function: FunctionId, parts: Parts, ends: ProcessEnds) -> Mapping[str, Any] | None:
-    """Return a function as JSON; None if nothing is recorded of it. Raises PlatformError."""
-    record, now = records.read(parts.stacks, function), parts.clock()
-    if not record.is_known:
-        return None
-    state = approvals.with_expiry(record.state, now)
-    name = function_name(state)
-    found = {**describe(state), "url": parts.settings.url_of(name) if state.deployment else None}
-    if state.rollout and (waits := _waited_for(state, state.rollout, parts, now)):
-        found["rollout"]["waits"] = waits
-    build = found["build"]
-    if build and build["status"] == BuildStatus.QUEUED and (queue := parts.build_queue.limited()):
-        build["queue"] = queue.place(build["job_name"])
-    # Knative goes on for minutes with the pods of a replaced revision that never started.
-    newest: Mapping[str, Any] = {} if found["rollout"] else next(iter(found["revisions"]), {})
-    alone = newest.get("knative_revision") or ""
-    end = ends.before(name, datetime.datetime.now(datetime.UTC), alone)
-    # A change may have mended what ended the process before.
-    if end and end.at.isoformat() > (found["desired_at"] or ""):
-        found["ended"] = {"at": end.at.isoformat(), "why": end.why}
-    return found
-
-
-def _waited_for(state: FunctionState, rollout: Rollout, parts: Parts, now: datetime.datetime) -> str:
-    """Return what the newest revision waits for, such as a node; empty if it does not take long."""
-    if not rollout.is_starting or now - rollout.began_at < USUAL_START:
-        return ""
-    with contextlib.suppress(PlatformError):
-        seen = parts.rollouts.look(state.function)
-        if seen and state.deployment and seen.number == state.deployment.number:
-            return seen.message
-    return ""
-
-
 MIN_OUTBOX_SECONDS: Final = 0.5
 """Least time to send recorded events on shutdown, also when the grace period is used up."""
-_LOOKED_UP: Final = 50
-"""Functions of a page whose last failed call is looked up."""
 LONGEST_START_SECONDS: Final = 1.0
 """How long a function's answer waits until the Broker has what it starts."""
 
@@ -164,6 +121,7 @@ class Automation:
         self._caller = Caller(*calls, seconds=seconds, durable=durable, require_trigger=require)
         self._signed_calls = SignedCalls(parts.objects, clock, seconds=2 * seconds)
         self.job_runs = JobRuns(parts.jobs, parts.runs, self.state, settings, clock)
+        self.observations = Observations(parts, self.runs, self.durable_runs, self.job_runs, self.ends)
 
         readers = parts.runs.add, self.state, parts.turn(LOGS), clock
         self.collector = FunctionLogCollector(parts.pod_logs, kept, *readers)
@@ -283,10 +241,6 @@ class Automation:
         """Cancel a run as a Job; return False if it has ended. Raises PlatformError."""
         return await self._readers.run(lambda: self.job_runs.cancel(run, by))
 
-    async def obstacle(self, run: Run) -> str:
-        """Return why a run as a Job has no pod on a node; empty if it has one. Raises PlatformError."""
-        return await self._readers.run(lambda: self.job_runs.obstacle(run)) if run.kind == JOB else ""
-
     async def repeat_run(self, run: Run, by: str) -> None:
         """Start a run as a Job once more. Raises PlatformError."""
         await self._readers.run(lambda: self.job_runs.retry(run, by))
@@ -377,7 +331,7 @@ class Automation:
 
     async def describe(self, function: FunctionId) -> Mapping[str, Any] | None:
         """Return the recorded state of a function as JSON; None if there is none. Raises PlatformError."""
-        return await self._readers.run(lambda: details(function, self.parts, self.ends))
+        return await self.observations.describe(function)
 
     def drift_counts(self) -> Mapping[str, int]:
         """Return the number of drift checks of this process by outcome."""
@@ -409,37 +363,13 @@ class Automation:
             self.periodic_tasks.trigger(ROLLOUTS)
         return found
 
+    async def status(self, found: Mapping[str, Any]) -> Status:
+        """Return how a function is now; `found` is what `describe` returned."""
+        return await self.observations.status(found)
+
     async def list_functions(self, query: Query) -> Page:
-        """Return one page of the list of functions, with what needs a person. Raises PlatformError."""
-        page = await self._readers.run(lambda: self.parts.directory.page(query))
-        failures: Mapping[FunctionId, Failures] = {}
-        with contextlib.suppress(PlatformError):  # the list is worth more than its numbers
-            failures = await self.runs.failures()
-        questions = await self.durable_runs.questions()
-        names = [FunctionId(one["third_party_id"], one["parser_id"]) for one in page.functions]
-        failing = {name: one for name, one in zip(names, page.functions, strict=True) if name in failures}
-        found = [self._last_error(failures[name], one) for name, one in islice(failing.items(), _LOOKED_UP)]
-        errors = dict(zip(failing, await asyncio.gather(*found), strict=False))
-
-        def judged(name: FunctionId, one: dict[str, Any]) -> dict[str, Any]:
-            own = failures.get(name)
-            count, run = (own.count, own.last_id) if own else (0, None)
-            one = {**one, "failed_calls": count, "last_failure": run}
-            need = need_of(one, errors.get(name, ""), questions.get(name))
-            return {**one, "needs": need._asdict() if need else None}
-
-        return replace(page, functions=tuple(map(judged, names, page.functions)))
-
-    async def _last_error(self, failures: Failures, one: Mapping[str, Any]) -> str:
-        """Return the last error of a function; empty if its newest revision has none, or it was mended."""
-        try:
-            run = await self.runs.find(failures.last_id)
-        except PlatformError:
-            return "it cannot be read now"
-        if run is None or run.state != FAILED or run.next_try_at or texts.was_refused(run.as_json()):
-            return ""
-        same = run.entry.revision in (None, one["revision"])
-        return texts.error_line(run.entry.code, run.entry.message) if same else ""
+        """Return one page of the list of functions, each with its status. Raises PlatformError."""
+        return await self.observations.page(query)
 
     async def list_plans(self, query: pending_plans.Query) -> pending_plans.Page:
         """Return one page of the plans that wait for approval. Raises PlatformError."""
@@ -499,6 +429,7 @@ class Automation:
             await asyncio.to_thread(self.parts.outbox.close, left)
         await asyncio.to_thread(self.collector.close)
         self._readers.close()
+        self.observations.close()
         self.parts.close()
 
     def _settle(self, stack: str) -> None:

@@ -14,7 +14,7 @@ from typing import Final
 from automation import planning
 from automation.builds import preparation, recorder
 from automation.builds.preparation import Prepared
-from automation.errors import DependencyUnavailable, PlatformError, ReplicaOutdated
+from automation.errors import DependencyUnavailable, InvalidEvent, PlatformError, ReplicaOutdated
 from automation.events.model import (
     BuildComplete,
     BuildFailed,
@@ -221,16 +221,24 @@ def _require_readers(event: FunctionDeploy, parts: Parts) -> None:
 
 def _with_image(event: FunctionRollback, state: FunctionState, parts: Parts) -> FunctionRollback | BuildStart:
     """Return a rollback; if its image is gone, a build of the code that ran then."""
+    if state.removed and state.deleted_at and _lacks(state.removed.deployment.image, parts):
+        raise InvalidEvent(f"{state.function} is deleted, and its image is gone: deploy it again")
     if state.deployment is None:
         return event
-    # Refusing a rollback is left to the decision, and a registry that is away holds up none.
-    with contextlib.suppress(PlatformError):
+    with contextlib.suppress(InvalidEvent):  # refusing a rollback is left to the decision
         target = rollouts.target_of(state, event)
-        is_other = target.content_hash and target.image != state.deployment.image
-        if is_other and parts.images.has(target.image) is False:
+        if target.content_hash and target.image != state.deployment.image and _lacks(target.image, parts):
             reason = event.reason or f"the image of revision {target.number} is gone"
             return BuildStart.again(event.meta, event.function, target.number, reason)
     return event
+
+
+def _lacks(image: str, parts: Parts) -> bool:
+    """Return whether an image is known to be gone: a registry that is away holds up no rollback."""
+    try:
+        return parts.images.has(image) is False
+    except PlatformError:
+        return False
 
 
 def _by_digest(event: FunctionEvent, parts: Parts) -> FunctionEvent:

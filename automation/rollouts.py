@@ -30,6 +30,8 @@ class FunctionTriggers:
         self._find = find
         self._ready: dict[FunctionId, float] = {}
         """When functions' Triggers were ready."""
+        self.doubted: set[FunctionId] = set()
+        """Functions that no events reached at the last look: a list cannot ask for the Triggers of all."""
 
     def undelivered(self, function: FunctionId, *, takes_others: bool = False) -> Undelivered | None:
         """Return why a function's events do not reach it; None if they do. Raises DependencyUnavailable.
@@ -39,8 +41,10 @@ class FunctionTriggers:
         names = [naming.function_name(function.third_party_id, function.parser_id)]
         names += [naming.FOREIGN_EVENTS_TRIGGER] if takes_others else []
         now = datetime.datetime.now(datetime.UTC)
-        found = (undelivered(name, self._find(name), now) for name in names if self._find)
-        return next(filter(None, found), None)
+        each = (undelivered(name, self._find(name), now) for name in names if self._find)
+        found = next(filter(None, each), None)
+        (self.doubted.add if found else self.doubted.discard)(function)
+        return found
 
     def held(self, function: FunctionId) -> Undelivered | None:
         """Return why a function's events must not be sent now; None if they may."""
@@ -119,6 +123,9 @@ class CallCounts(Protocol):
 
     def calls(self, revision: str) -> Calls:
         """Return the calls of a Knative revision. Raises DependencyUnavailable."""
+
+    def backlog(self) -> Mapping[str, int]:
+        """Return the numbers of waiting events of the Triggers with most. Raises DependencyUnavailable."""
 
     def close(self) -> None:
         """Close all connections."""

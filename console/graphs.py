@@ -9,7 +9,7 @@ import functools
 import math
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
-from typing import Final
+from typing import Final, Self
 
 from markupsafe import Markup
 
@@ -18,6 +18,8 @@ _BASE: Final = 98
 _HEIGHT: Final = 142
 _LEAST: Final = {"calls": 2, "fails": 10}
 """Height of the smallest bars: a single failure has to be seen among many calls."""
+_MINUTES: Final = 15
+"""A chart is so many minutes long, or a multiple of it."""
 _APART: Final = 26
 """Least distance of two labels, in percent of a phone's width."""
 
@@ -43,6 +45,17 @@ class Calls:
     calls: Sequence[float]
     errors: Sequence[float]
     pins: Sequence[Pin] = ()
+
+    @classmethod
+    def of(cls, calls: Sequence[float], errors: Sequence[float], pins: Sequence[Pin]) -> Self:
+        """Return the chart of an hour from its first call on: one bar among sixty says little."""
+        first = next((at for at, value in enumerate(calls) if value > 0), 0)
+        left_out = max(0, min(first // _MINUTES * _MINUTES, len(calls) - _MINUTES))
+        share = 1 - left_out / max(1, len(calls))
+        moved = [Pin(pin.text, 100 - (100 - pin.at) / share) for pin in pins]
+        return cls(
+            calls=calls[left_out:], errors=errors[left_out:], pins=[pin for pin in moved if pin.at >= 0]
+        )
 
     @property
     def top(self) -> float:
@@ -70,7 +83,9 @@ class Calls:
             *self._bars("calls", self.calls),
             *self._bars("fails", self.errors),
             *self._pins(),
-            Markup('<text x="0" y="138">an hour ago</text><text class="end" x="100%" y="138">now</text>'),
+            Markup('<text x="0" y="138">{} ago</text><text class="end" x="100%" y="138">now</text>').format(
+                f"{len(self.calls)} min" if len(self.calls) < 60 else "an hour"
+            ),
         ]
         head = Markup('<svg class="plot" height="{}" role="img" aria-label="{}">').format(_HEIGHT, self.words)
         return head + Markup("").join(parts) + Markup("</svg>")
@@ -85,19 +100,19 @@ class Calls:
                 ).format(look, at * step, _BASE - height, step * 0.72, height)
 
     def _pins(self) -> Iterable[Markup]:
-        """Yield the pins; of labels that would overlap the latest is written."""
-        free = 100.0 + _APART
+        """Yield the pins; those whose labels would overlap are one, at the latest of them."""
+        groups: list[list[Pin]] = []
         for pin in sorted(self.pins, key=lambda pin: -pin.at):
+            if not groups or groups[-1][0].at - pin.at >= _APART:
+                groups.append([])
+            groups[-1].append(pin)
+        for pin, *others in groups:
+            side = "end" if pin.at > 88 else "middle" if pin.at > 12 else "begin"
             yield Markup(
                 '<line class="pin" x1="{0:.2f}%" x2="{0:.2f}%" y1="{1}" y2="104"/>'
                 '<circle class="dot" cx="{0:.2f}%" cy="104" r="3.5"/>'
-            ).format(pin.at, _TOP)
-            if free - pin.at >= _APART:
-                free = pin.at
-                side = "end" if pin.at > 88 else "middle" if pin.at > 12 else "begin"
-                yield Markup('<text class="strong {}" x="{:.2f}%" y="122">{}</text>').format(
-                    side, pin.at, pin.text
-                )
+                '<text class="strong {2}" x="{0:.2f}%" y="122">{3}</text>'
+            ).format(pin.at, _TOP, side, f"{1 + len(others)} revisions" if others else pin.text)
 
 
 @functools.lru_cache(maxsize=5000)

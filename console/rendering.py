@@ -11,8 +11,8 @@ from typing import Any, Final
 
 from jinja2 import Environment, FileSystemLoader, StrictUndefined
 
-from automation.functions import texts
-from console import attention, graphs, plan_texts, run_steps, times
+from automation.functions import status, texts
+from console import graphs, plan_texts, run_steps, times
 from console.command_lines import command_of
 from console.run_texts import event_of, title_of
 
@@ -66,6 +66,12 @@ def _short(text: str, characters: int = _SHORT) -> str:
     return line if len(line) <= characters else f"{line[:characters].rstrip()}…"
 
 
+def _sentence(text: str) -> str:
+    """Return a part of a line as a sentence."""
+    text = text.strip()
+    return text[:1].upper() + text[1:] + ("" if not text or text.endswith((".", "!", "?", "…")) else ".")
+
+
 def _shared(revision: Mapping[str, Any], found: Mapping[str, Any]) -> tuple[int, int] | None:
     """Return a revision's number and its share of the traffic in percent; None if it has none."""
     percent = texts.traffic(found, revision)
@@ -97,6 +103,7 @@ _ENVIRONMENT.filters.update(
     duration=times.duration,
     left=times.left,
     short=_short,
+    sentence=_sentence,
     shared=_shared,
     reasoned=texts.change,
     commit=texts.commit,
@@ -113,13 +120,14 @@ _ENVIRONMENT.filters.update(
     run_event=event_of,
 )
 _ENVIRONMENT.globals.update(
+    answer=texts.answer,
     asset=address,
     chart_of_hours=graphs.hours,
     count=graphs.count,
     deed=texts.deed,
     differences=texts.differences,
     intention=texts.intention,
-    promotions=attention.promotions,
+    promotions=status.promotions,
     standing=texts.standing,
     traffic=texts.traffic,
     wanted=texts.wanted,

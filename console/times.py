@@ -55,14 +55,7 @@ def clock(moment: str) -> str:
 
 def duration(milliseconds: float) -> str:
     """Format a duration in milliseconds."""
-    return seconds(milliseconds / 1000)
-
-
-def seconds(value: float) -> str:
-    """Format a duration."""
-    if value < 1:
-        return f"{value * 1000:.{1 if 0 < value < 0.01 else 0}f} ms"
-    return f"{value:.1f} s" if value < 100 else f"{value:.0f} s"
+    return texts.seconds(milliseconds / 1000)
 
 
 def span(value: float) -> str:
@@ -70,4 +63,4 @@ def span(value: float) -> str:
     for unit, name in ((DAY, "days"), (HOUR, "hours"), (MINUTE, "min")):
         if value >= 2 * unit:
             return f"{value / unit:.0f} {name}"
-    return seconds(value)
+    return texts.seconds(value)

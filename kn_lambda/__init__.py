@@ -7,6 +7,7 @@
   errors            exit statuses, and the error that ends a command
   output            results on standard output, messages on standard error
   prompts           what commands ask for at the terminal
+  conditions        how a function is, as the service has judged it
   run_texts         runs as text
   log_lines         log lines of functions, with their times and messages
 

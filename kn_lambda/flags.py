@@ -108,6 +108,8 @@ _SPEC = (
     _switch("--force", "build even if the code is unchanged"),
 )
 
+_STATES = ("failed", "sent-again", "succeeded", "waiting", "running", "cancelled")
+
 FLAGS: dict[str, tuple[Flag, ...]] = {
     "run": (_switch("--fresh", "delete the functions of earlier runs first"),),
     "init": (
@@ -213,6 +215,7 @@ FLAGS: dict[str, tuple[Flag, ...]] = {
     ),
     "runs ls": (
         _flag("name", f"of one function: {_OF_A_FUNCTION}", metavar="NAME", nargs="?", default=""),
+        _flag("--state", "only those in this state", choices=_STATES, default=""),
         _OF_EVENTS,
         _flag("--limit", "how many", type=int, default=20, metavar="N"),
     ),

@@ -1,53 +1,39 @@
-"""Functions' log lines as people read them: with times, and a runtime's JSON as message, fields and trace."""
+"""Functions' log lines on a terminal: with times, and a runtime's JSON as message, fields and trace."""
 
-import json
 from collections.abc import Mapping
-from dataclasses import dataclass
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from kn_lambda import platform_code
 from kn_lambda.output import Output, shown_lines
 
+if TYPE_CHECKING:
+    from automation.logs.messages import Message
 
-@dataclass(frozen=True)
-class LogMessage:
-    """What a line of a function's log says."""
 
-    level: str
-    """Log level. Empty: the function's code printed the line."""
-    text: str
-    """Message and fields, with further lines for an error's trace."""
-    routine: bool
-    """Whether it is a routine message of the runtime."""
+def message_of(raw: str) -> "Message":
+    """Return what a line says."""
+    platform_code.use()
+    from automation.logs.messages import read
 
-    @classmethod
-    def read(cls, raw: str) -> "LogMessage":
-        """Parse a line. Text that is not a runtime's JSON is kept unchanged."""
-        platform_code.use()
-        from automation.runs.record import with_fields
+    return read(raw)
 
-        try:
-            entry = json.loads(raw)
-            level, text = str(entry["level"]), f"{with_fields(entry)}\n{entry.get('stack') or ''}".rstrip()
-        except (ValueError, KeyError, TypeError):
-            return cls("", raw, routine=False)
-        return cls(level, text, routine=entry.get("logger") == "wrapper" and level in ("debug", "info"))
 
-    def painted(self, output: Output) -> str:
-        """Return the line formatted for a terminal."""
-        text = shown_lines(self.text)
-        if not self.level:
-            return text
-        colour = "dim" if self.level in ("debug", "info") else "red"
-        return f"{output.paint(colour, self.level)}: {text}"
+def painted(message: "Message", output: Output) -> str:
+    """Return a message for a terminal, with further lines for an error's trace."""
+    text = shown_lines("\n".join(filter(None, (message.text, message.stack))))
+    if not message.level:
+        return text
+    return f"{output.paint('red' if message.is_error else 'dim', message.level)}: {text}"
 
 
 def has(line: Mapping[str, Any], text: str) -> bool:
     """Return whether a line has a text, as it was written or as it is printed."""
-    return text in line["text"] or text in LogMessage.read(line["text"]).text
+    message = message_of(line["text"])
+    return any(text in each for each in (line["text"], message.text, message.stack))
 
 
 def print_line(line: Mapping[str, Any], place: str, output: Output) -> None:
     """Print a line as the service tells it, after its time and the place that it is from."""
-    place = output.paint("dim", f"{line['time'][11:19]} {place}", output.out)
-    output.line(line, f"{place}  {LogMessage.read(line['text']).painted(output)}")
+    zone = " UTC" if output.out.isatty() else ""
+    place = output.paint("dim", f"{line['time'][11:19]}{zone} {place}", output.out)
+    output.line(line, f"{place}  {painted(message_of(line['text']), output)}")

@@ -28,6 +28,8 @@ _TURNING: Final = {"LRE", "RLE", "LRO", "RLO", "PDF", "LRI", "RLI", "FSI", "PDI"
 """Classes of characters that change the direction of the text after them."""
 
 
+_NARROWEST: Final = 30
+"""Characters of a column; a narrower one is put below its row."""
 _NAME: Final = "kn-lambda "
 _HINT: Final = re.compile(rf"^  .*{_NAME}.*$", re.M)
 """A line with commands that may be typed next."""
@@ -111,13 +113,29 @@ def _escaped(letter: str) -> str:
 
 
 def table(head: Sequence[str], rows: Iterable[Sequence[object]]) -> str:
-    """Return lines in columns. Empty cells and None are dashes."""
+    """Return lines in columns. Empty cells and None are dashes.
+
+    On a terminal the last column goes on below itself; lines in files and pipes stay whole.
+    """
     lines = [list(head), *([shown("-" if cell in (None, "") else cell) for cell in row] for row in rows)]
     widths = [max(map(len, column)) for column in zip(*lines, strict=True)]
-    return "\n".join(
-        "  ".join(cell.ljust(width) for cell, width in zip(line, widths, strict=True)).rstrip()
-        for line in lines
-    )
+    whole = ["  ".join(map(str.ljust, line, widths)).rstrip() for line in lines]
+    return "\n".join(_folded(line, sum(widths[:-1]) + 2 * (len(widths) - 1)) for line in whole)
+
+
+def _folded(line: str, margin: int) -> str:
+    """Return a line as wide as the terminal; what does not fit goes on behind the margin."""
+    import shutil
+    import textwrap
+
+    columns = shutil.get_terminal_size().columns
+    if len(line) <= columns or not sys.stdout.isatty():
+        return line
+    if columns - margin < _NARROWEST:
+        parts = textwrap.wrap(line[margin:], max(columns - 2, _NARROWEST), break_on_hyphens=False)
+        return "\n  ".join([line[:margin].rstrip(), *parts])
+    parts = textwrap.wrap(line[margin:], columns - margin, break_on_hyphens=False)
+    return line[:margin] + ("\n" + " " * margin).join(parts)
 
 
 def pairs(found: Mapping[str, object]) -> str:
@@ -143,3 +161,20 @@ def age(moment: str | None, *, terminal: bool = True) -> str:
     from automation.functions import texts
 
     return texts.age(moment, datetime.datetime.now(datetime.UTC))
+
+
+def when(moment: str | None, output: Output) -> str:
+    """Return a time of RFC 3339 as people say it, past or to come; without a terminal the time itself."""
+    if not moment or not output.out.isatty():
+        return f"{moment[:19]}Z" if moment else ""
+    import datetime
+
+    from kn_lambda import platform_code
+
+    platform_code.use()
+
+    from automation.functions import texts
+
+    now = datetime.datetime.now(datetime.UTC)
+    is_ahead = datetime.datetime.fromisoformat(moment) > now + datetime.timedelta(seconds=1)
+    return texts.ahead(moment, now) if is_ahead else texts.when(moment, now)

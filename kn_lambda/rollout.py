@@ -3,7 +3,7 @@
 import time
 from typing import Any
 
-from kn_lambda import platform_code
+from kn_lambda import conditions, platform_code
 from kn_lambda.client import Service, path_of
 from kn_lambda.errors import CommandError, Exit
 from kn_lambda.flags import seconds
@@ -24,7 +24,7 @@ def wait(
     timeout.
     """
     platform_code.use()
-    from automation.functions.texts import why
+    from automation.functions.status import Level, outcome
 
     path = path_of("functions", *name.split("/"))
     seen = told = ""
@@ -42,20 +42,18 @@ def wait(
             continue
         seen = answer.headers.get("etag", "")
         found: dict[str, Any] = answer.json()
-        own = next(
-            (one["revision"] for one in found["revisions"] if build and one["build_id"] == build), None
-        )
-        revision = own if revision is None else revision
-        if build and revision is None:
-            _refuse_other_build(name, found, build)
-        if revision is not None or not _is_built(found):
-            _refuse_failure(name, found, revision)
-            _refuse_later(name, found, revision)
-            if _is_ready(found, revision):
-                return found
-            if (found["rollout"] or {}).get("waits") and why(found) != told:
-                told = why(found)
-                output.say(f"  {shown(told)}")
+        stands = outcome(found, revision, build)
+        if stands is None:
+            return found
+        if stands.level is not Level.WAITS:
+            failed = stands.as_json()
+            hint = next(iter(conditions.commands([failed])), "")
+            raise CommandError(f"{name}: " + "\n".join(conditions.lines(failed)), Exit.FAILED, hint)
+        if stands.cause and stands.line != told:
+            told = stands.line
+            output.say(
+                f"  {shown(told)}" + (f"; {stands.note.lower().removesuffix('.')}" if stands.note else "")
+            )
         if not seen:  # A service without support for waiting.
             time.sleep(0.3)
 
@@ -66,69 +64,10 @@ def report(name: str, found: dict[str, Any], output: Output, seconds: float, sam
     `sample` is data for a first call, as it is typed.
     """
     platform_code.use()
-    from automation.functions.texts import next_steps, share
+    from automation.functions.texts import share
 
     output.say(
         f"revision {found['revision']} of {name} is ready: it {share(found['rollout'])} ({seconds:.1f} s)"
     )
-    for hint in list(next_steps(name, found)) or [f"invoke {name} {sample}"]:
-        output.say(f"  next: kn-lambda {hint}")
-
-
-def _is_built(found: dict[str, Any]) -> bool:
-    """Whether a build is queued or running, so that the newest revision is an earlier one."""
-    return (found["build"] or {}).get("status") in ("queued", "running")
-
-
-def _is_ready(found: dict[str, Any], revision: int | None) -> bool:
-    if not found["revisions"]:
-        return False
-    newest = found["revisions"][0]
-    return bool(newest["ready_at"]) and (revision is None or newest["revision"] >= revision)
-
-
-def _refuse_other_build(name: str, found: dict[str, Any], build: str) -> None:
-    """Raise CommandError if a build is none of the function's any more, and no revision came of it."""
-    latest = found["build"] or {}
-    if latest.get("build_id") != build:
-        who = f"{latest['by']}'s deployment" if latest.get("by") else "another deployment"
-        hint = f"get {name} --watch"
-        raise CommandError(
-            f"{who} took the place of yours: your build of {name} was ended", Exit.FAILED, hint
-        )
-
-
-def _refuse_later(name: str, found: dict[str, Any], revision: int | None) -> None:
-    """Raise CommandError if a later revision has taken a revision's place."""
-    newest = found["revisions"][0] if found["revisions"] else {"revision": 0}
-    if revision is not None and newest["revision"] > revision:
-        who = f"{newest['by']}'s deployment" if newest["by"] else "another deployment"
-        raise CommandError(
-            f"{who} took the place of yours: revision {newest['revision']} of {name} came after {revision}",
-            Exit.FAILED,
-            f"history {name}",
-        )
-
-
-def _refuse_failure(name: str, found: dict[str, Any], revision: int | None) -> None:
-    from automation.functions.texts import has_log
-
-    build = found["build"] or {}
-    if revision is None and build.get("status") in ("failed", "cancelled"):
-        why = build["message"] or build["reason"] or build["status"]
-        raise CommandError(
-            f"{name} could not be built: {why}", Exit.FAILED, f"build logs {build['build_id']}"
-        )
-    if why := (found["rollout"] or {}).get("failure"):
-        hint = f"logs {name}" if has_log(why) else ""
-        raise CommandError(f"{name} was built, but does not work: {why}", Exit.FAILED, hint)
-    newest = found["revisions"][0] if found["revisions"] else None
-    if newest and newest["restored"] and len(found["revisions"]) > 1:
-        given_up = found["revisions"][1]
-        if given_up["failure"] and (revision is None or given_up["revision"] == revision):
-            raise CommandError(
-                f"{name}: revision {given_up['revision']} failed, {newest['restored']} was restored: "
-                f"{given_up['failure']}",
-                Exit.FAILED,
-                f"history {name}",
-            )
+    asks = (one for one in conditions.status_of(found)["conditions"] if one["reason"] == "PromotionNeeded")
+    conditions.advise(conditions.commands(asks)[:1] or [f"invoke {name} {sample}"], output)

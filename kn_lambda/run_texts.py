@@ -6,7 +6,7 @@ from shlex import quote
 from typing import Any, Final
 
 from kn_lambda import platform_code
-from kn_lambda.output import Output, shown, shown_lines, table
+from kn_lambda.output import Output, shown, shown_lines, table, when
 
 RUN_CHARACTERS: Final = 8
 """Beginning of a run's id that is printed; it is enough to name the run."""
@@ -32,7 +32,7 @@ def why(run: Mapping[str, Any]) -> str:
     if waits := run.get("waits_for"):
         more = f", and {len(waits) - 1} more" if len(waits) > 1 else ""
         return f"{_awaited(waits[0])}{more}"
-    return first_line(run["error"]["message"])
+    return str(run.get("obstacle") or first_line(run["error"]["message"]))
 
 
 def next_command(run: Mapping[str, Any]) -> str:
@@ -57,10 +57,10 @@ def lines_of(run: Mapping[str, Any], output: Output) -> Iterator[str]:
     for frame in reversed(error["frames"]):
         where = f" in {shown(frame['function'])}" if frame["function"] else ""
         yield f"  {shown(frame['file'])}, line {frame['line']}{where}"
-    yield _story(run)
+    yield _story(run, output)
     for one in run.get("waits_for") or ():
-        until = f", until {_second(one['until'])}" if one["until"] else ""
-        yield f"waits for {shown(_awaited(one))}, since {_second(one['began_at'])}{until}"
+        until = f", and ends {_at(one['until'], output)}" if one["until"] else ""
+        yield f"waits for {shown(_awaited(one))}; that began {_at(one['began_at'], output)}{until}"
         if one["question"]:
             yield f"  question: {shown(one['question'])}"
     if run.get("obstacle"):
@@ -92,6 +92,7 @@ def _rows(steps: Sequence[Mapping[str, Any]]) -> Iterator[Sequence[object]]:
         told = ": ".join(filter(None, [error.get("code"), first_line(error.get("message") or "")]))
         value = "" if one["result"] is None else json.dumps(one["result"], ensure_ascii=False)
         result = value if one["state"] == "succeeded" else told
+        result += f" (by {one['by']})" if one.get("by") else ""
         yield (
             "  " * depth + (one["name"] or one["type"]),
             one["state"],
@@ -102,7 +103,7 @@ def _rows(steps: Sequence[Mapping[str, Any]]) -> Iterator[Sequence[object]]:
         )
 
 
-def _story(run: Mapping[str, Any]) -> str:
+def _story(run: Mapping[str, Any], output: Output) -> str:
     """Return what became of a run, in a sentence."""
     revision = f", revision {run['revision']}" if run["revision"] else ""
     tries = "once" if run["attempts"] == 1 else f"{run['attempts']} times"
@@ -110,13 +111,13 @@ def _story(run: Mapping[str, Any]) -> str:
     if run["kind"] == "job":
         cost = f", for ${run['cost_usd']:.4f}" if run.get("cost_usd") else ""
         begun = f"begun {tries}" if run["attempts"] else "not begun yet"
-        return f"{what}: {run['state']}, {begun}{cost}, last change at {_second(run['ended_at'])}"
+        return f"{what}: {run['state']}, {begun}{cost}, last change {_at(run['ended_at'], output)}"
     if run["kind"] == "durable":
-        ended = "" if run["state"] in OPEN else f", ended at {_second(run['ended_at'])}"
-        return f"{what}: {run['state']}, begun at {_second(run['began_at'])}{ended}"
+        ended = "" if run["state"] in OPEN else f", ended {_at(run['ended_at'], output)}"
+        return f"{what}: {run['state']}, begun {_at(run['began_at'], output)}{ended}"
     more = f" and {run['more']} more calls like it" if run["more"] else ""
-    following = f"; the next try is at {_second(run['next_try_at'])}" if run.get("next_try_at") else ""
-    return f"{what} failed {tries}{more}, last at {_second(run['ended_at'])}{following}"
+    following = f"; the next try is {_at(run['next_try_at'], output)}" if run.get("next_try_at") else ""
+    return f"{what} failed {tries}{more}, last {_at(run['ended_at'], output)}{following}"
 
 
 def _far(said: Mapping[str, Any]) -> str:
@@ -131,6 +132,11 @@ def _awaited(step: Mapping[str, Any]) -> str:
     from automation.functions import texts
 
     return texts.awaited(step)
+
+
+def _at(moment: str, output: Output) -> str:
+    """Return a time as the end of a sentence."""
+    return when(moment, output) if output.out.isatty() else f"at {_second(moment)}"
 
 
 def _second(moment: str | None) -> str:

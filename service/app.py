@@ -37,6 +37,7 @@ from service.rejected_events import RejectedEvents
 from service.request_body import MAX_ARRIVING_BYTES, Arriving, read_body
 from service.rest.authorization import Guard
 from service.rest.dead_letter_forwarding import DeadLetters
+from service.rest.environment import Environment
 from service.routing import Endpoint, Ports
 from service.sessions import Sessions
 from service.tokens import Tokens
@@ -177,6 +178,7 @@ def create_app(automation: Automation, settings: AppSettings, tracer: Tracer = O
     handshake = Handshake(settings.webhook_origins, settings.source_rate)
     asked = EVENT_PATHS if settings.webhook_origins else ()
     ports = Ports(functions=settings.durable_port, broker=settings.broker_port)
+    environment = Environment(automation, health, letters)
     endpoints = [
         *(Endpoint("POST", path, handler.receive) for path in EVENT_PATHS),
         Endpoint("POST", FOREIGN_EVENTS_PATH, from_broker.receive),
@@ -195,6 +197,7 @@ def create_app(automation: Automation, settings: AppSettings, tracer: Tracer = O
             piece_seconds=settings.body_timeout_seconds,
             draining=lambda: health.draining,
         ),
+        *environment.endpoints(),
         Endpoint("GET", "/openapi.json", openapi.serve),
     ]
     if sessions:
@@ -207,6 +210,7 @@ def create_app(automation: Automation, settings: AppSettings, tracer: Tracer = O
             read=read,
             environment=settings.environment,
             health=health,
+            conditions=environment.conditions,
             metrics=metrics,
             sign_out=settings.identity.sign_out if settings.identity else "",
         )

@@ -133,6 +133,7 @@ SERVICE: Final = (
         "GET /logs",
         "GET /async-jobs/stats",
         "GET /broker",  # sends an event that nobody takes
+        "GET /status",  # likewise
         "GET /api/dlq",
         "GET /api/dlq/letters",
         "GET /api/dlq/letters/{letter}",

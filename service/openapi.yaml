@@ -280,6 +280,18 @@ paths:
         '500': *failure
         '503': *unavailable
       security: [{token: []}]
+  /status:
+    get:
+      operationId: status
+      summary: What is wrong with the environment, a few seconds ago at most
+      responses:
+        '200': {description: Success., content: {application/json: {schema: {$ref: '#/components/schemas/EnvironmentStatus'}}}}
+        '401': *unauthorized
+        '403': *forbidden
+        '429': *too_many
+        '500': *failure
+        '503': *unavailable
+      security: [{token: []}]
   /functions:
     get:
       operationId: functions
@@ -1087,6 +1099,8 @@ components:
         phase: {type: string}
         desired_at: {anyOf: [{type: string, format: date-time}, {type: 'null'}]}
         deleted_at: {anyOf: [{type: string, format: date-time}, {type: 'null'}]}
+        deleted_revision: {anyOf: [{type: integer}, {type: 'null'}], description: A rollback to it brings a deleted function back.}
+        status: {$ref: '#/components/schemas/Status'}
         build: {anyOf: [{type: object}, {type: 'null'}]}
         revision: {anyOf: [{type: integer, minimum: 0}, {type: 'null'}]}
         given_up: {$ref: '#/components/schemas/GivenUp'}
@@ -1106,6 +1120,49 @@ components:
         url: {anyOf: [{type: string}, {type: 'null'}]}
         events: {type: array, items: {type: object}}
       required: [third_party_id, parser_id, phase, build, revision, revisions, events]
+    Status:
+      type: object
+      description: How a function is. It is no part of the ETag.
+      properties:
+        state: {type: string, description: 'Its phase; `failing` if it is ready while its calls fail, or no events reach it.'}
+        conditions: &conditions {type: array, items: {$ref: '#/components/schemas/Condition'}, description: 'The worst first; none: all is well.'}
+      required: [state, conditions]
+      additionalProperties: false
+    EnvironmentStatus:
+      type: object
+      properties:
+        conditions: *conditions
+      required: [conditions]
+      additionalProperties: false
+    Condition:
+      type: object
+      properties:
+        reason: {type: string, description: 'Its kind, for programs, such as `CallsFailed`; later versions add others.'}
+        level: {type: string, enum: [failed, asks, waits], description: '`asks`: somebody has to decide. `waits`: nobody has to do anything.'}
+        title: {type: string}
+        cause: {type: string, description: 'The error, the question, or what it waits for; may be empty.'}
+        headline: {type: string, description: The cause in one line.}
+        line: {type: string, description: Title and cause in one line.}
+        note: {type: string}
+        since: {anyOf: [{type: string, format: date-time}, {type: 'null'}]}
+        revision: {anyOf: [{type: integer}, {type: 'null'}], description: The revision that it began with.}
+        by: {anyOf: [{type: string}, {type: 'null'}], description: Who made the change that it began with.}
+        place: {anyOf: [{type: object}, {type: 'null'}], description: '`revision`, `file` and `line` of the code that failed.'}
+        remedies:
+          type: array
+          description: What to do next, the likely one first.
+          items:
+            type: object
+            properties:
+              label: {type: string}
+              command: {type: string, description: Arguments of kn-lambda; may be empty.}
+              page: {type: string, description: Address below /console/; may be empty.}
+              event: {type: string, description: 'Type of the event that does it, after `io.knative.lambda.`; may be empty.'}
+              data: {type: object}
+            required: [label, command, page, event, data]
+            additionalProperties: false
+      required: [reason, level, title, cause, headline, line, note, since, revision, by, place, remedies]
+      additionalProperties: false
     Restoration:
       type: object
       properties:
@@ -1231,21 +1288,8 @@ components:
                 description: The plan that waits for approval.
               desired_at: {anyOf: [{type: string, format: date-time}, {type: 'null'}]}
               deceivable: *deceivable
-              canary: {anyOf: [{type: string}, {type: 'null'}], description: The share of the newest revision if it waits to be promoted.}
-              needs:
-                anyOf:
-                - type: object
-                  properties:
-                    text: {type: string, description: 'What is wrong, or who asks.'}
-                    detail: {type: string, description: 'The cause, or the question; may be empty.'}
-                    kind: {type: string, enum: [run, build, plan, function], description: What tells more.}
-                    id: {type: string, description: Its id.}
-                    asks: {type: boolean, description: 'Whether it waits for an answer; if not, something failed.'}
-                  required: [text, detail, kind, id, asks]
-                  additionalProperties: false
-                - {type: 'null'}
-                description: Why the function needs a person.
-              failed_calls: {type: integer, minimum: 0, description: Failed calls of the last day.}
+              status: {$ref: '#/components/schemas/Status'}
+              failed_calls: {type: integer, minimum: 0, description: 'Failed calls of the last day, but for those that succeeded at last.'}
               last_failure: {anyOf: [{type: string}, {type: 'null'}], description: Id of the run that failed last.}
             required: [third_party_id, parser_id, phase, revision, image_uri, build_id, build_status, why, given_up, deployed, parked, desired_at]
             additionalProperties: false

@@ -29,6 +29,7 @@ from automation.rollouts import Calls
 from automation.settings import AutomationSettings
 from components import naming
 from components.manifests.function import PORT
+from components.manifests.observability.alerts.delivery import DEPTH
 from components.manifests.observability.alerts.functions import CALLS
 from components.manifests.observability.promql import increase_since_birth, selector
 from kubernetes_client.kubeconfig import ConfigError, Source, connect
@@ -46,6 +47,9 @@ WINDOW: Final = "1h"
 """Instances that ended earlier do not count."""
 SECONDS: Final = 5.0
 _SHOWN: Final = 200
+_MANY: Final = 100
+"""Waiting events from which a queue is named, as by the alert RabbitMQQueueBacklog."""
+_MOST_QUEUES: Final = 5
 _MINUTE: Final = 60
 _HOUR: Final = 3600
 _SERIES: Final = "series"
@@ -64,6 +68,12 @@ def revision_query(namespace: str, revision: str) -> str:
     return f"sum by (status) (max_over_time({calls}[{WINDOW}]))"
 
 
+def backlog_query(namespace: str) -> str:
+    """Return the PromQL for the longest queues of Triggers, which are named `{namespace}.{trigger}.{uid}`."""
+    queues = selector(DEPTH, f'queue=~"{namespace}[.].+"')
+    return f"topk({_MOST_QUEUES}, max by (queue) ({queues}) > {_MANY})"
+
+
 class PrometheusCalls:
     """See CallCounts."""
 
@@ -74,14 +84,19 @@ class PrometheusCalls:
 
     def calls(self, revision: str) -> Calls:
         """See CallCounts."""
+        return self._ask(revision_query(self._namespace, revision), f"{revision}'s calls", _calls)
+
+    def backlog(self) -> Mapping[str, int]:
+        """Return the numbers of waiting events of the Triggers with most."""
+        return self._ask(backlog_query(self._namespace), "waiting events", _backlog)
+
+    def _ask(self, query: str, what: str, read: Callable[[dict[str, Any]], _Found]) -> _Found:
         try:
-            answer = self._pool.request(
-                "GET", self._url, fields={"query": revision_query(self._namespace, revision)}
-            )
-            return _calls(json.loads(answer.data))
-        except (HTTPError, ValueError, KeyError, TypeError) as error:
-            shown = str(error)[:_SHOWN]
-            raise DependencyUnavailable(f"Prometheus does not tell of {revision}'s calls: {shown}") from error
+            return read(json.loads(self._pool.request("GET", self._url, fields={"query": query}).data))
+        except (HTTPError, ValueError, KeyError, TypeError, IndexError) as error:
+            raise DependencyUnavailable(
+                f"Prometheus does not tell of {what}: {str(error)[:_SHOWN]}"
+            ) from error
 
     def close(self) -> None:
         """See CallCounts."""
@@ -100,6 +115,10 @@ def _calls(answer: dict[str, Any]) -> Calls:
     """Return the calls in a response. Raises ValueError, KeyError, TypeError if it has none."""
     by_status = {one["metric"].get("status", ""): float(one["value"][1]) for one in series(answer)}
     return Calls(total=round(sum(by_status.values())), failed=round(by_status.get("error", 0)))
+
+
+def _backlog(answer: dict[str, Any]) -> dict[str, int]:
+    return {one["metric"]["queue"].split(".")[1]: round(float(one["value"][1])) for one in series(answer)}
 
 
 def query(namespace: str, function: str) -> str:

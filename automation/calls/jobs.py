@@ -189,12 +189,10 @@ class JobRuns:
                 self._cluster.delete(job["metadata"]["name"])
         return True
 
-    def obstacle(self, run: Run) -> str:
-        """Return why a run that has begun has no pod on a node; empty if it has one, or will have at once."""
-        if run.state != RUNNING:
-            return ""
-        pod = self._cluster.pod(run.entry.pod)
-        return waits(pod) if pod else self._cluster.refusal(run.entry.pod)
+    def obstacle(self, job: str) -> str:
+        """Return why a Job that has begun has no pod on a node; empty if it has one, or will have at once."""
+        pod = self._cluster.pod(job)
+        return waits(pod) if pod else self._cluster.refusal(job)
 
     def retry(self, run: Run, by: str) -> None:
         """Start a run that has ended once more, with the revision and limits that hold now."""

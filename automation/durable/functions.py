@@ -14,7 +14,7 @@ from automation.calls.calls import MARGIN_SECONDS, FunctionClient, require_deplo
 from automation.calls.foreign_events import HOLDS_EVENTS, are_events
 from automation.calls.messages import CallBrokenOff, FunctionResponse, ResponseWithheld
 from automation.durable.journal import Journal, OpenRun, OpenRuns
-from automation.durable.operations import FAILED, MAX_ANSWER_BYTES, SUCCEEDED, Json, Refused
+from automation.durable.operations import CALLBACK, FAILED, MAX_ANSWER_BYTES, SUCCEEDED, Json, Refused
 from automation.durable.orchestrator import Executions, Outcome
 from automation.durable.run_state import FUNCTION_DELETED, Execution
 from automation.durable.runs import operation_of
@@ -230,6 +230,12 @@ class DurableFunctions:
         self._store.add([_entry(execution, BEGUN, execution.started_at)])
         self.outcomes[OUTCOMES[0]] += 1
 
+    def rests(self, execution: Execution) -> None:
+        """Note whether a run asks somebody; one that never did costs no request."""
+        if callbacks := [each for each in execution.operations.values() if each.type == CALLBACK]:
+            asks = execution.is_running and any(each.is_open for each in callbacks)
+            self.open_runs.note_asking(FunctionId(*execution.origin["function"]), execution.id, asks=asks)
+
     def ended(self, execution: Execution) -> None:
         """See Surroundings: the result goes where those of other calls go."""
         kind = {SUCCEEDED: ENDED_WELL, "STOPPED": CANCELLED}.get(execution.status, ANSWERED)
@@ -243,6 +249,7 @@ class DurableFunctions:
             by="",
         )
         self._store.add([entry])
+        self.rests(execution)
         if "parent" not in execution.origin:
             self._tell(execution, self.answer(execution))
         for revision in execution.revisions:

@@ -212,12 +212,15 @@ def _hour(at: float) -> str:
 # Which durable runs have not ended: for limits, plans and deletions.
 #
 # durable/open/{third party}/{parser}/{revision}/{run}        empty
+# durable/asking/{third party}/{parser}/{run}                 empty: it sleeps, and waits for an answer
 
 OPEN: Final = DURABLE_RUNS + "open/"
+ASKING: Final = DURABLE_RUNS + "asking/"
 MOST: Final = MAX_RUNS
 """Maximum number of open runs of one function."""
 FRESH_SECONDS: Final = 5.0
 """How long a count is used again."""
+_MOST_ASKING: Final = 5000
 
 
 class OpenRun(NamedTuple):
@@ -251,11 +254,20 @@ class OpenRuns:
         parts = (key.removeprefix(_open_folder(function)).split("/") for key in keys)
         return [OpenRun(int(revision), run) for revision, run in parts]
 
-    def first(self, count: int) -> list[tuple[FunctionId, str]]:
-        """Return open runs of any functions, in their order."""
-        keys = islice(self._objects.keys(OPEN), count)
-        parts = (key.removeprefix(OPEN).split("/") for key in keys)
-        return [(FunctionId(third_party, parser), run) for third_party, parser, _, run in parts]
+    def note_asking(self, function: FunctionId, run: str, *, asks: bool) -> None:
+        """Note whether a run waits for somebody's answer."""
+        if asks:
+            self._objects.put(f"{ASKING}{function}/{run}", b"", _JSON)
+        else:
+            self._objects.delete(f"{ASKING}{function}/{run}")
+
+    def asking(self, function: FunctionId | None = None) -> dict[FunctionId, list[str]]:
+        """Return the runs that wait for an answer, of one function or of all."""
+        found: dict[FunctionId, list[str]] = {}
+        for key in islice(self._objects.keys(f"{ASKING}{function}/" if function else ASKING), _MOST_ASKING):
+            third_party, parser, run = key.removeprefix(ASKING).split("/")
+            found.setdefault(FunctionId(third_party, parser), []).append(run)
+        return found
 
     def counts(self, function: FunctionId) -> Mapping[int, int]:
         """Return the number of open runs by revision."""

@@ -188,6 +188,8 @@ class Execution:
         self.ended_at: float | None = None
         self.is_told = False
         self.call: Call | None = None
+        self.answered_by: dict[str, str] = {}
+        """Who has answered callbacks, by operation: earlier versions read no further field of these."""
         self.failures = 0
         """Calls in a row without an answer."""
         itself = Operation(id=run_id, type=EXECUTION, started_at=begun.at, input=data["input"], changed=1)
@@ -220,6 +222,7 @@ class Execution:
         return {
             **kept,
             "has_news": self._has_news,
+            "answered_by": self.answered_by,
             "call": vars(self.call) if self.call else None,
             "operations": [each.as_json() for each in self.operations.values()],
         }
@@ -231,6 +234,7 @@ class Execution:
         for name in _KEPT:
             setattr(found, name, data[name])
         found._has_news = data.get("has_news", False)
+        found.answered_by = dict(data.get("answered_by", {}))
         found.call = Call(**data["call"]) if data["call"] else None
         found.operations = {each["id"]: Operation(**each) for each in data["operations"]}
         latest = sorted(found.operations.values(), key=lambda each: each.changed)
@@ -628,6 +632,8 @@ class Execution:
         payload, error = data.get("payload"), data.get("error")
         status = SUCCEEDED if data["outcome"] == "succeed" else FAILED
         operation.end(status, self.now, payload, error)
+        if by := data.get("by"):
+            self.answered_by[operation.id] = by
         self._change(operation, is_news=True)
         told = (
             {"Result": {"Payload": payload}} if status == SUCCEEDED else {"Error": {"Payload": error or {}}}

@@ -33,6 +33,7 @@ from automation.durable.orchestrator import Executions
 from automation.durable.run_state import Execution
 from automation.errors import DependencyUnavailable, PlatformError
 from automation.events.model import FunctionId, Sender
+from automation.functions import texts
 from automation.threads import BoundedExecutor
 
 # The answers that a durable run waits for: its open callbacks, and what their code asks.
@@ -49,9 +50,18 @@ def callback_of(run: Execution, step: str) -> Operation:
     if len(chosen) == 1:
         return chosen[0]
     if not waiting:
-        raise Refused("the run waits for no answer")
+        raise Refused(f"the run waits for no answer{_last_answer(run)}")
     names = ", ".join(each.name or each.id for _, each in waiting)
     raise Refused(f"the run waits for {len(waiting)} answers: name one of {names}")
+
+
+def _last_answer(run: Execution) -> str:
+    """Return who was first, for whoever answers second."""
+    if not run.answered_by:
+        return ""
+    operation, by = list(run.answered_by.items())[-1]
+    one = run.operations[operation]
+    return f": {texts.answer(by, None if one.error else plain(one.payload), failed=bool(one.error))}"
 
 
 def question_of(asking: Operation | None) -> str | None:
@@ -80,8 +90,8 @@ WAITING: Final = "waiting"
 CANCELLED: Final = "cancelled"
 HANDLER: Final = "handler"
 """Type of the step that a run waits for whose handler failed, and is called again."""
-_LOOKED_AT: Final = 50
-"""Open runs that are looked through for questions: each has a journal to read."""
+_QUESTIONS: Final = 5
+"""Runs of one function whose questions are told: each has a journal to read."""
 _TYPES: Final = {
     WAIT_FOR_CALLBACK: "callback",
     "WaitForCondition": "condition",
@@ -113,6 +123,8 @@ class Step:
     """Attempts that have ended."""
     question: str | None = None
     """What the code that hands out a callback's id has returned, if that is a text."""
+    by: str | None = None
+    """Who has answered a callback, if that was a person with a name."""
     input: Any = None
     """What a called function got."""
     result: Any = None
@@ -230,6 +242,7 @@ def _step(run: Execution, one: Operation, inside: Sequence[Operation]) -> Step:
         until=_maybe(now.next_at) if run.is_running else None,
         attempts=(asking or one).attempt,
         question=question_of(asking),
+        by=run.answered_by.get(answered.id),
         input=_shown(one.input)[0],
         result=result,
         is_cut=is_cut,
@@ -392,13 +405,13 @@ class DurableRuns:
         return (await self._handlers.run(lambda: self._starter.repeat(run, step, by))).id
 
     async def answer_step(
-        self, run: str, step: str, payload: str | None, error: Mapping[str, Any] | None
+        self, run: str, step: str, payload: str | None, error: Mapping[str, Any] | None, by: str = ""
     ) -> None:
         """Answer a callback that a run waits for; its step may be left out if it is the only one."""
 
         def answer() -> None:
             callback = self._runs.read(run, lambda found: callback_of(found, step))
-            self._runs.answer(callback.callback_id, "fail" if error else "succeed", payload, error)
+            self._runs.answer(callback.callback_id, "fail" if error else "succeed", payload, error, by)
 
         await self._handlers.run(answer)
 
@@ -406,15 +419,15 @@ class DurableRuns:
         """Return the runs of a function that have not ended."""
         return await self._handlers.run(lambda: self._starter.open_runs.of(function))
 
-    async def questions(self) -> Mapping[FunctionId, tuple[str, Mapping[str, Any]]]:
-        """Return functions that ask somebody, with a run and its question; among the first open runs."""
-        try:
-            found = await self._readers.run(lambda: self._starter.open_runs.first(_LOOKED_AT))
-        except PlatformError:
-            return {}
-        known = await self.standings([run for _, run in found])
-        asked = [(one, run, awaited_answer(known[run])) for one, run in reversed(found)]
-        return {function: (run, question) for function, run, question in asked if question}
+    async def asking(self, function: FunctionId | None = None) -> Mapping[FunctionId, Sequence[str]]:
+        """Return the runs that wait for somebody's answer, of one function or of all."""
+        return await self._readers.run(lambda: self._starter.open_runs.asking(function))
+
+    async def questions(self, runs: Sequence[str]) -> list[tuple[str, Mapping[str, Any]]]:
+        """Return some of these runs, each with the step that waits for an answer; the oldest is first."""
+        known = await self.standings(runs[:_QUESTIONS])
+        found = [(run, step) for run, standing in known.items() if (step := awaited_answer(standing))]
+        return sorted(found, key=lambda one: str(one[1]["began_at"]))
 
     async def stop_all(self, function: FunctionId) -> None:
         """Stop the runs of a function that was deleted."""

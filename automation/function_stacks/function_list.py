@@ -16,11 +16,11 @@ from itertools import islice
 from typing import Any, Final
 
 from automation.events.model import FunctionId
-from automation.functions import approvals, record, texts
-from automation.functions.description import deployed, latest
+from automation.functions import approvals, record
+from automation.functions.description import deployed, describe
 from automation.functions.record import RECORD
-from automation.functions.rollouts import WHOLE
 from automation.functions.state import FunctionState
+from automation.functions.status import status_of
 from automation.ports import DeploymentEngine, Listed
 from components import naming
 
@@ -157,8 +157,9 @@ def gathered(
 
 
 def summary(state: FunctionState) -> dict[str, Any]:
-    """Return the fields of a function in a list; `function_description.describe` returns all."""
-    deployment, build, last = state.deployment, state.build, latest(state)
+    """Return the fields of a function in a list, with what its record says of how it is."""
+    deployment, build, found = state.deployment, state.build, describe(state)
+    status = status_of(found)
     return {
         "third_party_id": state.function.third_party_id,
         "parser_id": state.function.parser_id,
@@ -167,9 +168,9 @@ def summary(state: FunctionState) -> dict[str, Any]:
         "image_uri": deployment.image if deployment else None,
         "build_id": build.build_id if build else None,
         "build_status": build.status.value if build else None,
-        "why": texts.why(last) or None,
-        "given_up": last["given_up"],
-        "canary": _canary(state, last["rollout"]),
+        "status": status.as_json(),
+        "why": status.why or None,
+        "given_up": found["given_up"],
         "deceivable": state.is_deceivable,
         "deployed": deployed(state),
         "parked": {"plan_id": state.parked.plan_id, "type": state.parked.type, "by": state.parked.by or None}
@@ -177,14 +178,6 @@ def summary(state: FunctionState) -> dict[str, Any]:
         else None,
         "desired_at": state.desired_at.astimezone(datetime.UTC).isoformat() if state.desired_at else None,
     }
-
-
-def _canary(state: FunctionState, rollout: Mapping[str, Any] | None) -> str | None:
-    """Return which share of the traffic the newest revision has, if it waits for somebody to raise it."""
-    if not rollout or not state.deployment or not rollout["ready_at"]:
-        return None
-    waits = rollout["percent"] < WHOLE and not rollout["pause_seconds"] and not rollout["failure"]
-    return f"Revision {state.deployment.number} {texts.share(rollout)}" if waits else None
 
 
 def _states(engine: DeploymentEngine, names: list[str], together: int) -> Iterator[FunctionState | None]:

@@ -13,7 +13,15 @@ from automation.functions.build_results import refuse_unscanned
 from automation.functions.builds import given_up, start
 from automation.functions.replies import Decision
 from automation.functions.rollouts import DEFAULT_HANDLER, NO_LIMIT, configured, reconfigured
-from automation.functions.state import Deployment, FunctionState, Origin, RemoveContexts, RemoveStack
+from automation.functions.state import (
+    Deployment,
+    FunctionState,
+    Origin,
+    Phase,
+    RemoveContexts,
+    Removed,
+    RemoveStack,
+)
 from automation.functions.transition import InvalidTransition, Transition
 from automation.settings import AutomationSettings
 from components import naming
@@ -86,10 +94,13 @@ def delete(transition: Transition) -> Decision:
     if transition.outdated:
         return replies.outdated(state, meta)
     # Events stay known: one without a time counts as of now, and would bring the function back when repeated.
+    ran = state.serving
+    was = ran and Removed(deployment=ran, jobs=state.jobs, from_file=state.from_file, wary=state.wary)
     gone = FunctionState(
         function=state.function,
         desired_at=transition.time,
         deleted_at=transition.now,
+        removed=was or state.removed,
         handled=state.handled,
         known=state.known,
     )
@@ -141,12 +152,28 @@ def rollback(transition: Transition) -> Decision:
     return transition.commit(state, replies.rolled_back(state.function, state.deployment))
 
 
-def refuse_rollback(transition: Transition) -> Decision:
-    """Refuse a rollback of a function that has no revision."""
+def bring_back(transition: Transition) -> Decision:
+    """Roll out what a deleted function ran, if the rollback names it; else refuse.
+
+    A program that takes back whatever fails must not undo a deletion, so the revision has to be named.
+    """
+    event, state = transition.event(FunctionRollback), transition.state
     if transition.outdated:
-        return replies.outdated(transition.state, transition.meta)
-    function, phase = transition.state.function, transition.state.phase
-    raise InvalidEvent(f"{function} is {phase}: there is no revision to roll back to; deploy it again")
+        return replies.outdated(state, event.meta)
+    was = state.removed if state.phase is Phase.DELETED else None
+    if was is None or event.revision != str(was.deployment.number):
+        remedy = (
+            f"a rollback to revision {was.deployment.number} brings it back" if was else "deploy it again"
+        )
+        raise InvalidEvent(
+            f"{state.function} is {state.phase}: there is no revision to roll back to; {remedy}"
+        )
+    there = replace(state, desired_at=transition.time, deleted_at=None, removed=None)
+    there = replace(there, jobs=was.jobs, from_file=was.from_file, wary=was.wary)
+    again = replace(was.deployment, restored=0, reason=transition.reason or "brought back")
+    state = rollouts.deployed(transition, rollouts.specified(there, again), again)
+    assert state.deployment is not None
+    return transition.commit(state, replies.rolled_back(state.function, state.deployment))
 
 
 # Which specifications an environment allows: images, storage, Secrets, connections and so on.

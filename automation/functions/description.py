@@ -21,6 +21,7 @@ def describe(state: FunctionState) -> dict[str, Any]:
         "phase": state.standing.value,
         "desired_at": _time(state.desired_at),
         "deleted_at": _time(state.deleted_at),
+        "deleted_revision": state.removed.deployment.number if state.removed and state.deleted_at else None,
         "build": _build(state.build, state) if state.build else None,
         "revision": state.deployment.number if state.deployment else None,
         "configuration": configuration(state.configuration),
@@ -33,15 +34,6 @@ def describe(state: FunctionState) -> dict[str, Any]:
         "exposure": _exposure(state.exposed) if state.exposed else None,
         "deceivable": state.is_deceivable,
         "events": [_event(one) for one in reversed(state.handled)],
-    }
-
-
-def latest(state: FunctionState) -> dict[str, Any]:
-    """Return the last build, rollout and failed deployment as `describe` shows them."""
-    return {
-        "build": _build(state.build, state) if state.build else None,
-        "rollout": rollout(state.rollout) if state.rollout else None,
-        "given_up": given_up(state),
     }
 
 
@@ -136,7 +128,7 @@ def _exposure(exposure: Exposure) -> dict[str, Any]:
 
 def configuration(wanted: Configuration) -> dict[str, Any]:
     """Return the fields that the function sets itself."""
-    said = dataclasses.asdict(wanted)
+    said = {name: _plain(value) for name, value in vars(wanted).items()}
     said["env"] = dict(wanted.env)
     said["schedules"] = [
         {
@@ -150,6 +142,17 @@ def configuration(wanted: Configuration) -> dict[str, Any]:
     said["on"] = json.loads(wanted.on or "[]")
     said["answers"] = json.loads(wanted.answers or "{}")
     return {name: value for name, value in said.items() if value not in (None, "", (), {}, [])}
+
+
+def _plain(value: Any) -> Any:
+    """Return dataclasses as dictionaries. `asdict` of a whole configuration would copy each of its texts."""
+    if isinstance(value, tuple):
+        return tuple(map(_plain, value))
+    return (
+        dataclasses.asdict(value)
+        if dataclasses.is_dataclass(value) and not isinstance(value, type)
+        else value
+    )
 
 
 def _event(handled: Handled) -> dict[str, Any]:

@@ -215,10 +215,8 @@ def cancelled_before(state: FunctionState, meta: EventMeta) -> Decision:
 def rolled_back(function: FunctionId, deployment: Deployment) -> Reply:
     """Answer that an earlier deployment is rolled out again."""
     fields = _deployment_fields(function, deployment)
-    message = (
-        f"{fields['service_name']} is being rolled out as revision {deployment.restored} was; "
-        f"that is revision {deployment.number}"
-    )
+    how = f"rolled out as revision {deployment.restored} was" if deployment.restored else "brought back"
+    message = f"{fields['service_name']} is being {how}; that is revision {deployment.number}"
     return Reply(status="rolled_back", message=message, fields={**fields, "restored": deployment.restored})
 
 

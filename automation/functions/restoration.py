@@ -6,6 +6,7 @@ from dataclasses import asdict, dataclass, replace
 from typing import Any, Final
 
 from automation.functions import rollouts
+from automation.functions.description import describe
 from automation.functions.drift import GONE, Drift, Drifted
 from automation.functions.replies import Decision
 from automation.functions.state import (
@@ -18,6 +19,7 @@ from automation.functions.state import (
     FunctionState,
     RolloutObserved,
 )
+from automation.functions.status import Observed, Reason, status_of
 from automation.functions.transition import Transition
 
 # Decides what brings a function back after its cluster, its namespace or its image was lost.
@@ -123,17 +125,20 @@ def _revision(state: FunctionState, deployment: Deployment, left: Remains) -> Re
     if _is_imageless(state, left):
         return _image(state, deployment, left)
     if left.gone and left.is_foreign and deployment.content_hash in left.code:
-        return replace(_image(state, deployment, left), why="its image is in the registry of another place")
+        return _image(state, deployment, left, "its image is in the registry of another place")
     if left.gone:
         return Restoration(action=Action.HEAL, why="its objects are gone")
-    if rollout and rollout.failure:
-        return Restoration(action=Action.IMPOSSIBLE, why=f"it does not work: {rollout.failure}")
-    if rollout and rollout.step_at is None:
-        return Restoration(action=Action.WAIT, why=_told(state, left) or "it starts")
-    if left.undelivered:
-        action = Action.IMPOSSIBLE if left.is_cut_off else Action.WAIT
-        return Restoration(action=action, why=f"it runs, but no events reach it: {left.undelivered}")
-    return Restoration(action=Action.NONE)
+    found = describe(state)
+    if rollout and left.seen:
+        found["rollout"]["waits"] = left.seen.message
+    status = status_of(found, Observed(undelivered=left.undelivered))
+    stands = status.first(Reason.REVISION_FAILED, Reason.STARTING) or status.first(Reason.UNDELIVERED)
+    if stands is None:
+        return Restoration(action=Action.NONE)
+    is_final = stands.reason is Reason.REVISION_FAILED or (
+        stands.reason is Reason.UNDELIVERED and left.is_cut_off
+    )
+    return Restoration(action=Action.IMPOSSIBLE if is_final else Action.WAIT, why=stands.line)
 
 
 def _is_imageless(state: FunctionState, left: Remains) -> bool:
@@ -147,20 +152,27 @@ def _told(state: FunctionState, left: Remains) -> str:
     return (left.seen.message if left.seen else "") or (state.rollout.failure if state.rollout else "")
 
 
-def _image(state: FunctionState, deployment: Deployment, left: Remains) -> Restoration:
-    """Return what brings back a revision without its image."""
+def _image(
+    state: FunctionState, deployment: Deployment, left: Remains, why: str = "its image is gone"
+) -> Restoration:
+    """Return what brings back a revision without its image; of two that share the traffic the proven one."""
+    proven, newer = state.serving, ""
+    if proven and proven.number != deployment.number and proven.content_hash in left.code:
+        back = f"kn-lambda rollback {state.function} {deployment.number}"
+        newer = f"; revision {proven.number} gets all of the traffic, and `{back}` leads to the newer one"
+        deployment = proven
     if not deployment.content_hash:
         why = f"its image was built elsewhere, and is gone: push {deployment.image} again"
         return Restoration(action=Action.IMPOSSIBLE, why=why)
     if deployment.content_hash not in left.code:
         why = "its image is gone, and its code is not kept: deploy it again"
         return Restoration(action=Action.IMPOSSIBLE, why=why)
-    build, why = state.build, "its image is gone"
+    build = state.build
     if build and build.status is BuildStatus.FAILED and build.content_hash == deployment.content_hash:
         why += f", and could not be built again: {build.message or build.reason}"
     return Restoration(
         action=Action.BUILD,
-        why=why,
+        why=why + newer,
         revision=deployment.number,
         build_seconds=_seconds(build, deployment),
     )

@@ -439,6 +439,7 @@ def configured(transition: Transition, event: BuildRequest) -> FunctionState:
         state,
         desired_at=transition.time,
         deleted_at=None,
+        removed=None,
         configuration=configuration,
         handler=handler_of(event, state),
     )

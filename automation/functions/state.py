@@ -334,6 +334,17 @@ class Phase(enum.StrEnum):
 
 
 @dataclass(frozen=True, kw_only=True)
+class Removed:
+    """What a function was when it was deleted: with it a rollback brings the function back."""
+
+    deployment: Deployment
+    """The one that had the traffic."""
+    jobs: JobLimits | None = None
+    from_file: tuple[str, ...] = ()
+    wary: tuple[str, ...] = ()
+
+
+@dataclass(frozen=True, kw_only=True)
 class FunctionState:
     """Recorded state of one function."""
 
@@ -356,6 +367,8 @@ class FunctionState:
     approved: str = ""
     """What was approved of the latest build's end, see `plan_ids.end_digest`; empty: nothing."""
     deleted_at: datetime.datetime | None = None
+    removed: Removed | None = None
+    """What a deleted function was; None: nothing of it ran, or it is not deleted."""
     handled: tuple[Handled, ...] = ()
     """Last handled events, oldest first."""
     known: tuple[Known, ...] = ()

@@ -94,7 +94,7 @@ TRANSITIONS: Final[dict[tuple[Phase, type], _Handler]] = {
     **{(phase, DriftHeal): restoration.heal_drift for phase in Phase},
     **{(phase, ImageScanned): build_results.see_scan for phase in Phase},
     **{
-        (phase, FunctionRollback): deployments.rollback if phase in _RUNS else deployments.refuse_rollback
+        (phase, FunctionRollback): deployments.rollback if phase in _RUNS else deployments.bring_back
         for phase in Phase
     },
     **{(phase, BuildComplete): build_results.succeed for phase in Phase if phase is not Phase.DELETED},

@@ -1,4 +1,4 @@
-"""Texts about functions, shared by the command line and the console: states, times, next commands."""
+"""Texts about functions, shared by the command line and the console: revisions, traffic, times."""
 
 import datetime
 from collections.abc import Iterator, Mapping, Sequence
@@ -6,33 +6,13 @@ from typing import Any, Final
 
 # Texts about a function's state, shared by the command line and the console.
 #
-# The input is a description as `function_description.describe` and the REST API return it.
+# The input is a description as `description.describe` and the REST API return it.
 
 _TYPES: Final = ("io.knative.lambda.", "network.notifi.lambda.")
 
 
 _BY_ITSELF: Final = "rollout-of-"
 """Beginning of the cause of a revision that the platform restored."""
-
-_SHORT: Final = 200
-"""Characters of a failure in a list."""
-
-
-def why(found: Mapping[str, Any]) -> str:
-    """Return why the rollout, last build or last deployment failed, or what the newest revision waits for."""
-    rollout, build = found.get("rollout") or {}, found.get("build") or {}
-    if rollout.get("failure"):
-        return str(rollout["failure"])
-    if waits := rollout.get("waits"):
-        other = f"; revision {rollout['stable']} answers" if rollout["stable"] else ""
-        return f"revision {found['revision']} is not ready yet: {waits}{other}"
-    if build.get("status") == "failed":
-        return str(build.get("message") or build.get("reason") or "")
-    if gone := found.get("given_up"):
-        reason = str(gone["failure"]).partition("\n")[0]
-        short = reason if len(reason) <= _SHORT else f"{reason[:_SHORT]}…"
-        return f"revision {gone['revision']} was given up, revision {gone['restored']} runs again: {short}"
-    return ""
 
 
 def share(rollout: Mapping[str, Any] | None) -> str:
@@ -69,15 +49,9 @@ def standing(found: Mapping[str, Any], revision: Mapping[str, Any]) -> str:
     return "was replaced" if revision["ready_at"] else "was replaced before it was ready"
 
 
-def error_line(code: str, message: str) -> str:
-    """Return the first line of a run's error."""
-    return (message or code or "It failed").strip().partition("\n")[0]
-
-
-def was_refused(run: Mapping[str, Any]) -> bool:
-    """Return whether a call never reached the handler: anybody may send what a function does not take."""
-    error = run["error"] or {}
-    return error.get("code") == "VALIDATION_ERROR" and not error.get("frames")
+def counted(count: int, noun: str) -> str:
+    """Return a number of things, such as `1 call` or `1,200 calls`."""
+    return f"{count:,} {noun}{'' if count == 1 else 's'}"
 
 
 def progress(said: Mapping[str, Any]) -> str:
@@ -116,6 +90,12 @@ def kind(event_type: str) -> str:
     for prefix in _TYPES:
         event_type = event_type.removeprefix(prefix)
     return event_type
+
+
+def call_kind(event_type: str) -> str:
+    """Return the kind of a call's event; those that only carry a call are calls."""
+    said = kind(event_type)
+    return "call" if said.startswith("invoke.") or said == "parser.start" else said
 
 
 _OTHERS: Final = {
@@ -219,6 +199,13 @@ _AWAITED: Final = {
 }
 
 
+def answer(by: str | None, result: Any, *, failed: bool = False) -> str:
+    """Return who has answered the question of a durable run, and what: `Vera said no`."""
+    if isinstance(result, bool) and not failed:
+        return f"{by or 'Somebody'} said {'yes' if result else 'no'}"
+    return f"{by or 'Somebody'} answered{' with an error' if failed else ''}"
+
+
 def awaited(step: Mapping[str, Any]) -> str:
     """Return what a durable run waits for, by one of its steps: `an answer: approval`."""
     if step["type"] == "handler":
@@ -244,9 +231,9 @@ def when(moment: str, now: datetime.datetime) -> str:
         hours = int(seconds // 3600)
         return f"{hours} hour{'' if hours == 1 else 's'} ago"
     if days == 1:
-        return f"yesterday, {then:%H:%M}"
+        return f"yesterday, {then:%H:%M} UTC"
     if days < 7:
-        return f"{then:%A}, {then:%H:%M}"
+        return f"{then:%A}, {then:%H:%M} UTC"
     return f"{then.day} {then:%B}" + ("" if then.year == now.year else f" {then.year}")
 
 
@@ -258,7 +245,7 @@ def ahead(moment: str, now: datetime.datetime) -> str:
         size, unit = (1, "s") if seconds < 120 else (60, "min") if seconds < 7200 else (3600, "hours")
         return f"in {seconds // size} {unit}"
     if (then.date() - now.date()).days < 7:
-        return f"on {then:%A}, {then:%H:%M}"
+        return f"on {then:%A}, {then:%H:%M} UTC"
     return f"on {then.day} {then:%B}" + ("" if then.year == now.year else f" {then.year}")
 
 
@@ -271,25 +258,8 @@ def age(moment: str, now: datetime.datetime) -> str:
     return f"{seconds}s"
 
 
-# Commands of kn-lambda that are suggested for a function, by the command line and the console.
-
-
-def has_log(failure: str) -> bool:
-    """Return whether a revision with this failure was started, so that its log may tell more."""
-    return "cannot be pulled" not in failure and "cannot be started" not in failure
-
-
-def next_steps(name: str, found: Mapping[str, Any]) -> Iterator[str]:
-    """Yield kn-lambda commands that are useful in the function's present state."""
-    build, parked = found.get("build") or {}, found.get("parked")
-    if parked:
-        yield f"approve {parked['plan_id']}"
-    if build.get("status") in ("failed", "running", "queued"):
-        yield f"build logs {build['build_id']}"
-    rollout = found.get("rollout") or {}
-    if rollout.get("failure"):
-        yield from [f"logs {name}"] if has_log(rollout["failure"]) else []
-    elif rollout.get("ready_at") and rollout["percent"] < 100 and not rollout["pause_seconds"]:
-        yield f"promote {name}"
-    if found.get("drift"):
-        yield f"diff {name} --drift"
+def seconds(value: float) -> str:
+    """Return a duration, such as `3 ms`."""
+    if value < 1:
+        return f"{value * 1000:.{1 if 0 < value < 0.01 else 0}f} ms"
+    return f"{value:.1f} s" if value < 100 else f"{value:.0f} s"

@@ -149,6 +149,10 @@ _THREADS: Final = 8
 _JSON: Final = "application/json"
 FRESH_SECONDS: Final = 5.0
 """How long the numbers of failed calls are used again: every list of functions shows them."""
+KEPT_SECONDS: Final = 30.0
+"""How long lists use a function's failed runs again while no further one fails: each takes three requests."""
+_SOONEST_SECONDS: Final = 0.5
+"""The same for both, if it is known that they change."""
 _LOG: Final = logging.getLogger(__name__)
 
 
@@ -178,8 +182,9 @@ class Failures:
     """Failed calls of a function in the last day."""
 
     count: int
-    last_id: str
-    """Id of the run that failed last."""
+    runs: tuple[str, ...]
+    """Ids of the DEFAULT_LIMIT runs that failed last, the latest first."""
+    has_more: bool
     last_at: datetime.datetime
 
 
@@ -190,11 +195,15 @@ class RunStore:
         self._objects = objects
         self._clock = clock
         self._threads = ThreadPoolExecutor(_THREADS, thread_name_prefix="runs")
+        self.added = 0
+        """Rises whenever this process has stored entries."""
 
     def add(self, entries: Iterable[Entry]) -> None:
         """Store entries; storing one again changes nothing."""
         objects = [(key, body) for entry in entries for key, body in _objects(entry)]
         list(self._threads.map(lambda one: self._objects.put(one[0], one[1], _JSON), objects))
+        if objects:
+            self.added += 1
 
     def keep_event(self, run_id: str, message: bytes) -> None:
         """Keep a run's event, so that it can be sent again; none that is too large."""
@@ -231,27 +240,32 @@ class RunStore:
         more = next(listed, None) is not None
         return Page(runs=runs, after=chosen[-1].key.removeprefix(_folder(query)) if more else "")
 
-    def failures(self) -> Mapping[FunctionId, Failures]:
-        """Return the failed calls of all functions in the last day."""
+    def failures(self, function: FunctionId | None = None) -> Mapping[FunctionId, Failures]:
+        """Return the failed calls in the last day, of a function or of all."""
         since = milliseconds(self._clock() - RECENT)
-        keys = self._listed(record.LATEST)
+        keys = self._listed(_folder(Query(**vars(function)) if function else Query()))
         calls = defaultdict[FunctionId, dict[str, int]](dict)
-        last: dict[FunctionId, Listed] = {}
+        last: dict[FunctionId, int] = {}
         for one in takewhile(lambda one: one.at_ms >= since, map(Listed.of, keys)):
             if one.calls < 0:
                 continue
-            last.setdefault(one.function, one)
+            last.setdefault(one.function, one.at_ms)
             # Several tries of an event are one call.
             runs = calls[one.function]
             runs[one.run_id] = runs.get(one.run_id, 1) + max(0, one.calls - 1)
         return {
-            function: Failures(
-                count=sum(calls[function].values()),
-                last_id=one.run_id,
-                last_at=datetime.datetime.fromtimestamp(one.at_ms / 1000, datetime.UTC),
+            each: Failures(
+                count=sum(runs.values()),
+                runs=tuple(islice(runs, DEFAULT_LIMIT)),
+                has_more=len(runs) > DEFAULT_LIMIT,
+                last_at=datetime.datetime.fromtimestamp(last[each] / 1000, datetime.UTC),
             )
-            for function, one in last.items()
+            for each, runs in calls.items()
         }
+
+    def find_all(self, ids: Iterable[str]) -> tuple[Run, ...]:
+        """Return the runs with these ids, as far as they are kept."""
+        return tuple(filter(None, self._threads.map(self.find, ids)))
 
     def close(self) -> None:
         """Release threads."""
@@ -297,7 +311,10 @@ class Runs:
         self._store = store
         self._readers = BoundedExecutor(what="runs are being read")
         self._failures: Mapping[FunctionId, Failures] = {}
-        self._counted_at = float("-inf")
+        self._counted = float("-inf"), 0
+        """When all were counted, and `RunStore.added` of then."""
+        self._failed: dict[Failures, tuple[float, tuple[Run, ...]]] = {}
+        """Runs that were read for lists, with the time until which they are used again."""
 
     async def list(self, query: Query) -> Page:
         """Return one page of runs, the latest first."""
@@ -321,16 +338,34 @@ class Runs:
 
         try:
             await self._readers.run(keep)
+            self._forget(entry.run_id)
         except PlatformError as error:
             extra = {"kl_run": entry.run_id, "kl_error": error.message}
             _LOG.warning("a call is not kept as a run", extra=extra)
 
-    async def failures(self) -> Mapping[FunctionId, Failures]:
-        """Return the failed calls of the last day by function, a few seconds old at most."""
-        if time.monotonic() - self._counted_at > FRESH_SECONDS:
-            self._failures = await self._readers.run(self._store.failures)
-            self._counted_at = time.monotonic()
+    async def failures(self, function: FunctionId | None = None) -> Mapping[FunctionId, Failures]:
+        """Return the failed calls of the last day: of one function, or of all, a few seconds old at most."""
+        if function:
+            return await self._readers.run(lambda: self._store.failures(function))
+        (at, added), now = self._counted, (time.monotonic(), self._store.added)
+        if now[0] - at > (FRESH_SECONDS if now[1] == added else _SOONEST_SECONDS):
+            self._failures, self._counted = await self._readers.run(self._store.failures), now
         return self._failures
+
+    async def failed(self, failures: Failures | None, *, fresh: bool = False) -> tuple[Run, ...]:
+        """Return the latest runs of these failures; unless `fresh`, as they were KEPT_SECONDS ago at most."""
+        if failures is None:
+            return ()
+        now = time.monotonic()
+        self._failed = {key: kept for key, kept in self._failed.items() if kept[0] > now}
+        if fresh or failures not in self._failed:
+            runs = await self._readers.run(lambda: self._store.find_all(failures.runs))
+            goes_on = any(run.next_try_at or run.state not in (FAILED, SUCCEEDED) for run in runs)
+            self._failed[failures] = now + (_SOONEST_SECONDS if goes_on else KEPT_SECONDS), runs
+        return self._failed[failures][1]
+
+    def _forget(self, run_id: str) -> None:
+        self._failed = {key: kept for key, kept in self._failed.items() if run_id not in key.runs}
 
     def close(self) -> None:
         """Accept no more requests."""

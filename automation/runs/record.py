@@ -18,12 +18,13 @@ import datetime
 import hashlib
 import json
 import re
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field, replace
 from typing import Any, Final, NamedTuple, Self
 
 from automation.events import model
 from automation.events.model import FunctionId
+from automation.logs import messages
 from components.manifests.broker import RETRIES, RETRY_SECONDS
 from components.naming import DURABLE_RUNS
 
@@ -74,41 +75,6 @@ def _frames(pattern: re.Pattern[str], stack: str, root: str) -> list[Frame]:
         if below and "node_modules/" not in file:
             found.append(Frame(file, int(match["line"]), (match["function"] or "").rpartition("/")[2]))
     return found
-
-
-# The fields of a function's log line as people read and search them: `order=17 shop="north gate"`.
-
-_SHOWN_APART: Final = frozenset({"timestamp", "level", "message", "stack"})
-_OF_RUNTIMES: Final = frozenset(
-    {
-        "logger",
-        "service",
-        "third_party_id",
-        "parser_id",
-        "correlation_id",
-        "invocation",
-        "cloudevent",
-        "trace_id",
-        "span_id",
-        "trace_flags",
-    }
-)
-"""What the runtimes add to each line; with other loggers, such as winston, these names are its own."""
-_PLAIN: Final = re.compile(r"[^\s\"=]+")
-
-
-def with_fields(told: Mapping[str, Any]) -> str:
-    """Return a line's message and fields; an error is left out if the line's stack has it."""
-    return " ".join((str(told["message"]), *_fields(told))).strip()
-
-
-def _fields(told: Mapping[str, Any]) -> Iterator[str]:
-    hidden = _SHOWN_APART | _OF_RUNTIMES if "parser_id" in told else _SHOWN_APART
-    for name, value in told.items():
-        if name in hidden or (name == "error" and str(value) in str(told.get("stack"))):
-            continue
-        plain = isinstance(value, str) and _PLAIN.fullmatch(value)
-        yield f"{name}={value if plain else json.dumps(value, ensure_ascii=False)}"
 
 
 ROOTS: Final = ("runs/", DURABLE_RUNS)
@@ -473,14 +439,8 @@ def _durable(history: list[Entry]) -> Run:
 
 def _line(at: int, text: str) -> Mapping[str, Any]:
     """Return a log line as JSON; the runtimes' own lines are JSON with level and message."""
-    level = ""
-    try:
-        told = json.loads(text)
-        level, text = str(told["level"]), with_fields(told)
-    except (ValueError, KeyError, TypeError):
-        pass
-    moment = datetime.datetime.fromtimestamp(at / 10**9, datetime.UTC)
-    return {"time": moment.isoformat(), "level": level, "text": text}
+    message, moment = messages.read(text), datetime.datetime.fromtimestamp(at / 10**9, datetime.UTC)
+    return {"time": moment.isoformat(), "level": message.level, "text": message.text}
 
 
 def milliseconds(moment: datetime.datetime) -> int:

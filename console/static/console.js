@@ -9,7 +9,7 @@ const ASKING = { headers: { Accept: "text/html, application/json" }, redirect: "
 const isOfProxy = (answer) =>
   answer.type === "opaqueredirect" || (answer.status < 500 && !answer.headers.has("x-correlation-id"));
 
-const time = () => new Date().toLocaleTimeString("en-GB");
+const time = () => `${new Date().toISOString().slice(11, 19)} UTC`;
 
 /** Make an element like another one, in place: focus, selection and scrolling stay where they are. */
 function morph(old, next) {

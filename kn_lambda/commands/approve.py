@@ -21,12 +21,13 @@ def approve(given: Namespace, output: Output) -> int:
             one["plan_id"],
             f"{one['third_party_id']}/{one['parser_id']}",
             ",".join(one["gates"]),
-            next(iter(one.get("summary") or ()), one["type"]),
+            one.get("parked_by"),
             age(one["parked_at"], terminal=terminal),
+            "; ".join(one.get("summary") or ()) or one["type"],
         )
         for one in found
     ]
-    text = table(("PLAN", "FUNCTION", "GATES", "CHANGES", "WAITS SINCE"), rows) if rows else ""
+    text = table(("PLAN", "FUNCTION", "GATES", "BY", "WAITS SINCE", "CHANGES"), rows) if rows else ""
     output.result(found, text, [one["plan_id"] for one in found])
     if not rows:
         output.say("no plan waits")

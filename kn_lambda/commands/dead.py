@@ -67,7 +67,9 @@ def replay(given: Namespace, output: Output) -> None:
             told = _post(service, path_of("api", "dlq", "letters", letter, "replay"), _place(given))
         else:
             # Scripts have always sent all of them.
-            given.yes = given.yes or not can_ask(given, output)
+            if not (given.yes or can_ask(given, output)):
+                output.say("nobody can be asked, so all are sent; from version 0.4.0 on this wants --yes")
+                given.yes = True
             agreed = _agreed(service, chosen, "send {} again", _MOST, given, output)
             told = _post(service, f"{_PATH}/replay", agreed)
     failed = [f"{one['id'][:12]}: {one['error']}" for one in told["failures"]]

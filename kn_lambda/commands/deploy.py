@@ -18,7 +18,7 @@ from kn_lambda.commands.runs_check import suggest_check, tell_waiting
 from kn_lambda.commands.secret import secret_of
 from kn_lambda.errors import CommandError, Exit
 from kn_lambda.function_names import named
-from kn_lambda.function_yaml import manifest_of, variables_of
+from kn_lambda.function_yaml import MANIFESTS, manifest_of, variables_of
 from kn_lambda.gitignore import OWN_FILE
 from kn_lambda.monorepo_files import beside, joined
 from kn_lambda.output import Output, shown
@@ -28,6 +28,7 @@ from kn_lambda.prompts import can_ask, confirmed
 
 AUTO: Final = "auto"
 """Takes back what a flag has set."""
+_SOURCES: Final = (".py", ".js", ".mjs", ".cjs", ".ts", ".mts", ".cts", ".go", ".sh", ".toml", "Dockerfile")
 KIND: Final = "service.update"
 """This event keeps all options that are not given. `function.deploy` would reset them."""
 
@@ -229,7 +230,7 @@ def code_of(
             for told in contents.told_beside:
                 output.say(told)
         _refuse_secrets(contents.files)
-        packed = pack(contents.files, Path(folder) / "code.tar.gz")
+        packed = pack(_code(contents.files, Path(given.folder)), Path(folder) / "code.tar.gz")
         path = path_of("functions", *name.split("/"), "code", packed.sha256)
         answer = service.ask("HEAD", path, accept=(404,))
         if answer.status == 404:
@@ -243,6 +244,16 @@ def code_of(
             stored = {key: answer.headers[f"knative-lambda-{key}"] for key in ("bucket", "key")}
         archive = {"bucket": stored["bucket"], "key": stored["key"]}
         yield {"source": {"type": "s3", "s3": archive}, **more}, contents.left_out
+
+
+def _code(files: Mapping[str, Path], folder: Path) -> Mapping[str, Path]:
+    """Return the files without function.yaml, unless one names it: a changed setting needs no build."""
+    own = {(folder / name).resolve() for name in MANIFESTS}
+    others = {name: path for name, path in files.items() if path.resolve() not in own}
+    if len(others) == len(files):
+        return files
+    texts = (path.read_bytes() for name, path in others.items() if name.endswith(_SOURCES))
+    return files if any(b"function.y" in text for text in texts) else others
 
 
 def _mind_others(found: Mapping[str, Any], given: Namespace, name: str, output: Output) -> None:

@@ -2,13 +2,16 @@
 
 import difflib
 from argparse import Namespace
-from typing import Any
+from typing import Any, Final
 
 from kn_lambda.client import Service, path_of, service_of
 from kn_lambda.errors import CommandError, Exit
 from kn_lambda.function_names import named
 from kn_lambda.output import Output, shown
 from kn_lambda.running_code import archive_of
+
+_CONFIGURATION: Final = "configuration"
+_COLOURS: Final = {"+": "green", "-": "red", "@": "dim"}
 
 
 def diff(given: Namespace, output: Output) -> None:
@@ -24,7 +27,7 @@ def diff(given: Namespace, output: Output) -> None:
     titles = [f"revision {one['revision']}" for one in (old, new)]
     lines = [
         line
-        for path in sorted({*texts[0], *texts[1]})
+        for path in sorted({*texts[0], *texts[1]}, key=lambda path: (path == _CONFIGURATION, path))
         for line in difflib.unified_diff(
             texts[0].get(path, []),
             texts[1].get(path, []),
@@ -33,9 +36,16 @@ def diff(given: Namespace, output: Output) -> None:
             lineterm="",
         )
     ]
-    output.result({"before": old, "after": new, "diff": lines}, "\n".join(map(shown, lines)))
+    output.result(
+        {"before": old, "after": new, "diff": lines}, "\n".join(_painted(line, output) for line in lines)
+    )
     if not lines:
         output.say(f"{titles[0]} and {titles[1]} are the same")
+
+
+def _painted(line: str, output: Output) -> str:
+    colour = "bold" if line.startswith(("---", "+++")) else _COLOURS.get(line[:1])
+    return output.paint(colour, shown(line), output.out) if colour else shown(line)
 
 
 def _two(wanted: list[int], found: list[dict[str, Any]], name: str) -> tuple[dict[str, Any], dict[str, Any]]:
@@ -54,9 +64,11 @@ def _text_of(service: Service, name: tuple[str, str], revision: dict[str, Any]) 
     """Return text lines by path: the code, if it is still stored, and the configuration."""
     import json
 
-    configuration = {key: revision[key] for key in ("image_uri", "handler", "configuration")}
-    texts = {"configuration": json.dumps(configuration, indent=1, ensure_ascii=False).splitlines()}
     code = archive_of(service, name, revision["revision"])
+    # Where the code is there, its image says nothing more.
+    keys = ("handler", "configuration", *(["image_uri"] if code is None else []))
+    configuration = {key: revision[key] for key in keys}
+    texts = {_CONFIGURATION: json.dumps(configuration, indent=1, ensure_ascii=False).splitlines()}
     if code is None:
         return texts
     with code as archive:

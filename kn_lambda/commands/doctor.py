@@ -9,13 +9,13 @@ from typing import Any
 
 from kn_lambda import versions
 from kn_lambda.client import Service, service_of
-from kn_lambda.commands.get import DECEIVABLE
 from kn_lambda.errors import CommandError, Exit
 from kn_lambda.output import Output, shown_lines
 from kn_lambda.proxies import Way
 from kn_lambda.restoration import all_functions, name_of, undelivered
 from kn_lambda.settings import config_file, find, warn_of_readers
 
+DECEIVABLE = "a direct call can make up the history of its runs, until it is deployed again"
 Hop = tuple[str, bool, str, str]
 """A check: subject, success, details and remedy."""
 

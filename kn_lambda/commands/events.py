@@ -8,7 +8,7 @@ from kn_lambda.client import Service, path_of, service_of
 from kn_lambda.commands.get import changed
 from kn_lambda.commands.runs import runs_of
 from kn_lambda.function_names import named
-from kn_lambda.output import Output, shown
+from kn_lambda.output import Output, shown, when
 
 
 def events(given: Namespace, output: Output) -> None:
@@ -29,7 +29,7 @@ def events(given: Namespace, output: Output) -> None:
                     seen.add((one["source"], one["id"]))
                     why = f"  ({shown(one['reason'])})" if one["reason"] else ""
                     what = f"{kind(one['type'])}  {shown(one['id'])}"
-                    text = f"{one['handled_at']}  {one['status']:<16}{what}{why}"
+                    text = f"{when(one['handled_at'], output):<20}  {one['status']:<16}{what}{why}"
                     output.line(one, text)
             if not given.follow:
                 return

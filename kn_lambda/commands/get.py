@@ -4,36 +4,25 @@ from argparse import Namespace
 from collections.abc import Mapping
 from typing import Any, Final
 
-from kn_lambda import platform_code
+from kn_lambda import conditions, platform_code
 from kn_lambda.client import Service, path_of, service_of
-from kn_lambda.commands.ls import need_text
 from kn_lambda.errors import Exit
 from kn_lambda.function_names import named
-from kn_lambda.output import Output, pairs, shown
-from kn_lambda.run_texts import RUN_CHARACTERS
+from kn_lambda.output import Output, pairs, when
 
-DECEIVABLE: Final = "a direct call can make up the history of its runs, until it is deployed again"
 _WAIT_SECONDS: Final = 30
 
 
 def get(given: Namespace, output: Output) -> int:
     """Print a function's status, and the next step."""
-    platform_code.use()
-    from automation.functions.texts import next_steps
-
     with service_of(given) as service:
         name = "/".join(named(given.name, service.settings))
         answer = service.ask("GET", _path(name))
         while True:
             found = answer.json()
-            need = _need(service, name)
-            output.result(found, _summary(name, found, need), [name])
-            if need.get("kind") == "run":
-                output.say(f"  next: kn-lambda runs show {need['id'][:RUN_CHARACTERS]}")
-            for hint in next_steps(name, found):
-                output.say(f"  next: kn-lambda {hint}")
-            if by := (found["parked"] or {}).get("parked_by"):
-                output.say(f"  {shown(by)} sent this change, so somebody else has to approve it")
+            status = conditions.status_of(found)
+            output.result(found, _summary(name, found, status, output), [name])
+            conditions.advise(conditions.commands(status["conditions"]), output)
             if not given.watch:
                 return Exit.FAILED if found["phase"] == "failed" else Exit.DONE
             answer = changed(service, _path(name), answer.headers.get("etag", ""))
@@ -55,48 +44,46 @@ def full_name(service: Service, text: str) -> str:
     return "/".join(name)
 
 
-def _need(service: Service, name: str) -> dict[str, Any]:
-    """Return why a function needs a person, as the list of functions tells; empty: it does not."""
-    page = service.get("/functions", third_party_id=name.partition("/")[0], q=name, limit=10)
-    found = {f"{one['third_party_id']}/{one['parser_id']}": one for one in page["functions"]}
-    return found.get(name, {}).get("needs") or {}
-
-
-def _summary(name: str, found: Mapping[str, Any], need: Mapping[str, Any]) -> str:
+def _summary(name: str, found: Mapping[str, Any], status: Mapping[str, Any], output: Output) -> str:
     platform_code.use()
     from automation.events.configuration import taken
-    from automation.functions.texts import share, why
+    from automation.functions import texts
+    from automation.functions.settings_texts import settings_of
 
-    build, revision = found["build"] or {}, found["revision"]
-    queue = build.get("queue") or {}
-    place = f", {queue['position']} of {queue['waiting']} in the queue" if queue else ""
+    newest, ended = next(iter(found["revisions"]), None), found.get("ended")
+    made = newest and " ".join(filter(None, texts.deed(found["revisions"], 0)))
     return pairs(
         {
             "function": name,
-            "phase": found["phase"],
-            "why": need_text(need) if need else why(found),
-            "ended": (ended := found.get("ended")) and f"{ended['at']}: {ended['why']}",
+            "phase": found["phase"] + (", but failing" if status["state"] != found["phase"] else ""),
+            "why": "\n".join(_told(one, output) for one in status["conditions"]),
+            "ended": ended and f"{when(ended['at'], output)}: {ended['why']}",
             "url": found.get("url"),
-            "revision": revision and f"{revision}, which {share(found['rollout'])}",
+            "revision": newest and f"{found['revision']}, which {texts.share(found['rollout'])}",
+            "deployed": newest and f"{made}, {when(newest['deployed_at'], output)}",
+            "change": newest and ", ".join(filter(None, [texts.change(newest), texts.commit(newest)])),
             "events": "; ".join(map(taken, found["configuration"].get("on", ()))),
-            "connections": ", ".join(found["configuration"].get("connections", ())),
-            "build": _build(found, place),
-            "HANDLER_EVENT": found["configuration"].get("env", {}).get("HANDLER_EVENT"),
-            "changed": found["desired_at"],
-            "drift": "its objects were changed by others" if found["drift"] else "",
-            "risk": DECEIVABLE if found.get("deceivable") else "",
-            "waits": found["parked"]
-            and f"{found['parked']['plan_id']} until {found['parked']['expires_at']}",
+            "settings": "\n".join(f"{label}: {text}" for label, text in settings_of(found["configuration"])),
+            "build": _build(found),
+            "changed": when(found["desired_at"], output),
         }
     )
 
 
-def _build(found: Mapping[str, Any], place: str) -> str:
+def _told(one: Mapping[str, Any], output: Output) -> str:
+    """Return a condition with all lines of its cause, and since when it holds."""
+    began = f"it began {when(one['since'], output)}" if one["since"] else ""
+    by = f", with a change by {one['by']}" if began and one["by"] and one["by"] not in one["title"] else ""
+    more = ". ".join(filter(None, [began + by, one["note"]]))
+    return "\n  ".join(filter(None, [*conditions.lines(one), more]))
+
+
+def _build(found: Mapping[str, Any]) -> str:
     """Return the latest build; if that is over and another revision runs, the build of that one."""
     build, newest = found["build"] or {}, next(iter(found["revisions"]), None)
     if build.get("status") == "succeeded" and newest:
         return f"{newest['build_id']} succeeded" if newest["build_id"] else ""
-    return f"{build['build_id']} {build['status']}{place}" if build else ""
+    return f"{build['build_id']} {build['status']}" if build else ""
 
 
 def _path(name: str) -> str:

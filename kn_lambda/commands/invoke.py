@@ -31,6 +31,8 @@ def invoke(given: Namespace, output: Output) -> int:
     told = answer.json()
     if answer.status == 202:
         output.result(told, shown(told["message"]), [name])
+        if correlation := answer.headers.get("x-correlation-id"):
+            output.say(f"  next: kn-lambda logs --correlation {shown(correlation)}")
         return Exit.DONE
     if "functionName" not in told:
         message = refusal(answer, "/functions").message

@@ -4,20 +4,29 @@ from argparse import Namespace
 from collections.abc import Iterator, Mapping
 from typing import Any, Final
 
+from kn_lambda import conditions
 from kn_lambda.client import Service, service_of
-from kn_lambda.output import Output, age, table
+from kn_lambda.output import TABLE, Output, age, shown, table
 
 _PAGE: Final = 100
+_FIRST: Final = {"failed": 0, "asks": 1}
+_ADVISED: Final = 3
+"""Commands that are named as the next ones."""
 
 
 def list_functions(given: Namespace, output: Output) -> None:
     """List functions."""
     with service_of(given) as service:
         found = list(functions(service, given, output))
+        around = _of_environment(service) if output.format == TABLE else []
+    if output.format == TABLE:  # those that need a person first
+        found.sort(
+            key=lambda one: _FIRST.get(next((each["level"] for each in _conditions(one)), ""), len(_FIRST))
+        )
     rows = [
         (
             _name(one),
-            one["phase"],
+            one.get("status", {}).get("state") or one["phase"],
             one["revision"],
             one["build_status"],
             age(one["desired_at"], terminal=output.out.isatty()),
@@ -28,6 +37,13 @@ def list_functions(given: Namespace, output: Output) -> None:
     ]
     text = table(("NAME", "PHASE", "REVISION", "BUILD", "CHANGED", "FAILED", "WHY"), rows)
     output.result(found, text if rows else "", [_name(one) for one in found])
+    for one in around:
+        output.say(
+            f"{output.paint('red' if one['level'] == 'failed' else 'yellow', '!')} {shown(one['line'])}"
+        )
+    worst = [*around, *(first[0] for one in found if (first := conditions.for_people(_conditions(one))))]
+    likely = (command for one in worst for command in conditions.commands([one])[:1])
+    conditions.advise(list(dict.fromkeys(likely))[:_ADVISED], output)
     if not rows and (given.phase or given.third_party):
         output.say("no function matches")
     elif not rows:
@@ -55,14 +71,21 @@ def functions(service: Service, given: Namespace, output: Output) -> Iterator[di
     output.say(f"the first {given.limit} are listed; --limit N lists more")
 
 
-def need_text(need: Mapping[str, Any]) -> str:
-    """Return why a function needs a person, as the service tells."""
-    return ": ".join(filter(None, (need["text"], need["detail"])))
+def _of_environment(service: Service) -> list[Mapping[str, Any]]:
+    """Return what is wrong with the environment; an earlier service does not tell."""
+    answer = service.ask("GET", "/status", accept=(404, 405))
+    return list(answer.json()["conditions"]) if answer.status == 200 else []
+
+
+def _conditions(one: Mapping[str, Any]) -> list[Mapping[str, Any]]:
+    """Return a function's conditions; an earlier service tells none."""
+    return list(one.get("status", {}).get("conditions", ()))
 
 
 def _why(one: Mapping[str, Any]) -> str:
-    """Return what needs a person, or what a deployment waits for."""
-    return need_text(one["needs"]) if one.get("needs") else str(one.get("why") or "")
+    """Return a function's worst condition, and how many others there are."""
+    first, *others = _conditions(one) or [{"line": one.get("why") or ""}]
+    return str(first["line"]) + (f" (and {len(others)} more)" if others else "")
 
 
 def _name(one: Mapping[str, Any]) -> str:

@@ -10,7 +10,7 @@ from kn_lambda.client import Service, path_of, service_of
 from kn_lambda.errors import CommandError, Exit
 from kn_lambda.event_data import data_of
 from kn_lambda.function_names import named
-from kn_lambda.log_lines import LogMessage
+from kn_lambda.log_lines import message_of, painted
 from kn_lambda.output import Output, age, shown, table
 from kn_lambda.prompts import confirmed
 from kn_lambda.run_texts import (
@@ -48,10 +48,15 @@ def list_runs(given: Namespace, output: Output) -> None:
     """List runs, the latest first: failed calls, Jobs, and those of durable functions."""
     with service_of(given) as service:
         function = named(given.name, service.settings) if given.name else ("", "")
-        found = list(_runs(service, function, given.limit, given.correlation))
+        runs = _runs(
+            service, function, max(given.limit, _SEARCHED) if given.state else given.limit, given.correlation
+        )
+        found = list(islice((one for one in runs if given.state in ("", one["state"])), given.limit))
     _print(found, output)
     if found:
         output.say(f"  next: kn-lambda runs show {found[0]['id'][:RUN_CHARACTERS]}")
+    elif given.state:
+        output.say(f"no run is {given.state}")
     else:
         whose = f" for {shown(given.correlation)}" if given.correlation else ""
         output.say(f"no call has failed{whose} in the last days, and no Job or durable function ran")
@@ -94,7 +99,7 @@ def logs(given: Namespace, output: Output) -> None:
             for kind, data, _ in service.lines(path, follow="true" if given.follow else ""):
                 if kind == "message":
                     line = json.loads(data)
-                    output.line(line, LogMessage.read(line["text"]).painted(output))
+                    output.line(line, painted(message_of(line["text"]), output))
                 if given.follow and _may_be_over(kind, data):
                     found = service.get(path_of("runs", given.run))
                     if found["state"] not in OPEN:

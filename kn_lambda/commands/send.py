@@ -39,4 +39,6 @@ def send(given: Namespace, output: Output) -> int:
         return Exit.FAILED
     if told.get("status") == "acknowledged":
         output.say("  to call a function: kn-lambda invoke NAME")
+    elif told.get("takers") and (correlation := answer.headers.get("x-correlation-id")):
+        output.say(f"  next: kn-lambda logs --correlation {shown(correlation)}")
     return Exit.WAITS if told.get("status") == "parked" else Exit.DONE

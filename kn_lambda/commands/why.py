@@ -15,11 +15,16 @@ def why(given: Namespace, output: Output) -> None:
     said, _, revision = given.name.partition("@")
     with service_of(given) as service:
         name = named(said, service.settings)
-        number = revision or service.get(path_of("functions", *name))["revision"]
+        function = service.get(path_of("functions", *name))
+        number = revision or function["revision"]
         if not number:
             raise CommandError(f"{'/'.join(name)} has no revision yet", Exit.UNKNOWN, f"get {'/'.join(name)}")
         found = service.get(path_of("functions", *name, "revisions", number, "provenance"))
-    output.result(found, pairs(dict(_flat("", found))))
+    own: dict[str, Any] = next(
+        (one for one in function["revisions"] if str(one["revision"]) == str(number)), {}
+    )
+    people = {key: own.get(key) for key in ("by", "approved_by", "reason", "commit")}
+    output.result(found, pairs(dict(_flat("", {**people, **found}))))
 
 
 def _flat(prefix: str, value: Any) -> Iterator[tuple[str, Any]]:

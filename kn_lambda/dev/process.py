@@ -20,7 +20,7 @@ from kn_lambda.dev.packages import installed, own_python, refuse_uninstalled
 from kn_lambda.errors import CommandError, Exit
 from kn_lambda.function_yaml import manifest_of, variables_of
 from kn_lambda.gitignore import MODULES, repository_of
-from kn_lambda.log_lines import LogMessage
+from kn_lambda.log_lines import message_of, painted
 from kn_lambda.monorepo_files import beside, joined
 from kn_lambda.output import Output
 from kn_lambda.project_files import contents_of, files_of
@@ -230,6 +230,6 @@ def _tell(process: "subprocess.Popen[bytes]", output: Output, link: str, folder:
     assert process.stdout is not None
     with process.stdout as said:
         for raw in said:
-            line = LogMessage.read(raw.decode(errors="replace").rstrip("\n").replace(link, folder))
-            if not line.routine:
-                output.say(line.painted(output))
+            line = message_of(raw.decode(errors="replace").rstrip("\n").replace(link, folder))
+            if not line.is_routine:
+                output.say(painted(line, output))

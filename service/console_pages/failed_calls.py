@@ -12,10 +12,9 @@ from starlette.responses import Response
 from automation.app import Automation
 from automation.errors import PlatformError
 from automation.events.model import FunctionId
+from automation.functions.failures import grouped, message_of
 from automation.runs.list import MAX_LIMIT, Query
 from automation.runs.record import CALL, FAILED, Run, milliseconds
-from console.error_groups import grouped
-from console.run_texts import message_of
 from service.console_pages.function import FUNCTION_PATH
 from service.console_pages.responses import Console
 from service.errors import StateConflict

@@ -7,7 +7,7 @@ from typing import Any, Final
 from automation.app import Automation
 from automation.errors import PlatformError
 from automation.events.model import FunctionId
-from console.run_texts import frame_of
+from automation.functions.failures import frame_of
 from service.console_pages.code import Texts
 
 Line = tuple[int, str, bool]
@@ -23,23 +23,29 @@ _lines: dict[tuple[object, ...], Sequence[Line]] = {}
 
 async def failed_lines(automation: Automation, run: Mapping[str, Any]) -> Sequence[Line]:
     """Return the code around the place where a run failed; empty if it is not known. Raises nothing."""
-    if frame := frame_of(run):
-        return await _lines_of(automation, run, (frame["file"], frame["line"]), lambda texts: frame)
-    return ()
+    frame = frame_of(run)
+    return await lines_at(automation, run, {**frame, "revision": run["revision"]}) if frame else ()
+
+
+async def lines_at(automation: Automation, of: Mapping[str, Any], place: Mapping[str, Any]) -> Sequence[Line]:
+    """Return the code around a revision's `file` and `line`, likewise; `of` has the function's ids."""
+    what = place["file"], place["line"]
+    return await _lines_of(automation, of, place["revision"], what, lambda texts: place)
 
 
 async def named_lines(automation: Automation, run: Mapping[str, Any], name: str) -> Sequence[Line]:
     """Return the code around the only place that has a step's name in quotes, as `failed_lines` does."""
-    return await _lines_of(automation, run, (name,), lambda texts: place_named(texts, name))
+    return await _lines_of(automation, run, run["revision"], (name,), lambda texts: place_named(texts, name))
 
 
 async def _lines_of(
     automation: Automation,
-    run: Mapping[str, Any],
+    of: Mapping[str, Any],
+    revision: int | None,
     what: tuple[object, ...],
     find: Callable[[Mapping[str, str]], Mapping[str, Any] | None],
 ) -> Sequence[Line]:
-    function, revision = FunctionId(run["third_party_id"], run["parser_id"]), run["revision"]
+    function = FunctionId(of["third_party_id"], of["parser_id"])
     if not revision:
         return ()
     key = function, revision, *what

@@ -13,18 +13,16 @@ from starlette.responses import Response
 from automation.app import Automation
 from automation.calls.statistics import History
 from automation.calls.subscribers import Way
-from automation.durable.runs import awaited_answer
 from automation.errors import PlatformError
 from automation.events.model import FunctionId
 from automation.functions import texts
+from automation.functions.failures import grouped
+from automation.functions.settings_texts import settings_of
 from automation.runs.record import DURABLE, JOB
-from console.attention import of_function, of_question
-from console.error_groups import grouped, urgent
-from console.function_settings import settings_of
 from console.graphs import Calls, count, pins_of
-from console.times import seconds
-from service.console_pages.failed_code import failed_lines
+from service.console_pages.failed_code import lines_at
 from service.console_pages.function_log import RecentLines
+from service.console_pages.functions import day_of
 from service.console_pages.responses import Console, redirect_to
 from service.console_pages.runs import SHOWN, runs_of
 from service.rest.authorization import Endpoint
@@ -34,6 +32,7 @@ from service.rest.parameters import function_of
 FUNCTION_PATH: Final = "/console/functions/{third_party_id}/{parser_id}"
 
 MAX_LOG_TEXT: Final = 200
+_HOUR: Final = datetime.timedelta(hours=1)
 
 COUNTED: Final = 20
 """Neighbours whose calls are counted; others have no figure."""
@@ -47,19 +46,14 @@ def endpoints(console: Console) -> list[Endpoint]:
     async def function(request: Request) -> Response:
         asked, text = function_of(request), request.query_params.get("log", "").strip()[:MAX_LOG_TEXT]
         found = await described(asked, automation.describe)
-        calls, chain, log, (runs, instead) = await asyncio.gather(
+        status, calls, chain, log, (runs, instead) = await asyncio.gather(
+            automation.status(found),
             drawn(automation, asked, found),
             chain_of(automation, asked),
             logs.of(asked, text),
             runs_of(automation, asked),
         )
-        failures = grouped(runs)
-        now = datetime.datetime.now(datetime.UTC)
-        attention = of_function(str(asked), found, urgent(failures, found, now), calls.of_newest)
-        asking = [(one, question) for one in runs if (question := awaited_answer(one))]
-        if asking and not attention:
-            attention = of_question(*asking[-1])
-        lines = await failed_lines(automation, attention.run) if attention and attention.run else ()
+        place = status.conditions[0].place if status.conditions else None
         return console.page(
             request,
             "function",
@@ -67,17 +61,16 @@ def endpoints(console: Console) -> list[Endpoint]:
             found=found,
             others=_others(found["revisions"]),
             looked="looked" in request.query_params,
-            next_steps=list(texts.next_steps(str(asked), found)),
             calls=calls,
             chain=chain,
             log=log,
             log_text=text,
-            failures=failures,
+            failures=grouped(runs),
             jobs=[run for run in runs if run["kind"] == JOB][:SHOWN],
             durable=[run for run in runs if run["kind"] == DURABLE][:SHOWN],
             failures_instead=instead,
-            attention=attention,
-            lines=lines,
+            conditions=status.conditions,
+            lines=await lines_at(automation, found, place) if place else (),
             settings=list(settings_of(found["configuration"])),
         )
 
@@ -140,8 +133,6 @@ class Drawn:
     figures: Mapping[str, str] | None = None
     errors: int = 0
     """Failed calls."""
-    of_newest: int = 0
-    """Calls since the newest revision was deployed; 0: not known."""
     instead: str = ""
     """The reason why there is no chart."""
     quiet: bool = False
@@ -155,7 +146,10 @@ async def drawn(automation: Automation, function: FunctionId, found: Mapping[str
     except PlatformError as error:
         return Drawn(instead=f"Not known: {error.message}")
     if not any((*history.calls, *history.instances)):
-        return Drawn(instead="None in the last hour.", quiet=True)
+        day, hour_ago = await day_of(automation), datetime.datetime.now(datetime.UTC) - _HOUR
+        began = day.since if day and day.since and day.since > hour_ago else None
+        told = f"None since {began:%H:%M} UTC, when counting began." if began else "None in the last hour."
+        return Drawn(instead=told, quiet=True)
     return _drawn(history, found)
 
 
@@ -167,19 +161,11 @@ def _drawn(history: History, found: Mapping[str, Any]) -> Drawn:
     figures = {
         "Calls": count(_sum(history.calls)),
         "Failed": count(errors),
-        **({"95 % answered within": seconds(max(slow))} if slow else {}),
+        **({"95 % answered within": "about " + texts.seconds(max(slow))} if slow else {}),
         "Instances now": count(history.instances[-1]) if history.instances else "0",
     }
-    newest = 0
-    if pins and found["rollout"] is None:
-        minutes = len(history.calls)
-        newest = int(_sum(history.calls[int(minutes * pins[0].at / 100) :]))
-    return Drawn(
-        chart=Calls(calls=history.calls, errors=history.errors, pins=pins),
-        figures=figures,
-        errors=errors,
-        of_newest=newest,
-    )
+    chart = Calls.of(history.calls, history.errors, pins)
+    return Drawn(chart=chart, figures=figures, errors=errors)
 
 
 def _sum(values: Any) -> float:

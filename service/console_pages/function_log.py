@@ -9,9 +9,10 @@ from typing import Final
 from automation.app import Automation
 from automation.errors import DependencyUnavailable, PlatformError
 from automation.events.model import FunctionId
+from automation.logs import messages
 from automation.logs.lines import SECOND, PodLine
 from automation.logs.queries import Query
-from console.log_lines import LogLine
+from automation.runs.record import run_id
 from service.console_pages.shared_queries import Shared
 
 SHOWN: Final = 100
@@ -23,6 +24,21 @@ _FUNCTIONS: Final = 32
 _LATE: Final = 2 * SECOND
 """How much later a line may come than others of its time: pods are on several machines."""
 _PATIENCE_SECONDS: Final = 3.0
+
+
+@dataclass(frozen=True, kw_only=True)
+class LogLine:
+    """A line as pages show it."""
+
+    at: str
+    """Time of day in UTC."""
+    revision: int | None = None
+    text: str
+    failed: bool = False
+    run: str = ""
+    """Id of the run of the call that failed."""
+    routine: bool = False
+    function: str = ""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -50,14 +66,12 @@ class RecentLines:
         except PlatformError as error:
             return Shown(instead=f"Not known: {error.message}")
         lines = [(line_of(function, one), one.text) for one in reversed(found)]
-        lines = [(line, raw) for line, raw in lines if not line.routine]
         fitting = [line for line, raw in lines if text.casefold() in f"{line.text}\n{raw}".casefold()]
         if fitting:
             return Shown(lines=fitting[:SHOWN], unread=unread)
         if lines:
             return Shown(instead=f"None of its last {len(lines)} lines has this text.", unread=unread)
-        nothing = "The function's code has logged nothing yet." if found else "It is empty."
-        return Shown(instead="" if unread else nothing, unread=unread)
+        return Shown(instead="" if unread else "It is empty.", unread=unread)
 
     async def _read(self, function: FunctionId) -> tuple[list[PodLine], str]:
         """Return the last lines in their order, and which are missing.
@@ -88,4 +102,13 @@ class RecentLines:
 def line_of(function: FunctionId, line: PodLine) -> LogLine:
     """Return a line of a pod's log as pages show it."""
     at = datetime.datetime.fromtimestamp(line.at / SECOND, datetime.UTC)
-    return LogLine.of(function, f"{at:%H:%M:%S}", line.text, line.revision)
+    said = messages.read(line.text)
+    return LogLine(
+        at=f"{at:%H:%M:%S}",
+        revision=line.revision,
+        text=said.text,
+        failed=said.is_error,
+        run=run_id(function, *said.failed_event) if said.failed_event else "",
+        routine=said.is_routine,
+        function=str(function),
+    )

@@ -13,8 +13,8 @@ from automation.app import Automation
 from automation.calls.statistics import Day, Hours
 from automation.errors import PlatformError
 from automation.function_stacks.function_list import Query
+from automation.functions.status import Level
 from components import naming
-from console import attention
 from service.console_pages.responses import Console, filled, page_after
 from service.console_pages.shared_queries import Shared
 from service.rest import functions
@@ -25,8 +25,6 @@ SHOWN: Final = 100
 """Functions on a page besides those that need a person."""
 LISTED: Final = 5000
 """Functions that are looked through."""
-FAILING: Final = 50
-"""Functions whose last failed call is looked up."""
 _AFTER: Final = "after"
 
 
@@ -35,7 +33,20 @@ class Row:
     """A function in the list, from its summary."""
 
     summary: Mapping[str, Any]
-    why: attention.Row | None
+
+    @property
+    def why(self) -> Mapping[str, Any] | None:
+        """Its worst condition, if that needs a person."""
+        first = next(iter(self.summary["status"]["conditions"]), None)
+        return first if first and first["level"] != Level.WAITS else None
+
+    @property
+    def address(self) -> str:
+        """The page that tells more of that."""
+        pages = (one["page"] for one in (self.why or {}).get("remedies", ()))
+        return "/console/" + next(
+            (one for one in pages if one and not one.endswith("/code")), f"functions/{self.name}"
+        )
 
     @property
     def name(self) -> str:
@@ -44,13 +55,8 @@ class Row:
 
     def has(self, text: str) -> bool:
         """Return whether a text is in its name, its last change or its error, or is the name of a person."""
-        deployed, why = self.summary["deployed"] or {}, self.why
-        texts = (
-            self.name,
-            deployed.get("by"),
-            deployed.get("change"),
-            *((why.text, why.link) if why else ()),
-        )
+        deployed, conditions = self.summary["deployed"] or {}, self.summary["status"]["conditions"]
+        texts = self.name, deployed.get("by"), deployed.get("change"), *(one["line"] for one in conditions)
         return any(text.casefold() in each.casefold() for each in texts if each)
 
 
@@ -85,15 +91,16 @@ class Listed:
         limit: int,
     ) -> Self:
         """Return what fits to a text."""
-        rows = [Row(one, attention.of_row(one)) for one in summaries]
-        rows = sorted((row for row in rows if row.has(text)), key=lambda row: row.name)
+        rows = sorted((row for row in map(Row, summaries) if row.has(text)), key=lambda row: row.name)
         gone = [row for row in rows if row.summary["phase"] == "deleted"]
         wrong = [row for row in rows if row.why]
         fine = [row for row in rows if not row.why and row not in gone]
         following = [row for row in fine if row.name > after]
         page = following[:limit]
         return cls(
-            wrong=sorted(wrong, key=lambda row: bool(row.why and row.why.asks)) if not after else (),
+            wrong=sorted(wrong, key=lambda row: bool(row.why and row.why["level"] == Level.ASKS))
+            if not after
+            else (),
             fine=page,
             others=len(fine),
             after=page[-1].name if len(following) > limit else "",
@@ -121,8 +128,10 @@ def endpoints(console: Console) -> list[Endpoint]:
         given = dict(filled(request.query_params))
         after = given.pop(_AFTER, "")
         asked = functions.query_of(QueryParams(given))
-        summaries, day = await asyncio.gather(
-            lists.get(replace(asked, text="", after="", limit=LISTED)), day_of(automation)
+        summaries, day, conditions = await asyncio.gather(
+            lists.get(replace(asked, text="", after="", limit=LISTED)),
+            day_of(automation),
+            console.conditions(),
         )
         found = Listed.of(
             summaries,
@@ -134,6 +143,7 @@ def endpoints(console: Console) -> list[Endpoint]:
             request,
             "functions",
             found=found,
+            conditions=conditions,
             day=day,
             hours_of=hours_of,
             asked=asked,

@@ -8,6 +8,7 @@ from starlette.responses import Response
 from automation.errors import PlatformError
 from automation.functions.build_queue import BuildQueue
 from service import VERSION
+from service.console_pages.functions import day_of
 from service.console_pages.responses import Console
 from service.rest.authorization import Endpoint
 
@@ -24,11 +25,13 @@ def endpoints(console: Console) -> list[Endpoint]:
             "platform",
             place="platform",
             dependencies=await console.health.recent_states(),
+            conditions=await console.conditions(),
             draining=console.health.draining,
             since=console.health.since.isoformat(),
             version=VERSION,
             stats=console.automation.stats,
             outcomes=console.metrics.outcomes(),
+            day=await day_of(console.automation),
             line=line,
             line_problem=problem,
         )

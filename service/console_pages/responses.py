@@ -1,7 +1,7 @@
 """Answers of all pages: error pages, the form to sign in, redirects, and links within lists."""
 
 import urllib.parse
-from collections.abc import Awaitable, Callable, Mapping
+from collections.abc import Awaitable, Callable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, Final
 
@@ -11,6 +11,7 @@ from starlette.responses import HTMLResponse, RedirectResponse, Response
 
 from automation.app import Automation
 from automation.errors import PlatformError
+from automation.functions.status import Condition
 from console.rendering import render
 from service.errors import NotIdentified, Unauthorized, error_headers
 from service.event_handler import CloudEventHandler
@@ -101,6 +102,8 @@ class Console:
     read: ReadBody
     environment: str
     health: Health
+    conditions: Callable[[], Awaitable[Sequence[Condition]]]
+    """Returns what is wrong with the environment."""
     metrics: Metrics
     sign_out: str = ""
     """URL at which users of an identity provider sign out; empty: none."""

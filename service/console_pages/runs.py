@@ -12,21 +12,20 @@ from automation.app import Automation
 from automation.durable.runs import awaited_answer
 from automation.errors import PlatformError
 from automation.events.model import FunctionId
+from automation.functions.failures import grouped, message_of, place_of
 from automation.logs.lines import SECOND
+from automation.logs.messages import QUIET
 from automation.runs.list import Query
-from automation.runs.record import ANSWERED, DURABLE, FAILED, RUNNING, WAITING, Run
-from console.error_groups import grouped
-from console.log_lines import QUIET, LogLine
+from automation.runs.record import ANSWERED, DURABLE, FAILED, JOB, RUNNING, WAITING, Run
 from console.run_steps import Times, tree
-from console.run_texts import message_of, place_of
 from service.console_pages.failed_code import failed_lines, named_lines
-from service.console_pages.function_log import line_of
+from service.console_pages.function_log import LogLine, line_of
 from service.console_pages.responses import Console, page_after, redirect_to
 from service.errors import NotFound, error_headers
 from service.rest import durable_runs, run_events
 from service.rest.authorization import Endpoint
 from service.rest.parameters import function_of
-from service.rest.runs import data_of, progress_of, send_again, stop, the_run
+from service.rest.runs import latest_lines, send_again, stop, the_run, whole
 
 LIST_PATH: Final = "/console/functions/{third_party_id}/{parser_id}/runs"
 RUN_PATH: Final = "/console/runs/{run_id}"
@@ -35,6 +34,7 @@ LISTED: Final = 30
 """Runs on one page."""
 SHOWN: Final = 5
 """Runs of a kind on a function's page."""
+_JOB_LINES: Final = 20
 _FRESH: Final = datetime.timedelta(minutes=2)
 _BEFORE: Final = datetime.timedelta(minutes=10)
 _AFTER: Final = datetime.timedelta(hours=1)
@@ -56,7 +56,7 @@ def endpoints(console: Console) -> list[Endpoint]:
             request,
             "runs",
             name=str(function),
-            runs=await durable_runs.listed(automation, page.runs),
+            runs=await automation.observations.runs(page.runs),
             first=after and address,
             following=page.after and page_after(address, {}, page.after),
         )
@@ -65,7 +65,7 @@ def endpoints(console: Console) -> list[Endpoint]:
         return await page(request, await the_run(automation, request))
 
     async def page(request: Request, found: Run, status: int = 200, problem: str = "") -> Response:
-        run = found.as_json(whole=True)
+        run = await whole(automation, found)
         described = await automation.describe(found.function) or {"revisions": [], "revision": None}
         numbers = [one["revision"] for one in described["revisions"]]
         is_durable = found.kind == DURABLE
@@ -90,24 +90,21 @@ def endpoints(console: Console) -> list[Endpoint]:
             found.state in (WAITING, RUNNING)
             or datetime.datetime.now(datetime.UTC) - found.history[-1].at < _FRESH
         )
-        data = await data_of(automation, found)
+        data = run["data"]
         if reads := not fresh or "data" in request.query_params:
             data = data or await run_events.data_of(console.letters, request, found)
         return {
             "run": run,
             "message": message_of(run),
             "reads": reads,
-            "progress": await progress_of(automation, found),
-            "obstacle": await automation.obstacle(found),
             "data": data,
             "where": place_of(run),
             "same": next((one for one in grouped(runs) if one.kind == own.kind), own),
             "lines": await failed_lines(automation, run),
-            "log": list(map(_line, run["lines"])),
+            "log": list(map(_line, run["lines"])) or await _job_lines(automation, found),
         }
 
     async def _of_durable(found: Run, run: dict[str, Any]) -> dict[str, Any]:
-        run |= await durable_runs.details(automation, found)
         runs, _ = await runs_of(automation, found.function)
         asked = awaited_answer(run)
         failed = [one for one in run["steps"] if one["state"] == FAILED and one["parent"] is None]
@@ -151,7 +148,9 @@ def endpoints(console: Console) -> list[Endpoint]:
         text = said.get("result", "").strip()
         error = text if "is_error" in said else None
         try:
-            await durable_runs.answer_step(automation, found, said.get("step", ""), _value(text), error)
+            await durable_runs.answer_step(
+                automation, found, said.get("step", ""), _value(text), error, request.state.holder.name
+            )
         except PlatformError as problem:
             return await refused(request, found, problem, "It was not answered")
         return redirect_to(f"/console/runs/{found.id}")
@@ -191,6 +190,12 @@ def _line(line: dict[str, Any]) -> LogLine:
     return LogLine(at=line["time"][11:19], text=line["text"], failed=line["level"] not in QUIET)
 
 
+async def _job_lines(automation: Automation, run: Run) -> list[LogLine]:
+    """Return the last lines of a Job's log; none for other runs."""
+    lines = await latest_lines(automation, run) if run.kind == JOB else []
+    return [line_of(run.function, line) for line in lines[-_JOB_LINES:]]
+
+
 async def runs_of(automation: Automation, function: FunctionId) -> tuple[list[dict[str, Any]], str]:
     """Return a function's runs, the latest first, or the reason why they are not known. Raises nothing."""
     query = Query(third_party_id=function.third_party_id, parser_id=function.parser_id)
@@ -198,4 +203,4 @@ async def runs_of(automation: Automation, function: FunctionId) -> tuple[list[di
         page = await automation.runs.list(query)
     except PlatformError as error:
         return [], f"Not known: {error.message}"
-    return await durable_runs.listed(automation, page.runs, SHOWN), ""
+    return await automation.observations.runs(page.runs, SHOWN), ""

@@ -9,7 +9,6 @@ from collections.abc import Callable
 from automation.app import Automation
 from service.event_handler import CloudEventHandler
 from service.rest import (
-    broker,
     build_logs,
     builds,
     code,
@@ -48,7 +47,6 @@ def endpoints(
         *code.endpoints(automation, piece_seconds),
         *plans.endpoints(automation, cloud_events),
         *functions.endpoints(automation, draining),
-        *broker.endpoints(automation),
         *event_queue.endpoints(automation, draining),
         *builds.endpoints(automation, cloud_events, source),
         *build_logs.endpoints(automation, draining),

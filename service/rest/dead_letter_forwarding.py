@@ -64,11 +64,7 @@ class DeadLetters:
         self, request: Request, method: str, target: str, headers: Mapping[str, str], body: bytes
     ) -> DeadLetterResponse:
         """Send a request to the dead letter service; `target` is path and query. Raises PlatformError."""
-        client = self._client
-        if client is None:
-            raise NotFound(
-                "there are no dead letters here; set DEAD_LETTERS_URL to the URL of the dead letter service"
-            )
+        client = self._required()
         asked = {
             **headers,
             CORRELATION_HEADER: request.state.context.correlation_id,
@@ -78,6 +74,18 @@ class DeadLetters:
         if method == "GET" and answer.status == 200 and target.startswith(_LETTER):
             return replace(answer, body=self._explained(answer.body))
         return answer
+
+    async def probe(self, path: str) -> bytes:
+        """Return what the dead letter service tells everybody at a path. Raises PlatformError."""
+        client = self._required()
+        return (await self._readers.run(lambda: client.ask("GET", path, {}, b""))).body
+
+    def _required(self) -> DeadLetterClient:
+        if self._client is None:
+            raise NotFound(
+                "there are no dead letters here; set DEAD_LETTERS_URL to the URL of the dead letter service"
+            )
+        return self._client
 
     def _explained(self, body: bytes) -> bytes:
         """Return a letter with the reason if its function's process ended over its last delivery.

@@ -1,7 +1,7 @@
 """What only runs of durable functions have: steps, answers that they wait for, a new run from a step on."""
 
 import json
-from collections.abc import Awaitable, Mapping, Sequence
+from collections.abc import Awaitable, Mapping
 from typing import Any, Final, TypeVar
 
 from starlette.requests import Request
@@ -9,7 +9,6 @@ from starlette.requests import Request
 from automation.app import Automation
 from automation.durable.operations import Refused
 from automation.errors import InvalidEvent
-from automation.runs.list import MAX_LIMIT
 from automation.runs.record import DURABLE, RUNNING, Run
 from service.errors import StateConflict
 from service.request_body import read_object
@@ -23,13 +22,6 @@ _ENDS: Final = ("state", "ended_at", "duration_ms", "result", "error")
 """What the record of a run's end has, too, and more of it: the place in the code."""
 
 _T = TypeVar("_T")
-
-
-async def listed(automation: Automation, runs: Sequence[Run], most: int = MAX_LIMIT) -> list[dict[str, Any]]:
-    """Return runs as JSON; `most` of those of durable functions with what they wait for, the latest ones."""
-    begun = [run.id for run in runs if run.kind == DURABLE and run.state == RUNNING][:most]
-    standings = await automation.durable_runs.standings(begun) if begun else {}
-    return [{**run.as_json(), **standings.get(run.id, {})} for run in runs]
 
 
 async def details(automation: Automation, run: Run) -> Mapping[str, Any]:
@@ -49,17 +41,19 @@ async def answer(automation: Automation, request: Request, run: Run) -> dict[str
     step, error = said.get("step") or "", said.get("error")
     if not (isinstance(step, str) and isinstance(error or "", str)):
         raise InvalidEvent("body: `step` and `error` are texts")
-    await answer_step(automation, run, step, said.get("result"), error)
+    await answer_step(automation, run, step, said.get("result"), error, request.state.holder.name)
     return {"run_id": run.id, "status": "answered", "message": "the run goes on"}
 
 
-async def answer_step(automation: Automation, run: Run, step: str, result: Any, error: str | None) -> None:
+async def answer_step(
+    automation: Automation, run: Run, step: str, result: Any, error: str | None, by: str
+) -> None:
     """Answer a callback with a result, or with an error unless that is None. Raises StateConflict."""
     if run.kind != DURABLE:
         raise StateConflict("this run waits for no answer: its function is not durable")
     payload = json.dumps(result, ensure_ascii=False) if error is None else None
     told = None if error is None else {"ErrorMessage": error}
-    await _allowed(automation.durable_runs.answer_step(run.id, step, payload, told))
+    await _allowed(automation.durable_runs.answer_step(run.id, step, payload, told, by))
 
 
 async def stop(automation: Automation, run: Run, by: str) -> None:

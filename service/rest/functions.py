@@ -69,12 +69,16 @@ def endpoints(automation: Automation, draining: Callable[[], bool]) -> list[Endp
         tags = request.headers.get("if-none-match", "").split(",")
         known = {tag.strip().removeprefix("W/") for tag in tags}
         found = await waiting.changed(function_of(request), known, seconds)
-        if found.headers["etag"] in known:
-            return Response(status_code=304, headers={"etag": found.headers["etag"]})
-        return found
+        if _etag(found) in known:
+            return Response(status_code=304, headers={"etag": _etag(found)})
+        return await shown(found)
 
     async def drift(request: Request) -> Response:
-        return await _shown(function_of(request), automation.check_drift)
+        return await shown(await described(function_of(request), automation.check_drift))
+
+    async def shown(found: Mapping[str, Any]) -> Response:
+        status = await automation.status(found)
+        return JSONResponse({**found, "status": status.as_json()}, headers={"etag": _etag(found)})
 
     return [
         Endpoint("GET", LIST_PATH, functions),
@@ -103,18 +107,18 @@ class Waiting:
         self._draining = draining
         self._readers = 0
 
-    async def changed(self, function: FunctionId, known: Container[str], seconds: float) -> Response:
+    async def changed(self, function: FunctionId, known: Container[str], seconds: float) -> Mapping[str, Any]:
         """Return a function once its ETag is not in `known`, or after so many seconds. Raises NotFound."""
         deadline = time.monotonic() + seconds
         self._readers += 1
         try:
-            found = await _shown(function, self._describe)
-            while found.headers["etag"] in known and not self._draining():
+            found = await described(function, self._describe)
+            while _etag(found) in known and not self._draining():
                 left = deadline - time.monotonic()
                 if left <= 0:
                     break
                 await asyncio.sleep(min(left, max(PAUSE_SECONDS, self._readers / MAX_READS)))
-                found = await _shown(function, self._describe)
+                found = await described(function, self._describe)
             return found
         finally:
             self._readers -= 1
@@ -128,13 +132,7 @@ async def described(function: FunctionId, describe: Describe) -> Mapping[str, An
     return found
 
 
-async def _shown(function: FunctionId, describe: Describe) -> Response:
-    """Return the response with a function and its ETag. Raises NotFound."""
-    found = dict(await described(function, describe))
-    # Replicas may learn at different times, or not at all, that a process ended.
-    ended = found.pop("ended", None)
-    answer = JSONResponse(found)
-    etag = f'"{hashlib.sha256(answer.body).hexdigest()[:32]}"'
-    answer = JSONResponse({**found, "ended": ended}) if ended else answer
-    answer.headers["etag"] = etag
-    return answer
+def _etag(found: Mapping[str, Any]) -> str:
+    """Return a function's ETag. Replicas may learn at different times, or never, that a process ended."""
+    body = JSONResponse({name: value for name, value in found.items() if name != "ended"}).body
+    return f'"{hashlib.sha256(body).hexdigest()[:32]}"'

@@ -1,5 +1,6 @@
 """Endpoints for runs: failed calls, with what is known of them, and a way to send their events again."""
 
+import contextlib
 import datetime
 import json
 import re
@@ -66,20 +67,17 @@ def endpoints(
 
     async def runs(request: Request) -> Response:
         page = await automation.runs.list(query_of(request.query_params))
-        found = await durable_runs.listed(automation, page.runs)
+        found = await automation.observations.runs(page.runs)
         return JSONResponse({"runs": found, "count": len(found), "continue": page.after or None})
 
     async def run(request: Request) -> Response:
         found = await the_run(automation, request)
+        told = await whole(automation, found)
         if found.kind == DURABLE:
-            more = await durable_runs.details(automation, found)
-        else:
-            more = {
-                "data": await data_of(automation, found) or await run_events.data_of(letters, request, found),
-                "progress": await progress_of(automation, found),
-                "obstacle": await automation.obstacle(found) or None,
-            }
-        return JSONResponse({**found.as_json(whole=True), **more})
+            return JSONResponse(told)
+        return JSONResponse(
+            {**told, "data": told["data"] or await run_events.data_of(letters, request, found)}
+        )
 
     async def retry(request: Request) -> Response:
         found = await the_run(automation, request)
@@ -124,6 +122,15 @@ async def the_run(automation: Automation, request: Request) -> Run:
     return found
 
 
+async def whole(automation: Automation, run: Run) -> dict[str, Any]:
+    """Return all that is known of a run as JSON, but for data that only its dead letter has."""
+    if run.kind == DURABLE:
+        return {**run.as_json(whole=True), **await durable_runs.details(automation, run)}
+    (listed,) = await automation.observations.runs([run])
+    more = {"data": await data_of(automation, run), "progress": await progress_of(automation, run)}
+    return {"obstacle": None, **listed, **run.as_json(whole=True), "state": listed["state"], **more}
+
+
 async def data_of(automation: Automation, run: Run) -> Any:
     """Return what the handler got, as JSON; None if the event is not kept."""
     message = await automation.runs.event(run.id) if run.has_event else None
@@ -134,22 +141,19 @@ async def progress_of(automation: Automation, run: Run) -> dict[str, Any] | None
     """Return how far a run as a Job is, if its handler logs that; None for other runs."""
     if run.kind != JOB or run.state != RUNNING:
         return None
-    try:
-        return progress(await _latest_lines(automation, run))
-    except PlatformError:  # its node may be silent
-        return None
+    return progress(await latest_lines(automation, run))
 
 
-async def _latest_lines(automation: Automation, run: Run) -> list[PodLine]:
-    log = automation.function_logs.open(run.function, replace(log_query(run), tail=_LINES))
+async def latest_lines(automation: Automation, run: Run) -> list[PodLine]:
+    """Return the last lines of a run's log, as far as they can be read: its node may be silent."""
     lines = list[PodLine]()
-    try:
-        while part := await log.read(_PATIENCE_SECONDS):
-            lines += part.lines
-            if part.ended:
-                break
-    finally:
-        log.close()
+    with contextlib.suppress(PlatformError):
+        query = replace(log_query(run), tail=_LINES)
+        with contextlib.closing(automation.function_logs.open(run.function, query)) as log:
+            while part := await log.read(_PATIENCE_SECONDS):
+                lines += part.lines
+                if part.ended:
+                    break
     return lines
 
 

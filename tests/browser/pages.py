@@ -1,17 +1,14 @@
 """Pages of the console in Debian's chromium."""
 
-import asyncio
-import contextlib
 import os
 import shutil
 from pathlib import Path
 
 import axe_playwright_python
 import pytest
-import uvicorn
 
 from tests.service.console_world import populated
-from tests.service.rest_world import TOKEN
+from tests.service.rest_world import TOKEN, serving
 
 CHROMIUM = shutil.which("chromium")
 AXE = (Path(axe_playwright_python.__file__).parent / "axe.min.js").read_text()
@@ -19,29 +16,6 @@ MARKS = [
     pytest.mark.browser,
     pytest.mark.skipif(CHROMIUM is None, reason="needs a browser: apt-get install chromium"),
 ]
-
-
-class Server(uvicorn.Server):
-    """Serves the console on loopback, in the loop of the test."""
-
-    @contextlib.contextmanager
-    def capture_signals(self):
-        yield
-
-    @property
-    def address(self):
-        return f"http://127.0.0.1:{self.servers[0].sockets[0].getsockname()[1]}"
-
-
-@contextlib.asynccontextmanager
-async def serving(world):
-    server = Server(uvicorn.Config(world.app, port=0, lifespan="off", log_config=None))
-    task = asyncio.create_task(server.serve())
-    while not server.started:
-        await asyncio.sleep(0.01)
-    yield server
-    server.should_exit = server.force_exit = True
-    await task
 
 
 async def signed_in(browser, server, path="/console", **context):

@@ -70,8 +70,8 @@ def test_a_deployment_is_pinned_where_it_was_and_labels_do_not_overlap():
     words, parts = drawn([1], pins=pins)
 
     assert [round(pin.at) for pin in pins] == [20, 67, 70, 98]
-    assert [label.text for label in parts["strong"]] == ["revision 11", "revision 10", "revision 8"]
-    assert len(parts["pin"]) == 4
+    assert [label.text for label in parts["strong"]] == ["revision 11", "2 revisions", "revision 8"]
+    assert len(parts["pin"]) == 3
     assert "Revision 9 was deployed in this time." in words
 
 
@@ -80,3 +80,12 @@ def test_texts_are_never_markup():
 
     assert "<b>" not in svg
     assert not re.search(r"style=", svg)
+
+
+@pytest.mark.parametrize(("first", "minutes", "pin"), [(0, 60, 90), (20, 45, 87), (44, 30, 80), (59, 15, 60)])
+def test_a_chart_begins_at_the_quarter_of_an_hour_with_the_first_call(first, minutes, pin):
+    calls = [0] * first + [1] * (60 - first)
+
+    chart = Calls.of(calls, [0] * 60, [Pin("revision 2", 90)])
+
+    assert (len(chart.calls), sum(chart.calls), round(chart.pins[0].at)) == (minutes, 60 - first, pin)

@@ -89,7 +89,7 @@ async def test_a_function_that_does_not_work_ends_its_deployment_with_the_reason
     (tmp_path / "broken" / "requirements.txt").write_text("no-such-package-at-all==1\n")
     status, out, told = await kn("deploy", "broken")
     assert (status, out) == (Exit.FAILED, "")
-    assert re.search("broken could not be built: .*no-such-package-at-all", told)
+    assert re.search("broken: the last build failed: .*no-such-package-at-all", told)
 
     (tmp_path / "broken" / "requirements.txt").write_text("")
     (tmp_path / "broken" / ".gitignore").write_text("local_settings.py\n")

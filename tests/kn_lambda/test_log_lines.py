@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from kn_lambda.log_lines import LogMessage, print_line
+from kn_lambda.log_lines import message_of, painted, print_line
 from kn_lambda.output import Output
 
 ENTRY = {
@@ -31,14 +31,7 @@ ENTRY = {
     ],
 )
 def test_a_line_says_what_a_person_reads(raw, told):
-    assert LogMessage.read(raw).painted(Output(colour="never")) == told
-
-
-def test_the_runtimes_own_word_that_all_goes_well_is_routine():
-    quiet = {**ENTRY, "level": "info"}
-    assert LogMessage.read(json.dumps(quiet)).routine
-    assert not LogMessage.read(json.dumps({**quiet, "logger": "parser"})).routine
-    assert not LogMessage.read(json.dumps(ENTRY)).routine
+    assert painted(message_of(raw), Output(colour="never")) == told
 
 
 def test_a_line_has_its_time_and_place(capsys):

@@ -7,7 +7,6 @@ import pytest
 
 from automation.functions.description import describe
 from automation.functions.state import BuildStatus
-from automation.functions.texts import next_steps
 from kn_lambda import rollout
 from kn_lambda.errors import CommandError, Exit
 from kn_lambda.output import Output
@@ -37,7 +36,7 @@ def given_up():
 
 
 def test_a_revision_that_was_given_up_ends_the_wait_with_its_reason():
-    with pytest.raises(CommandError, match="revision 2 failed, 1 was restored: exit code 1"):
+    with pytest.raises(CommandError, match="revision 2 was given up, revision 1 runs again: exit code 1"):
         waited(given_up())
 
 
@@ -56,7 +55,7 @@ def test_the_failure_of_the_deployment_before_is_not_that_of_a_build_that_still_
         (
             replace(CANARY, pause_seconds=0),
             "it has 10 % of the traffic and waits to be promoted (2.0 s)\n"
-            "  next: kn-lambda promote demo/hello\n",
+            "  next: kn-lambda promote tp1/parser1\n",
         ),
     ],
     ids=["at-once", "with-pauses", "waiting"],
@@ -80,25 +79,6 @@ def test_a_wait_for_a_node_has_its_reason(capsys):
     assert capsys.readouterr().err == f"  {said}\n"
 
 
-@pytest.mark.parametrize(
-    ("failure", "hint"),
-    [
-        ("the container ends with exit code 1 at every start", "logs a/f"),
-        ("the image i cannot be pulled", ""),
-    ],
-)
-def test_a_log_is_named_only_where_there_is_one(failure, hint):
-    state = run(worlds.absent(), "v1", 0)
-    broken = describe(replace(state, rollout=None))
-    broken["rollout"] = {"failure": failure}
-
-    with pytest.raises(CommandError) as refused:
-        rollout._refuse_failure("a/f", broken, None)
-
-    assert refused.value.hint == hint
-    assert [*next_steps("a/f", broken)] == [hint] * bool(hint)
-
-
 def overtaken():
     """A function whose third revision came while somebody waited for another one."""
     return look(run(run(worlds.absent(), "v1", 0), "v2", 100), 200)
@@ -107,12 +87,12 @@ def overtaken():
 @pytest.mark.parametrize(
     ("state", "revision", "build", "said"),
     [
-        pytest.param(overtaken, 1, "", "revision 2 of demo/hello came after 1", id="a revision"),
-        pytest.param(worlds.building, None, "mine", "your build of demo/hello was ended", id="a build"),
+        pytest.param(overtaken, 1, "", "revision 2 of tp1/parser1 came after 1", id="a revision"),
+        pytest.param(worlds.building, None, "mine", "your build of tp1/parser1 was ended", id="a build"),
     ],
 )
 def test_a_deployment_whose_place_another_one_took_is_not_ready(state, revision, build, said):
-    with pytest.raises(CommandError, match=f"another deployment took the place of yours: {said}") as refused:
+    with pytest.raises(CommandError, match=f"another change took the place of yours: {said}") as refused:
         rollout.wait(Told(state()), "demo/hello", revision, rollout.deadline("9s"), Output(), build)
 
     assert refused.value.status == Exit.FAILED

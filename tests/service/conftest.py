@@ -10,6 +10,7 @@ import pytest
 
 from automation.calls.calls import ProcessEnds
 from automation.events.model import Reply
+from automation.functions.status import Status
 from service import logs
 from service.app import AppSettings, create_app
 from service.event_signatures import SignatureSettings
@@ -58,6 +59,9 @@ class Recorder:
 
     async def describe(self, function):
         return self.functions.get((function.third_party_id, function.parser_id))
+
+    async def status(self, found):
+        return Status(found.get("phase", "ready"), ())
 
     async def check_drift(self, function):
         found = await self.describe(function)

@@ -1,6 +1,10 @@
 """The real application over the real automation and engine; cluster, storage and pods' logs are in memory."""
 
+import asyncio
+import contextlib
+
 import httpx
+import uvicorn
 
 from automation.adapters.metrics import PrometheusHistory
 from automation.builds.queries import Builds
@@ -81,3 +85,26 @@ def client_of(world, headers=BEARER):
 def bearer(who):
     """Return the header with a token, or with that of somebody in LINES."""
     return {"authorization": f"Bearer {LINES.get(who, who).partition(' ')[0]}"}
+
+
+class Server(uvicorn.Server):
+    """Serves a world on loopback, in the loop of the test."""
+
+    @contextlib.contextmanager
+    def capture_signals(self):
+        yield
+
+    @property
+    def address(self):
+        return f"http://127.0.0.1:{self.servers[0].sockets[0].getsockname()[1]}"
+
+
+@contextlib.asynccontextmanager
+async def serving(world):
+    server = Server(uvicorn.Config(world.app, port=0, lifespan="off", log_config=None))
+    task = asyncio.create_task(server.serve())
+    while not server.started:
+        await asyncio.sleep(0.01)
+    yield server
+    server.should_exit = server.force_exit = True
+    await task

@@ -88,6 +88,7 @@ WANTED = {
         GET /logs
         GET /async-jobs/stats
         GET /broker
+        GET /status
         GET /api/dlq
         GET /api/dlq/letters
         GET /api/dlq/letters/{letter}

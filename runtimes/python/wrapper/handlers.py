@@ -146,7 +146,8 @@ def _import_file(name: str, path: str | None) -> None:
 def _import_problem(error: Exception) -> str:
     text = "".join(traceback.format_exception_only(type(error), error)).strip()
     frames = traceback.extract_tb(error.__traceback__)
-    place = f" ({os.path.basename(frames[-1].filename)}, line {frames[-1].lineno})" if frames else ""
+    has_file = frames and not frames[-1].filename.startswith("<frozen")  # a SyntaxError names its own
+    place = f" ({os.path.basename(frames[-1].filename)}, line {frames[-1].lineno})" if has_file else ""
     if isinstance(error, ModuleNotFoundError):
         return f"{text}{place}; is it in requirements.txt?"
     if isinstance(error, ImportError) and "relative import" in text and (line := frames[-1].line):

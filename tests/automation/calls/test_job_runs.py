@@ -54,13 +54,12 @@ def test_a_run_has_the_reason_why_its_pod_has_no_node(world):
     scheduled = {"type": "PodScheduled", "reason": "Unschedulable", "message": "1 Insufficient cpu. Sorry"}
     world.cluster.pods[f"run-{run}-1"] = {"status": {"conditions": [scheduled]}}
 
-    assert world.runs.obstacle(world.store.find(run)) == ""
     world.round()
-    assert world.runs.obstacle(world.store.find(run)) == "it waits for a node: 1 Insufficient cpu"
+    assert world.runs.obstacle(f"run-{run}-1") == "it waits for a node: 1 Insufficient cpu"
     world.cluster.pods.clear()
-    assert world.runs.obstacle(world.store.find(run)) == ""
+    assert world.runs.obstacle(f"run-{run}-1") == ""
     world.cluster.refusals[f"run-{run}-1"] = "the cluster refuses its pod"
-    assert world.runs.obstacle(world.store.find(run)) == "the cluster refuses its pod"
+    assert world.runs.obstacle(f"run-{run}-1") == "the cluster refuses its pod"
 
 
 def test_jobs_are_listed_once_for_many_events_at_once(world, monkeypatch):

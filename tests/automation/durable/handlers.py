@@ -74,6 +74,9 @@ class Platform:
             return None
         return {**begun(name, name=f"{execution.id}{operation}"[:40]), "durable": name not in self.plain}
 
+    def rests(self, execution):
+        pass
+
     def begun(self, execution):
         pass
 

@@ -8,6 +8,7 @@ from automation.events.configuration import RolloutPolicy
 from automation.functions import texts
 from automation.functions.description import describe
 from automation.functions.state import BuildStatus
+from automation.functions.status import status_of
 from tests.automation import worlds
 from tests.automation.functions.rollouts import back, image, look, promote, run, send, sound
 
@@ -41,17 +42,17 @@ def test_a_failed_deployment_is_the_reason_until_the_next_one():
     found = describe(state)
 
     assert found["given_up"] == {"revision": 2, "restored": 1, "failure": "exit code 1"}
-    assert texts.why(found) == "revision 2 was given up, revision 1 runs again: exit code 1"
+    assert status_of(found).why == "revision 2 was given up, revision 1 runs again: exit code 1"
     failed = replace(state, build=worlds.build("v3", BuildStatus.FAILED))
-    assert texts.why(describe(failed)) == "oom", "that came later"
+    assert status_of(describe(failed)).why == "oom", "that came later"
     for after in (run(state, "v3", 300), back(state, 300, "2")[0]):
-        assert (describe(after)["given_up"], texts.why(describe(after))) == (None, "")
+        assert (describe(after)["given_up"], status_of(describe(after)).why) == (None, "")
 
 
 def test_a_long_failure_is_cut_for_lists():
     state = replace(sound(), previous=(replace(worlds.deployment(), number=2, failure="x" * 300 + "\nmore"),))
 
-    assert texts.why(describe(state)).endswith(": " + "x" * 200 + "…")
+    assert status_of(describe(state)).why.endswith(": " + "x" * 200 + "…")
 
 
 def test_a_revision_is_described_by_author_and_deed():

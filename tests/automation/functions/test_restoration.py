@@ -54,12 +54,12 @@ STARTING = Rollout(policy=RolloutPolicy(), began_at=NOW)
         ),
         (deployed(), Remains(is_foreign=True, drifted=(SERVICE,)), Action.HEAL, "objects are gone"),
         (deployed(), Remains(is_foreign=True, code=frozenset({CODE})), Action.NONE, ""),
-        (deployed(rollout=STARTING), Remains(has_image=True), Action.WAIT, "it starts"),
+        (deployed(rollout=STARTING), Remains(has_image=True), Action.WAIT, "revision 1 is not ready yet"),
         (
             deployed(rollout=replace(STARTING, failure="exit code 1")),
             Remains(has_image=True),
             Action.IMPOSSIBLE,
-            "it does not work: exit code 1",
+            "revision 1 does not work: exit code 1",
         ),
         (
             deployed(rollout=replace(STARTING, failure="exit code 1")),
@@ -124,3 +124,13 @@ def test_a_failed_build_is_retried_by_a_restoration_with_its_reason():
     found = restoration.plan(deployed(build=broken), Remains(has_image=False, code=frozenset({CODE})))
 
     assert (found.action, found.why) == (Action.BUILD, "its image is gone, and could not be built again: oom")
+
+
+def test_of_a_canary_that_waits_the_proven_revision_is_built_again_with_the_way_to_the_newer_one():
+    canary = replace(STARTING, percent=20, stable=1, stable_revision="fn-00001", step_at=NOW)
+    state = deployed(deployment=revision(number=2), previous=(revision(),), rollout=canary)
+
+    found = restoration.plan(state, Remains(has_image=False, code=frozenset({CODE})))
+
+    assert (found.action, found.revision) == (Action.BUILD, 1)
+    assert f"`kn-lambda rollback {state.function} 2` leads to the newer one" in found.why

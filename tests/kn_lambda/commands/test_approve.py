@@ -7,12 +7,17 @@ from tests.kn_lambda.scripted_service import answer
 
 def test_pending_plans_are_listed_with_what_they_wait_for(server, capsys):
     plan = {"plan_id": "plan-1", "third_party_id": "demo", "parser_id": "hello", "gates": ["cost"]}
-    plan |= {"type": "t", "summary": ["2 more instances"], "parked_at": "2026-01-01T00:00:00Z"}
+    plan |= {
+        "type": "t",
+        "parked_by": "Ben",
+        "summary": ["2 more instances"],
+        "parked_at": "2026-01-01T00:00:00Z",
+    }
     server.answers = [answer(plans=[plan])]
 
     assert main(["approve", "--server", server.url]) == Exit.DONE
 
-    line = "plan-1  demo/hello  cost   2 more instances  2026-01-01T00:00:00Z"
+    line = "plan-1  demo/hello  cost   Ben  2026-01-01T00:00:00Z  2 more instances"
     assert capsys.readouterr().out.splitlines()[1] == line
 
 

@@ -29,8 +29,8 @@ def test_the_last_two_revisions_are_compared_line_by_line(server, capsys):
     lines = capsys.readouterr().out.splitlines()
     assert "--- parser.py (revision 1)" in lines
     assert [line for line in lines if line[0] in "+-" and line[1] not in "+-"] == [
-        *('-   "N": 1', '+   "N": 2'),
         *("-old", "+new"),
+        *('-   "N": 1', '+   "N": 2'),
     ]
 
 

@@ -7,8 +7,10 @@ import pytest
 from automation.functions.description import describe
 from automation.functions.state import BuildStatus
 from kn_lambda.commands.get import _summary
+from kn_lambda.conditions import status_of
 from kn_lambda.errors import Exit
 from kn_lambda.main import main
+from kn_lambda.output import Output
 from tests.automation import worlds
 from tests.kn_lambda.scripted_service import answer
 
@@ -19,7 +21,9 @@ def test_the_build_of_a_function_is_that_of_the_revision_that_runs_again():
     state = replace(state, build=worlds.build("v3", BuildStatus.SUCCEEDED), previous=(older,))
 
     def shown(state):
-        return next(line for line in _summary("a/f", describe(state), {}).splitlines() if "build " in line)
+        found = describe(state)
+        lines = _summary("a/f", found, status_of(found), Output()).splitlines()
+        return next(line for line in lines if line.startswith("build "))
 
     assert newest.build_id in shown(state)
     assert "build-older succeeded" in shown(

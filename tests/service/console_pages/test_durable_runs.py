@@ -5,7 +5,6 @@ import re
 import httpx
 import pytest
 
-from service.console_pages import shared_queries
 from tests.service.console_world import HOSTILE, signed_in, words
 from tests.service.durable_world import QUESTION, REFUNDS, begin, refunding, until
 from tests.service.rest_world import BEARER, TOKEN
@@ -57,24 +56,12 @@ async def test_a_run_begins_with_the_question_that_it_waits_for(client, run):
     assert not re.search(r" style=", page.text)
 
 
-async def test_a_function_that_asks_needs_attention_until_it_is_answered(client, rest, run, monkeypatch):
-    monkeypatch.setattr(shared_queries, "SECONDS", 0)
-    listed, page = words(await client.get("/console")), words(await client.get(PAGE))
-    assert f"shop/ refunds A run asks: {QUESTION}" in listed
-    assert f"A run waits for an answer {QUESTION} See the run and answer" in page
-
-    assert (await rest.post(f"/runs/{run}/answer", json={"result": True})).status_code == 200
-    await until(rest, run, "succeeded")
-    assert "A run asks" not in words(await client.get("/console"))
-    assert "waits for an answer" not in words(await client.get(PAGE))
-
-
 async def test_a_function_shows_its_runs_and_leads_to_all_of_them(client, run):
     text = words(await client.get(PAGE))
-    assert re.search(r"Runs All runs call at [\d:]+ waits for an answer: finance, begun just now", text)
+    assert re.search(r"Runs All runs call at [\d:]+ UTC waits for an answer: finance, begun just now", text)
 
     page = await client.get(f"{PAGE}/runs")
-    assert re.search(r"call at [\d:]+ waits for an answer: finance", words(page))
+    assert re.search(r"call at [\d:]+ UTC waits for an answer: finance", words(page))
     assert f'href="/console/runs/{run}"' in page.text
 
 

@@ -30,15 +30,15 @@ async def test_a_deployment_that_was_rolled_back_is_shown_in_the_list_and_on_its
     await world.deploy("sha256:" + "e" * 64)
     world.fail("exit code 3")
     world.ready()
-    told = "Revision 2 did not work, revision 1 runs again"
+    told = "Revision 2 was given up, revision 1 runs again"
 
     page = words(await client.get("/console/functions/acme/hello"))
 
-    assert f"{told} exit code 3 Change the code" in page
+    assert f"{told} exit code 3 It began 31 January . Change the code" in page
     assert "Revision 1 runs again, as revision 3: the one before did not work" in page
     assert "Revision 2 was deployed exit code 3" in page
     listed = words(await client.get("/console", params={"q": "hello"}))
-    assert "Revision 2 did not work, 1 runs again: exit code 3" in listed
+    assert f"{told} : exit code 3" in listed
 
 
 async def test_a_check_for_drift_shows_objects_that_others_changed(ann, world):
@@ -54,8 +54,8 @@ async def test_a_check_for_drift_shows_objects_that_others_changed(ann, world):
 async def test_a_page_begins_with_failed_calls_and_the_revision_to_go_back_to(mia):
     text = words(await mia.get(PAGE))
 
-    assert re.search(r"3 of 1,\d\d\d calls failed since revision 2", text)
-    assert "in parser.py, line 8. Revision 1 had no such failure. Go back to revision 1" in text
+    assert "3 calls failed since revision 2 KeyError: &#39;vat&#39; in parser.py, line 8" in text
+    assert "with a change by Ada. Revision 1 had no such failure. Go back to revision 1" in text
     assert "3 times, last 1 min ago order 10489 , order 10467 , order 10451" in text
 
 

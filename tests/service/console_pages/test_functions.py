@@ -7,7 +7,7 @@ import re
 import pytest
 
 from automation.function_stacks.function_list import summary
-from automation.functions.needs import RUN, Need
+from automation.functions.status import Condition, Reason
 from service.console_pages.functions import Listed
 from tests.automation.functions.test_rollouts import sound
 from tests.service.console_world import words
@@ -18,10 +18,10 @@ async def test_the_list_has_the_state_of_each_function(client):
     text = words(await client.get("/console"))
 
     assert re.search(
-        r"2 need attention .* acme/ resize Its build failed: <b id=injected>", html.unescape(text)
+        r"2 need attention .* acme/ resize The last build failed : <b id=injected>", html.unescape(text)
     )
-    assert "globex/ reports Somebody wants to delete it: see the plan" in text
-    assert re.search(r"2 run well .* acme/ hello Revision 1, .* acme/ invoice being built", text)
+    assert "globex/ reports A change waits for approval : " in text
+    assert re.search(r"2 run well .* acme/ hello Revision 1, .* acme/ invoice a build is under way", text)
 
 
 async def test_the_list_is_filtered_by_text_and_phase(client):
@@ -55,8 +55,9 @@ NOW = datetime.datetime(2026, 1, 31, 12, tzinfo=datetime.UTC)
 
 
 def listed(count, **asked):
-    summaries = [{**summary(sound()), "parser_id": f"p{number:02}", "needs": None} for number in range(count)]
-    summaries[3]["needs"] = Need("2 calls failed in the last day", "KeyError: 'vat'", RUN, "run-9")._asdict()
+    summaries = [{**summary(sound()), "parser_id": f"p{number:02}"} for number in range(count)]
+    failing = Condition(reason=Reason.CALLS_FAILED, title="2 calls failed", cause="KeyError: 'vat'")
+    summaries[3]["status"] = {"state": "failing", "conditions": [failing.as_json()]}
     summaries[4] |= {"deployed": {"at": NOW.isoformat(), "by": "Ada", "change": "fix rounding"}}
     return Listed.of(summaries, **{"limit": 100, **asked})
 
@@ -66,7 +67,7 @@ def test_the_list_has_what_needs_a_person_on_its_first_page_whatever_the_others_
     second = listed(30, limit=10, after=first.after)
 
     assert [row.name for row in first.wrong] == ["tp1/p03"]
-    assert first.wrong[0].why.text == "2 calls failed in the last day:"
+    assert first.wrong[0].why["title"] == "2 calls failed"
     assert (len(first.fine), first.others, first.after, second.wrong) == (10, 29, "tp1/p10", ())
     assert second.fine[0].name == "tp1/p11"
 

@@ -8,6 +8,7 @@ import pytest
 from automation.errors import DependencyUnavailable
 from automation.events.model import FunctionId
 from service import readiness
+from service.rest import environment
 from tests.service.console_pages.test_responses import CSP
 from tests.service.console_world import HOSTILE, signed_in, words
 from tests.service.rest_world import RestWorld
@@ -44,11 +45,13 @@ async def test_a_failing_dependency_is_named_with_the_command_for_its_cause(clie
         return {"storage": f"no bucket {HOSTILE}", "state": "ok"}
 
     monkeypatch.setattr(world.automation, "ready", ready)
+    monkeypatch.setattr(readiness, "REUSE_SECONDS", 0)
+    monkeypatch.setattr(environment, "FRESH_SECONDS", 0)
     page = await client.get(PATH)
 
     assert "This replica not ready" in words(page)
     assert "storage does not answer no bucket" in words(page)
-    assert "kn-lambda doctor" in words(page)
+    assert "kn-lambda env doctor" in words(page)
     assert HOSTILE not in page.text
 
 
@@ -60,7 +63,7 @@ async def test_dependencies_are_checked_once_for_many_views_of_the_page(client, 
         return {"state": "ok"}
 
     monkeypatch.setattr(world.automation, "ready", ready)
-    for path in (PATH, "/ready", PATH, PATH):
+    for path in ("/ready", PATH, "/ready", PATH, PATH):
         assert (await client.get(path)).status_code == 200
     assert len(asked) == 2
 

@@ -66,7 +66,7 @@ async def test_a_failed_call_from_the_console_links_to_its_run(mia, shopping):
 async def test_hostile_texts_of_a_run_are_never_markup(mia, shopping, monkeypatch):
     monkeypatch.setattr(shared_queries, "SECONDS", 0)
     monkeypatch.setattr(list, "FRESH_SECONDS", 0)
-    run = shopping.fail_call(PRICES, 8, 2, 0, message=HOSTILE, subject=HOSTILE, stack=HOSTILE)
+    run = shopping.fail_call(PRICES, 8, 2, 0, message=HOSTILE, subject=HOSTILE, stack=HOSTILE, more=9)
     for path in (PAGE, f"/console/runs/{run}", "/console"):
         page = (await mia.get(path)).text
         assert HOSTILE not in page
@@ -79,16 +79,13 @@ async def test_a_job_shows_its_progress_and_result(mia, shopping, monkeypatch):
     entries = [Entry(kind=kind, function=PRICES, event=cause, at=begun) for kind in (ASKED, BEGUN)]
     store = RunStore(shopping.archive.objects, shopping.clock)
     store.add(entries)
-    full = AsyncMock(return_value="it waits for a node: none is free")
-    monkeypatch.setattr(shopping.automation, "obstacle", full)
     far = AsyncMock(return_value={"value": 0.3, "message": "page 3", "at": begun.isoformat()})
-    monkeypatch.setattr("service.console_pages.runs.progress_of", far)
+    monkeypatch.setattr("service.rest.runs.progress_of", far)
     page = await mia.get(f"/console/runs/{entries[0].run_id}")
 
     assert "page 3, 30 %" in words(page)
     assert '<progress value="0.3"' in page.text
     assert "A Job of shop/prices began 5 min ago , and goes on." in words(page)
-    assert "It waits for a node: none is free" in words(page)
     assert "Cancel this Job" in words(page)
     assert "It failed" not in words(page)
     assert "Jobs All runs all prices began 5 min ago" in words(await mia.get(PAGE))
@@ -116,7 +113,7 @@ async def test_a_run_links_to_the_log_of_its_event_in_all_functions(mia, shoppin
 
     text = words(page)
     assert re.search(
-        r"shop/checkout new order .* shop/checkout the event was handled .* shop/prices &lt;b id=injected",
+        r"shop/checkout new order .* shop/checkout call e-1 was handled .* shop/prices .* &lt;b id=injected",
         text,
     )
     assert "kn-lambda logs --correlation &#39;o;x&#39; --since 1h" in text

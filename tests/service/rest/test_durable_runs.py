@@ -121,7 +121,7 @@ async def test_a_run_that_failed_goes_on_from_a_step(caller, refunds, run):
     found = await until(caller, again, "succeeded")
 
     assert again != run
-    assert found["steps"][:2] == failed["steps"][:2]
+    assert found["steps"][:2] == [{**one, "by": None} for one in failed["steps"][:2]]
 
 
 async def test_a_log_of_a_run_has_the_lines_of_all_its_calls(caller, refunds, run):
@@ -173,7 +173,7 @@ async def test_a_run_is_answered_in_a_terminal(kn, caller, run):
     assert re.search(r"durable +1 .* waiting +- +an answer: finance$", (await kn("runs", "ls"))[1], re.M)
     _, told, hint = await kn("runs", "show", run)
     assert "failed" not in told
-    assert re.search(r"^waits for an answer: finance, since .*, until ", told, re.M)
+    assert re.search(r"^waits for an answer: finance; that began at .*, and ends at ", told, re.M)
     assert f"question: {QUESTION}" in told
     assert re.search(r'^read +succeeded .* 1 +{"order": 7}$', told, re.M)
     assert re.search(r"^finance +waiting .* until ", told, re.M)

@@ -8,7 +8,7 @@ import time
 import httpx
 import pytest
 
-from automation import app
+from automation import observations
 from tests.automation.calls.test_crashes import a_pod
 from tests.automation.fakes import BEGAN
 from tests.service.rest_world import BEARER, RestWorld
@@ -155,7 +155,7 @@ async def test_a_process_of_a_replaced_revision_ends_unnoticed(client, world, mo
     now = datetime.datetime.now(datetime.UTC).replace(microsecond=0).isoformat()
     found = world.describe(world.function)
     found["rollout"], found["revisions"][0]["knative_revision"] = None, "p1-00002"
-    monkeypatch.setattr(app, "describe", lambda state: dict(found))
+    monkeypatch.setattr(observations, "describe", lambda state: dict(found))
     labels = {"serving.knative.dev/service": "lambda-tp1-p1", "serving.knative.dev/revision": revision}
     monkeypatch.setattr(world.automation.ends, "_pods", lambda function: [a_pod(3, labels=labels, at=now)])
     world.automation.ends.round(lambda: False)

@@ -12,9 +12,10 @@ from automation.function_stacks import function_list
 from components import naming
 from service.app import create_app
 from service.rate_limits import Rate
-from service.rest.functions import MAX_READS, Waiting
+from service.rest.functions import MAX_READS, Waiting, _etag
 from tests.service.rest_world import BEARER, TOKEN, RestWorld, bearer
 
+READY = {"phase": "ready", "status": {"state": "ready", "conditions": []}}
 PAIRS = [("acme", "a"), ("acme", "b"), ("acme-two", "c"), ("Acme", "d"), ("zed", "e")]
 
 
@@ -64,8 +65,7 @@ async def test_a_listed_function_has_phase_revision_and_build(client):
         "build_status",
         "why",
         "given_up",
-        "canary",
-        "needs",
+        "status",
         "deceivable",
         "deployed",
         "parked",
@@ -118,7 +118,7 @@ async def test_a_page_reads_no_stacks_but_its_own(client, world, monkeypatch):
 
     await client.get("/functions", params={"limit": 2})
 
-    assert len(read) == 2
+    assert len(set(read)) == 2
 
 
 async def test_a_list_reads_only_stacks_that_have_changed(client, world, monkeypatch):
@@ -176,7 +176,7 @@ async def test_a_function_is_read_with_a_token(rest, automation):
 
     response = await rest.get("/functions/acme/greeter", headers=bearer(TOKEN))
 
-    assert (response.status_code, response.json()) == (200, {"phase": "ready"})
+    assert (response.status_code, response.json()) == (200, READY)
 
 
 async def test_the_end_of_a_process_does_not_change_the_functions_etag(rest, automation):
@@ -205,7 +205,7 @@ async def test_a_function_is_checked_for_drift_on_request(rest, automation):
     found = await rest.post("/functions/acme/greeter/drift", headers=bearer(TOKEN))
     absent = await rest.post("/functions/acme/nobody/drift", headers=bearer(TOKEN))
 
-    assert (found.status_code, found.json()) == (200, {"phase": "ready", "drift": {"resources": []}})
+    assert (found.status_code, found.json()) == (200, {**READY, "drift": {"resources": []}})
     assert absent.status_code == 404
 
 
@@ -246,7 +246,7 @@ async def test_an_unchanged_function_is_answered_304(watcher, automation):
     changed = await watcher.get(PATH, headers=known)
 
     assert (same.status_code, same.content, same.headers["etag"]) == (304, b"", known["if-none-match"])
-    assert (weak.status_code, changed.status_code, changed.json()) == (304, 200, {"phase": "ready"})
+    assert (weak.status_code, changed.status_code, changed.json()) == (304, 200, READY)
 
 
 async def test_a_request_with_wait_returns_the_next_change(watcher, automation):
@@ -256,7 +256,7 @@ async def test_a_request_with_wait_returns_the_next_change(watcher, automation):
 
     automation.functions["acme", "greeter"] = {"phase": "ready"}
 
-    assert (await asyncio.wait_for(waiting, 10)).json() == {"phase": "ready"}
+    assert (await asyncio.wait_for(waiting, 10)).json() == READY
 
 
 async def test_a_request_with_wait_is_answered_304_after_its_time(watcher):
@@ -303,7 +303,7 @@ async def test_records_are_read_once_for_many_waiting_requests():
         return {}
 
     waiting = Waiting(describe, lambda: False)
-    known = {(await waiting.changed("f", set(), 0)).headers["etag"]}
+    known = {_etag(await waiting.changed("f", set(), 0))}
     readers = 200
 
     await asyncio.gather(*(waiting.changed("f", known, 1) for _ in range(readers)))

@@ -1,13 +1,10 @@
 """Failed calls, with equal errors together. Pure; the input are runs as the REST API shows them."""
 
 import datetime
+from collections import Counter
 from collections.abc import Container, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, Final
-
-from automation.functions import texts
-from automation.runs.record import CALL, FAILED
-from console.run_texts import message_of, place_of
 
 _DAY: Final = datetime.timedelta(days=1)
 
@@ -25,14 +22,20 @@ class Failure:
         return self.runs[0]
 
     @property
+    def typical(self) -> Mapping[str, Any]:
+        """The newest run with the most frequent message."""
+        counts = Counter(map(message_of, self.runs))
+        return max(self.runs, key=lambda one: counts[message_of(one)])
+
+    @property
     def kind(self) -> tuple[str, str]:
         """What equal errors have in common."""
         return _kind(self.last)
 
     @property
     def message(self) -> str:
-        """The error's first line."""
-        return message_of(self.last)
+        """The error's first line, as most calls have it."""
+        return message_of(self.typical)
 
     @property
     def place(self) -> str:
@@ -45,14 +48,9 @@ class Failure:
         return sum(1 + int(one["more"] or 0) for one in self.runs)
 
     @property
-    def repeats(self) -> int:
-        """Number of further tries."""
-        return sum(max(0, int(one["attempts"]) - 1) for one in self.runs)
-
-    @property
     def calls(self) -> Sequence[Mapping[str, Any]]:
         """The runs that can be sent again together: Jobs take long."""
-        return [one for one in self.runs if one["kind"] == CALL]
+        return [one for one in self.runs if one["kind"] == "call"]
 
     def has(self, run: str) -> bool:
         """Return whether a run is among them."""
@@ -64,7 +62,7 @@ class Failure:
         return min((one["first_revision"] for one in self.runs if one["first_revision"]), default=None)
 
 
-def grouped(runs: Iterable[Mapping[str, Any]], states: Container[str] = (FAILED,)) -> list[Failure]:
+def grouped(runs: Iterable[Mapping[str, Any]], states: Container[str] = ("failed",)) -> list[Failure]:
     """Return the errors of runs in these states, which are given newest first; the newest error is first."""
     found: dict[tuple[str, str], list[Mapping[str, Any]]] = {}
     for one in runs:
@@ -79,19 +77,32 @@ def _kind(run: Mapping[str, Any]) -> tuple[str, str]:
     return (message.partition(":")[0] if place else message), place
 
 
-def urgent(failures: Iterable[Failure], found: Mapping[str, Any], now: datetime.datetime) -> list[Failure]:
-    """Return the failures of the last day that may go on: those of revisions that still have traffic.
+def may_go_on(run: Mapping[str, Any], serving: Container[int], now: datetime.datetime) -> bool:
+    """Return whether a failed run needs a person: it is of the last day, and of a revision that serves."""
+    error = run["error"] or {}
+    # Anybody may send what a function does not take.
+    was_refused = error.get("code") == "VALIDATION_ERROR" and not error.get("frames")
+    return (
+        now - datetime.datetime.fromisoformat(run["ended_at"]) < _DAY
+        and (run["revision"] is None or run["revision"] in serving)
+        and not run["next_try_at"]  # nobody has to do anything yet
+        and not was_refused
+    )
 
-    `found` is the function's description.
-    """
-    rollout, serving = found["rollout"], {found["revision"]}
-    if not rollout or rollout["ready_at"] or rollout["failure"]:  # else a new one is about to take over
-        serving = {one["revision"] for one in found["revisions"] if texts.traffic(found, one)}
-    return [
-        one
-        for one in failures
-        if now - datetime.datetime.fromisoformat(one.last["ended_at"]) < _DAY
-        and one.last["revision"] in (None, *serving)
-        and not one.last["next_try_at"]  # nobody has to do anything yet
-        and not texts.was_refused(one.last)
-    ]
+
+def message_of(run: Mapping[str, Any]) -> str:
+    """Return the first line of a run's error."""
+    error = run["error"] or {}
+    return str(error.get("message") or error.get("code") or "It failed").strip().partition("\n")[0]
+
+
+def frame_of(run: Mapping[str, Any]) -> Mapping[str, Any] | None:
+    """Return the innermost place in the function's own code; None: not known."""
+    frames = (run["error"] or {}).get("frames") or ()
+    return frames[-1] if frames else None
+
+
+def place_of(run: Mapping[str, Any]) -> str:
+    """Return that place as text, such as `prices.py, line 14`."""
+    frame = frame_of(run)
+    return f"{frame['file']}, line {frame['line']}" if frame else ""

@@ -1,6 +1,6 @@
 """What the page of a function says of how it runs."""
 
-from console.function_settings import settings_of
+from automation.functions.settings_texts import settings_of
 
 
 def test_settings_are_told_in_words_and_defaults_are_left_out():

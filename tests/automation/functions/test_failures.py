@@ -1,7 +1,7 @@
 """Failed calls, with equal errors together."""
 
-from console.error_groups import grouped
-from tests.console.test_attention import run
+from automation.functions.failures import grouped
+from tests.automation.functions.test_status import run
 
 
 def test_calls_that_failed_at_one_place_with_one_class_of_error_are_together():
@@ -17,6 +17,6 @@ def test_calls_that_failed_at_one_place_with_one_class_of_error_are_together():
 
     assert [one["id"] for one in first.runs] == ["run-1", "run-2"]
     assert (first.message, first.place, first.began_with) == ("KeyError: 'vat'", "prices.py, line 14", 3)
-    assert (second.count, second.repeats, third.place) == (3, 2, "other.py, line 1")
+    assert (second.count, third.place) == (3, "other.py, line 1")
     assert first.has("run-2")
     assert not first.has("run-3")

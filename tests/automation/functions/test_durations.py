@@ -1,8 +1,8 @@
-"""Durations as pages show them."""
+"""Durations as people read them."""
 
 import pytest
 
-from console.times import seconds
+from automation.functions.texts import seconds
 
 
 @pytest.mark.parametrize(

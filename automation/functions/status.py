@@ -1,0 +1,492 @@
+"""How a function is, since when, by whose change, what it waits for and what to do next. Pure.
+
+This is the only place that decides it. REST, terminal, console, `deploy`, restorations and the doctor show
+what `status_of` returns. Its input is a function's description, and what was observed beside the record.
+"""
+
+import datetime
+import enum
+import re
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import asdict, dataclass, field, replace
+from shlex import quote
+from typing import Any, Final
+
+from automation.functions import failures, texts
+
+Json = Mapping[str, Any]
+
+RUN_CHARACTERS: Final = 8
+"""Beginning of a run's id that is printed; it is enough to name the run."""
+FAILING: Final = "failing"
+"""State of a function that runs, while its calls fail or no events reach it."""
+
+_PARTS: Final = {
+    "storage": "The storage of code",
+    "state": "The storage of functions' states",
+    "rabbitmq": "The server of RabbitMQ",
+    "dead letters": "The program that keeps dead letters",
+}
+_SHORT: Final = 200
+"""Characters of a cause in one line."""
+_PLACE: Final = re.compile(r'(?:File "\S*/code/|\()([^\s"(),]+)"?, line (\d+)')
+"""Where Python and Node.js say that a function's code cannot be loaded."""
+
+
+class Level(enum.StrEnum):
+    """What a condition asks of people."""
+
+    FAILED = "failed"
+    ASKS = "asks"
+    """Nothing is broken, but somebody has to decide."""
+    WAITS = "waits"
+    """The platform goes on by itself."""
+
+
+class Reason(enum.StrEnum):
+    """Kinds of conditions, in the order in which they are told."""
+
+    REVISION_FAILED = "RevisionFailed"
+    UNDELIVERED = "EventsUndelivered"
+    CALLS_FAILED = "CallsFailed"
+    BUILD_FAILED = "BuildFailed"
+    GIVEN_UP = "RevisionGivenUp"
+    APPROVAL = "ApprovalNeeded"
+    QUESTION = "AnswerNeeded"
+    CANARY = "PromotionNeeded"
+    VULNERABLE = "ImageVulnerable"
+    DRIFT = "Drifted"
+    DECEIVABLE = "RebuildNeeded"
+    BUILDING = "Building"
+    STARTING = "Starting"
+    DELETED = "Deleted"
+    OVERTAKEN = "Overtaken"
+    """Of one deployment only, see `outcome`."""
+    DEPENDENCY = "DependencyAway"
+    BACKLOG = "EventsWaiting"
+    DEAD_LETTERS = "DeadLetters"
+    """These three are of an environment."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class Remedy:
+    """One thing to do next, for each place that can offer it."""
+
+    label: str
+    command: str = ""
+    """Arguments of `kn-lambda`; empty: there is no such command."""
+    page: str = ""
+    """Address below the console's; empty: there is no such page."""
+    event: str = ""
+    """Type of the event that does it, without the platform's prefix; empty: none does."""
+    data: Json = field(default_factory=dict)
+
+    @property
+    def is_typed(self) -> bool:
+        """Whether only a terminal can do it."""
+        return not (self.page or self.event)
+
+
+@dataclass(frozen=True, kw_only=True)
+class Condition:
+    """One thing that is wrong, waits for a person, or is under way."""
+
+    reason: Reason
+    level: Level = Level.FAILED
+    title: str
+    cause: str = ""
+    """The error, the question, or what it waits for; it may have several lines."""
+    note: str = ""
+    """A sentence that helps to decide."""
+    since: str | None = None
+    revision: int | None = None
+    """The revision that it began with."""
+    by: str | None = None
+    """Who made the change that it began with."""
+    place: Json | None = None
+    """`revision`, `file` and `line` of the code that failed."""
+    remedies: tuple[Remedy, ...] = ()
+    """The likely one first."""
+
+    @property
+    def headline(self) -> str:
+        """The cause in a few words. Of a compiler's lines about a place the last one says what is wrong."""
+        first, *others = self.cause.strip().splitlines() or [""]
+        if self.place and others:
+            first = f"{others[-1].strip()} in {self.place['file']}, line {self.place['line']}"
+        first = first.removeprefix("the build failed with ")
+        return first if len(first) <= _SHORT else f"{first[:_SHORT]}…"
+
+    @property
+    def line(self) -> str:
+        """Title and cause in one line."""
+        return ": ".join(filter(None, (self.title[:1].lower() + self.title[1:], self.headline)))
+
+    def as_json(self) -> dict[str, Any]:
+        """Return it as REST has it."""
+        remedies = list(map(asdict, self.remedies))
+        return {**asdict(self), "headline": self.headline, "line": self.line, "remedies": remedies}
+
+
+@dataclass(frozen=True, kw_only=True)
+class Observed:
+    """What is seen of a function beside its description. What nobody has looked at stays empty."""
+
+    now: datetime.datetime | None = None
+    failed: Sequence[Json] = ()
+    """Its latest failed runs, newest first."""
+    has_more: bool = False
+    """Whether further ones have failed."""
+    asking: Sequence[tuple[str, Json]] = ()
+    """Durable runs that wait for somebody's answer, each with the step that asks."""
+    undelivered: str = ""
+    """Why no events reach it."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class Surroundings:
+    """What is seen of the parts that all functions depend on."""
+
+    away: Mapping[str, str] = field(default_factory=dict)
+    """Why parts do not answer, by their names."""
+    broker: str = ""
+    """Why the Broker takes no events."""
+    backlog: Mapping[str, int] = field(default_factory=dict)
+    """Events that wait, where they are many: by function, or by Trigger if that is no function's."""
+    dead_letters: int = 0
+    poison: int = 0
+    """Dead letters that are not sent again by themselves."""
+
+
+@dataclass(frozen=True)
+class Status:
+    """How a function is."""
+
+    state: str
+    """Its phase, or FAILING."""
+    conditions: tuple[Condition, ...]
+    """The worst first; none: all is well."""
+
+    def first(self, *reasons: Reason) -> Condition | None:
+        """Return the worst condition with one of these reasons."""
+        return next((one for one in self.conditions if one.reason in reasons), None)
+
+    @property
+    def why(self) -> str:
+        """Why its last deployment or build failed: the field `why` of lists."""
+        found = self.first(Reason.REVISION_FAILED, Reason.BUILD_FAILED, Reason.GIVEN_UP)
+        return "" if found is None else found.line if found.reason is Reason.GIVEN_UP else found.cause
+
+    def as_json(self) -> dict[str, Any]:
+        """Return it as REST has it."""
+        return {"state": self.state, "conditions": [one.as_json() for one in self.conditions]}
+
+
+def status_of(found: Json, seen: Observed | None = None) -> Status:
+    """Return how a function is; `found` is its description."""
+    seen = seen or Observed()
+    if found["phase"] == "deleted":
+        return Status("deleted", tuple(_deleted(found)))
+    kinds = _failures(found, seen), _questions(found, seen), _risks(found), _work(found)
+    conditions = tuple(one for kind in kinds for one in kind)
+    fails = any(one.reason in (Reason.UNDELIVERED, Reason.CALLS_FAILED) for one in conditions)
+    return Status(FAILING if fails and found["phase"] == "ready" else found["phase"], conditions)
+
+
+def conditions_of(seen: Surroundings) -> tuple[Condition, ...]:
+    """Return what is wrong with an environment: causes first, then what follows from them."""
+    doctor = (Remedy(label="Look for the cause", command="env doctor"),)
+    found = [
+        Condition(
+            reason=Reason.DEPENDENCY,
+            title=f"{_PARTS.get(name, name)} does not answer",
+            cause=why,
+            remedies=doctor,
+        )
+        for name, why in seen.away.items()
+    ]
+    if seen.broker:
+        title, note = "The Broker takes no events", "No function gets any, and no build is rolled out."
+        found += [
+            Condition(reason=Reason.DEPENDENCY, title=title, cause=seen.broker, note=note, remedies=doctor)
+        ]
+    for name, count in sorted(seen.backlog.items(), key=lambda one: -one[1]):
+        get = (Remedy(label="See the function", command=f"get {name}", page=f"functions/{name}"),)
+        title = f"{texts.counted(count, 'event')} wait for {name}"
+        found += [Condition(reason=Reason.BACKLOG, title=title, remedies=get if "/" in name else doctor)]
+    for count, title, flag, query in (
+        (seen.dead_letters, "could not be delivered", "", ""),
+        (seen.poison, "came back too often", " --poison", "?place=poison"),
+    ):
+        see = Remedy(label="See the dead letters", command=f"dead ls{flag}", page=f"dead-letters{query}")
+        said = f"{texts.counted(count, 'event')} {title}"
+        if count:
+            found += [Condition(reason=Reason.DEAD_LETTERS, level=Level.ASKS, title=said, remedies=(see,))]
+    return tuple(found)
+
+
+def outcome(found: Json, revision: int | None, build: str = "") -> Condition | None:
+    """Return how one deployment stands, known by its revision or its build; None: it is ready.
+
+    Without either the newest one is meant.
+    """
+    status, name, latest = status_of(found), _name(found), found["build"] or {}
+    own = (one["revision"] for one in found["revisions"] if build and one["build_id"] == build)
+    # Ids of builds may repeat: an earlier revision is not that of a build which has not succeeded.
+    if latest.get("build_id") != build or latest["status"] == "succeeded":
+        revision = revision or next(own, None)
+    if revision is None:
+        if build and latest.get("build_id") != build:
+            return _overtaken(latest.get("by"), f"your build of {name} was ended", f"get {name} --watch")
+        if latest.get("status") == "cancelled":
+            why = latest["message"] or latest["reason"] or ""
+            return Condition(reason=Reason.BUILD_FAILED, title="The build was cancelled", cause=why)
+        if of_build := status.first(Reason.BUILD_FAILED, Reason.BUILDING):
+            return of_build
+    if revision is None or revision == (found["given_up"] or {}).get("revision"):
+        if given_up := status.first(Reason.GIVEN_UP):
+            return given_up
+    elif revision < (found["revision"] or 0):
+        later = f"revision {found['revision']} of {name} came after {revision}"
+        return _overtaken(found["revisions"][0].get("by"), later, f"history {name}")
+    if found["revision"] is None:
+        return _overtaken(None, f"{name} is {found['phase']}", f"events {name}")
+    return status.first(Reason.REVISION_FAILED, Reason.STARTING)
+
+
+def _deleted(found: Json) -> Iterator[Condition]:
+    if number := found.get("deleted_revision"):
+        yield Condition(
+            reason=Reason.DELETED,
+            level=Level.WAITS,
+            title="It can be brought back",
+            note="Its code and its settings are kept for a day.",
+            remedies=(_rollback(found, number, "Bring it back"),),
+        )
+
+
+def _overtaken(by: str | None, cause: str, command: str) -> Condition:
+    whose = f"A change by {by}" if by else "Another change"
+    return Condition(
+        reason=Reason.OVERTAKEN,
+        title=f"{whose} took the place of yours",
+        cause=cause,
+        by=by,
+        remedies=(Remedy(label="See what happened", command=command),),
+    )
+
+
+def _failures(found: Json, seen: Observed) -> Iterator[Condition]:
+    rollout, build = found["rollout"] or {}, found["build"] or {}
+    if rollout.get("failure"):
+        title, back = f"Revision {found['revision']} does not work", _back(found)
+        failed = _of_revision(found, found["revision"], Reason.REVISION_FAILED, title, rollout["failure"])
+        yield replace(failed, remedies=(*back, *failed.remedies))
+    if seen.undelivered:
+        look = Remedy(label="Look at the environment", command="doctor", page="platform")
+        title = "It runs, but no events reach it"
+        yield Condition(reason=Reason.UNDELIVERED, title=title, cause=seen.undelivered, remedies=(look,))
+    yield from _failed_calls(found, seen)
+    if build.get("status") == "failed":
+        yield Condition(
+            reason=Reason.BUILD_FAILED,
+            title="The last build failed",
+            cause=build["message"] or build["reason"] or "",
+            note=f"Revision {found['revision']} still runs." if found["revision"] else "Nothing runs yet.",
+            since=build["completed_at"],
+            by=build.get("by"),
+            remedies=(_build_log(build), _code(found)),
+        )
+    if gone := found["given_up"]:
+        title = f"Revision {gone['revision']} was given up, revision {gone['restored']} runs again"
+        yield _of_revision(found, gone["revision"], Reason.GIVEN_UP, title, gone["failure"])
+
+
+def _of_revision(found: Json, number: int, reason: Reason, title: str, failure: str) -> Condition:
+    """Return that a revision did not get to work."""
+    revision, places = _revision(found, number), _PLACE.findall(failure)
+    was_started = "cannot be pulled" not in failure and "cannot be started" not in failure
+    log = Remedy(label="See its log", command=f"logs {_name(found)}")
+    return Condition(
+        reason=reason,
+        title=title,
+        cause=failure,
+        since=revision.get("deployed_at"),
+        revision=number,
+        by=revision.get("by"),
+        place={"revision": number, "file": places[0][0], "line": int(places[0][1])} if places else None,
+        remedies=(*([log] if was_started else []), _code(found)),
+    )
+
+
+def _failed_calls(found: Json, seen: Observed) -> Iterator[Condition]:
+    rollout, serving = found["rollout"], {found["revision"]}
+    if not rollout or rollout["ready_at"] or rollout["failure"]:  # else a new one is about to take over
+        serving = {one["revision"] for one in found["revisions"] if texts.traffic(found, one)}
+    errors = failures.grouped(
+        one for one in seen.failed if seen.now and failures.may_go_on(one, serving, seen.now)
+    )
+    if not errors:
+        return
+    usual, count = max(errors, key=lambda one: one.count), sum(one.count for one in errors)
+    # Who goes back to a revision that failed in the same way has gained nothing.
+    kinds, earlier = {one.kind for one in errors}, texts.earlier(found)
+    alike = failures.grouped(seen.failed, states=("failed", "sent-again", "succeeded"))
+    began = [one.began_with for one in alike if one.kind in kinds]
+    since = None if None in began else min(filter(None, began))
+    back = _back(found) if since == found["revision"] else ()
+    run, frame = usual.typical, failures.frame_of(usual.typical)
+    show = f"runs show {run['id'][:RUN_CHARACTERS]}"
+    last = Remedy(label="See the last failure", command=show, page=f"runs/{run['id']}")
+    calls = f"{'At least ' if seen.has_more else ''}{texts.counted(count, 'call')} failed"
+    yield Condition(
+        reason=Reason.CALLS_FAILED,
+        title=f"{calls} since revision {since}" if since else calls,
+        cause=" in ".join(filter(None, (usual.message, usual.place))),
+        note=f"Revision {earlier} had no such failure." if back else "",
+        since=min(each["began_at"] for one in errors for each in one.runs),
+        revision=since,
+        by=_revision(found, since).get("by"),
+        place={"revision": run["revision"], "file": frame["file"], "line": frame["line"]} if frame else None,
+        remedies=(*back, last) if back else (last, _code(found)),
+    )
+
+
+def _questions(found: Json, seen: Observed) -> Iterator[Condition]:
+    rollout, parked = found["rollout"] or {}, found["parked"]
+    if parked:
+        plan, by = parked["plan_id"], parked.get("parked_by")
+        yield Condition(
+            reason=Reason.APPROVAL,
+            level=Level.ASKS,
+            title=f"A change by {by} waits for approval" if by else "A change waits for approval",
+            cause="; ".join(parked.get("summary") or ()) or texts.wanted(parked["type"]),
+            note="Somebody else has to approve it." if by else "",
+            since=parked["parked_at"],
+            by=by,
+            remedies=(Remedy(label="See the plan", command=f"approve {plan}", page=f"plans/{plan}"),),
+        )
+    for run, step in seen.asking:
+        command = f"runs callback {run[:RUN_CHARACTERS]} {quote(step['name'] or step['id'])} DATA"
+        yield Condition(
+            reason=Reason.QUESTION,
+            level=Level.ASKS,
+            title="A run waits for an answer",
+            cause=step["question"] or step["name"] or "",
+            since=step["began_at"],
+            remedies=(Remedy(label="See the run and answer", command=command, page=f"runs/{run}"),),
+        )
+    has_share = rollout.get("ready_at") and rollout["percent"] < 100
+    if has_share and not (rollout["pause_seconds"] or rollout["failure"]):
+        yield Condition(
+            reason=Reason.CANARY,
+            level=Level.ASKS,
+            title=f"Revision {found['revision']} {texts.share(rollout)}",
+            since=rollout["ready_at"],
+            revision=found["revision"],
+            by=found["revisions"][0].get("by"),
+            remedies=(*promotions(found), *_back(found)),
+        )
+
+
+def _risks(found: Json) -> Iterator[Condition]:
+    name = _name(found)
+    again = Remedy(
+        label="Build again", command=f"deploy FOLDER --name {name} --force", event="command.build.retry"
+    )
+    if exposure := found.get("exposure"):
+        worst, others = exposure["findings"][0], len(exposure["findings"]) - 1
+        fixed = f"fixed in {worst['fixed']}" if worst["fixed"] else "not fixed yet"
+        yield Condition(
+            reason=Reason.VULNERABLE,
+            level=Level.ASKS,
+            title="Its image has new vulnerabilities",
+            cause=f"{worst['id']} in {worst['package']}, {fixed}"
+            + (f", and {others} more" if others else ""),
+            since=exposure["found_at"],
+            remedies=(again,),
+        )
+    if drift := found["drift"]:
+        see = Remedy(label="See what", command=f"diff {name} --drift", page=f"functions/{name}#drift")
+        title = "Others have changed its objects"
+        yield Condition(
+            reason=Reason.DRIFT, level=Level.ASKS, title=title, since=drift["found_at"], remedies=(see,)
+        )
+    if found.get("deceivable"):
+        yield Condition(
+            reason=Reason.DECEIVABLE,
+            level=Level.ASKS,
+            title="It was built by an earlier release",
+            cause="a direct call can make up the history of its runs, until it is deployed again",
+            remedies=(Remedy(label="Deploy it again", command=f"deploy FOLDER --name {name}"),),
+        )
+
+
+def _work(found: Json) -> Iterator[Condition]:
+    rollout, build = found["rollout"] or {}, found["build"] or {}
+    if build.get("status") in ("queued", "running"):
+        queue = build.get("queue")
+        place = f"it is {queue['position']} of {queue['waiting']} in the queue" if queue else ""
+        yield Condition(
+            reason=Reason.BUILDING,
+            level=Level.WAITS,
+            title="A build waits for its turn" if build["status"] == "queued" else "A build is under way",
+            cause=place or build.get("waits") or "",
+            since=build["requested_at"],
+            by=build.get("by"),
+            remedies=(_build_log(build),),
+        )
+    newest = next(iter(found["revisions"]), None)
+    if rollout and newest and not (rollout["ready_at"] and newest["ready_at"]) and not rollout["failure"]:
+        yield Condition(
+            reason=Reason.STARTING,
+            level=Level.WAITS,
+            title=f"Revision {found['revision']} is not ready yet",
+            cause=rollout.get("waits") or "",
+            note=f"Revision {rollout['stable']} answers." if rollout["stable"] else "",
+            since=rollout["began_at"],
+            revision=found["revision"],
+            by=newest.get("by"),
+        )
+
+
+def promotions(found: Json) -> list[Remedy]:
+    """Return the shares of the calls that the newest revision can get: its next step's, and all."""
+    shares = {texts.next_share(found["rollout"]): ("", ""), 100: ("all", " --all")}
+    return [
+        Remedy(
+            label=f"Give revision {found['revision']} {part or f'{percent} % of the'} calls",
+            command=f"promote {_name(found)}{flag if len(shares) > 1 else ''}",
+            event="command.function.promote",
+            data={"percent": percent},
+        )
+        for percent, (part, flag) in shares.items()
+    ]
+
+
+def _back(found: Json) -> tuple[Remedy, ...]:
+    """Return the way to the last revision that worked, if there is one."""
+    number = texts.earlier(found)
+    return (_rollback(found, number, f"Go back to revision {number}"),) if number else ()
+
+
+def _rollback(found: Json, number: int, label: str) -> Remedy:
+    command = f"rollback {_name(found)} {number}"
+    return Remedy(label=label, command=command, event="command.function.rollback", data={"revision": number})
+
+
+def _build_log(build: Json) -> Remedy:
+    build_id = build["build_id"]
+    return Remedy(label="See the build's log", command=f"build logs {build_id}", page=f"builds/{build_id}")
+
+
+def _code(found: Json) -> Remedy:
+    return Remedy(label="Change the code", page=f"functions/{_name(found)}/code")
+
+
+def _revision(found: Json, number: int | None) -> Json:
+    return next((one for one in found["revisions"] if one["revision"] == number), {})
+
+
+def _name(found: Json) -> str:
+    return f"{found['third_party_id']}/{found['parser_id']}"

@@ -1,0 +1,41 @@
+"""Shows how a function or an environment is, as `automation.functions.status` has judged it."""
+
+from collections.abc import Iterable, Mapping
+from typing import Any
+
+from kn_lambda import platform_code
+from kn_lambda.output import Output, shown
+
+Json = Mapping[str, Any]
+
+
+def status_of(found: Json) -> Json:
+    """Return the status of a function; an earlier service sends none, so it is judged here by its record."""
+    platform_code.use()
+    from automation.functions import status
+
+    told: Json = found.get("status") or status.status_of(found).as_json()
+    return told
+
+
+def commands(conditions: Iterable[Json]) -> list[str]:
+    """Return the commands that may come next, the likely one first."""
+    found = (remedy["command"] for one in conditions for remedy in one["remedies"])
+    return list(dict.fromkeys(filter(None, found)))
+
+
+def advise(found: Iterable[str], output: Output) -> None:
+    """Say commands that may come next."""
+    for command in found:
+        output.say(f"  next: kn-lambda {shown(command)}")
+
+
+def for_people(conditions: Iterable[Json]) -> list[Json]:
+    """Return the conditions that do not end by themselves."""
+    return [one for one in conditions if one["level"] != "waits"]
+
+
+def lines(one: Json) -> list[str]:
+    """Return a condition's line, and below it a cause that has several."""
+    cause = one["cause"].strip().splitlines()
+    return [one["line"], *(cause if one["place"] and cause[1:] else cause[1:])]

@@ -1,0 +1,95 @@
+"""Endpoints that tell how the environment is: its objects may be there, and RabbitMQ away."""
+
+import asyncio
+import contextlib
+import json
+import math
+import time
+from typing import Final
+
+from prometheus_client.parser import text_string_to_metric_families
+from starlette.requests import Request
+from starlette.responses import JSONResponse, Response
+
+from automation.app import Automation
+from automation.errors import PlatformError
+from automation.functions.status import Condition, Surroundings, conditions_of
+from service.readiness import Health
+from service.rest.authorization import Endpoint
+from service.rest.dead_letter_forwarding import DeadLetters
+
+PATH: Final = "/status"
+BROKER_PATH: Final = "/broker"
+
+FRESH_SECONDS: Final = 5.0
+"""How long one look serves all who ask: each sends the Broker an event."""
+PATIENCE_SECONDS: Final = 3.0
+"""How long they wait for it; after that they get the look before."""
+_DEPTHS: Final = ("dlq_depth_gauge", "dlq_poison_depth")
+
+
+class Environment:
+    """Looks at what all functions depend on. For one event loop."""
+
+    def __init__(self, automation: Automation, health: Health, letters: DeadLetters) -> None:
+        self._automation = automation
+        self._health = health
+        self._letters = letters
+        self._seen = Surroundings()
+        self._seen_at = -math.inf
+        self._looking: asyncio.Task[None] | None = None
+
+    async def conditions(self) -> tuple[Condition, ...]:
+        """Return what is wrong with the environment, the worst first."""
+        if self._looking is None and time.monotonic() - self._seen_at > FRESH_SECONDS:
+            self._looking = asyncio.create_task(self._look())
+        if self._looking:
+            await asyncio.wait([self._looking], timeout=PATIENCE_SECONDS)
+        return conditions_of(self._seen)
+
+    async def _look(self) -> None:
+        try:
+            states, broker, backlog, rabbitmq, (letters, poison) = await asyncio.gather(
+                self._health.recent_states(),
+                self._automation.try_broker(),
+                self._automation.observations.backlog(),
+                self._rabbitmq(),
+                self._depths(),
+            )
+            away = {name: state for name, state in {**rabbitmq, **states}.items() if state != "ok"}
+            self._seen = Surroundings(
+                away=away, broker=broker, backlog=backlog, dead_letters=letters, poison=poison
+            )
+        except PlatformError:  # this replica is at its limit; the next question looks again
+            pass
+        finally:
+            self._seen_at, self._looking = time.monotonic(), None
+
+    async def _rabbitmq(self) -> dict[str, str]:
+        """Return the state of RabbitMQ, by the program that keeps dead letters in it."""
+        if not self._letters.are_kept:
+            return {}
+        try:
+            return dict(json.loads(await self._letters.probe("/ready"))["dependencies"])
+        except (PlatformError, ValueError, KeyError) as error:
+            return {"dead letters": str(error)}
+
+    async def _depths(self) -> tuple[int, ...]:
+        """Return the numbers of dead letters by that program's metrics: a list hides them from others."""
+        found: dict[str, float] = {}
+        with contextlib.suppress(PlatformError, ValueError):
+            families = text_string_to_metric_families((await self._letters.probe("/metrics")).decode())
+            found = {one.name: one.samples[0].value for one in families if one.name in _DEPTHS}
+        return tuple(int(count) if math.isfinite(count := found.get(name, 0)) else 0 for name in _DEPTHS)
+
+    def endpoints(self) -> list[Endpoint]:
+        """Return the endpoints."""
+
+        async def status(request: Request) -> Response:
+            return JSONResponse({"conditions": [one.as_json() for one in await self.conditions()]})
+
+        async def broker(request: Request) -> Response:
+            why = await self._automation.try_broker()
+            return JSONResponse({"takes_events": not why, "why": why or None})
+
+        return [Endpoint("GET", PATH, status), Endpoint("GET", BROKER_PATH, broker)]

@@ -1,0 +1,253 @@
+"""Each state of a function, a run and an environment, through all places that tell of it: one answer."""
+
+import asyncio
+import datetime
+import html
+import json
+
+import pytest
+
+from automation.errors import DependencyUnavailable
+from automation.events.configuration import Configuration, RolloutPolicy
+from automation.events.model import FunctionId
+from automation.functions.state import RolloutObserved
+from automation.runs import list as run_list
+from automation.runs.record import ASKED, BEGUN, Cause, Entry
+from kn_lambda.main import main
+from service.console_pages import shared_queries
+from service.rest import environment
+from tests.service.console_world import DELETION, GATES, STRUCTURED, signed_in, words
+from tests.service.durable_world import REFUNDS, begin, deploy_refunds, until
+from tests.service.rest_world import TOKEN, client_of, serving
+from tests.service.shop_world import PRICES, WORKS, ShopWorld
+
+NO_NODE = {"type": "PodScheduled", "reason": "Unschedulable", "message": "1 Insufficient cpu"}
+NO_TRIGGER = {
+    "type": "Ready",
+    "status": "False",
+    "message": "no queue",
+    "lastTransitionTime": "2026-01-01T00:00:00Z",
+}
+
+
+class Places:
+    """Terminal, console and REST, over one world in which shop/prices runs."""
+
+    def __init__(self, world, server, browser, rest, capsys):
+        self.world, self.server, self.browser, self.rest, self.capsys = world, server, browser, rest, capsys
+
+    async def typed(self, *said):
+        await asyncio.to_thread(main, [*said, "--server", self.server.address])
+        return " ".join("".join(self.capsys.readouterr()).split())
+
+    async def page(self, path=""):
+        return html.unescape(words(await self.browser.get(f"/console{path}"))).replace(" :", ":").casefold()
+
+    async def json(self, path):
+        return (await self.rest.get(path)).json()
+
+
+@pytest.fixture
+async def places(tmp_path, capsys, monkeypatch):
+    monkeypatch.setattr(environment, "FRESH_SECONDS", 0)
+    monkeypatch.setattr(shared_queries, "SECONDS", 0)
+    monkeypatch.setattr(run_list, "FRESH_SECONDS", 0)
+    monkeypatch.setenv("KN_LAMBDA_TOKEN", TOKEN)
+    monkeypatch.setenv("XDG_CONFIG_HOME", str(tmp_path))
+    world = ShopWorld(tmp_path, console=True, gates=GATES)
+    (tmp_path / "tokens").write_text(f"{TOKEN} name=Vera rights=deploy\n")
+    await world.roll_out(PRICES, WORKS, "Ben", hours=1)
+    async with serving(world) as server, signed_in(world) as browser, client_of(world) as rest:
+        yield Places(world, server, browser, rest, capsys)
+    await world.close()
+
+
+async def build(world):
+    return await world.send(
+        world.function_deploy(code={"parser.py": b"def handler(e): 1"}, language="python")
+    )
+
+
+async def new_revision(world, **fields):
+    await world.send(
+        world.build_complete(
+            await world.send(
+                world.function_deploy(code={"parser.py": b"def handler(e): 1"}, language="python", **fields)
+            )
+        )
+    )
+
+
+async def calls_fail(places):
+    for order in (1, 2):
+        places.world.fail_call(PRICES, order, revision=1, minutes_ago=order)
+
+
+async def build_fails(places):
+    await places.world.send(
+        places.world.build_failed(await build(places.world), message="no PIL", exit_code=1)
+    )
+
+
+async def build_has_no_node(places):
+    started = await build(places.world)
+    places.world.jobs.pods[started.fields["job_name"]] = {"status": {"conditions": [NO_NODE]}}
+    places.world.clock.forward(seconds=10)
+
+
+async def revision_has_no_node(places):
+    await new_revision(places.world)
+    places.world.parts.rollouts.look = lambda _: RolloutObserved(number=2, ready=False, message="no node")
+    places.world.clock.forward(seconds=10)
+
+
+async def revision_fails(places):
+    await new_revision(places.world)
+    places.world.fail("exit code 1")
+
+
+async def canary_waits(places):
+    policy = RolloutPolicy(steps=(10,), pause_seconds=0)
+    await new_revision(places.world, configuration=Configuration(rollout=policy))
+    places.world.ready()
+
+
+async def plan_waits(places):
+    await places.rest.post(
+        "/events", content=json.dumps({**DELETION, "subject": str(PRICES)}), headers=STRUCTURED
+    )
+
+
+async def trigger_fails(places):
+    places.world.parts.triggers._find = lambda name: {"status": {"conditions": [NO_TRIGGER]}}
+
+
+async def run_asks(places):
+    await deploy_refunds(places.world)
+    places.world.ready()
+    run = await begin(places.rest)
+    await until(places.rest, run, "waiting")
+    while not await places.world.automation.durable_runs.asking():
+        await asyncio.sleep(0.01)
+    return run
+
+
+@pytest.mark.parametrize(
+    ("happens", "function", "state", "line"),
+    [
+        (
+            calls_fail,
+            PRICES,
+            "failing",
+            "2 calls failed since revision 1: KeyError: 'vat' in parser.py, line 8",
+        ),
+        (build_fails, PRICES, "ready", "the last build failed: no PIL"),
+        (
+            build_has_no_node,
+            PRICES,
+            "updating",
+            "a build is under way: it waits for a node: 1 Insufficient cpu",
+        ),
+        (revision_has_no_node, PRICES, "updating", "revision 2 is not ready yet: no node"),
+        (revision_fails, PRICES, "updating", "revision 2 was given up, revision 1 runs again: exit code 1"),
+        (canary_waits, PRICES, "ready", "revision 2 has 10 % of the traffic and waits to be promoted"),
+        (plan_waits, PRICES, "ready", "a change by Vera waits for approval: "),
+        (
+            trigger_fails,
+            PRICES,
+            "failing",
+            "it runs, but no events reach it: the Trigger lambda-shop-prices is not",
+        ),
+        (run_asks, REFUNDS, "ready", "a run waits for an answer: Pay 240.00 back?"),
+    ],
+)
+async def test_a_function_is_the_same_wherever_one_looks(places, happens, function: FunctionId, state, line):
+    await happens(places)
+
+    status = (await places.json(f"/functions/{function}"))["status"]
+    (listed,) = (await places.json(f"/functions?q={function}"))["functions"]
+    worst = status["conditions"][0]
+    commands = [f"kn-lambda {one['command']}" for one in worst["remedies"] if one["command"]]
+
+    assert (status["state"], worst["line"][: len(line)]) == (state, line)
+    assert listed["status"] == status
+    assert f"{function} {state}" in await places.typed("ls")
+    for told in (await places.typed("ls"), await places.typed("get", str(function))):
+        assert worst["line"] in told
+        assert worst["level"] == "waits" or commands[0] in told
+    assert worst["line"].casefold() in await places.page()
+    assert f"{worst['title']} {worst['headline']}".strip().casefold() in await places.page(
+        f"/functions/{function}"
+    )
+
+
+async def test_a_function_whose_failed_call_succeeds_at_last_is_well_everywhere(places):
+    run = places.world.fail_call(PRICES, 1, revision=1, minutes_ago=1)
+    assert "shop/prices failing" in await places.typed("ls")
+
+    await places.typed("runs", "retry", run)
+
+    (listed,) = (await places.json("/functions"))["functions"]
+    assert (listed["status"], listed["failed_calls"]) == ({"state": "ready", "conditions": []}, 0)
+    assert "why" not in await places.typed("get", "shop/prices")
+
+
+async def test_who_has_answered_is_told_to_all_and_the_question_is_gone(places):
+    run = await run_asks(places)
+
+    await places.typed("runs", "callback", run, "false")
+    await until(places.rest, run, "succeeded")
+
+    assert "Vera said no" in await places.typed("runs", "callback", run, "true")
+    assert "false (by Vera)" in await places.typed("runs", "show", run)
+    assert "vera said no to pay 240.00 back?" in await places.page(f"/runs/{run}")
+    assert "waits for an answer" not in await places.typed("ls")
+    while await places.world.automation.durable_runs.asking():
+        await asyncio.sleep(0.01)
+
+
+async def test_a_job_that_no_node_takes_waits_wherever_one_looks(places):
+    cause, now = Cause(id="e", source="s", type="job.start"), datetime.datetime.now(datetime.UTC)
+    entries = [Entry(kind=kind, function=PRICES, event=cause, at=now, pod="job") for kind in (ASKED, BEGUN)]
+    places.world.parts.runs.add(entries)
+    places.world.jobs.pods["job"] = {"status": {"conditions": [NO_NODE]}}
+    run, why = entries[0].run_id, "waits for a node: 1 Insufficient cpu"
+
+    found = [await places.json(f"/runs/{run}"), *(await places.json("/runs"))["runs"]]
+    assert [(one["state"], one["obstacle"]) for one in found] == [("waiting", f"it {why}")] * 2
+    for said in (("ls", "--state", "waiting"), ("show", run)):
+        told = await places.typed("runs", *said)
+        assert why in told
+        assert "running" not in told
+    for path in (f"/runs/{run}", "/functions/shop/prices", "/functions/shop/prices/runs"):
+        assert why.casefold() in await places.page(path)
+
+
+async def test_an_environment_without_its_broker_is_the_same_wherever_one_looks(places):
+    places.world.starts.error = DependencyUnavailable("it answers 500")
+
+    (one,) = (await places.json("/status"))["conditions"]
+
+    assert one["line"] == "the Broker takes no events: it answers 500"
+    assert one["line"] in await places.typed("ls")
+    for path in ("", "/platform"):
+        assert "the broker takes no events it answers 500" in await places.page(path)
+
+
+async def test_a_deleted_function_comes_back_by_the_command_that_is_advised(places):
+    world = places.world
+    before = world.describe()["revisions"][0]
+    world.parts.gates.rules = ()
+    await world.send(world.delete())
+
+    assert "a rollback to revision 1 brings it back" in await places.typed("rollback", "shop/prices")
+    assert "kn-lambda rollback shop/prices 1" in await places.typed("get", "shop/prices")
+    assert "bring it back" in await places.page("/functions/shop/prices")
+    assert "is being brought back" in await places.typed("rollback", "shop/prices", "1", "--no-wait")
+
+    after = world.describe()["revisions"][0]
+    assert [after[name] for name in ("image_uri", "configuration")] == [
+        before["image_uri"],
+        before["configuration"],
+    ]
+    assert world.kept_code() == {before["content_hash"]}
