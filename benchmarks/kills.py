@@ -1,7 +1,7 @@
 """Random updates, deletions, batches, approvals and repetitions from many clients, while replicas are killed.
 
 In the end every function has to be as the latest event said, no event may have had two effects, and no stack
-may be locked. One more replica takes part and is never killed: its memory has to stay flat.
+may be locked. One more replica takes part and is never killed.
 """
 
 import asyncio
@@ -17,10 +17,8 @@ from dataclasses import dataclass, field
 from typing import Any, Final
 
 import aiohttp
-import psutil
 
 from benchmarks.main import THIRD_PARTY
-from benchmarks.soak import Memory
 from emulator.addresses import Addresses
 from local.api_tokens import tokens_file
 from local.client import Client
@@ -233,7 +231,7 @@ def kills(seconds: float) -> Callable[..., Awaitable[dict[str, Any]]]:
             began = time.monotonic()
             try:
                 async with asyncio.timeout(seconds + _LAST_SECONDS):
-                    memory = await _trouble(seconds, session, replicas, senders)
+                    await _trouble(seconds, replicas, senders)
                     last = time.monotonic() - began - seconds
                     faults = story.faults(await _described(http, addresses, names))
                     await senders[0].update_all("last")
@@ -249,27 +247,23 @@ def kills(seconds: float) -> Callable[..., Awaitable[dict[str, Any]]]:
             "kills_last_answer_s": round(last),
             "kills_locks_left": len(locks),
             "kills_answers": dict(sorted(story.answers.items())),
-            **{name.replace("soak", "kills"): found for name, found in memory.figures(seconds)},
         }
 
     return measure
 
 
-async def _trouble(seconds: float, session: Session, replicas: Replicas, senders: list[Sender]) -> Memory:
-    """Have all senders send while replicas are killed. Return the memory of the one that is not."""
-    memory = Memory({"never_killed": psutil.Process(session.pids["service"])})
+async def _trouble(seconds: float, replicas: Replicas, senders: list[Sender]) -> None:
+    """Have all senders send while replicas are killed."""
     began = time.monotonic()
 
     def goes_on() -> bool:
         return time.monotonic() < began + seconds
 
     async with asyncio.TaskGroup() as group:
-        group.create_task(memory.follow(goes_on))
         for number in range(REPLICAS):
             group.create_task(replicas.live(f"killed-{number}", goes_on))
         for sender in senders:
             group.create_task(sender.send(goes_on))
-    return memory
 
 
 async def _image(session: Session, addresses: Addresses, http: aiohttp.ClientSession) -> dict[str, str]:

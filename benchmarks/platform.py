@@ -1,151 +1,169 @@
-"""`make bench-platform`: a whole environment on a real API server, by the commands that people type.
+"""`make bench-platform`: functions that come back by `kn-lambda env restore` after their objects were lost.
 
-Each figure is a process from its start to its end, with Python and all imports, on the machine that runs the
-API server too; its own CPU time stands beside it. The environment is `dev` with its stack file's values, but
-for storage and images, which are not in AWS, and gone afterwards.
+Their states are in a bucket, as on a cluster, and the API server is a real one, without Knative Serving: each
+Service is called ready as soon as it is seen, so that pods and builds take no time.
 """
 
 import argparse
-import json
+import asyncio
 import os
-import resource
-import statistics
 import subprocess
 import sys
-import tempfile
+import threading
 import time
-from collections.abc import Sequence
-from pathlib import Path
-from typing import Any, NamedTuple
+from collections.abc import Awaitable, Callable, Iterator
+from contextlib import contextmanager, suppress
+from functools import partial
+from typing import Any, Final
 
-from benchmarks.cluster import cluster, install_definitions
-from benchmarks.measure import publish
-from benchmarks.restore import restore
+import aiohttp
 
-ROOT = Path(__file__).resolve().parents[1]
-STACK = "dev"
-AIMS = {
-    "up_s": "< 15",
-    "noop_up_s": "< 2",
-    "preview_s": "< 2",
-    "import_s": "< 1.5",
-}
-ELSEWHERE = {
-    "storageEndpoint": "http://minio.storage.svc:9000",
-    "registryAddress": "registry.test",
-    "allowedRegistries": "registry.test,ghcr.io/osscontainertools",
-    "tlsAuthorityNamespace": "default",
-}
-IMPORT = "import runpy; runpy.run_path('__main__.py', run_name='imported')"
+from benchmarks.cluster import Cluster, cluster, install_definitions
+from benchmarks.main import with_platform
+from benchmarks.measure import cpu_seconds, publish
+from benchmarks.scale import STATES, states_in_bucket
+from components.manifests.function import PENDING, ROLLOUT
+from emulator.addresses import CONTEXT_BUCKET, REGISTRY, Addresses
+from kubernetes_client.kubeconfig import Source, connect
+from kubernetes_client.rest import Client, NotFound
+from local.api_tokens import tokens_file
+from local.processes import SERVICE, Session
+
+_LOOK_SECONDS: Final = 0.2
+_TEMPLATE: Final = "function-0000"
+_BUILT: Final = "network.notifi.lambda.build.complete"
+_SERVICES: Final = "/apis/serving.knative.dev/v1/namespaces/{}/services"
+_TRIGGERS: Final = "/apis/eventing.knative.dev/v1/namespaces/{}/triggers"
+_OBJECTS: Final = (
+    _SERVICES,
+    _TRIGGERS,
+    "/api/v1/namespaces/{}/configmaps",
+    "/api/v1/namespaces/{}/serviceaccounts",
+)
+_CONDITIONS: Final = ("ConfigurationsReady", "RoutesReady", "Ready")
 
 
-class Spent(NamedTuple):
-    """Seconds that a process took."""
+def restore(target: Cluster, functions: int) -> dict[str, Any]:
+    """Measure how so many functions come back of which only the states are left."""
+    settings, ports = states_in_bucket()
+    settings |= {"KUBECONFIG": target.kubeconfig, "NAMESPACE": target.namespace}
+    return asyncio.run(with_platform((), _measure(target, functions), settings, ports))
 
-    wall: float
-    cpu: float
 
-
-class Bench:
-    """The platform's project with a state in a folder of its own."""
-
-    def __init__(self, folder: Path, kubeconfig: str) -> None:
-        kept = {key: value for key, value in os.environ.items() if not key.startswith("PULUMI_")}
-        self._env = {
-            **kept,
-            "KUBECONFIG": kubeconfig,
-            "PULUMI_HOME": str(folder / "home"),
-            "PULUMI_BACKEND_URL": f"file://{folder}/state",
-            "PULUMI_CONFIG_PASSPHRASE": "bench",
+def _measure(target: Cluster, functions: int) -> Callable[..., Awaitable[dict[str, Any]]]:
+    async def measure(session: Session, addresses: Addresses, http: aiohttp.ClientSession) -> dict[str, Any]:
+        client = Client(partial(connect, Source(kubeconfig=target.kubeconfig)))
+        with _knative(client, target.namespace):
+            await _deploy(http, addresses.service)
+            await _settled(client, target.namespace, 1)
+            for path in _OBJECTS:
+                client.request("DELETE", path.format(target.namespace), query={"labelSelector": "parser-id"})
+            _copy(addresses, functions)
+            before, began = cpu_seconds(session.pids[SERVICE]), time.perf_counter()
+            await asyncio.to_thread(_command, addresses)
+            seconds = time.perf_counter() - began
+            spent = cpu_seconds(session.pids[SERVICE]) - before
+            await _settled(client, target.namespace, functions)
+        client.close()
+        return {
+            f"restore_{functions}_s": round(seconds, 1),
+            f"restore_{functions}_service_cpu_s": round(spent, 1),
         }
-        self._file = folder / f"Pulumi.{STACK}.yaml"
-        self._file.write_text((ROOT / "stacks" / self._file.name).read_text())
-        (folder / "state").mkdir()
-        self.engine("stack", "init")
-        for key, value in ELSEWHERE.items():
-            self.engine("config", "set", key, value)
 
-    def engine(self, *words: str) -> Spent:
-        """Run one command of the engine and return what it took. SystemExit if it fails."""
-        flags = ("-s", STACK, "--config-file", str(self._file), "--non-interactive")
-        return self._timed(sys.executable, "-m", "engine", *words, *flags)
+    return measure
 
-    def import_program(self) -> Spent:
-        """Import the program in a process of its own and return what that took."""
-        return self._timed(sys.executable, "-c", IMPORT)
 
-    def resources(self) -> int:
-        """Return how many objects the environment has on Kubernetes."""
-        state = json.loads(self._run(sys.executable, "-m", "engine", "export", "-s", STACK))
-        return sum(
-            item["type"].startswith("kubernetes:") for item in state["deployment"].get("resources", ())
+async def _deploy(http: aiohttp.ClientSession, service: str) -> None:
+    """Have an image rolled out that was built elsewhere."""
+    data = {
+        "third_party_id": "bench",
+        "parser_id": _TEMPLATE,
+        "status": "success",
+        "image_uri": f"{REGISTRY}/knative-lambdas:one",
+    }
+    headers = {
+        "Ce-Specversion": "1.0",
+        "Ce-Id": "one",
+        "Ce-Type": _BUILT,
+        "Ce-Source": "network.notifi.bench",
+    }
+    async with http.post(service, json=data, headers=headers) as answer:
+        answer.raise_for_status()
+
+
+def _copy(addresses: Addresses, functions: int) -> None:
+    """Write the states of further functions: they are those of the first, with other names."""
+    stacks = addresses.buckets / CONTEXT_BUCKET / STATES / ".pulumi" / "stacks"
+    (original,) = stacks.glob(f"*/*-{_TEMPLATE}.json")
+    checkpoint = original.read_text()
+    for number in range(1, functions):
+        name = f"function-{number:04}"
+        original.with_name(original.name.replace(_TEMPLATE, name)).write_text(
+            checkpoint.replace(_TEMPLATE, name)
         )
 
-    def _timed(self, *command: str) -> Spent:
-        before, began = _cpu_of_children(), time.perf_counter()
-        self._run(*command)
-        return Spent(time.perf_counter() - began, _cpu_of_children() - before)
 
-    def _run(self, *command: str) -> str:
-        ended = subprocess.run(command, cwd=ROOT, env=self._env, capture_output=True, text=True, check=False)
-        if ended.returncode:
-            raise SystemExit(f"{' '.join(command)} failed:\n{ended.stdout}{ended.stderr}")
-        return ended.stdout
+@contextmanager
+def _knative(client: Client, namespace: str) -> Iterator[None]:
+    """Call each Knative Service ready that has a rollout, and its Trigger, in Knative's place."""
+    path, triggers, ended = _SERVICES.format(namespace), _TRIGGERS.format(namespace), threading.Event()
+
+    def play() -> None:
+        while not ended.wait(_LOOK_SECONDS):
+            for service in client.pages(path, labels=f"{ROLLOUT}={PENDING}"):
+                metadata, status = service["metadata"], service.get("status") or {}
+                if status.get("observedGeneration") != metadata["generation"]:
+                    ready = {"status": _ready(metadata)}
+                    with suppress(NotFound):  # its Trigger comes after it
+                        client.patch(f"{triggers}/{metadata['name']}/status", ready, "merge")
+                        client.patch(f"{path}/{metadata['name']}/status", ready, "merge")
+
+    thread = threading.Thread(target=play)
+    thread.start()
+    try:
+        yield
+    finally:
+        ended.set()
+        thread.join()
 
 
-def medians(name: str, spent: Sequence[Spent]) -> dict[str, float]:
-    """Return the median seconds on the clock, and of CPU, of some runs of one thing."""
+def _ready(metadata: dict[str, Any]) -> dict[str, Any]:
+    revision, at = f"{metadata['name']}-{metadata['generation']:05}", metadata["creationTimestamp"]
     return {
-        f"{name}_s": round(statistics.median(one.wall for one in spent), 2),
-        f"{name}_cpu_s": round(statistics.median(one.cpu for one in spent), 2),
+        "observedGeneration": metadata["generation"],
+        "conditions": [{"type": name, "status": "True", "lastTransitionTime": at} for name in _CONDITIONS],
+        "latestCreatedRevisionName": revision,
+        "latestReadyRevisionName": revision,
     }
 
 
-def _cpu_of_children() -> float:
-    used = resource.getrusage(resource.RUSAGE_CHILDREN)
-    return used.ru_utime + used.ru_stime
+async def _settled(client: Client, namespace: str, functions: int) -> None:
+    """Wait until all functions exist, and the service has recorded that they are ready."""
+    path, pending = _SERVICES.format(namespace), f"{ROLLOUT}={PENDING}"
+    while len([*client.pages(path)]) < functions or any(client.pages(path, labels=pending)):
+        await asyncio.sleep(1)
 
 
-def environment(bench: Bench, times: int) -> dict[str, Any]:
-    """Make the environment and take it away so many times, and look at it as often in between."""
-    commands = {
-        "up": ("up", "--yes", "--skip-preview"),
-        "noop_up": ("up", "--yes", "--skip-preview"),
-        "preview": ("preview",),
-        "refresh": ("refresh", "--yes", "--skip-preview"),
-        "destroy": ("destroy", "--yes", "--skip-preview"),
-    }
-    spent: dict[str, list[Spent]] = {name: [] for name in commands}
-    objects = 0
-    for _ in range(times):
-        for name, words in commands.items():
-            spent[name].append(bench.engine(*words))
-            objects = bench.resources() or objects
-    return {"objects": objects} | {
-        key: value for name in commands for key, value in medians(name, spent[name]).items()
-    }
-
-
-def measure(arguments: argparse.Namespace) -> dict[str, Any]:
-    """Measure everything; the cluster is left as it was, but for the operators' definitions."""
-    with cluster() as target, tempfile.TemporaryDirectory() as folder:
-        install_definitions(target)
-        bench = Bench(Path(folder), target.kubeconfig)
-        bench.import_program()
-        results = medians("import", [bench.import_program() for _ in range(arguments.times)])
-        try:
-            results |= environment(bench, arguments.times)
-        finally:
-            bench.engine("destroy", "--yes", "--skip-preview", "--refresh")
-        return results | restore(target, arguments.functions)
+def _command(addresses: Addresses) -> None:
+    """Restore all functions, as people do. SystemExit if one is not back."""
+    kept = {key: value for key, value in os.environ.items() if not key.startswith("KN_LAMBDA_")}
+    token = tokens_file(addresses).read_text().strip()
+    command = [sys.executable, "-m", "kn_lambda", "env", "restore", "--server", addresses.service]
+    ended = subprocess.run(
+        command, env={**kept, "KN_LAMBDA_TOKEN": token}, capture_output=True, text=True, check=False
+    )
+    if ended.returncode:
+        raise SystemExit(f"{' '.join(command)} failed:\n{ended.stdout}{ended.stderr}")
 
 
 def main() -> None:
     """Measure, write benchmarks/results/platform.json and print the table."""
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--times", type=int, default=5, help="how often each thing is done")
     parser.add_argument("--functions", type=int, default=1000, help="functions that are restored")
-    publish("platform", measure(parser.parse_args()), AIMS)
+    functions = parser.parse_args().functions
+    with cluster() as target:
+        install_definitions(target)
+        publish("platform", restore(target, functions), {})
 
 
 if __name__ == "__main__":

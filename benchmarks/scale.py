@@ -27,12 +27,14 @@ from automation.functions.record import RECORD
 from automation.periodic_tasks import PeriodicTask
 from benchmarks.main import UNLIMITED, with_platform
 from benchmarks.measure import calm, cpu_seconds, rss_mib
-from benchmarks.soak import function as deployed
 from components import naming
 from emulator.addresses import ACCESS_KEY, CONTEXT_BUCKET, SECRET_KEY, Addresses
 from emulator.ports import Ports
 from local.api_tokens import tokens_file
-from local.deploy import THIRD_PARTY
+from local.client import Client
+from local.commands import EXAMPLES
+from local.deploy import THIRD_PARTY, Deployment, Example
+from local.event_recorder import EventRecorder
 from local.processes import PLATFORM, SERVICE, Session
 from local.settings import service_environment
 from service.settings import read
@@ -109,7 +111,7 @@ def states_in_bucket() -> tuple[dict[str, str], Ports]:
 
 def _measure(sizes: tuple[int, ...], settings: Mapping[str, str]) -> Callable[..., Awaitable[Measured]]:
     async def measure(session: Session, addresses: Addresses, http: aiohttp.ClientSession) -> Measured:
-        await deployed(session, addresses)
+        await _deploy(session, addresses)
         watched = Watched(session)
         os.environ |= settings  # boto3 looks for credentials there
         variables = service_environment(addresses, 0) | dict(settings)
@@ -132,6 +134,13 @@ def _measure(sizes: tuple[int, ...], settings: Mapping[str, str]) -> Callable[..
         return results
 
     return measure
+
+
+async def _deploy(session: Session, addresses: Addresses) -> None:
+    async with Client(addresses, session.token) as client, EventRecorder(client) as recorder:
+        deployment = Deployment(Example.load(EXAMPLES / _TEMPLATE), client, recorder, lambda timeline: None)
+        await deployment.deploy()
+        await deployment.call()
 
 
 async def _idle(automation: Automation, watched: Watched) -> Measured:
