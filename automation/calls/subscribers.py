@@ -11,9 +11,10 @@ from typing import Any, Final, NamedTuple, Protocol
 
 from automation.errors import DependencyUnavailable, InvalidEvent
 from automation.events.field_readers import third_party_of
+from automation.events.filters import Filter
 from automation.events.model import FunctionId
 from automation.events.parser import is_foreign
-from automation.events.triggers import Filter, matcher, types_of
+from automation.events.triggers import matcher, types_of
 from automation.events.types import NEWER, PING
 from components.manifests.function import START_EVENT
 from components.manifests.schedule import OURS

@@ -1,85 +1,32 @@
 """What starts a function beside calls: schedules, and events of others by filters."""
 
-import functools
 import json
 import re
-import zoneinfo
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Iterator, Mapping
 from itertools import islice
 from typing import Any, Final
 
-from automation.events.cesql import InvalidExpression, compiled, holds
+from automation.events import cron
+from automation.events.cesql import Attributes
 from automation.events.configuration import Schedule
 from automation.events.field_readers import ATTRIBUTE, Fields, Syntax, only, shown
+from automation.events.filters import Filter, InvalidFilter, all_of, dialect
 from components.manifests.function import START_EVENT
 
 # Parses the section `schedules` of a specification: the times at which a function is called.
-#
-# Cron expressions become what Knative's PingSource accepts, of robfig/cron v3 with optional seconds: `L`, `W`
-# and `#` are not supported. There Sunday is 0 only, and one space is between fields; crontabs have more.
 
 MAX_SCHEDULES: Final = 20
 MAX_PAYLOAD_BYTES: Final = 16 * 1024
 """Limit for all schedules together: the state stores them with every revision that it keeps."""
-_MONTHS: Final = ["jan", "feb", "mar", "apr", "may", "jun", "jul", "aug", "sep", "oct", "nov", "dec"]
-_DAYS: Final = ["sun", "mon", "tue", "wed", "thu", "fri", "sat"]
-_FIELDS: Final[tuple[tuple[int, int, list[str]], ...]] = (
-    (0, 59, []),
-    (0, 59, []),
-    (0, 23, []),
-    (1, 31, []),
-    (1, 12, _MONTHS),
-    (0, 6, _DAYS),
-)
-"""Minimum, maximum and names of seconds, minutes, hours, days, months and weekdays."""
-_SHORT: Final = frozenset({"@yearly", "@annually", "@monthly", "@weekly", "@daily", "@midnight", "@hourly"})
-_ENTRY: Final = re.compile(r"(?:[*?]|(?P<low>\w+)(?:-(?P<high>\w+))?)(?:/0*[1-9][0-9]{0,8})?", re.ASCII)
-_SUNDAY: Final = re.compile(
-    r"(?<![^,])(?:(?P<first>\w+)-(?:0*7|sun)|0*7)(?:/0*(?P<step>[1-9]\d{0,3}))?(?![^,])",
-    re.IGNORECASE | re.ASCII,
-)
-"""Sunday as the seventh day, alone or as the end of a range."""
-
-
-def plain(text: str) -> str:
-    """Return a crontab's schedule as PingSources take it."""
-    *fields, weekdays = text.split() or [""]
-    return " ".join((*fields, _SUNDAY.sub(_listed, weekdays) if fields else weekdays))
-
-
-def _listed(found: re.Match[str]) -> str:
-    """Return the days of a range that ends with Sunday as the seventh day."""
-    first = found["first"] or "7"
-    low = _value(first.lower(), {name: index for index, name in enumerate(_DAYS)})
-    return (
-        ",".join(str(day % 7) for day in range(low, 8, int(found["step"] or 1))) if 0 <= low < 8 else found[0]
-    )
 
 
 def is_schedule(text: str) -> bool:
     """Return whether the text is a cron schedule with 5 fields, with 6 (seconds first), or a short name."""
-    fields = plain(text).split(" ")
-    if len(fields) not in (5, 6):
-        return text.strip() in _SHORT
-    bounds = _FIELDS[-len(fields) :]
-    return all(
-        _is_entry(entry, *bound)
-        for field, bound in zip(fields, bounds, strict=True)
-        for entry in field.split(",")
-    )
-
-
-def _is_entry(entry: str, least: int, greatest: int, names: list[str]) -> bool:
-    found = _ENTRY.fullmatch(entry)
-    if not found or not found["low"]:
-        return found is not None
-    values = {name: least + index for index, name in enumerate(names)}
-    low, high = (_value(text.lower(), values) for text in (found["low"], found["high"] or found["low"]))
-    return least <= low <= high <= greatest
-
-
-def _value(text: str, names: dict[str, int]) -> int:
-    return int(text) if text.isdecimal() and len(text) < 9 else names.get(text, -1)
+    try:
+        cron.parse(cron.plain(text))
+    except cron.CronError:
+        return False
+    return True
 
 
 SCHEDULE: Final = Syntax("a cron schedule such as `0 3 * * mon-fri`, or @daily", is_schedule)
@@ -92,8 +39,8 @@ _NAME: Final = Syntax(
 def _is_time_zone(text: str) -> bool:
     """Return whether the text is `UTC` or a time zone in this machine's IANA database."""
     try:
-        return text == "UTC" or bool(zoneinfo.ZoneInfo(text))
-    except (ValueError, OSError, zoneinfo.ZoneInfoNotFoundError):
+        return bool(text and cron.time_zone(text))
+    except cron.CronError:
         return False
 
 
@@ -124,44 +71,29 @@ def _schedule(fields: Fields) -> Schedule:
     only(fields, "spec.schedules", "name", "schedule", "time_zone", "payload")
     return Schedule(
         name=fields.required("name", syntax=_NAME),
-        cron=plain(fields.required("schedule", syntax=SCHEDULE)),
+        cron=cron.plain(fields.required("schedule", syntax=SCHEDULE)),
         time_zone=fields.text("time_zone", syntax=_TIME_ZONE) or "",
         payload=json.dumps(fields.value("payload"), separators=(",", ":")),
     )
 
 
-# Filters of events: the dialects of CloudEvents' Subscriptions API, and the short form of `on:`.
+# Filters of events: the short form of `on:`.
 #
 # An entry of `on:` has conditions that all have to be true: `type`, `source` and `subject`, each a text or a
 # list of them, where `*` at the end stands for any rest; and `filters`, in the dialects of Knative's
-# Triggers. An attribute that an event does not have never matches.
+# Triggers.
 
-Attributes = Mapping[str, Any]
-Filter = Callable[[Attributes], bool]
 Json = Mapping[str, Any]
 
 NAMED: Final = ("type", "source", "subject")
 """Attributes that an entry of `on:` names itself."""
 FILTERS: Final = "filters"
-_SQL: Final = ("cesql", "sql")
-"""As Knative calls it, and as the Subscriptions API does."""
-_MANY: Final = ("all", "any")
-_PLAIN: Final[Mapping[str, Callable[[str, str], bool]]] = {
-    "exact": str.__eq__,
-    "prefix": str.startswith,
-    "suffix": str.endswith,
-}
-DIALECTS: Final = (*_PLAIN, *_MANY, "not", *_SQL)
-
-
-class InvalidFilter(ValueError):
-    """The text says where a filter is wrong, and what is allowed."""
 
 
 def matcher(entry: Json) -> Filter:
     """Return the filter of one entry of `on:`. Raises InvalidFilter."""
     named = [_one_of(name, _as_texts(entry[name])) for name in NAMED if name in entry]
-    return _all([*named, *(dialect(each) for each in entry.get(FILTERS, ()))])
+    return all_of([*named, *(dialect(each) for each in entry.get(FILTERS, ()))])
 
 
 def types_of(entry: Json) -> tuple[str, ...]:
@@ -196,73 +128,6 @@ def _one_of(name: str, wanted: tuple[str, ...]) -> Filter:
         return found is not None and (found in exact or found.startswith(beginnings))
 
     return matches
-
-
-def dialect(given: Any) -> Filter:
-    """Return the filter of an expression of the Subscriptions API. Raises InvalidFilter."""
-    if not isinstance(given, Mapping) or len(given) != 1:
-        raise InvalidFilter(f"a filter is an object with one of {', '.join(DIALECTS)}")
-    ((name, inner),) = given.items()
-    if name in _PLAIN:
-        return _plain(name, inner)
-    if name in _MANY:
-        if not isinstance(inner, list) or not inner:
-            raise InvalidFilter(f"{name} takes a list of filters")
-        parts = [dialect(each) for each in inner]
-        return _all(parts) if name == "all" else lambda event: any(part(event) for part in parts)
-    if name == "not":
-        part = dialect(inner)
-        return lambda event: not part(event)
-    if name in _SQL:
-        return _sql(name, inner)
-    raise InvalidFilter(f"{str(name)[:40]} is no filter; allowed: {', '.join(DIALECTS)}")
-
-
-def _plain(name: str, wanted: Any) -> Filter:
-    if not isinstance(wanted, Mapping) or not wanted:
-        raise InvalidFilter(
-            f"{name} takes attributes with their values, such as {name}: {{type: order.paid}}"
-        )
-    for attribute, value in wanted.items():
-        if not _is_attribute(attribute):
-            raise InvalidFilter(f"{name}: {str(attribute)[:40]!r} is no attribute; those are of a-z and 0-9")
-        if not isinstance(value, str) or not value:
-            raise InvalidFilter(f"{name}.{attribute} takes a text that is not empty")
-    return _all([_compared(attribute, _PLAIN[name], value) for attribute, value in wanted.items()])
-
-
-def _compared(attribute: str, compare: Callable[[str, str], bool], value: str) -> Filter:
-    return lambda event: attribute in event and compare(_text(event[attribute]), value)
-
-
-def _sql(name: str, text: Any) -> Filter:
-    if not isinstance(text, str):
-        raise InvalidFilter(f"{name} takes an expression of CloudEvents SQL as a text")
-    try:
-        return functools.partial(holds, compiled(text))
-    except InvalidExpression as error:
-        raise InvalidFilter(f"{name}: {error}") from error
-
-
-def _all(parts: list[Filter]) -> Filter:
-    if len(parts) == 1:
-        return parts[0]
-
-    def matches(event: Attributes) -> bool:
-        for part in parts:  # noqa: SIM110 - `all` takes several times as long, for each filter and event
-            if not part(event):
-                return False
-        return True
-
-    return matches
-
-
-def _is_attribute(name: Any) -> bool:
-    return isinstance(name, str) and name.isascii() and name.isalnum() and name == name.lower()
-
-
-def _text(value: Any) -> str:
-    return str(value).lower() if isinstance(value, bool) else str(value)
 
 
 # Parses the section `on` of a specification: the events that start a function.

@@ -1,11 +1,10 @@
 """One broker's data plane: event filters, the journal, and a queue for each Trigger."""
 
 import asyncio
-from collections.abc import Callable, Mapping
 from pathlib import Path
 
+from automation.events.filters import Filter
 from emulator.eventing.delivery import Delivery, Route
-from emulator.eventing.filters import Filter
 from emulator.eventing.message import Message
 from emulator.eventing.trigger_queue import TriggerQueue
 from emulator.eventing.undelivered_events import Journal
@@ -21,7 +20,7 @@ class BrokerQueues:
         self._journal = Journal(journal)
         self._delivery = delivery
         self._queues: dict[str, TriggerQueue] = {}
-        self._matcher = Matcher()
+        self._filters: dict[str, Filter | None] = {}
         self._left: dict[str, list[tuple[int, Message]]] = {}
         for number, name, entry in self._journal.pending():
             self._left.setdefault(name, []).append((number, Message.from_entry(entry)))
@@ -31,7 +30,8 @@ class BrokerQueues:
 
         A message without a matching Trigger is dropped.
         """
-        names = self._matcher.match(message.event.attributes)
+        attributes = message.event.attributes
+        names = [name for name, wanted in self._filters.items() if wanted and wanted(attributes)]
         if names:
             number = self._journal.put(message.to_entry(), names)
             for name in names:
@@ -46,12 +46,12 @@ class BrokerQueues:
         queue = self._queues.get(name)
         if queue is None:
             queue = self._queues[name] = self._new_queue(name)
-        self._matcher.set(name, wanted)
+        self._filters[name] = wanted
         queue.configure(route, parallelism)
 
     def remove_trigger(self, name: str) -> None:
         """Remove a Trigger and drop its pending messages."""
-        self._matcher.set(name, None)
+        self._filters.pop(name, None)
         if (queue := self._queues.pop(name, None)) is not None:
             queue.discard()
 
@@ -79,49 +79,3 @@ class BrokerQueues:
             return False
         self.publish(reply)
         return True
-
-
-class Matcher:
-    """Finds the Triggers whose filters match an event.
-
-    Filters that only compare attributes for equality, as those of functions do, are found in an index. So an
-    event costs the same with a thousand functions as with ten. All other filters are checked one by one.
-    """
-
-    def __init__(self) -> None:
-        self._filters: dict[str, Filter] = {}
-        self._exact: dict[tuple[str, ...], dict[tuple[str, ...], dict[str, None]]] = {}
-        self._others: dict[str, Callable[[Mapping[str, str]], bool]] = {}
-
-    def set(self, name: str, wanted: Filter | None) -> None:
-        """Add, change or (with None) remove a Trigger."""
-        self._remove(name)
-        if wanted is None:
-            return
-        self._filters[name] = wanted
-        if wanted.exact is None:
-            self._others[name] = wanted.predicate
-        else:
-            names, values = _shape(wanted.exact)
-            self._exact.setdefault(names, {}).setdefault(values, {})[name] = None
-
-    def match(self, attributes: Mapping[str, str]) -> list[str]:
-        """Return the names of the Triggers that match an event with these attributes."""
-        found: list[str] = []
-        for names, by_values in self._exact.items():
-            found += by_values.get(tuple(attributes.get(name, "") for name in names), ())
-        return found + [name for name, predicate in self._others.items() if predicate(attributes)]
-
-    def _remove(self, name: str) -> None:
-        before = self._filters.pop(name, None)
-        self._others.pop(name, None)
-        if before is None or before.exact is None:
-            return
-        names, values = _shape(before.exact)
-        self._exact[names][values].pop(name)
-        if not self._exact[names][values]:
-            del self._exact[names][values]
-
-
-def _shape(exact: tuple[tuple[str, str], ...]) -> tuple[tuple[str, ...], tuple[str, ...]]:
-    return tuple(name for name, _ in exact), tuple(value for _, value in exact)

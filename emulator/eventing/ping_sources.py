@@ -8,8 +8,8 @@ from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
+from automation.events.cron import Cron
 from emulator.eventing.cloudevents import Event
-from emulator.eventing.cron import Cron
 from emulator.eventing.retries import Answer
 
 TYPE = "dev.knative.sources.ping"

@@ -4,13 +4,13 @@ import base64
 from dataclasses import dataclass
 from typing import Any
 
+from automation.events.cron import parse
+from automation.events.filters import Filter, InvalidFilter, all_of, dialect
 from emulator.apiserver.errors import ApiError
 from emulator.apiserver.kinds import BROKER
 from emulator.apiserver.store import Store
-from emulator.eventing.cron import parse
 from emulator.eventing.delivery import Route
 from emulator.eventing.destinations import UnresolvedError, resolve
-from emulator.eventing.filters import Filter, FilterError, compile_filter
 from emulator.eventing.ping_sources import Ping
 from emulator.eventing.retries import PolicyError, compile_policy
 from emulator.eventing.trigger_queue import DEFAULT_PARALLELISM, parallelism_of
@@ -61,7 +61,7 @@ def view_trigger(store: Store, trigger: Json, moment: str) -> TriggerView:
         policy = compile_policy(own, inherited)
         parallelism = parallelism_of(trigger)
         route = Route(subscriber, sink, policy) if subscriber else None
-    except FilterError as error:
+    except InvalidFilter as error:
         subscribed = Condition("SubscriptionReady", "False", "FilterNotSupported", str(error))
     except PolicyError as error:
         subscribed = Condition("SubscriptionReady", "False", "InvalidDelivery", str(error))
@@ -76,6 +76,17 @@ def view_trigger(store: Store, trigger: Json, moment: str) -> TriggerView:
     if sink is not None:
         status["deadLetterSinkUri"] = sink
     return TriggerView(status, wanted if broker and subscribed.status == "True" else None, route, parallelism)
+
+
+def compile_filter(spec: Json) -> Filter:
+    """Return the filter of a Trigger's spec; no filter matches everything. Raises InvalidFilter.
+
+    As in Knative, `spec.filters` replaces `spec.filter`, in whose attributes an empty value means any value.
+    """
+    if spec.get("filters"):
+        return all_of([dialect(each) for each in spec["filters"]])
+    wanted = ((spec.get("filter") or {}).get("attributes") or {}).items()
+    return lambda event: all(event.get(name) and value in ("", event[name]) for name, value in wanted)
 
 
 def view_source(store: Store, source: Json, moment: str) -> tuple[Json, Ping | None]:

@@ -11,8 +11,9 @@ from contextlib import contextmanager
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from typing import Any
 
+from automation.events.filters import Filter
 from emulator.eventing.cloudevents import decode, encode_binary
-from emulator.eventing.filters import Filter, compile_filter
+from emulator.eventing.statuses import compile_filter
 from tests.servers import answering
 
 
@@ -34,7 +35,7 @@ class Broker:
         (event,) = decode({name.lower(): value for name, value in headers.items()}, body)
         self.seen.append(event.type)
         for wanted, url in self._subscribers:
-            if wanted.predicate(event.attributes):
+            if wanted(event.attributes):
                 self._deliver(url, *encode_binary(event))
 
     def _deliver(self, url: str, headers: Mapping[str, str], body: bytes) -> None:

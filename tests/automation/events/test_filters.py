@@ -2,7 +2,8 @@
 
 import pytest
 
-from automation.events.triggers import InvalidFilter, dialect, matcher, types_of
+from automation.events.filters import InvalidFilter, dialect
+from automation.events.triggers import matcher, types_of
 
 
 @pytest.mark.parametrize(

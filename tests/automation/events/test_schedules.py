@@ -2,7 +2,8 @@
 
 import pytest
 
-from automation.events.triggers import is_schedule, plain
+from automation.events.cron import plain
+from automation.events.triggers import is_schedule
 from tests.automation.events.specifications import problems, with_spec
 
 

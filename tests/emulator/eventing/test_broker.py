@@ -1,14 +1,6 @@
 from aiohttp import web
-from hypothesis import given, settings
-from hypothesis import strategies as st
 
-from emulator.eventing.broker import Matcher
-from emulator.eventing.filters import compile_filter
 from tests.emulator.eventing.conftest import until
-
-NAMES = st.sampled_from(["type", "source", "subject", "ext"])
-VALUES = st.sampled_from(["", "a", "ab", "b"])
-ATTRIBUTES = st.dictionaries(NAMES, VALUES)
 
 
 async def test_only_wanted_events_arrive_and_each_trigger_gets_its_own(world):
@@ -44,21 +36,3 @@ async def test_a_reply_event_goes_back_into_the_broker(world):
 
     assert listener.received[0].body == b'{"ok":true}'
     assert listener.received[0].id == "r1"
-
-
-@settings(max_examples=40)
-@given(st.dictionaries(st.sampled_from("pqrstu"), ATTRIBUTES), ATTRIBUTES, st.sets(st.sampled_from("pqrstu")))
-def test_the_index_finds_exactly_the_triggers_whose_filter_matches(triggers, event, removed):
-    event = {name: value for name, value in event.items() if value}
-    matcher, filters = Matcher(), {}
-    for name, attributes in triggers.items():
-        filters[name] = compile_filter({"filter": {"attributes": attributes}})
-        matcher.set(name, compile_filter({}))
-        matcher.set(name, filters[name])
-    for name in removed:
-        matcher.set(name, None)
-        filters.pop(name, None)
-
-    assert sorted(matcher.match(event)) == sorted(
-        name for name, found in filters.items() if found.predicate(event)
-    )

@@ -1,10 +1,11 @@
-"""Which events a Trigger's filters let through, and how Triggers are found for an event."""
+"""Which events a Trigger's filters let through."""
 
 import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from emulator.eventing.filters import FilterError, compile_filter
+from automation.events.filters import InvalidFilter
+from emulator.eventing.statuses import compile_filter
 
 NAMES = st.sampled_from(["type", "source", "subject", "ext"])
 VALUES = st.sampled_from(["", "a", "ab", "b"])
@@ -28,6 +29,7 @@ ATTRIBUTES = st.dictionaries(NAMES, VALUES)
         ({"filters": [{"prefix": {"type": "a"}}, {"suffix": {"type": "b"}}]}, {"type": "a-b"}, True),
         ({"filters": [{"prefix": {"type": "a"}}, {"suffix": {"type": "b"}}]}, {"type": "a-c"}, False),
         ({"filters": [{"any": [{"exact": {"type": "x"}}, {"exact": {"type": "y"}}]}]}, {"type": "y"}, True),
+        ({"filters": [{"cesql": "type LIKE 'a%'"}]}, {"type": "ab"}, True),
         ({"filters": [{"not": {"exact": {"type": "x"}}}]}, {"type": "x"}, False),
         ({"filters": [{"not": {"prefix": {"ext": "x"}}}]}, {}, True),
         (
@@ -38,13 +40,13 @@ ATTRIBUTES = st.dictionaries(NAMES, VALUES)
     ],
 )
 def test_filters_match_as_in_knative(spec, event, expected):
-    assert compile_filter(spec).predicate(event) is expected
+    assert compile_filter(spec)(event) is expected
 
 
 @pytest.mark.parametrize(
     "filters",
     [
-        [{"cesql": "x"}],
+        [{"cesql": "x ="}],
         [{}],
         [{"exact": {}}],
         [{"all": []}],
@@ -55,7 +57,7 @@ def test_filters_match_as_in_knative(spec, event, expected):
     ],
 )
 def test_filters_that_cannot_be_used_are_refused(filters):
-    with pytest.raises(FilterError):
+    with pytest.raises(InvalidFilter):
         compile_filter({"filters": filters})
 
 
@@ -91,6 +93,4 @@ def wants(expression, event) -> bool:
 @settings(max_examples=40)
 @given(st.lists(dialects(), min_size=1, max_size=3), ATTRIBUTES)
 def test_any_nesting_of_dialects_means_what_the_specification_says(filters, event):
-    assert compile_filter({"filters": filters}).predicate(event) == all(
-        wants(found, event) for found in filters
-    )
+    assert compile_filter({"filters": filters})(event) == all(wants(found, event) for found in filters)

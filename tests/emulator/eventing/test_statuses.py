@@ -76,12 +76,7 @@ async def test_a_trigger_waits_for_its_subscriber_and_keeps_the_events(world):
 @pytest.mark.parametrize(
     ("spec", "condition", "expected"),
     [
-        (
-            {"filters": [{"cesql": "type = 'a'"}]},
-            "SubscriptionReady",
-            "FilterNotSupported: the filter dialect 'cesql'",
-        ),
-        ({"filters": [{"nosuch": {}}]}, "SubscriptionReady", "unknown filter dialect 'nosuch'"),
+        ({"filters": [{"nosuch": {}}]}, "SubscriptionReady", "FilterNotSupported: nosuch is no filter"),
         (
             {"delivery": {"retry": 1, "backoffPolicy": "linear", "backoffDelay": "1s"}},
             "SubscriptionReady",

@@ -4,7 +4,7 @@ import datetime
 
 import pytest
 
-from emulator.eventing.cron import CronError, parse
+from automation.events.cron import CronError, parse
 
 
 def moments(text: str, after: str, zone: str = "", count: int = 2) -> list[str]:
@@ -63,8 +63,8 @@ def test_an_hour_that_the_clock_skips_is_left_out_and_one_that_it_repeats_comes_
         ("60 * * * *", "not within 0 to 59"),
         ("* * * * 7", "not within 0 to 6"),
         ("5-1 * * * *", "not within"),
-        ("*/0 * * * *", "not within"),
-        ("x * * * *", "failed to parse int"),
+        ("*/0 * * * *", "no number, name or range"),
+        ("x * * * *", "not within 0 to 59"),
     ],
 )
 def test_schedules_that_cannot_be_read_are_refused_with_the_reason(text, why):

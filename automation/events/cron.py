@@ -1,16 +1,19 @@
-"""Cron schedules of PingSources, with the syntax and times of robfig/cron v3. Pure.
+"""Cron schedules as Knative's PingSource reads them, with the syntax and times of robfig/cron v3. Pure.
 
-Five fields, or six with seconds first; names of months and weekdays; `@daily` and similar, but not `@every`.
+Five fields, or six with seconds first; names of months and weekdays; `@daily` and similar, but not `@every`,
+`L`, `W` or `#`. The service refuses what cannot be read, and the local platform calls at these times.
 """
 
 import datetime
+import re
 import zoneinfo
 from collections.abc import Sequence
 from dataclasses import dataclass
+from typing import Final
 
-_MONTHS = ("jan", "feb", "mar", "apr", "may", "jun", "jul", "aug", "sep", "oct", "nov", "dec")
-_WEEKDAYS = ("sun", "mon", "tue", "wed", "thu", "fri", "sat")
-_SHORT = {
+_MONTHS: Final = ("jan", "feb", "mar", "apr", "may", "jun", "jul", "aug", "sep", "oct", "nov", "dec")
+_WEEKDAYS: Final = ("sun", "mon", "tue", "wed", "thu", "fri", "sat")
+_SHORT: Final = {
     "@yearly": "0 0 1 1 *",
     "@annually": "0 0 1 1 *",
     "@monthly": "0 0 1 * *",
@@ -19,12 +22,20 @@ _SHORT = {
     "@midnight": "0 0 * * *",
     "@hourly": "0 * * * *",
 }
-_LONGEST = datetime.timedelta(days=5 * 366)
+_LONGEST: Final = datetime.timedelta(days=5 * 366)
 """The search for the next time ends after this period: 30 February never comes."""
+_ENTRY: Final = re.compile(
+    r"(?:[*?]|(?P<low>\w+)(?:-(?P<high>\w+))?)(?:/0*(?P<step>[1-9][0-9]{0,8}))?", re.ASCII
+)
+_SUNDAY: Final = re.compile(
+    r"(?<![^,])(?:(?P<first>\w+)-(?:0*7|sun)|0*7)(?:/0*(?P<step>[1-9]\d{0,3}))?(?![^,])",
+    re.IGNORECASE | re.ASCII,
+)
+"""Sunday as the seventh day, alone or as the end of a range."""
 
 
 class CronError(ValueError):
-    """The schedule or its time zone is invalid. The message is for the object's status."""
+    """The schedule or its time zone is invalid."""
 
 
 @dataclass(frozen=True)
@@ -72,6 +83,20 @@ class Cron:
         return local.month in self.months and (day or weekday if self.either else day and weekday)
 
 
+def plain(text: str) -> str:
+    """Return a crontab's schedule as PingSources take it: Sunday as 0, and one space between fields."""
+    *fields, weekdays = text.split() or [""]
+    return " ".join((*fields, _SUNDAY.sub(_listed, weekdays) if fields else weekdays))
+
+
+def _listed(found: re.Match[str]) -> str:
+    """Return the days of a range that ends with Sunday as the seventh day."""
+    low = _value(found["first"] or "7", 0, _WEEKDAYS)
+    return (
+        ",".join(str(day % 7) for day in range(low, 8, int(found["step"] or 1))) if 0 <= low < 8 else found[0]
+    )
+
+
 def parse(text: str, zone: str = "") -> Cron:
     """Return the schedule of a PingSource's `schedule` and `timezone`. Raises CronError."""
     fields = _SHORT.get(text, text).split()
@@ -86,11 +111,12 @@ def parse(text: str, zone: str = "") -> Cron:
         months=_values(months, 1, 12, _MONTHS),
         weekdays=_values(weekdays, 0, 6, _WEEKDAYS),
         either=not (_is_any(days) or _is_any(weekdays)),
-        zone=_zone(zone),
+        zone=time_zone(zone),
     )
 
 
-def _zone(name: str) -> zoneinfo.ZoneInfo | datetime.timezone:
+def time_zone(name: str) -> zoneinfo.ZoneInfo | datetime.timezone:
+    """Return a zone of this machine's IANA database, UTC for no name. Raises CronError."""
     try:
         return zoneinfo.ZoneInfo(name) if name and name != "UTC" else datetime.UTC
     except (ValueError, OSError, zoneinfo.ZoneInfoNotFoundError):
@@ -106,24 +132,21 @@ def _is_any(field: str) -> bool:
 
 def _values(field: str, least: int, greatest: int, names: Sequence[str] = ()) -> frozenset[int]:
     found: set[int] = set()
-    for entry in filter(None, field.split(",")):
-        span, stepped, step = entry.partition("/")
-        low, ranged, high = span.partition("-")
-        if low in ("*", "?"):
-            first, last = least, greatest
-        else:
-            first = _value(low, least, names, entry)
-            last = _value(high, least, names, entry) if ranged else greatest if stepped else first
-        size = _value(step, 0, (), entry) if stepped else 1
-        if not (least <= first <= last <= greatest and size):
+    for entry in field.split(","):
+        if not (parts := _ENTRY.fullmatch(entry)):
+            raise CronError(f"{entry!r} is no number, name or range, with or without a step")
+        first, last = least, greatest
+        if parts["low"]:
+            first = _value(parts["low"], least, names)
+            last = _value(parts["high"], least, names) if parts["high"] else last if parts["step"] else first
+        if not least <= first <= last <= greatest:
             raise CronError(f"{entry!r} is not within {least} to {greatest}")
-        found.update(range(first, last + 1, size))
+        found.update(range(first, last + 1, int(parts["step"] or 1)))
     return frozenset(found)
 
 
-def _value(text: str, least: int, names: Sequence[str], entry: str) -> int:
+def _value(text: str, least: int, names: Sequence[str]) -> int:
+    """Return the number that a text stands for; -1 for none."""
     if text.lower() in names:
         return least + names.index(text.lower())
-    if not (text.isascii() and text.isdecimal()):
-        raise CronError(f"failed to parse int from {text!r} in {entry!r}")
-    return int(text)
+    return int(text) if text.isdecimal() and len(text) < 9 else -1
