@@ -1,5 +1,6 @@
 """The local platform: emulates the cloud services of an environment on loopback, in one process tree.
 
 `platform` combines an API server, a node, Knative Serving and Eventing, object storage, an image store
-and a builder. Of this project it imports only what `automation.events` knows of standards: cron and filters.
+and a builder. Of this project it imports only what `automation.events` knows of standards: cron, filters
+and headers of events.
 """

@@ -14,20 +14,20 @@ from collections import Counter
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from typing import Any, Final, Literal
-from urllib.parse import quote, unquote
+from urllib.parse import unquote
 
-from cloudevents.core.base import BaseCloudEvent, EventFactory
-from cloudevents.core.bindings.http import HTTPMessage, from_structured
+from cloudevents.core.base import BaseCloudEvent
+from cloudevents.core.bindings.http import HTTPMessage
 from cloudevents.core.exceptions import (
     BaseCloudEventException,
     CloudEventValidationError,
     CustomExtensionAttributeError,
 )
-from cloudevents.core.formats.json import JSONFormat
 from cloudevents.core.v1.event import CloudEvent
 
 from automation.errors import InvalidEvent
 from automation.events.field_readers import header_text, refusal
+from automation.events.http_binding import BATCH, STRUCTURED, as_headers, media_type
 from automation.events.model import EventMeta, Reply
 from components.manifests.function import START_EVENT
 from service import strict_json
@@ -44,12 +44,7 @@ _CALL: Final = START_EVENT
 """The service only sees these events go by. Their data is for the function, and may be texts or bytes."""
 _JSON: Final = re.compile(r"(?:application|text)/(?:[a-z0-9.!#$&^_-]+\+)?json")
 _DEFAULT_TYPE: Final = "application/json"
-_STRUCTURED: Final = "application/cloudevents+json"
-_BATCH: Final = "application/cloudevents-batch+json"
-_ALLOWED_TYPES: Final = f"application/json with Ce-* headers, {_STRUCTURED}, or {_BATCH}"
-_UNQUOTED: Final = "".join(map(chr, {*range(0x21, 0x7F)} - {*b'"%'}))
-"""Characters that attributes have in headers as they are."""
-_PLAIN: Final = re.compile(f"[{re.escape(_UNQUOTED)}]*")
+_ALLOWED_TYPES: Final = f"application/json with Ce-* headers, {STRUCTURED}, or {BATCH}"
 _SEND: Final = "send it as a Ce-* header, or inside a structured event"
 _ALLOWED: Final = {
     "specversion": "1.0",
@@ -79,14 +74,6 @@ class StrictEvent(CloudEvent):
         self._data = data
 
 
-class StrictFormat(JSONFormat):
-    """The JSON event format over strict JSON."""
-
-    def read(self, event_factory: EventFactory | None, data: str | bytes) -> BaseCloudEvent:
-        """Return the event of a structured body. Raises InvalidJson or CloudEventValidationError."""
-        return _event(strict_json.loads(data), event_factory or StrictEvent)
-
-
 def decode(headers: Iterable[tuple[str, str]], body: bytes) -> Received:
     """Decode an HTTP message with lower-case header names. Raises InvalidEvent with every problem."""
     fields = list(headers)
@@ -95,8 +82,7 @@ def decode(headers: Iterable[tuple[str, str]], body: bytes) -> Received:
         kept = {name: value for name, value in message.headers.items() if name != "content-type"}
         message = HTTPMessage(headers=kept, body=b"")
     problems = _repeated(fields) if len(message.headers) < len(fields) else []
-    media_type = _media_type(message.headers, problems)
-    structured = media_type.startswith("application/cloudevents")
+    structured = _checked_type(message.headers, problems).startswith("application/cloudevents")
     event = _structured(message, problems) if structured else _binary(message, problems)
     if event is None or problems:
         raise refusal(problems)
@@ -113,13 +99,13 @@ def _repeated(fields: list[tuple[str, str]]) -> list[str]:
 
 def is_batch(headers: Mapping[str, str]) -> bool:
     """Return whether a message is a batch of events, by its lower-case headers."""
-    return headers.get("content-type", "").lower().partition(";")[0].strip() == _BATCH
+    return media_type(headers.get("content-type", "")) == BATCH
 
 
 def decode_batch(headers: Iterable[tuple[str, str]], body: bytes) -> list[Received | InvalidEvent]:
     """Decode a batch in order; an invalid event becomes an error in the list. Raises InvalidEvent."""
     problems: list[str] = []
-    _media_type(dict(headers), problems)
+    _checked_type(dict(headers), problems)
     documents = _documents(body, problems)
     if problems:
         raise refusal(problems)
@@ -140,7 +126,7 @@ def _documents(body: bytes, problems: list[str]) -> list[Any]:
 
 def _of_batch(document: Any) -> Received | InvalidEvent:
     try:
-        event = _event(document, StrictEvent)
+        event = _event(document)
     except InvalidJson as error:
         return refusal([f"body: {error}"])
     except CloudEventValidationError as error:
@@ -148,14 +134,14 @@ def _of_batch(document: Any) -> Received | InvalidEvent:
     return Received(event.get_attributes(), event.get_data(), "batch")
 
 
-def _event(document: Any, factory: EventFactory) -> BaseCloudEvent:
+def _event(document: Any) -> BaseCloudEvent:
     """Return the event of a JSON document. Raises InvalidJson or CloudEventValidationError."""
     if not isinstance(document, dict):
         raise InvalidJson("a structured event is a JSON object")
     payload = _payload(document)
     attributes = {name: value for name, value in document.items() if value is not None}
     _check_values(attributes)
-    return factory(attributes, payload)
+    return StrictEvent(attributes, payload)
 
 
 def encode_reply(
@@ -180,11 +166,7 @@ def encode_reply(
         "traceparent": meta.traceparent,
         "tracestate": meta.tracestate,
     }
-    headers = {
-        f"ce-{name}": value if _PLAIN.fullmatch(value) else quote(value, _UNQUOTED)
-        for name, value in attributes.items()
-        if value
-    }
+    headers = as_headers({name: value for name, value in attributes.items() if value})
     body = answer_body(meta, reply, trace_id=trace_id, now=now)
     return HTTPMessage({**headers, "content-type": _DEFAULT_TYPE}, json.dumps(body).encode())
 
@@ -204,20 +186,19 @@ def answer_body(
     }
 
 
-def _media_type(headers: Mapping[str, str], problems: list[str]) -> str:
+def _checked_type(headers: Mapping[str, str], problems: list[str]) -> str:
     # eventing-rabbitmq drops the content type of messages that have it as an AMQP property.
     default = _DEFAULT_TYPE if "ce-specversion" in headers else ""
     content_type = headers.get("content-type") or default
-    media_type, _, parameters = content_type.lower().partition(";")
-    media_type = media_type.strip()
-    charset = re.search(r"charset\s*=\s*\"?([^\s;\"]+)", parameters)
-    if media_type not in (_STRUCTURED, _BATCH) and (
-        not _JSON.fullmatch(media_type) or media_type.startswith("application/cloudevents")
+    kind = media_type(content_type)
+    charset = re.search(r"charset\s*=\s*\"?([^\s;\"]+)", content_type.lower().partition(";")[2])
+    if kind not in (STRUCTURED, BATCH) and (
+        not _JSON.fullmatch(kind) or kind.startswith("application/cloudevents")
     ):
         problems.append(f"content-type: {content_type[:80]!a} is not allowed; allowed: {_ALLOWED_TYPES}")
     if charset and charset[1] not in ("utf-8", "utf8", "us-ascii"):
         problems.append(f"content-type: charset {charset[1][:40]!a} is not allowed; allowed: utf-8")
-    return media_type
+    return kind
 
 
 def _binary(message: HTTPMessage, problems: list[str]) -> BaseCloudEvent | None:
@@ -243,7 +224,7 @@ def _binary(message: HTTPMessage, problems: list[str]) -> BaseCloudEvent | None:
 
 def _structured(message: HTTPMessage, problems: list[str]) -> BaseCloudEvent | None:
     try:
-        return from_structured(message, StrictFormat(), StrictEvent)
+        return _event(strict_json.loads(message.body))
     except InvalidJson as error:
         problems.append(f"body: {error}")
     except CloudEventValidationError as error:
@@ -269,8 +250,8 @@ def _payload(document: dict[str, Any]) -> Any:
         raise InvalidJson(f"data_base64 holds no JSON: {error}") from None
 
 
-def _is_json(media_type: str) -> bool:
-    return _JSON.fullmatch(media_type.lower().partition(";")[0].strip()) is not None
+def _is_json(content_type: str) -> bool:
+    return _JSON.fullmatch(media_type(content_type)) is not None
 
 
 def _check_values(attributes: Mapping[str, Any]) -> None:

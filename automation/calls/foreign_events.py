@@ -22,6 +22,7 @@ from automation.calls.subscribers import Said, Subscribers
 from automation.dead_letters.letters import Letter, explained, explanations, receive
 from automation.errors import DependencyUnavailable, InvalidEvent
 from automation.events.field_readers import OWNER, shown, third_party_of
+from automation.events.http_binding import STRUCTURED
 from automation.events.model import (
     EventMeta,
     ForeignEvent,
@@ -36,7 +37,7 @@ from automation.events.model import (
 )
 from automation.events.parser import SERVED, is_foreign
 from automation.events.types import NEWER
-from automation.outbox.cloudevents import STRUCTURED, Message
+from automation.outbox.cloudevents import Message
 from automation.outbox.sinks import EventRefused, EventSink
 from automation.rollouts import FunctionTriggers
 from automation.threads import BoundedExecutor

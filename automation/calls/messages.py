@@ -8,6 +8,7 @@ from typing import Any, Final
 from urllib.parse import quote
 
 from automation.errors import DependencyUnavailable, InvalidEvent
+from automation.events.http_binding import STRUCTURED
 from automation.events.model import (
     Execution,
     FunctionAnswer,
@@ -19,7 +20,7 @@ from automation.events.model import (
 )
 from automation.events.types import NEWER, PING
 from automation.functions.state import FunctionState
-from automation.outbox.cloudevents import STRUCTURED, Message, callback
+from automation.outbox.cloudevents import Message, callback
 from automation.outbox.sent_events import ended_execution
 from automation.outbox.sinks import BreakerPolicy, EventRefused, GuardedSink
 from automation.runs.record import ANSWERED, SUCCEEDED, Cause, Entry

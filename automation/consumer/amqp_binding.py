@@ -13,9 +13,9 @@ from automation.dead_letters.letters import PREFIX, STRUCTURED, TRACE, Letter, M
 from automation.dead_letters.rabbitmq import FAILURES, Link, amqp
 from automation.errors import DependencyUnavailable
 from automation.events.field_readers import header_text
+from automation.events.http_binding import UNQUOTED
 
 PREFIXES: Final = ("cloudEvents:", "cloudEvents_", PREFIX)
-_SAFE: Final = "".join(chr(code) for code in range(0x21, 0x7F) if chr(code) not in '"%')
 _DATA_TYPE: Final = "datacontenttype"
 _FORWARDED: Final = frozenset((*TRACE, "x-correlation-id"))
 
@@ -23,15 +23,15 @@ _FORWARDED: Final = frozenset((*TRACE, "x-correlation-id"))
 def request(message: Message) -> dict[str, str]:
     """Return the HTTP headers that deliver a message; the body stays that of the message."""
     content_type = _content_type(message)
-    headers = {"content-type": quote(content_type, safe=_SAFE + ' "')} if content_type else {}
+    headers = {"content-type": quote(content_type, safe=UNQUOTED + ' "')} if content_type else {}
     for name, value in message.headers.items():
         attribute = _attribute(name)
         if attribute == _DATA_TYPE:
             continue
         if attribute:
-            headers[PREFIX + attribute] = quote(_text(value), safe=_SAFE)
+            headers[PREFIX + attribute] = quote(_text(value), safe=UNQUOTED)
         elif name.lower() in _FORWARDED:
-            headers[name.lower()] = quote(_text(value), safe=_SAFE)
+            headers[name.lower()] = quote(_text(value), safe=UNQUOTED)
     return headers
 
 

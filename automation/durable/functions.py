@@ -21,6 +21,7 @@ from automation.durable.runs import operation_of
 from automation.errors import DependencyUnavailable
 from automation.events.configuration import Durable
 from automation.events.field_readers import OWNER
+from automation.events.http_binding import STRUCTURED
 from automation.events.model import (
     EventMeta,
     FunctionAnswer,
@@ -35,7 +36,7 @@ from automation.events.model import (
 from automation.events.types import NEWER
 from automation.functions.replies import ACCEPTED
 from automation.functions.state import Deployment, FunctionState
-from automation.outbox.cloudevents import STRUCTURED, Message
+from automation.outbox.cloudevents import Message
 from automation.outbox.sinks import EventRefused, EventSink
 from automation.ports import Objects
 from automation.runs.list import RunStore

@@ -7,6 +7,7 @@ from dataclasses import dataclass, replace
 from typing import Any, Final
 
 from automation import schemas
+from automation.events.http_binding import STRUCTURED
 from automation.events.model import PREFIX, FunctionId, Kind, OutboxEvent, encode, identity, text_of
 from automation.events.types import NEWER
 from automation.functions.state import Build, BuildStatus, Deployment, FunctionState
@@ -238,8 +239,6 @@ def _artifact(data: Mapping[str, object]) -> str:
 
 
 # Outbox events as HTTP requests: structured CloudEvents for the broker, plain JSON for callbacks.
-
-STRUCTURED: Final = "application/cloudevents+json"
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -11,10 +11,10 @@ import re
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from typing import Any
-from urllib.parse import quote, unquote
+from urllib.parse import unquote
 
-STRUCTURED = "application/cloudevents+json"
-BATCH = "application/cloudevents-batch+json"
+from automation.events.http_binding import BATCH, STRUCTURED, as_headers, media_type
+
 _REQUIRED = ("id", "source", "type")
 _NON_EMPTY = (*_REQUIRED, "subject", "dataschema", "datacontenttype")
 _NAME = re.compile(r"[a-z0-9]+")
@@ -22,7 +22,6 @@ _MEDIA_TYPE = re.compile(r"[\w!#$&^.+-]+/[\w!#$&^.+-]+\s*(?:;.*)?")
 _TIME = re.compile(
     r"[0-9]{4}-[0-9]{2}-[0-9]{2}[Tt][0-9]{2}:[0-9]{2}:[0-9]{2}(?:\.[0-9]+)?(?:[Zz]|[+-][0-9]{2}:[0-9]{2})"
 )
-_HEADER_SAFE = "".join(chr(code) for code in range(0x21, 0x7F) if chr(code) not in '"%')
 _MAX_BATCH = 1000
 # Undecodable bytes of a header become surrogates.
 _FORBIDDEN = re.compile("[\x00-\x1f\x7f-\x9f\ud800-\udfff]")
@@ -61,7 +60,7 @@ class Event:
 
 def is_event(headers: Mapping[str, str]) -> bool:
     """Return whether a message with these headers (names in lower case) is marked as a single CloudEvent."""
-    return "ce-specversion" in headers or _media_type(headers) == STRUCTURED
+    return "ce-specversion" in headers or media_type(headers.get("content-type", "")) == STRUCTURED
 
 
 def decode(headers: Mapping[str, str], body: bytes) -> list[Event]:
@@ -69,10 +68,10 @@ def decode(headers: Mapping[str, str], body: bytes) -> list[Event]:
 
     Header names are in lower case.
     """
-    media_type = _media_type(headers)
-    if media_type == STRUCTURED:
+    kind = media_type(headers.get("content-type", ""))
+    if kind == STRUCTURED:
         return [_from_document(_json(body))]
-    if media_type == BATCH:
+    if kind == BATCH:
         documents = _json(body)
         if not isinstance(documents, list) or len(documents) > _MAX_BATCH:
             raise InvalidEventError(f"a batch must be a JSON array of at most {_MAX_BATCH} events")
@@ -88,12 +87,9 @@ def decode(headers: Mapping[str, str], body: bytes) -> list[Event]:
 
 def encode_binary(event: Event) -> tuple[dict[str, str], bytes]:
     """Return headers and body of the event in binary mode."""
-    headers = {"ce-specversion": "1.0"}
-    for name, value in event.attributes.items():
-        if name == "datacontenttype":
-            headers["content-type"] = value
-        else:
-            headers[f"ce-{name}"] = quote(value, safe=_HEADER_SAFE)
+    headers = as_headers({"specversion": "1.0", **event.without("datacontenttype").attributes})
+    if "datacontenttype" in event.attributes:
+        headers["content-type"] = event.attributes["datacontenttype"]
     return headers, event.data or b""
 
 
@@ -108,10 +104,6 @@ def to_document(event: Event) -> dict[str, Any]:
         except ValueError:
             pass  # the data does not match its media type; it is sent as bytes below
     return {**document, "data_base64": base64.b64encode(event.data).decode()}
-
-
-def _media_type(headers: Mapping[str, str]) -> str:
-    return headers.get("content-type", "").partition(";")[0].strip().lower()
 
 
 def _json(body: bytes) -> Any:
@@ -143,7 +135,7 @@ def _from_document(document: Any) -> Event:
     return _checked(attributes, _data(document, attributes.get("datacontenttype")))
 
 
-def _data(document: dict[str, Any], media_type: str | None) -> bytes | None:
+def _data(document: dict[str, Any], content_type: str | None) -> bytes | None:
     if "data_base64" in document:
         if "data" in document:
             raise InvalidEventError("an event has data or data_base64, not both")
@@ -153,7 +145,7 @@ def _data(document: dict[str, Any], media_type: str | None) -> bytes | None:
             raise InvalidEventError("data_base64 is no base64 text") from None
     if document.get("data") is None:
         return None
-    if isinstance(document["data"], str) and not _is_json(media_type):
+    if isinstance(document["data"], str) and not _is_json(content_type):
         return document["data"].encode(errors="surrogatepass")
     return json.dumps(document["data"], separators=(",", ":")).encode()
 
@@ -181,11 +173,9 @@ def _checked(attributes: dict[str, str], data: bytes | None) -> Event:
         problems.append(
             f"time is {attributes['time'][:64]!r}; expected RFC 3339, such as 2024-01-31T12:00:00Z"
         )
-    media_type = attributes.get("datacontenttype")
-    if media_type and not _MEDIA_TYPE.fullmatch(media_type):
-        problems.append(
-            f"datacontenttype is {media_type[:64]!r}; expected a media type such as application/json"
-        )
+    kind = attributes.get("datacontenttype")
+    if kind and not _MEDIA_TYPE.fullmatch(kind):
+        problems.append(f"datacontenttype is {kind[:64]!r}; expected a media type such as application/json")
     if problems:
         raise InvalidEventError("invalid CloudEvent: " + "; ".join(problems))
     return Event(attributes, data)
@@ -201,6 +191,5 @@ def _is_time(text: str) -> bool:
     return True
 
 
-def _is_json(media_type: str | None) -> bool:
-    subtype = (media_type or "application/json").partition(";")[0].strip().lower()
-    return subtype.endswith(("/json", "+json"))
+def _is_json(content_type: str | None) -> bool:
+    return media_type(content_type or "application/json").endswith(("/json", "+json"))

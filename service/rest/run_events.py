@@ -9,7 +9,7 @@ from starlette.requests import Request
 
 from automation.calls.messages import start_id
 from automation.errors import DependencyUnavailable, PlatformError
-from automation.outbox.cloudevents import STRUCTURED
+from automation.events.http_binding import STRUCTURED
 from automation.runs.record import CALL, Run
 from service.errors import AccessDenied, StateConflict
 from service.rest.dead_letter_forwarding import DeadLetters

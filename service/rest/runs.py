@@ -16,10 +16,10 @@ from automation.app import Automation
 from automation.calls.messages import FAILS, as_entry, shown
 from automation.errors import PlatformError
 from automation.events.field_readers import NAME, Syntax
+from automation.events.http_binding import STRUCTURED
 from automation.events.model import Invocation
 from automation.logs.lines import SECOND, PodLine, progress
 from automation.logs.queries import Query as LogQuery
-from automation.outbox.cloudevents import STRUCTURED
 from automation.runs.list import DEFAULT_LIMIT, MAX_LIMIT, Query
 from automation.runs.record import DURABLE, JOB, RUNNING, SENT_AGAIN, WAITING, Run
 from service.errors import NotFound, StateConflict
