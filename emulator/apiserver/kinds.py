@@ -25,8 +25,6 @@ class Kind:
     categories: tuple[str, ...] = ()
     status: bool = True
     """Whether status is a subresource, so that plain writes cannot touch it."""
-    scale: bool = False
-    """Whether there is a scale subresource on `spec.replicas`."""
     custom: bool = False
     """Whether it is a custom resource on a real cluster: values stay as written, no strategic patches."""
 
@@ -92,7 +90,6 @@ def _kind(
     categories: tuple[str, ...] = (),
     namespaced: bool = True,
     status: bool = True,
-    scale: bool = False,
     custom: bool = False,
 ) -> Kind:
     group, _, version = api_version.rpartition("/")
@@ -106,7 +103,6 @@ def _kind(
         categories=categories,
         namespaced=namespaced,
         status=status,
-        scale=scale,
         custom=custom,
     )
 
@@ -125,9 +121,9 @@ RESOURCEQUOTA: Final = _kind("v1", "ResourceQuota", "resourcequotas", "quota")
 LIMITRANGE: Final = _kind("v1", "LimitRange", "limitranges", "limits", status=False)
 PERSISTENTVOLUMECLAIM: Final = _kind("v1", "PersistentVolumeClaim", "persistentvolumeclaims", "pvc")
 PERSISTENTVOLUME: Final = _kind("v1", "PersistentVolume", "persistentvolumes", "pv", namespaced=False)
-DEPLOYMENT: Final = _kind("apps/v1", "Deployment", "deployments", "deploy", categories=_ALL, scale=True)
-REPLICASET: Final = _kind("apps/v1", "ReplicaSet", "replicasets", "rs", categories=_ALL, scale=True)
-STATEFULSET: Final = _kind("apps/v1", "StatefulSet", "statefulsets", "sts", categories=_ALL, scale=True)
+DEPLOYMENT: Final = _kind("apps/v1", "Deployment", "deployments", "deploy", categories=_ALL)
+REPLICASET: Final = _kind("apps/v1", "ReplicaSet", "replicasets", "rs", categories=_ALL)
+STATEFULSET: Final = _kind("apps/v1", "StatefulSet", "statefulsets", "sts", categories=_ALL)
 DAEMONSET: Final = _kind("apps/v1", "DaemonSet", "daemonsets", "ds", categories=_ALL)
 JOB: Final = _kind("batch/v1", "Job", "jobs", categories=_ALL)
 CRONJOB: Final = _kind("batch/v1", "CronJob", "cronjobs", "cj", categories=_ALL)

@@ -1,4 +1,7 @@
-"""The output of `kubectl get`: columns per kind, as a meta.k8s.io/v1 Table."""
+"""The output of `kubectl get`: columns per kind, as a meta.k8s.io/v1 Table.
+
+Kinds that are only stored here, such as Deployments, have their name and their age.
+"""
 
 import datetime
 from collections.abc import Callable
@@ -167,15 +170,6 @@ def _job_duration(job: Object) -> str:
     return duration(int((end - start).total_seconds()))
 
 
-def _service_ports(service: Object) -> str:
-    ports = service["spec"].get("ports") or ()
-    return ",".join(f"{port.get('port')}/{port.get('protocol', 'TCP')}" for port in ports) or NONE
-
-
-def _ready_of(wanted: str) -> Cell:
-    return lambda obj: f"{obj.get('status', {}).get('readyReplicas', 0)}/{at(wanted, 0)(obj)}"
-
-
 def _containers(field: str, path: str = "spec.template.spec.containers") -> Cell:
     return lambda obj: ",".join(str(item.get(field, "")) for item in at(path, ())(obj))
 
@@ -198,15 +192,6 @@ def _last_seen(event: Object) -> str:
 NAME = Column("Name", at("metadata.name"))
 AGE = Column("Age", lambda obj: age(obj["metadata"].get("creationTimestamp")))
 _READY = (Column("Ready", condition("Ready")), Column("Reason", condition("Ready", "reason")))
-_WORKLOAD_WIDE = (
-    Column("Containers", _containers("name"), wide=True),
-    Column("Images", _containers("image"), wide=True),
-)
-_DEPLOYED = (
-    Column("Ready", _ready_of("spec.replicas")),
-    Column("Up-to-date", at("status.updatedReplicas", 0), "integer"),
-    Column("Available", at("status.availableReplicas", 0), "integer"),
-)
 
 COLUMNS: dict[Kind, tuple[Column, ...]] = {
     kinds.POD: (
@@ -219,33 +204,12 @@ COLUMNS: dict[Kind, tuple[Column, ...]] = {
         Column("Completions", _job_completions),
         Column("Duration", _job_duration),
     ),
-    kinds.CRONJOB: (
-        Column("Schedule", at("spec.schedule")),
-        Column("Suspend", lambda obj: str(at("spec.suspend", False)(obj))),
-        Column("Active", _length("status.active"), "integer"),
-        Column(
-            "Last Schedule", lambda obj: age(at("status.lastScheduleTime", None)(obj)).replace(UNKNOWN, NONE)
-        ),
-    ),
     kinds.NAMESPACE: (Column("Status", at("status.phase")),),
     kinds.CONFIGMAP: (
         Column("Data", lambda obj: _length("data")(obj) + _length("binaryData")(obj), "integer"),
     ),
     kinds.SECRET: (Column("Type", at("type")), Column("Data", _length("data"), "integer")),
     kinds.SERVICEACCOUNT: (Column("Secrets", _length("secrets"), "integer"),),
-    kinds.SERVICE: (
-        Column("Type", at("spec.type")),
-        Column("Cluster-IP", at("spec.clusterIP", NONE)),
-        Column("External-IP", at("spec.externalName", NONE)),
-        Column("Port(s)", _service_ports),
-    ),
-    kinds.DEPLOYMENT: _DEPLOYED,
-    kinds.STATEFULSET: (Column("Ready", _ready_of("spec.replicas")),),
-    kinds.REPLICASET: (
-        Column("Desired", at("spec.replicas", 0), "integer"),
-        Column("Current", at("status.replicas", 0), "integer"),
-        Column("Ready", at("status.readyReplicas", 0), "integer"),
-    ),
     kinds.EVENT: (
         Column("Last Seen", _last_seen),
         Column("Type", at("type")),
@@ -255,24 +219,6 @@ COLUMNS: dict[Kind, tuple[Column, ...]] = {
     ),
     kinds.ROLEBINDING: (Column("Role", _role_reference),),
     kinds.CLUSTERROLEBINDING: (Column("Role", _role_reference),),
-    kinds.LEASE: (Column("Holder", at("spec.holderIdentity")),),
-    kinds.NETWORKPOLICY: (
-        Column("Pod-Selector", lambda obj: _labels(at("spec.podSelector.matchLabels", {})(obj))),
-    ),
-    kinds.PDB: (
-        Column("Min Available", at("spec.minAvailable", "N/A")),
-        Column("Max Unavailable", at("spec.maxUnavailable", "N/A")),
-        Column("Allowed Disruptions", at("status.disruptionsAllowed", 0), "integer"),
-    ),
-    kinds.HPA: (
-        Column(
-            "Reference",
-            lambda obj: "/".join(str(at(f"spec.scaleTargetRef.{f}")(obj)) for f in ("kind", "name")),
-        ),
-        Column("MinPods", at("spec.minReplicas", "<unset>")),
-        Column("MaxPods", at("spec.maxReplicas", 0), "integer"),
-        Column("Replicas", at("status.currentReplicas", 0), "integer"),
-    ),
     kinds.KSERVICE: (
         Column("URL", at("status.url")),
         Column("LatestCreated", at("status.latestCreatedRevisionName")),
@@ -306,17 +252,13 @@ WIDE: dict[Kind, tuple[Column, ...]] = {
         Column("IP", at("status.podIP", NONE), wide=True),
         Column("Node", at("spec.nodeName", NONE), wide=True),
     ),
-    kinds.JOB: _WORKLOAD_WIDE,
-    kinds.DEPLOYMENT: _WORKLOAD_WIDE,
-    kinds.REPLICASET: _WORKLOAD_WIDE,
-    kinds.STATEFULSET: _WORKLOAD_WIDE,
+    kinds.JOB: (
+        Column("Containers", _containers("name"), wide=True),
+        Column("Images", _containers("image"), wide=True),
+    ),
 }
 WITHOUT_AGE = frozenset({kinds.KSERVICE, kinds.REVISION, kinds.CONFIGURATION, kinds.ROUTE, kinds.EVENT})
 
 
 def _label(obj: Object, key: str) -> str:
     return str((obj["metadata"].get("labels") or {}).get(key, ""))
-
-
-def _labels(labels: Object) -> str:
-    return ",".join(f"{key}={value}" for key, value in sorted(labels.items())) or NONE

@@ -11,13 +11,13 @@ from emulator.apiserver.kinds import CLUSTERROLE, CLUSTERROLEBINDING, ROLE, ROLE
 from emulator.apiserver.store import Store
 from emulator.apiserver.tokens import User
 
-OPEN_TO_ALL = frozenset({"selfsubjectaccessreviews", "selfsubjectrulesreviews", "selfsubjectreviews"})
+OPEN_TO_ALL = frozenset({"selfsubjectaccessreviews", "selfsubjectreviews"})
 """Resources that every authenticated user may create, for reviews of their own permissions."""
 
 
 @dataclass(frozen=True, kw_only=True)
 class Attributes:
-    """Attributes of a request: a verb on a resource, or on a path if `path` is set."""
+    """Attributes of a request: a verb on a resource."""
 
     verb: str
     group: str = ""
@@ -25,17 +25,16 @@ class Attributes:
     """The plural, with the subresource behind a slash: `pods/log`."""
     namespace: str = ""
     name: str = ""
-    path: str = ""
 
 
 def is_allowed(store: Store, user: User, request: Attributes) -> bool:
     """Return whether a rule bound to the user allows the request."""
     if user.is_admin or (request.verb == "create" and request.resource in OPEN_TO_ALL):
         return True
-    return any(_covers(rule, request) for rule in rules_of(store, user, request.namespace))
+    return any(_covers(rule, request) for rule in _rules_of(store, user, request.namespace))
 
 
-def rules_of(store: Store, user: User, namespace: str) -> Iterator[dict[str, Any]]:
+def _rules_of(store: Store, user: User, namespace: str) -> Iterator[dict[str, Any]]:
     """Yield the rules bound to a user, cluster-wide and in a namespace."""
     for entry in store.storage.entries(CLUSTERROLEBINDING):
         yield from _bound_rules(store, user, entry.object, "")
@@ -46,8 +45,6 @@ def rules_of(store: Store, user: User, namespace: str) -> Iterator[dict[str, Any
 
 def denial(user: User, request: Attributes) -> str:
     """Return the reason for a denial, in the real server's words."""
-    if request.path:
-        return f'User "{user.name}" cannot {request.verb} path "{request.path}"'
     where = f'in the namespace "{request.namespace}"' if request.namespace else "at the cluster scope"
     return (
         f'User "{user.name}" cannot {request.verb} resource "{request.resource}" '
@@ -77,13 +74,10 @@ def _is_subject(subject: dict[str, Any], user: User, namespace: str) -> bool:
 
 
 def _covers(rule: dict[str, Any], request: Attributes) -> bool:
-    if not _has(rule.get("verbs"), request.verb):
-        return False
-    if request.path:
-        return any(_path_matches(pattern, request.path) for pattern in rule.get("nonResourceURLs") or ())
     names = rule.get("resourceNames")
     return (
-        _has(rule.get("apiGroups"), request.group)
+        _has(rule.get("verbs"), request.verb)
+        and _has(rule.get("apiGroups"), request.group)
         and _has_resource(rule.get("resources") or (), request.resource)
         and (not names or request.name in names)
     )
@@ -96,7 +90,3 @@ def _has(allowed: Sequence[str] | None, wanted: str) -> bool:
 def _has_resource(allowed: Sequence[str], wanted: str) -> bool:
     subresource = wanted.partition("/")[2]
     return "*" in allowed or wanted in allowed or (bool(subresource) and f"*/{subresource}" in allowed)
-
-
-def _path_matches(pattern: str, path: str) -> bool:
-    return pattern in ("*", path) or (pattern.endswith("*") and path.startswith(pattern[:-1]))

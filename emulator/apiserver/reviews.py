@@ -1,7 +1,6 @@
-"""Objects that are only posted: access reviews and token reviews."""
+"""Objects that are only posted: questions of who one is, and what somebody may do."""
 
 from dataclasses import dataclass
-from typing import Any
 
 from aiohttp import web
 
@@ -9,7 +8,7 @@ from emulator.apiserver import errors
 from emulator.apiserver.errors import bad_request
 from emulator.apiserver.interfaces import Server
 from emulator.apiserver.objects import Object
-from emulator.apiserver.rbac import OPEN_TO_ALL, Attributes, denial, is_allowed, rules_of
+from emulator.apiserver.rbac import OPEN_TO_ALL, Attributes, denial, is_allowed
 from emulator.apiserver.replies import json_reply
 from emulator.apiserver.requests import read_body
 from emulator.apiserver.tokens import User
@@ -22,17 +21,13 @@ class Review:
     group: str
     kind: str
     plural: str
-    namespaced: bool = False
     version: str = "v1"
 
 
 _AUTHORIZATION, _AUTHENTICATION = "authorization.k8s.io", "authentication.k8s.io"
 REVIEWS = (
     Review(_AUTHENTICATION, "SelfSubjectReview", "selfsubjectreviews"),
-    Review(_AUTHENTICATION, "TokenReview", "tokenreviews"),
-    Review(_AUTHORIZATION, "LocalSubjectAccessReview", "localsubjectaccessreviews", namespaced=True),
     Review(_AUTHORIZATION, "SelfSubjectAccessReview", "selfsubjectaccessreviews"),
-    Review(_AUTHORIZATION, "SelfSubjectRulesReview", "selfsubjectrulesreviews"),
     Review(_AUTHORIZATION, "SubjectAccessReview", "subjectaccessreviews"),
 )
 
@@ -66,32 +61,21 @@ async def answer(server: Server, user: User, request: web.BaseRequest, review: R
 
 def _status(server: Server, user: User, review: Review, spec: Object) -> Object:
     if review.kind == "SelfSubjectReview":
-        return {"userInfo": _info(user)}
-    if review.kind == "TokenReview":
-        found = server.tokens.authenticate(str(spec.get("token", "")))
-        return {"authenticated": True, "user": _info(found)} if found else {"authenticated": False}
-    if review.kind == "SelfSubjectRulesReview":
-        return _rules(server, user, str(spec.get("namespace", "")))
+        return {"userInfo": {"username": user.name, "groups": list(user.groups)}}
+    if spec.get("resourceAttributes") is None:
+        return {"allowed": True}  # other paths are open to all users
     asked = user if review.kind == "SelfSubjectAccessReview" else _named_user(spec)
-    attributes = _attributes(spec)
+    attributes = _attributes(spec["resourceAttributes"])
     if is_allowed(server.store, asked, attributes):
         return {"allowed": True, "reason": f'RBAC: allowed for "{asked.name}"'}
     return {"allowed": False, "reason": denial(asked, attributes)}
-
-
-def _info(user: User) -> Object:
-    return {"username": user.name, "groups": list(user.groups)}
 
 
 def _named_user(spec: Object) -> User:
     return User(str(spec.get("user", "")), tuple(spec.get("groups") or ()))
 
 
-def _attributes(spec: Object) -> Attributes:
-    wanted = spec.get("resourceAttributes")
-    if wanted is None:
-        path = spec.get("nonResourceAttributes") or {}
-        return Attributes(verb=path.get("verb", ""), path=path.get("path", ""))
+def _attributes(wanted: Object) -> Attributes:
     resource = wanted.get("resource", "")
     if wanted.get("subresource"):
         resource += f"/{wanted['subresource']}"
@@ -102,13 +86,3 @@ def _attributes(spec: Object) -> Attributes:
         namespace=wanted.get("namespace", ""),
         name=wanted.get("name", ""),
     )
-
-
-def _rules(server: Server, user: User, namespace: str) -> Object:
-    everything = {"verbs": ["*"], "apiGroups": ["*"], "resources": ["*"]}
-    rules: list[Any] = [everything] if user.is_admin else [*rules_of(server.store, user, namespace)]
-    return {
-        "resourceRules": [rule for rule in rules if rule.get("resources")],
-        "nonResourceRules": [rule for rule in rules if rule.get("nonResourceURLs")],
-        "incomplete": False,
-    }

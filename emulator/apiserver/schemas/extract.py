@@ -18,18 +18,6 @@ from emulator.apiserver.kinds import KINDS
 
 TARGET = Path(__file__).with_name("builtin.json")
 PREFIXES = ("io.k8s.apimachinery.pkg.apis.", "io.k8s.api.")
-BODIES = {
-    "v1 DeleteOptions": "apimachinery.pkg.apis.meta.v1.DeleteOptions",
-    "autoscaling/v1 Scale": "api.autoscaling.v1.Scale",
-    "authentication.k8s.io/v1 SelfSubjectReview": "api.authentication.v1.SelfSubjectReview",
-    "authentication.k8s.io/v1 TokenRequest": "api.authentication.v1.TokenRequest",
-    "authentication.k8s.io/v1 TokenReview": "api.authentication.v1.TokenReview",
-    "authorization.k8s.io/v1 LocalSubjectAccessReview": "api.authorization.v1.LocalSubjectAccessReview",
-    "authorization.k8s.io/v1 SelfSubjectAccessReview": "api.authorization.v1.SelfSubjectAccessReview",
-    "authorization.k8s.io/v1 SelfSubjectRulesReview": "api.authorization.v1.SelfSubjectRulesReview",
-    "authorization.k8s.io/v1 SubjectAccessReview": "api.authorization.v1.SubjectAccessReview",
-}
-"""Types that are used only as request bodies."""
 SPECIAL = {
     "io.k8s.apimachinery.pkg.api.resource.Quantity": "quantity",
     "io.k8s.apimachinery.pkg.util.intstr.IntOrString": "int-or-string",
@@ -46,13 +34,10 @@ def main() -> None:
     built_in = [kind for kind in KINDS if not kind.custom]
     for root in sorted({kind.root for kind in built_in}):
         schemas |= fetch(root)["components"]["schemas"]
-    for root in ("/apis/authentication.k8s.io/v1", "/apis/authorization.k8s.io/v1"):
-        schemas |= fetch(root)["components"]["schemas"]
     names = {
         f"{kind.api_version} {kind.kind}": schema_name(schemas, kind.group, kind.version, kind.kind)
         for kind in built_in
     }
-    names |= {kind: f"io.k8s.{name}" for kind, name in BODIES.items()}
     types: dict[str, dict[str, str]] = {}
     for name in names.values():
         collect(schemas, name, types)

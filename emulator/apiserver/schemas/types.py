@@ -102,11 +102,6 @@ class Schemas:
         """Return the type of a kind's objects. Every served kind has one."""
         return self.structs[self._roots[f"{kind.api_version} {kind.kind}"]]
 
-    def body(self, api_version: str, kind: str) -> Struct | None:
-        """Return the type of a request body by its apiVersion and kind. Every group has DeleteOptions."""
-        name = self._roots.get(f"{'v1' if kind == 'DeleteOptions' else api_version} {kind}")
-        return self.structs[name] if name else None
-
     def struct(self, name: str) -> Struct:
         """Return a struct by name. It is parsed on first use, with all types that it refers to."""
         if name not in self.structs:

@@ -2,8 +2,6 @@
 
 from tests.emulator.apiserver.client import Api
 
-AGGREGATED = "application/json;g=apidiscovery.k8s.io;v=v2;as=APIGroupDiscoveryList,application/json"
-
 
 def test_the_groups_and_versions_are_listed(api: Api):
     assert api.get("/api").body["versions"] == ["v1"]
@@ -31,25 +29,13 @@ def test_resources_say_how_they_are_named_and_what_they_can(api: Api):
     assert resources["namespaces"]["namespaced"] is False
 
 
-def test_aggregated_discovery_says_the_same_in_one_answer(api: Api):
-    answer = api.get("/apis", accept=AGGREGATED)
-
-    assert answer.body["kind"] == "APIGroupDiscoveryList"
-    assert "as=APIGroupDiscoveryList" in answer.headers["Content-Type"]
-    batch = next(item for item in answer.body["items"] if item["metadata"]["name"] == "batch")
-    jobs = next(item for item in batch["versions"][0]["resources"] if item["resource"] == "jobs")
-    assert jobs["responseKind"]["kind"] == "Job"
-    assert jobs["scope"] == "Namespaced"
-    assert [item["subresource"] for item in jobs["subresources"]] == ["status"]
-
-
 def test_every_listed_resource_can_be_listed(local_api: Api):
-    for document in (local_api.get("/api", accept=AGGREGATED), local_api.get("/apis", accept=AGGREGATED)):
-        for group in document.body["items"]:
-            for version in group["versions"]:
-                name = group["metadata"].get("name", "")
-                root = f"/apis/{name}/{version['version']}" if name else "/api/v1"
-                for resource in version["resources"]:
-                    if "list" in resource["verbs"]:
-                        answer = local_api.get(f"{root}/{resource['resource']}")
-                        assert answer.body["kind"] == f"{resource['responseKind']['kind']}List", resource
+    groups = local_api.get("/apis").body["groups"]
+    for root in [
+        "/api/v1",
+        *(f"/apis/{one['groupVersion']}" for group in groups for one in group["versions"]),
+    ]:
+        for resource in local_api.get(root).body["resources"]:
+            if "list" in resource["verbs"]:
+                answer = local_api.get(f"{root}/{resource['name']}")
+                assert answer.body["kind"] == f"{resource['kind']}List", resource

@@ -122,30 +122,24 @@ def test_create_commands_that_send_protobuf_work(kubectl: Kubectl, local_api: Ap
     kubectl("create", "secret", "generic", "s", "--from-literal=a=b")
     kubectl("create", "role", "r", "--verb=get,list", "--resource=pods")
     kubectl("create", "rolebinding", "b", "--role=r", "--serviceaccount=x:bot")
-    kubectl("create", "deployment", "d", "--image=web:1", "--replicas=0")
-    kubectl("create", "job", "j", "--image=web:1", "--", "sleep", "1")
+    kubectl("create", "configmap", "c", "--from-literal=a=")
 
     assert local_api.get("secrets/s").body["data"] == {"a": "Yg=="}
     assert local_api.get("rbac.authorization.k8s.io/v1/roles/r").body["rules"] == [
         {"apiGroups": [""], "resources": ["pods"], "verbs": ["get", "list"]}
     ]
-    assert local_api.get("apps/v1/deployments/d").body["spec"]["replicas"] == 0
-    container = local_api.get("batch/v1/jobs/j").body["spec"]["template"]["spec"]["containers"][0]
-    assert container["command"] == ["sleep", "1"]
+    assert local_api.get("configmaps/c").body["data"] == {"a": ""}
+    bot = local_api.as_token(kubectl("create", "token", "bot", "--duration=1h").strip())
+    assert bot.get("secrets/s").status == 403
 
 
-def test_scale_sets_replicas(kubectl: Kubectl, local_api: Api):
-    template = {
-        "metadata": {"labels": {"app": "d"}},
-        "spec": {"containers": [{"name": "c", "image": "web:1"}]},
-    }
-    spec = {"replicas": 0, "selector": {"matchLabels": {"app": "d"}}, "template": template}
-    made = {"apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": "d"}, "spec": spec}
-    assert local_api.post("apps/v1/deployments", made).status == 201
+def test_other_create_commands_are_told_a_way_that_works(kubectl: Kubectl, local_api: Api):
+    command = ("create", "job", "j", "--image=web:1")
 
-    kubectl("scale", "deployment", "d", "--replicas=2")
+    assert "--dry-run=client -o yaml | kubectl apply -f -" in kubectl(*command, fails=True)
+    kubectl("apply", "-f", "-", stdin=kubectl.json(*command, "--dry-run=client"))
 
-    assert local_api.get("apps/v1/deployments/d").body["spec"]["replicas"] == 2
+    assert local_api.get("batch/v1/jobs/j").status == 200
 
 
 def test_describe_shows_an_object_and_its_events(kubectl: Kubectl, local_api: Api):

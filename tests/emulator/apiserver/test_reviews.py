@@ -20,12 +20,3 @@ def test_only_the_administrator_can_ask_what_others_may(api: Api, bot: Api):
     assert may(api, "get", "configmaps") is True
     assert may(api, "delete", "configmaps") is False
     assert review(bot, "SubjectAccessReview", {"user": "x"}).status == 403
-
-
-def test_a_token_says_who_it_is(api: Api, bot: Api):
-    body = {"apiVersion": "authentication.k8s.io/v1", "kind": "TokenReview", "spec": {"token": bot.token}}
-
-    answer = api.post("/apis/authentication.k8s.io/v1/tokenreviews", body)
-
-    assert answer.body["status"]["authenticated"] is True
-    assert answer.body["status"]["user"]["username"] == f"system:serviceaccount:{api.namespace}:bot"
