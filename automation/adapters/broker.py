@@ -52,7 +52,6 @@ class HttpSink:
         self._seconds = seconds
 
     def send(self, message: Message) -> None:
-        """See EventSink."""
         headers = (("Content-Type", message.content_type), ("User-Agent", "knative-lambda-builder"))
         try:
             answer = self._connections.request("POST", self._target, headers, message.body, self._seconds)
@@ -66,7 +65,6 @@ class HttpSink:
         raise DependencyUnavailable(f"the sink of events did not take an event: {detail}")
 
     def close(self) -> None:
-        """See EventSink."""
         self._connections.close()
 
 
@@ -182,7 +180,6 @@ class HttpFunctions:
     def call(
         self, name: str, message: Message, seconds: float, most_bytes: int = MAX_ANSWER_BYTES
     ) -> FunctionResponse | None:
-        """See FunctionClient."""
         url, host = _reachable(self._settings.url_of(name))
         headers = {"content-type": message.content_type, "host": host, "prefer": "reply"}
         timeout = urllib3.Timeout(total=seconds)
@@ -205,7 +202,6 @@ class HttpFunctions:
         return answered
 
     def obstacle(self, name: str) -> str:
-        """See FunctionClient."""
         url, host = _reachable(self._settings.url_of(name))
         try:
             answered = self._http.request("GET", f"{url}{HEALTH}", headers={"host": host}, timeout=_LOOK)
@@ -218,7 +214,6 @@ class HttpFunctions:
         return ""
 
     def close(self) -> None:
-        """See FunctionClient."""
         self._http.clear()
 
 

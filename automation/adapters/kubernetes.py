@@ -61,22 +61,18 @@ class KubernetesRollouts(InCluster):
         self._triggers = f"/apis/eventing.knative.dev/v1/namespaces/{settings.namespace}/triggers"
 
     def pending(self) -> list[dict[str, Any]]:
-        """See ServiceObserver."""
         return self._all(self._path, f"{ROLLOUT}={PENDING},{IDENTIFIED}")
 
     def service(self, function: FunctionId) -> dict[str, Any] | None:
-        """See ServiceObserver."""
         name = naming.function_name(function.third_party_id, function.parser_id)
         with translated(_UNSEEN), contextlib.suppress(NotFound):
             return self._client.get(f"{self._path}/{name}")
         return None
 
     def pods(self, revision: str) -> list[dict[str, Any]]:
-        """See ServiceObserver."""
         return self._all(self._pods, f"serving.knative.dev/revision={revision}")
 
     def rest(self, function: FunctionId, revisions: Collection[str]) -> None:
-        """See ServiceObserver."""
         for one in self._all(self._revisions, function.selector):
             name, notes = one["metadata"]["name"], one["metadata"].get("annotations") or {}
             if name in revisions and notes.get(MIN_SCALE, "0") != "0":
@@ -85,7 +81,6 @@ class KubernetesRollouts(InCluster):
                     self._client.patch(f"{self._revisions}/{name}", change, "merge")
 
     def trigger(self, name: str) -> dict[str, Any] | None:
-        """See ServiceObserver."""
         with translated(_UNSEEN), contextlib.suppress(NotFound):
             return self._client.get(f"{self._triggers}/{name}")
         return None
@@ -148,7 +143,6 @@ class KubernetesBuilds(InCluster):
         self._breaker = Breaker(_BROKER_PATIENCE)
 
     def builds(self) -> list[BuildObjects]:
-        """See BuildObserver."""
         pods: dict[str, list[dict[str, Any]]] = defaultdict(list)
         for pod in self._all("/api/v1", "pods"):
             labels = pod["metadata"].get("labels") or {}
@@ -161,20 +155,17 @@ class KubernetesBuilds(InCluster):
         ]
 
     def log(self, pod: str) -> str:
-        """See BuildObserver."""
         path = f"/api/v1/namespaces/{self._namespace}/pods/{pod}/log"
         with translated("builds cannot be looked at"):
             return self._client.text(path, container=kaniko.EXECUTOR, tailLines=str(MAX_LINES))
 
     def pod_events(self, pod: str) -> tuple[str, ...]:
-        """See BuildObserver."""
         path = f"/api/v1/namespaces/{self._namespace}/events"
         about = f"involvedObject.kind=Pod,involvedObject.name={pod}"
         with translated("builds cannot be looked at"):
             return build_events.event_lines(self._client.list(path, fields=about, limit=str(_PAGE))["items"])
 
     def report(self, event: Message) -> None:
-        """See BuildObserver."""
         if not self._breaker.allows():
             raise DependencyUnavailable("the broker did not take the report before this one")
         answer = event_sender.post(self._broker_url, event)
@@ -186,15 +177,12 @@ class KubernetesBuilds(InCluster):
             raise DependencyUnavailable(f"the broker did not take it: {answer.status or ''} {answer.detail}")
 
     def jobs(self) -> list[dict[str, Any]]:
-        """See BuildObserver."""
         return list(self._all("/apis/batch/v1", "jobs", fields=_UNFINISHED))
 
     def job_names(self) -> frozenset[str]:
-        """See BuildObserver."""
         return frozenset(job["metadata"]["name"] for job in self._all("/apis/batch/v1", "jobs"))
 
     def lacks_nodes(self) -> bool:
-        """See BuildObserver."""
         return any(
             condition.get("reason") == "Unschedulable"
             for pod in self._all("/api/v1", "pods", fields="status.phase=Pending")
@@ -274,18 +262,15 @@ class KubernetesBuildLogs(InCluster):
         self._pods = f"/api/v1/namespaces/{settings.namespace}/pods"
 
     def open(self, job_name: str, *, follow: bool) -> LiveLog | None:
-        """See LiveLogs."""
         return self._open(job_name, kaniko.EXECUTOR, follow=follow)
 
     def obstacle(self, job_name: str) -> str:
-        """See LiveLogs."""
         with translated("the build's log cannot be read"):
             if pod := self._pod(job_name):
                 return waits(pod)
             return refused(self._client.list(self._events, fields=refusals_of(job_name))["items"])
 
     def scanned(self, job_name: str) -> ByteStream | None:
-        """See LiveLogs."""
         found = self._open(job_name, scan.SCANNER, follow=False)
         return found.stream if found else None
 
@@ -360,7 +345,6 @@ class KubernetesFunctionLogs(InCluster):
         self._path = f"/api/v1/namespaces/{settings.namespace}/pods"
 
     def pods(self, function: FunctionId | None, address: str = "") -> list[dict[str, Any]]:
-        """See PodLogs."""
         labels = f"app.kubernetes.io/component=function,{function.selector if function else IDENTIFIED}"
         # Pods that have ended keep their address in their status, and others may have it by now.
         fields = f"status.podIP={address},status.phase=Running" if address else ""
@@ -368,7 +352,6 @@ class KubernetesFunctionLogs(InCluster):
             return list(self._client.pages(self._path, labels=labels, fields=fields))
 
     def read(self, pod: str, *, since: int, tail: int, limit: int, previous: bool) -> bytes:
-        """See PodLogs."""
         query = {"container": CONTAINER, "timestamps": "true", "limitBytes": str(limit)}
         if since:
             moment = datetime.datetime.fromtimestamp(since, datetime.UTC)
@@ -408,7 +391,6 @@ class KubernetesJobRuns(InCluster):
         self._jobs = f"/apis/batch/v1/namespaces/{settings.namespace}/jobs"
 
     def create(self, job: Json) -> bool:
-        """See RunCluster."""
         with translated("runs cannot be looked at or changed"):
             try:
                 self._client.create(self._jobs, dict(job))
@@ -417,34 +399,28 @@ class KubernetesJobRuns(InCluster):
         return True
 
     def jobs(self) -> Sequence[Json]:
-        """See RunCluster."""
         labels = f"app.kubernetes.io/component={job_run.COMPONENT},{job_run.RUN},!{SETTLED},{IDENTIFIED}"
         with translated("runs cannot be looked at or changed"):
             found = list(self._client.pages(self._jobs, labels=labels, limit=_PAGE))
         return [job for job in found if job_run.ASKED_AT in (job["metadata"].get("annotations") or {})]
 
     def pod(self, job: str) -> Json | None:
-        """See RunCluster."""
         with translated("runs cannot be looked at or changed"):
             found = self._client.list(self._pods, labels=f"batch.kubernetes.io/job-name={job}")["items"]
         return found[0] if found else None
 
     def refusal(self, job: str) -> str:
-        """See RunCluster."""
         with translated("runs cannot be looked at or changed"):
             return refused(self._client.list(self._events, fields=refusals_of(job))["items"])
 
     def begin(self, job: str) -> bool:
-        """See RunCluster."""
         return self._patch(job, {"spec": {"suspend": False}})
 
     def settle(self, job: str) -> None:
-        """See RunCluster."""
         lifetime = {"ttlSecondsAfterFinished": job_run.SETTLED_SECONDS}
         self._patch(job, {"metadata": {"labels": {SETTLED: "true"}}, "spec": lifetime})
 
     def delete(self, job: str) -> None:
-        """See RunCluster."""
         with translated("runs cannot be looked at or changed"):
             try:
                 self._client.delete(f"{self._jobs}/{job}", {"propagationPolicy": "Background"})
@@ -452,7 +428,6 @@ class KubernetesJobRuns(InCluster):
                 return
 
     def answer(self, pod: str) -> Json | None:
-        """See RunCluster."""
         with translated("runs cannot be looked at or changed"):
             try:
                 text = self._client.text(f"{self._pods}/{pod}/log", container=job_run.CALLER)
@@ -486,13 +461,11 @@ class KubernetesSubscriptions(InCluster):
         self._path = f"/apis/serving.knative.dev/v1/namespaces/{settings.namespace}/services"
 
     def all(self) -> tuple[dict[FunctionId, Said], str]:
-        """See SubscriptionSource."""
         with translated("functions cannot be looked at"):
             found = self._client.list(self._path, labels=_SELECTED)
         return dict(map(_read, found["items"])), found["metadata"]["resourceVersion"]
 
     def changes(self, version: str, seconds: float) -> Iterator[tuple[FunctionId, Said]]:
-        """See SubscriptionSource."""
         with translated("functions cannot be looked at"):
             try:
                 for kind, service in self._client.watch(
@@ -526,7 +499,6 @@ class KubernetesTaskTurns(InCluster):
         self._path = f"/api/v1/namespaces/{settings.namespace}/configmaps"
 
     def place(self) -> Place:
-        """See ScanCursor."""
         with translated(f"the turn of {self._task} cannot be read or taken"):
             try:
                 found = self._client.get(f"{self._path}/{self._name}")
@@ -536,7 +508,6 @@ class KubernetesTaskTurns(InCluster):
         return Place(last=data.get("last", ""), at=_time(data.get("at", "")), version=version)
 
     def move(self, place: Place) -> bool:
-        """See ScanCursor."""
         labels = {"app.kubernetes.io/name": "knative-lambda", "app.kubernetes.io/component": self._task}
         body: dict[str, Any] = {
             "apiVersion": "v1",
@@ -578,7 +549,6 @@ class KubernetesTopology(InCluster):
         self._path = f"/apis/rabbitmq.com/v1beta1/namespaces/{settings.namespace}"
 
     def undeclared(self, *, ours: bool) -> list[str]:
-        """See Topology."""
         own = selector_text(platform_labels("rabbitmq"))
         with translated(_WHAT), contextlib.suppress(NotFound):  # as without this operator
             return [
@@ -590,7 +560,6 @@ class KubernetesTopology(InCluster):
         return []
 
     def declare(self, undeclared: str) -> None:
-        """See Topology."""
         now = datetime.datetime.now(datetime.UTC).isoformat(timespec="seconds")
         with translated(_WHAT), contextlib.suppress(NotFound):
             self._client.patch(undeclared, {"metadata": {"annotations": {_TRIED: now}}}, "merge")

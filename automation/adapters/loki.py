@@ -56,7 +56,6 @@ class Loki:
         self._pool = http_proxy.pool(url, timeout=timeout, retries=False)
 
     def lines(self, function: FunctionId, since: int, tail: int) -> Iterator[PodLine]:
-        """See KeptLines."""
         now = time.time_ns()
         start = max(since + 1, now - OLDEST)
         if tail:

@@ -73,7 +73,6 @@ class PrometheusCalls:
         self._pool = urllib3.PoolManager(timeout=urllib3.Timeout(total=seconds), retries=False)
 
     def calls(self, revision: str) -> Calls:
-        """See CallCounts."""
         try:
             answer = self._pool.request(
                 "GET", self._url, fields={"query": revision_query(self._namespace, revision)}
@@ -84,7 +83,6 @@ class PrometheusCalls:
             raise DependencyUnavailable(f"Prometheus does not tell of {revision}'s calls: {shown}") from error
 
     def close(self) -> None:
-        """See CallCounts."""
         self._pool.clear()
 
 
@@ -143,13 +141,11 @@ class PrometheusHistory:
         """The latest day that was read, with its end."""
 
     def history(self, function: FunctionId) -> History:
-        """See CallHistory."""
         name = naming.function_name(function.third_party_id, function.parser_id)
         start = time.time() - (MINUTES - 1) * _MINUTE
         return self._ask(query(self._namespace, name), start, MINUTES, _MINUTE, _history)
 
     def day(self) -> Day:
-        """See CallHistory."""
         end = time.time() // SLOT_SECONDS * SLOT_SECONDS
         if self._day is None or self._day[0] != end:
             start = end - (HOURS - 1) * _HOUR
@@ -157,7 +153,6 @@ class PrometheusHistory:
         return self._day[1]
 
     def close(self) -> None:
-        """See CallHistory."""
         self._pool.clear()
 
     def _ask(
@@ -237,7 +232,6 @@ class PodMetrics:
         self._http = urllib3.PoolManager(timeout=urllib3.Timeout(total=POD_SECONDS), retries=False)
 
     def look(self) -> Iterator[Instance]:
-        """See Instances."""
         try:
             selected = f"app.kubernetes.io/component=function,{IDENTIFIED}"
             pods = list(self._client.pages(self._path, labels=selected))
@@ -252,7 +246,6 @@ class PodMetrics:
                 yield Instance(FunctionId.labelled(pod), pod["metadata"]["name"], durations(text))
 
     def close(self) -> None:
-        """See Instances."""
         self._client.close()
         self._http.clear()
 

@@ -65,11 +65,9 @@ class OciRegistry(OpenRegistry):
             return None
 
     def push_code(self, image: str, reused: str, context: IO[bytes]) -> Pushed:
-        """See Destination."""
         return code_layer.push(self._repository(ImageName.parse(image).repository), reused, image, context)
 
     def close(self) -> None:
-        """See Destination."""
         self._http.clear()
 
     def _repository(self, name: str) -> Repository:
@@ -105,7 +103,7 @@ def create(settings: AutomationSettings) -> Destination:
 
 
 class Ecr(OpenRegistry):
-    """The functions' repository and that of cached layers, in one account and region."""
+    """A Destination: the functions' repository and that of cached layers, in one account and region."""
 
     def __init__(self, settings: AutomationSettings, place: Cloud) -> None:
         self._settings = settings
@@ -138,7 +136,6 @@ class Ecr(OpenRegistry):
         return Pushed(digest=detail.get("imageDigest", ""), image_bytes=detail.get("imageSizeInBytes"))
 
     def push_code(self, image: str, reused: str, context: IO[bytes]) -> Pushed:
-        """See Destination."""
         host, name, *_ = ImageName.parse(image)
         with http_proxy.pool(f"https://{host}/v2", timeout=TIMEOUT, retries=RETRY) as http:
             login = partial(registry_client.login_of, self._client)
@@ -146,14 +143,12 @@ class Ecr(OpenRegistry):
             return code_layer.push(repository, reused, image, context)
 
     def make_ready(self) -> None:
-        """See Destination."""
         settings = self._settings
         options = settings.registry_options
         self._make(settings.repository, options.immutable, options.retention_days)
         self._make(settings.cache_repository, immutable=False, expire_days=options.cache_days)
 
     def close(self) -> None:
-        """See Destination."""
         if self._made is not None:
             self._made.close()
 

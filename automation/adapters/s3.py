@@ -92,7 +92,7 @@ _AHEAD_PIECES: Final = 32
 
 
 class S3Store:
-    """Reads code from any bucket that the credentials allow, and stores build contexts in one bucket."""
+    """A SourceStore: reads code from any bucket that the credentials allow, and stores contexts in one."""
 
     def __init__(self, settings: AutomationSettings) -> None:
         self._context_bucket = settings.context_bucket
@@ -103,7 +103,6 @@ class S3Store:
         self._reads = Reads(self._s3, self._threads)
 
     def read(self, source: Source) -> Code:
-        """See SourceStore."""
         folder = source.key.rstrip("/") + "/"
         foreign = source.bucket != self._source_bucket
         with translated(f"s3://{source.bucket}/{source.key}", foreign=foreign):
@@ -113,7 +112,6 @@ class S3Store:
         return code
 
     def put_context(self, key: str, archive: IO[bytes]) -> None:
-        """See SourceStore."""
         with translated(f"s3://{self._context_bucket}/{key}", ours=True):
             is_small = archive.seek(0, io.SEEK_END) <= PIECE_BYTES
             archive.seek(0)
@@ -126,29 +124,24 @@ class S3Store:
             return self._s3.copy((source.bucket, source.key), (target.bucket, target.key))
 
     def keys(self, folder: Source) -> list[str]:
-        """See SourceStore."""
         with translated(f"s3://{folder.bucket}/{folder.key}", ours=True):
             pages = self._s3.pages(folder.bucket, folder.key)
             return [item["Key"] for page in pages for item in page.get("Contents", ())]
 
     def remove(self, place: Source) -> None:
-        """See SourceStore."""
         with translated(f"s3://{place.bucket}/{place.key}", ours=True):
             self._s3.delete(place.bucket, place.key)
 
     def remove_context(self, key: str) -> None:
-        """See SourceStore."""
         self.remove(Source(bucket=self._context_bucket, key=key))
 
     def remove_contexts(self, prefix: str) -> None:
-        """See SourceStore."""
         # One by one: many stores require a Content-MD5 to delete several at once, and the client never sends
         # it.
         for key in self.keys(Source(bucket=self._context_bucket, key=prefix)):
             self.remove_context(key)
 
     def check(self) -> None:
-        """See SourceStore."""
         with translated(f"s3://{self._context_bucket}", ours=True):
             self._s3.client.head_bucket(Bucket=self._context_bucket)
 
@@ -311,33 +304,27 @@ class S3Objects:
         self._s3 = client(settings)
 
     def put(self, key: str, body: bytes, content_type: str) -> None:
-        """See Objects."""
         with _translated(key):
             self._s3.put(*self._place(key), body, content_type)
 
     def create(self, key: str, body: bytes) -> bool:
-        """See Objects."""
         with _translated(key):
             return self._s3.create(*self._place(key), body)
 
     def delete(self, key: str) -> None:
-        """See Objects."""
         with _translated(key):
             self._s3.delete(*self._place(key))
 
     def get(self, key: str) -> bytes | None:
-        """See Objects."""
         with _translated(key):
             return self._s3.get(*self._place(key))
 
     def stream(self, key: str) -> ByteStream | None:
-        """See Objects."""
         with _translated(key):
             body = self._s3.open(*self._place(key))
         return _Body(key, body) if body else None
 
     def keys(self, prefix: str, after: str = "") -> Iterator[str]:
-        """See Objects."""
         bucket, place = self._place(prefix)
         folder = place.removesuffix(prefix)
         first = {"MaxKeys": FIRST_KEYS, **({"StartAfter": folder + after} if after else {})}
@@ -346,7 +333,6 @@ class S3Objects:
                 yield from (item["Key"].removeprefix(folder) for item in page.get("Contents", ()))
 
     def close(self) -> None:
-        """See Objects."""
         self._s3.client.close()
 
     def _place(self, key: str) -> tuple[str, str]:
@@ -363,13 +349,11 @@ class _Body:
         self._stream = body
 
     def read(self) -> bytes:
-        """See ByteStream."""
         with _translated(self._key):
             data: bytes = self._stream.read(STREAM_BYTES)
         return data
 
     def close(self) -> None:
-        """See ByteStream."""
         self._stream.close()
 
 

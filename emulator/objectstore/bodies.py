@@ -4,7 +4,8 @@ import hashlib
 import hmac
 import re
 from collections.abc import AsyncIterator, Mapping
-from typing import Protocol
+
+from aiohttp import StreamReader
 
 from emulator.objectstore.checksums import ALGORITHMS, PREFIX, Verifier
 from emulator.objectstore.errors import S3Error
@@ -18,24 +19,11 @@ _MAX_TRAILERS = 16
 _CHUNK = re.compile(rb"([0-9a-fA-F]{1,8})(?:;chunk-signature=([0-9a-f]{64}))?\r\n")
 
 
-class Source(Protocol):
-    """The bytes of a request's body, as aiohttp's StreamReader gives them."""
-
-    async def read(self, n: int, /) -> bytes:
-        """Return up to n bytes, none at the end."""
-
-    async def readexactly(self, n: int, /) -> bytes:
-        """Return n bytes or raise asyncio.IncompleteReadError."""
-
-    async def readline(self) -> bytes:
-        """Return a line with its end; raises ValueError when it is too long."""
-
-
 class Body:
     """One request's body. Iterate it once, then `finish()` it before anything is kept."""
 
     def __init__(
-        self, headers: Mapping[str, str], source: Source, verified: Verified | None, max_bytes: int
+        self, headers: Mapping[str, str], source: StreamReader, verified: Verified | None, max_bytes: int
     ) -> None:
         self._source = source
         self._payload = headers.get("x-amz-content-sha256", UNSIGNED)

@@ -269,7 +269,6 @@ class AutomationApiEngine:
         on_event: EventSink | None = None,
         options: Options = DEFAULTS,
     ) -> UpdateResult:
-        """See StackEngine."""
         call = Call(
             operation="up",
             stack=stack,
@@ -296,7 +295,6 @@ class AutomationApiEngine:
         on_event: EventSink | None = None,
         options: Options = DEFAULTS,
     ) -> PreviewResult:
-        """See StackEngine."""
         call = Call(
             operation="preview",
             stack=stack,
@@ -326,7 +324,6 @@ class AutomationApiEngine:
         clear_pending_creates: bool = False,
         options: Options = DEFAULTS,
     ) -> UpdateResult:
-        """See StackEngine."""
         self._require(stack)
         call = Call(
             operation="refresh",
@@ -352,7 +349,6 @@ class AutomationApiEngine:
         on_event: EventSink | None = None,
         options: Options = DEFAULTS,
     ) -> UpdateResult:
-        """See StackEngine."""
         self._require(stack)
         if expect is not None and program is None:
             program = _nothing  # with a program, the version is checked under the CLI's lock
@@ -376,37 +372,30 @@ class AutomationApiEngine:
         return self._changed(call)
 
     def init(self, stack: StackRef) -> None:
-        """See StackEngine."""
         self._operations.run(stack, "stack", "init", "--no-select", what="the creation")
 
     def remove(self, stack: StackRef, force: bool = False) -> None:
-        """See StackEngine."""
         self._require(stack)
         self._operations.run(
             stack, "stack", "rm", "--yes", *(["--force"] if force else []), what="the removal"
         )
 
     def rename(self, stack: StackRef, new: StackRef) -> None:
-        """See StackEngine."""
         self._require(stack)
         self._operations.run(stack, "stack", "rename", new.full_name, what="the renaming")
 
     def outputs(self, stack: StackRef) -> StackOutputs:
-        """See StackEngine."""
         return self._reader.outputs(stack)
 
     def resources(self, stack: StackRef) -> list[ResourceRecord]:
-        """See StackEngine."""
         return self._reader.resources(stack)
 
     def export(self, stack: StackRef, *, show_secrets: bool = False) -> dict[str, Any]:
-        """See StackEngine."""
         return self._reader.export(stack, show_secrets=show_secrets)
 
     def import_deployment(
         self, stack: StackRef, deployment: dict[str, Any], *, force: bool = False
     ) -> tuple[str, ...]:
-        """See StackEngine."""
         salt = checkpoint.parse_document(deployment).salt
         if self._storage.load(stack) is None:
             self._operations.run(stack, "stack", "init", "--no-select", what="the creation", salt=salt)
@@ -426,7 +415,6 @@ class AutomationApiEngine:
         return cli.warnings_in(done.stderr)
 
     def history(self, stack: StackRef, *, page_size: int = 0, page: int = 1) -> list[dict[str, Any]]:
-        """See StackEngine."""
         return self._reader.history(stack, page_size=page_size, page=page)
 
     def cancel(self, stack: StackRef) -> int:
@@ -434,23 +422,18 @@ class AutomationApiEngine:
         return self._reader.cancel(stack)
 
     def cancel_abandoned(self, stack: StackRef, *, older_than_seconds: float) -> int:
-        """See StackEngine."""
         return self._reader.cancel_abandoned(stack, older_than_seconds=older_than_seconds)
 
     def check(self) -> None:
-        """See StackEngine."""
         self._reader.check()
 
     def stacks(self, project: str) -> list[str]:
-        """See StackEngine."""
         return self._reader.stacks(project)
 
     def listed(self, project: str, prefix: str = "", after: str = "") -> Iterator[ListedStack]:
-        """See StackEngine."""
         return self._reader.listed(project, prefix, after)
 
     def list_stacks(self, project: str | None = None) -> list[StackSummary]:
-        """See StackEngine."""
         return self._reader.list_stacks(project)
 
     def close(self, grace_seconds: float = 0.0) -> None:

@@ -39,7 +39,7 @@ _TAKING_OVER: Final = {"kubernetes:enablePatchForce": "true"}
 
 
 class AutomationApiStacks:
-    """Stacks of one project, all with the same configuration."""
+    """A DeploymentEngine for stacks of one project, all with the same configuration."""
 
     def __init__(self, engine: AutomationApiEngine, project: str, config: Mapping[str, str]) -> None:
         self._engine = engine
@@ -47,7 +47,6 @@ class AutomationApiStacks:
         self._config = config
 
     def outputs(self, stack: str) -> Snapshot:
-        """See DeploymentEngine."""
         with _translated(stack):
             found = self._engine.outputs(self._ref(stack))
         return Snapshot(outputs=found.values, version=found.version)
@@ -55,7 +54,6 @@ class AutomationApiStacks:
     def up(
         self, stack: str, program: Program, *, expect: str, message: str, restore: bool = False
     ) -> Snapshot:
-        """See DeploymentEngine."""
         options = Options(refresh=True, excludes=_BUILDS) if restore else Options()
         config = {**self._config, **_TAKING_OVER} if restore else self._config
         with _translated(stack):
@@ -71,7 +69,6 @@ class AutomationApiStacks:
         return Snapshot(outputs=result.outputs, version=result.version)
 
     def record(self, stack: str, outputs: Mapping[str, str], *, expect: str, message: str) -> Snapshot:
-        """See DeploymentEngine."""
         with _translated(stack):
             result = self._in_turn(
                 self._engine.up,
@@ -85,7 +82,6 @@ class AutomationApiStacks:
         return Snapshot(outputs=result.outputs, version=result.version)
 
     def preview(self, stack: str, program: Program) -> tuple[Step, ...]:
-        """See DeploymentEngine."""
         announced: list[Mapping[str, Any]] = []
 
         def note(event: dict[str, Any]) -> None:
@@ -99,7 +95,6 @@ class AutomationApiStacks:
         return tuple(engine.step(metadata) for metadata in announced if engine.counts(metadata))
 
     def drift(self, stack: str) -> tuple[Step, ...]:
-        """See DeploymentEngine."""
         found: list[Mapping[str, Any]] = []
 
         def note(event: dict[str, Any]) -> None:
@@ -113,19 +108,16 @@ class AutomationApiStacks:
         return tuple(engine.step(metadata) for metadata in found if engine.counts(metadata))
 
     def remove(self, stack: str, *, expect: str) -> None:
-        """See DeploymentEngine."""
         with _translated(stack), contextlib.suppress(StackNotFound):
             self._in_turn(self._engine.destroy, self._ref(stack), config=self._config, expect=expect)
             self._engine.remove(self._ref(stack))
 
     def listed(self, prefix: str = "", after: str = "") -> Iterator[Listed]:
-        """See DeploymentEngine."""
         with _translated("*"):
             for one in self._engine.listed(self._project, prefix, after):
                 yield Listed(one.name, one.mark)
 
     def check(self) -> None:
-        """See DeploymentEngine."""
         with _translated("*"):
             self._engine.check()
 
@@ -134,7 +126,6 @@ class AutomationApiStacks:
         return False
 
     def close(self, grace_seconds: float) -> None:
-        """See DeploymentEngine."""
         self._engine.close(grace_seconds)
 
     def _in_turn(
