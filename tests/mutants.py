@@ -1,0 +1,119 @@
+"""Puts small faults into a folder's code, one at a time, and names those that its tests do not find.
+
+    make test-mutants FOLDER=automation/functions [TESTS=tests/automation] [COUNT=50]
+
+The same code gets the same faults, so tests that are rewritten can be held to what they found before. It
+works in a copy: whatever ends it, the checkout stays as it is.
+"""
+
+import argparse
+import ast
+import os
+import random
+import shutil
+import subprocess
+import sys
+import tempfile
+from collections.abc import Iterator
+from pathlib import Path
+from typing import NamedTuple
+
+ROOT = Path(__file__).parents[1]
+HERE = "not cluster and not node and not rabbitmq and not browser and not long"
+PAIRS = (
+    (ast.Lt, ast.LtE),
+    (ast.Gt, ast.GtE),
+    (ast.Eq, ast.NotEq),
+    (ast.In, ast.NotIn),
+    (ast.Is, ast.IsNot),
+    (ast.And, ast.Or),
+    (ast.Add, ast.Sub),
+)
+OTHER = {one: other for pair in PAIRS for one, other in (pair, pair[::-1])}
+
+
+class Mutant(NamedTuple):
+    """An expression of a file, and what takes its place."""
+
+    file: Path
+    node: ast.expr
+    instead: ast.expr
+
+    def __str__(self) -> str:
+        before, after = (ast.unparse(one)[:60] for one in (self.node, self.instead))
+        return f"{self.file}:{self.node.lineno}: {before}  →  {after}"
+
+    def applied(self, source: bytes) -> bytes:
+        """Return the file's source with the fault."""
+        lines, node = source.splitlines(keepends=True), self.node
+        before = b"".join(lines[: node.lineno - 1]) + lines[node.lineno - 1][: node.col_offset]
+        after = lines[node.end_lineno - 1][node.end_col_offset :] + b"".join(lines[node.end_lineno :])
+        return before + f"({ast.unparse(self.instead)})".encode() + after
+
+
+def mutants_of(file: Path, source: bytes) -> Iterator[Mutant]:
+    """Yield the faults that a file can get. Python 3.11 does not say where the parts of an f-string are."""
+    tree = ast.parse(source)
+    texts = {id(part) for one in ast.walk(tree) if isinstance(one, ast.JoinedStr) for part in ast.walk(one)}
+    for node in (one for one in ast.walk(tree) if id(one) not in texts):
+        match node:
+            case ast.Compare(ops=[op]) if type(op) in OTHER:
+                yield Mutant(file, node, ast.Compare(node.left, [OTHER[type(op)]()], node.comparators))
+            case ast.BoolOp(op=op):
+                yield Mutant(file, node, ast.BoolOp(OTHER[type(op)](), node.values))
+            case ast.BinOp(op=ast.Add() | ast.Sub() as op):
+                yield Mutant(file, node, ast.BinOp(node.left, OTHER[type(op)](), node.right))
+            case ast.UnaryOp(op=ast.Not()):
+                yield Mutant(file, node, node.operand)
+            case ast.Constant(value=bool(value)):
+                yield Mutant(file, node, ast.Constant(not value))
+            case ast.Constant(value=int(value) | float(value)):
+                yield Mutant(file, node, ast.Constant(value + 1))
+            case ast.If(test=test) | ast.IfExp(test=test):
+                yield Mutant(file, test, ast.Constant(False))
+            case ast.Return(value=ast.expr() as value) if not isinstance(value, ast.Constant):
+                yield Mutant(file, value, ast.Constant(None))
+
+
+def passes(copy: Path, tests: list[str]) -> bool:
+    """Return whether the tests pass in the copy."""
+    command = [sys.executable, "-m", "pytest", "-xq", "--timeout", "60", "-m", HERE, *tests]
+    # Bytecode is known by its source's size and second, which two mutants may share.
+    variables = {**os.environ, "PYTHONDONTWRITEBYTECODE": "1"}
+    return subprocess.run(command, cwd=copy, env=variables, capture_output=True, check=False).returncode == 0
+
+
+def main() -> str | None:
+    """Try the mutants; return what is wrong with the arguments, or with the tests."""
+    parser = argparse.ArgumentParser(description=__doc__.partition("\n")[0])
+    parser.add_argument("folder", type=Path, help="a folder or a file of the source")
+    parser.add_argument("tests", nargs="*", help="its tests (default: the same folder in tests/)")
+    parser.add_argument("--count", type=int, default=50)
+    given = parser.parse_args()
+    folder = given.folder if given.folder.is_dir() else given.folder.parent
+    tests = given.tests or [f"tests/{folder}"]
+    files = sorted(given.folder.rglob("*.py")) if given.folder.is_dir() else [given.folder]
+    found = [one for file in files if file.is_file() for one in mutants_of(file, file.read_bytes())]
+    if not found:
+        return f"{given.folder} has no Python code; name a folder of the source, such as automation/functions"
+    chosen, killed = random.Random(0).sample(found, min(given.count, len(found))), 0
+    with tempfile.TemporaryDirectory() as place:
+        copy = shutil.copytree(ROOT, Path(place) / "copy", ignore=shutil.ignore_patterns(".*", "__pycache__"))
+        if not passes(copy, tests):
+            return (
+                f"{' '.join(tests)}: these tests are not there, or fail without a fault; name others by TESTS"
+            )
+        for one in chosen:
+            source = one.file.read_bytes()
+            (copy / one.file).write_bytes(one.applied(source))
+            if passes(copy, tests):
+                sys.stdout.write(f"not found: {one}\n")
+            else:
+                killed += 1
+            (copy / one.file).write_bytes(source)
+    sys.stdout.write(f"{killed} of {len(chosen)} mutants were found\n")
+    return None
+
+
+if __name__ == "__main__":
+    sys.exit(main())
