@@ -16,7 +16,7 @@ from tests.monitor import trivy_database
 from tests.monitor.image_registry import serving
 
 pytestmark = pytest.mark.skipif(
-    not shutil.which("trivy"), reason="no Trivy here: put `trivy` on the PATH, 0.74 or newer"
+    not shutil.which("trivy"), reason="no Trivy here: put `trivy` on the PATH, 0.70 or newer"
 )
 
 KNOWN = (("CVE-2026-0001", "greeting", "1.2.0", "CRITICAL"), ("CVE-2026-0002", "parting", "", "HIGH"))

@@ -1,6 +1,6 @@
 """A real RabbitMQ, with what an environment declares in it.
 
-Debian's rabbitmq-server, started here on free ports with folders of its own. RabbitMQ's topology operator is
+The one on the PATH, or Debian's, started on free ports with folders of its own. Its topology operator is
 not there; `Operator` stands for it: it makes the same calls of the management API from the same manifests
 (messaging-topology-operator, internal/*.go), so what RabbitMQ refuses of them fails here.
 """
@@ -32,7 +32,9 @@ from components.topology import TopologyArgs
 from tests import authority
 from tests.rabbitmq.sinks import TOKEN, Sink
 
-SERVER = Path("/usr/lib/rabbitmq/bin/rabbitmq-server")
+# Debian's program in /usr/sbin would start the system's server, as another user.
+FOLDERS = [*(one for one in os.get_exec_path() if not one.endswith("/sbin")), "/usr/lib/rabbitmq/bin"]
+SERVER = shutil.which("rabbitmq-server", path=os.pathsep.join(FOLDERS))
 PASSWORD = "not-a-secret-in-a-test"
 ARGS = TopologyArgs(
     namespace="knative-lambda-dev",
@@ -149,8 +151,8 @@ def rabbit(tmp_path_factory):
 @contextlib.contextmanager
 def serving(home, **settings):
     """Run a server in a folder, which is removed at the end, with these settings of its TLS."""
-    if not SERVER.exists():
-        pytest.skip("no RabbitMQ here: apt-get install rabbitmq-server")
+    if not SERVER:
+        pytest.skip("no RabbitMQ here: put conda-forge's rabbitmq-server on the PATH, or install Debian's")
     amqp, tls, management, management_tls, distribution, names = free_ports(6)
     authority.issue(home)
     (home / "rabbitmq.conf").write_text(
@@ -167,7 +169,7 @@ def serving(home, **settings):
     )
     (home / "enabled_plugins").write_text("[rabbitmq_management].\n")
     environment = {
-        "PATH": os.environ["PATH"],
+        "PATH": f"{Path(SERVER).parent}{os.pathsep}{os.environ['PATH']}",  # its own Erlang first
         "HOME": str(home),
         "LANG": "C.UTF-8",
         "ERL_EPMD_PORT": str(names),

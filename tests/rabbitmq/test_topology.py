@@ -49,7 +49,7 @@ def test_queues_are_replicated_and_have_their_limits(rabbit, vhost):
     def effective(name):
         def described():
             queue = rabbit.call("GET", f"queues/{vhost}/{name}")
-            return queue if "effective_policy_definition" in queue else None
+            return queue if queue.get("effective_policy_definition") else None  # its statistics come late
 
         queue = eventually(described)
         return queue["type"], queue["durable"], queue["effective_policy_definition"]
