@@ -375,6 +375,10 @@ class Automation:
         """Return one page of the plans that wait for approval. Raises PlatformError."""
         return await self._readers.run(lambda: self.parts.plans.page(query))
 
+    async def end_of_plan(self, plan_id: str) -> str:
+        """Return why a plan was not carried out; empty: not known. Raises PlatformError."""
+        return await self._readers.run(lambda: self.parts.plans.end_of(plan_id))
+
     async def keep_event(self, plan_id: str, message: bytes) -> None:
         """Store the event of a plan that waits for approval. Raises DependencyUnavailable."""
         await self._readers.run(lambda: self.parts.plans.keep_event(plan_id, message))

@@ -19,9 +19,9 @@ from typing import Any, Final, Self
 from automation.errors import PlatformError
 from automation.events.field_readers import Syntax
 from automation.events.model import Event, FunctionEvent, FunctionId
-from automation.function_stacks import function_list
+from automation.function_stacks import function_list, records
 from automation.functions import approvals
-from automation.functions.approvals import EXPIRED, REJECTED
+from automation.functions.approvals import EXPIRED, REJECTED, SUPERSEDED
 from automation.functions.pending_approval import PendingApproval
 from automation.functions.state import FunctionState
 from automation.ports import DeploymentEngine, Objects
@@ -52,6 +52,7 @@ class Query:
 
     third_party_id: str = ""
     plan_id: str = ""
+    """A plan's id, or the beginning of it."""
     limit: int = DEFAULT_LIMIT
     after: str = ""
     """The `Page.after` of the page before; empty: from the beginning."""
@@ -80,6 +81,11 @@ class _Noted:
         name = key.removeprefix(FOLDER)
         _, third_party, parser, _ = name.split("/")
         return cls(name, FunctionId(third_party, parser))
+
+    @property
+    def plan_id(self) -> str:
+        """Id of the plan."""
+        return self.name.rpartition("/")[2]
 
     @property
     def stack(self) -> str:
@@ -112,7 +118,8 @@ class PendingPlans:
         wanted = (
             one
             for one in listed
-            if query.third_party_id in ("", one.function.third_party_id) and one.name.endswith(query.plan_id)
+            if query.third_party_id in ("", one.function.third_party_id)
+            and one.plan_id.startswith(query.plan_id)
         )
         noted = list(islice(wanted, function_list.MAX_READ + 1))
         stacks = [one.stack for one in noted[: function_list.MAX_READ]]
@@ -124,7 +131,20 @@ class PendingPlans:
     def function_of(self, plan_id: str) -> FunctionId | None:
         """Return the function of a pending plan; None if there is none. Raises DependencyUnavailable."""
         noted = self._noted(_moment(self._clock()))
-        return next((one.function for one in noted if one.name.endswith(f"/{plan_id}")), None)
+        return next((one.function for one in noted if one.plan_id == plan_id), None)
+
+    def end_of(self, plan_id: str) -> str:
+        """Return why a plan was not carried out, in words; empty: not known. Raises DependencyUnavailable."""
+        function = self.function_of(plan_id)
+        for one in reversed(records.read(self._engine, function).state.handled) if function else ():
+            if (one.fields.get("plan_id"), one.status) == (plan_id, SUPERSEDED):
+                return f"this change of {function} is void: a later one took its place; make it again"
+            if (one.fields.get("plan_id"), one.status) == (plan_id, REJECTED):
+                why = f": {one.reason}" if one.reason else ""
+                return (
+                    f"{one.fields.get('rejected_by', 'somebody')} has rejected this change of {function}{why}"
+                )
+        return ""
 
     def keep_event(self, plan_id: str, message: bytes) -> None:
         """Store a plan's event, to be sent again on approval. Raises DependencyUnavailable."""

@@ -40,11 +40,13 @@ class Pin:
 
 @dataclass(frozen=True, kw_only=True)
 class Calls:
-    """Calls for each minute, the latest last. Values that are not finite are unknown and left out."""
+    """Calls for each minute or hour, the latest last. Values that are not finite are unknown and left out."""
 
     calls: Sequence[float]
     errors: Sequence[float]
     pins: Sequence[Pin] = ()
+    is_day: bool = False
+    """Whether each value is that of an hour."""
 
     @classmethod
     def of(cls, calls: Sequence[float], errors: Sequence[float], pins: Sequence[Pin]) -> Self:
@@ -59,7 +61,7 @@ class Calls:
 
     @property
     def top(self) -> float:
-        """Most calls in a minute."""
+        """Most calls in one bar."""
         return max(_known([*self.calls, *self.errors]), default=0)
 
     @property
@@ -70,7 +72,7 @@ class Calls:
         )
         total, failed = (count(sum(_known(each))) for each in (self.calls, self.errors))
         return (
-            f"Calls a minute in the last hour, up to {count(self.top)}: "
+            f"Calls {self._rate} in the last {'day' if self.is_day else 'hour'}, up to {count(self.top)}: "
             f"{total}, of which {failed} failed.{pins}"
         )
 
@@ -78,17 +80,21 @@ class Calls:
     def svg(self) -> Markup:
         """The chart."""
         parts = [
-            Markup('<text x="0" y="10">{} a minute</text>').format(count(self.top)),
+            Markup('<text x="0" y="10">{} {}</text>').format(count(self.top), self._rate),
             Markup('<line class="rule" x1="0" x2="100%" y1="{0}.5" y2="{0}.5"/>').format(_BASE),
             *self._bars("calls", self.calls),
             *self._bars("fails", self.errors),
             *self._pins(),
             Markup('<text x="0" y="138">{} ago</text><text class="end" x="100%" y="138">now</text>').format(
-                f"{len(self.calls)} min" if len(self.calls) < 60 else "an hour"
+                "a day" if self.is_day else f"{len(self.calls)} min" if len(self.calls) < 60 else "an hour"
             ),
         ]
         head = Markup('<svg class="plot" height="{}" role="img" aria-label="{}">').format(_HEIGHT, self.words)
         return head + Markup("").join(parts) + Markup("</svg>")
+
+    @property
+    def _rate(self) -> str:
+        return "an hour" if self.is_day else "a minute"
 
     def _bars(self, look: str, values: Sequence[float]) -> Iterable[Markup]:
         step = 100 / max(1, len(values))

@@ -9,9 +9,11 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, Final
 
-from jinja2 import Environment, FileSystemLoader, StrictUndefined
+from jinja2 import Environment, FileSystemLoader, StrictUndefined, pass_context
+from jinja2.runtime import Context
 
-from automation.functions import status, texts
+from automation.dead_letters import texts as letter_texts
+from automation.functions import failures, status, texts
 from console import graphs, plan_texts, run_steps, times
 from console.command_lines import command_of
 from console.run_texts import event_of, title_of
@@ -72,6 +74,12 @@ def _sentence(text: str) -> str:
     return text[:1].upper() + text[1:] + ("" if not text or text.endswith((".", "!", "?", "…")) else ".")
 
 
+@pass_context
+def _you(context: Context, name: str | None) -> str | None:
+    """Return a person's name at the beginning of a sentence: `You` for who is signed in."""
+    return "You" if name and name == context["holder"].name else name
+
+
 def _shared(revision: Mapping[str, Any], found: Mapping[str, Any]) -> tuple[int, int] | None:
     """Return a revision's number and its share of the traffic in percent; None if it has none."""
     percent = texts.traffic(found, revision)
@@ -105,6 +113,7 @@ _ENVIRONMENT.filters.update(
     short=_short,
     sentence=_sentence,
     shared=_shared,
+    you=_you,
     reasoned=texts.change,
     commit=texts.commit,
     moment=times.full,
@@ -118,6 +127,7 @@ _ENVIRONMENT.filters.update(
     numbered=plan_texts.numbered,
     run_title=title_of,
     run_event=event_of,
+    run_error=failures.message_of,
 )
 _ENVIRONMENT.globals.update(
     answer=texts.answer,
@@ -127,6 +137,7 @@ _ENVIRONMENT.globals.update(
     deed=texts.deed,
     differences=texts.differences,
     intention=texts.intention,
+    of_letter=letter_texts,
     promotions=status.promotions,
     standing=texts.standing,
     traffic=texts.traffic,

@@ -34,6 +34,8 @@ _UNITS: Final = (
 """Distances of marks on the time axis in seconds, with the form of their labels."""
 _MARKS: Final = 4
 """Most marks: their labels have to fit on a phone."""
+_APART: Final = 19
+"""Least distance of a label from `now`, in percent of a phone's width."""
 
 
 @dataclass(frozen=True)
@@ -140,7 +142,7 @@ class Times:
         while at < self._end:
             place, label = self._place(at), datetime.datetime.fromtimestamp(at, datetime.UTC).strftime(form)
             yield Markup('<line class="rule" x1="{0:.2f}%" x2="{0:.2f}%" y1="4" y2="36"/>').format(place)
-            if abs(place - self._place(self.now.timestamp())) > 8 and place < 92:
+            if abs(place - self._place(self.now.timestamp())) > _APART and place < 92:
                 yield Markup('<text class="middle" x="{:.2f}%" y="52">{}</text>').format(place, label)
             at += unit
 

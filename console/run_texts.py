@@ -5,16 +5,23 @@ The input are runs as the REST API shows them.
 
 import datetime
 from collections.abc import Mapping
-from typing import Any
+from typing import Any, Final
 
 from automation.functions import texts
 
+_NAMING: Final = ("order", "order_id", "orderId", "id")
+"""Fields of an event's data that say what it is about."""
 
-def title_of(run: Mapping[str, Any]) -> str:
-    """Return what a run is about: its event's subject, else the kind of event with its time."""
+
+def title_of(run: Mapping[str, Any], data: Any = None) -> str:
+    """Return what a run is about: its event's subject, a name in its data, or the kind of event and time."""
     subject = run["event"]["subject"]
     if subject and subject != f"{run['third_party_id']}/{run['parser_id']}":  # as calls have it
         return str(subject)
+    for name in _NAMING if isinstance(data, Mapping) else ():
+        if type(value := data.get(name)) in (str, int) and value != "":
+            noun = event_of(run) if name == "id" else "order"
+            return str(value) if str(value).startswith(noun) else f"{noun} {value}"
     began = datetime.datetime.fromisoformat(run["began_at"]).astimezone(datetime.UTC)
     return f"{event_of(run)} at {began:%H:%M:%S} UTC"
 

@@ -31,6 +31,11 @@ def complete(given: Namespace) -> None:
         _take_number(given, first, after)
 
 
+def function_name() -> str:
+    """Return the name of the current folder's function; empty if it is no function's."""
+    return _name_in(Path.cwd()) if _is_function(Path.cwd()) else ""
+
+
 def _take_number(given: Namespace, number: str, after: str) -> None:
     """Take a number in the place of the name for what comes after the name, in a function's folder."""
     rest = vars(given)[after]

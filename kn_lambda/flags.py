@@ -124,8 +124,8 @@ FLAGS: dict[str, tuple[Flag, ...]] = {
     ),
     "deploy": (_FOLDER, *_SPEC, *_CHANGES, *_WAITS, _YES),
     "plan": (_FOLDER, *_SPEC, _switch("--expect-no-changes", "exit with 7 if there are changes")),
-    "approve": (_flag("plan", "the plan's id", metavar="PLAN", nargs="?", default=""),),
-    "reject": (_flag("plan", "the plan's id", metavar="PLAN"), _REASON),
+    "approve": (_flag("plan", "its id, or the beginning of it", metavar="PLAN", nargs="?", default=""),),
+    "reject": (_flag("plan", "its id, or the beginning of it", metavar="PLAN"), _REASON),
     "invoke": (
         _HERE,
         _DATA,
@@ -214,7 +214,16 @@ FLAGS: dict[str, tuple[Flag, ...]] = {
         ),
     ),
     "runs ls": (
-        _flag("name", f"of one function: {_OF_A_FUNCTION}", metavar="NAME", nargs="?", default=""),
+        _flag(
+            "name",
+            f"{_OF_A_FUNCTION} (default: this folder's, or all)",
+            metavar="NAME",
+            nargs="?",
+            default="",
+        ),
+        _flag(
+            "--all", "of all functions, also in a function's folder", dest="everywhere", action="store_true"
+        ),
         _flag("--state", "only those in this state", choices=_STATES, default=""),
         _OF_EVENTS,
         _flag("--limit", "how many", type=int, default=20, metavar="N"),

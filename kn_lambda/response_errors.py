@@ -9,7 +9,13 @@ from typing import Any, Final
 
 from kn_lambda.errors import CommandError, Exit
 
-_LISTS: Final = {"functions": "ls", "builds": "build ls", "plans": "approve", "api": "dead ls"}
+_LISTS: Final = {
+    "functions": "ls",
+    "builds": "build ls",
+    "plans": "approve",
+    "runs": "runs ls",
+    "api": "dead ls",
+}
 """Commands that list the objects of a path."""
 _REQUESTS: Final = re.compile(r"; GET /\S+ (?:lists|finds) [^;.]+")
 """Advice for users of the REST API. The hints below have the commands for the same."""
@@ -73,7 +79,8 @@ def refusal(answer: Answer, path: str) -> CommandError:
     if isinstance(said, dict):
         details = [text for text in said.get("details") or () if text not in message]
         message = "\n  ".join([message, *map(str, details)])
-        if correlation := said.get("correlation_id"):
+        # No log tells more of what is not there.
+        if answer.status != 404 and (correlation := said.get("correlation_id")):
             message += f"\n  (correlation id {correlation})"
     hints = {
         401: "login",

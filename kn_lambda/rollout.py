@@ -16,12 +16,19 @@ def deadline(text: str) -> float:
 
 
 def wait(
-    service: Service, name: str, revision: int | None, deadline: float, output: Output, build: str = ""
+    service: Service,
+    name: str,
+    revision: int | None,
+    deadline: float,
+    output: Output,
+    build: str = "",
+    *,
+    turn: bool = False,
 ) -> dict[str, Any]:
     """Return the function when a revision has its share of the traffic: the given one, or that of a build.
 
-    Raises CommandError with the reason if the revision fails, if another one takes its place, and after the
-    timeout.
+    With `turn` only until the build has left its queue. Raises CommandError with the reason if the revision
+    fails, if another one takes its place, and after the timeout.
     """
     platform_code.use()
     from automation.functions.status import Level, outcome
@@ -43,7 +50,7 @@ def wait(
         seen = answer.headers.get("etag", "")
         found: dict[str, Any] = answer.json()
         stands = outcome(found, revision, build)
-        if stands is None:
+        if stands is None or (turn and (found["build"] or {}).get("status") != "queued"):
             return found
         if stands.level is not Level.WAITS:
             failed = stands.as_json()

@@ -1,5 +1,6 @@
 """Texts about runs: failed calls, Jobs and runs of durable functions."""
 
+import datetime
 import json
 from collections.abc import Iterator, Mapping, Sequence
 from shlex import quote
@@ -32,7 +33,8 @@ def why(run: Mapping[str, Any]) -> str:
     if waits := run.get("waits_for"):
         more = f", and {len(waits) - 1} more" if len(waits) > 1 else ""
         return f"{_awaited(waits[0])}{more}"
-    return str(run.get("obstacle") or first_line(run["error"]["message"]))
+    told = str(run.get("obstacle") or first_line(run["error"]["message"]))
+    return f"next try {_ahead(run['next_try_at'])}: {told}" if run.get("next_try_at") else told
 
 
 def next_command(run: Mapping[str, Any]) -> str:
@@ -132,6 +134,13 @@ def _awaited(step: Mapping[str, Any]) -> str:
     from automation.functions import texts
 
     return texts.awaited(step)
+
+
+def _ahead(moment: str) -> str:
+    platform_code.use()
+    from automation.functions import texts
+
+    return texts.ahead(moment, datetime.datetime.now(datetime.UTC))
 
 
 def _at(moment: str, output: Output) -> str:

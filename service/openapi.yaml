@@ -350,7 +350,7 @@ paths:
         '500': *failure
         '503': *unavailable
       security: [{token: []}]
-    parameters: &plan [{name: plan_id, in: path, required: true, schema: {type: string, pattern: '^plan-[0-9a-f]{32}$'}}]
+    parameters: &plan [{name: plan_id, in: path, required: true, description: The plan's id or its beginning., schema: {type: string, pattern: '^(plan-)?[0-9a-f]{6,32}$'}}]
   /plans/{plan_id}/reject:
     post:
       operationId: rejectPlan

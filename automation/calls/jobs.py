@@ -406,6 +406,8 @@ def end_of(job: Json, pod: Json | None, answer: Json | None) -> End:
             return End(at, "", result=json.dumps(result.get("body") if "body" in result else result))
         error = told.get("error") or {}
         message = str(error.get("message") or f"the function answered {answer['status']}")
+        # The runtime does not know that it runs in a Job, whose limit is another.
+        message = message.replace("(spec.timeoutSeconds)", "(spec.jobs.timeoutSeconds)")
         return End(at, message, str(error.get("code", "")), may_help=answer["status"] >= RETRYABLE)
     if found["type"] == "Complete":  # its pod is gone, and the result with it
         return End(at, "")

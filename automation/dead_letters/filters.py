@@ -24,6 +24,9 @@ from automation.dead_letters.letters import (
     replays_of,
 )
 from automation.errors import InvalidEvent
+from automation.events.model import FunctionId
+from automation.runs.record import run_id
+from components.manifests.function import START_EVENT, start_source
 
 # Metadata of a stored dead letter, and the event that a replay publishes.
 #
@@ -76,6 +79,22 @@ class StoredLetter:
         """Cause, one of CAUSES."""
         return cause_of(self.attributes)
 
+    @property
+    def call(self) -> dict[str, Any] | None:
+        """The call that it is the start event of, as the handler sees it; None: it is another event."""
+        said = self.attributes
+        _, is_named, third_party = said.get("source", "").partition(start_source(""))
+        if said.get("type") != START_EVENT or not (is_named and said.get("subject")):
+            return None
+        function, sent = FunctionId(third_party, said["subject"]), inside(said.get("invocation", "").encode())
+        source, event_id = (sent.get(name) or said.get(name, "") for name in ("source", "id"))
+        return {
+            "function": str(function),
+            "type": sent.get("type") or START_EVENT,
+            "subject": sent.get("subject"),
+            "run_id": run_id(function, source, event_id),
+        }
+
     def age_seconds(self, now: datetime.datetime) -> float:
         """Return the seconds since it was stored; 0 if that time is unknown."""
         return max(0.0, (now - self.kept_at).total_seconds()) if self.kept_at else 0.0
@@ -89,6 +108,7 @@ class StoredLetter:
             "type": self.attributes.get("type"),
             "subject": self.attributes.get("subject"),
             "third_party_id": self.third_party or None,
+            "call": self.call,
             "reason": self.reason,
             "cause": self.cause,
             "category": self.category,

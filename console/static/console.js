@@ -192,5 +192,16 @@ function tellToSignIn(form) {
   form.prepend(notice);
 }
 
+/** `/` leads to the search of this page, or of all functions; Ctrl-K and ⌘K always to that of all functions. */
+document.addEventListener("keydown", (event) => {
+  const withKey = event.ctrlKey || event.metaKey;
+  const isSlash = event.key === "/" && !withKey && !event.target.matches("input, textarea, select");
+  if (!(isSlash || (withKey && event.key === "k")) || !document.querySelector(".top nav")) return;
+  event.preventDefault();
+  const search = document.querySelector(isSlash ? "input[type=search]" : "#search");
+  if (search) search.focus();
+  else location.assign("/console#search");
+});
+
 customElements.define("live-view", LiveView);
 customElements.define("copy-text", CopyText);

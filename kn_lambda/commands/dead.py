@@ -6,10 +6,13 @@ from argparse import Namespace
 from collections.abc import Mapping
 from typing import Any, Final
 
-from kn_lambda.client import path_of, service_of
+from kn_lambda import platform_code
+from kn_lambda.client import Service, path_of, service_of
+from kn_lambda.commands.runs import runs_of
 from kn_lambda.errors import CommandError, Exit
-from kn_lambda.output import Output, pairs, shown, table
+from kn_lambda.output import Output, age, pairs, shown, table, when
 from kn_lambda.prompts import can_ask, confirmed
+from kn_lambda.run_texts import RUN_CHARACTERS, why
 
 _PATH: Final = "/api/dlq"
 _MOST: Final = 100
@@ -21,37 +24,72 @@ def list_letters(given: Namespace, output: Output) -> None:
     """List dead letters, oldest first."""
     with service_of(given) as service:
         found = service.get(f"{_PATH}/letters", count=_MOST, **_chosen(given))
-    _print(found["letters"], output)
+        runs = _print(service, found["letters"], output)
     if not found["letters"]:
         output.say("no dead letters found" if given.cause or given.poison else "every event was taken")
     elif found["total"] > len(found["letters"]):
         output.say(f"{found['total']} in all")
+    if runs:
+        output.say(f"  next: kn-lambda runs show {runs[-1]}")
+    output.say("  all failed calls, also those whose sender has waited: kn-lambda runs ls --state failed")
 
 
-def _print(letters: list[dict[str, Any]], output: Output) -> None:
+def _print(service: Service, letters: list[dict[str, Any]], output: Output) -> list[str]:
+    """Print letters, each with its failed call if that is among the latest; return these runs."""
+    platform_code.use()
+    from automation.dead_letters import texts
+
+    known = {one["id"]: one for one in runs_of(service)} if any(map(texts.run_of, letters)) else {}
+    runs = [known.get(texts.run_of(one)) for one in letters]
     rows = [
         (
             one["id"][:12],
-            one["type"],
-            one["subject"],
-            one["cause"],
+            texts.function_of(one),
+            texts.title_of(one),
+            run and run["id"][:RUN_CHARACTERS],
+            age(one["kept_at"], terminal=output.out.isatty()),
             one["replays"],
-            f"{one['age_seconds']:.0f}s",
+            one["cause"],
+            why(run) if run else texts.WORDS.get(one["cause"], "").lower(),
         )
-        for one in letters
+        for one, run in zip(letters, runs, strict=True)
     ]
-    text = table(("LETTER", "EVENT", "SUBJECT", "CAUSE", "REPLAYS", "AGE"), rows) if rows else ""
-    output.result(letters, text, [one["id"] for one in letters])
+    text = (
+        table(("LETTER", "FUNCTION", "CALL", "RUN", "AGE", "REPLAYS", "CAUSE", "WHY"), rows) if rows else ""
+    )
+    output.result(list(map(_released, letters)), text, [one["id"] for one in letters])
+    return [run["id"][:RUN_CHARACTERS] for run in runs if run]
+
+
+def _released(letter: Mapping[str, Any]) -> dict[str, Any]:
+    """Return a letter as programs get it: `call` is there for people's words."""
+    return {name: value for name, value in letter.items() if name != "call"}
 
 
 def show(given: Namespace, output: Output) -> None:
-    """Print a dead letter with its body and the receiver's response."""
+    """Print a dead letter: what it is, why it was given up, its data, and its failed call."""
+    platform_code.use()
+    from automation.dead_letters import texts
+
     with service_of(given) as service:
-        letter = _whole(service, given)
-        found = service.get(path_of("api", "dlq", "letters", letter), **_place(given))
-    output.result(
-        found, pairs({key: value for key, value in found.items() if key != "attributes"}), [found["id"]]
-    )
+        found = service.get(path_of("api", "dlq", "letters", _whole(service, given)), **_place(given))
+        run = texts.run_of(found)[:RUN_CHARACTERS]
+        has_run = run and service.ask("GET", path_of("runs", run), accept=(404,)).status == 200
+    data, poison = texts.data_of(found), " --poison" if given.poison else ""
+    told = {
+        "function": texts.function_of(found),
+        "call": ", ".join(dict.fromkeys((texts.kind_of(found), texts.title_of(found)))),
+        "given up": when(found["kept_at"], output),
+        "replays": found["replays"] or None,
+        "why": f"{texts.WORDS.get(found['cause'], '').lower()} ({found['cause']})",
+        "answer": texts.error_of(found) or found["error_data"],
+        "data": None if data is None else json.dumps(data, ensure_ascii=False),
+        "run": run if has_run else None,
+    }
+    output.result(_released(found), pairs(told), [found["id"]])
+    if has_run:
+        output.say(f"  next: kn-lambda runs show {run}")
+    output.say(f"  to send it again: kn-lambda dead replay {found['id'][:12]}{poison}")
 
 
 def replay(given: Namespace, output: Output) -> None:
@@ -94,15 +132,15 @@ def purge(given: Namespace, output: Output) -> None:
     output.result(told, f"{told['purged']} thrown away")
 
 
-def _plan(service: Any, chosen: Mapping[str, str], what: str, most: int, output: Output) -> None:
+def _plan(service: Service, chosen: Mapping[str, str], what: str, most: int, output: Output) -> None:
     """List the letters that a command would take."""
     found = service.get(f"{_PATH}/letters", count=most, **chosen)
-    _print(found["letters"], output)
+    _print(service, found["letters"], output)
     output.say(f"{len(found['letters'])} of {found['total']} would be {what}")
 
 
 def _agreed(
-    service: Any, chosen: Mapping[str, str], question: str, most: int, given: Namespace, output: Output
+    service: Service, chosen: Mapping[str, str], question: str, most: int, given: Namespace, output: Output
 ) -> dict[str, Any]:
     """Return the request for the chosen letters, once the user has agreed to their number."""
     looked = time.monotonic()
@@ -130,12 +168,12 @@ def _require_one_choice(given: Namespace) -> None:
         raise CommandError("give a dead letter or --cause, not both", Exit.MISUSED, "dead ls")
 
 
-def _post(service: Any, path: str, body: Mapping[str, Any]) -> Any:
+def _post(service: Service, path: str, body: Mapping[str, Any]) -> Any:
     content = json.dumps(body).encode()
     return service.ask("POST", path, content, headers={"Content-Type": "application/json"}).json()
 
 
-def _whole(service: Any, given: Namespace) -> str:
+def _whole(service: Service, given: Namespace) -> str:
     """Return the full id for its first characters, as lists print them.
 
     Raises CommandError if it is ambiguous.

@@ -54,6 +54,8 @@ def deploy(given: Namespace, output: Output) -> int:
             output.say(f"  {note}")
         builds = answer["status"] in ("started", "queued")
         with going_on(name, answer["build_id"] if builds else ""):
+            if answer["status"] == "queued":
+                rollout.wait(service, name, None, deadline, output, answer["build_id"], turn=True)
             if builds:
                 follow_build(service, answer["build_id"], deadline, output, verbose=given.verbose)
             is_new = "build_id" in answer and answer["status"] != "skipped"

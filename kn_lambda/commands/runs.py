@@ -4,8 +4,10 @@ import json
 from argparse import Namespace
 from collections.abc import Iterator, Mapping, Sequence
 from itertools import islice
+from shlex import quote
 from typing import Any, Final
 
+from kn_lambda import current_folder
 from kn_lambda.client import Service, path_of, service_of
 from kn_lambda.errors import CommandError, Exit
 from kn_lambda.event_data import data_of
@@ -30,15 +32,17 @@ _MOST: Final = 100
 """Failed calls that are sent again at one time."""
 _SEARCHED: Final = 1000
 """Latest runs among which failed calls are looked for."""
+_ANSWERS: Final = {"yes": "true", "y": "true", "no": "false", "n": "false"}
 _CALL_ENDS: Final = "the event was "
 """What a runtime's last line for a call has."""
 
 
-def runs_of(service: Service, name: str) -> list[dict[str, Any]]:
-    """Return the latest runs of a function; none from a service that keeps none."""
-    third_party, parser = name.split("/")
+def runs_of(service: Service, name: str = "") -> list[dict[str, Any]]:
+    """Return the latest runs of a function, or of all; none from a service that keeps none."""
+    third_party, _, parser = name.partition("/")
+    asked = {"third_party_id": third_party, "parser_id": parser} if name else {"limit": _PAGE}
     try:
-        found: list[dict[str, Any]] = service.get(_PATH, third_party_id=third_party, parser_id=parser)["runs"]
+        found: list[dict[str, Any]] = service.get(_PATH, **asked)["runs"]
     except CommandError:
         return []
     return found
@@ -46,13 +50,17 @@ def runs_of(service: Service, name: str) -> list[dict[str, Any]]:
 
 def list_runs(given: Namespace, output: Output) -> None:
     """List runs, the latest first: failed calls, Jobs, and those of durable functions."""
+    here = "" if given.name or given.everywhere or given.correlation else current_folder.function_name()
     with service_of(given) as service:
-        function = named(given.name, service.settings) if given.name else ("", "")
+        name = given.name or here
+        function = named(name, service.settings) if name else ("", "")
         runs = _runs(
             service, function, max(given.limit, _SEARCHED) if given.state else given.limit, given.correlation
         )
         found = list(islice((one for one in runs if given.state in ("", one["state"])), given.limit))
     _print(found, output)
+    if here:
+        output.say(f"  this is of {'/'.join(function)}; of all functions: kn-lambda runs ls --all")
     if found:
         output.say(f"  next: kn-lambda runs show {found[0]['id'][:RUN_CHARACTERS]}")
     elif given.state:
@@ -60,6 +68,8 @@ def list_runs(given: Namespace, output: Output) -> None:
     else:
         whose = f" for {shown(given.correlation)}" if given.correlation else ""
         output.say(f"no call has failed{whose} in the last days, and no Job or durable function ran")
+    if not found or any(one["state"] == "failed" and not one.get("has_data") for one in found):
+        output.say("  events that were given up, also before any call: kn-lambda dead ls")
 
 
 def _print(found: Sequence[Mapping[str, Any]], output: Output) -> None:
@@ -191,6 +201,9 @@ def callback(given: Namespace, output: Output) -> None:
     step, data = (given.step, given.data) if given.data or given.fail else ("", given.step)
     if bool(data) is bool(given.fail):
         raise CommandError("either DATA or --fail TEXT is needed", Exit.MISUSED, "runs callback --help")
+    if meant := _ANSWERS.get(data.casefold()):
+        words = filter(None, ("runs callback", given.run, step and quote(step), meant))
+        raise CommandError(f"an answer is JSON: {data} is written {meant}", Exit.MISUSED, " ".join(words))
     said = {"error": given.fail} if given.fail else {"result": data_of(data)}
     with service_of(given) as service:
         body = json.dumps({"step": step, **said}).encode()

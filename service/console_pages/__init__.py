@@ -31,7 +31,7 @@ from service.console_pages import (
     static_files,
 )
 from service.console_pages.responses import Console as Console
-from service.console_pages.responses import refusing
+from service.console_pages.responses import is_opened, refusing
 from service.console_pages.shared_queries import Shared
 from service.errors import NotFound
 from service.rate_limits import ReadRate
@@ -65,7 +65,7 @@ def _counting(waiting: Shared[int], endpoint: Endpoint) -> Endpoint:
 
     async def handle(request: Request) -> Response:
         request.state.undecided = 0
-        if request.headers.get("sec-fetch-mode", "navigate") == "navigate":
+        if is_opened(request):
             with contextlib.suppress(TimeoutError):
                 request.state.undecided = await asyncio.wait_for(waiting.get(), _PATIENCE_SECONDS)
         return await endpoint.handle(request)

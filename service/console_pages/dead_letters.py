@@ -1,50 +1,40 @@
-"""Pages that list dead letters by cause, show, replay and purge them.
+"""One list of what has failed, calls and dead letters; pages that show, replay and purge letters.
 
 The pages do not refresh themselves: while one reads the queue, its messages are hidden from others.
 """
 
-import base64
 import functools
 import json
 import math
 import re
 import time
 import urllib.parse
-from collections.abc import Mapping
+from collections import Counter
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass
 from typing import Any, Final
 
 from starlette.requests import Request
 from starlette.responses import Response
 
-from automation.dead_letters import letters
-from automation.dead_letters.letters import CAUSES, STRUCTURED, DeadLetterQueue
+from automation.dead_letters import texts
+from automation.dead_letters.filters import MAX_COUNT
+from automation.dead_letters.letters import CAUSES, DeadLetterQueue
 from automation.errors import DependencyUnavailable, InvalidEvent, PlatformError, StackBusy
-from service.console_pages.responses import Console
+from automation.runs.list import MAX_LIMIT, Query
+from automation.runs.record import CALL, FAILED
+from service.console_pages.responses import Console, redirect_to
 from service.errors import AccessDenied, NotFound
 from service.rest.authorization import Endpoint
 from service.rest.dead_letter_forwarding import DeadLetters
 from service.sessions import SCHEME
 
+Json = Mapping[str, Any]
+
 PATH: Final = "/console/dead-letters"
-
-WORDS: Final[Mapping[str, str]] = {
-    letters.SUBSCRIBER_DOWN: "The receiver did not answer",
-    letters.TIMEOUT: "The receiver took too long",
-    letters.DEPENDENCY: "A service that the receiver needs was unavailable",
-    letters.QUEUE_FULL: "The receiver was at its limit",
-    letters.CONFLICT: "The receiver was busy with another event",
-    letters.SYSTEM: "The receiver failed",
-    letters.VALIDATION: "The event was invalid",
-    letters.RUNTIME: "The function's code failed",
-    letters.DENIED: "The sender lacks a permission",
-    letters.NOT_FOUND: "The event's subject did not exist",
-    letters.OUTDATED: "The plan was outdated",
-    letters.REFUSED: "The receiver refused the event",
-    letters.UNKNOWN: "The cause is unknown",
-}
-"""Text by cause."""
-
 LETTER_PATH: Final = PATH + "/{letter}"
+LISTED: Final = 50
+"""Rows of the list."""
 MOST: Final[Mapping[str, int]] = {"replay": 100, "purge": 1000}
 """Dead letters of one request: a replay takes a tenth of a second, and the browser waits."""
 _LETTER: Final = re.compile(r"[0-9a-f]{32}")
@@ -64,44 +54,34 @@ def address(where: DeadLetterQueue, page: str = "", **query: str) -> str:
     return PATH + (f"/{page}" if page else "") + (f"?{urllib.parse.urlencode(said)}" if said else "")
 
 
-def body_of(letter: Mapping[str, Any]) -> str:
-    """Return a dead letter's data for display: JSON indented, other text unchanged."""
-    text = letter.get("data")
-    if text is None:
-        return _readable(letter["data_base64"])
-    try:
-        data = json.loads(text)
-    except ValueError:
-        return str(text)
-    if isinstance(data, dict) and (letter.get("content_type") or "").lower().startswith(STRUCTURED):
-        if "data_base64" in data:
-            return _readable(data["data_base64"])
-        data = data.get("data")
-    if data is None:
-        return ""
-    return data if isinstance(data, str) else json.dumps(data, indent=2, ensure_ascii=False)
+@dataclass(frozen=True, kw_only=True)
+class Failed:
+    """A row of the list: a failed call, its dead letter, or both."""
+
+    run: Json | None = None
+    letter: Json | None = None
+    """It has its `place`."""
+
+    @property
+    def at(self) -> str:
+        """When it failed last; empty: not known."""
+        return str(self.run["ended_at"] if self.run else (self.letter or {})["kept_at"] or "")
+
+    @property
+    def address(self) -> str:
+        """Its page."""
+        if self.run:
+            return f"/console/runs/{self.run['id']}"
+        letter = self.letter or {}
+        return address(letter["place"], letter["id"])
 
 
-def error_of(letter: Mapping[str, Any]) -> str:
-    """Return the message in a receiver's answer; empty if it has none, or there was no answer."""
-    try:
-        answer = json.loads(letter.get("error_data") or "null")
-    except ValueError:
-        return ""
-    error = answer.get("error") if isinstance(answer, dict) else None
-    said = error.get("message") if isinstance(error, dict) else error
-    return said if isinstance(said, str) else ""
-
-
-def _readable(encoded: Any) -> str:
-    """Return the decoded text, or a note if it is not text."""
-    try:
-        data = base64.b64decode(encoded)
-        return data.decode()
-    except UnicodeDecodeError:
-        return f"{len(data)} bytes of binary data"
-    except (ValueError, TypeError):
-        return str(encoded)
+def rows_of(runs: Iterable[Json], letters: Iterable[Json]) -> list[Failed]:
+    """Return letters, each with its failed call, then the calls without a letter."""
+    failed = {one["id"]: one for one in runs}
+    rows = [Failed(run=failed.get(texts.run_of(one)), letter=one) for one in letters]
+    paired = {row.run["id"] for row in rows if row.run}
+    return [*rows, *(Failed(run=one) for one in failed.values() if one["id"] not in paired)]
 
 
 def endpoints(console: Console) -> list[Endpoint]:
@@ -111,29 +91,56 @@ def endpoints(console: Console) -> list[Endpoint]:
         request: Request, template: str, where: DeadLetterQueue = DeadLetterQueue.WAITING, **values: Any
     ) -> Response:
         own: dict[str, Any] = {
-            "words": WORDS,
             "poison": where is DeadLetterQueue.POISON,
             "to": functools.partial(address, where),
+            "to_queue": address,
         }
-        return console.page(request, template, place="dead-letters", **own, **values)
+        return console.page(request, template, place="failed", **own, **values)
+
+    async def failed_runs() -> list[Json]:
+        found = await console.automation.runs.list(Query(limit=MAX_LIMIT))
+        return [run.as_json() for run in found.runs if run.state == FAILED]
 
     async def look(request: Request) -> Response:
-        if not console.letters.are_kept:
-            return page(request, "dead_letters", found=None)
-        asked, requests = request.query_params, DeadLetterRequests(console.letters, request)
-        where = _place(asked)
-        if not asked.get("cause"):
-            return page(request, "dead_letters", where, found=await requests.get(place=where))
-        _, cause = _filter_of(asked)
-        after = asked.get("after", "")
-        found = await requests.get("/letters", place=where, filter=f"cause={cause}", after=after)
-        return page(request, "dead_letters_of_cause", where, cause=cause, found=found, after=after)
+        if request.query_params.get("cause"):
+            return await of_cause(request)
+        runs, problem = await failed_runs(), None
+        found: dict[DeadLetterQueue, Json] = {}
+        try:
+            for where in DeadLetterQueue if console.letters.are_kept else ():
+                found[where] = await _letters(console, request, where, count=MAX_COUNT)
+        except PlatformError as error:  # failed calls are worth showing without their letters
+            request.state.context.add_error(error)
+            problem = error
+        letters = [one for each in found.values() for one in each["letters"]]
+        rows = sorted(rows_of(runs, letters), key=lambda row: row.at, reverse=True)
+        return page(
+            request,
+            "failed",
+            status=problem.status if problem else 200,
+            problem=problem and problem.message,
+            rows=rows[:LISTED],
+            more=len(rows) > LISTED,
+            causes=Counter((one["place"], one["cause"]) for one in letters).most_common(),
+            complete=all(each["complete"] and not each["next"] for each in found.values()),
+        )
+
+    async def of_cause(request: Request) -> Response:
+        asked = request.query_params
+        where, (_, cause), after = _place(asked), _filter_of(asked), asked.get("after", "")
+        found = await _letters(console, request, where, filter=f"cause={cause}", after=after)
+        rows = [row for row in rows_of(await failed_runs(), found["letters"]) if row.letter]
+        return page(request, "dead_letters_of_cause", where, cause=cause, found=found, rows=rows, after=after)
 
     async def show(request: Request) -> Response:
         _, letter = _filter_of(request.path_params)
         where = _place(request.query_params)
         found = await DeadLetterRequests(console.letters, request).get(f"/letters/{letter}", place=where)
-        return page(request, "dead_letter", where, letter=found, body=body_of(found), error=error_of(found))
+        run = await console.automation.runs.find(texts.run_of(found)) if texts.run_of(found) else None
+        # Only the page of a call that has failed offers what can be done with its letter.
+        if run and (run.kind, run.state, run.has_event, run.next_try_at) == (CALL, FAILED, False, None):
+            return redirect_to(f"/console/runs/{run.id}")
+        return page(request, "dead_letter", where, letter=found)
 
     def doing(action: str) -> list[Endpoint]:
         path = f"{PATH}/{action}"
@@ -175,6 +182,12 @@ def endpoints(console: Console) -> list[Endpoint]:
     ]
 
 
+async def _letters(console: Console, request: Request, where: DeadLetterQueue, **query: object) -> Json:
+    """Return a page of a queue's letters, each with its `place`. Raises PlatformError."""
+    found = await DeadLetterRequests(console.letters, request).get("/letters", place=where, **query)
+    return {**found, "letters": [{**one, "place": where} for one in found["letters"]]}
+
+
 def _filter_of(fields: Mapping[str, Any]) -> tuple[str, str]:
     """Return the filter's key and value. Raises NotFound."""
     cause, letter = fields.get("cause", ""), fields.get("letter", "")
@@ -207,10 +220,9 @@ class DeadLetterRequests:
             )
         self._headers = {"authorization": request.state.handed_on, "content-type": "application/json"}
 
-    async def get(self, path: str = "", **query: object) -> Any:
+    async def get(self, path: str, **query: object) -> Any:
         """Return the JSON at a path. Raises PlatformError."""
-        asked = f"?{urllib.parse.urlencode(query)}" if query else ""
-        return await self._send("GET", path + asked, b"")
+        return await self._send("GET", f"{path}?{urllib.parse.urlencode(query)}", b"")
 
     async def post(self, path: str, **fields: object) -> Any:
         """Post fields as JSON, and return the response's JSON. Raises PlatformError."""

@@ -1,6 +1,10 @@
-"""Pages with a form for each event type, made from its schema; the plan is shown before the event is sent."""
+"""Pages that send events: one's own, and those of the platform.
+
+Each of these has a form that is made from its schema, and its plan is shown before it is sent.
+"""
 
 import json
+import uuid
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from typing import Any, Final
@@ -9,13 +13,16 @@ from starlette.requests import Request
 from starlette.responses import Response
 
 from automation import schemas
+from automation.calls.subscribers import link
 from automation.errors import InvalidEvent, PlatformError
-from automation.events.parser import SERVED
+from automation.events.field_readers import OWNER
+from automation.events.model import FunctionId
+from automation.events.parser import SERVED, is_foreign
 from automation.events.types import LEGACY, NEWER, TYPES
 from automation.function_stacks.function_list import MAX_LIMIT, Query
 from console.event_form import Form, fields_of
 from service import strict_json
-from service.console_pages.change import event_of, planned
+from service.console_pages.change import event_of, planned, said, sent
 from service.console_pages.responses import Console
 from service.errors import NotFound, error_headers
 from service.rest.authorization import Endpoint
@@ -32,8 +39,6 @@ class Group:
 
     title: str
     types: tuple[str, ...]
-    folded: bool = False
-    """Whether the group is collapsed, because users seldom need it."""
 
     def titled(self) -> Iterator[tuple[str, str]]:
         """Yield each type with its description."""
@@ -67,8 +72,8 @@ GROUPS: Final = (
     Group("Functions", _FUNCTIONS),
     Group("Calls", _CALLS),
     Group("Builds", _BUILDS),
-    Group("Sent by programs", tuple(name for name in _LATER if not name.startswith(LEGACY)), folded=True),
-    Group("Older names", tuple(name for name in _LATER if name.startswith(LEGACY)), folded=True),
+    Group("Sent by programs", tuple(name for name in _LATER if not name.startswith(LEGACY))),
+    Group("Older names", tuple(name for name in _LATER if name.startswith(LEGACY))),
 )
 """All accepted event types."""
 
@@ -79,11 +84,13 @@ def endpoints(console: Console) -> list[Endpoint]:
     async def show(request: Request) -> Response:
         given = request.query_params
         if not given.get("type"):
-            return console.page(request, "events", place="events", groups=GROUPS)
+            return _own_form(console, request, given)
         return await _form(console, request, {**given, "as": FIELDS})
 
     async def send(request: Request) -> Response:
         given = await console.form(request)
+        if "type" not in given:
+            return await _send_own(console, request, given)
         if given.get("as") in (FIELDS, JSON):
             return await _form(console, request, given)
         try:
@@ -98,6 +105,44 @@ def endpoints(console: Console) -> list[Endpoint]:
         Endpoint("GET", PATH, show),
         Endpoint("POST", PATH, send),
     ]
+
+
+async def _send_own(console: Console, request: Request, given: Mapping[str, str]) -> Response:
+    """Send an event that functions take by their `on`, and say which of them do."""
+    try:
+        if not is_foreign(own := given.get("own", "").strip()):
+            raise InvalidEvent("this is a type of the platform: those have forms of their own, below")
+        event = event_of({**given, "type": own}) | {OWNER: given.get("team", "").strip()}
+        answer = said(await sent(console, request, event))
+    except PlatformError as error:
+        request.state.context.add_error(error)
+        page = _own_form(console, request, given, error.status, problems=error.details or (error.message,))
+        page.headers.update(error_headers(error))
+        return page
+    return _own_form(
+        console, request, given, answer=answer, correlation_id=request.state.context.correlation_id
+    )
+
+
+def _own_form(
+    console: Console, request: Request, given: Mapping[str, str], status: int = 200, **values: Any
+) -> Response:
+    """Answer with the form as it was filled in, and who takes which type."""
+    takers: dict[tuple[str, str], list[FunctionId]] = {}
+    for function, says in sorted(console.automation.subscribers.said.items()):
+        for name in dict.fromkeys(filter(is_foreign, link(*says).takes)):
+            takers.setdefault((name, function.third_party_id), []).append(function)
+    return console.page(
+        request,
+        "events",
+        place="events",
+        status=status,
+        groups=GROUPS,
+        takers=sorted(takers.items()),
+        given={"team": next((team for _, team in takers), ""), **given},
+        event_id=uuid.uuid4(),  # so that a second click is recognised
+        **{"answer": None, "problems": (), **values},
+    )
 
 
 def _form_of(given: Mapping[str, str]) -> Form:

@@ -11,7 +11,7 @@ from starlette.requests import Request
 from starlette.responses import Response
 
 from automation.app import Automation
-from automation.calls.statistics import History
+from automation.calls.statistics import HOURS, History
 from automation.calls.subscribers import Way
 from automation.errors import PlatformError
 from automation.events.model import FunctionId
@@ -19,7 +19,7 @@ from automation.functions import texts
 from automation.functions.failures import grouped
 from automation.functions.settings_texts import settings_of
 from automation.runs.record import DURABLE, JOB
-from console.graphs import Calls, count, pins_of
+from console.graphs import Calls, Pin, count, pins_of
 from service.console_pages.failed_code import lines_at
 from service.console_pages.function_log import RecentLines
 from service.console_pages.functions import day_of
@@ -45,10 +45,10 @@ def endpoints(console: Console) -> list[Endpoint]:
 
     async def function(request: Request) -> Response:
         asked, text = function_of(request), request.query_params.get("log", "").strip()[:MAX_LOG_TEXT]
-        found = await described(asked, automation.describe)
+        found, is_day = await described(asked, automation.describe), "day" in request.query_params
         status, calls, chain, log, (runs, instead) = await asyncio.gather(
             automation.status(found),
-            drawn(automation, asked, found),
+            (drawn_day if is_day else drawn)(automation, asked, found),
             chain_of(automation, asked),
             logs.of(asked, text),
             runs_of(automation, asked),
@@ -62,6 +62,7 @@ def endpoints(console: Console) -> list[Endpoint]:
             others=_others(found["revisions"]),
             looked="looked" in request.query_params,
             calls=calls,
+            is_day=is_day,
             chain=chain,
             log=log,
             log_text=text,
@@ -153,9 +154,27 @@ async def drawn(automation: Automation, function: FunctionId, found: Mapping[str
     return _drawn(history, found)
 
 
+async def drawn_day(automation: Automation, function: FunctionId, found: Mapping[str, Any]) -> Drawn:
+    """Return the chart of the last day, likewise."""
+    try:
+        own = (await automation.calls.day()).functions.get(function.name)
+    except PlatformError as error:
+        return Drawn(instead=f"Not known: {error.message}")
+    if not (own and any(own.calls)):
+        return Drawn(instead="None were counted in the last day.", quiet=True)
+    chart = Calls(calls=own.calls, errors=own.errors, pins=_pins(found, HOURS * _HOUR), is_day=True)
+    errors = int(_sum(own.errors))
+    return Drawn(
+        chart=chart, figures={"Calls": count(_sum(own.calls)), "Failed": count(errors)}, errors=errors
+    )
+
+
+def _pins(found: Mapping[str, Any], length: datetime.timedelta) -> Sequence[Pin]:
+    revisions = [(one["revision"], one["deployed_at"]) for one in found["revisions"]]
+    return pins_of(revisions, datetime.datetime.now(datetime.UTC), length.total_seconds())
+
+
 def _drawn(history: History, found: Mapping[str, Any]) -> Drawn:
-    now = datetime.datetime.now(datetime.UTC)
-    pins = pins_of([(one["revision"], one["deployed_at"]) for one in found["revisions"]], now)
     slow = [value for value in history.slow if math.isfinite(value)]
     errors = int(_sum(history.errors))
     figures = {
@@ -164,7 +183,7 @@ def _drawn(history: History, found: Mapping[str, Any]) -> Drawn:
         **({"95 % answered within": "about " + texts.seconds(max(slow))} if slow else {}),
         "Instances now": count(history.instances[-1]) if history.instances else "0",
     }
-    chart = Calls.of(history.calls, history.errors, pins)
+    chart = Calls.of(history.calls, history.errors, _pins(found, _HOUR))
     return Drawn(chart=chart, figures=figures, errors=errors)
 
 

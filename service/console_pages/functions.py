@@ -72,6 +72,8 @@ class Listed:
 
     wrong: Sequence[Row]
     """Those that need a person."""
+    busy: Sequence[Row]
+    """Those with a build or a revision under way."""
     fine: Sequence[Row]
     """One page of the others."""
     others: int
@@ -94,13 +96,16 @@ class Listed:
         rows = sorted((row for row in map(Row, summaries) if row.has(text)), key=lambda row: row.name)
         gone = [row for row in rows if row.summary["phase"] == "deleted"]
         wrong = [row for row in rows if row.why]
-        fine = [row for row in rows if not row.why and row not in gone]
+        well = [row for row in rows if not row.why and row not in gone]
+        busy = [row for row in well if row.summary["status"]["conditions"]]
+        fine = [row for row in well if not row.summary["status"]["conditions"]]
         following = [row for row in fine if row.name > after]
         page = following[:limit]
         return cls(
             wrong=sorted(wrong, key=lambda row: bool(row.why and row.why["level"] == Level.ASKS))
             if not after
             else (),
+            busy=busy if not after else (),
             fine=page,
             others=len(fine),
             after=page[-1].name if len(following) > limit else "",

@@ -6,7 +6,6 @@ from starlette.requests import Request
 from starlette.responses import Response
 
 from automation.errors import PlanOutdated, PlatformError
-from automation.events.field_readers import PLAN_ID
 from automation.functions import pending_approval
 from automation.pending_plans import Query
 from service.console_pages.responses import Console, filled, page_after, redirect_to
@@ -38,25 +37,26 @@ def endpoints(console: Console) -> list[Endpoint]:
         )
 
     async def one(request: Request) -> Response:
-        plan_id = request.path_params["plan_id"]
-        known = PLAN_ID.accepts(plan_id)
-        found = (await automation.list_plans(Query(plan_id=plan_id, limit=1))).plans if known else ()
+        plan_id = await plans.plan_id_of(automation, request)
+        found = (await automation.list_plans(Query(plan_id=plan_id, limit=1))).plans
         if not found:
             raise NotFound(
-                "no plan with this id waits for approval: it was approved or rejected, it has "
-                "expired, or a later change of its function took its place"
+                await automation.end_of_plan(plan_id)
+                or "no plan with this id waits for approval: it was approved, or its time is over"
             )
-        plan, problem = await changed(request)
+        plan, problem = await changed(request, plan_id)
         sender, parked = request.state.holder.sender, found[0]
         own = pending_approval.are_one_person((sender.name, *sender.also), (parked["parked_by"] or "",))
         return console.page(
             request, "plan", place="plans", parked=parked, own=own, plan=plan, problem=problem
         )
 
-    async def changed(request: Request) -> tuple[dict[str, Any] | None, str]:
+    async def changed(request: Request, plan_id: str) -> tuple[dict[str, Any] | None, str]:
         """Return the changes that the plan's event would make now, or the reason why they are unknown."""
         try:
-            _, reply = await plans.resend_event(automation, cloud_events, request, {"dryrun": True})
+            _, reply = await plans.resend_event(
+                automation, cloud_events, request.state.context, plan_id, {"dryrun": True}
+            )
         except PlatformError as error:
             return None, error.message
         return reply.fields, ""

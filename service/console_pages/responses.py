@@ -50,7 +50,7 @@ def refusing(handle: Handle) -> Handle:
                 error.status,
                 title=title,
                 message=error.message,
-                correlation_id=context.correlation_id,
+                correlation_id="" if error.status == 404 else context.correlation_id,
             )
             answer.headers.update(error_headers(error))
             return answer
@@ -79,6 +79,11 @@ def _is_trusted(request: Request) -> bool:
     """
     named = "sec-fetch-site" in request.headers
     return named or request.url.scheme == "https" or request.url.hostname in _LOCAL
+
+
+def is_opened(request: Request) -> bool:
+    """Return whether somebody has asked for a page, and not the page that refreshes itself."""
+    return request.headers.get("sec-fetch-mode", "navigate") == "navigate"
 
 
 def filled(parameters: QueryParams) -> QueryParams:

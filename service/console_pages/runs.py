@@ -9,6 +9,7 @@ from starlette.requests import Request
 from starlette.responses import Response
 
 from automation.app import Automation
+from automation.dead_letters import texts
 from automation.durable.runs import awaited_answer
 from automation.errors import PlatformError
 from automation.events.model import FunctionId
@@ -18,9 +19,10 @@ from automation.logs.messages import QUIET
 from automation.runs.list import Query
 from automation.runs.record import ANSWERED, DURABLE, FAILED, JOB, RUNNING, WAITING, Run
 from console.run_steps import Times, tree
+from service.console_pages import dead_letters
 from service.console_pages.failed_code import failed_lines, named_lines
 from service.console_pages.function_log import LogLine, line_of
-from service.console_pages.responses import Console, page_after, redirect_to
+from service.console_pages.responses import Console, is_opened, page_after, redirect_to
 from service.errors import NotFound, error_headers
 from service.rest import durable_runs, run_events
 from service.rest.authorization import Endpoint
@@ -90,14 +92,16 @@ def endpoints(console: Console) -> list[Endpoint]:
             found.state in (WAITING, RUNNING)
             or datetime.datetime.now(datetime.UTC) - found.history[-1].at < _FRESH
         )
-        data = run["data"]
-        if reads := not fresh or "data" in request.query_params:
-            data = data or await run_events.data_of(console.letters, request, found)
+        # A page that refreshes itself would hide the letters from others again and again.
+        reads = not fresh or "data" in request.query_params
+        looks = reads or (is_opened(request) and found.state == FAILED)
+        letter = await run_events.letter_of(console.letters, request, found) if looks else None
         return {
             "run": run,
             "message": message_of(run),
-            "reads": reads,
-            "data": data,
+            "reads": reads or letter is not None,
+            "data": texts.data_of(letter) if letter else run["data"],
+            "throw_away": letter and dead_letters.address(letter["place"], "purge", letter=letter["id"]),
             "where": place_of(run),
             "same": next((one for one in grouped(runs) if one.kind == own.kind), own),
             "lines": await failed_lines(automation, run),

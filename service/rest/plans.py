@@ -1,6 +1,7 @@
 """Endpoints that list, approve and reject plans waiting for approval."""
 
 import datetime
+import re
 from collections.abc import Mapping
 from typing import Any, Final
 
@@ -20,6 +21,7 @@ from service.errors import NotFound
 from service.event_handler import CloudEventHandler
 from service.received_events import read_packed
 from service.request_body import read_object
+from service.request_context import RequestContext
 from service.rest import parameters
 from service.rest.authorization import Endpoint
 
@@ -29,6 +31,7 @@ REJECT_PATH: Final = "/plans/{plan_id}/reject"
 
 MAX_REASON_CHARACTERS: Final = 2048
 
+_BEGINNING: Final = re.compile(r"(?:plan-)?([0-9a-f]{6,32})")
 _PARAMETERS: Final[Mapping[str, Syntax]] = {
     "third_party_id": NAME,
     "limit": parameters.up_to(MAX_LIMIT),
@@ -60,6 +63,20 @@ def endpoints(automation: Automation, cloud_events: CloudEventHandler) -> list[E
     ]
 
 
+async def plan_id_of(automation: Automation, request: Request) -> str:
+    """Return the id of the path's plan, which may be its beginning. Raises NotFound."""
+    said: str = request.path_params["plan_id"]
+    if PLAN_ID.accepts(said):
+        return said
+    short = _BEGINNING.fullmatch(said)
+    found = (await automation.list_plans(Query(plan_id=f"plan-{short[1]}", limit=2))).plans if short else ()
+    if len(found) != 1:
+        raise NotFound(
+            "no plan with this id waits for approval, or several begin so; GET /plans lists all that do"
+        )
+    return str(found[0]["plan_id"])
+
+
 async def approve_plan(
     automation: Automation, cloud_events: CloudEventHandler, request: Request
 ) -> tuple[Event, Reply]:
@@ -67,16 +84,16 @@ async def approve_plan(
 
     The event of an outdated plan is planned again, so that its sender need not send it again.
     """
-    plan_id, context = request.path_params["plan_id"], request.state.context
+    plan_id, context = await plan_id_of(automation, request), request.state.context
     try:
-        return await resend_event(automation, cloud_events, request, {"planid": plan_id})
+        return await resend_event(automation, cloud_events, context, plan_id, {"planid": plan_id})
     except PlanOutdated:
         waiting = (await automation.list_plans(Query(plan_id=plan_id, limit=1))).plans
         if not waiting:
             raise
         sender, message = waiting[0]["parked_by"], await automation.event_of_plan(plan_id)
         context.sender = Sender(name=sender) if sender else None
-        event, reply = await resend_event(automation, cloud_events, request, {})
+        event, reply = await resend_event(automation, cloud_events, context, plan_id, {})
         if reply.status != PARKED or message is None:
             return event, reply  # it trips no gate by now
         await cloud_events.keep(reply, message)
@@ -88,15 +105,19 @@ async def approve_plan(
 
 
 async def resend_event(
-    automation: Automation, cloud_events: CloudEventHandler, request: Request, extensions: Mapping[str, Any]
+    automation: Automation,
+    cloud_events: CloudEventHandler,
+    context: RequestContext,
+    plan_id: str,
+    extensions: Mapping[str, Any],
 ) -> tuple[Event, Reply]:
-    """Process the event of the path's plan again, with additional attributes. Raises NotFound."""
-    plan_id, context = request.path_params["plan_id"], request.state.context
-    message = await automation.event_of_plan(plan_id) if PLAN_ID.accepts(plan_id) else None
+    """Process the event of a plan again, with additional attributes. Raises NotFound."""
+    message = await automation.event_of_plan(plan_id)
     if message is None:
         raise NotFound(
-            "there is no event for this plan; GET /plans lists the plans that wait for approval. To approve "
-            "an event of a batch, send it again with the attribute planid"
+            await automation.end_of_plan(plan_id)
+            or "there is no event for this plan; GET /plans lists the plans that wait for approval. To "
+            "approve an event of a batch, send it again with the attribute planid"
         )
     incoming = await long_messages.run(len(message), read_packed, message, extensions, context)
     # Whoever may read sees what a plan that waits would change.
@@ -105,11 +126,14 @@ async def resend_event(
 
 async def reject_plan(automation: Automation, request: Request, reason: str) -> dict[str, Any]:
     """Reject the plan of the path, and return the response's body. Raises NotFound."""
-    plan_id, holder = request.path_params["plan_id"], request.state.holder
+    plan_id, holder = await plan_id_of(automation, request), request.state.holder
     ending = Ending(reason=reason, by=holder.name)
-    found = await automation.reject_plan(plan_id, ending) if PLAN_ID.accepts(plan_id) else None
+    found = await automation.reject_plan(plan_id, ending)
     if found is None:
-        raise NotFound("no plan with this id waits for approval; GET /plans lists all that do")
+        raise NotFound(
+            await automation.end_of_plan(plan_id)
+            or "no plan with this id waits for approval; GET /plans lists all that do"
+        )
     function, parked = found
     return {
         "status": ending.status,

@@ -15,6 +15,7 @@ from starlette.responses import JSONResponse, Response
 from automation import long_messages
 from automation.app import Automation
 from automation.calls.messages import FAILS, as_entry, shown
+from automation.dead_letters import texts
 from automation.errors import PlatformError
 from automation.events.field_readers import NAME, Syntax
 from automation.events.http_binding import STRUCTURED
@@ -73,11 +74,8 @@ def endpoints(
     async def run(request: Request) -> Response:
         found = await the_run(automation, request)
         told = await whole(automation, found)
-        if found.kind == DURABLE:
-            return JSONResponse(told)
-        return JSONResponse(
-            {**told, "data": told["data"] or await run_events.data_of(letters, request, found)}
-        )
+        letter = await run_events.letter_of(letters, request, found)
+        return JSONResponse({**told, "data": texts.data_of(letter)} if letter else told)
 
     async def retry(request: Request) -> Response:
         found = await the_run(automation, request)

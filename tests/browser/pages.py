@@ -42,6 +42,7 @@ def pages_of(world):
         "build": f"/console/builds/{world.failed_build}",
         "plans": "/console/plans",
         "plan": f"/console/plans/{world.plan_id}",
+        "failures": "/console/dead-letters",
         "platform": "/console/platform",
         "events": "/console/events",
         "event": "/console/events?type=io.knative.lambda.command.function.deploy&subject=acme/hello",

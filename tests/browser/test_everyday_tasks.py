@@ -111,7 +111,7 @@ async def test_go_back_to_yesterday(page, world):
     await page.get_by_text("nothing has happened yet").wait_for()
     await page.get_by_role("button", name="Go back to revision 1").press("Enter")
 
-    await page.get_by_text("Mia went back to revision 1, as revision 3, just now. It is starting.").wait_for()
+    await page.get_by_text("You went back to revision 1, as revision 3, just now. It is starting.").wait_for()
     assert await page.locator(".attention").count() == 0
     await look(page)
 

@@ -1,5 +1,7 @@
 """What pages say of a run."""
 
+import pytest
+
 from console.run_texts import title_of
 from tests.automation.functions.test_status import run
 
@@ -10,3 +12,17 @@ def test_a_run_without_a_subject_is_titled_by_its_time():
     assert title_of(run(event=call)) == "call at 11:55:00 UTC"
     assert title_of(run(event={**call, "subject": "tp1/parser1"})) == "call at 11:55:00 UTC"
     assert title_of(run(event={**call, "subject": "order 1"})) == "order 1"
+
+
+@pytest.mark.parametrize(
+    ("data", "title"),
+    [
+        ({"order": 37, "id": 1}, "order 37"),
+        ({"order": "order-37"}, "order-37"),
+        ({"id": "c9"}, "order.created c9"),
+        ({"order": {"id": 1}, "id": ""}, "order.created at 11:55:00 UTC"),
+        ([37], "order.created at 11:55:00 UTC"),
+    ],
+)
+def test_a_run_without_a_subject_is_titled_by_its_data(data, title):
+    assert title_of(run(), data) == title

@@ -26,7 +26,8 @@ def test_a_refusal_says_why_and_which(server, service, status, meaning):
     with pytest.raises(CommandError) as refused:
         service.get("/functions")
 
-    assert (refused.value.status, refused.value.message) == (meaning, "no\n  because\n  (correlation id c-1)")
+    correlation = "" if status == 404 else "\n  (correlation id c-1)"
+    assert (refused.value.status, refused.value.message) == (meaning, f"no\n  because{correlation}")
 
 
 @pytest.mark.parametrize(

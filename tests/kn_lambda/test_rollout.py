@@ -96,3 +96,17 @@ def test_a_deployment_whose_place_another_one_took_is_not_ready(state, revision,
         rollout.wait(Told(state()), "demo/hello", revision, rollout.deadline("9s"), Output(), build)
 
     assert refused.value.status == Exit.FAILED
+
+
+def test_each_place_in_the_queue_is_said_until_it_is_the_turn_of_the_build(capsys):
+    queued = describe(replace(worlds.absent(), build=worlds.build("v1", BuildStatus.QUEUED)))
+    states = [
+        {**queued, "build": {**queued["build"], "queue": {"position": at, "waiting": 2}}} for at in (2, 1)
+    ]
+    service = Told(*states, replace(worlds.absent(), build=worlds.build("v1", BuildStatus.RUNNING)))
+
+    rollout.wait(service, "demo/hello", None, rollout.deadline("9s"), Output(), turn=True)
+
+    assert capsys.readouterr().err.splitlines() == [
+        f"  a build waits for its turn: it is {at} of 2 in the queue" for at in (2, 1)
+    ]

@@ -21,7 +21,7 @@ def test_a_handler_that_heeds_its_time_limit_costs_no_instance(run) -> None:
     assert reply.headers["ce-type"] == "io.knative.lambda.response.timeout"
     assert reply.data["error"] == {
         "code": "TIMEOUT_ERROR",
-        "message": "the handler did not return within 0.3 s (TIMEOUT_SECONDS)",
+        "message": "the handler did not return within 0.3 s (spec.timeoutSeconds)",
         "retryable": True,
     }
     function.wait_for_line("stopped")

@@ -200,7 +200,7 @@ async def test_who_has_answered_is_told_to_all_and_the_question_is_gone(places):
 
     assert "Vera said no" in await places.typed("runs", "callback", run, "true")
     assert "false (by Vera)" in await places.typed("runs", "show", run)
-    assert "vera said no to pay 240.00 back?" in await places.page(f"/runs/{run}")
+    assert "you said no to pay 240.00 back?" in await places.page(f"/runs/{run}")
     assert "waits for an answer" not in await places.typed("ls")
     while await places.world.automation.durable_runs.asking():
         await asyncio.sleep(0.01)

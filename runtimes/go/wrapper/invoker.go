@@ -120,7 +120,7 @@ func unwanted(c *call, peer *connection) *failure {
 
 func (i *invoker) timedOut(passed *deadline, began time.Time) *failure {
 	if passed.timer == nil {
-		return timedOut(i.timeout.Seconds(), "TIMEOUT_SECONDS")
+		return timedOut(i.timeout.Seconds(), "spec.timeoutSeconds")
 	}
 	return timedOut(max(0, passed.at.Sub(began).Seconds()), "the event's metadata.deadlineAt")
 }

@@ -66,7 +66,7 @@ function placeToWrite(error) {
   return refused || OF_SQLITE.test(textOf(error)) ? '; a function can write files below /tmp only' : '';
 }
 
-function timedOut(seconds, limit = 'TIMEOUT_SECONDS') {
+function timedOut(seconds, limit = 'spec.timeoutSeconds') {
   const message = `the handler did not return within ${Number(seconds.toPrecision(3))} s (${limit})`;
   const address = unanswered();
   if (address) return failure('TRANSIENT_ERROR', `${message}: ${closed(address)}`, true, 500, 'network');

@@ -104,7 +104,7 @@ def from_exception(error: BaseException) -> Failure:
     return Failure(code, text, retryable, 500 if retryable else 422, kind, _stack(error))
 
 
-def timed_out(seconds: float, limit: str = "TIMEOUT_SECONDS") -> Failure:
+def timed_out(seconds: float, limit: str = "spec.timeoutSeconds") -> Failure:
     """Return the failure of a call that took longer than its time, and of what limited that."""
     message = f"the handler did not return within {seconds:.3g} s ({limit})"
     if address := unanswered():

@@ -1,6 +1,7 @@
 """The editor of code: what was typed is kept."""
 
 from tests.browser.pages import MARKS, signed_in
+from tests.service.console_world import HOSTILE
 from tests.service.rest_world import TOKEN
 
 pytestmark = MARKS
@@ -20,3 +21,21 @@ async def test_a_draft_is_there_again_after_a_look_at_its_plan(browser, server, 
     await page.get_by_role("button", name="Begin anew").click()
     assert "return event" in await page.get_by_label("parser.py").input_value()
     assert complaints == []
+
+
+async def test_code_has_colours_and_stays_text(browser, server, world, tmp_path):
+    (tmp_path / "tokens").write_text(f"{TOKEN} name=ann rights=deploy\n")
+    page, complaints = await signed_in(browser, server)
+    await page.goto(f"{server.address}/console/new")
+    code = f'def iffy(e):  # if "no"\n    return e.type // 2, "#1"\n{HOSTILE}'
+
+    await page.get_by_label("parser.py").fill(code)
+
+    assert await page.locator(".colours span").all_inner_texts() == [
+        "def",
+        '# if "no"',
+        "return",
+        '"#1"',
+        "'injected'",
+    ]
+    assert (await page.locator(".colours").text_content(), complaints) == (code, [])

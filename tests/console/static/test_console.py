@@ -95,3 +95,14 @@ async def test_a_tab_that_nobody_looks_at_asks_for_nothing(browser, server):
     assert asked == []
     async with page.expect_response("**/console"):
         await hide(False)
+
+
+async def test_a_key_leads_to_the_search_from_any_page(browser, server):
+    page, _ = await signed_in(browser, server, "/console/platform")
+
+    await page.keyboard.press("Control+k")
+    await page.locator("#search:focus").blur()
+    await page.wait_for_load_state()
+    await page.keyboard.type("/acme/he")
+
+    assert await page.get_by_label("Search functions").input_value() == "acme/he"

@@ -7,13 +7,14 @@ import pytest
 
 from kn_lambda.errors import Exit
 from kn_lambda.main import main
+from tests.kn_lambda.scripted_service import answer as answered
 
 
 @pytest.fixture
 def asked(monkeypatch):
     """Answer requests by their paths; return those that change something."""
     changing = []
-    described = {"type": "t", "subject": "s", "cause": "timeout", "replays": 0, "age_seconds": 1}
+    described = {"type": "t", "subject": "s", "cause": "timeout", "replays": 0, "kept_at": None}
     letters = {"letters": [{"id": "abc1", **described}, {"id": "abc2", **described}], "total": 2}
 
     class Answered:
@@ -79,3 +80,44 @@ def test_a_terminal_is_asked_before_many_letters_are_sent_again(asked, capsys, m
 
     assert "send 2 dead letters of cause timeout again? [y/N]" in capsys.readouterr().err
     assert len(asked) == (status == Exit.DONE)
+
+
+LETTER = {
+    "id": "abc1",
+    "type": "network.notifi.lambda.parser.start",
+    "subject": "prices",
+    "cause": "runtime_error",
+    "replays": 0,
+    "kept_at": "2026-01-01T00:00:00+00:00",
+    "error_data": '{"error": {"message": "no vat"}}',
+    "data": '{"order": 17}',
+}
+CALL = {"function": "shop/prices", "type": "order.paid", "subject": "order 17", "run_id": "1" * 16}
+RUN = {"id": "1" * 16, "error": {"message": "no vat"}}
+LISTED = answered(letters=[{**LETTER, "call": CALL}], total=1)
+
+
+@pytest.mark.parametrize(
+    ("words", "last", "told", "is_led"),
+    [
+        (
+            "ls",
+            answered(runs=[RUN]),
+            "shop/prices order 17 11111111 2026-01-01T00:00:00+00:00 0 runtime_error no vat",
+            True,
+        ),
+        ("ls", answered(runs=[]), "0 runtime_error the function's code failed", False),
+        ("show abc", answered(**RUN), 'answer no vat data {"order": 17} run 11111111', True),
+        ("show abc", answered(404), "function shop/prices call order.paid, order 17 given up", False),
+    ],
+)
+def test_people_get_words_and_the_run_and_programs_the_letter(server, capsys, words, last, told, is_led):
+    whole = [] if words == "ls" else [answered(**LETTER, call=CALL)]
+    server.answers = [LISTED, *whole, last] * 2
+    typed = ["dead", *words.split(), "--server", server.url]
+
+    assert main(typed) == Exit.DONE
+    out, err = capsys.readouterr()
+    assert (told in " ".join(out.split()), "runs show 11111111" in err) == (True, is_led)
+    assert main([*typed, "-o", "json"]) == Exit.DONE
+    assert json.loads(capsys.readouterr().out) == (LETTER if whole else [LETTER])

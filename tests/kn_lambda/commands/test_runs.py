@@ -1,12 +1,15 @@
 """`runs ls` has a line for each run; `runs retry --all` asks first, and tells what came of each call."""
 
+import datetime
 import io
 import json
+import re
 
 import pytest
 
 from kn_lambda.errors import CommandError, Exit
 from kn_lambda.main import main
+from tests.kn_lambda.scripted_service import answer as answered
 
 
 def run(number, state="failed", kind="call"):
@@ -64,6 +67,33 @@ def test_runs_are_listed_with_their_last_time_calls_state_and_error(sent, capsys
         ["55555555", "shop/prices", "call", "2", last.format(5), "1", "failed", "-", "KeyError: 'vat'"],
         ["44444444", "shop/prices", "call", "2", last.format(4), "1", "succeeded", "-", "KeyError: 'vat'"],
     ]
+
+
+@pytest.mark.parametrize(("words", "asked"), [("", ["hello"]), ("shop/other", ["other"]), ("--all", [])])
+def test_in_a_functions_folder_its_runs_are_listed(server, tmp_path, monkeypatch, capsys, words, asked):
+    (tmp_path / "function.yaml").write_text("metadata: {namespace: shop, name: hello}")
+    monkeypatch.chdir(tmp_path)
+    server.answers = [answered(**{"runs": [], "continue": None})]
+
+    assert main(["runs", "ls", *words.split(), "--server", server.url]) == Exit.DONE
+
+    assert re.findall(r"parser_id=(\w+)", server.seen[0][1]) == asked
+    assert "kn-lambda dead ls" in capsys.readouterr().err
+
+
+def test_a_call_that_is_still_tried_is_listed_with_its_next_try(server, capsys):
+    soon = datetime.datetime.now(datetime.UTC) + datetime.timedelta(minutes=5, seconds=30)
+    server.answers = [answered(**{"runs": [run(1) | {"next_try_at": soon.isoformat()}], "continue": None})]
+
+    main(["runs", "ls", "--all", "--server", server.url])
+
+    assert "next try in 5 min: KeyError: 'vat'" in capsys.readouterr().out
+
+
+@pytest.mark.parametrize(("words", "advice"), [("yes", "abc123 true"), ("boss No", "abc123 boss false")])
+def test_yes_and_no_are_advised_as_json(capsys, words, advice):
+    assert main(["runs", "callback", "abc123", *words.split()]) == Exit.MISUSED
+    assert f"kn-lambda runs callback {advice}" in capsys.readouterr().err
 
 
 ALL = ["runs", "retry", "--all", "shop/prices"]

@@ -23,7 +23,7 @@ async def test_a_change_is_planned_then_done_and_only_once(ann, world):
     first = await ann.post("/console/changes", data=fields)
     assert first.url.path == "/console/functions/acme/hello"
     assert "command.function.rollback rolled_back" in words(first)
-    assert "ann went back to revision 1, as revision 3" in words(first)
+    assert "You went back to revision 1, as revision 3" in words(first)
     assert words(first).count("Go back") == 1, "revision 1 runs, as revision 3"
 
     again = await ann.post("/console/changes", data=fields)

@@ -2,6 +2,8 @@
 
 import re
 
+import pytest
+
 from automation.events.parser import SERVED
 from tests.service.console_world import HOSTILE, words
 from tests.service.rest_world import TOKEN
@@ -126,3 +128,27 @@ async def test_events_and_calls_need_the_right_to_deploy(author, tmp_path):
     for path in ("/console/events", "/console/call?function=acme/hello"):
         assert (await author.get(path)).status_code == 403
         assert (await author.post(path, data={"function": "acme/hello", "type": PROMOTE})).status_code == 403
+
+
+@pytest.mark.parametrize(
+    ("typed", "status", "told"),
+    [
+        ({}, 200, "It was sent It starts shop/prices . To follow it: kn-lambda logs --correlation "),
+        ({"own": "order.craeted"}, 400, "(did you mean order.created?)"),
+        ({"own": PROMOTE}, 400, "this is a type of the platform"),
+        ({"own": ""}, 400, "type"),
+        ({"team": "crm"}, 400, "order.created"),
+        ({"data": "{"}, 400, "data: malformed JSON"),
+    ],
+)
+async def test_an_event_of_ones_own_is_sent_and_its_takers_are_named(mia, typed, status, told):
+    page = await mia.post(
+        "/console/events", data={"own": "order.created", "team": "shop", "data": "{}", **typed}
+    )
+
+    assert (page.status_code, told in words(page), "It was sent" in page.text) == (
+        status,
+        True,
+        status == 200,
+    )
+    assert "price.* starts shop/labels" in words(page)

@@ -94,3 +94,11 @@ async def test_a_canary_shows_its_share_and_the_button_to_promote_it(mia, shoppi
     assert "Traffic Revision 2 90 % Revision 3 10 %" in words(page)
     assert "Give revision 3 all calls" in words(page)
     assert not re.search(r" style=", page.text)
+
+
+async def test_the_calls_of_a_day_are_one_link_away(mia):
+    assert 'href="?day"' in (await mia.get(PAGE)).text
+
+    assert re.search(
+        r"Calls an hour in the last day.* of which 3 failed", (await mia.get(f"{PAGE}?day")).text
+    )

@@ -21,7 +21,9 @@ async def test_the_list_has_the_state_of_each_function(client):
         r"2 need attention .* acme/ resize The last build failed : <b id=injected>", html.unescape(text)
     )
     assert "globex/ reports A change waits for approval : " in text
-    assert re.search(r"2 run well .* acme/ hello Revision 1, .* acme/ invoice a build is under way", text)
+    assert re.search(
+        r"2 under way .* acme/ hello Revision 1 is not ready .* acme/ invoice A build is under way", text
+    )
 
 
 async def test_the_list_is_filtered_by_text_and_phase(client):
@@ -41,6 +43,18 @@ async def test_pages_of_the_list_lead_to_each_other_and_keep_the_filter(client):
         address = following and following[1].replace("&amp;", "&")
 
     assert sorted(found) == ["acme/hello", "acme/invoice", "acme/resize"]
+
+
+@pytest.mark.parametrize(
+    ("others", "query", "is_folded"), [(13, "", True), (12, "", False), (13, "?q=p", False)]
+)
+async def test_many_that_run_well_are_one_line_below_those_that_do_not(
+    reader, monkeypatch, others, query, is_folded
+):
+    found = listed(others + 1)
+    monkeypatch.setattr(Listed, "of", lambda *_, **__: found)
+
+    assert ('<details id="folded">' in (await reader.get(f"/console{query}")).text) == is_folded
 
 
 async def test_an_empty_list_says_how_to_deploy_the_first_function(reader, tmp_path):

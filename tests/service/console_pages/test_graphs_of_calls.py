@@ -89,7 +89,7 @@ async def client(tmp_path, prometheus):
 
 
 def section(page):
-    return words(page).partition(" Calls ")[2].partition(" Log ")[0]
+    return (words(page).partition(" Calls ")[2].partition(" Log ")[0]).removeprefix("Hour Day ")
 
 
 async def test_a_graph_has_the_calls_of_the_last_hour(client, prometheus):

@@ -1,5 +1,7 @@
 """Plans that wait for approval: their list, and what a person decides."""
 
+import pytest
+
 from tests.service.console_world import DELETE, form_of, phase, words
 from tests.service.rest_world import TOKEN
 
@@ -15,7 +17,7 @@ async def test_a_waiting_plan_is_shown_with_the_commands_to_approve_and_reject(a
     text = words(await ann.get(f"/console/plans/{world.plan_id}"))
 
     assert "globex/reports" in text
-    assert "no-deleting" in text
+    assert "because of the rule no-deleting Deletes: the function, with revision 1. What will happen" in text
     assert f"kn-lambda approve {world.plan_id}" in text
     assert f"kn-lambda reject {world.plan_id}" in text
 
@@ -46,5 +48,14 @@ async def test_a_waiting_plan_lists_its_steps_and_is_rejected_with_a_reason(ann,
     await ann.post(f"{address}/reject", data={"reason": "still needed"})
 
     assert "No plan waits" in words(await ann.get("/console/plans"))
-    assert "it was approved or rejected, it has expired, or a later change" in (await ann.get(address)).text
+    assert "ann has rejected this change of globex/reports: still needed" in (await ann.get(address)).text
     assert "still needed" in words(await ann.get("/console/functions/globex/reports"))
+
+
+@pytest.mark.parametrize(
+    ("begin", "end", "phase_then"), [(0, 13, "deleted"), (5, 11, "deleted"), (5, 10, "updating")]
+)
+async def test_a_plan_is_named_by_six_digits_of_its_id(ann, world, begin, end, phase_then):
+    await ann.post(f"/console/plans/{world.plan_id[begin:end]}/approve")
+
+    assert await phase(world, "globex/reports") == phase_then

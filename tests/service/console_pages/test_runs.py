@@ -30,7 +30,7 @@ async def test_a_failed_run_shows_its_code_data_and_log(mia, shopping):
 async def test_a_run_is_retried_and_its_page_shows_the_outcome(mia, shopping):
     answering(shopping, 422, error={"code": "RUNTIME_ERROR", "message": "KeyError: 'vat'"})
     page = await mia.post(f"/console/runs/{shopping.failed}/retry")
-    assert "Mia sent it again" in words(page)
+    assert "You sent it again" in words(page)
     assert "Send again to revision 2" in words(page)
 
     answering(shopping, 200, result={"statusCode": 200, "body": {"total": 6.49}})
