@@ -68,6 +68,11 @@ def _short(text: str, characters: int = _SHORT) -> str:
     return line if len(line) <= characters else f"{line[:characters].rstrip()}…"
 
 
+def _heading(text: str) -> str:
+    """Return a title with a capital, unless it begins with an event's type."""
+    return text if "." in text.partition(" ")[0] else text[:1].upper() + text[1:]
+
+
 def _sentence(text: str) -> str:
     """Return a part of a line as a sentence."""
     text = text.strip()
@@ -111,6 +116,7 @@ _ENVIRONMENT.filters.update(
     duration=times.duration,
     left=times.left,
     short=_short,
+    heading=_heading,
     sentence=_sentence,
     shared=_shared,
     you=_you,

@@ -16,7 +16,7 @@ _NAMING: Final = ("order", "order_id", "orderId", "id")
 def title_of(run: Mapping[str, Any], data: Any = None) -> str:
     """Return what a run is about: its event's subject, a name in its data, or the kind of event and time."""
     subject = run["event"]["subject"]
-    if subject and subject != f"{run['third_party_id']}/{run['parser_id']}":  # as calls have it
+    if subject and subject.removeprefix(f"{run['third_party_id']}/") != run["parser_id"]:  # as calls have it
         return str(subject)
     for name in _NAMING if isinstance(data, Mapping) else ():
         if type(value := data.get(name)) in (str, int) and value != "":
@@ -28,4 +28,11 @@ def title_of(run: Mapping[str, Any], data: Any = None) -> str:
 
 def event_of(run: Mapping[str, Any]) -> str:
     """Return the kind of a run's event; those that only carry a call are calls."""
-    return texts.call_kind(run["event"]["type"])
+    kind = texts.call_kind(run["event"]["type"])
+    return {"": "request", "job.start": "Job"}.get(kind, kind)
+
+
+def with_subject(run: Mapping[str, Any], letter: Mapping[str, Any] | None) -> dict[str, Any]:
+    """Return a run with the subject that its dead letter has: functions' logs tell none."""
+    subject = run["event"]["subject"] or ((letter or {}).get("call") or {}).get("subject")
+    return {**run, "event": {**run["event"], "subject": subject}}

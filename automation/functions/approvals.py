@@ -186,6 +186,7 @@ def park(
     """Return the pending approval of an event; it expires after `seconds`."""
     gained = plan.as_json()["rights_gained"]
     assert isinstance(gained, list)
+    summary = sorted(summary, key=lambda line: not line.attention)  # lists have room for the beginning
     return PendingApproval(
         source=meta.source,
         id=meta.id,

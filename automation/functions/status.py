@@ -218,7 +218,7 @@ def conditions_of(seen: Surroundings) -> tuple[Condition, ...]:
         (seen.dead_letters, "could not be delivered", "", ""),
         (seen.poison, "came back too often", " --poison", "?place=poison"),
     ):
-        see = Remedy(label="See the dead letters", command=f"dead ls{flag}", page=f"dead-letters{query}")
+        see = Remedy(label="See what has failed", command=f"dead ls{flag}", page=f"dead-letters{query}")
         said = f"{texts.counted(count, 'event')} {title}"
         if count:
             found += [Condition(reason=Reason.DEAD_LETTERS, level=Level.ASKS, title=said, remedies=(see,))]

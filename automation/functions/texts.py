@@ -241,6 +241,8 @@ def ahead(moment: str, now: datetime.datetime) -> str:
     """Return when an RFC 3339 time will be: `in 26 min`, `on Wednesday, 12:00`, `on 14 December`."""
     then = datetime.datetime.fromisoformat(moment).astimezone(datetime.UTC)
     seconds = max(0, int((then - now).total_seconds()))
+    if not seconds:
+        return "any moment"
     if seconds < 12 * 3600:
         size, unit = (1, "s") if seconds < 120 else (60, "min") if seconds < 7200 else (3600, "hours")
         return f"in {seconds // size} {unit}"

@@ -23,6 +23,7 @@ from automation.dead_letters.letters import CAUSES, DeadLetterQueue
 from automation.errors import DependencyUnavailable, InvalidEvent, PlatformError, StackBusy
 from automation.runs.list import MAX_LIMIT, Query
 from automation.runs.record import CALL, FAILED
+from console.run_texts import with_subject
 from service.console_pages.responses import Console, redirect_to
 from service.errors import AccessDenied, NotFound
 from service.rest.authorization import Endpoint
@@ -79,7 +80,8 @@ class Failed:
 def rows_of(runs: Iterable[Json], letters: Iterable[Json]) -> list[Failed]:
     """Return letters, each with its failed call, then the calls without a letter."""
     failed = {one["id"]: one for one in runs}
-    rows = [Failed(run=failed.get(texts.run_of(one)), letter=one) for one in letters]
+    pairs = ((failed.get(texts.run_of(one)), one) for one in letters)
+    rows = [Failed(run=with_subject(run, letter) if run else None, letter=letter) for run, letter in pairs]
     paired = {row.run["id"] for row in rows if row.run}
     return [*rows, *(Failed(run=one) for one in failed.values() if one["id"] not in paired)]
 

@@ -19,6 +19,7 @@ from automation.logs.messages import QUIET
 from automation.runs.list import Query
 from automation.runs.record import ANSWERED, DURABLE, FAILED, JOB, RUNNING, WAITING, Run
 from console.run_steps import Times, tree
+from console.run_texts import with_subject
 from service.console_pages import dead_letters
 from service.console_pages.failed_code import failed_lines, named_lines
 from service.console_pages.function_log import LogLine, line_of
@@ -97,7 +98,7 @@ def endpoints(console: Console) -> list[Endpoint]:
         looks = reads or (is_opened(request) and found.state == FAILED)
         letter = await run_events.letter_of(console.letters, request, found) if looks else None
         return {
-            "run": run,
+            "run": with_subject(run, letter),
             "message": message_of(run),
             "reads": reads or letter is not None,
             "data": texts.data_of(letter) if letter else run["data"],

@@ -11,6 +11,7 @@ def test_a_run_without_a_subject_is_titled_by_its_time():
     call = {"type": "io.knative.lambda.invoke.sync", "subject": None}
     assert title_of(run(event=call)) == "call at 11:55:00 UTC"
     assert title_of(run(event={**call, "subject": "tp1/parser1"})) == "call at 11:55:00 UTC"
+    assert title_of(run(event={"type": "", "subject": "parser1"})) == "request at 11:55:00 UTC"
     assert title_of(run(event={**call, "subject": "order 1"})) == "order 1"
 
 

@@ -73,7 +73,7 @@ async def test_a_call_and_its_letter_are_one_row_among_all_that_failed_the_lates
     client, world, program
 ):
     world.fail_call(PRICES, 1, 2, 3)
-    world.fail_call(PRICES, 2, 2, 2, kept=False)
+    world.fail_call(PRICES, 2, 2, 2, kept=False, subject="")
     keep_call(program, 2)
     keep_call(program, 3)
 

@@ -121,7 +121,7 @@ async def test_a_run_is_tried_again_with_the_same_data_and_no_deadline_that_is_o
 
 async def test_a_retry_of_a_run_replays_its_dead_letter(client, world, letters):
     fail(world, "e-9")
-    letters.keep("e-9", code="422", source="shop")
+    letters.keep("e-9", code="422")
     (run,) = await runs(client, 1)
 
     again = await client.post(f"/runs/{run['id']}/retry")
@@ -133,7 +133,7 @@ async def test_a_retry_of_a_run_replays_its_dead_letter(client, world, letters):
 
 async def test_a_call_that_fails_again_at_once_has_failed(client, world, letters, monkeypatch):
     fail(world, "e-9")
-    letters.keep("e-9", code="422", source="shop")
+    letters.keep("e-9", code="422")
     (run,) = await runs(client, 1)
     replay = run_events.replay
 
@@ -150,7 +150,7 @@ async def test_a_call_that_fails_again_at_once_has_failed(client, world, letters
 
 async def test_a_run_has_the_data_of_its_dead_letter(client, world, letters):
     fail(world, "e-9")
-    letters.keep("e-9", code="422", source="shop")
+    letters.keep("e-9", code="422")
     (run,) = await runs(client, 1)
 
     assert (await client.get(f"/runs/{run['id']}")).json()["data"] == {"name": "e-9"}
