@@ -21,9 +21,10 @@ from automation.events.field_readers import Syntax
 from automation.events.model import Event, FunctionEvent, FunctionId
 from automation.function_stacks import function_list, records
 from automation.functions import approvals
-from automation.functions.approvals import EXPIRED, REJECTED, SUPERSEDED
+from automation.functions.approvals import EXPIRED, REJECTED
 from automation.functions.pending_approval import PendingApproval
 from automation.functions.state import FunctionState
+from automation.functions.transition import SUPERSEDED
 from automation.ports import DeploymentEngine, Objects
 from components import naming
 from components.settings import approval_rules
