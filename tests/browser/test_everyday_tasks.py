@@ -46,7 +46,7 @@ async def look(page):
 
 async def test_why_did_it_fail_last_night(page):
     await look(page)
-    await page.get_by_role("link", name="KeyError: 'vat'").press("Enter")
+    await page.get_by_role("link", name="3 calls failed").press("Enter")
 
     await page.get_by_role("heading", name="KeyError: 'vat'").wait_for()
     assert 'order["vat"]' in await page.locator("mark").inner_text()
@@ -111,7 +111,8 @@ async def test_go_back_to_yesterday(page, world):
     await page.get_by_text("nothing has happened yet").wait_for()
     await page.get_by_role("button", name="Go back to revision 1").press("Enter")
 
-    await page.get_by_text("You went back to revision 1, as revision 3, just now. It is starting.").wait_for()
+    await page.get_by_text("You went back to revision 1, as revision 3, just now.").wait_for()
+    await page.get_by_role("heading", name="Revision 3 is not ready yet").wait_for()
     assert await page.locator(".attention").count() == 0
     await look(page)
 
