@@ -18,6 +18,7 @@ from automation.function_stacks import records
 from automation.function_stacks.function_list import Page, Query
 from automation.functions import approvals
 from automation.functions.description import describe
+from automation.functions.failures import was_refused
 from automation.functions.program import function_name
 from automation.functions.rollouts import USUAL_START
 from automation.functions.state import BuildStatus, FunctionState, Phase
@@ -172,11 +173,11 @@ class Observations:
 
 
 def _counted(own: Failures | None, failed: Sequence[Run]) -> dict[str, Any]:
-    """Return the failed calls of the last day, without those that succeeded at last."""
+    """Return the failed calls of the last day, without those that succeeded at last or were refused."""
     if own is None:
         return {"failed_calls": 0, "last_failure": None}
-    mended = sum(run.state == SUCCEEDED for run in failed)
-    return {"failed_calls": own.count - mended, "last_failure": own.runs[0]}
+    over = sum(run.state == SUCCEEDED or was_refused(run.as_json()) for run in failed)
+    return {"failed_calls": own.count - over, "last_failure": own.runs[0]}
 
 
 async def _or(looking: Awaitable[_T], instead: _T) -> _T:

@@ -1289,7 +1289,7 @@ components:
               desired_at: {anyOf: [{type: string, format: date-time}, {type: 'null'}]}
               deceivable: *deceivable
               status: {$ref: '#/components/schemas/Status'}
-              failed_calls: {type: integer, minimum: 0, description: 'Failed calls of the last day, but for those that succeeded at last.'}
+              failed_calls: {type: integer, minimum: 0, description: 'Failed calls of the last day, but for those that succeeded at last or never reached the handler.'}
               last_failure: {anyOf: [{type: string}, {type: 'null'}], description: Id of the run that failed last.}
             required: [third_party_id, parser_id, phase, revision, image_uri, build_id, build_status, why, given_up, deployed, parked, desired_at]
             additionalProperties: false

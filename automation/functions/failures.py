@@ -77,16 +77,19 @@ def _kind(run: Mapping[str, Any]) -> tuple[str, str]:
     return (message.partition(":")[0] if place else message), place
 
 
+def was_refused(run: Mapping[str, Any]) -> bool:
+    """Return whether a call never reached the handler: anybody may send what a function does not take."""
+    error = run["error"] or {}
+    return error.get("code") == "VALIDATION_ERROR" and not error.get("frames")
+
+
 def may_go_on(run: Mapping[str, Any], serving: Container[int], now: datetime.datetime) -> bool:
     """Return whether a failed run needs a person: it is of the last day, and of a revision that serves."""
-    error = run["error"] or {}
-    # Anybody may send what a function does not take.
-    was_refused = error.get("code") == "VALIDATION_ERROR" and not error.get("frames")
     return (
         now - datetime.datetime.fromisoformat(run["ended_at"]) < _DAY
         and (run["revision"] is None or run["revision"] in serving)
         and not run["next_try_at"]  # nobody has to do anything yet
-        and not was_refused
+        and not was_refused(run)
     )
 
 
