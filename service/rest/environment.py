@@ -25,6 +25,8 @@ FRESH_SECONDS: Final = 5.0
 """How long one look serves all who ask: each sends the Broker an event."""
 PATIENCE_SECONDS: Final = 3.0
 """How long they wait for it; after that they get the look before."""
+STARTING_SECONDS: Final = 30.0
+"""How long the program for dead letters may take, which starts together with the service."""
 _DEPTHS: Final = ("dlq_depth_gauge", "dlq_poison_depth")
 
 
@@ -35,6 +37,7 @@ class Environment:
         self._automation = automation
         self._health = health
         self._letters = letters
+        self._began = time.monotonic()
         self._seen = Surroundings()
         self._seen_at = -math.inf
         self._looking: asyncio.Task[None] | None = None
@@ -72,7 +75,8 @@ class Environment:
         try:
             return dict(json.loads(await self._letters.probe("/ready"))["dependencies"])
         except (PlatformError, ValueError, KeyError) as error:
-            return {"dead letters": str(error)}
+            is_early = time.monotonic() - self._began < STARTING_SECONDS
+            return {} if is_early else {"dead letters": str(error.__cause__ or error)}
 
     async def _depths(self) -> tuple[int, ...]:
         """Return the numbers of dead letters by that program's metrics: a list hides them from others."""
