@@ -157,6 +157,11 @@ def too_long(size: int, limit: int) -> Failure:
     return Failure(Code.RUNTIME, message, False, 422, "runtime")
 
 
+def bad_answer(message: str) -> Failure:
+    """Return the failure of a request of the web whose answer is a server's error, or cannot be sent."""
+    return Failure(Code.RUNTIME, message, False, 500, "runtime")
+
+
 def _causes(error: BaseException) -> list[BaseException]:
     """Return an exception and all that it was raised from; not what was being handled when it was raised."""
     found: list[BaseException] = []

@@ -11,6 +11,7 @@ The rule, in full:
 4. It takes one argument, the event's data, or two, the data and the context (`context.Context`). The second
    is passed when it is required, when its name is `context` or `ctx`, or to `*args`. The function may be
    async; it is no generator and no class. No data and null are an empty dict, so that `event.get(...)` works.
+5. In a web function it may be an application instead, see `applications.py`.
 
 Importing the module must not end the process: a plain script, which does its work when imported, is refused
 with an explanation, as is a module that cannot be imported.
@@ -61,7 +62,11 @@ class Handler(NamedTuple):
         return self.function(event, context) if self.takes_context else self.function(event)
 
 
-def load(wanted: str, code: str) -> Handler:
+Fit = Callable[[str, Callable[..., Any]], Handler | None]
+"""Returns a web application of this name as a handler; None if it is no application."""
+
+
+def load(wanted: str, code: str, as_application: Fit | None = None) -> Handler:
     """Import the module from the code folder and find its function. Raises HandlerError."""
     module_name, _, function_name = wanted.rpartition(".")
     found, folder = _find_module(module_name, code)
@@ -69,6 +74,8 @@ def load(wanted: str, code: str) -> Handler:
     full = f"{found}.{name}"
     if full != wanted:
         _log.warning("the handler is not the one named", extra={"wanted": wanted, "found": full})
+    if as_application and (application := as_application(full, function)):
+        return application
     return Handler(full, function, _takes_context(function, full))
 
 

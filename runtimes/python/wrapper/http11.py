@@ -36,11 +36,11 @@ REASONS = {
 CONTINUE = b"HTTP/1.1 100 Continue\r\n\r\n"
 CLOSE = "Connection: close\r\n"
 
-_NAME = r"[!#$%&'*+\-.^_`|~0-9A-Za-z]+"
-_REQUEST_LINE = re.compile(rf"({_NAME}) (/[\x21-\x7e]*|\*) HTTP/([0-9])\.([0-9])")
+NAME = r"[!#$%&'*+\-.^_`|~0-9A-Za-z]+"
+_REQUEST_LINE = re.compile(rf"({NAME}) (/[\x21-\x7e]*|\*) HTTP/([0-9])\.([0-9])")
 _AUTHORITY = re.compile(r" https?://[^/? ]+/?", re.IGNORECASE)
 """What stands before the path in a target as for a proxy."""
-_HEADER = re.compile(rf"^({_NAME}):[ \t]*([\t\x20-\x7e\x80-\xff]*)\r\n", re.MULTILINE)
+_HEADER = re.compile(rf"^({NAME}):[ \t]*([\t\x20-\x7e\x80-\xff]*)\r\n", re.MULTILINE)
 _LENGTH = re.compile(r"[0-9]{1,15}", re.ASCII)
 _CHUNK_SIZE = re.compile(rb"([0-9A-Fa-f]{1,16})(?:[ \t]*;[^\r\n]*)?")
 _SINGLE = frozenset(
@@ -69,6 +69,8 @@ class Request(NamedTuple):
     body: bytes
     keep_alive: bool
     """The peer wants to send another request over this connection."""
+    query: str = ""
+    """What follows the `?` of the target."""
 
 
 class Response(NamedTuple):
@@ -80,6 +82,10 @@ class Response(NamedTuple):
     body: bytes = b""
 
 
+SENT = Response(0)
+"""Stands for an answer that the application has sent by itself, and whole."""
+
+
 def encode(response: Response, *, keep_alive: bool, head_only: bool = False) -> bytes:
     """Frame a response; `head_only` leaves the body out, as an answer to HEAD must.
 
@@ -89,7 +95,7 @@ def encode(response: Response, *, keep_alive: bool, head_only: bool = False) -> 
     lines = "\r\n".join(
         (
             f"HTTP/1.1 {status} {REASONS.get(status, 'Unknown')}",
-            _date(int(time.time())),
+            date(int(time.time())),
             *headers,
             f"Content-Length: {len(body)}",
         )
@@ -102,15 +108,15 @@ def encode(response: Response, *, keep_alive: bool, head_only: bool = False) -> 
 
 
 @functools.lru_cache(maxsize=1)
-def _date(seconds: int) -> str:
+def date(seconds: int) -> str:
     """Return the header Date; time.strftime would write it in the language of the function's locale."""
     now = time.gmtime(seconds)
-    day, month = _DAYS[now.tm_wday], _MONTHS[now.tm_mon - 1]
+    day, month = _DAYS[now.tm_wday], MONTHS[now.tm_mon - 1]
     return f"Date: {day}, {now.tm_mday:02} {month} {now.tm_year} {time.strftime('%H:%M:%S', now)} GMT"
 
 
 _DAYS = ("Mon", "Tue", "Wed", "Thu", "Fri", "Sat", "Sun")
-_MONTHS = ("Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec")
+MONTHS = ("Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec")
 
 
 class RequestReader:
@@ -151,7 +157,7 @@ class RequestReader:
         if body is None:
             return None
         self._head = None
-        return Request(head.method, head.path, head.headers, body, head.keep_alive)
+        return Request(head.method, head.path, head.headers, body, head.keep_alive, head.query)
 
     def take_continue(self) -> bool:
         """Say, once a request, whether the peer waits for `100 Continue` before it sends the body."""
@@ -176,6 +182,7 @@ class RequestReader:
 class _Head(NamedTuple):
     method: str
     path: str
+    query: str
     headers: dict[str, str]
     keep_alive: bool
     expects_continue: bool
@@ -265,12 +272,9 @@ def _parse_head(line: str, lines: str) -> _Head:
         raise BadRequest(400, "the Host header names no host")
     if not modern and "transfer-encoding" in headers:
         raise BadRequest(400, "HTTP/1.0 has no Transfer-Encoding")
+    path, _, query = target.partition("?")
     return _Head(
-        method,
-        target.partition("?")[0],
-        headers,
-        _keep_alive(headers, modern),
-        _expects_continue(headers, modern),
+        method, path, query, headers, _keep_alive(headers, modern), _expects_continue(headers, modern)
     )
 
 

@@ -88,6 +88,10 @@ class Invoker:
             self._move()
         threading.Thread(target=self._watch, name="deadlines", daemon=True).start()
 
+    def wait_for(self, value: Awaitable[None], seconds: float | None = None) -> None:
+        """Run what is no call in the event loop of calls. Raises what that raises, or TimeoutError."""
+        self._loop.submit(value).result(seconds)
+
     def call(
         self,
         data: Any,

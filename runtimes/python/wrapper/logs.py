@@ -185,10 +185,11 @@ _handled = _Handled()
 _log = logging.getLogger("wrapper")
 
 
-def log_success(context: Context, duration_ms: float) -> None:
-    """Log a call that succeeded."""
+def log_success(context: Context, duration_ms: float, http: Mapping[str, Any] | None = None) -> None:
+    """Log a call that succeeded; `http` describes a request of the web."""
     if _log.isEnabledFor(logging.INFO):
-        output.write_later(_handled.line(context, duration_ms))
+        line = _handled.line(context, duration_ms)
+        output.write_later(f'{line[:-2]},"http":{_dump(http)}}}\n' if http else line)
 
 
 def log_ended_process(context: Context) -> None:

@@ -39,12 +39,12 @@ def main() -> int:
         logs.configure(settings)
         logs.watch_threads()
         _settle(own, code)
-        handler = handlers.load(settings.handler, code)
+        handler = _load(settings, code)
         if settings.durable != "false":
             from .durable_checks import DurableHandler
 
             handler = DurableHandler(*handler)
-        elif settings.handler_event == "mixed":
+        elif settings.handler_event == "mixed" and type(handler) is handlers.Handler:
             from .mixed_events import MixedHandler
 
             handler = MixedHandler(*handler)
@@ -55,6 +55,14 @@ def main() -> int:
     except OSError as error:
         _fail(f"the port cannot be served: {error}", error)
     return 1
+
+
+def _load(settings: Settings, code: str) -> handlers.Handler:
+    if not settings.web:
+        return handlers.load(settings.handler, code)
+    from .applications import fitted  # not loaded for nothing
+
+    return handlers.load(settings.handler, code, fitted)
 
 
 def _may_pass(cause: BaseException | None) -> bool:
@@ -88,7 +96,7 @@ def _settle(own: str, code: str) -> None:
 def _serve(settings: Settings, handler: handlers.Handler) -> int:
     tracer = _tracer(settings) if sends_spans(os.environ) else None
     main_thread = MainThread()
-    app = App(
+    app = _routes(settings)(
         settings,
         handler,
         on_stuck=lambda: server.stop(),
@@ -96,6 +104,7 @@ def _serve(settings: Settings, handler: handlers.Handler) -> int:
         main_thread=main_thread,
         platform=_platform(settings),
     )
+    app.begin()
     limits = Limits(max_body_bytes=settings.max_body_bytes)
     server = Server(app, host=settings.host, port=settings.port, limits=limits)
     own = {number: shutdown.own_handler(number) for number in (signal.SIGTERM, signal.SIGINT)}
@@ -115,6 +124,14 @@ def _serve(settings: Settings, handler: handlers.Handler) -> int:
     if server.stopped_by:
         shutdown.hand_on(server.stopped_by, own[signal.Signals(server.stopped_by)])
     return status
+
+
+def _routes(settings: Settings) -> type[App]:
+    if not settings.web:
+        return App
+    from .web_routes import WebApp  # not loaded for nothing
+
+    return WebApp
 
 
 def _tracer(settings: Settings) -> "Tracer | None":

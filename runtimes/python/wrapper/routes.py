@@ -42,6 +42,7 @@ class App:
         platform: "Platform | Replays | None" = None,
     ) -> None:
         self._settings = settings
+        self._handler = handler
         self._platform = platform
         """Who calls a durable function; None: it is none."""
         self._tracer = tracer
@@ -58,6 +59,12 @@ class App:
             main_thread=main_thread,
         )
 
+    def begin(self) -> None:
+        """Run what a web application does at its start; a handler has nothing. Raises HandlerError."""
+
+    def end(self, seconds: float) -> None:
+        """Run what it does at its end, for at most this long."""
+
     def watch(self) -> None:
         """Get ready for calls; in another thread than the main one."""
         self._invoker.watch()
@@ -71,11 +78,11 @@ class App:
                 return response
             return dead_letters.with_event(response, request)
         if request.path == "/":
-            return _problem(405, f"{request.method} / is not served; POST an event", "Allow: POST")
+            return problem(405, f"{request.method} / is not served; POST an event", "Allow: POST")
         if request.path not in _HEALTH_PATHS and request.path != "/metrics":
-            return _problem(404, "served are POST / and GET /health, /healthz, /ready, /readyz, /metrics")
+            return problem(404, "served are POST / and GET /health, /healthz, /ready, /readyz, /metrics")
         if request.method not in ("GET", "HEAD"):
-            return _problem(405, f"{request.method} {request.path} is not served", "Allow: GET, HEAD")
+            return problem(405, f"{request.method} {request.path} is not served", "Allow: GET, HEAD")
         if request.path == "/metrics":
             return self._metrics(request)
         return self._health()
@@ -99,7 +106,7 @@ class App:
     def _health(self) -> Response:
         if self._accepting:
             return Response(200, (_JSON,), b'{"status":"healthy"}')
-        return _problem(503, "a handler is stuck" if self.stuck else "shutting down")
+        return problem(503, "a handler is stuck" if self.stuck else "shutting down")
 
     def _event(self, request: Request, connection: Connection) -> Response | None:
         received = time.time_ns() if self._tracer else 0
@@ -150,11 +157,14 @@ class App:
 
     def _end(self, context: Context, outcome: Outcome) -> Response:
         outcome = deliverable(context, outcome)
+        self._count(context, outcome)
+        return self._answer(context, outcome)
+
+    def _count(self, context: Context, outcome: Outcome) -> None:
         trace = context.trace
         sampled = trace.trace_id if trace.trace_id and int(trace.flags, 16) & 1 else ""
         kind = outcome.failure.kind if outcome.failure else None
         self.metrics.end(outcome.duration_seconds, kind, sampled)
-        return self._answer(context, outcome)
 
     def _context(self, request: Request, call: Call, received: int, cold_start: bool = False) -> Context:
         headers, envelope = request.headers, call.envelope
@@ -183,7 +193,7 @@ class App:
         recording = context.recording
         if recording:
             recording.record(outcome)
-        _log_outcome(context, outcome)
+        log_outcome(context, outcome)
         debug = self._settings.log_level == "debug"
         response = replies.reply(context, outcome, memory_used_mb=memory_mb(), debug=debug)
         if recording:
@@ -191,12 +201,15 @@ class App:
         return response
 
 
-def _log_outcome(context: Context, outcome: Outcome) -> None:
+def log_outcome(context: Context, outcome: Outcome, http: dict[str, Any] | None = None) -> None:
+    """Write the last line of a call; `http` has method, path and status of a request of the web."""
     failure, duration = outcome.failure, round(outcome.duration_seconds * 1000, 3)
     if failure is None:
-        logs.log_success(context, duration)
+        logs.log_success(context, duration, http)
         return
-    extra = {"duration_ms": duration, "error_code": failure.code, "error": failure.message}
+    extra: dict[str, Any] = {"duration_ms": duration, "error_code": failure.code, "error": failure.message}
+    if http:
+        extra["http"] = http
     if failure.stack:
         extra["stack"] = failure.stack
     token = current.set(context)
@@ -204,5 +217,6 @@ def _log_outcome(context: Context, outcome: Outcome) -> None:
     current.reset(token)
 
 
-def _problem(status: int, message: str, *headers: str) -> Response:
+def problem(status: int, message: str, *headers: str) -> Response:
+    """Return an answer that says what is wrong."""
     return Response(status, (_JSON, *headers), json.dumps({"error": message}).encode())

@@ -5,6 +5,7 @@ asyncio alone would double the start. Slow and silent peers are timed out; a ful
 """
 
 import contextlib
+import functools
 import logging
 import os
 import select
@@ -17,7 +18,7 @@ from collections.abc import Callable, Mapping
 from types import FrameType
 from typing import Any, NamedTuple
 
-from .http11 import CONTINUE, BadRequest, Request, RequestReader, Response, encode
+from .http11 import CONTINUE, SENT, BadRequest, Request, RequestReader, Response, encode
 
 _log = logging.getLogger("wrapper.server")
 
@@ -55,6 +56,15 @@ class Connection:
         sock.setsockopt(socket.SOL_SOCKET, socket.SO_RCVTIMEO, _timeval(limits.idle_seconds))
         sock.setsockopt(socket.SOL_SOCKET, socket.SO_SNDTIMEO, _timeval(limits.write_seconds))
 
+    @functools.cached_property
+    def peer(self) -> tuple[str, int]:
+        """Its address and port."""
+        try:
+            host, port = self.socket.getpeername()[:2]
+        except OSError:  # it has gone
+            return "", 0
+        return host, port
+
     def is_gone(self) -> bool:
         """Return whether the peer has ended the connection, and waits for no answer."""
         try:
@@ -64,9 +74,12 @@ class Connection:
         except OSError:
             return True
 
-    def answer_early(self, response: Response) -> None:
-        """Answer the request that is being served, as the last one: the application returns None for it."""
-        if _send_quietly(self.socket, response):
+    def answer_early(self, response: Response | None) -> None:
+        """Answer the request that is being served, as the last one: the application returns None for it.
+
+        None breaks off an answer that has begun.
+        """
+        if response is None or _send_quietly(self.socket, response):
             _shut(self.socket, socket.SHUT_WR)
         self._on_end(self)
 
@@ -207,9 +220,10 @@ class Server:
             if response is None:
                 return
             keep_alive = request.keep_alive and not self._draining
-            connection.socket.sendall(
-                encode(response, keep_alive=keep_alive, head_only=request.method == "HEAD")
-            )
+            if response is not SENT:
+                connection.socket.sendall(
+                    encode(response, keep_alive=keep_alive, head_only=request.method == "HEAD")
+                )
             # `serve` sets `_draining` first and then reads `idle`: one of the two threads ends the peer.
             connection.idle = True
             if not keep_alive or self._draining:

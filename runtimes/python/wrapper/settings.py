@@ -6,6 +6,7 @@ from collections.abc import Mapping
 from typing import NamedTuple
 
 LOG_LEVELS = ("debug", "info", "warning", "error")
+_WEB = "web:"
 _LEVEL_ALIASES = {"warn": "warning"}
 _NUMBER = re.compile(r"[+-]?(?:\d+\.?\d*|\.\d+)(?:e[+-]?\d+)?", re.ASCII | re.IGNORECASE)
 
@@ -25,6 +26,8 @@ class Settings(NamedTuple):
     parser_id: str = ""
     handler: str = "parser.handler"
     """HANDLER: `module.function`; see handlers.py for the fallbacks."""
+    web: bool = False
+    """Whether HANDLER begins with `web:`: the function answers requests, see `web_routes.py`."""
     host: str = "0.0.0.0"  # noqa: S104  a container is reached from outside
     port: int = 8080
     timeout_seconds: float = 60.0
@@ -53,12 +56,14 @@ class Settings(NamedTuple):
 def settings_from(environ: Mapping[str, str]) -> Settings:
     """Read the settings. Raises InvalidSettings with every problem found."""
     reader = _Reader(environ)
+    handler = environ.get("HANDLER") or "parser.handler"
     settings = Settings(
         function_name=reader.required("FUNCTION_NAME", "K_SERVICE"),
         function_namespace=reader.required("FUNCTION_NAMESPACE"),
         third_party_id=environ.get("THIRD_PARTY_ID", ""),
         parser_id=environ.get("PARSER_ID", ""),
-        handler=environ.get("HANDLER") or "parser.handler",
+        handler=handler.removeprefix(_WEB),
+        web=handler.startswith(_WEB),
         host=environ.get("HOST") or "0.0.0.0",  # noqa: S104  a container is reached from outside
         port=reader.integer("PORT", 8080, 0, 65535),
         timeout_seconds=reader.number("TIMEOUT_SECONDS", 60.0, 0.01, 604_800),
@@ -72,6 +77,8 @@ def settings_from(environ: Mapping[str, str]) -> Settings:
         report_context=reader.flag("REPORT_CONTEXT"),
         report_refused=reader.flag("REPORT_REFUSED"),
     )
+    if settings.web and settings.durable != "false":
+        reader.problems.append("a durable function answers no requests; take spec.durable or spec.http away")
     if reader.problems:
         raise InvalidSettings("; ".join(reader.problems))
     return settings

@@ -35,9 +35,11 @@ def leave(_signal: int, _frame: FrameType | None) -> None:
 def finish(app: "App", server: "Server", tracer: "Tracer | None", drain_seconds: float) -> int:
     """Let calls finish, once no more are accepted; return the exit status."""
     app.stop_accepting()
+    latest = time.monotonic() + drain_seconds
     drained = server.drain(drain_seconds)
     if not drained:
         _log.error("requests were still in flight at the end of the drain time")
+    app.end(latest - time.monotonic())
     if tracer:
         tracer.close(SPANS_SECONDS)
     _log.info("stopped")

@@ -28,7 +28,7 @@ def test_a_request_is_method_path_headers_and_body() -> None:
     [request] = read(b"PUT /a/b?c=d HTTP/1.1\r\nHost: f\r\nX-A:  b c \t\r\nContent-Length: 2\r\n\r\nhi")
 
     assert request == Request(
-        "PUT", "/a/b", {"host": "f", "x-a": "b c", "content-length": "2"}, b"hi", keep_alive=True
+        "PUT", "/a/b", {"host": "f", "x-a": "b c", "content-length": "2"}, b"hi", keep_alive=True, query="c=d"
     )
 
 

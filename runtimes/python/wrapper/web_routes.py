@@ -1,0 +1,115 @@
+"""The routes of a web function: all are its own, but for events and the platform's paths below OWN.
+
+A request is a call like any other: it waits for a place, has its time, and is counted and logged.
+"""
+
+import logging
+import time
+from functools import cached_property
+from typing import TYPE_CHECKING
+
+from . import call_failures, function_urls
+from .applications import Application
+from .call_failures import Failure, Outcome
+from .context import Context, new_id
+from .events import DIRECT_SOURCE, DIRECT_TYPE, Call, Envelope
+from .exchanges import Connected
+from .handlers import HandlerError
+from .http11 import SENT, Request, Response
+from .routes import App, log_outcome, problem
+from .server import Connection
+
+if TYPE_CHECKING:
+    from .asgi import Asgi
+
+OWN = "/_knative-lambda"
+_GONE = 499
+"""Status in the log of a request whose caller did not wait for one, as nginx has it."""
+_log = logging.getLogger("wrapper")
+
+
+class WebApp(App):
+    """One web function."""
+
+    @cached_property
+    def _lifespan(self) -> "Asgi | None":
+        return self._handler.lifespan if isinstance(self._handler, Application) else None
+
+    def begin(self) -> None:
+        """See App."""
+        try:
+            if self._lifespan:
+                self._invoker.wait_for(self._lifespan.begin())
+        except RuntimeError as error:
+            raise HandlerError(f"the start of {self._handler.name} has failed: {error}") from error
+
+    def end(self, seconds: float) -> None:
+        """See App."""
+        try:
+            if self._lifespan:
+                self._invoker.wait_for(self._lifespan.end(), seconds)
+        except (RuntimeError, TimeoutError) as error:
+            _log.error(
+                "the application has not ended well", extra={"error": str(error) or "it took too long"}
+            )
+
+    def __call__(self, request: Request, connection: Connection) -> Response | None:
+        """See App."""
+        if request.path.startswith(f"{OWN}/") and request.path != f"{OWN}/":
+            return super().__call__(request._replace(path=request.path.removeprefix(OWN)), connection)
+        if request.path == "/" and request.method == "POST" and _is_event(request):
+            return super().__call__(request, connection)
+        return self._request(request, connection)
+
+    def _request(self, request: Request, connection: Connection) -> Response | None:
+        exchange, received = Connected(request, connection), time.time_ns()
+        call = Call(Envelope(new_id(), DIRECT_SOURCE, DIRECT_TYPE), None)
+        context = self._context(request, call, received, self.metrics.begin())
+        if not self._accepting:
+            return self._conclude(context, exchange, Outcome(None, call_failures.shutting_down(), 0.0))
+
+        def on_late(outcome: Outcome) -> None:
+            exchange.take_away()
+            connection.answer_early(self._conclude(context, exchange, outcome))
+
+        is_application = isinstance(self._handler, Application)
+        data = exchange if is_application else function_urls.event_of(exchange, context)
+        outcome = self._invoker.call(data, context, on_late, connection.is_gone)
+        if outcome is None:
+            return None
+        if not is_application and outcome.result:
+            try:
+                function_urls.answer(exchange, outcome.result)
+            except ValueError as error:
+                outcome = outcome._replace(failure=call_failures.bad_answer(str(error)))
+        return self._conclude(context, exchange, outcome)
+
+    def _conclude(self, context: Context, exchange: Connected, outcome: Outcome) -> Response | None:
+        """Count and log a request; return what is left to send. None breaks off an answer that has begun."""
+        request, failure = exchange.request, outcome.failure
+        if failure and not exchange.begun:
+            rest: Response | None = (refusal := _refusal(failure, context))
+            status = refusal.status
+        else:
+            rest, status = SENT if exchange.ended and not exchange.broken else None, exchange.status or _GONE
+        if not failure and status >= 500:
+            failure = call_failures.bad_answer(f"the answer has the status {status}")
+            outcome = outcome._replace(failure=failure)
+        self._count(context, outcome)
+        log_outcome(context, outcome, {"method": request.method, "path": request.path, "status": status})
+        if recording := context.recording:
+            recording.record(outcome)
+            recording.finish()
+        return rest
+
+
+def _is_event(request: Request) -> bool:
+    kind = request.headers.get("content-type", "").lower()
+    return "ce-specversion" in request.headers or kind.startswith("application/cloudevents+json")
+
+
+def _refusal(failure: Failure, context: Context) -> Response:
+    """Return the answer to a failed request. Its error may tell what callers must not know."""
+    status = failure.status if failure.status in (503, 504) else 500
+    message = f"{failure.code}; the function's log has the reason under {context.correlation_id}"
+    return problem(status, message, *(("Retry-After: 1",) if status == 503 else ()))
