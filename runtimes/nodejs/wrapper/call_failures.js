@@ -115,6 +115,11 @@ function tooLong(size, limit) {
   return failure('RUNTIME_ERROR', message, false, 422, 'runtime');
 }
 
+/** The answer to a request of the web is a server's error, or cannot be sent. */
+function badAnswer(message) {
+  return failure('RUNTIME_ERROR', message, false, 500, 'runtime');
+}
+
 function failure(code, message, retryable, status, kind, stack = '') {
   return { code, message: message.slice(0, MAX_MESSAGE_CHARACTERS), retryable, status, kind, stack };
 }
@@ -141,6 +146,7 @@ function isOfNetwork(error) {
 
 module.exports = {
   ResultNotJson,
+  badAnswer,
   callerGone,
   fromError,
   invalidRequest,

@@ -13,6 +13,7 @@
 //    TypeScript where Node.js runs that by itself.
 // 4. It is called with the event's data and the context; JavaScript lets it take fewer. It may be async; it is no class,
 //    no generator, and takes no callback.
+// 5. In a web function the module may have an application instead, see applications.js.
 
 const fs = require('node:fs');
 const path = require('node:path');
@@ -33,10 +34,38 @@ class HandlerError extends Error {}
 
 /** Load the module from the code folder and find its function: { name, call }. Rejects with HandlerError. */
 async function load(wanted, code) {
+  return handlerOf(wanted, await imported(wanted, code));
+}
+
+/** The same for a web function: its handler, or its application as one. */
+async function loadForWeb(wanted, code) {
+  const { LISTEN_SECONDS, Servers, exportedBy, fitted, listenerOf } = require('./applications');
+  const servers = new Servers();
+  try {
+    const module = await imported(wanted, code);
+    const listener = exportedBy(module.exported, module.functionName);
+    if (listener) return fitted(wanted, listener);
+    try {
+      return handlerOf(wanted, module);
+    } catch (error) {
+      const server = await servers.awaited();
+      if (server) return fitted(wanted, listenerOf(server));
+      const why = `${module.found} exports no application, and no server of it listens after ${LISTEN_SECONDS} s`;
+      throw new HandlerError(`${why}; ${error.message}`, { cause: error }); // the next start may be quicker
+    }
+  } finally {
+    servers.release();
+  }
+}
+
+async function imported(wanted, code) {
   const dot = wanted.lastIndexOf('.');
   const [moduleName, functionName] = [wanted.slice(0, Math.max(dot, 0)), wanted.slice(dot + 1)];
   const { name: found, file } = findModule(moduleName, code);
-  const exported = await importFile(found, file);
+  return { found, exported: await importFile(found, file), functionName };
+}
+
+function handlerOf(wanted, { found, exported, functionName }) {
   const { name, call } = findFunction(found, exported, functionName);
   const full = `${found}.${name}`;
   if (full !== wanted) {
@@ -186,4 +215,4 @@ function checked(name, call) {
   return call;
 }
 
-module.exports = { HandlerError, load };
+module.exports = { HandlerError, load, loadForWeb };

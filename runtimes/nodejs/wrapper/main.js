@@ -29,13 +29,14 @@ async function main() {
   const code = functionFolder(path.join(__dirname, '..', 'code'));
   process.chdir(code);
   process.env.PATH = [path.join(code, 'node_modules', '.bin'), process.env.PATH].join(path.delimiter);
-  let handler = await handlers.load(settings.handler, code);
+  let handler = await (settings.web ? handlers.loadForWeb : handlers.load)(settings.handler, code);
   if (settings.durable !== 'false') handler = require('./durable_checks').checkable(handler, settings.handler, code);
   process.exit = refuseExit;
   let stop;
   const stopped = new Promise((resolve) => (stop = resolve));
   const tracer = tracerOf(process.env, settings);
-  const app = new App(settings, handler, stop, tracer);
+  const Routes = settings.web ? require('./web_routes').WebApp : App;
+  const app = new Routes(settings, handler, stop, tracer);
   const server = new Server((request, send) => app.handle(request, send), settings.maxBodyBytes);
   const port = await server.listen(settings.host, settings.port);
   const finished = onSignals(stop, () => app.isCalling());

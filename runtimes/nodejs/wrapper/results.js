@@ -115,4 +115,4 @@ function bodyOf(bytes, type) {
   return { body: bytes.toString('base64'), isBase64Encoded: true };
 }
 
-module.exports = { deliverable, outcomeOf, unpacked };
+module.exports = { UNDONE, deliverable, outcomeOf, unpacked };

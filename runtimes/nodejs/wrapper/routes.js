@@ -22,9 +22,9 @@ const NO_METADATA = Object.freeze({});
 /** One function. `handle` takes a request and a callback for its reply; it does not throw. */
 class App {
   #settings;
-  #invoker;
-  #tracer;
-  #accepting = true;
+  invoker;
+  tracer;
+  accepting = true;
   #onStuck;
   #eventOf;
   #platform; // who calls a durable function
@@ -32,18 +32,20 @@ class App {
 
   constructor(settings, handler, onStuck, tracer = null) {
     this.#settings = settings;
-    this.#tracer = tracer;
+    this.handler = handler;
+    this.tracer = tracer;
     this.#platform = platformOf(settings);
     this.#onStuck = onStuck;
     this.metrics = new Metrics(settings.functionName, settings.functionNamespace);
     const message = 'a handler did not end in time and cannot be stopped; the instance ends to be replaced';
-    this.#invoker = new Invoker(handler, settings, () => this.#fail(message));
-    this.#eventOf = settings.handlerEvent === 'mixed' ? require('./mixed_events').mixedFor(handler.call) : dataOf;
+    this.invoker = new Invoker(handler, settings, () => this.#fail(message));
+    const isMixed = settings.handlerEvent === 'mixed' && !handler.isApplication;
+    this.#eventOf = isMixed ? require('./mixed_events').mixedFor(handler.call) : dataOf;
   }
 
   /** Guard the calls from now on. */
   watch() {
-    this.#invoker.watch();
+    this.invoker.watch();
     watchConnections(() => this.metrics.isSlow());
   }
 
@@ -67,25 +69,25 @@ class App {
 
   /** Answer further events with 503 and be unready; calls that run go on. */
   stopAccepting() {
-    this.#accepting = false;
+    this.accepting = false;
   }
 
   /** Say whether what runs now was begun by a call. */
   isCalling() {
-    return this.#invoker.current() !== undefined;
+    return this.invoker.current() !== undefined;
   }
 
   /** Handle an error that no code could catch: its call may wait for ever. */
   uncaught(error) {
     if (error === INTERRUPTION) return;
-    const call = this.#invoker.current();
+    const call = this.invoker.current();
     logs.writeLate('an error was thrown that nothing caught', error, call?.context);
-    if (call) this.#invoker.expectEnd(call, error);
+    if (call) this.invoker.expectEnd(call, error);
   }
 
   /** Log the rejection of a promise that no code awaits; its call goes on, or is over. */
   rejected(error) {
-    logs.writeLate('a promise failed that nothing waits for', error, this.#invoker.current()?.context);
+    logs.writeLate('a promise failed that nothing waits for', error, this.invoker.current()?.context);
   }
 
   /** Give up the instance: take no new calls, and have the server ended. */
@@ -104,28 +106,28 @@ class App {
   }
 
   #health() {
-    if (this.#accepting) return { status: 200, headers: ['Content-Type', 'application/json'], body: '{"status":"healthy"}' };
+    if (this.accepting) return { status: 200, headers: ['Content-Type', 'application/json'], body: '{"status":"healthy"}' };
     return problem(503, this.stuck ? 'a handler is stuck' : 'shutting down');
   }
 
   #event({ headers, body, caller }, send) {
-    this.#tracer?.receive();
+    this.tracer?.receive();
     let call;
     try {
       call = decode(headers, body, randomUUID);
     } catch (error) {
       if (!(error instanceof InvalidEvent)) throw error;
       const refused = { envelope: described(headers, body, randomUUID) };
-      this.#refuse(this.#context(headers, refused, false), failures.invalidRequest(error.message, error.status), send);
+      this.#refuse(this.contextOf(headers, refused, false), failures.invalidRequest(error.message, error.status), send);
       return;
     }
-    if (!this.#accepting) {
-      this.#refuse(this.#context(headers, call, false), failures.shuttingDown(), send);
+    if (!this.accepting) {
+      this.#refuse(this.contextOf(headers, call, false), failures.shuttingDown(), send);
       return;
     }
     const leftMs = call.deadlineAt === undefined ? Infinity : call.deadlineAt - Date.now();
     if (leftMs <= 0) {
-      this.#refuse(this.#context(headers, call, false), failures.pastDeadline(), send);
+      this.#refuse(this.contextOf(headers, call, false), failures.pastDeadline(), send);
       return;
     }
     if (!this.#platform) {
@@ -135,21 +137,25 @@ class App {
     this.#platform.calls(call.data).then(
       (isItsOwn) => {
         if (isItsOwn) this.#invoke(headers, call, leftMs, caller, send);
-        else this.#passOn(this.#context(headers, call, false), call.data, send);
+        else this.#passOn(this.contextOf(headers, call, false), call.data, send);
       },
-      ({ message }) => this.#refuse(this.#context(headers, call, false), failures.platformAway(message), send),
+      ({ message }) => this.#refuse(this.contextOf(headers, call, false), failures.platformAway(message), send),
     );
   }
 
   #invoke(headers, call, leftMs, caller, send) {
-    const context = this.#context(headers, call, this.metrics.begin());
-    this.#invoker.call(this.#eventOf(call), context, leftMs, caller, (ended) => {
+    const context = this.contextOf(headers, call, this.metrics.begin());
+    this.invoker.call(this.#eventOf(call), context, leftMs, caller, (ended) => {
       const outcome = deliverable(context, ended);
-      const { traceId, flags } = context.trace;
-      const sampled = traceId && parseInt(flags, 16) & 1 ? traceId : '';
-      this.metrics.end(outcome.seconds, outcome.failure?.kind, sampled);
+      this.count(context, outcome);
       this.#answer(context, outcome, send);
     });
+  }
+
+  /** Count a call out. */
+  count({ trace: { traceId, flags } }, outcome) {
+    const sampled = traceId && parseInt(flags, 16) & 1 ? traceId : '';
+    this.metrics.end(outcome.seconds, outcome.failure?.kind, sampled);
   }
 
   /** Hand an event for a durable function to the platform. */
@@ -164,7 +170,8 @@ class App {
     send(answer);
   }
 
-  #context(headers, call, coldStart) {
+  /** Return the context of a call, and begin its spans. */
+  contextOf(headers, call, coldStart) {
     const { envelope } = call;
     const { correlationid } = envelope.extensions;
     const context = new Context(this.#settings, envelope, {
@@ -176,7 +183,7 @@ class App {
       coldStart,
       contextId: this.#settings.reportContext ? contextIdOf(call.data) : '',
     });
-    this.#tracer?.begin(context);
+    this.tracer?.begin(context);
     return context;
   }
 
@@ -203,13 +210,15 @@ function contextIdOf(data) {
   return typeof data?.contextId === 'string' ? data.contextId : '';
 }
 
-function logOutcome(context, { failure, seconds }) {
+/** Write the last line of a call; `http` has method, path and status of a request of the web. */
+function logOutcome(context, { failure, seconds }, http) {
   const duration_ms = milliseconds(seconds);
   if (!failure) {
-    logs.writeLater('wrapper', 'the event was handled', { duration_ms }, context);
+    logs.writeLater('wrapper', 'the event was handled', http ? { duration_ms, http } : { duration_ms }, context);
     return;
   }
   const fields = { duration_ms, error_code: failure.code, error: failure.message };
+  if (http) fields.http = http;
   if (failure.stack) fields.stack = failure.stack;
   logs.write('error', 'wrapper', 'the event was not handled', fields, context);
 }
@@ -218,4 +227,4 @@ function problem(status, message, ...headers) {
   return { status, headers: ['Content-Type', 'application/json', ...headers], body: JSON.stringify({ error: message }) };
 }
 
-module.exports = { App };
+module.exports = { App, logOutcome, problem };

@@ -3,6 +3,7 @@
 // limits are the Python wrapper's (runtimes/python/wrapper/settings.py).
 
 const LEVELS = ['debug', 'info', 'warning', 'error'];
+const WEB = /^web:/; // before the handler of a function that answers requests
 
 class InvalidSettings extends Error {}
 
@@ -36,7 +37,8 @@ function settingsFrom(env) {
     functionNamespace: required('FUNCTION_NAMESPACE'),
     thirdPartyId: env.THIRD_PARTY_ID || '',
     parserId: env.PARSER_ID || '',
-    handler: env.HANDLER || 'parser.handler',
+    handler: (env.HANDLER || 'parser.handler').replace(WEB, ''),
+    web: WEB.test(env.HANDLER),
     host: env.HOST || '0.0.0.0',
     port: number('PORT', 8080, 0, 65535),
     timeoutSeconds: number('TIMEOUT_SECONDS', 60, 0.01, 604_800, false),
@@ -50,6 +52,9 @@ function settingsFrom(env) {
     reportContext: flag('REPORT_CONTEXT'),
     reportRefused: flag('REPORT_REFUSED'),
   };
+  if (settings.web && settings.durable !== 'false') {
+    problems.push('a durable function answers no requests; take spec.durable or spec.http away');
+  }
   if (problems.length) throw new InvalidSettings(problems.join('; '));
   return Object.freeze(settings);
 }

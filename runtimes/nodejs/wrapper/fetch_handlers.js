@@ -1,0 +1,84 @@
+'use strict';
+// Functions from the web's Request to its Response as listeners of node:http: `fetch`, and exports such as GET and POST.
+
+const { buffer } = require('node:stream/consumers');
+const { setImmediate: nextTurn } = require('node:timers/promises');
+const logs = require('./logs');
+const { UNDONE } = require('./results');
+
+const METHODS = ['GET', 'HEAD', 'POST', 'PUT', 'PATCH', 'DELETE', 'OPTIONS'];
+const OF_CONNECTION = new Set(['connection', 'keep-alive', 'transfer-encoding']);
+
+/** Return the listener for an object with `fetch` or with functions named as methods; undefined if it has neither. */
+function listenerOf(holder) {
+  if (typeof holder?.fetch === 'function') {
+    return listening((request, context) => holder.fetch(request, process.env, executionOf(context)));
+  }
+  const allowed = METHODS.filter((method) => typeof holder?.[method] === 'function');
+  if (!allowed.length) return undefined;
+  return listening((request, context) => {
+    const method = request.method === 'HEAD' && !allowed.includes('HEAD') ? 'GET' : request.method;
+    if (allowed.includes(method)) return holder[method](request, context);
+    return new Response(null, { status: 405, headers: { allow: allowed.join(', ') } });
+  });
+}
+
+/** Return the third argument of `fetch`, as Cloudflare's Workers have it. */
+function executionOf(context) {
+  const failed = (error) => logs.writeLate('what a call left running has failed', error, context);
+  return { waitUntil: (promise) => void Promise.resolve(promise).catch(failed), passThroughOnException() {} };
+}
+
+function listening(handler) {
+  return async (incoming, outgoing, context) => {
+    const response = await handler(await requestOf(incoming, outgoing), context);
+    if (!Number.isInteger(response?.status) || !response.headers) {
+      throw new Error('the handler has returned no Response; return one, such as Response.json(data)');
+    }
+    if (outgoing.writableEnded || outgoing.destroyed) return response.body?.cancel(); // too late
+    outgoing.statusCode = response.status;
+    for (const [name, value] of response.headers) {
+      if (!OF_CONNECTION.has(name) && !(response.url && UNDONE.has(name))) outgoing.appendHeader(name, value);
+    }
+    if (response.body && incoming.method !== 'HEAD') return send(response.body.getReader(), outgoing);
+    outgoing.end();
+    return response.body?.cancel();
+  };
+}
+
+async function requestOf(incoming, outgoing) {
+  const { method, url, headers } = incoming;
+  const scheme = headers['x-forwarded-proto'] === 'https' ? 'https' : 'http';
+  const gone = new AbortController();
+  outgoing.once('close', () => outgoing.writableFinished || gone.abort());
+  const bytes = method === 'GET' || method === 'HEAD' ? [] : await buffer(incoming);
+  const whole = url[0] === '/' ? `${scheme}://${headers.host || 'localhost'}${url}` : url;
+  return new Request(whole, { method, headers, body: bytes.length ? bytes : null, signal: gone.signal });
+}
+
+/** Send a body: with its length if it is there at once, else piece by piece as it comes. */
+async function send(reader, outgoing) {
+  outgoing.once('close', () => reader.cancel().catch(() => {}));
+  const pieces = [];
+  const turn = nextTurn();
+  let reading = reader.read();
+  for (let read; pieces.length < 2 && (read = await Promise.race([reading, turn])); reading = reader.read()) {
+    if (read.done) return void outgoing.end(pieces[0]);
+    pieces.push(read.value);
+  }
+  outgoing.flushHeaders();
+  for (const piece of pieces) outgoing.write(piece);
+  for (let read = await reading; !read.done && !outgoing.destroyed; read = await reader.read()) {
+    if (!outgoing.write(read.value)) await drained(outgoing);
+  }
+  outgoing.end();
+}
+
+function drained(outgoing) {
+  return new Promise((resolve) => {
+    const go = () => resolve(void outgoing.off('drain', go).off('close', go));
+    outgoing.on('drain', go).on('close', go);
+  });
+}
+
+module.exports = { METHODS, listenerOf };
