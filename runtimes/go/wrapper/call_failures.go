@@ -142,6 +142,11 @@ func tooLong(size int) *failure {
 	return &failure{code: "RUNTIME_ERROR", message: message, status: 422, kind: "runtime"}
 }
 
+// badAnswer is the failure of a request of the web whose answer is a server's error, or cannot be sent.
+func badAnswer(message string) *failure {
+	return &failure{code: "RUNTIME_ERROR", message: cut(message), status: 500, kind: "runtime"}
+}
+
 func classify(err error) (code, kind string) {
 	var (
 		unfit    *mismatch
@@ -209,7 +214,7 @@ func unreachable(errno syscall.Errno) bool {
 // describe returns the error's text after its type, where that is one of the parser's own.
 func describe(err error) string {
 	switch name := fmt.Sprintf("%T", err); name {
-	case "*errors.errorString", "*fmt.wrapError", "*wrapper.panicked", "*wrapper.mismatch":
+	case "*errors.errorString", "*fmt.wrapError", "*wrapper.panicked", "*wrapper.mismatch", "*wrapper.eventRefused":
 		return err.Error()
 	default:
 		return name + ": " + err.Error()

@@ -25,6 +25,8 @@ type call struct {
 	recording *recording
 	// came is the request, where an answer that refuses it for good has to hold it; else nil.
 	came *arrival
+	// exchange is the request of the web that the call is for; nil for an event.
+	exchange *exchange
 }
 
 // trace is a W3C trace context; its texts are empty if the request had none, or a malformed one. It is the handler's

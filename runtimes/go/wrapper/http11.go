@@ -31,6 +31,19 @@ type request struct {
 	// last says that the peer wants no other answer over this connection.
 	last bool
 	peer *connection
+	// head is the request as net/http has read it.
+	head *http.Request
+}
+
+// rawPath returns the path as it was sent.
+func (r *request) rawPath() string { return either(r.head.URL.EscapedPath(), "/") }
+
+// remote returns the address and port of who asks.
+func (r *request) remote() string {
+	if r.peer == nil {
+		return "127.0.0.1:0"
+	}
+	return r.peer.RemoteAddr().String()
 }
 
 // response is an answer without its framing.
@@ -41,6 +54,8 @@ type response struct {
 	body   []byte
 	// last says that the connection ends with it.
 	last bool
+	// isSent says that the application has sent it by itself.
+	isSent bool
 }
 
 // set adds a header.
@@ -150,7 +165,7 @@ func (c *connection) read(maxBody int64) (*request, error) {
 		return nil, unread(err)
 	}
 	last := head.Close || !head.ProtoAtLeast(1, 1) || head.ContentLength < 0 && came == nil
-	return &request{head.Method, either(head.URL.Path, "/"), head.Header, body, last, c}, nil
+	return &request{head.Method, either(head.URL.Path, "/"), head.Header, body, last, c, head}, nil
 }
 
 // awaitHead returns the bytes of a request's head before they are read, nil if the reader's buffer cannot hold them all.
@@ -253,12 +268,20 @@ func date(now time.Time) string {
 	return last.text
 }
 
-// write sends an answer.
-func (c *connection) write(answer *response, withBody bool) error {
+// extendWriting gives the peer the whole time to take what is sent, as extendReading does.
+func (c *connection) extendWriting() {
 	if now := time.Now(); c.writeBy.Sub(now) < writeTimeout-time.Second {
 		c.writeBy = now.Add(writeTimeout)
 		_ = c.SetWriteDeadline(c.writeBy)
 	}
+}
+
+// write sends an answer.
+func (c *connection) write(answer *response, withBody bool) error {
+	if answer.isSent {
+		return nil
+	}
+	c.extendWriting()
 	status := "HTTP/1.1 " + strconv.Itoa(answer.status) + " " + http.StatusText(answer.status) + "\r\n"
 	header := append(append(answer.header, "Date: "...), date(time.Now())...)
 	header = strconv.AppendInt(append(header, "\r\nContent-Length: "...), int64(len(answer.body)), 10)

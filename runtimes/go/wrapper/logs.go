@@ -121,12 +121,16 @@ func (l *lines) Handle(ctx context.Context, record slog.Record) error {
 }
 
 // logSuccess writes the line that every successful call ends with; a slog.Record for it costs as much again.
-func (l *lines) logSuccess(c *call, took time.Duration) {
+func (l *lines) logSuccess(c *call, took time.Duration, web *requested) {
 	if l.level > slog.LevelInfo {
 		return
 	}
 	line := l.begin(make([]byte, 0, lineBytes), time.Now(), slog.LevelInfo, "the event was handled")
 	line = c.appendFields(line, strconv.FormatFloat(milliseconds(took), 'f', -1, 64))
+	if web != nil {
+		told, _ := toJSON(web) // texts and a number
+		line = append(append(line, `,"http":`...), told...)
+	}
 	_ = output.write(append(line, '}', '\n'), true) // a closed output is no reason to fail a call
 }
 

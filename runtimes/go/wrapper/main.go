@@ -10,13 +10,15 @@
 // error classes, pure), handlers (fitting the parser's function), crashes (events that may end the process), results
 // (what handlers return, as JSON), invoker (running the function within its time), replies (outcomes to responses, pure),
 // dead_letters (events that are refused for good), metrics, memory (its limit), tracing (spans), routes, http11 (requests
-// and answers), server, shutdown. Files of the same name do the same in all languages.
+// and answers), server, shutdown. Web functions add exchanges (answers in pieces), function_urls (requests as AWS's events),
+// applications (an http.Handler as a handler) and web_routes. Files of the same name do the same in all languages.
 package wrapper
 
 import (
 	"bytes"
 	"context"
 	"math"
+	"net/http"
 	"os"
 	"os/signal"
 	"strconv"
@@ -48,14 +50,24 @@ func run(handler any) int {
 		return fail(neverStarts, err.Error())
 	}
 	limitMemory()
-	call, err := fit(handler, settings.mixedEvent)
-	if err != nil {
+	var call function
+	var application http.Handler
+	if settings.web {
+		application = applicationOf(handler)
+	}
+	if application != nil {
+		call = fitApplication(application)
+	} else if call, err = fit(handler, settings.mixedEvent); err != nil {
 		return fail(neverStarts, settings.handler+" "+err.Error())
 	}
 	stop := make(chan struct{}, 1)
 	app := newApp(settings, call, func() { stop <- struct{}{} })
 	app.tracer = newTracer(os.Getenv, &settings)
-	server, err := listen(settings, app.respond)
+	respond := app.respond
+	if settings.web {
+		respond = webApp{app, application != nil}.respond
+	}
+	server, err := listen(settings, respond)
 	if err != nil {
 		return fail(1, "the port cannot be served: "+err.Error())
 	}

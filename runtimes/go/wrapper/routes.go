@@ -138,20 +138,24 @@ func (a *app) refuse(c *call, failed *failure) *response {
 
 func (a *app) answer(c *call, made outcome) *response {
 	c.recording.record(made)
-	a.logOutcome(c, made)
+	a.logOutcome(c, made, nil)
 	answer := reply(c, made, a.metrics.memoryMB(), a.settings.level <= slog.LevelDebug)
 	c.recording.finish(c)
 	return answer
 }
 
-func (a *app) logOutcome(c *call, made outcome) {
+// logOutcome writes the last line of a call; web is nil for an event.
+func (a *app) logOutcome(c *call, made outcome, web *requested) {
 	if made.failure == nil {
-		a.log.Handler().(*lines).logSuccess(c, made.duration)
+		a.log.Handler().(*lines).logSuccess(c, made.duration, web)
 		return
 	}
 	attrs := []slog.Attr{
 		slog.Float64("duration_ms", milliseconds(made.duration)),
 		slog.String("error_code", made.failure.code), slog.String("error", made.failure.message),
+	}
+	if web != nil {
+		attrs = append(attrs, slog.Any("http", web))
 	}
 	if made.failure.stack != "" {
 		attrs = append(attrs, slog.String("stack", made.failure.stack))

@@ -149,7 +149,7 @@ func (s *server) serve(peer *connection) {
 		if answer == nil {
 			return
 		}
-		answer.last = request.last || s.draining.Load()
+		answer.last = answer.last || request.last || s.draining.Load()
 		if peer.write(answer, request.method != "HEAD") != nil || answer.last {
 			break
 		}

@@ -23,6 +23,8 @@ type settings struct {
 	maxConcurrency                  int
 	maxBodyBytes                    int64
 	level                           slog.Level
+	// web: HANDLER begins with `web:`, and the function answers requests (web_routes.go).
+	web bool
 	// mixedEvent: types that look like an event get the whole one, and not its data (handlers.go).
 	mixedEvent bool
 	// reportContext: replies contain the event's contextId, and reach the scheduler whether the call failed or not.
@@ -55,6 +57,7 @@ func settingsFrom(getenv func(string) string) (settings, error) {
 		reportContext:     read.flag("REPORT_CONTEXT"),
 		reportRefused:     read.flag("REPORT_REFUSED"),
 	}
+	made.handler, made.web = strings.CutPrefix(made.handler, "web:")
 	if len(read.problems) > 0 {
 		return made, errors.New(strings.Join(read.problems, "; "))
 	}

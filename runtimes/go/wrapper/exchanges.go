@@ -1,0 +1,212 @@
+//go:build go1.24
+
+package wrapper
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"strconv"
+	"sync"
+	"time"
+)
+
+const (
+	// keptBytes is how much of an answer waits for its end, so that it is sent with its length.
+	keptBytes = 32 << 10
+	// callerLook is how late a handler that streams hears that its caller has gone.
+	callerLook = 250 * time.Millisecond
+)
+
+var (
+	errBroken = errors.New("the caller has gone, or the time of the call is over")
+	errLength = errors.New("the answer's body is not as long as its Content-Length says")
+)
+
+// exchange is a request of the web with its answer, which is sent piece by piece as an application makes it. It is the
+// application's http.ResponseWriter. Without a peer the answer is kept, as for an event.
+type exchange struct {
+	request *request
+	// call ends when the time is over; cancel ends the context of the application's request.
+	call   context.Context
+	cancel func()
+	header http.Header
+	// head is the header as it was when the status was said; nil before.
+	head http.Header
+	body []byte
+	// length is what its Content-Length says, -1 if it has none; written is how much of that was sent.
+	length, written  int64
+	hasBody, chunked bool
+	watching         sync.WaitGroup
+	// lock is for the fields below, which another goroutine reads when the time is over.
+	lock                 sync.Mutex
+	status               int
+	begun, ended, broken bool
+}
+
+func newExchange(request *request, c *call) *exchange {
+	return &exchange{request: request, call: c, cancel: func() {}, header: http.Header{}}
+}
+
+// Header implements http.ResponseWriter.
+func (e *exchange) Header() http.Header { return e.header }
+
+// WriteHeader implements http.ResponseWriter; answers before the final one are left out.
+func (e *exchange) WriteHeader(status int) {
+	if e.head != nil || status >= 100 && status < 200 {
+		return
+	}
+	if status < 200 || status > 599 {
+		panic(fmt.Sprintf("the answer's status is %d; 200 to 599 are allowed", status))
+	}
+	e.head = e.header.Clone()
+	e.hasBody = e.request.method != http.MethodHead && status != http.StatusNoContent && status != http.StatusNotModified
+	e.lock.Lock()
+	defer e.lock.Unlock()
+	e.status = status
+}
+
+// Write implements http.ResponseWriter.
+func (e *exchange) Write(piece []byte) (int, error) {
+	e.WriteHeader(http.StatusOK)
+	e.body = append(e.body, piece...)
+	if len(e.body) > keptBytes {
+		if err := e.FlushError(); err != nil {
+			return 0, err
+		}
+	}
+	return len(piece), nil
+}
+
+// Flush implements http.Flusher.
+func (e *exchange) Flush() { _ = e.FlushError() }
+
+// FlushError sends what was written; http.ResponseController looks for it.
+func (e *exchange) FlushError() error { return e.send(false) }
+
+// end sends the rest. A caller who has gone is no error.
+func (e *exchange) end() error {
+	if err := e.send(true); !errors.Is(err, errBroken) {
+		return err
+	}
+	return nil
+}
+
+// takeAway lets the application send nothing more, from any goroutine, and returns how far the answer has come.
+func (e *exchange) takeAway() (status int, begun, whole bool) {
+	e.lock.Lock()
+	defer e.lock.Unlock()
+	whole, e.broken = e.ended && !e.broken, true
+	return e.status, e.begun, whole
+}
+
+func (e *exchange) send(last bool) error {
+	e.WriteHeader(http.StatusOK)
+	if _, said := e.head["Content-Type"]; !said && !e.begun && len(e.body) > 0 {
+		e.head.Set("Content-Type", http.DetectContentType(e.body))
+	}
+	peer := e.request.peer
+	if peer == nil {
+		return nil
+	}
+	var head []byte
+	if !e.begun {
+		head = e.framedHead(last)
+	}
+	whole, err := e.framed(head, last)
+	if err != nil {
+		return err
+	}
+	e.lock.Lock()
+	e.broken = e.broken || e.call.Err() != nil
+	broken := e.broken
+	e.begun, e.ended = e.begun || !broken, last
+	e.lock.Unlock()
+	if !broken {
+		peer.extendWriting()
+		_, err = peer.TCPConn.Write(whole)
+	}
+	if broken || err != nil {
+		e.takeAway()
+		e.cancel()
+		return errBroken
+	}
+	if head != nil && !last {
+		e.watch(peer)
+	}
+	return nil
+}
+
+// watch ends the request's context when the caller of a stream has gone. It reads from the connection, so the next request
+// has to wait for `watching`.
+func (e *exchange) watch(peer *connection) {
+	ended, cancel := e.request.head.Context().Done(), e.cancel
+	e.watching.Add(1)
+	go func() {
+		defer e.watching.Done()
+		for {
+			select {
+			case <-ended:
+				return
+			case <-time.After(callerLook):
+				if peer.gone() {
+					cancel()
+				}
+			}
+		}
+	}()
+}
+
+// framedHead returns the head; last says that the body is whole.
+func (e *exchange) framedHead(last bool) []byte {
+	for _, name := range []string{"Connection", "Keep-Alive", "Transfer-Encoding"} { // the server's own
+		e.head.Del(name)
+	}
+	var err error
+	if e.length, err = strconv.ParseInt(e.head.Get("Content-Length"), 10, 64); err != nil || e.length < 0 {
+		e.length = -1
+		e.head.Del("Content-Length")
+	}
+	switch {
+	case !e.hasBody, e.length >= 0:
+	case last:
+		e.head.Set("Content-Length", strconv.Itoa(len(e.body)))
+	case !e.request.last: // else the end of the connection is that of the body: HTTP/1.0 has no chunks
+		e.chunked = true
+		e.head.Set("Transfer-Encoding", "chunked")
+	}
+	if e.request.last {
+		e.head.Set("Connection", "close")
+	}
+	if e.head.Get("Date") == "" {
+		e.head.Set("Date", date(time.Now()))
+	}
+	head := bytes.NewBufferString("HTTP/1.1 " + strconv.Itoa(e.status) + " " + http.StatusText(e.status) + "\r\n")
+	_ = e.head.Write(head) // which leaves out what would break the framing
+	return append(head.Bytes(), "\r\n"...)
+}
+
+// framed takes what was written, and returns it behind the bytes given.
+func (e *exchange) framed(before []byte, last bool) ([]byte, error) {
+	piece := e.body
+	e.body = e.body[:0]
+	switch {
+	case !e.hasBody:
+		return before, nil
+	case e.chunked:
+		if len(piece) > 0 {
+			before = fmt.Appendf(before, "%x\r\n%s\r\n", len(piece), piece)
+		}
+		if last {
+			before = append(before, "0\r\n\r\n"...)
+		}
+		return before, nil
+	}
+	e.written += int64(len(piece))
+	if e.length >= 0 && (e.written > e.length || last && e.written < e.length) {
+		return nil, errLength
+	}
+	return append(before, piece...), nil
+}
