@@ -131,8 +131,8 @@ class CallCounts(Protocol):
         """Close all connections."""
 
 
-Obstacle = Callable[[str], str]
-"""Returns why no request reaches a function, by the name of its objects; empty if they arrive."""
+Obstacle = Callable[[str, str], str]
+"""Returns why no request reaches a function, by its objects' name and its health's path; empty: they do."""
 
 Look = Callable[[FunctionId], RolloutObserved | None]
 """Returns the status of a function's Knative Service; None if it is unknown. Raises PlatformError."""
@@ -149,7 +149,10 @@ class RolloutObserver:
     """
 
     def __init__(
-        self, services: ServiceObserver, triggers: FunctionTriggers, obstacle: Obstacle = lambda name: ""
+        self,
+        services: ServiceObserver,
+        triggers: FunctionTriggers,
+        obstacle: Obstacle = lambda name, path: "",
     ) -> None:
         self.services = services
         self._triggers = triggers
@@ -188,7 +191,7 @@ class RolloutObserver:
         if found := self._triggers.undelivered(FunctionId.labelled(service), takes_others=takes_others):
             return f"no events reach it: {found.why}"
         # A stranger's program without the wrapper may do anything at this path.
-        if _says_health(service) and (why := self._obstacle(name)):
+        if (path := _health_path(service)) and (why := self._obstacle(name, path)):
             return f"no request reaches it: {why}; kn-lambda env doctor looks for its gateway"
         return ""
 
@@ -270,9 +273,9 @@ def _rollout(service: Json) -> tuple[str, str]:
     return str(metadata["name"]), str((metadata.get("annotations") or {}).get(NUMBER))
 
 
-def _says_health(service: Json) -> bool:
+def _health_path(service: Json) -> str:
     container = service["spec"]["template"]["spec"]["containers"][0]
-    return bool((container.get("readinessProbe") or {}).get("httpGet"))
+    return str(((container.get("readinessProbe") or {}).get("httpGet") or {}).get("path", ""))
 
 
 def without_traffic(service: Json) -> frozenset[str]:

@@ -201,10 +201,10 @@ class HttpFunctions:
             refuse_gateway_error(name, answered)
         return answered
 
-    def obstacle(self, name: str) -> str:
+    def obstacle(self, name: str, path: str = HEALTH) -> str:
         url, host = _reachable(self._settings.url_of(name))
         try:
-            answered = self._http.request("GET", f"{url}{HEALTH}", headers={"host": host}, timeout=_LOOK)
+            answered = self._http.request("GET", f"{url}{path}", headers={"host": host}, timeout=_LOOK)
         except ReadTimeoutError:
             return ""  # the connection stands: the function is busy, or wakes up
         except HTTPError as error:

@@ -28,7 +28,7 @@ from automation.events.model import IDENTIFIED, FunctionId
 from automation.rollouts import Calls
 from automation.settings import AutomationSettings
 from components import naming
-from components.manifests.function import PORT
+from components.manifests.function import METRICS_PATH, PORT
 from components.manifests.observability.alerts.delivery import DEPTH
 from components.manifests.observability.alerts.functions import CALLS
 from components.manifests.observability.promql import increase_since_birth, selector
@@ -270,8 +270,9 @@ class PodMetrics:
 
 def address(pod: Mapping[str, Any]) -> str:
     """Return the metrics URL of a running pod."""
-    moved = json.loads((pod["metadata"].get("annotations") or {}).get(_PORTS, "{}"))
-    return f"http://{pod['status']['podIP']}:{moved.get(str(PORT), PORT)}/metrics"
+    said = pod["metadata"].get("annotations") or {}
+    moved, path = json.loads(said.get(_PORTS, "{}")), said.get(METRICS_PATH, "/metrics")
+    return f"http://{pod['status']['podIP']}:{moved.get(str(PORT), PORT)}{path}"
 
 
 def durations(text: str) -> Durations:

@@ -220,7 +220,7 @@ class FunctionClient(Protocol):
         Raises ResponseWithheld, CallBrokenOff, and DependencyUnavailable if the function was not reached.
         """
 
-    def obstacle(self, name: str) -> str:
+    def obstacle(self, name: str, path: str) -> str:
         """Return why no request reaches a function by its gateway; empty if they arrive. Calls no handler."""
 
     def close(self) -> None:

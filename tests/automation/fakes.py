@@ -42,7 +42,7 @@ class Functions:
             self.held.wait(10)
         return self.answer
 
-    def obstacle(self, name):
+    def obstacle(self, name, path):
         return ""
 
     def close(self):

@@ -5,8 +5,10 @@ observability/metrics/config.go). RabbitMQ and kube-state-metrics provide the sa
 do not change with Knative's version.
 """
 
+import re
 from typing import Any, Final
 
+from components.manifests.function import METRICS_PATH
 from components.manifests.metadata import Manifest, object_meta, platform_labels
 from components.manifests.observability.promql import (
     CONSUMER_JOB,
@@ -77,7 +79,7 @@ def _functions(namespace: Any, labels: dict[str, str]) -> Manifest:
         "port": FUNCTION_PORT,
         "path": "/metrics",
         "interval": FUNCTION_INTERVAL,
-        "relabelings": [named, _REVISION, {"action": "labeldrop", "regex": "endpoint|container"}],
+        "relabelings": [named, _REVISION, _PATH, {"action": "labeldrop", "regex": "endpoint|container"}],
         "metricRelabelings": [
             {"action": "keep", "sourceLabels": ["__name__"], "regex": f"{FUNCTION_METRICS}.+"},
             {"action": "labeldrop", "regex": "exported_.+"},
@@ -97,6 +99,13 @@ _REVISION: Final = {
     "targetLabel": "revision",
 }
 """Knative's name of the revision, for the error rate of rollouts."""
+
+_PATH: Final = {
+    "sourceLabels": [f"__meta_kubernetes_pod_annotation_{re.sub('[^a-z]', '_', METRICS_PATH)}"],
+    "regex": "(.+)",
+    "targetLabel": "__metrics_path__",
+}
+"""In a web function /metrics is the application's."""
 
 
 def _rabbitmq(scope: Scope, namespace: Any, labels: dict[str, str], ca_secret: str) -> Manifest:

@@ -69,7 +69,9 @@ async def test_the_running_revision_is_read_for_a_canary_before_the_first_round(
 )
 async def test_a_revision_is_ready_when_requests_reach_it(world, knative, handler, minutes, phase, said):
     asked, answers = [], iter(["", "no route", "no route", ""])
-    rollouts = RolloutObserver(knative, knative.triggers, lambda name: asked.append(name) or next(answers))
+    rollouts = RolloutObserver(
+        knative, knative.triggers, lambda name, path: asked.append(name) or next(answers)
+    )
     watch = RolloutWatcher(rollouts, world.automation.apply, world.clock)
     await deploy(world, image=IMAGE, handler=handler)
     await look(watch)
