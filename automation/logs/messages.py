@@ -32,6 +32,7 @@ _OF_RUNTIMES: Final = frozenset(
 _PLAIN: Final = re.compile(r"[^\s\"=]+")
 _UUID: Final = re.compile(r"([0-9a-f]{8})(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}")
 _NAME_CHARACTERS: Final = 60
+_PATH_CHARACTERS: Final = 200
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -73,6 +74,12 @@ def read(raw: str) -> Message:
     )
 
 
+def request_of(told: Mapping[str, Any]) -> str:
+    """Return method and path in the last line of a request of the web; empty for other calls."""
+    http = told.get("http")
+    return f"{http.get('method')} {http.get('path')}"[:_PATH_CHARACTERS] if isinstance(http, dict) else ""
+
+
 def _call(told: Mapping[str, Any]) -> str:
     """Return a call in one line: `order.paid 17 was handled in 3 ms`."""
     event, call = told["cloudevent"], told.get("invocation")
@@ -83,8 +90,11 @@ def _call(told: Mapping[str, Any]) -> str:
     what = f"{texts.call_kind(str(event.get('type') or 'parser.start'))} {name}".strip()
     ms = call.get("duration_ms") if isinstance(call, dict) else None
     took = texts.seconds(ms / 1000) if isinstance(ms, int | float) else ""
+    done = "was handled"
+    if request := request_of(told):
+        what, done = request, f"was answered with {told['http'].get('status')}"
     if told["message"] == _HANDLED:
-        return f"{what} was handled" + (f" in {took}" if took else "")
+        return f"{what} {done}" + (f" in {took}" if took else "")
     error = str(told.get("error") or "").partition("\n")[0]
     return f"{what} failed" + (f" after {took}" if took else "") + (f": {error}" if error else "")
 

@@ -15,6 +15,7 @@ from automation.errors import PlatformError
 from automation.events import model
 from automation.events.model import FunctionId
 from automation.logs.lines import NOT_HANDLED, PodLine, RecentLines, last_of_call, moment_of
+from automation.logs.messages import request_of
 from automation.ports import Objects
 from automation.runs import record
 from automation.runs.record import FAILED, SUCCEEDED, Cause, Entry, Listed, Run, milliseconds, own_frames
@@ -72,7 +73,7 @@ class FailedCalls:
         for line in lines:
             failed = NOT_HANDLED in line.text
             if told := last_of_call(line) if failed or self._events else None:
-                event = _cause(told["cloudevent"])
+                event = _cause({"subject": request_of(told), **told["cloudevent"]})
                 if failed:
                     self._events.add(event)
                     yield self._failed(line, told, event)

@@ -9,6 +9,7 @@ from automation.logs.messages import read
 IDS = {"third_party_id": "shop", "parser_id": "orders", "service": {"name": "f"}, "logger": "function"}
 EVENT = {"source": "shop", "id": "e-1", "type": "order.paid", "subject": "17"}
 CALL = {"source": "s", "id": "c56ce544-5707-4573-a5a9-b459cdf59825", "subject": "shop/orders"}
+REQUEST = {"method": "GET", "path": "/a", "status": 404}
 WELL = {**IDS, "logger": "wrapper", "message": "the event was handled", "invocation": {"duration_ms": 3}}
 FAILED = {**WELL, "level": "error", "message": "the event was not handled", "error": "KeyError: 'vat'\nmore"}
 
@@ -25,6 +26,8 @@ FAILED = {**WELL, "level": "error", "message": "the event was not handled", "err
         ({**WELL, "cloudevent": CALL}, "call c56ce544 was handled in 3.0 ms"),
         ({**WELL, "cloudevent": {}, "invocation": 7}, "call was handled"),
         ({**FAILED, "cloudevent": EVENT}, "order.paid 17 failed after 3.0 ms: KeyError: 'vat'"),
+        ({**WELL, "cloudevent": CALL, "http": REQUEST}, "GET /a was answered with 404 in 3.0 ms"),
+        ({**FAILED, "cloudevent": CALL, "http": REQUEST}, "GET /a failed after 3.0 ms: KeyError: 'vat'"),
     ],
 )
 def test_a_line_has_its_fields_and_a_call_is_one_line(told, shown):
