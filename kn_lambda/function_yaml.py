@@ -15,7 +15,16 @@ MANIFESTS: Final = ("function.yaml", "function.yml")
 """Names of the file; the first one that is there counts."""
 _MERGED: Final = ("scaling", "rollout", "runtime")
 """Parts of `spec` in which flags change single values."""
-_SETTINGS: Final = ("scaling", "timeoutSeconds", "timeout_seconds", "rollout", "build", "jobs", "durable")
+_SETTINGS: Final = (
+    "scaling",
+    "timeoutSeconds",
+    "timeout_seconds",
+    "rollout",
+    "build",
+    "jobs",
+    "durable",
+    "http",
+)
 """Parts of `spec` with numbers and truth values only."""
 _TEXTS: Final = ("runtime", "resources", "env", "source", "on", "eventing", "connections")
 """Parts of `spec` with texts only; quantities are texts as well."""
@@ -66,6 +75,8 @@ def manifest_of(folder: Path) -> dict[str, Any]:
             raise CommandError(f"{path}: spec.env: {twice} is there twice; keep one", Exit.MISUSED)
     if wrong := [name for name, part in parts.items() if not isinstance(part, dict)]:
         raise CommandError(f"{path}: {wrong[0]} must contain names with values", Exit.MISUSED)
+    if parts["spec"].get("http", False) is None:  # the word alone says it
+        parts["spec"]["http"] = {}
     return found
 
 

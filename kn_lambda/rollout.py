@@ -71,10 +71,17 @@ def report(name: str, found: dict[str, Any], output: Output, seconds: float, sam
     `sample` is data for a first call, as it is typed.
     """
     platform_code.use()
+    from automation.functions.settings_texts import is_web, kind_of
     from automation.functions.texts import share
 
     output.say(
         f"revision {found['revision']} of {name} is ready: it {share(found['rollout'])} ({seconds:.1f} s)"
     )
     asks = (one for one in conditions.status_of(found)["conditions"] if one["reason"] == "PromotionNeeded")
-    conditions.advise(conditions.commands(asks)[:1] or [f"invoke {name} {sample}"], output)
+    commands, url = conditions.commands(asks)[:1], found.get("url")
+    if not commands and url and is_web(newest := found["revisions"][0]):
+        where = ", inside of the cluster" if ".svc" in url else ""
+        output.say(f"  it is {kind_of(newest)}")
+        output.say(f"  next{where}: curl -i {shown(url)}/")
+    else:
+        conditions.advise(commands or [f"invoke {name} {sample}"], output)

@@ -118,6 +118,8 @@ class Configuration:
     """Names of what it reaches beside port 443, sorted; see `components.manifests.function_connections`."""
     durable: Durable | None = None
     """Limits of its runs if the handler is durable; None: it is not."""
+    http: bool | None = None
+    """True: the handler answers requests of the web; None: only if it is a web application."""
     rollout: RolloutPolicy | None = None
     """Rollout policy of the function; None: the environment's."""
     failures: FailureLimit | None = None
@@ -319,6 +321,8 @@ def changed_settings(old: Configuration, new: Configuration) -> Iterator[str]:
     if old.durable != new.durable:
         days = f"runs may take {round(new.durable.timeout_seconds / 86400, 1):g} days" if new.durable else ""
         yield f"it is durable: {days}" if new.durable else "it is no longer durable"
+    if old.http != new.http:
+        yield f"its handler {'answers' if new.http else 'no longer answers'} requests at its address"
     if old.rollout != new.rollout:
         steps = "".join(f"{step} %, then " for step in new.rollout.steps) if new.rollout else ""
         yield f"later revisions get {steps}all traffic{'' if new.rollout else ', or as the platform has it'}"

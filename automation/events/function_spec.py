@@ -56,6 +56,28 @@ def durable_limits(spec: Fields) -> Durable | None:
     return Durable(**{name: value for name, value in said.items() if value is not None})
 
 
+# Parses the section `http` of a specification, which has the handler answer requests of the web.
+
+
+def answers_requests(spec: Fields) -> bool | None:
+    """Return True for an object or `true`; `false` takes that back."""
+    value = spec.value("http")
+    if value is None or value is False:
+        return None
+    http = Fields({}, spec.problems) if value is True else section(spec, "http")
+    for name in sorted(http.names - {"public"}):
+        spec.note(f"spec.http.{name[:64]}", "is not known; write `http: {}`")
+    if http.flag("public"):
+        spec.note(
+            "spec.http.public",
+            "true is not allowed; allowed: false, as functions are reached inside of the cluster only; write "
+            "`http: {}`, and put a proxy of your own before the function",
+        )
+    if spec.value("durable") not in (None, False):
+        spec.note("spec.http", "a durable function answers no requests; take spec.durable or spec.http away")
+    return True
+
+
 # Parses the section `scaling` of a specification: how many instances a function has.
 
 
@@ -245,6 +267,7 @@ _FIELDS_OF: Final[Mapping[str, frozenset[str]]] = {
     "schedules": frozenset({"schedules"}),
     "on": frozenset({"on"}),
     "durable": frozenset({"durable"}),
+    "http": frozenset({"http"}),
     "answers": frozenset({"answers"}),
     "connections": frozenset({"connections"}),
     "rollout": frozenset({"rollout", "failures"}),
@@ -361,6 +384,7 @@ def _deploy(reading: Reading, *, whole: bool) -> FunctionDeploy:
         "canary",
         "jobs",
         "durable",
+        "http",
     )
     source, runtime = section(spec, "source"), section(spec, "runtime")
     if whole and not spec.has("source"):
@@ -448,6 +472,7 @@ def configuration(spec: Fields) -> Configuration:
         answers=answers(spec),
         connections=_connections(spec),
         durable=durable_limits(spec),
+        http=answers_requests(spec),
         rollout=rollout_policy(rollout) if spec.has("rollout") else None,
         failures=failure_limit(section(rollout, "failures")) if rollout.has("failures") else None,
     )

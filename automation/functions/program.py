@@ -17,7 +17,7 @@ from automation.source.languages import DOCKERFILE
 from components import naming
 from components.declarations import Program
 from components.function_stack import build_component, function_component
-from components.manifests.function import FunctionArgs
+from components.manifests.function import WEB, FunctionArgs
 from components.manifests.function_connections import FUNCTIONS
 from components.manifests.function_variables import RESERVED, RESERVED_IF_DURABLE, OwnOfDurable
 from components.manifests.kaniko import BuildArgs
@@ -126,6 +126,8 @@ def function_args(state: FunctionState, deployment: Deployment, settings: Automa
     configuration, rollout = deployment.configuration, state.rollout
     timeout = configuration.timeout_seconds or settings.function_timeout_seconds
     handler = "" if deployment.handler == DOCKERFILE.manifest else deployment.handler
+    if handler and configuration.http:
+        handler = WEB + handler.removeprefix(WEB)
     called = {"HANDLER": handler} if handler else {}
     place = f"{settings.durable_url}/functions/{state.function.third_party_id}"
     others = {"FUNCTIONS_URL": place} if FUNCTIONS in configuration.connections else {}

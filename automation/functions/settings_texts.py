@@ -3,6 +3,22 @@
 from collections.abc import Iterator, Mapping
 from typing import Any
 
+from components.manifests.function import WEB
+
+
+def is_web(revision: Mapping[str, Any]) -> bool:
+    """Return whether a revision answers requests of the web."""
+    return bool(revision["handler"].startswith(WEB) or revision["configuration"].get("http"))
+
+
+def kind_of(revision: Mapping[str, Any]) -> str:
+    """Return what a revision does at its address."""
+    if revision["handler"] == "Dockerfile":
+        return "a server of its own"
+    if revision["handler"].startswith(WEB):
+        return "a web application: it answers requests, and gets events as POST /"
+    return "a handler for requests and events" if is_web(revision) else "a handler for events"
+
 
 def settings_of(found: Mapping[str, Any]) -> Iterator[tuple[str, str]]:
     """Yield what a configuration sets, with a label; what it leaves out is the environment's default."""

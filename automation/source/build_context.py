@@ -45,8 +45,6 @@ _PROGRAMS: Final = (b"#!", b"\x7fELF")
 """First bytes of scripts and of Linux programs."""
 _CODE: Final = "code/"
 _EXECUTABLE: Final = 0o111
-_GO_MOD: Final = f"module parser\n\ngo {GO.versions[0]}\n".encode()
-"""Default go.mod, for a folder that needs only the standard library."""
 
 File = tuple[str, int, Iterable[bytes]]
 """Path, size in bytes, and content in pieces."""
@@ -96,7 +94,7 @@ def assemble(
     if found := problems(code.sizes, limits):
         raise refusal(found)
     if detected.language is GO and GO.manifest not in code:
-        code = code.with_file(GO.manifest, _GO_MOD)
+        code = code.with_file(GO.manifest, go.GO_MOD)
     try:
         handler, own = _own_files(code, runtime.tools, detected, folder)
     except handler_files.InvalidManifest as error:
@@ -108,7 +106,7 @@ def assemble(
     return BuildContext(
         content_hash=digest,
         archive=archive,
-        handler=handler,
+        handler=detected.marked(handler),
         language=detected.language.name,
         below_code=below,
     )
@@ -143,14 +141,14 @@ def _own_files(
     whole: Code, tools: Toolchain, detected: Detected, folder: str = ""
 ) -> tuple[str, Mapping[str, bytes]]:
     """Return the handler's name and the generated files: a Dockerfile, and Go's `func main`."""
-    entry, named, code = detected.entry, detected.named, monorepos.inside(whole, folder)
+    entry, code = detected.entry, monorepos.inside(whole, folder)
     if not HANDLER.fullmatch(entry):
         raise handler_files.InvalidManifest(
             f"{entry} holds the handler, and its name is not of letters, digits, '.', '-' and '_'; "
             f"name it {detected.language.entries[0]}"
         )
     monorepos.refuse(code, detected.language, whole, folder)
-    called = handler_files.called(code, entry, named) if named else ""
+    called = detected.called(code)
     if detected.language is GO:
         return go.files(whole, tools, posixpath.join(folder, entry), called, folder)
     if detected.language is NODEJS:

@@ -12,6 +12,7 @@ from automation.source import handler_files
 from automation.source.code import PIECE_BYTES, Code, refusal
 from automation.source.go import TEXT
 from automation.source.handler_files import code_of
+from components.manifests.function import WEB
 
 PYTHON: Final = ("handler", "main", "parse", "lambda_handler", "handle")
 NODEJS: Final = ("handler", "main", "parse", "default", "lambdaHandler")
@@ -35,7 +36,7 @@ _MARK: Final = re.compile(r"""[(){}\[\],'"`#<]|/[/*]""")
 
 def refuse_arguments(code: Code, entry: str, handler: str) -> None:
     """Raise InvalidEvent if the entry file certainly has no function that can be called as the handler."""
-    if entry not in code or code.members[entry].size > PIECE_BYTES:
+    if handler.startswith(WEB) or entry not in code or code.members[entry].size > PIECE_BYTES:
         return
     text, name = code.head(entry).decode("utf-8", "replace"), handler.rpartition(".")[2]
     check = {"py": _python, "go": _go}.get(entry.rpartition(".")[2], _nodejs)
@@ -87,8 +88,6 @@ def _go(text: str, name: str) -> str:
     names = found.names if found else ()
     if len(names) > 2:
         return f"has {name} with {len(names)} arguments; {_CALLED}: {_WITH_CONTEXT}"
-    if len(names) == 2 and names[0].endswith(" http.ResponseWriter") and '\t"net/http"' in text:
-        return f"has {name} for HTTP, which the platform serves itself; {_CALLED}: {_WITH_CONTEXT}"
     return ""
 
 
@@ -135,7 +134,7 @@ _COMMENT: Final = re.compile(r"/\*.*?\*/|(?<![:\\])//[^\n]*", re.DOTALL)
 
 def reads_envelope(code: Code, entry: str, handler: str) -> bool:
     """Return whether the handler's file clearly has it read the event's attributes from the event itself."""
-    if entry not in code or code.members[entry].size > PIECE_BYTES:
+    if handler.startswith(WEB) or entry not in code or code.members[entry].size > PIECE_BYTES:
         return False
     text, name = code.head(entry).decode("utf-8", "replace"), re.escape(handler.rpartition(".")[2])
     # Most have none of these words, and to look for them is quicker than to leave out comments.

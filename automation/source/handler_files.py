@@ -181,11 +181,11 @@ def defines(code: Code, path: str, name: str) -> bool:
     elif path.endswith(".go"):
         pattern = rf"^func[ \t]+(?:{'|'.join(GO_NAMES) if name == USUAL else word})[ \t]*[\[(]"
     else:
-        return _exports(text, word) or (name == USUAL and _DEFAULT.search(text) is not None)
+        return exports_name(text, word) or (name == USUAL and _DEFAULT.search(text) is not None)
     return re.search(pattern, text, re.MULTILINE) is not None
 
 
-def _exports(text: str, word: str) -> bool:
+def exports_name(text: str, word: str) -> bool:
     """Return whether a script exports a name, alone or in a list.
 
     The patterns match short ranges only, because minified files have very long lines.

@@ -6,13 +6,14 @@ one for other purposes. The build of each language is in the module of its name.
 """
 
 from collections.abc import Collection, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import PurePosixPath
 from types import MappingProxyType
 from typing import Final
 
-from automation.source import base_images, handler_files, nodejs_packages, typescript
+from automation.source import base_images, handler_files, nodejs_packages, typescript, web_applications
 from automation.source.code import Code, held
+from components.manifests.function import WEB
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -112,6 +113,17 @@ class Detected:
     """Its path; the project's own build may be yet to write it."""
     named: str = ""
     """Handler that the user has named; empty: it was detected."""
+    application: str = ""
+    """Name of the web application that is the handler; empty: that is a function."""
+
+    def called(self, paths: Collection[str]) -> str:
+        """Return the handler's name for the wrapper; empty: its language's build has one for it."""
+        name = self.named or ("" if self.language is GO else self.application)
+        return handler_files.called(paths, self.entry, name) if name else ""
+
+    def marked(self, handler: str) -> str:
+        """Return a handler as builds and revisions have it, which tells a web application."""
+        return f"{WEB}{handler}" if self.application else handler
 
 
 class UnknownLanguage(Exception):
@@ -124,7 +136,8 @@ def detect(paths: Collection[str], language: str | None = None, named: str = "")
     A named handler is in the file that its name gives. Otherwise it is in the entry file, in the project's
     main file, in the only source file, or in the only one with a function `handler`. If several languages
     match, the one whose entry file is named `parser` wins, then one with an entry file at the top. A
-    Dockerfile is used if no language is named and there is no handler. Raises UnknownLanguage.
+    Dockerfile is used if no language is named and there is no handler. Without both a web application is
+    looked for. Raises UnknownLanguage.
     """
     if language is not None and language not in LANGUAGES:
         raise UnknownLanguage(f"language {language!r} cannot be built; allowed: {', '.join(LANGUAGES)}")
@@ -134,16 +147,30 @@ def detect(paths: Collection[str], language: str | None = None, named: str = "")
     own = language is None and DOCKERFILE.manifest in code
     if own and not any(each.named or handler_files.is_there(code, each.entry) for each in found):
         return Detected(language=DOCKERFILE, entry=DOCKERFILE.manifest)
+    if not named and (web := _application(code, found, candidates)):
+        return web
     if len(found) == 1:
         (only,) = found
         if named and handler_files.lacks(code, only.entry, function := named.rpartition(".")[2]):
             raise UnknownLanguage(
                 f"{named} is named as the handler, and {only.entry} has no {function}; add it there"
             )
-        return only
+        name = named.rpartition(".")[2]
+        is_web = name and web_applications.is_named(code, only.entry, name)
+        return replace(only, application=name) if is_web else only
     if found:
         raise UnknownLanguage(_ambiguous(found))
     raise UnknownLanguage(_misnamed(code, candidates, named) if named else _nothing(code, candidates))
+
+
+def _application(code: Code, found: list[Detected], candidates: list[Language]) -> Detected | None:
+    """Return the project's web application, unless one of the files found may have a handler."""
+    web = web_applications.find(code, [each.entry for each in found], [each.name for each in candidates])
+    if web is None:
+        return None
+    language = LANGUAGES[web.language]
+    entry = _built(code, web.entry, "") if language is NODEJS else web.entry
+    return Detected(language=language, entry=entry, application=web.name)
 
 
 def is_part(code: Code, folder: str, named: str) -> bool:
@@ -167,6 +194,7 @@ def named_before(code: Code, language: str | None, running: str) -> str:
 
     A user has named it if it is in these files and detection would not find it. In Go a name had no effect.
     """
+    running = running.removeprefix(WEB)
     module, _, function = running.rpartition(".")
     if not module:
         return "" if running == DOCKERFILE.manifest else running

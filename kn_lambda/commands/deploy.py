@@ -11,7 +11,15 @@ from functools import partial
 from pathlib import Path
 from typing import Any, Final
 
-from kn_lambda import durable_functions, function_names, git, missing_files, rollout, running_code
+from kn_lambda import (
+    durable_functions,
+    function_names,
+    git,
+    missing_files,
+    platform_code,
+    rollout,
+    running_code,
+)
 from kn_lambda.client import Service, path_of, service_of
 from kn_lambda.commands.build import follow_build
 from kn_lambda.commands.runs_check import suggest_check, tell_waiting
@@ -214,6 +222,9 @@ def code_of(
         shown = {key: value for key, value in image.items() if value}
         yield {"source": {"type": "image", "image": shown}}, ()
         return
+    platform_code.use()
+    from components.manifests.function import WEB
+
     with tempfile.TemporaryDirectory() as folder:
         found = _function(service, name)
         now = {} if found.get("deleted_at") else found
@@ -221,7 +232,7 @@ def code_of(
         # A handler that was named counts until another is named.
         running = next((one["handler"] for one in now.get("revisions", ())), None)
         has = functools.cache(partial(running_code.files_of, service, name.split("/"), now))
-        handler = (spec.get("runtime") or {}).get("handler") or running or ""
+        handler = (spec.get("runtime") or {}).get("handler") or (running or "").removeprefix(WEB)
         contents = contents_of(Path(given.folder), handler, running=has)
         more, notice = durable_functions.change_of(spec, contents.durable, now.get("configuration", {}))
         for text in filter(None, (contents.told, notice)):

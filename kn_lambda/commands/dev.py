@@ -5,10 +5,11 @@ import socket
 import tempfile
 from argparse import Namespace
 from pathlib import Path
+from typing import Any
 
 from kn_lambda import child_processes
 from kn_lambda.dev.file_changes import Watched
-from kn_lambda.dev.process import LOCAL, call, handler_of, is_ready, serving, spec_of
+from kn_lambda.dev.process import LOCAL, Served, call, handler_of, is_ready, serving, spec_of
 from kn_lambda.durable_functions import is_durable
 from kn_lambda.errors import CommandError, Exit
 from kn_lambda.event_data import data_of
@@ -29,19 +30,28 @@ def dev(given: Namespace, output: Output) -> int:
     with tempfile.TemporaryDirectory(prefix="kn-lambda-") as place:
         while True:
             try:
-                with serving(folder, Path(place).resolve(), given.port, given.handler, output, {}) as process:
-                    if is_ready(process, given.port):
-                        url = f"http://{LOCAL}:{given.port}"
-                        output.say(f"{folder.name} is available at {url}; Ctrl-C ends it")
-                        if given.event:
-                            answer = call(given.port, event)
-                            told = answer.get("error") or answer["result"]["body"]
-                            output.line(answer, json.dumps(told, ensure_ascii=False))
+                with serving(folder, Path(place).resolve(), given.port, given.handler, output, {}) as served:
+                    if is_ready(served, given.port):
+                        _greet(folder.name, served, given, event, output)
                     watched.wait()
             except CommandError as error:
                 output.say(f"{output.paint('red', 'error')}: {shown_lines(error.message)}")
                 watched.wait()
             output.say("a file has changed: restarting")
+
+
+def _greet(name: str, served: Served, given: Namespace, event: Any, output: Output) -> None:
+    """Say where the function answers, and call it if an event is given."""
+    from components.manifests.function import WEB
+
+    url, is_web = f"http://{LOCAL}:{given.port}", served.handler.startswith(WEB)
+    output.say(f"{name} is available at {url}; Ctrl-C ends it")
+    if is_web:
+        output.say(f"  it answers requests of the web; in another terminal: curl -i {url}/")
+    if given.event:
+        answer = call(given.port, event, as_event=is_web)
+        told = answer.get("error") or answer["result"].get("body")
+        output.line(answer, json.dumps(told, ensure_ascii=False))
 
 
 def _refuse_durable(folder: Path, given: Namespace) -> None:

@@ -48,7 +48,7 @@ def _summary(name: str, found: Mapping[str, Any], status: Mapping[str, Any], out
     platform_code.use()
     from automation.events.configuration import taken
     from automation.functions import texts
-    from automation.functions.settings_texts import settings_of
+    from automation.functions.settings_texts import kind_of, settings_of
 
     newest, ended = next(iter(found["revisions"]), None), found.get("ended")
     made = newest and " ".join(filter(None, texts.deed(found["revisions"], 0)))
@@ -58,6 +58,7 @@ def _summary(name: str, found: Mapping[str, Any], status: Mapping[str, Any], out
             "phase": found["phase"] + (", but failing" if status["state"] != found["phase"] else ""),
             "why": "\n".join(_told(one, output) for one in status["conditions"]),
             "ended": ended and f"{when(ended['at'], output)}: {ended['why']}",
+            "kind": newest and kind_of(newest),
             "url": found.get("url"),
             "revision": newest and f"{found['revision']}, which {texts.share(found['rollout'])}",
             "deployed": newest and f"{made}, {when(newest['deployed_at'], output)}",

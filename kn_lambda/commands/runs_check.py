@@ -76,9 +76,9 @@ def _replays(folder: Path, calls: Sequence[Any], output: Output) -> list[Any]:
         port = free.getsockname()[1]
     with (
         tempfile.TemporaryDirectory(prefix="kn-lambda-") as place,
-        serving(folder, Path(place).resolve(), port, "", output, _VARIABLES) as process,
+        serving(folder, Path(place).resolve(), port, "", output, _VARIABLES) as served,
     ):
-        if not is_ready(process, port):
+        if not is_ready(served, port):
             raise CommandError(f"the function in {folder.name} does not start")
         answer = call(port, {_CHECKS: calls})
     found = answer["result"]["body"] if "result" in answer else {"unfit": answer["error"]["message"]}

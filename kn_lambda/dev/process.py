@@ -10,9 +10,10 @@ import threading
 import time
 import urllib.error
 import urllib.request
+import uuid
 from collections.abc import Callable, Iterator, Mapping
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Final
+from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from kn_lambda import child_processes, platform_code
 from kn_lambda.dev.nodejs import command as nodejs_command
@@ -33,10 +34,18 @@ LOCAL: Final = "127.0.0.1"
 _START_SECONDS: Final = 20
 
 
+class Served(NamedTuple):
+    """A function that was started."""
+
+    process: "subprocess.Popen[bytes]"
+    handler: str
+    """As its wrapper is told."""
+
+
 @contextlib.contextmanager
 def serving(
     folder: Path, place: Path, port: int, named: str, output: Output, variables: Mapping[str, str]
-) -> "Iterator[subprocess.Popen[bytes]]":
+) -> Iterator[Served]:
     """Run the function, and print what it says. Raises CommandError if its code is invalid.
 
     `place` is a folder for what is made; `named` is the handler if it is known. `variables` are added to
@@ -44,6 +53,10 @@ def serving(
     """
     spec = spec_of(folder)
     command, handler, new = _program(folder, place, handler_of(spec, named), output.say)
+    from components.manifests.function import WEB
+
+    if _says_http(spec):
+        handler = WEB + handler.removeprefix(WEB)
     told = {
         **_variables(spec, new),
         "TIMEOUT_SECONDS": str(spec.get("timeoutSeconds") or ""),
@@ -60,8 +73,20 @@ def serving(
         telling = (process, output, str(place / "code"), str(folder))
         thread = threading.Thread(target=_tell, args=telling, daemon=True)
         thread.start()
-        yield process
+        yield Served(process, handler)
     thread.join()
+
+
+def _says_http(spec: Mapping[str, Any]) -> bool:
+    """Return whether a specification has its handler answer requests. Raises CommandError."""
+    from automation.events.field_readers import Fields
+    from automation.events.function_spec import answers_requests
+
+    fields = Fields(spec, [], "spec")
+    said = answers_requests(fields)
+    if fields.problems:
+        raise CommandError("\n".join(map(str, fields.problems)), Exit.MISUSED)
+    return bool(said)
 
 
 def _start(folder: Path, place: Path) -> Path:
@@ -84,25 +109,34 @@ def handler_of(spec: Mapping[str, Any], named: str) -> str:
     return named or (spec.get("runtime") or {}).get("handler") or ""
 
 
-def is_ready(process: "subprocess.Popen[bytes]", port: int) -> bool:
+def is_ready(served: Served, port: int) -> bool:
     """Wait until the function listens. Return False if it ended before."""
+    from components.manifests.function import health_path
+
     deadline = time.monotonic() + _START_SECONDS
-    while process.poll() is None and time.monotonic() < deadline:
+    while served.process.poll() is None and time.monotonic() < deadline:
         try:
-            with urllib.request.urlopen(f"http://{LOCAL}:{port}/health", timeout=1):
+            with urllib.request.urlopen(f"http://{LOCAL}:{port}{health_path(served.handler)}", timeout=1):
                 return True
         except OSError:
             time.sleep(0.05)
     return False
 
 
-def call(port: int, data: Any) -> dict[str, Any]:
-    """Call the function, and return its response, with a `result` or an `error`."""
+def call(port: int, data: Any, *, as_event: bool = False) -> dict[str, Any]:
+    """Call the function, and return its response, with a `result` or an `error`.
+
+    A web function needs the call `as_event`: it would take any other for a request.
+    """
     is_json = not isinstance(data, bytes)
+    event = {"ce-specversion": "1.0", "ce-id": str(uuid.uuid4()), "ce-source": "kn-lambda", "ce-type": "call"}
     request = urllib.request.Request(
         f"http://{LOCAL}:{port}/",
         json.dumps(data).encode() if is_json else data,
-        {"Content-Type": "application/json" if is_json else "application/octet-stream"},
+        {
+            "Content-Type": "application/json" if is_json else "application/octet-stream",
+            **(event if as_event else {}),
+        },
     )
     try:
         with urllib.request.urlopen(request) as response:  # noqa: S310
@@ -125,7 +159,7 @@ def _program(
     files = files_of(folder, named)
     platform_code.use()
     from automation.events.configuration import MIXED, NEW
-    from automation.source import base_images, go, handler_files, languages, monorepos, nodejs, python
+    from automation.source import base_images, go, languages, monorepos, nodejs, python
     from automation.source.base_images import Toolchain
     from automation.source.code import held
     from automation.source.handler_arguments import reads_envelope
@@ -135,7 +169,7 @@ def _program(
     around = beside(folder, files.values())
     try:
         detected = languages.detect(code, None, named)
-        called = handler_files.called(code, detected.entry, detected.named) if detected.named else ""
+        called = detected.called(code)
         language = detected.language.name
         if detected.language is languages.DOCKERFILE:
             raise CommandError(
@@ -155,9 +189,13 @@ def _program(
             files = joined(folder, contents_of(folder, named), around, place).files
             code = held({name: path.read_bytes() for name, path in files.items()})
             entry = f"{monorepos.folder_of(code)}/{entry}"
+        elif detected.language is languages.GO and languages.GO.manifest not in code:  # as builds do
+            (place / "go.mod").write_bytes(go.GO_MOD)
+            files, code = {**files, "go.mod": place / "go.mod"}, code.with_file("go.mod", go.GO_MOD)
         handler, build = makers.get(language, python.files)(code, tools, entry, called)
     except (languages.UnknownLanguage, InvalidManifest) as error:
         raise CommandError(str(error), Exit.MISUSED) from error
+    handler = detected.marked(handler)
     new = MIXED if reads_envelope(own, detected.entry, handler) else NEW
     wrapper = platform_code.ROOT / "runtimes" / language / "wrapper"
     if language == languages.GO.name:
@@ -204,7 +242,9 @@ def _compiled(
     main = generated[f"generated/{GO_MAIN}"]
     package = at.package if b"\tparser " not in main else f"{GO_FOLDER}/function"
     (module / package).mkdir(exist_ok=True)
-    (module / package / GO_MAIN).write_bytes(main)
+    for name, data in generated.items():
+        if name.startswith("generated/"):
+            (module / package / name.removeprefix("generated/")).write_bytes(data)
     target = place / "program"
     child_processes.run(["go", "build", "-o", str(target), f"./{package}"], module)
     return str(target)

@@ -119,7 +119,8 @@ class Compiled:
             name = "function" if package == folder / "code" else package.name
             target = package if program.in_code else wrapper / name
             target.mkdir(exist_ok=True)
-            (target / go.GO_MAIN).write_text(program.main)
+            for file, data in program.generated.items():
+                (target / file).write_bytes(data)
             packages.append(f"./{target.relative_to(folder / 'code')}")
         self._go(folder / "code", "build", "-o", f"{folder}/bin/", *packages)
 

@@ -11,8 +11,6 @@ from runtimes.python.wrapper.handlers import FALLBACK_FUNCTIONS
 
 ROOT = Path(__file__).resolve().parents[3]
 
-HTTP = 'package parser\n\nimport (\n\t"net/http"\n)\n\n'
-
 
 def refuse(entry, text, name):
     handler_arguments.refuse_arguments(held({entry: text.encode()}), entry, f"module.{name}")
@@ -31,7 +29,6 @@ def refuse(entry, text, name):
         ("index.ts", "export const handler = (a: A, b: B, c?: C) => 1", "with 3 arguments"),
         ("index.js", "exports.hello = (req, res) => res.send('x')", "exports only hello"),
         ("index.js", "require('express')().listen(80)", "exports nothing"),
-        ("a.go", f"{HTTP}func handler(w http.ResponseWriter, r *http.Request) {{}}", "handler for HTTP"),
         ("a.go", "package a\nfunc handler(a, b string, c []int) error {}", "with 3 arguments"),
     ],
 )

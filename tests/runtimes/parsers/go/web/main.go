@@ -1,0 +1,49 @@
+package main
+
+import (
+	"encoding/json"
+	"io"
+	"log"
+	"net/http"
+	"strconv"
+	"time"
+)
+
+func answer(w http.ResponseWriter, r *http.Request) {
+	body, _ := io.ReadAll(r.Body)
+	w.Header().Set("Content-Type", "text/plain")
+	send := func(piece string) {
+		io.WriteString(w, piece)
+		w.(http.Flusher).Flush()
+		time.Sleep(20 * time.Millisecond)
+	}
+	status, noStatus := strconv.Atoi(string(body) + r.URL.RawQuery)
+	switch path := r.URL.Path; {
+	case noStatus == nil:
+		w.WriteHeader(status)
+		io.WriteString(w, "so")
+	case path == "/cookies":
+		w.Header()["Set-Cookie"] = []string{"a=1", "b=2"}
+		http.Redirect(w, r, "/there", http.StatusFound)
+	case path == "/raise":
+		panic("a secret")
+	case path == "/endless":
+		for r.Context().Err() == nil {
+			send("tick\n")
+		}
+	case path == "/stream":
+		send("one")
+		send("two")
+	case path == "/broken":
+		send("one")
+		panic("a secret")
+	default:
+		w.Header().Set("Content-Type", "application/json")
+		json.NewEncoder(w).Encode([]string{r.Method, path, r.URL.RawQuery, string(body), r.Header.Get("Ce-Type")})
+	}
+}
+
+func main() {
+	http.HandleFunc("/", answer)
+	log.Fatal(http.ListenAndServe(":1", nil))
+}

@@ -1,0 +1,1 @@
+exports.handler = async (event) => (event.rawPath === '/return' ? JSON.parse(event.body) : event);
