@@ -48,6 +48,7 @@ from automation.functions.state_machine import ended
 from automation.parts import Parts
 from automation.source.image_layers import NotReplaceable, Pushed
 from components import naming
+from components.manifests.function import WEB
 
 _SPANS: Final[Mapping[type[Command], str]] = {
     StoreContext: "store context",
@@ -55,7 +56,7 @@ _SPANS: Final[Mapping[type[Command], str]] = {
     RemoveContexts: "remove contexts",
     RemoveStack: "remove stack",
 }
-_NEWER: Final = ("on", "answers", "durable", "connections")
+_NEWER: Final = ("on", "answers", "durable", "connections", "http")
 """Fields of a specification that replicas of earlier releases lose."""
 _LOG: Final = logging.getLogger(__name__)
 
@@ -83,6 +84,10 @@ def carry_out(event: FunctionEvent, superseded: tuple[EventMeta, ...], parts: Pa
         if code := state_machine.code_request(before, request, now):
             context = _prepared(code, before, parts, now)
             held.callback(context.close)
+            if context.build.handler.startswith(
+                WEB
+            ):  # an earlier replica would probe the application's /health
+                _refuse_beside_earlier("a web application", meta, parts)
             request = replace(request, build=context.build)
 
         # Decide what the function becomes.
@@ -212,9 +217,14 @@ def _require_readers(event: FunctionDeploy, parts: Parts) -> None:
     """Raise ReplicaOutdated if a replica runs, as in an upgrade, that cannot read the record."""
     said = {name: getattr(event.configuration, name) for name in _NEWER}
     named = [name for name, value in {**said, "jobs": event.jobs}.items() if value]
-    if named and not event.meta.dry_run and (pod := parts.services.earlier_replica()):
+    if named:
+        _refuse_beside_earlier(f"spec.{named[0]}", event.meta, parts)
+
+
+def _refuse_beside_earlier(what: str, meta: EventMeta, parts: Parts) -> None:
+    if not meta.dry_run and (pod := parts.services.earlier_replica()):
         raise ReplicaOutdated(
-            f"spec.{named[0]}: the service's pod {pod} is of an earlier release, which cannot read it; "
+            f"{what}: the service's pod {pod} is of an earlier release, which cannot read it; "
             "send this again when the upgrade has ended"
         )
 

@@ -14,6 +14,7 @@ from automation.functions.builds import given_up, start
 from automation.functions.replies import Decision
 from automation.functions.rollouts import DEFAULT_HANDLER, NO_LIMIT, configured, reconfigured
 from automation.functions.state import (
+    Build,
     Deployment,
     FunctionState,
     Origin,
@@ -25,6 +26,7 @@ from automation.functions.state import (
 from automation.functions.transition import InvalidTransition, Transition
 from automation.settings import AutomationSettings
 from components import naming
+from components.manifests.function import WEB
 from components.manifests.function_connections import FUNCTIONS
 
 # Transitions of function.deploy: an image, code or a configuration.
@@ -40,12 +42,17 @@ def deploy(transition: Transition) -> Decision:
     return start(transition) if event.has_source else _configuration(transition, event)
 
 
+def _named(event: FunctionDeploy, known: Deployment | Build | None) -> str:
+    """Return the handler that an event without code names; a web application named again stays one."""
+    return known.handler if known and known.handler == f"{WEB}{event.handler}" else event.handler or ""
+
+
 def _image(transition: Transition, event: FunctionDeploy) -> Decision:
     """Roll out an image from outside; a build in progress is superseded."""
     refuse_unscanned(transition.scan_policy, None, event.image)
     state, running = configured(transition, event), transition.state.deployment
     state = replace(state, build=given_up(state.build, transition.now), deleted_at=None)
-    handler = event.handler or (running.handler if running else DEFAULT_HANDLER)
+    handler = _named(event, running) or (running.handler if running else DEFAULT_HANDLER)
     deployment = Deployment(
         image=event.image,
         handler=handler,
@@ -67,10 +74,10 @@ def _configuration(transition: Transition, event: FunctionDeploy) -> Decision:
     state, running = configured(transition, event), transition.state.deployment
     build = state.build
     if build and build.is_live and event.handler:
-        build = replace(build, handler=event.handler)
+        build = replace(build, handler=_named(event, build))
         state = replace(state, build=build)
     if running:
-        return reconfigured(transition, state, running, event.handler or "")
+        return reconfigured(transition, state, running, _named(event, running))
     if build and build.is_live:
         return transition.commit(state, replies.configured(state.function, build))
     raise InvalidEvent(

@@ -32,6 +32,7 @@ async def test_a_stimulus_for_another_version_of_the_stack_changes_nothing(world
         ({"configuration": Configuration(answers='{"types": ["order.paid"]}')}, "spec.answers"),
         ({"configuration": Configuration(durable=Durable())}, "spec.durable"),
         ({"configuration": Configuration(connections=("orders-db",))}, "spec.connections"),
+        ({"configuration": Configuration(http=True)}, "spec.http"),
         ({"jobs": JobLimits()}, "spec.jobs"),
         ({"configuration": Configuration(max_scale=3)}, ""),
     ],
