@@ -73,8 +73,6 @@ def answers_requests(spec: Fields) -> bool | None:
             "true is not allowed; allowed: false, as functions are reached inside of the cluster only; write "
             "`http: {}`, and put a proxy of your own before the function",
         )
-    if spec.value("durable") not in (None, False):
-        spec.note("spec.http", "a durable function answers no requests; take spec.durable or spec.http away")
     return True
 
 

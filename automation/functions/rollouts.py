@@ -418,8 +418,8 @@ def present(state: FunctionState) -> Configuration:
 def configured(transition: Transition, event: BuildRequest) -> FunctionState:
     """Return the state with the configuration and the handler of the event; a build.start changes neither.
 
-    Raises InvalidEvent for a variable that is the platform's own in a durable function, and if the storage
-    can hold no runs of a function that becomes durable.
+    Raises InvalidEvent for a variable that is the platform's own in a durable function, for `http` in one,
+    and if the storage can hold no runs of a function that becomes durable.
     """
     state = transition.state
     configuration, build = present(state), transition.request.build
@@ -433,6 +433,10 @@ def configured(transition: Transition, event: BuildRequest) -> FunctionState:
     if isinstance(event, FunctionDeploy):
         if configuration.durable and (taken := event.configuration.variables & RESERVED_IF_DURABLE):
             raise InvalidEvent(f"spec.env: {refusal(min(taken))}")
+        if configuration.durable and configuration.http:
+            raise InvalidEvent(
+                "spec.http: a durable function answers no requests; take `durable` or `http` away"
+            )
         if configuration.durable and not present(state).durable and transition.request.not_durable:
             raise InvalidEvent(f"spec.durable: {transition.request.not_durable}")
     return replace(

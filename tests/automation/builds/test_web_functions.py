@@ -2,8 +2,8 @@
 
 import pytest
 
-from automation.errors import ReplicaOutdated
-from automation.events.configuration import Configuration
+from automation.errors import InvalidEvent, ReplicaOutdated
+from automation.events.configuration import Configuration, Durable
 from components.manifests.function import METRICS_PATH
 from tests.automation.builds.test_named_handlers import built, called
 
@@ -36,6 +36,13 @@ async def test_a_handler_answers_requests_by_a_word_without_a_build(world):
     await world.send(world.function_deploy(has_source=False, configuration=Configuration(http=True)))
 
     assert (called(world), paths(world)) == ("web:parser.handler", OF_WEB)
+
+
+async def test_a_durable_function_answers_no_requests(world):
+    both = Configuration(http=True, durable=Durable())
+
+    with pytest.raises(InvalidEvent, match="a durable function answers no requests"):
+        await world.send(world.function_deploy(configuration=both))
 
 
 async def test_a_web_application_waits_for_the_end_of_an_upgrade(world):

@@ -20,7 +20,6 @@ def test_a_handler_answers_requests_or_not_by_its_specification(said, http):
         ({"http": {"public": True}}, "spec.http.public: true is not allowed; allowed: false"),
         ({"http": {"token": "a"}}, "spec.http.token: is not known; write `http: {}`"),
         ({"http": "on"}, 'spec.http: "on" is not allowed; allowed: an object'),
-        ({"http": {}, "durable": {}}, "spec.http: a durable function answers no requests"),
     ],
 )
 def test_mistakes_in_http_are_reported_with_the_remedy(sections, problem):
