@@ -84,9 +84,7 @@ def carry_out(event: FunctionEvent, superseded: tuple[EventMeta, ...], parts: Pa
         if code := state_machine.code_request(before, request, now):
             context = _prepared(code, before, parts, now)
             held.callback(context.close)
-            if context.build.handler.startswith(
-                WEB
-            ):  # an earlier replica would probe the application's /health
+            if context.build.handler.startswith(WEB):  # an earlier replica would probe its /health
                 _refuse_beside_earlier("a web application", meta, parts)
             request = replace(request, build=context.build)
 
