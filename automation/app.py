@@ -4,7 +4,7 @@ import asyncio
 import contextlib
 import datetime
 import time
-from collections.abc import Callable, Coroutine, Mapping
+from collections.abc import Coroutine, Mapping
 from dataclasses import replace
 from functools import partial
 from itertools import islice
@@ -12,6 +12,7 @@ from typing import Any, Final, cast
 
 from automation import carry_out, pending_plans, planning
 from automation.adapters.kubernetes import DRIFT
+from automation.background.checks import Dependencies
 from automation.background.drift import DriftChecker, Restorer
 from automation.background.log_collector import FunctionLogCollector
 from automation.builds.kept_code import CodeArchive
@@ -136,6 +137,7 @@ class Automation:
             self.carry_out, threads=settings.workers, limit=settings.queue_limit, tracer=parts.tracer
         )
         self._readers = BoundedExecutor()
+        self._dependencies = Dependencies({"storage": parts.store.check, "state": parts.stacks.check})
         self._unfinished: set[asyncio.Task[None]] = set()
         """What follows from calls that are answered."""
 
@@ -478,9 +480,7 @@ class Automation:
     async def ready(self) -> Mapping[str, str]:
         """Return `ok` or the problem for each dependency."""
         self.periodic_tasks.begin()
-        checks = {"storage": self.parts.store.check, "state": self.parts.stacks.check}
-        found = await asyncio.gather(*(asyncio.to_thread(_checked, check) for check in checks.values()))
-        return dict(zip(checks, found, strict=True))
+        return await self._dependencies.states()
 
     async def close(self, grace_seconds: float) -> None:
         """Finish accepted events within the grace period, and release all resources."""
@@ -499,6 +499,7 @@ class Automation:
             await asyncio.to_thread(self.parts.outbox.close, left)
         await asyncio.to_thread(self.collector.close)
         self._readers.close()
+        self._dependencies.close()
         self.parts.close()
 
     def _settle(self, stack: str) -> None:
@@ -532,11 +533,3 @@ class Automation:
         ):
             raise InvalidEvent(f"image_uri: {found[0]}")
         return replace(event, image_uri=tag, image_digest=None)
-
-
-def _checked(check: Callable[[], object]) -> str:
-    try:
-        check()
-    except PlatformError as error:
-        return error.message
-    return "ok"

@@ -14,9 +14,6 @@ from service import VERSION
 from service.liveness import Lifecycle
 from service.metrics import Metrics
 
-READY_TIMEOUT_SECONDS: Final = 2.5
-"""Below the readiness probe's timeout of 3 seconds, so that the response still names the reason."""
-
 REUSE_SECONDS: Final = 10.0
 """How long the console reuses a check: the kubelet triggers a new one every 5 seconds anyway."""
 
@@ -53,14 +50,7 @@ class Health(Lifecycle):
             return await self._check()
 
     async def _check(self) -> Mapping[str, str]:
-        found = await self._dependencies()
+        found = await self._automation.ready()
         self._metrics.show_dependencies(found)
         self._latest = time.monotonic(), found
         return found
-
-    async def _dependencies(self) -> dict[str, str]:
-        try:
-            async with asyncio.timeout(READY_TIMEOUT_SECONDS):
-                return dict(await self._automation.ready())
-        except TimeoutError:
-            return {"automation": f"no answer within {READY_TIMEOUT_SECONDS:g} seconds"}

@@ -1,15 +1,53 @@
-"""Looks after what the environment stands on: network policies that hold, and RabbitMQ's objects."""
+"""Looks after what the environment stands on: storage, network policies that hold, and RabbitMQ's objects."""
 
+import asyncio
 import datetime
 import logging
 import socket
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
+from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 from typing import Final, Protocol
 from urllib.parse import urlsplit
 
+from automation.errors import PlatformError
 from automation.periodic_tasks import ScanCursor
+
+# Tells of each dependency whether it answers.
+
+READY_SECONDS: Final = 2.5
+"""Below the readiness probe's timeout of 3 seconds, so that the response still names the reason."""
+_HANGING: Final = 3
+"""Checks of one dependency at a time: a single connection that hangs makes no replica unready."""
+
+
+class Dependencies:
+    """Each check has threads and a time limit of its own: one that hangs is not blamed on the others."""
+
+    def __init__(self, checks: Mapping[str, Callable[[], object]]) -> None:
+        self._checks = checks
+        self._threads = {name: ThreadPoolExecutor(_HANGING, thread_name_prefix=name) for name in checks}
+
+    async def states(self) -> dict[str, str]:
+        """Return `ok` or the problem for each dependency, in time."""
+        return dict(zip(self._checks, await asyncio.gather(*map(self._state, self._checks)), strict=True))
+
+    def close(self) -> None:
+        """Release the threads."""
+        for threads in self._threads.values():
+            threads.shutdown(wait=False, cancel_futures=True)
+
+    async def _state(self, name: str) -> str:
+        try:
+            async with asyncio.timeout(READY_SECONDS):
+                await asyncio.wrap_future(self._threads[name].submit(self._checks[name]))
+        except TimeoutError:
+            return f"no answer within {READY_SECONDS:g} seconds"
+        except PlatformError as error:
+            return error.message
+        return "ok"
+
 
 # Sees whether the cluster enforces NetworkPolicies, by a connection that they close to the service.
 #

@@ -64,7 +64,6 @@ class Recorder:
         return found and {**found, "drift": self.drift}
 
     async def ready(self):
-        await self.gate.wait()
         return self.dependencies
 
     async def close(self, grace_seconds):

@@ -2,8 +2,6 @@
 
 import pytest
 
-from service import readiness
-
 
 @pytest.mark.parametrize("path", ["/ready", "/readyz"])
 async def test_readiness_names_every_dependency(client, path):
@@ -22,15 +20,6 @@ async def test_readiness_fails_with_one_failing_dependency(client, automation):
     assert response.status_code == 503
     assert response.json()["status"] == "not_ready"
     assert response.json()["dependencies"]["cluster"] == "connection refused"
-
-
-async def test_readiness_fails_when_the_check_of_dependencies_does_not_end(client, automation, monkeypatch):
-    monkeypatch.setattr(readiness, "READY_TIMEOUT_SECONDS", 0.05)
-    automation.gate.clear()
-    response = await client.get("/ready")
-
-    assert response.status_code == 503
-    assert "no answer within" in response.json()["dependencies"]["automation"]
 
 
 async def test_a_draining_service_is_alive_but_unready_and_still_takes_events(
