@@ -86,6 +86,9 @@ class ServiceObserver(Protocol):
     def pending(self) -> Sequence[Json]:
         """Return the Services with a pending rollout."""
 
+    def functions(self) -> Sequence[FunctionId]:
+        """Return the functions whose Services the platform has made."""
+
     def service(self, function: FunctionId) -> Json | None:
         """Return a function's Service; None if there is none."""
 

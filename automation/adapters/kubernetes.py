@@ -22,7 +22,7 @@ from automation.ports import Admissions, BuildObjects, ByteStream, LiveLog, Rese
 from automation.settings import AutomationSettings
 from components import naming
 from components.manifests import job_run, kaniko, scan
-from components.manifests.function import ANSWERS, CONTAINER, MIN_SCALE, ON, PENDING, ROLLOUT
+from components.manifests.function import ANSWERS, CONTAINER, MIN_SCALE, NUMBER, ON, PENDING, ROLLOUT
 from components.manifests.metadata import platform_labels
 from components.manifests.rabbitmq_topology import KINDS
 from components.manifests.service import DURABLE_PORT_NAME
@@ -63,6 +63,15 @@ class KubernetesRollouts(InCluster):
     def pending(self) -> list[dict[str, Any]]:
         """See ServiceObserver."""
         return self._all(self._path, f"{ROLLOUT}={PENDING},{IDENTIFIED}")
+
+    def functions(self) -> list[FunctionId]:
+        """See ServiceObserver. Services of people's own programs have no number of a deployment."""
+        with translated(_UNSEEN):
+            return [
+                FunctionId.labelled(one)
+                for one in self._client.pages(self._path, labels=IDENTIFIED, limit=_PAGE)
+                if NUMBER in (one["metadata"].get("annotations") or {})
+            ]
 
     def service(self, function: FunctionId) -> dict[str, Any] | None:
         """See ServiceObserver."""

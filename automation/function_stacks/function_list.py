@@ -109,10 +109,14 @@ class FunctionList:
 
     def ids(self) -> Iterator[FunctionId]:
         """Yield all functions. Raises DependencyUnavailable."""
+        return (FunctionId(one["third_party_id"], one["parser_id"]) for one in self.summaries())
+
+    def summaries(self) -> Iterator[dict[str, Any]]:
+        """Yield the `summary` of each function. Raises DependencyUnavailable."""
         query = Query(limit=MAX_LISTED)
         while True:
             page = self.page(query)
-            yield from (FunctionId(one["third_party_id"], one["parser_id"]) for one in page.functions)
+            yield from page.functions
             if not page.after:
                 return
             query = replace(query, after=page.after)

@@ -231,9 +231,9 @@ class RunStore:
         more = next(listed, None) is not None
         return Page(runs=runs, after=chosen[-1].key.removeprefix(_folder(query)) if more else "")
 
-    def failures(self) -> Mapping[FunctionId, Failures]:
-        """Return the failed calls of all functions in the last day."""
-        since = milliseconds(self._clock() - RECENT)
+    def failures(self, within: datetime.timedelta = RECENT) -> Mapping[FunctionId, Failures]:
+        """Return the failed calls of all functions in the last day, or in a shorter time."""
+        since = milliseconds(self._clock() - within)
         keys = self._listed(record.LATEST)
         calls = defaultdict[FunctionId, dict[str, int]](dict)
         last: dict[FunctionId, Listed] = {}

@@ -171,6 +171,9 @@ class Services:
     def pending(self):
         return []
 
+    def functions(self):
+        return []
+
     def service(self, function):
         return None
 
