@@ -15,6 +15,7 @@ from automation.adapters.kubernetes import DRIFT
 from automation.background.checks import Dependencies
 from automation.background.drift import DriftChecker, Restorer
 from automation.background.log_collector import FunctionLogCollector
+from automation.background.troubles import Troubles
 from automation.builds.kept_code import CodeArchive
 from automation.builds.queries import Builds
 from automation.calls.calls import Caller, ProcessEnds, SignedCalls
@@ -150,6 +151,7 @@ class Automation:
         self.evidence = ProvenanceQueries(parts.ledger, self.provenance)
         self.function_logs = FunctionLogs(parts.pod_logs, self.state, lines)
         self.runs = Runs(parts.runs)
+        self.troubles = Troubles(parts.runs, parts.directory, parts.services.functions)
         self._calls = CallStatistics(parts.calls) if parts.calls else None
 
         self.subscribers = Subscribers(settings.functions.shared_sources)

@@ -12,6 +12,7 @@ from automation.background.checks import (
 from automation.background.drift import DRIFT_SECONDS
 from automation.background.image_scanner import SCAN_SECONDS, ImageScanner
 from automation.background.log_collector import LOCAL_LOG_SECONDS, LOG_SECONDS
+from automation.background.troubles import SURVEY_SECONDS, TROUBLE_SECONDS
 from automation.builds.queue import BuildStarter
 from automation.builds.unreported import RECONCILE_SECONDS, UnreportedBuilds
 from automation.calls.calls import ENDS_SECONDS
@@ -131,6 +132,8 @@ def _periodic_tasks(automation: Automation, parts: Parts) -> list[PeriodicTask]:
         PeriodicTask(RUNS, jobs.round, RUN_SECONDS),
         PeriodicTask("durable runs", automation.durable_runs.round, DURABLE_SECONDS),
         PeriodicTask("drift", automation.drift.round, DRIFT_SECONDS),
+        PeriodicTask("failed calls", automation.troubles.count_calls, TROUBLE_SECONDS),
+        PeriodicTask("survey", automation.troubles.survey, SURVEY_SECONDS, automation.troubles.pace),
     ]
     if settings.scans.image:
         turns = parts.turn(SCANS), parts.turn(f"new-{SCANS}")

@@ -24,6 +24,7 @@ from service.http_settings import SettingsError
 from service.outbox_metrics import OutboxMetrics
 from service.server import Server, run
 from service.settings import Settings, TracingSettings, read
+from service.trouble_metrics import TroubleMetrics
 
 gc.enable()
 
@@ -46,6 +47,7 @@ def server(settings: Settings) -> Server:
         raise SettingsError((str(error),)) from error
     app = create_app(automation, app_settings(settings), tracer)
     app.state.metrics.watch_state(automation.parts.stacks.is_unsafe)
+    app.state.metrics.named.register(TroubleMetrics(automation.troubles))
     if automation.outbox:
         app.state.metrics.registry.register(OutboxMetrics(automation.outbox.numbers, utc_now))
     app.state.metrics.registry.register(DurableMetrics(automation.durable_runs.numbers))

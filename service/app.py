@@ -23,7 +23,7 @@ from components.event_paths import EVENT_PATHS, FOREIGN_EVENTS_PATH, START_EVENT
 from service import durable_sdk_api, event_schemas, function_calls, openapi, rest, routing
 from service.broker_receiver import MAX_BYTES as FOREIGN_BYTES
 from service.broker_receiver import BrokerReceiver, PassingEvents
-from service.doors import SERVICE
+from service.doors import SERVICE, Port
 from service.errors import refuse_routing
 from service.event_authorization import Gate
 from service.event_handler import CloudEventHandler
@@ -53,6 +53,8 @@ MIN_CLOSE_SECONDS: Final = 1.0
 
 MAX_FLUSH_SECONDS: Final = 5.0
 """Timeout for sending the last spans."""
+
+_FORWARDED: Final = frozenset({"forwarded", "x-forwarded-for"})
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -171,7 +173,10 @@ def create_app(automation: Automation, settings: AppSettings, tracer: Tracer = O
     )
 
     async def scrape(request: Request) -> Response:
-        body, content_type = metrics.render(request.headers.get("accept", ""))
+        # Metrics need no token, so whoever comes by a gateway is told no names.
+        is_inside = Port.HTTP in ports.of(request.scope) and not _FORWARDED.intersection(request.headers)
+        accept = request.headers.get("accept", "")
+        body, content_type = metrics.render(accept, metrics.everything if is_inside else None)
         return Response(body, headers={"content-type": content_type})
 
     handshake = Handshake(settings.webhook_origins, settings.source_rate)

@@ -144,8 +144,8 @@ class BrokerReceiver:
 
     def _withhold(self, letter: Letter, others: Sequence[FunctionId]) -> None:
         """Tell the operator of an event whose sender may have forgotten the third party."""
-        self._metrics.withheld.inc()
         said = letter.attributes
+        self._metrics.count_withheld(said["type"], has_third_party=bool(third_party_of(said)))
         kind = said["source"], said["type"]
         if kind in self._withheld or len(self._withheld) >= _LOGGED:
             return

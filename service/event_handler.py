@@ -127,7 +127,9 @@ class CloudEventHandler:
             serves=True,
             minor=minor,
         )
-        with serving as span, self._metrics.answering(event_type):
+        ids = incoming.attributes["source"], incoming.attributes["id"]
+        function = None if isinstance(incoming.event, InvalidEvent) else incoming.event.function
+        with serving as span, self._metrics.answering(event_type, ids, function):
             if span.traceparent:
                 # Later steps, the build's Job included, are children of this span.
                 context.traceparent = span.traceparent

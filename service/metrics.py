@@ -2,7 +2,7 @@
 
 A label never holds an id, a requested path or any other text of a sender, so that the number of series is
 bounded. Counters of alerts and objectives exist from the start: a series that appears with its first error
-has a rate of zero.
+has a rate of zero. The few metrics that name functions and senders' types are kept apart, and have limits.
 """
 
 import contextlib
@@ -10,12 +10,20 @@ import time
 from collections.abc import Callable, Iterator, Mapping
 from typing import Final
 
-from prometheus_client import Counter, Gauge, Histogram, ProcessCollector
+from prometheus_client import CollectorRegistry, Counter, Gauge, Histogram, ProcessCollector
 
 from automation.errors import DependencyUnavailable, Fault, PlatformError, Saturated
 from automation.event_queues import Stats
 from automation.events.build_events import FAILURE_REASONS
-from automation.events.model import BuildComplete, BuildFailed, BuildStart, Event, FunctionDeploy, Reply
+from automation.events.model import (
+    BuildComplete,
+    BuildFailed,
+    BuildStart,
+    Event,
+    FunctionDeploy,
+    FunctionId,
+    Reply,
+)
 from automation.events.parser import SERVED, label
 from automation.functions.approvals import PARKED
 from automation.functions.replies import REFUSED
@@ -24,6 +32,7 @@ from service.cloudevents import Mode
 from service.errors import UnexpectedError
 from service.rate_limits import LIMITS, RateLimited
 from service.request_metrics import RequestMetrics
+from service.trouble_metrics import MAX_NAMED, FailingEvents, Kind
 
 EVENT_BUCKETS: Final = (0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 3, 5, 10, 15, 30)
 """Seconds; objectives and alerts use 3, 5, 10 and 15."""
@@ -41,6 +50,8 @@ OTHER_REASON: Final = "other"
 SKIPPED: Final = "skipped"
 """The reply status of an event that has changed nothing."""
 
+_TYPE_CHARACTERS: Final = 128
+
 
 def _asks_for_a_build(event: Event) -> bool:
     """Return whether an event needs a build; images and configurations are rolled out without one."""
@@ -56,6 +67,7 @@ class Metrics(RequestMetrics):
         super().__init__()
         self._event_metrics()
         self._build_metrics()
+        self._named_metrics()
         self._begin_at_zero()
         ProcessCollector(registry=self.registry)
 
@@ -75,9 +87,6 @@ class Metrics(RequestMetrics):
         )
         self.duplicates = self._counter(
             "duplicate_events_skipped_total", "Events that had been carried out before.", "event_type"
-        )
-        self.withheld = self._counter(
-            "knative_lambda_withheld_events_total", "Events that only functions of other third parties take."
         )
         self.dependencies = Gauge(
             "knative_lambda_dependency_up",
@@ -101,9 +110,26 @@ class Metrics(RequestMetrics):
         )
         info.labels(VERSION).set(1)
 
+    def _named_metrics(self) -> None:
+        self.named = CollectorRegistry()
+        """Metrics whose labels are not for everybody."""
+        self.everything = CollectorRegistry()
+        self.everything.register(self.registry)
+        self.everything.register(self.named)
+        self._failing = FailingEvents()
+        self.named.register(self._failing)
+        self._withheld_types: set[str] = set()
+        self._withheld = Counter(
+            "knative_lambda_withheld_events_total",
+            "Events that only functions of other third parties take.",
+            ("event_type", "third_party"),
+            registry=self.named,
+        )
+
     def _begin_at_zero(self) -> None:
         for event_type in SERVED:
             self.event_timeouts.labels(event_type)
+            self.event_seconds.labels(event_type)
             for outcome in OUTCOMES:
                 self.events.labels(event_type, outcome)
         for status in ("success", "error"):
@@ -143,9 +169,22 @@ class Metrics(RequestMetrics):
         """Count a decoded event, before its data is validated."""
         self.received.labels(label(event_type), mode).inc()
 
+    def count_withheld(self, event_type: str, *, has_third_party: bool) -> None:
+        """Count an event that starts nothing, although functions take its type."""
+        name = event_type[:_TYPE_CHARACTERS].encode(errors="replace").decode()
+        if len(self._withheld_types) < MAX_NAMED:
+            self._withheld_types.add(name)
+        known = name if name in self._withheld_types else "other"
+        self._withheld.labels(known, "other" if has_third_party else "none").inc()
+
     @contextlib.contextmanager
-    def answering(self, event_type: str) -> Iterator[None]:
-        """Measure an event until its reply, and count its outcome."""
+    def answering(
+        self, event_type: str, event: tuple[str, str], function: FunctionId | None
+    ) -> Iterator[None]:
+        """Measure the event with this source and id until its reply, and count its outcome.
+
+        One that fails counts once, however often it is delivered.
+        """
         name, began, outcome = label(event_type), time.perf_counter(), "failed"
         try:
             yield
@@ -157,9 +196,12 @@ class Metrics(RequestMetrics):
             outcome = "refused" if error.fault is Fault.SENDER else "failed"
             raise
         finally:
-            self.events.labels(name, outcome).inc()
-            if outcome in ("success", "failed"):
-                self.event_seconds.labels(name).observe(time.perf_counter() - began)
+            if outcome == "success":
+                self._failing.succeed(Kind(name, function))
+            if outcome != "failed" or self._failing.fail(event, Kind(name, function)):
+                self.events.labels(name, outcome).inc()
+                if outcome in ("success", "failed"):
+                    self.event_seconds.labels(name).observe(time.perf_counter() - began)
 
     def count_timeout(self, event: Event) -> None:
         """Count an event whose request timed out while it is still processed."""

@@ -32,7 +32,7 @@ class RequestMetrics:
             "errors_total", "Requests answered with an error.", ("error_type",), registry=self.registry
         )
 
-    def render(self, accept: str) -> tuple[bytes, str]:
-        """Return all metrics and their content type, in the format that an Accept header asks for."""
+    def render(self, accept: str, registry: CollectorRegistry | None = None) -> tuple[bytes, str]:
+        """Return the metrics and their content type, in the format that an Accept header asks for."""
         encode, content_type = choose_encoder(accept)
-        return encode(self.registry), content_type
+        return encode(registry or self.registry), content_type

@@ -81,7 +81,8 @@ async def test_an_event_for_functions_of_another_third_party_is_counted_and_logg
 
     (line,) = [record for record in caplog.records if "third party" in record.getMessage()]
     assert (line.kl_source, line.kl_third_party, line.kl_function) == ("shop", "none", "acme/mail")
-    assert "knative_lambda_withheld_events_total 3.0" in (await client.get("/metrics")).text
+    counted = 'knative_lambda_withheld_events_total{event_type="order.paid",third_party="none"} 3.0'
+    assert counted in (await client.get("/metrics")).text
 
 
 async def test_answers_that_hold_events_are_passed_on_by_any_type(client, automation, binary):

@@ -103,7 +103,8 @@ async def test_events_are_counted_by_outcome_and_timed_unless_refused(client, ap
     await client.post("/", **binary(data={}))
     for error in (Saturated("full"), RuntimeError()):
         automation.reply = error
-        await client.post("/", **binary())
+        for _ in range(3):  # The Broker delivers an event again that has failed.
+            await client.post("/", **binary(ce_id=type(error).__name__))
 
     def ended(outcome):
         return value(app, "knative_lambda_events_total", event_type=start, outcome=outcome)
@@ -178,3 +179,30 @@ async def test_metrics_of_two_applications_are_separate(app, automation, app_set
     await client.post("/", **binary())
 
     assert value(other, "http_requests_total", method="POST", path="/", status="200") is None
+
+
+@pytest.mark.parametrize(
+    ("url", "headers", "is_told"),
+    [
+        pytest.param("http://service/metrics", {}, True, id="Prometheus"),
+        pytest.param("https://service/metrics", {}, False, id="the gateways' port"),
+        pytest.param("http://service/metrics", {"X-Forwarded-For": "192.0.2.1"}, False, id="a gateway"),
+        pytest.param("http://service/metrics", {"Forwarded": "for=192.0.2.1"}, False, id="another one"),
+    ],
+)
+async def test_functions_are_named_inside_the_cluster_only(client, automation, binary, url, headers, is_told):
+    automation.reply = Saturated("full")
+    await client.post("/", **binary())
+
+    text = (await client.get(url, headers=headers)).text
+
+    assert "knative_lambda_events_total" in text
+    assert ('name="acme/greeter"' in text, "greeter" in text) == (is_told, is_told)
+
+
+def test_senders_cannot_make_series_without_end(app):
+    for number in range(300):
+        app.state.metrics.count_withheld(f"type.{number}", has_third_party=False)
+
+    labels = {"event_type": "other", "third_party": "none"}
+    assert app.state.metrics.named.get_sample_value("knative_lambda_withheld_events_total", labels) == 100

@@ -1,0 +1,95 @@
+"""Finds the functions by which people lose, for alerts and the doctor.
+
+All of it is read from buckets and the cluster. So every replica says the same, also after its restart, and a
+call counts although the function's own counters have died with its process.
+"""
+
+import datetime
+from collections.abc import Callable, Iterable, Mapping
+from typing import Final
+
+from automation.events.model import FunctionId
+from automation.function_stacks.function_list import FunctionList
+from automation.functions import texts
+from automation.functions.state import BuildStatus, Phase
+from automation.runs.list import RunStore
+from automation.runs.record import FAILED
+
+TROUBLE_SECONDS: Final = 30.0
+"""Interval of the looks at failed calls, and the shortest one of those at all functions."""
+SURVEY_SECONDS: Final = 900.0
+"""The longest one of those at all functions."""
+RECENT: Final = datetime.timedelta(minutes=10)
+"""How long a failed call counts."""
+
+_SURVEYED: Final = 20
+"""Functions that are looked at for each second of the interval: each takes about a millisecond of CPU."""
+_LOOKED_UP: Final = 50
+"""Functions whose last failed call is read; those with most failed calls come first."""
+
+
+class Troubles:
+    """What the last rounds have found; it stays while nothing can be read. Attributes are for any thread.
+
+    `deployed` yields the functions that have a Knative Service. Rounds raise DependencyUnavailable.
+    """
+
+    def __init__(
+        self, runs: RunStore, directory: FunctionList, deployed: Callable[[], Iterable[FunctionId]]
+    ) -> None:
+        self._runs = runs
+        self._directory = directory
+        self._deployed = deployed
+        self._revisions: Mapping[FunctionId, int] = {}
+        self._deleted: frozenset[FunctionId] = frozenset()
+        self._suspects: frozenset[FunctionId] | None = None
+        self.failed_calls: Mapping[FunctionId, int] = {}
+        """Calls that failed lately. An event that was tried several times is one."""
+        self.broken: frozenset[FunctionId] = frozenset()
+        """Functions whose revision does not start."""
+        self.unknown: frozenset[FunctionId] = frozenset()
+        """Functions that are in the cluster, while the state has no revision of them."""
+
+    def count_calls(self, ended: Callable[[], bool] = lambda: False) -> int:
+        """Count failed calls; return of how many functions."""
+        found = sorted(self._runs.failures(RECENT).items(), key=lambda each: -each[1].count)
+        self.failed_calls = {
+            function: failures.count
+            for place, (function, failures) in enumerate(found)
+            if place >= _LOOKED_UP or (not ended() and self._goes_on(function, failures.last_id))
+        }
+        return len(self.failed_calls)
+
+    def pace(self) -> float:
+        """Return the seconds until the next survey."""
+        return min(max(TROUBLE_SECONDS, len(self._revisions) / _SURVEYED), SURVEY_SECONDS)
+
+    def survey(self, ended: Callable[[], bool] = lambda: False) -> int:
+        """Compare the cluster's functions with the recorded ones; return how many are in trouble."""
+        if self._suspects is None:  # A replica that starts reads all stacks anyway: they are known next time.
+            self._suspects = frozenset()
+            return 0
+        deployed = frozenset(self._deployed())
+        recorded = {
+            FunctionId(one["third_party_id"], one["parser_id"]): one for one in self._directory.summaries()
+        }
+        self._revisions = {function: one["revision"] for function, one in recorded.items() if one["revision"]}
+        self._deleted = frozenset(
+            function for function, one in recorded.items() if one["phase"] == Phase.DELETED
+        )
+        self.broken = frozenset(
+            function
+            for function, one in recorded.items()
+            if one["phase"] == Phase.FAILED and one["revision"] and one["build_status"] != BuildStatus.FAILED
+        )
+        # A new function's objects are there a moment before its record.
+        suspects = deployed.difference(self._revisions)
+        self.unknown, self._suspects = suspects & self._suspects, suspects
+        return len(self.broken | self.unknown)
+
+    def _goes_on(self, function: FunctionId, run_id: str) -> bool:
+        """Return whether a function's last failed call is the fault of the revision that it has now."""
+        run = None if function in self._deleted else self._runs.find(run_id)
+        if run is None or run.state != FAILED or texts.was_refused(run.as_json()):
+            return False
+        return run.entry.revision is None or run.entry.revision >= self._revisions.get(function, 0)

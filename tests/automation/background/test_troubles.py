@@ -1,0 +1,75 @@
+"""Which functions are in trouble, by what is recorded and what is in the cluster."""
+
+import datetime
+from types import SimpleNamespace
+
+import pytest
+
+from automation.background.troubles import Troubles
+from automation.runs.list import RunStore
+from automation.runs.record import ANSWERED, FAILED, SUCCEEDED, Cause, Entry
+from tests.automation.memory import MemoryObjects
+from tests.automation.worlds import FUNCTION, NOW
+
+READY = {"phase": "ready", "revision": 2, "build_status": "succeeded"}
+
+
+def surveyed(recorded, *, runs=None, deployed=(FUNCTION,), rounds=3):
+    """Return the troubles where one function has this summary; None: it has no stack."""
+    ids = {"third_party_id": FUNCTION.third_party_id, "parser_id": FUNCTION.parser_id}
+    directory = SimpleNamespace(summaries=lambda: [] if recorded is None else [ids | READY | recorded])
+    troubles = Troubles(runs, directory, lambda: deployed)
+    for _ in range(rounds):
+        troubles.survey()
+    return troubles
+
+
+def call(event="a", kind=FAILED, minutes=1, **fields):
+    at = NOW - datetime.timedelta(minutes=minutes)
+    said = {"code": "TIMEOUT_ERROR", "revision": 2, **fields}
+    return Entry(kind=kind, function=FUNCTION, event=Cause(id=event, source="s", type="t"), at=at, **said)
+
+
+@pytest.mark.parametrize(
+    ("recorded", "entries", "count"),
+    [
+        pytest.param({}, [call(), call("b", more=5)], 7, id="each call"),
+        pytest.param({}, [call(minutes=3), call(minutes=2), call()], 1, id="an event with its tries"),
+        pytest.param({}, [call(kind=ANSWERED, revision=None)], 1, id="its process died, and logged nothing"),
+        pytest.param({}, [call(revision=3)], 1, id="a revision that is newer than the survey"),
+        pytest.param({}, [call(minutes=11)], None, id="long ago"),
+        pytest.param({}, [call(revision=1)], None, id="mended by a deployment"),
+        pytest.param({}, [call(minutes=2), call(kind=SUCCEEDED)], None, id="handled after all"),
+        pytest.param({}, [call(code="VALIDATION_ERROR")], None, id="it never reached the handler"),
+        pytest.param({"phase": "deleted", "revision": None}, [call()], None, id="deleted"),
+    ],
+)
+def test_failed_calls_count_while_their_cause_is_there(recorded, entries, count):
+    runs = RunStore(MemoryObjects(), lambda: NOW)
+    runs.add(entries)
+    troubles = surveyed(recorded, runs=runs)
+
+    troubles.count_calls()
+    runs.close()
+
+    assert troubles.failed_calls.get(FUNCTION) == count
+
+
+@pytest.mark.parametrize(
+    ("recorded", "how", "trouble"),
+    [
+        pytest.param({}, {}, None, id="it runs"),
+        pytest.param({"phase": "failed"}, {}, "broken", id="it does not start"),
+        pytest.param({"phase": "failed", "build_status": "failed"}, {}, None, id="a later build failed"),
+        pytest.param({"phase": "failed", "revision": None}, {"deployed": ()}, None, id="its first one did"),
+        pytest.param(None, {}, "unknown", id="its stack is lost"),
+        pytest.param({"phase": "building", "revision": None}, {}, "unknown", id="and it is deployed again"),
+        pytest.param(None, {"rounds": 2}, None, id="its record may be on its way"),
+    ],
+)
+def test_functions_are_compared_with_their_records(recorded, how, trouble):
+    troubles = surveyed(recorded, **how)
+
+    assert [name for name in ("broken", "unknown") if FUNCTION in getattr(troubles, name)] == (
+        [trouble] if trouble else []
+    )
