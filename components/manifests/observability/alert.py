@@ -1,4 +1,4 @@
-"""An alert: condition, severity, summary and runbook."""
+"""An alert: condition, severity, summary, command and runbook."""
 
 from dataclasses import dataclass
 from typing import Final
@@ -12,6 +12,11 @@ CRITICAL: Final = "critical"
 WARNING: Final = "warning"
 """Few users are affected, or will be. The alert is for working hours."""
 
+NAME: Final = "{{ or $labels.name $labels.function }}"
+"""The function that an alert is about."""
+GET: Final = "kn-lambda {{ if $labels.name }}get {{ $labels.name }}{{ else }}ls{{ end }}"
+"""The command that tells what is wrong with it."""
+
 
 @dataclass(frozen=True, kw_only=True)
 class Alert:
@@ -24,7 +29,9 @@ class Alert:
     """Minimum duration before the alert fires, as a Prometheus duration."""
     severity: str = WARNING
     summary: str
-    """Summary with Prometheus' templates."""
+    """What is wrong, with Prometheus' templates."""
+    command: str
+    """What to run first. It changes nothing, and works as it is pasted."""
 
     def rule(self, scope: Scope) -> Manifest:
         """Return the rule in prometheus-operator's form."""
@@ -38,7 +45,8 @@ class Alert:
                 "environment": scope.environment,
             },
             "annotations": {
-                "summary": self.summary,
+                # In one text, as pagers show little else.
+                "summary": f"{self.summary} Next: {self.command}",
                 "runbook_url": f"{scope.runbook}#{self.name.lower()}",
             },
         }

@@ -77,7 +77,7 @@ def _functions(namespace: Any, labels: dict[str, str]) -> Manifest:
         "port": FUNCTION_PORT,
         "path": "/metrics",
         "interval": FUNCTION_INTERVAL,
-        "relabelings": [named, _REVISION, {"action": "labeldrop", "regex": "endpoint|container"}],
+        "relabelings": [named, _NAME, _REVISION, {"action": "labeldrop", "regex": "endpoint|container"}],
         "metricRelabelings": [
             {"action": "keep", "sourceLabels": ["__name__"], "regex": f"{FUNCTION_METRICS}.+"},
             {"action": "labeldrop", "regex": "exported_.+"},
@@ -91,6 +91,13 @@ def _functions(namespace: Any, labels: dict[str, str]) -> Manifest:
     }
     return _monitor("PodMonitor", FUNCTIONS_JOB, namespace, labels, spec)
 
+
+_NAME: Final = {
+    "sourceLabels": [f"__meta_kubernetes_pod_label_{name}" for name in ("third_party_id", "parser_id")],
+    "separator": "/",
+    "targetLabel": "name",
+}
+"""The function's name for people, by which alerts tell what to ask `kn-lambda`."""
 
 _REVISION: Final = {
     "sourceLabels": ["__meta_kubernetes_pod_label_serving_knative_dev_revision"],

@@ -6,16 +6,18 @@ Multi-Burn-Rate Alerts"). A plain threshold on the error rate pages for short pe
 burn.
 """
 
+from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Final
 
 from components.manifests.metadata import Manifest
 from components.manifests.observability.alert import CRITICAL, WARNING, Alert
 from components.manifests.observability.alerts.builds import USERS_FAULTS
-from components.manifests.observability.alerts.functions import CALLS, FAILED_CALLS
+from components.manifests.observability.alerts.functions import CALLS, FAILED_CALLS, several_fail
 from components.manifests.observability.promql import (
     ACCEPTED,
     FAILED,
+    OWN_TIME,
     Scope,
     bound,
     increase,
@@ -75,6 +77,10 @@ class Objective:
     """Returns PromQL for the number of failures in a window, with the label `namespace` only."""
     all: dict[str, str]
     """Returns PromQL for the number of all requests, likewise."""
+    command: str
+    """What to run first when its alerts fire."""
+    is_widespread: Callable[[str], str] | None = None
+    """Returns a condition for a window. What fails for one function alone has alerts that name it."""
 
     @property
     def budget(self) -> float:
@@ -96,14 +102,16 @@ def _availability(scope: Scope) -> Objective:
         percent=scope.availability_percent,
         failed=_counted(scope.service(events, FAILED)),
         all=_counted(scope.service(events, ACCEPTED)),
+        command=scope.log(),
+        is_widespread=scope.several_fail,
     )
 
 
 def _latency(scope: Scope) -> Objective:
     """Contract, section 6: event p95 below 3 s."""
     seconds = "knative_lambda_event_processing_time_seconds"
-    within = _counted(scope.service(f"{seconds}_bucket", bound(3)))
-    every = _counted(scope.service(f"{seconds}_count"))
+    within = _counted(scope.service(f"{seconds}_bucket", OWN_TIME, bound(3)))
+    every = _counted(scope.service(f"{seconds}_count", OWN_TIME))
     return Objective(
         name="events-latency",
         alert="EventsLatencyBudgetBurn",
@@ -111,6 +119,7 @@ def _latency(scope: Scope) -> Objective:
         percent=95,
         failed={window: f"{every[window]} - {within[window]}" for window in WINDOWS},
         all=every,
+        command="kn-lambda doctor",
     )
 
 
@@ -126,6 +135,7 @@ def _builds(scope: Scope) -> Objective:
         percent=95,
         failed=_counted(scope.service("build_failures_total", f'reason!~"{theirs}"')),
         all={window: f"{ended[window]} - {users[window]}" for window in WINDOWS},
+        command="kn-lambda build ls",
     )
 
 
@@ -138,6 +148,8 @@ def _functions(scope: Scope) -> Objective:
         percent=99,
         failed=_summed(scope.ours(CALLS, FAILED_CALLS)),
         all=_summed(scope.ours(CALLS)),
+        command="kn-lambda ls",
+        is_widespread=lambda window: several_fail(scope, window),
     )
 
 
@@ -213,6 +225,8 @@ def _burn_alert(scope: Scope, objective: Objective, urgency: Urgency) -> Alert:
         )
         for burn in urgency.burns
     )
+    if objective.is_widespread:
+        burning = f"({burning}) and on () {objective.is_widespread(urgency.burns[0].short)}"
     return Alert(
         name=objective.alert,
         when=f"({burning}) and {scope.ours(requests(urgency.guard), slo)} >= {_FEW}",
@@ -220,6 +234,7 @@ def _burn_alert(scope: Scope, objective: Objective, urgency: Urgency) -> Alert:
         severity=urgency.severity,
         summary=f"{objective.title}: {{{{ $value | humanizePercentage }}}} do not;"
         f" the objective allows {100 * objective.budget:g} %.",
+        command=objective.command,
     )
 
 

@@ -11,6 +11,7 @@ rely on these names:
 """
 
 import re
+from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Final
 
@@ -38,6 +39,11 @@ REFUSED: Final = 'outcome="refused"'
 FAILED: Final = 'outcome="failed"'
 """Results of events. `failed` is the platform's fault; refused and rate-limited events are the sender's."""
 
+FAILING: Final = "knative_lambda_failing_events"
+
+OWN_TIME: Final = 'event_type!="io.knative.lambda.invoke.sync"'
+"""Selects events whose time is the platform's: the answer to a direct call takes as long as its function."""
+
 CONTAINERS: Final = 'container!=""'
 """Selects the usage of containers, without the pod's own sum (cAdvisor)."""
 
@@ -64,6 +70,8 @@ class Scope:
     """Interval of scheduled replays of dead letters."""
     consumer: bool = False
     """Whether the platform's consumer replaces Knative Eventing."""
+    dead_letter_handler: bool = True
+    """Whether the platform's own program takes dead letters."""
     runbook: str = "docs/operations.md"
     """File or URL of the runbook page. Its headings are the alerts' names."""
 
@@ -82,11 +90,35 @@ class Scope:
         """Return a selector of RabbitMQ's queue metrics. `queues` is a regular expression of their names."""
         return selector(metric, f'namespace="{self.rabbitmq_namespace}"', f'queue=~"{_quoted(queues)}"')
 
+    def kubectl(self, arguments: str) -> str:
+        """Return a command for the environment's namespace."""
+        return f"kubectl -n {self.namespace} {arguments}"
+
+    def pods(self, component: str) -> str:
+        """Return the command that shows a part's pods, and how many there are to be."""
+        return self.kubectl(f"get deployments,pods -l app.kubernetes.io/component={component}")
+
+    def log(self, text: str = '"error"') -> str:
+        """Return the command that shows the service's lines with a text; without one its errors."""
+        lines = self.kubectl("logs --tail=-1 -l app.kubernetes.io/component=service")
+        return f"{lines} | grep '{text}'"
+
+    def several_fail(self, window: str = "") -> str:
+        """Return a condition: events fail, or did so in a window, and not those of one function alone."""
+        failing, nobodys = self.service(FAILING), self.service(FAILING, 'function=""')
+        if window:
+            failing, nobodys = (f"max_over_time({each}[{window}])" for each in (failing, nobodys))
+        return f"({several(failing)} or max({nobodys}) > 1)"
+
+    @property
+    def consumed_queues(self) -> str:
+        """Regular expression of the queues that need a consumer: of Triggers, publishers and the Broker."""
+        return rf"{re.escape(self.namespace)}\..+|lambda-events-{self.environment}|{self._undelivered}"
+
     @property
     def trigger_queues(self) -> str:
-        """Regular expression of the queues with events to deliver: of Triggers, publishers and the Broker."""
-        publishers = "|".join((f"lambda-events-{self.environment}", *HANDED_ON))
-        return rf"{re.escape(self.namespace)}\..+|{publishers}|{self._undelivered}"
+        """Regular expression of the queues with events to deliver; RabbitMQ itself hands on those of some."""
+        return "|".join((self.consumed_queues, *HANDED_ON))
 
     @property
     def poison_queue(self) -> str:
@@ -134,10 +166,35 @@ def share(part: str, whole: str) -> str:
     return f"{part} / ({whole} > 0)"
 
 
-def often(failed: str, every: str, window: str, *, above: float, few: int) -> str:
+def often(failed: str, every: str, window: str, *by: str, above: float, few: int) -> str:
     """Return a condition: the failure rate exceeds `above`, with at least `few` failures."""
-    part = share(rate(failed, window), rate(every, window))
-    return f"{part} > {above:g} and {increase(failed, window)} >= {few}"
+    part = share(rate(failed, window, *by), rate(every, window, *by))
+    return f"{part} > {above:g} and {increase(failed, window, *by)} >= {few}"
+
+
+def several(series: str) -> str:
+    """Return a condition: there are such series of more than one function."""
+    return f"count(count by (function) ({series})) > 1"
+
+
+def slow(scope: Scope, types: str, window: str, *, seconds: int, few: int) -> str:
+    """Return a condition: the slowest 5 % of some events, `few` at least, take longer than `seconds`."""
+    name = "knative_lambda_event_processing_time_seconds_bucket"
+    every, within = (increase(scope.service(name, types, le), window) for le in ('le="+Inf"', bound(seconds)))
+    return f"{quantile(0.95, scope.service(name, types), window)} > {seconds} and {every} - {within} >= {few}"
+
+
+def missing(label: str, wanted: Mapping[str, str]) -> str:
+    """Return a result for each expression that has none, with its name as a label."""
+    return " or ".join(
+        f'label_replace(absent(count({found})), "{label}", "{name}", "", "")'
+        for name, found in wanted.items()
+    )
+
+
+def extracted(expression: str, label: str, pattern: str) -> str:
+    """Return series of queues with a further label: the group of a regular expression of their names."""
+    return f'label_replace({expression}, "{label}", "$1", "queue", "{_quoted(pattern)}")'
 
 
 def quantile(level: float, buckets: str, window: str, *by: str) -> str:

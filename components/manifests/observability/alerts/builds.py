@@ -7,13 +7,20 @@ from components.manifests.observability.promql import (
     ACCEPTED,
     BUILD_PODS,
     FAILED,
+    FAILING,
     Scope,
     increase,
     often,
     quantile,
+    several,
+    slow,
 )
 
-START_TYPES: Final = r"network.notifi.lambda.build.start|io.knative.lambda.command.build.(start|retry)"
+START_TYPES: Final = (
+    "network.notifi.lambda.build.start"
+    "|io.knative.lambda.command.(build.start|build.retry|function.deploy|service.create|service.update)"
+)
+"""Events that ask for a build or a deployment. `kn-lambda deploy` sends the last one."""
 DONE_TYPES: Final = r"network.notifi.lambda.build.complete|io.knative.lambda.lifecycle.build.completed"
 
 USERS_FAULTS: Final = ("dockerfile", "dependency_install")
@@ -22,7 +29,6 @@ USERS_FAULTS: Final = ("dockerfile", "dependency_install")
 _OUT_OF_MEMORY: Final = 'reason="oom"'
 _JOBS: Final = f'job_name=~"{BUILD_PODS}"'
 _STUCK_SECONDS: Final = 20 * 60
-_LEFT_OVER: Final = 10
 _FEW: Final = 3
 
 
@@ -42,18 +48,21 @@ def _results(scope: Scope) -> list[Alert]:
             lasts="5m",
             severity=CRITICAL,
             summary="{{ $value | humanizePercentage }} of builds fail, and not for their code.",
+            command="kn-lambda build ls",
         ),
         Alert(
             name="KanikoOOMKilled",
             when=f"{increase(scope.service('build_failures_total', _OUT_OF_MEMORY), '15m')} > 0",
             lasts="0m",
             summary="A build ran out of memory and was killed (exit status 137).",
+            command="kn-lambda build ls",
         ),
         Alert(
             name="BuildSlow",
             when=f"{quantile(0.95, buckets, '30m')} > {scope.build_seconds}",
             lasts="10m",
             summary="The slowest 5 % of builds take {{ $value | humanizeDuration }} or more.",
+            command="kn-lambda build ls",
         ),
     ]
 
@@ -61,25 +70,20 @@ def _results(scope: Scope) -> list[Alert]:
 def _jobs(scope: Scope) -> list[Alert]:
     active = scope.ours("kube_job_status_active", _JOBS)
     age = f"time() - {scope.ours('kube_job_status_start_time', _JOBS)}"
-    failed = f"count({scope.ours('kube_job_status_failed', _JOBS)} > 0)"
     return [
         Alert(
             name="BuildJobStuck",
             when=f"max({age} and on (job_name) ({active} > 0)) > {_STUCK_SECONDS}",
             lasts="1m",
             summary="A build has been running for {{ $value | humanizeDuration }}.",
-        ),
-        Alert(
-            name="FailedJobsAccumulating",
-            when=f"{failed} > {_LEFT_OVER}",
-            lasts="10m",
-            summary="{{ $value }} failed builds' Jobs are there at the same time.",
+            command=scope.kubectl("describe pods -l app.kubernetes.io/component=build"),
         ),
         Alert(
             name="BuildsNearLimit",
             when=f"sum({active}) >= {0.9 * scope.builds:g}",
             lasts="10m",
             summary=f"{{{{ $value }}}} builds run; there is room for {scope.builds}, further ones wait.",
+            command="kn-lambda build ls",
         ),
     ]
 
@@ -87,19 +91,20 @@ def _jobs(scope: Scope) -> list[Alert]:
 def _around(scope: Scope) -> list[Alert]:
     """Return alerts about preparing the build context, and about rolling out the built image."""
     starts, done = f'event_type=~"{START_TYPES}"', f'event_type=~"{DONE_TYPES}"'
-    buckets = scope.service("knative_lambda_event_processing_time_seconds_bucket", starts)
     return [
         Alert(
             name="BuildContextsFailing",
             when=_failing(scope, starts),
             lasts="5m",
             summary="{{ $value | humanizePercentage }} of builds cannot be started.",
+            command=scope.log(),
         ),
         Alert(
             name="BuildContextSlow",
-            when=f"{quantile(0.95, buckets, '15m')} >= 15",
+            when=slow(scope, starts, "15m", seconds=15, few=_FEW),
             lasts="5m",
-            summary="The slowest 5 % of build.start events take {{ $value | humanizeDuration }} or more.",
+            summary="The slowest 5 % of builds take {{ $value | humanizeDuration }} or more to be started.",
+            command="kn-lambda doctor",
         ),
         Alert(
             name="ServiceCreationFailing",
@@ -107,6 +112,7 @@ def _around(scope: Scope) -> list[Alert]:
             lasts="5m",
             severity=CRITICAL,
             summary="{{ $value | humanizePercentage }} of finished builds cannot be rolled out.",
+            command=scope.log(),
         ),
     ]
 
@@ -114,4 +120,5 @@ def _around(scope: Scope) -> list[Alert]:
 def _failing(scope: Scope, types: str) -> str:
     events = "knative_lambda_events_total"
     failed, answered = scope.service(events, types, FAILED), scope.service(events, types, ACCEPTED)
-    return often(failed, answered, "15m", above=0.05, few=_FEW)
+    is_widespread = several(scope.service(FAILING, types))
+    return f"{often(failed, answered, '15m', above=0.05, few=_FEW)} and on () {is_widespread}"

@@ -1,10 +1,26 @@
 """Alerts about RabbitMQ's queues and dead letters."""
 
+import re
+
 from components.manifests.observability.alert import CRITICAL, WARNING, Alert
-from components.manifests.observability.promql import DEAD_LETTERS_JOB, Scope, increase, selector
+from components.manifests.observability.promql import (
+    CONSUMER_JOB,
+    DEAD_LETTERS_JOB,
+    Scope,
+    extracted,
+    increase,
+    missing,
+    selector,
+)
+from components.naming import FUNCTION
 
 DEPTH = "rabbitmq_detailed_queue_messages"
 CONSUMERS = "rabbitmq_detailed_queue_consumers"
+
+BACKLOGS = ((CRITICAL, 1000, "5m"), (WARNING, 100, "10m"))
+"""Severity of more than so many events that wait in a queue for so long."""
+
+_LETTERS = "kn-lambda dead ls"
 
 
 def dead_letters(scope: Scope) -> str:
@@ -12,50 +28,87 @@ def dead_letters(scope: Scope) -> str:
     return f"sum(max by (queue) ({scope.broker(DEPTH, scope.dead_letter_queues)}))"
 
 
-def alerts(scope: Scope) -> list[Alert]:
-    """Return the alerts."""
-    return [_down(scope), *_queues(scope), *_dead_letters(scope)]
-
-
-def _down(scope: Scope) -> Alert:
-    # The other alerts here are silent without RabbitMQ's metrics. The operator names the Service, and so the
-    # job, after the cluster. A single node is back within the two minutes.
-    nodes = selector("up", f'namespace="{scope.rabbitmq_namespace}"', f'job="{scope.rabbitmq_cluster}"')
-    return Alert(
-        name="RabbitMQDown",
-        when=f"absent({nodes} == 1)",
-        lasts="2m",
-        severity=CRITICAL,
-        summary="RabbitMQ is away: no node answers Prometheus, and events are neither taken nor delivered. "
-        f"See why: kubectl get pods,events -n {scope.rabbitmq_namespace}",
+def nodes(scope: Scope) -> str:
+    """Return RabbitMQ's nodes that answer. The operator names the job after the cluster."""
+    return (
+        selector("up", f'namespace="{scope.rabbitmq_namespace}"', f'job="{scope.rabbitmq_cluster}"') + " == 1"
     )
 
 
+def waiting(scope: Scope) -> str:
+    """Return the events that wait, by `queue`, and by `function` if the queue is a function's.
+
+    A Broker that was replaced leaves its queues behind. They are known by another one of the same Trigger,
+    which has the consumer.
+    """
+    consumers = extracted(_consumers(scope), "trigger", r"(.+)\.[^.]+")
+    replaced = f"({consumers} == 0 and on (trigger) {consumers} > 0)"
+    depth = f"max by (queue) ({scope.broker(DEPTH, scope.trigger_queues)}) unless on (queue) {replaced}"
+    return extracted(depth, "function", rf"{re.escape(scope.namespace)}\.({FUNCTION}.+)\.[^.]+")
+
+
+def _consumers(scope: Scope) -> str:
+    return f"max by (queue) ({scope.broker(CONSUMERS, scope.consumed_queues)})"
+
+
+def alerts(scope: Scope) -> list[Alert]:
+    """Return the alerts."""
+    return [_down(scope), *_parts_down(scope), *_queues(scope), *_dead_letters(scope)]
+
+
+def _down(scope: Scope) -> Alert:
+    # The other alerts here are silent without RabbitMQ's metrics. A single node is back within two minutes.
+    return Alert(
+        name="RabbitMQDown",
+        when=f"absent({nodes(scope)})",
+        lasts="2m",
+        severity=CRITICAL,
+        summary="RabbitMQ is away: no node answers Prometheus, and events are neither taken nor delivered.",
+        command=f"kubectl -n {scope.rabbitmq_namespace} get pods,events",
+    )
+
+
+def _parts_down(scope: Scope) -> list[Alert]:
+    jobs = {
+        **({"dead-letters": DEAD_LETTERS_JOB} if scope.dead_letter_handler else {}),
+        **({"consumer": CONSUMER_JOB} if scope.consumer else {}),
+    }
+    answering = {part: scope.ours("up", f'job="{job}"') + " == 1" for part, job in jobs.items()}
+    alert = Alert(
+        name="DeliveryPartDown",
+        when=missing("component", answering),
+        lasts="2m",
+        severity=CRITICAL,
+        summary="No pod of {{ $labels.component }} answers Prometheus: the events for it may be lost.",
+        command=scope.pods("{{ $labels.component }}"),
+    )
+    return [alert] if jobs else []
+
+
 def _queues(scope: Scope) -> list[Alert]:
-    depth = f"max by (queue) ({scope.broker(DEPTH, scope.trigger_queues)})"
-    consumers = f"max by (queue) ({scope.broker(CONSUMERS, scope.trigger_queues)})"
-    waiting = "{{ $value }} events wait in {{ $labels.queue }}."
+    events, broken = waiting(scope), scope.service("knative_lambda_broken_functions")
+    pods = scope.kubectl("get pods" if scope.consumer else "get triggers,pods")
     return [
         Alert(
             name="RabbitMQNoConsumers",
-            when=f"{consumers} == 0",
+            # A function that does not start has no dispatcher, and an alert of its own.
+            when=f"{events} > 0 and on (queue) {_consumers(scope)} == 0 unless on (function) {broken}",
             lasts="2m",
             severity=CRITICAL,
-            summary="Nothing takes events from {{ $labels.queue }}.",
+            summary="Nothing takes events from {{ $labels.queue }}; {{ $value }} wait.",
+            command=pods,
         ),
-        Alert(
-            name="RabbitMQQueueBacklog",
-            when=f"{depth} > 1000",
-            lasts="5m",
-            severity=CRITICAL,
-            summary=waiting,
-        ),
-        Alert(
-            name="RabbitMQQueueBacklog",
-            when=f"{depth} > 100",
-            lasts="10m",
-            severity=WARNING,
-            summary=waiting,
+        *(
+            Alert(
+                name="RabbitMQQueueBacklog",
+                # Keeps those without a function: the others have FunctionBacklog.
+                when=f"{events} > {most} and on (function) vector(1)",
+                lasts=lasts,
+                severity=severity,
+                summary="{{ $value }} events wait in {{ $labels.queue }}.",
+                command=pods,
+            )
+            for severity, most, lasts in BACKLOGS
         ),
     ]
 
@@ -70,6 +123,7 @@ def _replays_fail(scope: Scope) -> Alert:
         when=f"{increase(refused, f'{minutes}m')} + {increase(held, f'{minutes}m')} >= 5",
         lasts="5m",
         summary=f"{{{{ $value | humanize }}}} replays or passes in {minutes} minutes came to nothing.",
+        command=_LETTERS,
     )
 
 
@@ -83,6 +137,7 @@ def _dead_letters(scope: Scope) -> list[Alert]:
             lasts="5m",
             severity=CRITICAL,
             summary="{{ $value | humanize }} dead letters come a second.",
+            command=_LETTERS,
         ),
         Alert(
             name="DLQAboveThreshold",
@@ -90,24 +145,21 @@ def _dead_letters(scope: Scope) -> list[Alert]:
             lasts="10m",
             severity=CRITICAL,
             summary="{{ $value }} dead letters wait.",
-        ),
-        Alert(
-            name="DLQNotProcessed",
-            when=f"min_over_time({depth}[30m:1m]) > 10 and changes({depth}[30m:1m]) == 0",
-            lasts="5m",
-            summary="{{ $value }} dead letters wait, and none was taken or added for half an hour.",
+            command=_LETTERS,
         ),
         Alert(
             name="DeadLettersTooOld",
-            when=f"min_over_time({depth}[1h:1m]) > 0",
-            lasts="5m",
+            when=f"{depth} > 0",
+            lasts="60m",
             summary="There have been dead letters for an hour, the longest that one is to wait.",
+            command=_LETTERS,
         ),
         Alert(
             name="DeadLettersPoison",
             when=f"max({scope.broker(DEPTH, scope.poison_queue)}) > 0",
             lasts="1m",
             summary="{{ $value }} events died again after every replay; no further one is tried.",
+            command=f"{_LETTERS} --poison",
         ),
         _replays_fail(scope),
         Alert(
@@ -115,5 +167,6 @@ def _dead_letters(scope: Scope) -> list[Alert]:
             when=f"{depth} > 0",
             lasts="5m",
             summary="{{ $value }} events could not be delivered.",
+            command=_LETTERS,
         ),
     ]

@@ -1,9 +1,10 @@
-"""Alerts about functions: errors, latency, cold starts and drift."""
+"""Alerts about functions: errors, latency, cold starts and drift. Those about one of them name it."""
 
 from typing import Final
 
-from components.manifests.observability.alert import Alert
-from components.manifests.observability.promql import Scope, bound, increase, rate, share
+from components.manifests.observability.alert import CRITICAL, GET, NAME, Alert
+from components.manifests.observability.alerts.delivery import BACKLOGS, waiting
+from components.manifests.observability.promql import FAILING, Scope, bound, increase, rate, share, total
 
 CALLS: Final = "knative_lambda:function_calls:increase5m"
 """Recorded rate of calls over five minutes, by function and status."""
@@ -13,55 +14,115 @@ FAILED_CALLS: Final = 'status="error"'
 _FEW: Final = 5
 _SLOW_SECONDS: Final = 30
 _COLD_START_SECONDS: Final = 10
-_COLD_STARTS: Final = 50
-"""Cold starts of all functions per hour."""
+_SEVERAL: Final = 3
+"""Functions whose calls fail at the same time by more than chance."""
 
 
 def alerts(scope: Scope) -> list[Alert]:
     """Return the alerts."""
-    return [_errors(scope), _slow(scope), *_cold_starts(scope), *_drift(scope)]
+    return [
+        _errors(scope),
+        *_unserved(scope),
+        *_backlogs(scope),
+        _slow(scope),
+        _cold_start(scope),
+        *_drift(scope),
+    ]
+
+
+def several_fail(scope: Scope, window: str) -> str:
+    """Return a condition: calls have failed within a window, and not those of one or two functions alone."""
+    failed = f"max_over_time({scope.service('knative_lambda_failed_calls')}[{window}])"
+    return f"count(max by (function) ({failed}) >= {_FEW}) >= {_SEVERAL}"
+
+
+def _named(series: str) -> str:
+    """Return the highest value of each function, of all that replicas or instances say."""
+    return f"max by (function, name) ({series})"
 
 
 def _errors(scope: Scope) -> Alert:
-    failed = f"sum by (function) (sum_over_time({scope.ours(CALLS, FAILED_CALLS)}[10m:5m]))"
-    calls = f"sum by (function) (sum_over_time({scope.ours(CALLS)}[10m:5m]))"
+    # The service's numbers: a function's own count each delivery, and die with its process.
+    failed = _named(scope.service("knative_lambda_failed_calls"))
+    succeeded = "2 * " + total(scope.ours(CALLS, 'status="success"'), "function")  # of five minutes
     return Alert(
         name="FunctionErrorRateHigh",
-        when=f"{share(failed, calls)} > 0.01 and {failed} >= {_FEW}",
+        when=f"{failed} >= {_FEW} unless on (function) {succeeded} >= on (function) 99 * {failed}",
         lasts="5m",
-        summary="{{ $value | humanizePercentage }} of calls of {{ $labels.function }} fail.",
+        summary=f"{{{{ $value }}}} calls of {NAME} failed in ten minutes.",
+        command=GET,
     )
+
+
+def _unserved(scope: Scope) -> list[Alert]:
+    failing = scope.service(FAILING, 'function!=""')
+    return [
+        Alert(
+            name="FunctionDoesNotWork",
+            when=_named(scope.service("knative_lambda_broken_functions")),
+            lasts="2m",
+            summary=f"{NAME} does not work: its revision does not start, or nothing reaches it.",
+            command=GET,
+        ),
+        Alert(
+            name="FunctionEventsFail",
+            when=f"max by (function, name, event_type) ({failing})",
+            lasts="10m",
+            summary=f"Events of type {{{{ $labels.event_type }}}} for {NAME} fail again and again.",
+            command=scope.log("{{ $labels.event_type }}.*error"),
+        ),
+        Alert(
+            name="FunctionsUnknown",
+            when=f"count({_named(scope.service('knative_lambda_unknown_functions'))})",
+            lasts="2m",
+            severity=CRITICAL,
+            summary="The state has lost {{ $value }} functions that run: their calls and deployments fail.",
+            command="kn-lambda doctor",
+        ),
+    ]
+
+
+def _backlogs(scope: Scope) -> list[Alert]:
+    events = f"sum by (function) ({waiting(scope)})"
+    # A queue has the name of the function's objects alone, which may be cut. Its pods have the other one.
+    pods = scope.ours("up", 'name!=""', 'function!=""')
+    names = f"group by (function, name) (max_over_time({pods}[1h]))"
+    named = f"{events} * on (function) group_left (name) {names} or on (function) {events}"
+    return [
+        Alert(
+            name="FunctionBacklog",
+            when=f"({named}) > {most} unless on (function) vector(1)",
+            lasts=lasts,
+            severity=severity,
+            summary=f"{{{{ $value }}}} events wait for {NAME}, which takes them more slowly than they come.",
+            command=GET,
+        )
+        for severity, most, lasts in BACKLOGS
+    ]
 
 
 def _slow(scope: Scope) -> Alert:
     """Return the alert for a median in the last bucket, whose bound a quantile never exceeds."""
-    name = "knative_lambda_function_duration_seconds"
-    within = rate(scope.ours(f"{name}_bucket", bound(_SLOW_SECONDS)), "10m", "function")
+    name, by = "knative_lambda_function_duration_seconds", ("function", "name")
+    within = rate(scope.ours(f"{name}_bucket", bound(_SLOW_SECONDS)), "10m", *by)
     return Alert(
         name="ParserConsistentlySlow",
-        when=f"{share(within, rate(scope.ours(f'{name}_count'), '10m', 'function'))} < 0.5",
+        when=f"{share(within, rate(scope.ours(f'{name}_count'), '10m', *by))} < 0.5",
         lasts="10m",
-        summary=f"Most calls of {{{{ $labels.function }}}} take longer than {_SLOW_SECONDS} seconds.",
+        summary=f"Most calls of {NAME} take longer than {_SLOW_SECONDS} seconds.",
+        command=GET,
     )
 
 
-def _cold_starts(scope: Scope) -> list[Alert]:
+def _cold_start(scope: Scope) -> Alert:
     started = scope.ours("knative_lambda_function_cold_start_seconds")
-    return [
-        Alert(
-            name="ColdStartsFrequent",
-            # Instances that started in the last hour: each has one series.
-            when=f"count(present_over_time({started}[1h]) unless {started} offset 1h) > {_COLD_STARTS}",
-            lasts="10m",
-            summary="Functions were started {{ $value }} times within an hour.",
-        ),
-        Alert(
-            name="FunctionColdStartSlow",
-            when=f"max by (function) (max_over_time({started}[10m])) > {_COLD_START_SECONDS}",
-            lasts="0m",
-            summary="{{ $labels.function }} took {{ $value | humanizeDuration }} to start.",
-        ),
-    ]
+    return Alert(
+        name="FunctionColdStartSlow",
+        when=f"{_named(f'max_over_time({started}[10m])')} > {_COLD_START_SECONDS}",
+        lasts="0m",
+        summary=f"{NAME} took {{{{ $value | humanizeDuration }}}} to start.",
+        command=GET,
+    )
 
 
 def _drift(scope: Scope) -> list[Alert]:
@@ -75,11 +136,13 @@ def _drift(scope: Scope) -> list[Alert]:
             when=f"{looks('drifted')} - {looks('healed')} >= 1",
             lasts="0m",
             summary="Functions are not as they were deployed: somebody has changed their objects.",
+            command=scope.log("a function has drifted"),
         ),
         Alert(
             name="DriftChecksFailing",
             when=f"{looks('failed')} >= 3",
             lasts="10m",
             summary="Functions cannot be looked at for drift, or not be healed.",
+            command=scope.log("drift cannot be looked for"),
         ),
     ]

@@ -108,7 +108,7 @@ def _around(scope: Scope) -> tuple[Panel, ...]:
     starts, done = f'event_type=~"{START_TYPES}"', f'event_type=~"{DONE_TYPES}"'
     return (
         Panel(
-            title="From build.start to the Job",
+            title="From the event to the Job",
             description="Reading the code, making and storing the build context, applying the Job.",
             queries=(
                 Query(quantile(0.5, scope.service(_ANSWER, starts), NOW), "50 %"),

@@ -48,6 +48,11 @@ def _calls(scope: Scope) -> tuple[Panel, ...]:
         ),
         Panel(title="Errors by type", queries=(Query(errors, "{{error_type}}"),), unit="reqps", stacked=True),
         Panel(
+            title="Calls that failed in ten minutes",
+            description="As the service knows them: each event once, also where the process has ended.",
+            queries=(Query(f"max by (name) ({scope.service('knative_lambda_failed_calls')})", "{{name}}"),),
+        ),
+        Panel(
             title=f"95 % of calls within, the {_MOST} slowest functions",
             queries=(
                 Query(
@@ -56,14 +61,12 @@ def _calls(scope: Scope) -> tuple[Panel, ...]:
                 ),
             ),
             unit="s",
-            width=12,
         ),
         Panel(
             title="Calls that are running",
             queries=(
                 Query(total(scope.ours("knative_lambda_function_in_flight"), "function"), "{{function}}"),
             ),
-            width=12,
             stacked=True,
         ),
     )

@@ -1,6 +1,6 @@
 """Events, errors, latency and resources of the platform."""
 
-from components.manifests.observability.alerts.delivery import dead_letters
+from components.manifests.observability.alerts.delivery import dead_letters, waiting
 from components.manifests.observability.dashboards import pod_panels
 from components.manifests.observability.dashboards.panels import Dashboard, Panel, Query, Row
 from components.manifests.observability.dashboards.pod_panels import NOW
@@ -8,6 +8,7 @@ from components.manifests.observability.promql import (
     ACCEPTED,
     BUILD_PODS,
     FAILED,
+    OWN_TIME,
     SERVICE_PODS,
     Scope,
     increase,
@@ -18,6 +19,8 @@ from components.manifests.observability.promql import (
 
 _EVENTS = "knative_lambda_events_total"
 _SECONDS = "knative_lambda_event_processing_time_seconds_bucket"
+_ABOUT = "name, queue, event_type, dependency, component, source, pod"
+"""Labels by which alerts name what they are about."""
 
 
 def plan(scope: Scope) -> Dashboard:
@@ -42,13 +45,23 @@ def _now(scope: Scope) -> tuple[Panel, ...]:
         "kube_resourcequota", 'resource="count/services.serving.knative.dev"', 'type="used"'
     )
     return (
-        _stat("Alerts", f"count({firing}) or vector(0)", steps=(1,)),
+        Panel(
+            title="Alerts",
+            description="What fires now. Alerting, Alert rules has each one's text, with the next command.",
+            queries=(Query(f"group by (alertname, severity, {_ABOUT}) ({firing})"),),
+            kind="table",
+            width=24,
+        ),
         _stat("Pods that answer", f"count({scope.service('up')} == 1)", steps=(1,), good_above=True),
         _stat("Events", rate(scope.service(_EVENTS), "5m"), unit="reqps"),
         _stat("Events that fail", f"{failing} or vector(0)", unit="percentunit", steps=(0.001, 0.01)),
         _stat(
-            "95 % of events within", quantile(0.95, scope.service(_SECONDS), "5m"), unit="s", steps=(3, 10)
+            "95 % of events within",
+            quantile(0.95, scope.service(_SECONDS, OWN_TIME), "5m"),
+            unit="s",
+            steps=(3, 10),
         ),
+        _stat("Events that wait", f"sum({waiting(scope)})", steps=(100, 1000)),
         _stat("Builds running", f"sum({scope.ours('kube_job_status_active', building)}) or vector(0)"),
         _stat("Functions", f"max({functions})"),
         _stat("Dead letters", dead_letters(scope), steps=(1, scope.dead_letters)),

@@ -15,10 +15,10 @@ SCHEMA_VERSION: Final = 39
 COLUMNS: Final = 24
 """Width of Grafana's grid."""
 
-HEIGHTS: Final = {"stat": 4, "timeseries": 8, "bargauge": 8, "logs": 10}
+HEIGHTS: Final = {"stat": 4, "timeseries": 8, "bargauge": 8, "table": 6, "logs": 10}
 """Height by kind of panel, in grid units."""
 
-Kind = Literal["stat", "timeseries", "bargauge", "logs"]
+Kind = Literal["stat", "timeseries", "bargauge", "table", "logs"]
 
 PROMETHEUS: Final = "prometheus"
 LOKI: Final = "loki"
@@ -26,6 +26,9 @@ DATASOURCES: Final = {PROMETHEUS: "${datasource}", LOKI: "${loki}"}
 """Variables for data sources. Users select the data source in the dashboard."""
 
 GREEN_TO_RED: Final = ("green", "orange", "red")
+
+_LABELS_ALONE: Final = {"id": "organize", "options": {"excludeByName": {"Time": True, "Value": True}}}
+"""Makes a table a list of series."""
 
 
 @dataclass(frozen=True)
@@ -190,6 +193,7 @@ def _panel(panel: Panel) -> Manifest:
         "targets": [_target(panel, source, query, name) for query, name in _named(panel.queries)],
         "options": _options(panel),
         **({} if panel.kind == "logs" else {"fieldConfig": _field_config(panel)}),
+        **({"transformations": [_LABELS_ALONE]} if panel.kind == "table" else {}),
     }
 
 
@@ -202,8 +206,8 @@ def _target(panel: Panel, source: Manifest, query: Query, name: str) -> Manifest
     target: Manifest = {"refId": name, "datasource": source, "expr": query.expr}
     if panel.source == LOKI:
         return {**target, "queryType": "range"}
-    now = panel.kind == "bargauge"
-    shape = {"format": "time_series", "instant": now, "range": not now}
+    now = panel.kind in ("bargauge", "table")
+    shape = {"format": "table" if panel.kind == "table" else "time_series", "instant": now, "range": not now}
     return {**target, "legendFormat": query.legend or "__auto", **shape}
 
 
@@ -250,6 +254,7 @@ def _options(panel: Panel) -> dict[str, Any]:
             "legend": {"displayMode": "list", "placement": "bottom", "showLegend": True, "calcs": []},
             "tooltip": {"mode": "multi", "sort": "desc"},
         },
+        "table": {"showHeader": True},
         "logs": {
             "showTime": True,
             "wrapLogMessage": True,

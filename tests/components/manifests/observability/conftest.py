@@ -4,8 +4,10 @@ import asyncio
 import json
 import shutil
 import subprocess
+import uuid
 from collections.abc import Callable
 from pathlib import Path
+from types import SimpleNamespace
 from typing import Any
 
 import httpx
@@ -17,7 +19,7 @@ from automation.background.drift import OUTCOMES
 from automation.durable.runs import Numbers
 from automation.errors import DependencyUnavailable, DeployFailed, InvalidEvent, Saturated
 from automation.events.build_events import FAILURE_REASONS
-from automation.events.model import Reply
+from automation.events.model import FunctionId, Reply
 from automation.events.parser import SERVED
 from automation.outbox.outbox import OutboxStats
 from automation.parts import utc_now
@@ -27,6 +29,7 @@ from service.drift_metrics import DriftMetrics
 from service.durable_metrics import DurableMetrics
 from service.outbox_metrics import OutboxMetrics
 from service.rate_limits import Rate
+from service.trouble_metrics import TroubleMetrics
 from tests.components.manifests.observability.exposed import Series, series
 from tests.runtimes.python.wrapper_process import Function
 from tests.service.conftest import Recorder
@@ -95,6 +98,10 @@ def application(automation: Recorder) -> Starlette:
     app.state.metrics.registry.register(DurableMetrics(lambda: Numbers({"begun": 0}, 0)))
     app.state.metrics.watch_state(lambda: False)
     app.state.metrics.registry.register(DriftMetrics(lambda: dict.fromkeys(OUTCOMES, 0)))
+    one = FunctionId("a", "b")
+    troubles = SimpleNamespace(failed_calls={one: 1}, broken={one}, unknown={one})
+    app.state.metrics.named.register(TroubleMetrics(troubles))
+    app.state.metrics.count_withheld("order.paid", has_third_party=False)
     return app
 
 
@@ -109,6 +116,9 @@ async def send_everything(client: httpx.AsyncClient, automation: Recorder) -> No
     errors = Saturated("x"), DeployFailed("x"), DependencyUnavailable("x"), InvalidEvent("x")
     for automation.reply in (*errors, Reply(status="skipped", message="seen", repeated=True)):
         await _post(client, "network.notifi.lambda.build.start")
+    automation.reply = DeployFailed("x")
+    for event_type in (*SERVED, "made.up"):
+        await _post(client, event_type)
     automation.reply = usual
     await client.get("/ready")
 
@@ -118,7 +128,7 @@ async def _post(client: httpx.AsyncClient, event_type: str, **data: str) -> None
     body = {"third_party_id": "a", "parser_id": "b", "name": "lambda-a-b", **done, **data}
     headers = {
         "ce-specversion": "1.0",
-        "ce-id": "1",
+        "ce-id": str(uuid.uuid4()),
         "ce-source": "network.notifi.a",
         "ce-type": event_type,
         "content-type": "application/json",

@@ -52,7 +52,7 @@ RABBITMQ = {
 queue_coarse_metrics and queue_consumer_count in src/collectors; `namespace` is the target's."""
 
 PROMETHEUS = {
-    "up": {"job", "namespace"},
+    "up": {"job", "namespace", "function", "name"},
     "ALERTS": {"alertname", "alertstate", "environment", "platform", "severity"},
 }
 """Prometheus' own: prometheus.io/docs/concepts/jobs_instances and .../configuration/alerting_rules."""
@@ -69,5 +69,5 @@ DEAD_LETTERS = {
 FOREIGN = {**DEAD_LETTERS, **KUBE_STATE_METRICS, **CADVISOR, **RABBITMQ, **PROMETHEUS}
 """Metrics of others, by name: the labels that they have."""
 
-TARGET_LABELS = {"job", "namespace", "pod", "instance", "function"}
-"""What Prometheus adds to a scraped series; `function` is the monitor's relabelling."""
+TARGET_LABELS = {"job", "namespace", "pod", "instance", "function", "name"}
+"""What Prometheus adds to a scraped series; the last two are the monitor's relabelling."""

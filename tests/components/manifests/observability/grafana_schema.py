@@ -36,6 +36,8 @@ def _dropped(given: Any, kept: Any, place: str) -> Iterator[str]:
 
 def _misfits(value: Any, wanted: Any, place: str) -> Iterator[str]:
     kind, inner = get_origin(wanted), get_args(wanted)
+    if isinstance(value, dict) and hasattr(wanted, "from_json"):  # Transformations are left as they came.
+        value = wanted.from_json(value)
     if kind is Union:
         each = [list(_misfits(value, one, place)) for one in inner]
         if all(each):  # the one that got furthest is the one that was meant

@@ -33,6 +33,7 @@ CASES = cases(r"""
     knative_lambda_events_total{$service,event_type="t",outcome="success"}: 0+(995|0|993)x10
     knative_lambda_events_total{$service,event_type="t",outcome="failed"}: 0+(5|1|7)x10
     knative_lambda_events_total{$service,event_type="t",outcome="refused"}: 0+500x10
+    knative_lambda_failing_events{$service,function="lambda-a-1..2"}: 1x90
   at: 3m
   labels: {namespace: knative-lambda-dev, slo: events-availability}
   fires: ["Events do not fail: 0.7% do not; the objective allows 0.1 %."]
@@ -42,7 +43,16 @@ CASES = cases(r"""
   series:
     knative_lambda_events_total{$service,event_type="t",outcome="success"}: 0+95x30 2945+100x60
     knative_lambda_events_total{$service,event_type="t",outcome="failed"}: 0+5x30 150x60
+    knative_lambda_failing_events{$service,function="lambda-a-1..2"}: 1x90
   at: 80m
+  fires: []
+- alert: EventsAvailabilityBudgetBurn
+  severity: critical
+  case: they are all of one function
+  series:
+    knative_lambda_events_total{$service,event_type="t",outcome="failed"}: 0+50x30
+    knative_lambda_failing_events{$service,$ab}: 250x30
+  at: 10m
   fires: []
 - alert: EventsAvailabilityBudgetBurn
   severity: warning
@@ -51,6 +61,7 @@ CASES = cases(r"""
   series:
     knative_lambda_events_total{$service,event_type="t",outcome="success"}: 0+(9991|9989)x10
     knative_lambda_events_total{$service,event_type="t",outcome="failed"}: 0+(9|11)x10
+    knative_lambda_failing_events{$service,function="lambda-a-1..2"}: 1x90
   at: 20m
   labels: {namespace: knative-lambda-dev, slo: events-availability}
   fires: ["Events do not fail: 0.11% do not; the objective allows 0.1 %."]
@@ -101,10 +112,12 @@ CASES = cases(r"""
 
 - alert: FunctionsBudgetBurn
   severity: critical
-  case: more than six of a hundred calls fail
+  case: more than six of a hundred calls fail, of three functions
   series:
-    knative_lambda_function_invocations_total{$ours,function="lambda-a-b",pod="1",status="success"}: 0+(95|93)x20
-    knative_lambda_function_invocations_total{$ours,function="lambda-a-b",pod="1",status="error"}: 0+(5|7)x20
+    knative_lambda_function_invocations_total{$ours,function="lambda-a-b",pod="1",status="success"}: 0+(95|93|93)x20
+    knative_lambda_function_invocations_total{$ours,function="lambda-a-b",pod="1",status="error"}: 0+(5|7|7)x20
+    knative_lambda_failed_calls{$service,function="lambda-a-1..2"}: 9x20
+    knative_lambda_failed_calls{$service,function="lambda-a-3"}: (5|4|5)x20
   at: 7m
   labels: {namespace: knative-lambda-dev, slo: functions}
   fires: ["Calls of functions succeed: 7% do not; the objective allows 1 %."]
@@ -115,6 +128,7 @@ CASES = cases(r"""
   series:
     knative_lambda_function_invocations_total{$ours,function="lambda-a-b",pod="1",status="success"}: 0+(991|989)x10
     knative_lambda_function_invocations_total{$ours,function="lambda-a-b",pod="1",status="error"}: 0+(9|11)x10
+    knative_lambda_failed_calls{$service,function="lambda-a-1..3"}: 5x10
   at: 20m
   labels: {namespace: knative-lambda-dev, slo: functions}
   fires: ["Calls of functions succeed: 1.1% do not; the objective allows 1 %."]

@@ -50,7 +50,7 @@ def problem(selector: Selector, service: Series, function: Series) -> str:
     ours = function if metric.startswith("knative_lambda_function_") else service
     if metric not in ours:
         return f"{metric} is exposed by nobody"
-    target = {"namespace": "knative-lambda-dev", "job": _job(ours is service), "pod": "p", "function": "f"}
+    target = {"namespace": "knative-lambda-dev", "job": _job(ours is service), "pod": "p"}
     if any(selector.takes({**given, **target}) for given in labels(ours, metric)):
         return ""
     return f"no series of {metric} can have {selector.matchers}"
@@ -71,7 +71,9 @@ def test_every_value_that_a_query_lists_can_be_emitted(
             if selector.metric not in ours or matcher.label in TARGET_LABELS:
                 continue
             emitted = {given.get(matcher.label, "") for given in labels(ours, selector.metric)}
-            for value in alternatives(matcher.value) if "~" in matcher.operator else [matcher.value]:
+            for value in (
+                alternatives(matcher.value) if "~" in matcher.operator else [re.escape(matcher.value)]
+            ):
                 assert any(re.fullmatch(value, text) for text in emitted), f"{value} is none of {emitted}"
 
 

@@ -35,6 +35,8 @@ PATIENCE_SECONDS = 60
 LABELS_OF_A_FUNCTIONS_POD = {
     "__meta_kubernetes_pod_label_serving_knative_dev_service": "lambda-a-b",
     "__meta_kubernetes_pod_label_serving_knative_dev_revision": "lambda-a-b-00001",
+    "__meta_kubernetes_pod_label_third_party_id": "a",
+    "__meta_kubernetes_pod_label_parser_id": "b",
 }
 
 
@@ -145,7 +147,12 @@ async def test_panels_show_what_is_scraped_and_rules_can_be_evaluated(
 
     assert silent == []
     assert troubles == []
-    of_the_pod = {"function": "lambda-a-b", "revision": "lambda-a-b-00001", "namespace": SCOPE.namespace}
+    of_the_pod = {
+        "function": "lambda-a-b",
+        "name": "a/b",
+        "revision": "lambda-a-b-00001",
+        "namespace": SCOPE.namespace,
+    }
     assert [one["metric"].items() >= of_the_pod.items() for one in found] == [True]
 
 

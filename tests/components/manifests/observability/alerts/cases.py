@@ -10,6 +10,7 @@ They are tried with promtool, and have the promised values, not the rules' own:
     at        the first minute at which it fires; if it is silent, it is so then and at twice the time
     ends      the first minute at which it no longer fires; may be left out
     fires     the texts of the alerts that fire; an empty list: silent
+    next      the command at the end of their texts; may be left out
     labels    of those alerts, besides what all have
 """
 
@@ -27,6 +28,7 @@ PLACES = {
     "ours": 'namespace="knative-lambda-dev"',
     "service": 'namespace="knative-lambda-dev",job="knative-lambda-builder"',
     "rabbitmq": 'namespace="rabbitmq-dev"',
+    "ab": 'function="lambda-a-b",name="a/b"',
     "dead_letters": 'namespace="knative-lambda-dev",job="knative-lambda-dlq-handler"',
 }
 """What `$name` stands for in the cases' series."""
@@ -89,7 +91,8 @@ def rules_of(case: dict[str, Any]) -> list[dict[str, Any]]:
     recorded, watched = (group["rules"] for group in groups(SCOPE))
     wanted = (case["alert"], case["severity"])
     (alert,) = (rule for rule in watched if (rule["alert"], rule["labels"]["severity"]) == wanted)
-    alert["annotations"].pop("runbook_url")
+    text = alert["annotations"]["summary"]
+    alert["annotations"] = {"summary": text if "next" in case else text.partition(" Next: ")[0]}
     slo = [rule for rule in recorded if f'slo="{rule.get("labels", {}).get("slo")}"' in alert["expr"]]
     calls = [rule for rule in recorded if any(rule["record"] in user["expr"] for user in [alert, *slo])]
     return [*(rule for rule in calls if rule not in slo), *slo, alert]
@@ -138,4 +141,5 @@ def expanded(series: str) -> list[str]:
 def expected(case: dict[str, Any], text: str) -> dict[str, Any]:
     """Return an alert that is to fire."""
     everywhere = {"severity": case["severity"], "platform": "knative-lambda", "environment": "dev"}
+    text += f" Next: {case['next']}" if "next" in case else ""
     return {"exp_labels": {**everywhere, **case.get("labels", {})}, "exp_annotations": {"summary": text}}

@@ -52,15 +52,6 @@ CASES = cases(r"""
   at: 22m
   fires: ["A build has been running for 22m 0s."]
 
-- alert: FailedJobsAccumulating
-  case: an eleventh failed Job; those of others do not count
-  series:
-    kube_job_status_failed{$ours,job_name="kaniko-build-a-b-1..10",reason="BackoffLimitExceeded"}: 1x30
-    kube_job_status_failed{$ours,job_name="kaniko-build-a-b-11",reason="BackoffLimitExceeded"}: (0|1)x30
-    kube_job_status_failed{$ours,job_name="backup",reason="BackoffLimitExceeded"}: 10x30
-  at: 10m
-  fires: ["11 failed builds' Jobs are there at the same time."]
-
 - alert: BuildsNearLimit
   case: five builds run, and there is room for five
   series:
@@ -72,7 +63,8 @@ CASES = cases(r"""
   case: over a twentieth, and three in a quarter of an hour, cannot be started; other events do not count
   series:
     knative_lambda_events_total{$service,event_type="network.notifi.lambda.build.start",outcome="success"}: 0+(4.41|0|3.29)x60
-    knative_lambda_events_total{$service,event_type="io.knative.lambda.command.build.retry",outcome="failed"}: 0+(.21|.19|.21)x60
+    knative_lambda_events_total{$service,event_type="io.knative.lambda.command.service.update",outcome="failed"}: 0+(.21|.19|.21)x60
+    knative_lambda_failing_events{$service,event_type="io.knative.lambda.command.service.update",function="lambda-a-1..2"}: 1x60
     knative_lambda_events_total{$service,event_type="network.notifi.lambda.service.delete",outcome="failed"}: 0+9x60
   at: 20m
   fires: ["6% of builds cannot be started."]
@@ -84,13 +76,15 @@ CASES = cases(r"""
     knative_lambda_event_processing_time_seconds_bucket{$service,event_type="network.notifi.lambda.build.start",le="30.0"}: 0+100x75
     knative_lambda_event_processing_time_seconds_bucket{$service,event_type="network.notifi.lambda.build.start",le="+Inf"}: 0+100x75
   at: 31m
-  fires: ["The slowest 5 % of build.start events take 19.29s or more."]
+  fires: ["The slowest 5 % of builds take 19.29s or more to be started."]
 
 - alert: ServiceCreationFailing
-  case: over a twentieth, and three in a quarter of an hour, cannot be rolled out
+  case: over a twentieth, and three in a quarter of an hour, of several functions, cannot be rolled out
   series:
-    knative_lambda_events_total{$service,event_type="network.notifi.lambda.build.complete",outcome="success"}: 0+(4.41|0|3.29)x60
-    knative_lambda_events_total{$service,event_type="network.notifi.lambda.build.complete",outcome="failed"}: 0+(.21|.19|.21)x60
+    knative_lambda_events_total{$service,event_type="network.notifi.lambda.build.complete",outcome="success"}: 0+(4.41|0|3.29|3.29)x60
+    knative_lambda_events_total{$service,event_type="network.notifi.lambda.build.complete",outcome="failed"}: 0+(.21|.19|.21|.21)x60
+    knative_lambda_failing_events{$service,event_type="network.notifi.lambda.build.complete",$ab}: 3x60
+    knative_lambda_failing_events{$service,event_type="network.notifi.lambda.build.complete",function="lambda-c-d"}: (1|1|_|1)x60
   at: 20m
   fires: ["6% of finished builds cannot be rolled out."]
 """)  # noqa: E501 - names of series are long

@@ -22,34 +22,61 @@ CASES = cases(r"""
     up{$rabbitmq,job="exporter"}: 1x30
   at: 6m
   ends: 13m
-  fires: ["RabbitMQ is away: no node answers Prometheus, and events are neither taken nor delivered. See why: kubectl get pods,events -n rabbitmq-dev"]
+  fires: ["RabbitMQ is away: no node answers Prometheus, and events are neither taken nor delivered."]
+  next: kubectl -n rabbitmq-dev get pods,events
 - alert: RabbitMQDown
   case: all nodes are gone with their Service; one of several may be
   series:
     up{$rabbitmq,job="rabbitmq-cluster-dev",instance="1"}: (0x30|_x30)
     up{$rabbitmq,job="rabbitmq-cluster-dev",instance="2..3"}: (1x30|_x30)
   at: 2m
-  fires: ["RabbitMQ is away: no node answers Prometheus, and events are neither taken nor delivered. See why: kubectl get pods,events -n rabbitmq-dev"]
+  fires: ["RabbitMQ is away: no node answers Prometheus, and events are neither taken nor delivered."]
+  next: kubectl -n rabbitmq-dev get pods,events
+
+- alert: DeliveryPartDown
+  case: no pod takes dead letters
+  series:
+    up{$dead_letters}: (1|0)x10
+  at: 2m
+  labels: {component: dead-letters}
+  fires: ["No pod of dead-letters answers Prometheus: the events for it may be lost."]
+  next: kubectl -n knative-lambda-dev get deployments,pods -l app.kubernetes.io/component=dead-letters
 
 - alert: RabbitMQNoConsumers
-  case: a Trigger's dispatcher is gone; the last queue of dead letters, and other environments, need none here
+  case: a Trigger's dispatcher is gone, events wait, no later Broker has replaced it, and its function starts
   series:
-    rabbitmq_detailed_queue_consumers{$rabbitmq,queue="knative-lambda-dev.lambda-a-b.1f"}: (1|0)x10
+    rabbitmq_detailed_queue_consumers{$rabbitmq,queue="knative-lambda-dev.lambda-a-b.1f"}: (1|0|0|0|0)x10
+    rabbitmq_detailed_queue_messages{$rabbitmq,queue="knative-lambda-dev.lambda-a-b.1f"}: (3|0|3|3|3)x10
+    rabbitmq_detailed_queue_consumers{$rabbitmq,queue="knative-lambda-dev.lambda-a-b.2e"}: (_|_|1|_|_)x10
+    knative_lambda_broken_functions{$service,$ab}: (_|_|_|1|_)x10
     rabbitmq_detailed_queue_consumers{$rabbitmq,queue="knative-lambda-dev.lambda-c-d.1f"}: 1x10
-    rabbitmq_detailed_queue_consumers{$rabbitmq,queue="lambda-dlq-queue-dev"}: 0x10
-    rabbitmq_detailed_queue_consumers{$rabbitmq,queue="knative-lambda-stg.lambda-a-b.1f"}: 0x10
   at: 2m
-  labels: {queue: knative-lambda-dev.lambda-a-b.1f}
-  fires: ["Nothing takes events from knative-lambda-dev.lambda-a-b.1f."]
+  labels: {queue: knative-lambda-dev.lambda-a-b.1f, function: lambda-a-b}
+  fires: ["Nothing takes events from knative-lambda-dev.lambda-a-b.1f; 3 wait."]
+- alert: RabbitMQNoConsumers
+  case: the source is gone; some queues, and those of other environments, need no consumer here
+  series:
+    rabbitmq_detailed_queue_consumers{$rabbitmq,queue="lambda-events-dev"}: (1|0)x10
+    rabbitmq_detailed_queue_messages{$rabbitmq,queue="lambda-events-dev"}: 3x10
+    rabbitmq_detailed_queue_consumers{$rabbitmq,queue="build-events"}: 0x10
+    rabbitmq_detailed_queue_messages{$rabbitmq,queue="build-events"}: 3x10
+    rabbitmq_detailed_queue_consumers{$rabbitmq,queue="lambda-dlq-queue-dev"}: 0x10
+    rabbitmq_detailed_queue_messages{$rabbitmq,queue="lambda-dlq-queue-dev"}: 3x10
+    rabbitmq_detailed_queue_consumers{$rabbitmq,queue="knative-lambda-stg.lambda-a-b.1f"}: 0x10
+    rabbitmq_detailed_queue_messages{$rabbitmq,queue="knative-lambda-stg.lambda-a-b.1f"}: 3x10
+  at: 2m
+  labels: {queue: lambda-events-dev}
+  fires: ["Nothing takes events from lambda-events-dev; 3 wait."]
 
 - alert: RabbitMQQueueBacklog
   severity: critical
-  case: more than a thousand events wait; a queue's replicas count once
+  case: more than a thousand events wait; a queue's replicas count once, and a function's is its own business
   series:
-    rabbitmq_detailed_queue_messages{$rabbitmq,instance="node-1..2",queue="knative-lambda-dev.lambda-a-b.1f"}: (1000|1001)x20
+    rabbitmq_detailed_queue_messages{$rabbitmq,instance="node-1..2",queue="knative-lambda-dev.knative-lambda-foreign-events.1f"}: (1000|1001)x20
+    rabbitmq_detailed_queue_messages{$rabbitmq,queue="knative-lambda-dev.lambda-a-b.1f"}: 2000x20
   at: 5m
-  labels: {queue: knative-lambda-dev.lambda-a-b.1f}
-  fires: ["1001 events wait in knative-lambda-dev.lambda-a-b.1f."]
+  labels: {queue: knative-lambda-dev.knative-lambda-foreign-events.1f}
+  fires: ["1001 events wait in knative-lambda-dev.knative-lambda-foreign-events.1f."]
 - alert: RabbitMQQueueBacklog
   severity: warning
   case: more than a hundred events wait
@@ -75,18 +102,11 @@ CASES = cases(r"""
   at: 10m
   fires: ["101 dead letters wait."]
 
-- alert: DLQNotProcessed
-  case: more than ten, and none comes or goes for half an hour
-  series:
-    rabbitmq_detailed_queue_messages{$rabbitmq,queue="lambda-dlq-queue-dev"}: 5x9 (10|200-1|11)x90
-  at: 45m
-  fires: ["11 dead letters wait, and none was taken or added for half an hour."]
-
 - alert: DeadLettersTooOld
-  case: there are some for an hour
+  case: there are some for an hour, since Prometheus began
   series:
-    rabbitmq_detailed_queue_messages{$rabbitmq,queue="lambda-dlq-queue-dev"}: 0 (0|1)x140
-  at: 66m
+    rabbitmq_detailed_queue_messages{$rabbitmq,queue="lambda-dlq-queue-dev"}: (0|1)x140
+  at: 60m
   fires: ["There have been dead letters for an hour, the longest that one is to wait."]
 
 - alert: DeadLetterQueueNotEmpty

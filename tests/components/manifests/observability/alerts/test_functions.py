@@ -16,30 +16,77 @@ from tests.components.manifests.observability.conftest import RunPromtool
 
 CASES = cases(r"""
 - alert: FunctionErrorRateHigh
-  case: over a hundredth of a function's calls, and five in ten minutes, fail
+  case: over a hundredth of a function's calls, and five in ten minutes, fail; replicas count the same ones
   series:
-    knative_lambda_function_invocations_total{$ours,function="lambda-a-b",pod="1",status="success"}: 0+(60|0|49.45)x40
-    knative_lambda_function_invocations_total{$ours,function="lambda-a-b",pod="1",status="error"}: 0+(.55|.45|.55)x40
-    knative_lambda_function_invocations_total{$ours,function="lambda-c-d",pod="2",status="success"}: 0+3x40
+    knative_lambda_function_invocations_total{$ours,function="lambda-a-b",pod="1",status="success"}: 0+(50|0|49)x60
+    knative_lambda_failed_calls{$service,$ab,pod="1..2"}: _x10 (5|4|5)x9 stale
+    knative_lambda_function_invocations_total{$ours,function="lambda-c-d",pod="2",status="success"}: 0+300x60
   at: 15m
-  labels: {function: lambda-a-b}
-  fires: ["1.1% of calls of lambda-a-b fail."]
+  ends: 20m
+  labels: {function: lambda-a-b, name: a/b}
+  fires: ["5 calls of a/b failed in ten minutes."]
+  next: kn-lambda get a/b
 - alert: FunctionErrorRateHigh
-  case: instances that come with errors in their first value, and are gone after two minutes
+  case: its processes die before they are scraped
   series:
-    knative_lambda_function_invocations_total{$ours,function="lambda-a-b",pod="1",status="error"}: _x10 4x2 stale
-    knative_lambda_function_invocations_total{$ours,function="lambda-a-b",pod="2",status="error"}: _x14 4x2 stale
-    knative_lambda_function_invocations_total{$ours,function="lambda-a-b",pod="3",status="error"}: _x18 4x2 stale
-    knative_lambda_function_invocations_total{$ours,function="lambda-a-b",pod="4",status="error"}: _x22 4x2 stale
-  at: 20m
-  labels: {function: lambda-a-b}
-  fires: ["100% of calls of lambda-a-b fail."]
+    knative_lambda_failed_calls{$service,$ab}: 27x20
+  at: 5m
+  labels: {function: lambda-a-b, name: a/b}
+  fires: ["27 calls of a/b failed in ten minutes."]
 - alert: FunctionErrorRateHigh
-  case: errors of more than ten minutes ago
+  case: one event is delivered again and again
   series:
-    knative_lambda_function_invocations_total{$ours,function="lambda-a-b",pod="1",status="error"}: 0+9x10 90x60
-  at: 21m
+    knative_lambda_function_invocations_total{$ours,function="lambda-a-b",pod="1",status="error"}: 0+6x40
+    knative_lambda_failed_calls{$service,$ab}: 1x40
+  at: 15m
   fires: []
+
+- alert: FunctionDoesNotWork
+  case: its revision does not start, until it is deleted
+  series:
+    knative_lambda_broken_functions{$service,$ab,pod="1..2"}: (_|1)x5 stale
+  at: 2m
+  ends: 6m
+  labels: {function: lambda-a-b, name: a/b}
+  fires: ["a/b does not work: its revision does not start, or nothing reaches it."]
+  next: kn-lambda get a/b
+
+- alert: FunctionEventsFail
+  case: they go on failing; a single failure is remembered for five minutes
+  series:
+    knative_lambda_failing_events{$service,$ab,event_type="t"}: 1x(5|30) stale
+  at: 10m
+  labels: {function: lambda-a-b, name: a/b, event_type: t}
+  fires: ["Events of type t for a/b fail again and again."]
+
+- alert: FunctionsUnknown
+  case: the state's bucket is empty; replicas see the same functions
+  series:
+    knative_lambda_unknown_functions{$service,function="lambda-a-1..12",pod="a"}: (_|1)x9
+    knative_lambda_unknown_functions{$service,function="lambda-a-1..12",pod="b"}: (_|1)x9
+  at: 2m
+  fires: ["The state has lost 12 functions that run: their calls and deployments fail."]
+
+- alert: FunctionBacklog
+  severity: critical
+  case: more than a thousand events wait; the platform's queues have another alert
+  series:
+    rabbitmq_detailed_queue_messages{$rabbitmq,instance="node-1..2",queue="knative-lambda-dev.lambda-a-b.1f"}: (1000|1001)x20
+    rabbitmq_detailed_queue_messages{$rabbitmq,queue="lambda-events-dev"}: 2000x20
+    up{$ours,$ab,pod="1..2"}: 1x20
+  at: 5m
+  labels: {function: lambda-a-b, name: a/b}
+  fires: ["1001 events wait for a/b, which takes them more slowly than they come."]
+  next: kn-lambda get a/b
+- alert: FunctionBacklog
+  severity: warning
+  case: more than a hundred wait, and no pod tells its name
+  series:
+    rabbitmq_detailed_queue_messages{$rabbitmq,queue="knative-lambda-dev.lambda-a-b.1f"}: (100|101)x20
+  at: 10m
+  labels: {function: lambda-a-b}
+  fires: ["101 events wait for lambda-a-b, which takes them more slowly than they come."]
+  next: kn-lambda ls
 
 - alert: ParserConsistentlySlow
   case: most calls of ten minutes take longer than half a minute; Prometheus 2 and 3 write the bound differently
@@ -61,16 +108,6 @@ CASES = cases(r"""
   ends: 12m
   labels: {function: lambda-a-b}
   fires: ["lambda-a-b took 11s to start."]
-
-- alert: ColdStartsFrequent
-  case: more than fifty instances within an hour, each for a minute; one that stays was started before
-  series:
-    knative_lambda_function_cold_start_seconds{$ours,function="lambda-a-b",pod="0"}: 1x150
-    knative_lambda_function_cold_start_seconds{$ours,function="lambda-a-b",pod="1..50"}: _x60 1 stale
-    knative_lambda_function_cold_start_seconds{$ours,function="lambda-a-b",pod="51"}: _x60 (_|1) stale
-  at: 70m
-  ends: 120m
-  fires: ["Functions were started 51 times within an hour."]
 
 - alert: FunctionsDrifted
   case: one of two that were found was not put back

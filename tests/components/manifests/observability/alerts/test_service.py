@@ -39,23 +39,57 @@ CASES = cases(r"""
   fires: ["The automation service cannot reach storage."]
 
 - alert: HttpErrorRateHigh
-  case: over a twentieth, and five in five minutes, are server errors; neither probes nor what senders do wrong
+  case: over a twentieth, and more than one event's tries, are server errors; probes and functions' errors are none
   series:
-    http_requests_total{$service,method="POST",path="/",status="400"}: 0+(20|0|18)x20
-    http_requests_total{$service,method="POST",path="/",status="503"}: 0+(1|.8|1)x20
+    http_requests_total{$service,method="POST",path="/",status="504"}: 0+(140|0|126)x20
+    http_requests_total{$service,method="POST",path="/",status="503"}: 0+(7|5|7)x20
+    errors_total{$service,error_type="system_error"}: 0+(7|5|7)x20
     http_requests_total{$service,method="GET",path="/ready",status="503"}: 0+60x20
   at: 10m
   fires: ["5.263% of requests are answered with a server error."]
 
 - alert: HighEventFailureRate
-  case: over a tenth, and five in five minutes, fail; what is refused or beyond a rate is the sender's
+  case: over a tenth, five in five minutes, of several functions; what is refused or beyond a rate is the sender's
   series:
-    knative_lambda_events_total{$service,event_type="network.notifi.lambda.build.start",outcome="success"}: 0+(10|0|8)x20
-    knative_lambda_events_total{$service,event_type="network.notifi.lambda.build.start",outcome="failed"}: 0+(1|.8|1)x20
-    knative_lambda_events_total{$service,event_type="network.notifi.lambda.build.start",outcome="refused"}: 0+50x20
-    knative_lambda_events_total{$service,event_type="network.notifi.lambda.build.start",outcome="limited"}: 0+50x20
+    knative_lambda_events_total{$service,event_type="t",outcome="success"}: 0+(10|0|8|8)x20
+    knative_lambda_events_total{$service,event_type="t",outcome="failed"}: 0+(1|.8|1|1)x20
+    knative_lambda_events_total{$service,event_type="t",outcome="refused"}: 0+50x20
+    knative_lambda_events_total{$service,event_type="t",outcome="limited"}: 0+50x20
+    knative_lambda_failing_events{$service,event_type="t",$ab,pod="1..3"}: 4x20
+    knative_lambda_failing_events{$service,event_type="t",function="lambda-c-d"}: (1|1|_|1)x12 stale
   at: 10m
-  fires: ["11.11% of events fail."]
+  ends: 13m
+  labels: {event_type: t}
+  fires: ["11.11% of events of type t fail."]
+- alert: HighEventFailureRate
+  case: they are for no function, and not one event at each of the replicas
+  series:
+    knative_lambda_events_total{$service,event_type="t",outcome="failed"}: 0+1x20
+    knative_lambda_failing_events{$service,event_type="t",pod="1..5"}: (1|2)x20
+  at: 10m
+  labels: {event_type: t}
+  fires: ["100% of events of type t fail."]
+
+- alert: EventsWithheld
+  case: the first ones have no third party; one of another third party may be meant for nobody
+  series:
+    knative_lambda_withheld_events_total{$service,event_type="order.paid",third_party="none"}: _ (_|1400)x40
+    knative_lambda_withheld_events_total{$service,event_type="order.sent",third_party="other"}: 0+9x40
+  at: 1m
+  ends: 16m
+  labels: {event_type: order.paid}
+  fires: ["1400 events order.paid were lost: they have no thirdpartyid."]
+
+- alert: MetricsMissing
+  case: RabbitMQ answers, and tells nothing of its queues; one that is away has its own alert
+  series:
+    up{$rabbitmq,job="rabbitmq-cluster-dev"}: (1|0|1)x20
+    rabbitmq_detailed_queue_messages{$rabbitmq,queue="lambda-dlq-queue-dev"}: (0|_|_)x20
+    kube_pod_status_phase{$ours}: 1x20
+    container_memory_working_set_bytes{$ours,container="service"}: 1x20
+  at: 5m
+  labels: {source: RabbitMQ's queues}
+  fires: ["Prometheus has no metrics of RabbitMQ's queues: the alerts that need them cannot fire."]
 
 - alert: PoisonMessageDetected
   case: more than one in ten seconds is refused
@@ -81,23 +115,23 @@ CASES = cases(r"""
   at: 20m
   fires: ["24% of events are sent back for want of room."]
 
-- alert: HttpLatencyHigh
-  case: over a hundredth of five minutes' requests take longer than a second
-  series:
-    http_request_duration_seconds_bucket{$service,method="POST",path="/",le="1.0"}: 0+1000x9 10000+(991|988)x50
-    http_request_duration_seconds_bucket{$service,method="POST",path="/",le="2.5"}: 0+1000x60
-    http_request_duration_seconds_bucket{$service,method="POST",path="/",le="+Inf"}: 0+1000x60
-  at: 25m
-  fires: ["The slowest 1 % of requests take 1.25s or more."]
-
 - alert: EventProcessingSlow
-  case: over a twentieth of five minutes' events take longer than ten seconds
+  case: over a twentieth of five minutes' events take longer than ten seconds; direct calls may
   series:
+    knative_lambda_event_processing_time_seconds_bucket{$service,event_type="io.knative.lambda.invoke.sync",le="+Inf"}: 0+100x50
     knative_lambda_event_processing_time_seconds_bucket{$service,event_type="t",le="10.0"}: 0+100x9 1000+(96|94)x40
     knative_lambda_event_processing_time_seconds_bucket{$service,event_type="t",le="15.0"}: 0+100x50
     knative_lambda_event_processing_time_seconds_bucket{$service,event_type="t",le="+Inf"}: 0+100x50
   at: 20m
   fires: ["The slowest 5 % of events take 10.83s or more."]
+- alert: EventProcessingSlow
+  case: a few are slow, and there are no others
+  series:
+    knative_lambda_event_processing_time_seconds_bucket{$service,event_type="t",le="10.0"}: 0x50
+    knative_lambda_event_processing_time_seconds_bucket{$service,event_type="t",le="15.0"}: 0+.8x50
+    knative_lambda_event_processing_time_seconds_bucket{$service,event_type="t",le="+Inf"}: 0+.8x50
+  at: 20m
+  fires: []
 
 - alert: EventQueueNearlyFull
   case: one of two pods has more than eighty of a hundred places taken
