@@ -382,6 +382,7 @@ def observability(args: PlatformSettings, namespace: pulumi.Output[str]) -> Obse
             dead_letters=watching.dead_letters,
             replay_seconds=args.delivery.dead_letter_replay_seconds,
             consumer=args.delivery.over_amqp,
+            dead_letter_handler=not args.delivery.dead_letter_uri,
             **({"runbook": watching.runbook_url} if watching.runbook_url else {}),
         ),
         labels=dict(watching.labels),
