@@ -50,7 +50,7 @@ def test_grafanas_schema_has_nothing_against_a_dashboard(model: dict[str, Any]) 
 )
 def test_grafanas_schema_finds(place: str, change: dict[str, Any], mistake: str) -> None:
     model = copy.deepcopy(LOADED["overview"])
-    panels(model)[0][place].update(change)
+    panels(model)[1][place].update(change)
 
     (found,) = mistakes(model)
     assert mistake in found
@@ -148,5 +148,5 @@ def test_more_being_better_turns_the_colours_round() -> None:
     panel = Panel(title="p", queries=(Query("up"),), steps=(1,), good_above=True)
     model = dashboard("dev", Dashboard(key="k", title="t", rows=(Row("r", (panel,)),)))
 
-    steps = model["panels"][2]["fieldConfig"]["defaults"]["thresholds"]["steps"]
+    steps = model["panels"][1]["fieldConfig"]["defaults"]["thresholds"]["steps"]
     assert [(step["color"], step["value"]) for step in steps] == [("red", None), ("green", 1)]
