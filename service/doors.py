@@ -131,6 +131,7 @@ SERVICE: Final = (
         "GET /runs/{run_id}",
         "GET /runs/{run_id}/logs",
         "GET /logs",
+        "GET /unknown-functions",
         "GET /async-jobs/stats",
         "GET /broker",  # sends an event that nobody takes
         "GET /api/dlq",

@@ -268,6 +268,17 @@ paths:
         '500': *failure
         '503': *unavailable
       security: [{token: []}]
+  /unknown-functions:
+    get:
+      operationId: unknownFunctions
+      summary: Functions that are in the cluster while the state does not know them, as of the last look
+      responses:
+        '200': {description: Success., content: {application/json: {schema: {$ref: '#/components/schemas/UnknownFunctions'}}}}
+        '401': *unauthorized
+        '403': *forbidden
+        '429': *too_many
+        '500': *failure
+      security: [{token: []}]
   /broker:
     get:
       operationId: broker
@@ -1563,6 +1574,18 @@ components:
       type: object
       properties: {status: {type: string}, healthy: {type: boolean}, version: {type: string}}
       required: [status, healthy, version]
+      additionalProperties: false
+    UnknownFunctions:
+      type: object
+      properties:
+        functions:
+          type: array
+          items:
+            type: object
+            properties: {third_party_id: {type: string}, parser_id: {type: string}}
+            required: [third_party_id, parser_id]
+            additionalProperties: false
+      required: [functions]
       additionalProperties: false
     Broker:
       type: object

@@ -21,6 +21,7 @@ from service.rest import (
     provenance,
     restoring,
     runs,
+    unknown_functions,
     whoami,
 )
 from service.rest.authorization import Endpoint
@@ -56,6 +57,7 @@ def endpoints(
         *provenance.endpoints(automation),
         *durable_checks.endpoints(automation),
         *restoring.endpoints(automation, source),
+        *unknown_functions.endpoints(automation),
         *runs.endpoints(automation, cloud_events, dead_letters, draining),
         *dead_letters.endpoints(),
     ]

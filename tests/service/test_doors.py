@@ -86,6 +86,7 @@ WANTED = {
         GET /runs/{run_id}
         GET /runs/{run_id}/logs
         GET /logs
+        GET /unknown-functions
         GET /async-jobs/stats
         GET /broker
         GET /api/dlq
