@@ -5,7 +5,7 @@ import socket
 from argparse import Namespace
 from collections.abc import Iterator
 from pathlib import Path
-from typing import Any
+from typing import Any, Final
 
 from kn_lambda import versions
 from kn_lambda.client import Service, service_of
@@ -18,6 +18,9 @@ from kn_lambda.settings import config_file, find, warn_of_readers
 
 Hop = tuple[str, bool, str, str]
 """A check: subject, success, details and remedy."""
+
+_OBJECTS: Final = "ksvc,triggers,pingsources,configmaps,serviceaccounts"
+"""Kinds of a function's objects."""
 
 
 def doctor(given: Namespace, output: Output) -> int:
@@ -53,7 +56,9 @@ def _hops(given: Namespace) -> Iterator[Hop]:
     except CommandError as error:
         if settings.server:  # An invalid URL.
             raise
-        yield "cluster", False, error.message, "kubectl get service knative-lambda-builder, in that namespace"
+        where = "".join(f" --{name} {value}" for name, value in settings.kube.items())
+        look = f"kubectl{where} get deployments,pods -l app.kubernetes.io/component=service"
+        yield "cluster", False, error.message, look
         return
     with service:
         yield from _service(service)
@@ -98,6 +103,7 @@ def _token(service: Service) -> Iterator[Hop]:
         why = undelivered(service)
         mend = "in the folder of the environment's program: kn-lambda env doctor, then kn-lambda env restore"
         yield "events", not why, why or "the Broker takes them", mend
+        yield from _unknown(service, who.get("namespace", ""))
         yield from _functions(service)
     missing = {"read", "deploy"} - set(who["rights"])
     if missing:
@@ -106,6 +112,20 @@ def _token(service: Service) -> Iterator[Hop]:
             False,
             f"the token lacks {', '.join(sorted(missing))}",
             "ask for a token with these permissions, see API_TOKENS_FILE",
+        )
+
+
+def _unknown(service: Service, namespace: str) -> Iterator[Hop]:
+    """Name the functions that run while the state does not know them. An older service cannot tell."""
+    answer = service.ask("GET", "/unknown-functions", accept=(404,))
+    for one in answer.json()["functions"] if answer.status == 200 else ():
+        labels = f"third-party-id={one['third_party_id']},parser-id={one['parser_id']}"
+        yield (
+            "function",
+            False,
+            f"{name_of(one)} runs, and the state has lost it",
+            "bring back the state's bucket; without a copy of it, remove the function and deploy it again: "
+            f"kubectl -n {namespace} delete {_OBJECTS} -l {labels}",
         )
 
 

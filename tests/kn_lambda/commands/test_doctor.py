@@ -20,40 +20,40 @@ def test_a_context_of_a_cluster_is_told_in_words(tmp_path, monkeypatch, capsys):
 
     main(["doctor"])
 
-    assert "dev: context kind-kind namespace knative-lambda-dev (" in capsys.readouterr().out
+    said = capsys.readouterr().out
+    assert "dev: context kind-kind namespace knative-lambda-dev (" in said
+    assert "kubectl --context kind-kind --namespace knative-lambda-dev get deployments,pods -l " in said
+
+
+TAKEN, NONE = (200, {"why": None}), (200, {"functions": []})
+LOST = 200, {"functions": [{"third_party_id": "acme", "parser_id": "mail"}]}
 
 
 @pytest.mark.parametrize(
-    ("status", "why", "said", "exit_status"),
+    ("broker", "unknown", "said", "is_well"),
     [
-        (200, None, "ok    events    the Broker takes them", Exit.DONE),
-        (
-            200,
-            "500 no exchange",
-            "fail  events    the Broker takes no events: 500 no exchange",
-            Exit.UNREACHED,
-        ),
-        (404, None, "ok    events", Exit.DONE),
+        pytest.param(TAKEN, NONE, "ok    events    the Broker takes them", True, id="all is well"),
+        pytest.param((200, {"why": "500"}), NONE, "the Broker takes no events: 500", False, id="no Broker"),
+        pytest.param(TAKEN, LOST, "acme/mail runs, and the state has lost it", False, id="no state"),
+        pytest.param(TAKEN, LOST, "kubectl -n ns delete ksvc,", False, id="its remedy"),
+        pytest.param((404, {}), (404, {}), "ok    events", True, id="an older service"),
     ],
-    ids=["taken", "refused", "an-older-service"],
 )
-def test_a_broker_that_takes_no_events_is_told(tmp_path, monkeypatch, capsys, status, why, said, exit_status):
-    bodies = [
-        {"ready": True, "version": "", "dependencies": {}},
-        {"name": "ann", "rights": ["read", "deploy"]},
-        {"takes_events": not why, "why": why},
-        {"functions": [], "continue": None},
+def test_what_the_service_finds_is_told(tmp_path, monkeypatch, capsys, broker, unknown, said, is_well):
+    answers = [
+        (200, {"ready": True, "version": "", "dependencies": {}}),
+        (200, {"name": "ann", "rights": ["read", "deploy"], "namespace": "ns"}),
+        broker,
+        unknown,
+        (200, {"functions": [], "continue": None}),
     ]
     monkeypatch.setenv("XDG_CONFIG_HOME", str(tmp_path))
     monkeypatch.chdir(tmp_path)
     with serving() as service:
-        statuses = (200, 200, status, 200)
-        service.answers = [
-            (code, {}, json.dumps(one).encode()) for code, one in zip(statuses, bodies, strict=True)
-        ]
+        service.answers = [(status, {}, json.dumps(body).encode()) for status, body in answers]
         monkeypatch.setenv("KN_LAMBDA_SERVER", service.url)
         monkeypatch.setenv("KN_LAMBDA_TOKEN", "0123456789abcdef")
 
-        assert main(["doctor"]) == exit_status
+        assert main(["doctor"]) == (Exit.DONE if is_well else Exit.UNREACHED)
 
     assert said in capsys.readouterr().out
