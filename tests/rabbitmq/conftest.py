@@ -70,8 +70,17 @@ class Rabbit:
     management: str
     authority: Path
     """Certificate that the server's own on `tls_port` is trusted by."""
-    restart: Callable[[], None]
-    """Ends the server and starts it again, with what it has on its disk."""
+    metrics_port: int
+    metrics_tls_port: int
+    metrics_authority: Path
+    """The same for `metrics_tls_port`, where the server has the name of its Service."""
+    away: Callable[[], contextlib.AbstractContextManager[None]]
+    """Ends the server for a block, and starts it again with what it has on its disk."""
+
+    def restart(self):
+        """End the server and start it again."""
+        with self.away():
+            pass
 
     def call(self, method, path, body=None):
         """Ask the management API; what it refuses is an AssertionError with its reason."""
@@ -151,13 +160,19 @@ def serving(home, **settings):
     """Run a server in a folder, which is removed at the end, with these settings of its TLS."""
     if not SERVER.exists():
         pytest.skip("no RabbitMQ here: apt-get install rabbitmq-server")
-    amqp, tls, management, management_tls, distribution, names = free_ports(6)
+    amqp, tls, management, management_tls, distribution, names, metrics, metrics_tls = free_ports(8)
     authority.issue(home)
+    named = home / "named"
+    named.mkdir()
+    authority.issue(named, f"{ARGS.cluster}.{ARGS.cluster_namespace}.svc")
     (home / "rabbitmq.conf").write_text(
         rabbitmq_cluster.configuration(tls=True, size=rabbitmq_cluster.SIZES["dev"], **settings)
         + f"listeners.tcp.1 = 127.0.0.1:{amqp}\nlisteners.ssl.1 = 127.0.0.1:{tls}\n"
         + f"management.tcp.ip = 127.0.0.1\nmanagement.tcp.port = {management}\n"
         + f"management.ssl.ip = 127.0.0.1\nmanagement.ssl.port = {management_tls}\n"
+        + f"prometheus.tcp.ip = 127.0.0.1\nprometheus.tcp.port = {metrics}\n"
+        + f"prometheus.ssl.ip = 127.0.0.1\nprometheus.ssl.port = {metrics_tls}\n"
+        + f"prometheus.ssl.certfile = {named}/tls.crt\nprometheus.ssl.keyfile = {named}/tls.key\n"
         + "".join(
             f"{part}.certfile = {home}/tls.crt\n{part}.keyfile = {home}/tls.key\n"
             for part in ("ssl_options", "management.ssl")
@@ -165,7 +180,7 @@ def serving(home, **settings):
         # As RabbitMQ's operator has it where a cluster names its authority (internal/resource/configmap.go).
         + f"ssl_options.cacertfile = {home}/ca.crt\nssl_options.verify = verify_peer\n"
     )
-    (home / "enabled_plugins").write_text("[rabbitmq_management].\n")
+    (home / "enabled_plugins").write_text("[rabbitmq_management,rabbitmq_prometheus].\n")
     environment = {
         "PATH": os.environ["PATH"],
         "HOME": str(home),
@@ -193,11 +208,14 @@ def serving(home, **settings):
         processes[-1].terminate()
         processes[-1].wait(30)
 
-    def restart():
+    @contextlib.contextmanager
+    def away():
         end()
+        yield
         begin()
 
-    server = Rabbit(amqp, tls, f"http://127.0.0.1:{management}", home / "ca.crt", restart)
+    url = f"http://127.0.0.1:{management}"
+    server = Rabbit(amqp, tls, url, home / "ca.crt", metrics, metrics_tls, named / "ca.crt", away)
     try:
         begin()
         yield server

@@ -1,5 +1,6 @@
 """PromQL as promql-parser reads it: which series a query selects, by which labels."""
 
+import json
 import re
 from dataclasses import dataclass
 from typing import Any
@@ -26,6 +27,10 @@ class Matcher:
 class Selector:
     metric: str
     matchers: tuple[Matcher, ...]
+
+    def __str__(self) -> str:
+        matchers = ",".join(f"{each.label}{each.operator}{json.dumps(each.value)}" for each in self.matchers)
+        return f"{self.metric}{{{matchers}}}"
 
     def takes(self, labels: dict[str, str]) -> bool:
         """Say whether a series with these labels is selected."""

@@ -5,24 +5,19 @@ monitors' limits and relabelling.
 """
 
 import asyncio
-import re
-import shutil
-import subprocess
 import time
 from collections.abc import AsyncIterator, Iterator
 from pathlib import Path
-from typing import Any
 
 import httpx
 import pytest
 import uvicorn
-import yaml
 
 from components.manifests.observability.dashboards.panels import LOKI
 from components.manifests.observability.monitors import monitors
 from components.manifests.observability.objectives import CALLS
 from components.manifests.observability.prometheus_rules import groups
-from emulator.ports import free_port
+from tests.alerts.prometheus import Prometheus, running, scrapes
 from tests.components.examples import SCOPE
 from tests.components.manifests.observability.conftest import application, send_everything
 from tests.components.manifests.observability.dashboard_queries import dashboard_queries
@@ -70,58 +65,20 @@ def function(tmp_path: Path) -> Iterator[Function]:
 
 
 @pytest.fixture
-def program() -> str:
-    found = shutil.which("prometheus")
-    if not found:
-        pytest.skip("prometheus is not installed: apt-get install prometheus")
-    return found
-
-
-@pytest.fixture
-def prometheus(program: str, sender: httpx.AsyncClient, function: Function, tmp_path: Path) -> Iterator[str]:
-    """The address of a Prometheus that watches both, and evaluates all rules each second."""
+def prometheus(sender: httpx.AsyncClient, function: Function, tmp_path: Path) -> Iterator[Prometheus]:
+    """A Prometheus that watches both, and evaluates all rules each second."""
     watched = monitors(SCOPE, SCOPE.namespace, {})
-    scrapes = [
-        scrape(watched["service"], sender.base_url.netloc.decode()),
-        scrape(watched["functions"], f"127.0.0.1:{function.port}", **LABELS_OF_A_FUNCTIONS_POD),
-    ]
+    scraped = [*scrapes(watched["service"], 30), *scrapes(watched["functions"], 15)]
     rules = [{**group, "interval": "1s"} for group in groups(SCOPE)]
-    (tmp_path / "rules.yaml").write_text(yaml.safe_dump({"groups": rules}))
-    config = {"rule_files": ["rules.yaml"], "scrape_configs": scrapes}
-    (tmp_path / "prometheus.yaml").write_text(yaml.safe_dump(config))
-    address = f"127.0.0.1:{free_port(0)}"
-    command = [program, "--config.file=prometheus.yaml", "--storage.tsdb.path=data"]
-    with (tmp_path / "log").open("w") as log:
-        process = subprocess.Popen([*command, f"--web.listen-address={address}"], cwd=tmp_path, stderr=log)
-    yield f"http://{address}/api/v1"
-    process.terminate()
-    process.wait()
-
-
-def scrape(monitor: dict[str, Any], address: str, **labels: str) -> dict[str, Any]:
-    """Return what prometheus-operator makes of a monitor, for one target, each second."""
-    spec = monitor["spec"]
-    (endpoint,) = spec.get("endpoints") or spec["podMetricsEndpoints"]
-    limits = {"sample_limit": spec.get("sampleLimit", 0), "body_size_limit": spec.get("bodySizeLimit", 0)}
-    target = {"namespace": SCOPE.namespace, "pod": "p", "container": "c", "endpoint": "http", **labels}
-    return {
-        "job_name": monitor["metadata"]["name"],
-        "scrape_interval": "1s",
-        "scrape_timeout": "1s",
-        "metrics_path": endpoint["path"],
-        "static_configs": [{"targets": [address], "labels": target}],
-        "relabel_configs": [*map(_in_prometheus_words, endpoint.get("relabelings", []))],
-        "metric_relabel_configs": [*map(_in_prometheus_words, endpoint.get("metricRelabelings", []))],
-        **limits,
-    }
-
-
-def _in_prometheus_words(relabeling: dict[str, Any]) -> dict[str, Any]:
-    return {re.sub("[A-Z]", lambda c: f"_{c[0].lower()}", name): value for name, value in relabeling.items()}
+    pod = {"namespace": SCOPE.namespace, "pod": "p", "container": "c", "endpoint": "http"}
+    with running(tmp_path / "prometheus", scraped, rules) as made:
+        made.discover(watched["service"], {sender.base_url.netloc.decode(): pod})
+        made.discover(watched["functions"], {f"127.0.0.1:{function.port}": pod | LABELS_OF_A_FUNCTIONS_POD})
+        yield made
 
 
 async def test_panels_show_what_is_scraped_and_rules_can_be_evaluated(
-    prometheus: str,
+    prometheus: Prometheus,
     sender: httpx.AsyncClient,
     automation: Recorder,
     function: Function,
@@ -133,17 +90,14 @@ async def test_panels_show_what_is_scraped_and_rules_can_be_evaluated(
     silent = [query for query in asked if metrics(query) <= scraped]
     troubles = ["no rule was evaluated"]
     deadline = time.monotonic() + PATIENCE_SECONDS
-    async with httpx.AsyncClient(
-        base_url=prometheus, transport=httpx.AsyncHTTPTransport(retries=9)
-    ) as client:
-        while (silent or troubles) and time.monotonic() < deadline:
-            await send_everything(sender, automation)
-            for number in (1, 0):
-                await asyncio.to_thread(function.send, {"by": number})
-            await asyncio.sleep(1)
-            silent = [query for query in silent if not await answer(client, filled(query))]
-            troubles = await rules_that_fail(client)
-        found = await answer(client, "knative_lambda_function_in_flight")
+    while (silent or troubles) and time.monotonic() < deadline:
+        await send_everything(sender, automation)
+        for number in (1, 0):
+            await asyncio.to_thread(function.send, {"by": number})
+        await asyncio.sleep(1)
+        silent = [query for query in silent if not await asyncio.to_thread(prometheus.find, filled(query))]
+        troubles = prometheus.troubles()
+    found = prometheus.find("knative_lambda_function_in_flight")
 
     assert silent == []
     assert troubles == []
@@ -153,24 +107,8 @@ async def test_panels_show_what_is_scraped_and_rules_can_be_evaluated(
         "revision": "lambda-a-b-00001",
         "namespace": SCOPE.namespace,
     }
-    assert [one["metric"].items() >= of_the_pod.items() for one in found] == [True]
+    assert [one.items() >= of_the_pod.items() for one in found] == [True]
 
 
 def metrics(query: str) -> set[str]:
     return {selector.metric for selector in selectors(query)}
-
-
-async def answer(client: httpx.AsyncClient, query: str) -> list[Any]:
-    """Return what Prometheus finds; nothing while it starts."""
-    response = await client.get("/query", params={"query": query})
-    if response.status_code == httpx.codes.SERVICE_UNAVAILABLE:
-        return []
-    assert response.is_success, f"{query}: {response.text}"
-    return list(response.json()["data"]["result"])
-
-
-async def rules_that_fail(client: httpx.AsyncClient) -> list[str]:
-    """Return the rules that were not evaluated, with their errors."""
-    found = (await client.get("/rules")).json()["data"]["groups"]
-    rules = [rule for group in found for rule in group["rules"]]
-    return [f"{rule['name']}: {rule.get('lastError')}" for rule in rules if rule["health"] != "ok"]

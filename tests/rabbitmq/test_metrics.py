@@ -1,0 +1,34 @@
+"""Prometheus reads a real RabbitMQ as the monitor says, with and without TLS, and has what queries want."""
+
+import pytest
+
+from components.manifests.observability.dashboards.panels import LOKI
+from components.manifests.observability.monitors import monitors
+from components.manifests.observability.prometheus_rules import alerts
+from tests.alerts import prometheus
+from tests.components.examples import SCOPE
+from tests.components.manifests.observability.dashboard_queries import dashboard_queries
+from tests.components.manifests.observability.promql import selectors
+from tests.rabbitmq.conftest import eventually
+
+pytestmark = pytest.mark.rabbitmq
+
+
+@pytest.mark.parametrize("ca_secret", ["", "rabbitmq-ca"], ids=["without TLS", "with TLS"])
+def test_all_that_queries_select_of_rabbitmq_is_there(rabbit, vhost, tmp_path, ca_secret):
+    queries = [query for _, source, query in dashboard_queries() if source != LOKI]
+    found = {
+        one for query in (*queries, *(alert.when for alert in alerts(SCOPE))) for one in selectors(query)
+    }
+    wanted = [one for one in found if one.value("namespace") == SCOPE.rabbitmq_namespace]
+    monitor = monitors(SCOPE, SCOPE.namespace, {}, ca_secret)["rabbitmq"]
+    ports = {"prometheus": rabbit.metrics_port, "prometheus-tls": rabbit.metrics_tls_port}
+    (port,) = {ports[endpoint["port"]] for endpoint in monitor["spec"]["endpoints"]}
+    node = {"namespace": SCOPE.rabbitmq_namespace, "job": SCOPE.rabbitmq_cluster}
+    scraped = [*prometheus.scrapes(monitor, 10, rabbit.metrics_authority)]
+
+    with prometheus.running(tmp_path / "prometheus", scraped) as watching:
+        watching.discover(monitor, {f"127.0.0.1:{port}": node})
+
+        assert len(wanted) >= 6
+        eventually(lambda: all(watching.find(str(one)) for one in wanted), seconds=120)
