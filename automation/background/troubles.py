@@ -12,8 +12,10 @@ from automation.events.model import FunctionId
 from automation.function_stacks.function_list import FunctionList
 from automation.functions import texts
 from automation.functions.state import BuildStatus, Phase
+from automation.ports import DeploymentEngine
 from automation.runs.list import RunStore
 from automation.runs.record import FAILED
+from components.declarations import Program
 
 TROUBLE_SECONDS: Final = 30.0
 """Interval of the looks at failed calls, and the shortest one of those at all functions."""
@@ -35,8 +37,13 @@ class Troubles:
     """
 
     def __init__(
-        self, runs: RunStore, directory: FunctionList, deployed: Callable[[], Iterable[FunctionId]]
+        self,
+        runs: RunStore,
+        directory: FunctionList,
+        stacks: DeploymentEngine,
+        deployed: Callable[[], Iterable[FunctionId]],
     ) -> None:
+        self._stacks = stacks
         self._runs = runs
         self._directory = directory
         self._deployed = deployed
@@ -48,7 +55,7 @@ class Troubles:
         self.broken: frozenset[FunctionId] = frozenset()
         """Functions whose revision does not start."""
         self.unknown: frozenset[FunctionId] = frozenset()
-        """Functions that are in the cluster, while the state has no revision of them."""
+        """Functions that are in the cluster, and not in the state."""
 
     def count_calls(self, ended: Callable[[], bool] = lambda: False) -> int:
         """Count failed calls; return of how many functions."""
@@ -62,7 +69,9 @@ class Troubles:
 
     def pace(self) -> float:
         """Return the seconds until the next survey."""
-        return min(max(TROUBLE_SECONDS, len(self._revisions) / _SURVEYED), SURVEY_SECONDS)
+        return min(
+            max(TROUBLE_SECONDS, (len(self._revisions) + len(self.unknown)) / _SURVEYED), SURVEY_SECONDS
+        )
 
     def survey(self, ended: Callable[[], bool] = lambda: False) -> int:
         """Compare the cluster's functions with the recorded ones; return how many are in trouble."""
@@ -84,8 +93,18 @@ class Troubles:
         )
         # A new function's objects are there a moment before its record.
         suspects = deployed.difference(self._revisions)
-        self.unknown, self._suspects = suspects & self._suspects, suspects
+        self.unknown, self._suspects = self._without_owner(suspects & self._suspects), suspects
         return len(self.broken | self.unknown)
+
+    def _without_owner(self, functions: frozenset[FunctionId]) -> frozenset[FunctionId]:
+        """Return those whose Service is in no stack: a failed update leaves it there, without revision."""
+        stacks = {one.name for one in self._stacks.listed()} if functions else set()
+        return frozenset(
+            one
+            for one in functions
+            if one.stack not in stacks
+            or all(step.kind != "Service" for step in self._stacks.preview(one.stack, Program()))
+        )
 
     def _goes_on(self, function: FunctionId, run_id: str) -> bool:
         """Return whether a function's last failed call is the fault of the revision that it has now."""

@@ -1,5 +1,6 @@
 """Which functions are in trouble, by what is recorded and what is in the cluster."""
 
+import asyncio
 import datetime
 from types import SimpleNamespace
 
@@ -18,7 +19,7 @@ def surveyed(recorded, *, runs=None, deployed=(FUNCTION,), rounds=3):
     """Return the troubles where one function has this summary; None: it has no stack."""
     ids = {"third_party_id": FUNCTION.third_party_id, "parser_id": FUNCTION.parser_id}
     directory = SimpleNamespace(summaries=lambda: [] if recorded is None else [ids | READY | recorded])
-    troubles = Troubles(runs, directory, lambda: deployed)
+    troubles = Troubles(runs, directory, SimpleNamespace(listed=list), lambda: deployed)
     for _ in range(rounds):
         troubles.survey()
     return troubles
@@ -63,7 +64,6 @@ def test_failed_calls_count_while_their_cause_is_there(recorded, entries, count)
         pytest.param({"phase": "failed", "build_status": "failed"}, {}, None, id="a later build failed"),
         pytest.param({"phase": "failed", "revision": None}, {"deployed": ()}, None, id="its first one did"),
         pytest.param(None, {}, "unknown", id="its stack is lost"),
-        pytest.param({"phase": "building", "revision": None}, {}, "unknown", id="and it is deployed again"),
         pytest.param(None, {"rounds": 2}, None, id="its record may be on its way"),
     ],
 )
@@ -73,3 +73,21 @@ def test_functions_are_compared_with_their_records(recorded, how, trouble):
     assert [name for name in ("broken", "unknown") if FUNCTION in getattr(troubles, name)] == (
         [trouble] if trouble else []
     )
+
+
+@pytest.mark.parametrize(
+    ("has_service", "is_unknown"),
+    [
+        pytest.param(False, True, id="it is being built again, in an empty state"),
+        pytest.param(True, False, id="its first update failed behind the Service"),
+    ],
+)
+async def test_a_function_without_a_revision_is_known_by_its_stack(world, has_service, is_unknown):
+    await (world.deploy() if has_service else world.send(world.build_start()))
+    nothing = SimpleNamespace(summaries=list)
+    troubles = Troubles(world.parts.runs, nothing, world.parts.stacks, lambda: [world.function])
+
+    for _ in range(3):
+        await asyncio.to_thread(troubles.survey)
+
+    assert (world.function in troubles.unknown) == is_unknown
