@@ -6,14 +6,14 @@ call counts although the function's own counters have died with its process.
 
 import datetime
 from collections.abc import Callable, Iterable, Mapping
-from typing import Final
+from typing import Any, Final, NamedTuple, Self
 
 from automation.events.model import FunctionId
 from automation.function_stacks.function_list import FunctionList
 from automation.functions import texts
 from automation.functions.state import BuildStatus, Phase
 from automation.ports import DeploymentEngine
-from automation.runs.list import RunStore
+from automation.runs.list import Failures, RunStore
 from automation.runs.record import FAILED
 from components.declarations import Program
 
@@ -30,6 +30,21 @@ _LOOKED_UP: Final = 50
 """Functions whose last failed call is read; those with most failed calls come first."""
 
 
+class _Known(NamedTuple):
+    """What is kept of a function's summary."""
+
+    revision: int = 0
+    changed_at: str = ""
+    is_deleted: bool = False
+    is_broken: bool = False
+
+    @classmethod
+    def of(cls, one: Mapping[str, Any]) -> Self:
+        revision, phase = one["revision"] or 0, one["phase"]
+        is_broken = bool(revision) and phase == Phase.FAILED and one["build_status"] != BuildStatus.FAILED
+        return cls(revision, one["desired_at"] or "", phase == Phase.DELETED, is_broken)
+
+
 class Troubles:
     """What the last rounds have found; it stays while nothing can be read. Attributes are for any thread.
 
@@ -42,13 +57,14 @@ class Troubles:
         directory: FunctionList,
         stacks: DeploymentEngine,
         deployed: Callable[[], Iterable[FunctionId]],
+        clock: Callable[[], datetime.datetime],
     ) -> None:
         self._stacks = stacks
         self._runs = runs
         self._directory = directory
         self._deployed = deployed
-        self._revisions: Mapping[FunctionId, int] = {}
-        self._deleted: frozenset[FunctionId] = frozenset()
+        self._clock = clock
+        self._known: Mapping[FunctionId, _Known] = {}
         self._suspects: frozenset[FunctionId] | None = None
         self.failed_calls: Mapping[FunctionId, int] = {}
         """Calls that failed lately. An event that was tried several times is one."""
@@ -60,39 +76,30 @@ class Troubles:
     def count_calls(self, ended: Callable[[], bool] = lambda: False) -> int:
         """Count failed calls; return of how many functions."""
         found = sorted(self._runs.failures(RECENT).items(), key=lambda each: -each[1].count)
-        self.failed_calls = {
-            function: failures.count
+        counts = {
+            function: failures.count if place >= _LOOKED_UP or ended() else self._unmended(function, failures)
             for place, (function, failures) in enumerate(found)
-            if place >= _LOOKED_UP or (not ended() and self._goes_on(function, failures.last_id))
         }
+        self.failed_calls = {function: count for function, count in counts.items() if count}
         return len(self.failed_calls)
 
     def pace(self) -> float:
         """Return the seconds until the next survey."""
-        return min(
-            max(TROUBLE_SECONDS, (len(self._revisions) + len(self.unknown)) / _SURVEYED), SURVEY_SECONDS
-        )
+        return min(max(TROUBLE_SECONDS, (len(self._known) + len(self.unknown)) / _SURVEYED), SURVEY_SECONDS)
 
     def survey(self, ended: Callable[[], bool] = lambda: False) -> int:
         """Compare the cluster's functions with the recorded ones; return how many are in trouble."""
         if self._suspects is None:  # A replica that starts reads all stacks anyway: they are known next time.
             self._suspects = frozenset()
             return 0
-        deployed = frozenset(self._deployed())
-        recorded = {
-            FunctionId(one["third_party_id"], one["parser_id"]): one for one in self._directory.summaries()
+        deployed = list(self._deployed())
+        self._known = {
+            FunctionId(one["third_party_id"], one["parser_id"]): _Known.of(one)
+            for one in self._directory.summaries()
         }
-        self._revisions = {function: one["revision"] for function, one in recorded.items() if one["revision"]}
-        self._deleted = frozenset(
-            function for function, one in recorded.items() if one["phase"] == Phase.DELETED
-        )
-        self.broken = frozenset(
-            function
-            for function, one in recorded.items()
-            if one["phase"] == Phase.FAILED and one["revision"] and one["build_status"] != BuildStatus.FAILED
-        )
+        self.broken = frozenset(function for function, known in self._known.items() if known.is_broken)
         # A new function's objects are there a moment before its record.
-        suspects = deployed.difference(self._revisions)
+        suspects = frozenset(one for one in deployed if not self._known.get(one, _Known()).revision)
         self.unknown, self._suspects = self._without_owner(suspects & self._suspects), suspects
         return len(self.broken | self.unknown)
 
@@ -106,9 +113,16 @@ class Troubles:
             or all(step.kind != "Service" for step in self._stacks.preview(one.stack, Program()))
         )
 
-    def _goes_on(self, function: FunctionId, run_id: str) -> bool:
-        """Return whether a function's last failed call is the fault of the revision that it has now."""
-        run = None if function in self._deleted else self._runs.find(run_id)
+    def _unmended(self, function: FunctionId, failures: Failures) -> int:
+        """Return the failed calls since a function's last change; 0 if the last one is not its fault now."""
+        known = self._known.get(function, _Known())
+        run = None if known.is_deleted else self._runs.find(failures.last_id)
         if run is None or run.state != FAILED or texts.was_refused(run.as_json()):
-            return False
-        return run.entry.revision is None or run.entry.revision >= self._revisions.get(function, 0)
+            return 0
+        if run.entry.revision and run.entry.revision < known.revision:
+            return 0
+        age = (
+            self._clock() - datetime.datetime.fromisoformat(known.changed_at) if known.changed_at else RECENT
+        )
+        since = self._runs.failures(age).get(function) if datetime.timedelta() < age < RECENT else failures
+        return since.count if since else 0

@@ -12,14 +12,15 @@ from automation.runs.record import ANSWERED, FAILED, SUCCEEDED, Cause, Entry
 from tests.automation.memory import MemoryObjects
 from tests.automation.worlds import FUNCTION, NOW
 
-READY = {"phase": "ready", "revision": 2, "build_status": "succeeded"}
+READY = {"phase": "ready", "revision": 2, "build_status": "succeeded", "desired_at": None}
+CHANGED = {"desired_at": (NOW - datetime.timedelta(minutes=5)).isoformat()}
 
 
 def surveyed(recorded, *, runs=None, deployed=(FUNCTION,), rounds=3):
     """Return the troubles where one function has this summary; None: it has no stack."""
     ids = {"third_party_id": FUNCTION.third_party_id, "parser_id": FUNCTION.parser_id}
     directory = SimpleNamespace(summaries=lambda: [] if recorded is None else [ids | READY | recorded])
-    troubles = Troubles(runs, directory, SimpleNamespace(listed=list), lambda: deployed)
+    troubles = Troubles(runs, directory, SimpleNamespace(listed=list), lambda: deployed, lambda: NOW)
     for _ in range(rounds):
         troubles.survey()
     return troubles
@@ -40,6 +41,7 @@ def call(event="a", kind=FAILED, minutes=1, **fields):
         pytest.param({}, [call(revision=3)], 1, id="a revision that is newer than the survey"),
         pytest.param({}, [call(minutes=11)], None, id="long ago"),
         pytest.param({}, [call(revision=1)], None, id="mended by a deployment"),
+        pytest.param(CHANGED, [call(minutes=6, more=9), call("b")], 1, id="and another one fails since"),
         pytest.param({}, [call(minutes=2), call(kind=SUCCEEDED)], None, id="handled after all"),
         pytest.param({}, [call(code="VALIDATION_ERROR")], None, id="it never reached the handler"),
         pytest.param({"phase": "deleted", "revision": None}, [call()], None, id="deleted"),
@@ -85,7 +87,7 @@ def test_functions_are_compared_with_their_records(recorded, how, trouble):
 async def test_a_function_without_a_revision_is_known_by_its_stack(world, has_service, is_unknown):
     await (world.deploy() if has_service else world.send(world.build_start()))
     nothing = SimpleNamespace(summaries=list)
-    troubles = Troubles(world.parts.runs, nothing, world.parts.stacks, lambda: [world.function])
+    troubles = Troubles(world.parts.runs, nothing, world.parts.stacks, lambda: [world.function], world.clock)
 
     for _ in range(3):
         await asyncio.to_thread(troubles.survey)
