@@ -1,7 +1,7 @@
 """An environment that a real Prometheus watches, with the ways to break it.
 
 Service, builds and functions run on the local platform. RabbitMQ is real, and read over TLS; so is the
-program of the dead letters. The platform's consumer stands for the dispatcher of a function's Trigger.
+program of the dead letters. The dispatchers of functions' queues are played here.
 """
 
 import asyncio
@@ -18,7 +18,9 @@ from pathlib import Path
 from typing import Any
 from urllib.parse import urlsplit
 
+import aio_pika
 import httpx
+from aio_pika.exceptions import AMQPError
 
 from automation.adapters.metrics import address
 from components.manifests import rabbitmq_topology
@@ -94,6 +96,7 @@ class Environment:
         self.session.service_environment = {
             "S3_ENDPOINT": f"http://127.0.0.1:{self.storage.port}",
             "DEAD_LETTERS_URL": f"http://127.0.0.1:{self._letters_port}",
+            "FUNCTION_SHARED_SOURCES": "",  # as in a cluster
         }
 
     def _wait(self, work: Coroutine[Any, Any, Any]) -> Any:
@@ -151,57 +154,59 @@ class Environment:
 
     def send(self, name: str, data: Any = None, **changed: str) -> None:
         """Send the Broker an event for a function."""
-        headers = {f"ce-{key}": text for key, text in (_start(name) | changed).items()}
+        headers = _start(name, **changed)
         self._http.post(self.addresses.broker, headers=headers, json=data or {}).raise_for_status()
 
     def queue(self, name: str, events: int = 0, uid: str = "1f") -> str:
         """Have the queue of a function's Trigger, with so many further events; return its name."""
         queue = f"{NAMESPACE}.lambda-{THIRD_PARTY}-{name}.{uid}"
         self.rabbit.call("PUT", f"queues/%2F/{queue}", {"durable": True})
+        message = {"routing_key": queue, "properties": {}, "payload": "{}", "payload_encoding": "string"}
         for _ in range(events):
-            headers = {f"cloudEvents:{key}": text for key, text in _start(name).items()}
-            properties = {"content_type": "application/json", "headers": headers}
-            message = {"properties": properties, "payload": "{}", "payload_encoding": "string"}
-            self.rabbit.call("POST", "exchanges/%2F/amq.default/publish", message | {"routing_key": queue})
+            self.rabbit.call("POST", "exchanges/%2F/amq.default/publish", message)
         return queue
 
-    def dispatch(self, name: str) -> Sink:
-        """Start what takes events from a function's queue to it, one at a time."""
-        return self._program(
-            "service.consumer",
-            EVENTS_QUEUE=self.queue(name),
-            PREFETCH="1",
-            NAMESPACE=NAMESPACE,
-            SUBSCRIBER_URL=self.addresses.service,
-            SUBSCRIBER_TYPES="network.notifi.lambda.build.start",
-            FUNCTION_URL=f"http://{{name}}.{{namespace}}.localhost:{urlsplit(self.addresses.gateway).port}",
-        )
+    def dispatch(self, name: str) -> None:
+        """Take events from a function's queue to it from now on, one at a time, as its Trigger would."""
+        task = self._wait(_begun(self._dispatch(name, self.queue(name))))
+        self._stack.callback(lambda: self._wait(_cancelled(task)))
+
+    async def _dispatch(self, name: str, queue: str) -> None:
+        host = {"Host": f"lambda-{THIRD_PARTY}-{name}.{NAMESPACE}.localhost"}
+        while True:
+            with contextlib.suppress(AMQPError, OSError, httpx.HTTPError):
+                async with (
+                    await aio_pika.connect(host="127.0.0.1", port=self.rabbit.amqp_port) as connection,
+                    httpx.AsyncClient(headers=host, timeout=60, trust_env=False) as http,
+                ):
+                    channel, events = await connection.channel(), asyncio.Queue()
+                    await channel.set_qos(prefetch_count=1)
+                    await (await channel.get_queue(queue)).consume(events.put)
+                    while not channel.is_closed:
+                        with contextlib.suppress(TimeoutError):
+                            event = await asyncio.wait_for(events.get(), 1)
+                            await http.post(self.addresses.gateway, headers=_start(name), json={})
+                            await event.ack()
+            await asyncio.sleep(1)
 
     def start_letters(self) -> None:
         """Start the program of the dead letters."""
-        self.letters = self._program(
-            "service.dead_letters",
-            PORT=str(self._letters_port),
-            DLQ_NAME=rabbitmq.ARGS.dead_letter_queue,
-            TARGET_QUEUE=rabbitmq.ARGS.events_queue,
-            API_TOKENS_FILE=str(named_tokens(self.addresses)),
-        )
-
-    def _program(self, module: str, **variables: str) -> Sink:
         (self.folder / "guest").write_text("guest")
-        usual = {
+        variables = {
             "PATH": os.environ["PATH"],
             "ENVIRONMENT": "dev",
             "HOST": "127.0.0.1",
-            "PORT": "0",
+            "PORT": str(self._letters_port),
             "RABBITMQ_URL": f"amqp://127.0.0.1:{self.rabbit.amqp_port}/",
             "RABBITMQ_USERNAME_FILE": str(self.folder / "guest"),
             "RABBITMQ_PASSWORD_FILE": str(self.folder / "guest"),
             "DLQ_EXCHANGE": rabbitmq_topology.DEAD_LETTERS,
+            "DLQ_NAME": rabbitmq.ARGS.dead_letter_queue,
+            "TARGET_QUEUE": rabbitmq.ARGS.events_queue,
+            "API_TOKENS_FILE": str(named_tokens(self.addresses)),
         }
-        program = Sink(usual | variables, module)
-        self._stack.callback(program.close)
-        return program
+        self.letters = Sink(variables)
+        self._stack.callback(self.letters.close)
 
     def kill_service(self) -> None:
         """End the service at once."""
@@ -213,6 +218,17 @@ class Environment:
         self._wait(self.session.start_again(SERVICE))
 
 
-def _start(name: str) -> dict[str, str]:
+async def _begun(work: Coroutine[Any, Any, None]) -> asyncio.Task[None]:
+    return asyncio.create_task(work)
+
+
+async def _cancelled(task: asyncio.Task[None]) -> None:
+    task.cancel()
+    await asyncio.wait([task])
+
+
+def _start(name: str, **changed: str) -> dict[str, str]:
+    """Return the headers of a new event for a function."""
     ids = {"id": uuid.uuid4().hex, "source": f"network.notifi.{THIRD_PARTY}", "subject": name}
-    return {"specversion": "1.0", "type": START_EVENT, **ids}
+    attributes = {"specversion": "1.0", "type": START_EVENT, **ids, **changed}
+    return {f"ce-{key}": text for key, text in attributes.items()}
