@@ -75,7 +75,7 @@ class Troubles:
 
     def count_calls(self, ended: Callable[[], bool] = lambda: False) -> int:
         """Count failed calls; return of how many functions."""
-        found = sorted(self._runs.failures(RECENT).items(), key=lambda each: -each[1].count)
+        found = sorted(self._runs.failures(within=RECENT).items(), key=lambda each: -each[1].count)
         counts = {
             function: failures.count if place >= _LOOKED_UP or ended() else self._unmended(function, failures)
             for place, (function, failures) in enumerate(found)
@@ -116,7 +116,7 @@ class Troubles:
     def _unmended(self, function: FunctionId, failures: Failures) -> int:
         """Return the failed calls since a function's last change; 0 if the last one is not its fault now."""
         known = self._known.get(function, _Known())
-        run = None if known.is_deleted else self._runs.find(failures.last_id)
+        run = None if known.is_deleted else self._runs.find(failures.runs[0])
         if run is None or run.state != FAILED or texts.was_refused(run.as_json()):
             return 0
         if run.entry.revision and run.entry.revision < known.revision:
@@ -124,5 +124,9 @@ class Troubles:
         age = (
             self._clock() - datetime.datetime.fromisoformat(known.changed_at) if known.changed_at else RECENT
         )
-        since = self._runs.failures(age).get(function) if datetime.timedelta() < age < RECENT else failures
+        since = (
+            self._runs.failures(function, age).get(function)
+            if datetime.timedelta() < age < RECENT
+            else failures
+        )
         return since.count if since else 0

@@ -89,6 +89,7 @@ WANTED = {
         GET /unknown-functions
         GET /async-jobs/stats
         GET /broker
+        GET /status
         GET /api/dlq
         GET /api/dlq/letters
         GET /api/dlq/letters/{letter}
