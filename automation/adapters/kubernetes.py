@@ -64,7 +64,7 @@ class KubernetesRollouts(InCluster):
         return self._all(self._path, f"{ROLLOUT}={PENDING},{IDENTIFIED}")
 
     def functions(self) -> list[FunctionId]:
-        """See ServiceObserver. Services of people's own programs have no number of a deployment."""
+        # Services of people's own programs have no number of a deployment.
         with translated(_UNSEEN):
             return [
                 FunctionId.labelled(one)

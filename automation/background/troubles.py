@@ -5,13 +5,15 @@ call counts although the function's own counters have died with its process.
 """
 
 import datetime
+import sys
 from collections.abc import Callable, Iterable, Mapping
 from typing import Any, Final, NamedTuple, Self
 
 from automation.events.model import FunctionId
 from automation.function_stacks.function_list import FunctionList
-from automation.functions import texts
-from automation.functions.state import BuildStatus, Phase
+from automation.functions.failures import may_go_on
+from automation.functions.state import Phase
+from automation.functions.status import Reason
 from automation.ports import DeploymentEngine
 from automation.runs.list import Failures, RunStore
 from automation.runs.record import FAILED
@@ -27,7 +29,8 @@ RECENT: Final = datetime.timedelta(minutes=10)
 _SURVEYED: Final = 20
 """Functions that are looked at for each second of the interval: each takes about a millisecond of CPU."""
 _LOOKED_UP: Final = 50
-"""Functions whose last failed call is read; those with most failed calls come first."""
+"""Functions whose last failed calls are read; those with most failed calls come first."""
+_LAST: Final = 3
 
 
 class _Known(NamedTuple):
@@ -40,9 +43,8 @@ class _Known(NamedTuple):
 
     @classmethod
     def of(cls, one: Mapping[str, Any]) -> Self:
-        revision, phase = one["revision"] or 0, one["phase"]
-        is_broken = bool(revision) and phase == Phase.FAILED and one["build_status"] != BuildStatus.FAILED
-        return cls(revision, one["desired_at"] or "", phase == Phase.DELETED, is_broken)
+        is_broken = any(each["reason"] == Reason.REVISION_FAILED for each in one["status"]["conditions"])
+        return cls(one["revision"] or 0, one["desired_at"] or "", one["phase"] == Phase.DELETED, is_broken)
 
 
 class Troubles:
@@ -114,19 +116,15 @@ class Troubles:
         )
 
     def _unmended(self, function: FunctionId, failures: Failures) -> int:
-        """Return the failed calls since a function's last change; 0 if the last one is not its fault now."""
-        known = self._known.get(function, _Known())
-        run = None if known.is_deleted else self._runs.find(failures.runs[0])
-        if run is None or run.state != FAILED or texts.was_refused(run.as_json()):
+        """Return the failed calls since a function's last change; 0 if the last ones need no person."""
+        known, now = self._known.get(function, _Known()), self._clock()
+        last = () if known.is_deleted else self._runs.find_all(failures.runs[:_LAST])
+        serving = range(known.revision, sys.maxsize)  # also those that are newer than the survey
+        # Of a busy function that times out the Broker always tries the last calls again.
+        tried = (run.as_json() | {"next_try_at": None} for run in last if run.state == FAILED)
+        if not any(may_go_on(run, serving, now) for run in tried):
             return 0
-        if run.entry.revision and run.entry.revision < known.revision:
-            return 0
-        age = (
-            self._clock() - datetime.datetime.fromisoformat(known.changed_at) if known.changed_at else RECENT
-        )
-        since = (
-            self._runs.failures(function, age).get(function)
-            if datetime.timedelta() < age < RECENT
-            else failures
-        )
-        return since.count if since else 0
+        age = now - datetime.datetime.fromisoformat(known.changed_at) if known.changed_at else RECENT
+        if datetime.timedelta() < age < RECENT:
+            return sum(each.count for each in self._runs.failures(function, age).values())
+        return failures.count

@@ -12,7 +12,7 @@ from automation.runs.record import ANSWERED, FAILED, SUCCEEDED, Cause, Entry
 from tests.automation.memory import MemoryObjects
 from tests.automation.worlds import FUNCTION, NOW
 
-READY = {"phase": "ready", "revision": 2, "build_status": "succeeded", "desired_at": None}
+READY = {"phase": "ready", "revision": 2, "status": {"conditions": []}, "desired_at": None}
 CHANGED = {"desired_at": (NOW - datetime.timedelta(minutes=5)).isoformat()}
 
 
@@ -24,6 +24,10 @@ def surveyed(recorded, *, runs=None, deployed=(FUNCTION,), rounds=3):
     for _ in range(rounds):
         troubles.survey()
     return troubles
+
+
+def judged(reason):
+    return {"status": {"conditions": [{"reason": reason}]}}
 
 
 def call(event="a", kind=FAILED, minutes=1, **fields):
@@ -39,6 +43,7 @@ def call(event="a", kind=FAILED, minutes=1, **fields):
         pytest.param({}, [call(minutes=3), call(minutes=2), call()], 1, id="an event with its tries"),
         pytest.param({}, [call(kind=ANSWERED, revision=None)], 1, id="its process died, and logged nothing"),
         pytest.param({}, [call(revision=3)], 1, id="a revision that is newer than the survey"),
+        pytest.param({}, [call(minutes=0)], 1, id="it is about to be tried again"),
         pytest.param({}, [call(minutes=11)], None, id="long ago"),
         pytest.param({}, [call(revision=1)], None, id="mended by a deployment"),
         pytest.param(CHANGED, [call(minutes=6, more=9), call("b")], 1, id="and another one fails since"),
@@ -62,9 +67,9 @@ def test_failed_calls_count_while_their_cause_is_there(recorded, entries, count)
     ("recorded", "how", "trouble"),
     [
         pytest.param({}, {}, None, id="it runs"),
-        pytest.param({"phase": "failed"}, {}, "broken", id="it does not start"),
-        pytest.param({"phase": "failed", "build_status": "failed"}, {}, None, id="a later build failed"),
-        pytest.param({"phase": "failed", "revision": None}, {"deployed": ()}, None, id="its first one did"),
+        pytest.param(judged("RevisionFailed"), {}, "broken", id="it does not start"),
+        pytest.param(judged("BuildFailed"), {}, None, id="a later build failed"),
+        pytest.param({"revision": None}, {"deployed": ()}, None, id="its first one is under way"),
         pytest.param(None, {}, "unknown", id="its stack is lost"),
         pytest.param(None, {"rounds": 2}, None, id="its record may be on its way"),
     ],
