@@ -108,7 +108,9 @@ class Automation:
         self.evidence = ProvenanceQueries(parts.ledger, self.provenance)
         self.function_logs = FunctionLogs(parts.pod_logs, self.state, lines)
         self.runs = Runs(parts.runs)
-        self.troubles = Troubles(parts.runs, parts.directory, parts.stacks, parts.services.functions, clock)
+        self.troubles = Troubles(
+            parts.runs, self.ends, parts.directory, parts.stacks, parts.services.functions, clock
+        )
         self._calls = CallStatistics(parts.calls) if parts.calls else None
 
         self.subscribers = Subscribers(settings.functions.shared_sources)

@@ -1,7 +1,7 @@
 """Finds the functions by which people lose, for alerts and the doctor.
 
-All of it is read from buckets and the cluster. So every replica says the same, also after its restart, and a
-call counts although the function's own counters have died with its process.
+All of it is read from buckets and the cluster. So every replica knows it, also after its restart, and a call
+counts although the function's own counters have died with its process.
 """
 
 import datetime
@@ -9,6 +9,7 @@ import sys
 from collections.abc import Callable, Iterable, Mapping
 from typing import Any, Final, NamedTuple, Self
 
+from automation.calls.calls import ProcessEnds
 from automation.events.model import FunctionId
 from automation.function_stacks.function_list import FunctionList
 from automation.functions.failures import may_go_on
@@ -56,6 +57,7 @@ class Troubles:
     def __init__(
         self,
         runs: RunStore,
+        ends: ProcessEnds,
         directory: FunctionList,
         stacks: DeploymentEngine,
         deployed: Callable[[], Iterable[FunctionId]],
@@ -63,6 +65,7 @@ class Troubles:
     ) -> None:
         self._stacks = stacks
         self._runs = runs
+        self._ends = ends
         self._directory = directory
         self._deployed = deployed
         self._clock = clock
@@ -125,6 +128,7 @@ class Troubles:
         if not any(may_go_on(run, serving, now) for run in tried):
             return 0
         age = now - datetime.datetime.fromisoformat(known.changed_at) if known.changed_at else RECENT
-        if datetime.timedelta() < age < RECENT:
-            return sum(each.count for each in self._runs.failures(function, age).values())
-        return failures.count
+        age = age if datetime.timedelta() < age < RECENT else RECENT
+        since = failures if age == RECENT else self._runs.failures(function, age).get(function)
+        # Calls that come while a process starts again are in no log: each of its ends stands for one.
+        return since.count + self._ends.count(function.name, now - age) if since else 0

@@ -185,6 +185,11 @@ class ProcessEnds:
             known = [end for end in self._ends.get(name, ()) if end.at <= moment]
         return max((end for end in known if revision in ("", end.revision)), default=None)
 
+    def count(self, name: str, since: datetime.datetime) -> int:
+        """Return how many ends are known since a time; `name` is that of the function's objects."""
+        with self._lock:
+            return sum(end.at >= since for end in self._ends.get(name, ()))
+
     def _note(self, pods: Iterable[Json]) -> None:
         with self._lock:
             for pod in pods:

@@ -7,6 +7,7 @@ from types import SimpleNamespace
 import pytest
 
 from automation.background.troubles import Troubles
+from automation.calls.calls import ProcessEnds
 from automation.runs.list import RunStore
 from automation.runs.record import ANSWERED, FAILED, SUCCEEDED, Cause, Entry
 from tests.automation.memory import MemoryObjects
@@ -16,11 +17,13 @@ READY = {"phase": "ready", "revision": 2, "status": {"conditions": []}, "desired
 CHANGED = {"desired_at": (NOW - datetime.timedelta(minutes=5)).isoformat()}
 
 
-def surveyed(recorded, *, runs=None, deployed=(FUNCTION,), rounds=3):
+def surveyed(recorded, *, runs=None, pods=(), deployed=(FUNCTION,), rounds=3):
     """Return the troubles where one function has this summary; None: it has no stack."""
     ids = {"third_party_id": FUNCTION.third_party_id, "parser_id": FUNCTION.parser_id}
     directory = SimpleNamespace(summaries=lambda: [] if recorded is None else [ids | READY | recorded])
-    troubles = Troubles(runs, directory, SimpleNamespace(listed=list), lambda: deployed, lambda: NOW)
+    ends = ProcessEnds(lambda function: pods)
+    ends.wait(FUNCTION, NOW, 0)
+    troubles = Troubles(runs, ends, directory, SimpleNamespace(listed=list), lambda: deployed, lambda: NOW)
     for _ in range(rounds):
         troubles.survey()
     return troubles
@@ -92,9 +95,32 @@ def test_functions_are_compared_with_their_records(recorded, how, trouble):
 async def test_a_function_without_a_revision_is_known_by_its_stack(world, has_service, is_unknown):
     await (world.deploy() if has_service else world.send(world.build_start()))
     nothing = SimpleNamespace(summaries=list)
-    troubles = Troubles(world.parts.runs, nothing, world.parts.stacks, lambda: [world.function], world.clock)
+    troubles = Troubles(
+        world.parts.runs,
+        world.automation.ends,
+        nothing,
+        world.parts.stacks,
+        lambda: [world.function],
+        world.clock,
+    )
 
     for _ in range(3):
         await asyncio.to_thread(troubles.survey)
 
     assert (world.function in troubles.unknown) == is_unknown
+
+
+def test_recent_ends_of_a_process_count_for_the_calls_that_no_log_tells_of():
+    def pod(minutes):
+        ended = {"exitCode": 137, "finishedAt": (NOW - datetime.timedelta(minutes=minutes)).isoformat()}
+        status = {"containerStatuses": [{"name": "function", "state": {"terminated": ended}}]}
+        return {"metadata": {"labels": {"serving.knative.dev/service": FUNCTION.name}}, "status": status}
+
+    runs = RunStore(MemoryObjects(), lambda: NOW)
+    runs.add([call()])
+    troubles = surveyed({}, runs=runs, pods=[pod(1), pod(2), pod(11)])
+
+    troubles.count_calls()
+    runs.close()
+
+    assert troubles.failed_calls == {FUNCTION: 3}
