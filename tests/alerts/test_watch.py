@@ -240,10 +240,11 @@ def test_a_fault_has_its_alert_alone_until_the_repair(environment: Environment, 
 NOT_HERE = {*KUBE_STATE_METRICS, *CADVISOR}
 NOT_YET = {
     "duplicate_events_skipped_total",
+    "knative_lambda_drift_checks_total",
     "knative_lambda_failing_events",
     "knative_lambda_gated_plans_total",
 }
-"""What has series only after things that did not happen here."""
+"""What has series only with settings or faults that are not tried here."""
 
 
 def test_all_that_queries_select_was_there(environment: Environment) -> None:
