@@ -241,9 +241,11 @@ class RunStore:
         more = next(listed, None) is not None
         return Page(runs=runs, after=chosen[-1].key.removeprefix(_folder(query)) if more else "")
 
-    def failures(self, function: FunctionId | None = None) -> Mapping[FunctionId, Failures]:
-        """Return the failed calls in the last day, of a function or of all."""
-        since = milliseconds(self._clock() - RECENT)
+    def failures(
+        self, function: FunctionId | None = None, within: datetime.timedelta = RECENT
+    ) -> Mapping[FunctionId, Failures]:
+        """Return the failed calls in the last day or a shorter time, of a function or of all."""
+        since = milliseconds(self._clock() - within)
         keys = self._listed(_folder(Query(**vars(function)) if function else Query()))
         calls = defaultdict[FunctionId, dict[str, int]](dict)
         last: dict[FunctionId, int] = {}

@@ -50,7 +50,7 @@ def test_grafanas_schema_has_nothing_against_a_dashboard(model: dict[str, Any]) 
 )
 def test_grafanas_schema_finds(place: str, change: dict[str, Any], mistake: str) -> None:
     model = copy.deepcopy(LOADED["overview"])
-    panels(model)[0][place].update(change)
+    panels(model)[1][place].update(change)
 
     (found,) = mistakes(model)
     assert mistake in found
