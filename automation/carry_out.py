@@ -49,6 +49,7 @@ from automation.parts import Parts
 from automation.source.image_layers import NotReplaceable, Pushed
 from components import naming
 from components.manifests.function import WEB
+from components.manifests.service import BROKER_PORT_NAME, DURABLE_PORT_NAME
 
 _SPANS: Final[Mapping[type[Command], str]] = {
     StoreContext: "store context",
@@ -56,8 +57,11 @@ _SPANS: Final[Mapping[type[Command], str]] = {
     RemoveContexts: "remove contexts",
     RemoveStack: "remove stack",
 }
-_NEWER: Final = ("on", "answers", "durable", "connections", "http")
-"""Fields of a specification that replicas of earlier releases lose."""
+_NEWER: Final = {
+    **dict.fromkeys(("on", "answers", "durable", "jobs"), DURABLE_PORT_NAME),
+    **dict.fromkeys(("connections", "http"), BROKER_PORT_NAME),
+}
+"""Fields of a specification that earlier replicas lose, each with a port that came in the same release."""
 _LOG: Final = logging.getLogger(__name__)
 
 
@@ -85,7 +89,7 @@ def carry_out(event: FunctionEvent, superseded: tuple[EventMeta, ...], parts: Pa
             context = _prepared(code, before, parts, now)
             held.callback(context.close)
             if context.build.handler.startswith(WEB):  # an earlier replica would probe its /health
-                _refuse_beside_earlier("a web application", meta, parts)
+                _refuse_beside_earlier("a web application", BROKER_PORT_NAME, meta, parts)
             request = replace(request, build=context.build)
 
         # Decide what the function becomes.
@@ -213,14 +217,13 @@ def _with_pod_events(event: BuildFailed, parts: Parts) -> BuildFailed:
 
 def _require_readers(event: FunctionDeploy, parts: Parts) -> None:
     """Raise ReplicaOutdated if a replica runs, as in an upgrade, that cannot read the record."""
-    said = {name: getattr(event.configuration, name) for name in _NEWER}
-    named = [name for name, value in {**said, "jobs": event.jobs}.items() if value]
-    if named:
-        _refuse_beside_earlier(f"spec.{named[0]}", event.meta, parts)
+    for name, port in _NEWER.items():
+        if event.jobs if name == "jobs" else getattr(event.configuration, name):
+            _refuse_beside_earlier(f"spec.{name}", port, event.meta, parts)
 
 
-def _refuse_beside_earlier(what: str, meta: EventMeta, parts: Parts) -> None:
-    if not meta.dry_run and (pod := parts.services.earlier_replica()):
+def _refuse_beside_earlier(what: str, port: str, meta: EventMeta, parts: Parts) -> None:
+    if not meta.dry_run and (pod := parts.services.earlier_replica(port)):
         raise ReplicaOutdated(
             f"{what}: the service's pod {pod} is of an earlier release, which cannot read it; "
             "send this again when the upgrade has ended"

@@ -25,7 +25,6 @@ from components.manifests import job_run, kaniko, scan
 from components.manifests.function import ANSWERS, CONTAINER, MIN_SCALE, NUMBER, ON, PENDING, ROLLOUT
 from components.manifests.metadata import platform_labels
 from components.manifests.rabbitmq_topology import KINDS
-from components.manifests.service import DURABLE_PORT_NAME
 from kubernetes_client.kubeconfig import ConfigError, Source, connect
 from kubernetes_client.rest import AlreadyExists, ApiError, Client, Conflict, Gone, NotFound, Unreachable
 from kubernetes_client.selectors import selector_text
@@ -94,16 +93,12 @@ class KubernetesRollouts(InCluster):
             return self._client.get(f"{self._triggers}/{name}")
         return None
 
-    def earlier_replica(self) -> str:
-        """Return the name of a pod of this service that may not read newer records; empty: there is none.
-
-        The second 0.1.0 had no port for durable functions yet. Raises DependencyUnavailable.
-        """
+    def earlier_replica(self, port: str) -> str:
         labels = selector_text(platform_labels("service"))
         for pod in self._all(self._pods, labels):
-            ports = [port for each in pod["spec"]["containers"] for port in each.get("ports", ())]
+            ports = [each for one in pod["spec"]["containers"] for each in one.get("ports", ())]
             has_ended = pod.get("status", {}).get("phase") in ("Succeeded", "Failed")
-            if not has_ended and all(port.get("name") != DURABLE_PORT_NAME for port in ports):
+            if not has_ended and all(each.get("name") != port for each in ports):
                 return str(pod["metadata"]["name"])
         return ""
 

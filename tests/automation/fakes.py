@@ -163,10 +163,10 @@ class JobCluster:
 
 
 class Services:
-    """Knows no Knative Service; `earlier` is a replica of an earlier release."""
+    """Knows no Knative Service; `earlier` is a replica of an earlier release, with these `ports`."""
 
     def __init__(self):
-        self.earlier = ""
+        self.earlier, self.ports = "", ()
 
     def pending(self):
         return []
@@ -183,8 +183,8 @@ class Services:
     def trigger(self, name):
         return {"status": {"conditions": [{"type": "Ready", "status": "True"}]}}
 
-    def earlier_replica(self):
-        return self.earlier
+    def earlier_replica(self, port):
+        return "" if port in self.ports else self.earlier
 
     def close(self):
         pass

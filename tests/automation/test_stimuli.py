@@ -37,11 +37,14 @@ async def test_a_stimulus_for_another_version_of_the_stack_changes_nothing(world
         ({"configuration": Configuration(max_scale=3)}, ""),
     ],
 )
-async def test_what_an_earlier_release_would_lose_waits_for_the_end_of_the_upgrade(world, fields, held):
-    world.services.earlier = "knative-lambda-builder-1"
+@pytest.mark.parametrize("ports", [(), ("durable",)], ids=["second 0.1.0", "third 0.1.0"])
+async def test_what_an_earlier_release_would_lose_waits_for_the_end_of_the_upgrade(
+    world, fields, held, ports
+):
+    world.services.earlier, world.services.ports = "knative-lambda-builder-1", ports
     event = world.function_deploy(image="registry.test/orders@sha256:" + "d" * 64, **fields)
 
-    if held:
+    if held in ("spec.connections", "spec.http") or (held and not ports):
         with pytest.raises(ReplicaOutdated, match=rf"{held}: the service's pod knative-lambda-builder-1 "):
             await world.send(event)
         world.services.earlier = ""

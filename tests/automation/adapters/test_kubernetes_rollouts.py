@@ -36,22 +36,22 @@ def test_services_with_a_pending_rollout_are_listed(cluster, put):
 
 
 @pytest.mark.parametrize(
-    ("ports", "phase", "found"),
+    ("ports", "phase", "lacks"),
     [
-        (["http"], "Running", "replica"),
-        (["http"], "Failed", ""),
-        (["http", "durable"], "Running", ""),
-        (["http", "durable", "broker"], "Running", ""),
+        (["http"], "Running", {"durable", "broker"}),
+        (["http"], "Failed", set()),
+        (["http", "durable"], "Running", {"broker"}),
+        (["http", "durable", "broker"], "Running", set()),
     ],
 )
-def test_replicas_that_cannot_read_newer_records_are_told_by_their_ports(cluster, put, ports, phase, found):
+def test_replicas_that_cannot_read_newer_records_are_told_by_their_ports(cluster, put, ports, phase, lacks):
     container = {"name": "service", "image": "registry.test/x"}
     container["ports"] = [{"name": name, "containerPort": 8080 + i} for i, name in enumerate(ports)]
     meta, status = {"labels": platform_labels("service")}, {"phase": phase}
     put("v1", "pods", "Pod", "replica", metadata=meta, spec={"containers": [container]}, status=status)
     functions = KubernetesRollouts(cluster)
 
-    assert functions.earlier_replica() == found
+    assert {port for port in ("durable", "broker") if functions.earlier_replica(port) == "replica"} == lacks
     functions.close()
 
 
