@@ -4,6 +4,7 @@ from collections.abc import Iterable, Mapping
 from typing import Any
 
 from kn_lambda import platform_code
+from kn_lambda.client import Service
 from kn_lambda.output import Output, shown
 
 Json = Mapping[str, Any]
@@ -16,6 +17,12 @@ def status_of(found: Json) -> Json:
 
     told: Json = found.get("status") or status.status_of(found).as_json()
     return told
+
+
+def of_environment(service: Service) -> list[Json]:
+    """Return what is wrong with the environment; an earlier service does not tell."""
+    answer = service.ask("GET", "/status", accept=(404, 405))
+    return list(answer.json()["conditions"]) if answer.status == 200 else []
 
 
 def commands(conditions: Iterable[Json]) -> list[str]:

@@ -1427,6 +1427,7 @@ components:
         until: {anyOf: [{type: string, format: date-time}, {type: 'null'}], description: 'When it goes on, or fails, by itself.'}
         attempts: {type: integer, description: Attempts that have ended.}
         question: {anyOf: [{type: string}, {type: 'null'}], description: "Text that the code returned which hands out a callback's id."}
+        by: {anyOf: [{type: string}, {type: 'null'}], description: Who has answered a callback.}
         input: {description: What a called function got.}
         result: {description: 'As JSON, or a text that is none.'}
         is_cut: {type: boolean, description: Whether `result` is only the beginning of a long text.}

@@ -123,9 +123,7 @@ class Troubles:
         known, now = self._known.get(function, _Known()), self._clock()
         last = () if known.is_deleted else self._runs.find_all(failures.runs[:_LAST])
         serving = range(known.revision, sys.maxsize)  # also those that are newer than the survey
-        # Of a busy function that times out the Broker always tries the last calls again.
-        tried = (run.as_json() | {"next_try_at": None} for run in last if run.state == FAILED)
-        if not any(may_go_on(run, serving, now) for run in tried):
+        if not any(run.state == FAILED and may_go_on(run.as_json(), serving, now) for run in last):
             return 0
         age = now - datetime.datetime.fromisoformat(known.changed_at) if known.changed_at else RECENT
         age = age if datetime.timedelta() < age < RECENT else RECENT

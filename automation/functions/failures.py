@@ -84,11 +84,10 @@ def was_refused(run: Mapping[str, Any]) -> bool:
 
 
 def may_go_on(run: Mapping[str, Any], serving: Container[int], now: datetime.datetime) -> bool:
-    """Return whether a failed run needs a person: it is of the last day, and of a revision that serves."""
+    """Return whether a run's failure may go on: it is of the last day, and of a revision that serves."""
     return (
         now - datetime.datetime.fromisoformat(run["ended_at"]) < _DAY
         and (run["revision"] is None or run["revision"] in serving)
-        and not run["next_try_at"]  # nobody has to do anything yet
         and not was_refused(run)
     )
 

@@ -63,9 +63,10 @@ class Reason(enum.StrEnum):
     OVERTAKEN = "Overtaken"
     """Of one deployment only, see `outcome`."""
     DEPENDENCY = "DependencyAway"
+    UNKNOWN = "FunctionsUnknown"
     BACKLOG = "EventsWaiting"
     DEAD_LETTERS = "DeadLetters"
-    """These three are of an environment."""
+    """These four are of an environment."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -153,6 +154,8 @@ class Surroundings:
     """Why the Broker takes no events."""
     backlog: Mapping[str, int] = field(default_factory=dict)
     """Events that wait, where they are many: by function, or by Trigger if that is no function's."""
+    unknown: Sequence[str] = ()
+    """Functions that are in the cluster, and not in the state."""
     dead_letters: int = 0
     poison: int = 0
     """Dead letters that are not sent again by themselves."""
@@ -188,8 +191,11 @@ def status_of(found: Json, seen: Observed | None = None) -> Status:
     if found["phase"] == "deleted":
         return Status("deleted", tuple(_deleted(found)))
     kinds = _failures(found, seen), _questions(found, seen), _risks(found), _work(found)
-    conditions = tuple(one for kind in kinds for one in kind)
-    fails = any(one.reason in (Reason.UNDELIVERED, Reason.CALLS_FAILED) for one in conditions)
+    conditions = tuple(
+        sorted((one for kind in kinds for one in kind), key=lambda one: [*Level].index(one.level))
+    )
+    of_calls = (one for one in conditions if one.reason in (Reason.UNDELIVERED, Reason.CALLS_FAILED))
+    fails = any(one.level is Level.FAILED for one in of_calls)
     return Status(FAILING if fails and found["phase"] == "ready" else found["phase"], conditions)
 
 
@@ -210,6 +216,10 @@ def conditions_of(seen: Surroundings) -> tuple[Condition, ...]:
         found += [
             Condition(reason=Reason.DEPENDENCY, title=title, cause=seen.broker, note=note, remedies=doctor)
         ]
+    if seen.unknown:
+        title = f"The state has lost {texts.counted(len(seen.unknown), 'function')}"
+        back = (Remedy(label="See how to take them back", command="doctor"),)
+        found += [Condition(reason=Reason.UNKNOWN, title=title, cause=", ".join(seen.unknown), remedies=back)]
     for name, count in sorted(seen.backlog.items(), key=lambda one: -one[1]):
         get = (Remedy(label="See the function", command=f"get {name}", page=f"functions/{name}"),)
         title = f"{texts.counted(count, 'event')} wait for {name}"
@@ -323,9 +333,10 @@ def _failed_calls(found: Json, seen: Observed) -> Iterator[Condition]:
     rollout, serving = found["rollout"], {found["revision"]}
     if not rollout or rollout["ready_at"] or rollout["failure"]:  # else a new one is about to take over
         serving = {one["revision"] for one in found["revisions"] if texts.traffic(found, one)}
-    errors = failures.grouped(
-        one for one in seen.failed if seen.now and failures.may_go_on(one, serving, seen.now)
-    )
+    recent = [one for one in seen.failed if seen.now and failures.may_go_on(one, serving, seen.now)]
+    # While the Broker tries, nobody has to act. But of a busy function it always tries the latest calls.
+    final = failures.grouped(one for one in recent if seen.has_more or not one["next_try_at"])
+    errors = final or failures.grouped(recent)
     if not errors:
         return
     usual, count = max(errors, key=lambda one: one.count), sum(one.count for one in errors)
@@ -334,14 +345,17 @@ def _failed_calls(found: Json, seen: Observed) -> Iterator[Condition]:
     alike = failures.grouped(seen.failed, states=("failed", "sent-again", "succeeded"))
     began = [one.began_with for one in alike if one.kind in kinds]
     since = None if None in began else min(filter(None, began))
-    back = _back(found) if since == found["revision"] else ()
+    back = _back(found) if final and since == found["revision"] else ()
     run, frame = usual.typical, failures.frame_of(usual.typical)
     show = f"runs show {run['id'][:RUN_CHARACTERS]}"
     last = Remedy(label="See the last failure", command=show, page=f"runs/{run['id']}")
     calls = f"{'At least ' if seen.has_more else ''}{texts.counted(count, 'call')} failed"
     yield Condition(
         reason=Reason.CALLS_FAILED,
-        title=f"{calls} since revision {since}" if since else calls,
+        level=Level.FAILED if final else Level.WAITS,
+        title=calls
+        + (f" since revision {since}" if since else "")
+        + ("" if final else ", and will be tried again"),
         cause=" in ".join(filter(None, (usual.message, usual.place))),
         note=f"Revision {earlier} had no such failure." if back else "",
         since=min(each["began_at"] for one in errors for each in one.runs),

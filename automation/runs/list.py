@@ -49,11 +49,13 @@ class OpenEvents:
     def __bool__(self) -> bool:
         return bool(self._open)
 
-    def add(self, event: Cause) -> None:
-        """Note a failed call."""
+    def add(self, event: Cause) -> bool:
+        """Note a failed call, and return whether one with its event had failed before."""
+        is_known = (event.source, event.id) in self._open
         self._open[event.source, event.id] = None
         if len(self._open) > _TRIED_AGAIN:
             self._open.popitem(last=False)
+        return is_known
 
     def close(self, event: Cause) -> bool:
         """Note that an event was handled, and return whether a call with it had failed."""
@@ -75,8 +77,7 @@ class FailedCalls:
             if told := last_of_call(line) if failed or self._events else None:
                 event = _cause({"subject": request_of(told), **told["cloudevent"]})
                 if failed:
-                    self._events.add(event)
-                    yield self._failed(line, told, event)
+                    yield replace(self._failed(line, told, event), is_repetition=self._events.add(event))
                 elif self._events.close(event):
                     yield self._entry(line, told, event, SUCCEEDED)
             self._recent.append(line)
@@ -116,15 +117,19 @@ def fewer(found: Iterable[Entry]) -> list[Entry]:
         alike[entry.code, entry.message.partition(":")[0], own_frames(entry.stack)[-1:]].append(entry)
     last = [group[-1] for group in alike.values()]
     groups = [
-        replace(entry, more=max(0, len(group) - MAX_ALIKE)) if entry is group[-1] else entry
+        replace(entry, more=_first_tries(group[:-MAX_ALIKE])) if entry is group[-1] else entry
         for group in alike.values()
         for entry in group[-MAX_ALIKE:]
     ]
     if len(groups) <= MAX_RECORDED:
         return [*groups, *handled]
     newest = sorted(last, key=lambda entry: entry.at)[-MAX_RECORDED:]
-    others = sum(map(len, alike.values())) - len(newest)
+    others = sum(map(_first_tries, alike.values())) - _first_tries(newest)
     return [*newest[:-1], replace(newest[-1], more=others), *handled]
+
+
+def _first_tries(entries: Iterable[Entry]) -> int:
+    return sum(not entry.is_repetition for entry in entries)
 
 
 def _cause(event: Mapping[str, Any]) -> Cause:

@@ -162,6 +162,8 @@ class Entry:
     """Price of a Job's resources for its time."""
     is_durable: bool = False
     """Whether it belongs to a run of a durable function; not so for what its pods' logs tell."""
+    is_repetition: bool = False
+    """Whether a call with its event is known to have failed before: then it counts in nobody's `more`."""
     is_attempt: bool = False
     """Whether the run goes on after this failed call: that of a durable function, whose end has an entry."""
 

@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Any, Final
 
-from kn_lambda import versions
+from kn_lambda import conditions, versions
 from kn_lambda.client import Service, service_of
 from kn_lambda.errors import CommandError, Exit
 from kn_lambda.output import Output, shown_lines
@@ -15,10 +15,10 @@ from kn_lambda.proxies import Way
 from kn_lambda.restoration import all_functions, name_of, undelivered
 from kn_lambda.settings import config_file, find, warn_of_readers
 
-DECEIVABLE = "a direct call can make up the history of its runs, until it is deployed again"
-Hop = tuple[str, bool, str, str]
-"""A check: subject, success, details and remedy."""
+Hop = tuple[str, bool | None, str, str]
+"""A check: subject, success, details and remedy. Without a success it is a note, which fails nothing."""
 
+_SIGNS: Final = {True: ("green", "ok  "), False: ("red", "fail"), None: ("yellow", "note")}
 _OBJECTS: Final = "ksvc,triggers,pingsources,configmaps,serviceaccounts"
 """Kinds of a function's objects."""
 
@@ -29,15 +29,19 @@ def doctor(given: Namespace, output: Output) -> int:
     for hop in _hops(given):
         hops.append(hop)
         name, well, found, remedy = hop
-        sign = output.paint("green", "ok  ", output.out) if well else output.paint("red", "fail", output.out)
+        sign = output.paint(*_SIGNS[well], output.out)
         if output.format == "table":
             output.line(
                 None, f"{sign}  {name:<10}{shown_lines(found)}" + ("" if well else f"\n      {remedy}")
             )
+    failed = [name for name, well, _, _ in hops if well is False]
     if output.format != "table":
-        told = [dict(zip(("hop", "ok", "found", "remedy"), hop, strict=True)) for hop in hops]
-        output.result(told, "", [hop[0] for hop in hops if not hop[1]])
-    return Exit.DONE if all(hop[1] for hop in hops) else Exit.UNREACHED
+        told = [
+            {"hop": name, "ok": well is not False, "found": found, "remedy": remedy}
+            for name, well, found, remedy in hops
+        ]
+        output.result(told, "", failed)
+    return Exit.UNREACHED if failed else Exit.DONE
 
 
 def _hops(given: Namespace) -> Iterator[Hop]:
@@ -130,12 +134,15 @@ def _unknown(service: Service, namespace: str) -> Iterator[Hop]:
 
 
 def _functions(service: Service) -> Iterator[Hop]:
-    """Name the functions that a direct call can deceive."""
-    for one in all_functions(service):
-        if one.get("deceivable"):
-            yield (
-                "function",
-                False,
-                f"{name_of(one)}: {DECEIVABLE}",
-                f"kn-lambda deploy FOLDER --name {name_of(one)}",
-            )
+    """Tell what the service has judged to need a person. Only what a direct call can deceive fails here."""
+    for function in all_functions(service):
+        for one in conditions.for_people(function.get("status", {}).get("conditions", ())):
+            well = False if one["reason"] == "RebuildNeeded" else None
+            yield "function", well, f"{name_of(function)}: {one['line']}", _next(one)
+    for one in conditions.of_environment(service):
+        if one["reason"] in ("EventsWaiting", "DeadLetters"):  # the others have their checks
+            yield "events", None, one["line"], _next(one)
+
+
+def _next(condition: conditions.Json) -> str:
+    return f"kn-lambda {next(iter(conditions.commands([condition])), 'ls')}"

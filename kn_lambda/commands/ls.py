@@ -18,7 +18,7 @@ def list_functions(given: Namespace, output: Output) -> None:
     """List functions."""
     with service_of(given) as service:
         found = list(functions(service, given, output))
-        around = _of_environment(service) if output.format == TABLE else []
+        around = conditions.of_environment(service) if output.format == TABLE else []
     if output.format == TABLE:  # those that need a person first
         found.sort(
             key=lambda one: _FIRST.get(next((each["level"] for each in _conditions(one)), ""), len(_FIRST))
@@ -69,12 +69,6 @@ def functions(service: Service, given: Namespace, output: Output) -> Iterator[di
         if not after:
             return
     output.say(f"the first {given.limit} are listed; --limit N lists more")
-
-
-def _of_environment(service: Service) -> list[Mapping[str, Any]]:
-    """Return what is wrong with the environment; an earlier service does not tell."""
-    answer = service.ask("GET", "/status", accept=(404, 405))
-    return list(answer.json()["conditions"]) if answer.status == 200 else []
 
 
 def _conditions(one: Mapping[str, Any]) -> list[Mapping[str, Any]]:

@@ -61,7 +61,12 @@ class Environment:
             )
             away = {name: state for name, state in {**rabbitmq, **states}.items() if state != "ok"}
             self._seen = Surroundings(
-                away=away, broker=broker, backlog=backlog, dead_letters=letters, poison=poison
+                away=away,
+                broker=broker,
+                backlog=backlog,
+                unknown=sorted(map(str, self._automation.troubles.unknown)),
+                dead_letters=letters,
+                poison=poison,
             )
         except PlatformError:  # this replica is at its limit; the next question looks again
             pass

@@ -175,6 +175,7 @@ async def test_a_function_is_the_same_wherever_one_looks(places, happens, functi
     for told in (await places.typed("ls"), await places.typed("get", str(function))):
         assert worst["line"] in told
         assert worst["level"] == "waits" or commands[0] in told
+    assert worst["level"] == "waits" or f"{worst['line']} {commands[0]}" in await places.typed("doctor")
     assert worst["line"].casefold() in await places.page()
     assert f"{worst['title']} {worst['headline']}".strip().casefold() in await places.page(
         f"/functions/{function}"

@@ -113,3 +113,11 @@ def test_an_event_that_is_handled_at_last_has_succeeded_in_any_pod():
 
     (entry,) = FailedCalls(FUNCTION, events).feed(again)
     assert (entry.kind, entry.event.id, entry.at) == ("succeeded", "e-1", at(3))
+
+
+def test_events_that_are_tried_again_and_again_count_once():
+    lines = [failed(12 * again + call, str(call)) for again in range(4) for call in range(12)]
+
+    kept = fewer(calls().feed(lines))
+
+    assert sum(entry.more for entry in kept) == 12

@@ -46,6 +46,7 @@ def test_what_the_service_finds_is_told(tmp_path, monkeypatch, capsys, broker, u
         broker,
         unknown,
         (200, {"functions": [], "continue": None}),
+        (200, {"conditions": []}),
     ]
     monkeypatch.setenv("XDG_CONFIG_HOME", str(tmp_path))
     monkeypatch.chdir(tmp_path)
