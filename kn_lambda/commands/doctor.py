@@ -19,14 +19,18 @@ Hop = tuple[str, bool | None, str, str]
 """A check: subject, success, details and remedy. Without a success it is a note, which fails nothing."""
 
 _SIGNS: Final = {True: ("green", "ok  "), False: ("red", "fail"), None: ("yellow", "note")}
+_ENVIRONMENT: Final = "platform"
+_LOOK: Final = "in the folder of the environment's program: kn-lambda env doctor"
 _OBJECTS: Final = "ksvc,triggers,pingsources,configmaps,serviceaccounts"
 """Kinds of a function's objects."""
 
 
 def doctor(given: Namespace, output: Output) -> int:
     """Run the checks in order. Stop at an error that makes the others fail."""
-    hops = []
+    hops: list[Hop] = []
     for hop in _hops(given):
+        if hop[0] == _ENVIRONMENT and any(each[1] is False and each[0] != "function" for each in hops):
+            continue  # a check has named the cause
         hops.append(hop)
         name, well, found, remedy = hop
         sign = output.paint(*_SIGNS[well], output.out)
@@ -105,7 +109,7 @@ def _token(service: Service) -> Iterator[Hop]:
     yield "token", True, f"{who['name'] or 'without a name'}: permissions: {rights}", ""
     if "read" in who["rights"]:
         why = undelivered(service)
-        mend = "in the folder of the environment's program: kn-lambda env doctor, then kn-lambda env restore"
+        mend = f"{_LOOK}, then kn-lambda env restore"
         yield "events", not why, why or "the Broker takes them", mend
         yield from _unknown(service, who.get("namespace", ""))
         yield from _functions(service)
@@ -140,8 +144,8 @@ def _functions(service: Service) -> Iterator[Hop]:
             well = False if one["reason"] == "RebuildNeeded" else None
             yield "function", well, f"{name_of(function)}: {one['line']}", _next(one)
     for one in conditions.of_environment(service):
-        if one["reason"] in ("EventsWaiting", "DeadLetters"):  # the others have their checks
-            yield "events", None, one["line"], _next(one)
+        if one["reason"] != "FunctionsUnknown":  # they are named one by one
+            yield _ENVIRONMENT, None, one["line"], _LOOK if one["reason"] == "DependencyAway" else _next(one)
 
 
 def _next(condition: conditions.Json) -> str:

@@ -2,7 +2,7 @@
 
 import pytest
 
-from kn_lambda.output import Output, pairs, shown, shown_lines
+from kn_lambda.output import Output, pairs, shown, shown_lines, table
 
 
 @pytest.mark.parametrize(
@@ -59,3 +59,18 @@ def test_advice_is_what_the_shell_finds(monkeypatch, capsys, typed, found, told)
     Output().say("kn-lambda is here\n  next: kn-lambda ls")
 
     assert capsys.readouterr().err == f"kn-lambda is here\n  next: {told}\n"
+
+
+@pytest.mark.parametrize(
+    ("name", "is_terminal", "lines"),
+    [
+        ("a", False, ["a  " + "word " * 9 + "word"]),
+        ("a", True, ["a  " + "word " * 6 + "word", "   word word word"]),
+        ("a" * 20, True, ["a" * 20, "  " + "word " * 6 + "word", "  word word word"]),
+    ],
+)
+def test_the_last_column_goes_on_below_itself_on_a_terminal(monkeypatch, name, is_terminal, lines):
+    monkeypatch.setenv("COLUMNS", "40")
+    monkeypatch.setattr("sys.stdout.isatty", lambda: is_terminal)
+
+    assert table(("N", "WHY"), [(name, " ".join(["word"] * 10))]).splitlines()[1:] == lines

@@ -57,15 +57,19 @@ def test_an_error_of_prometheus_is_in_the_message(http_server):
 
 
 class Exporter(http.server.BaseHTTPRequestHandler):
-    """What an instance of a revision exposes."""
+    """What an instance of a revision exposes, and RabbitMQ."""
 
     def do_GET(self):
         name = "knative_lambda_function_invocations_total"
-        lines = [f'{name}{{status="success"}} 17', f'{name}{{status="error"}} 3', ""]
+        lines = [f'{name}{{status="success"}} 17', f'{name}{{status="error"}} 3']
+        queues = {"ns.lambda-a-slow.uid": 1400, "ns.lambda-a-quick.uid": 3, "ns-2.lambda-b.uid": 900}
+        lines += [
+            f'rabbitmq_detailed_queue_messages{{queue="{one}"}} {count}' for one, count in queues.items()
+        ]
         self.send_response(200)
         self.send_header("content-type", "text/plain; version=0.0.4")
         self.end_headers()
-        self.wfile.write("\n".join([f"# TYPE {name} counter", *lines]).encode())
+        self.wfile.write("\n".join([f"# TYPE {name} counter", *lines, ""]).encode())
 
     def log_message(self, *args):
         pass
@@ -139,3 +143,9 @@ def test_a_prometheus_that_is_away_or_refuses_is_an_unavailable_dependency(runni
         nobody.calls("fn-00002")
     with pytest.raises(DependencyUnavailable, match="parse error"):
         wrong.calls("fn-00002")
+
+
+def test_a_real_prometheus_names_the_triggers_with_many_waiting_events(running_prometheus):
+    counts = PrometheusCalls(running_prometheus, "ns")
+    _wait_for(counts.backlog, {"lambda-a-slow": 1400})
+    counts.close()

@@ -9,8 +9,9 @@ import pytest
 
 from automation.events.scan_policy import Exposure, Finding
 from automation.functions.description import describe
+from automation.functions.environment_status import Surroundings, conditions_of
 from automation.functions.state import BuildStatus
-from automation.functions.status import Observed, Surroundings, conditions_of, outcome, status_of
+from automation.functions.status import Observed, outcome, status_of
 from tests.automation import worlds
 from tests.automation.functions import rollouts
 from tests.automation.functions.rollouts import CANARY, image, look, sound
@@ -193,12 +194,12 @@ def test_a_deployment_is_judged_by_itself_not_by_the_newest(found, revision, bui
 
 
 @pytest.mark.parametrize(("seen", "line", "command"), [
-    ({"away": {"state": "no answer"}}, "the storage of functions' states does not answer: no answer", "env doctor"),
-    ({"away": {"rabbitmq": "refused"}, "broker": "500"}, "the server of RabbitMQ does not answer: refused", "env doctor"),
-    ({"broker": "it answers 500", "dead_letters": 1}, "the Broker takes no events: it answers 500", "env doctor"),
+    ({"away": {"state": "no answer"}}, "the storage of functions' states does not answer: no answer", "doctor"),
+    ({"away": {"rabbitmq": "refused"}, "broker": "500"}, "the server of RabbitMQ does not answer: refused", "doctor"),
+    ({"broker": "it answers 500", "dead_letters": 1}, "the Broker takes no events: it answers 500", "doctor"),
     ({"unknown": ["a/f", "a/g"], "poison": 1}, "the state has lost 2 functions: a/f, a/g", "doctor"),
     ({"backlog": {"a/quick": 101, "a/slow": 1400}}, "1,400 events wait for a/slow", "get a/slow"),
-    ({"backlog": {"build-start": 200}}, "200 events wait for build-start", "env doctor"),
+    ({"backlog": {"build-start": 200}}, "200 events wait for build-start", "doctor"),
     ({"dead_letters": 1, "poison": 2}, "1 event could not be delivered", "dead ls"),
     ({"poison": 2}, "2 events came back too often", "dead ls --poison"),
 ])  # fmt: skip

@@ -131,3 +131,15 @@ def test_a_deployment_over_a_colleagues_commit_is_asked_for(
     told = "revision 2 of a/f has a commit that is not in this folder: new prices (a1b2c3d, Ben)"
     assert told in capsys.readouterr().err
     assert sum(method == "POST" for method, *_ in server.seen) == sends
+
+
+@pytest.mark.parametrize(
+    ("code", "sent"),
+    [("pass", {"parser.py"}), ("open('function.yaml')", {"parser.py", "function.yaml"})],
+)
+def test_function_yaml_is_code_only_where_the_code_names_it(tmp_path, code, sent):
+    files = {name: tmp_path / name for name in ("parser.py", "function.yaml")}
+    files["parser.py"].write_text(code)
+    files["function.yaml"].write_text("spec: {}")
+
+    assert set(deploy._code(files, tmp_path)) == sent

@@ -274,3 +274,8 @@ async def test_a_dead_letter_sink_that_does_not_answer_is_a_503_with_the_calls(t
     await world.close()
 
     assert (page.status_code, "did not answer" in page.text, "order 1" in page.text) == (503, True, True)
+
+
+async def test_the_list_of_functions_counts_dead_letters_without_reading_them(client, program):
+    assert "3 events could not be delivered" in words(await client.get("/console"))
+    assert not [one for one in program.asked if "/api/dlq" in str(one)]

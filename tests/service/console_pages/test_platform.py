@@ -51,7 +51,7 @@ async def test_a_failing_dependency_is_named_with_the_command_for_its_cause(clie
 
     assert "This replica not ready" in words(page)
     assert "storage does not answer no bucket" in words(page)
-    assert "kn-lambda env doctor" in words(page)
+    assert "kn-lambda doctor" in words(page)
     assert HOSTILE not in page.text
 
 
