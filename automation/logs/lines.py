@@ -10,6 +10,7 @@ from typing import Any, Final, NamedTuple, Protocol
 from automation.builds.logs import Lines
 from automation.events.model import FunctionId
 from automation.functions.state import FunctionState
+from automation.logs import messages
 from components.manifests.function import NUMBER
 
 # Reads the log of a pod, piece by piece and over restarts of its container.
@@ -220,13 +221,7 @@ def correlated(lines: Iterable[PodLine], correlation_id: str) -> Sequence[PodLin
 
 def told_in(text: str) -> Mapping[str, Any] | None:
     """Return a line's JSON object; None for other lines."""
-    if not text.startswith("{"):
-        return None
-    try:
-        told = json.loads(text)
-    except ValueError:
-        return None
-    return told if isinstance(told, dict) else None
+    return messages.parts_of(text)[1]
 
 
 def last_of_call(line: PodLine) -> Mapping[str, Any] | None:

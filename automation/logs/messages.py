@@ -1,5 +1,6 @@
 """What a line of a function's log says to people, for terminal, console and runs alike. Pure."""
 
+import contextlib
 import json
 import re
 from collections.abc import Iterator, Mapping
@@ -11,6 +12,8 @@ from automation.functions import texts
 _HANDLED: Final = "the event was handled"
 _NOT_HANDLED: Final = "the event was not handled"
 """A runtime's last line for a call has one of these."""
+_OF_A_RUNTIME: Final = '{"timestamp":'
+"""How all lines of the runtimes begin."""
 QUIET: Final = ("", "debug", "info")
 """Levels that report no error."""
 _SHOWN_APART: Final = frozenset({"timestamp", "level", "message", "stack"})
@@ -55,21 +58,33 @@ class Message:
         return self.level not in QUIET
 
 
+def parts_of(raw: str) -> tuple[str, Mapping[str, Any] | None]:
+    """Return what was printed in a line, and the JSON object after that; None: it has none.
+
+    Code that prints without a line end, as progress bars do, has the runtime's next line follow in the same.
+    """
+    for start in dict.fromkeys((0, raw.rfind(_OF_A_RUNTIME))):
+        if start >= 0 and raw.startswith("{", start):
+            with contextlib.suppress(ValueError, RecursionError):
+                return raw[:start], json.loads(raw[start:])
+    return raw, None
+
+
 def read(raw: str) -> Message:
     """Return what a line says. Text that is not a logger's JSON is kept unchanged."""
-    try:
-        told = json.loads(raw)
-        level, message = str(told["level"]), told["message"]
-    except (ValueError, KeyError, TypeError):
+    printed, told = parts_of(raw)
+    if told is None or not {"level", "message"} <= told.keys():
         return Message(text=raw)
+    level, message = str(told["level"]), told["message"]
     event = told.get("cloudevent")
     ends_call = isinstance(event, dict) and message in (_HANDLED, _NOT_HANDLED)
     failed = ends_call and message == _NOT_HANDLED
+    said = [_call(told)] if ends_call else [str(message), *_fields(told)]
     return Message(
         level=level,
-        text=_call(told) if ends_call else " ".join((str(message), *_fields(told))).strip(),
+        text=" ".join((printed, *said)).strip(),
         stack=str(told.get("stack") or "").rstrip(),
-        is_routine=level in QUIET and told.get("logger") == "wrapper",
+        is_routine=level in QUIET and told.get("logger") == "wrapper" and not printed,
         failed_event=(str(event.get("source", "")), str(event.get("id", ""))) if failed else None,
     )
 

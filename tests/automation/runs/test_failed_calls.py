@@ -5,6 +5,7 @@ import json
 from dataclasses import replace
 
 from automation.logs.lines import MAX_LINES, SECOND, PodLine
+from automation.logs.messages import read
 from automation.runs.list import MAX_ALIKE, MAX_RECORDED, FailedCalls, OpenEvents, fewer
 from tests.automation.worlds import FUNCTION, NOW, at
 
@@ -121,3 +122,12 @@ def test_events_that_are_tried_again_and_again_count_once():
     kept = fewer(calls().feed(lines))
 
     assert sum(entry.more for entry in kept) == 12
+
+
+def test_a_call_is_found_whose_code_has_printed_without_a_line_end():
+    last = failed(1)
+
+    (entry,) = calls().feed([last._replace(text=f"{{ 30 %...{last.text}")])
+
+    assert entry.message == "KeyError: 'vat'"
+    assert read(f"30 %...{last.text}").text == "30 %... order.created e-1 failed after 1.0 s: KeyError: 'vat'"
