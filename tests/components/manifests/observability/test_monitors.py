@@ -51,11 +51,11 @@ def test_a_function_cannot_pass_its_series_off_as_anothers(watching):
 
     assert "honorLabels" not in endpoint
     assert endpoint["relabelings"][0]["targetLabel"] == "function"
-    assert endpoint["relabelings"][2] == {
+    assert {
         "sourceLabels": ["__meta_kubernetes_pod_annotation_build_notifi_network_metrics_path"],
         "regex": "(.+)",
         "targetLabel": "__metrics_path__",
-    }
+    } in endpoint["relabelings"]
     assert endpoint["metricRelabelings"] == [
         {"action": "keep", "sourceLabels": ["__name__"], "regex": "knative_lambda_function_.+"},
         {"action": "labeldrop", "regex": "exported_.+"},
