@@ -76,7 +76,7 @@ def read(raw: str) -> Message:
     if told is None or not {"level", "message"} <= told.keys():
         return Message(text=raw)
     level, message = str(told["level"]), told["message"]
-    event = told.get("cloudevent")
+    event: Any = told.get("cloudevent")
     ends_call = isinstance(event, dict) and message in (_HANDLED, _NOT_HANDLED)
     failed = ends_call and message == _NOT_HANDLED
     said = [_call(told)] if ends_call else [str(message), *_fields(told)]
