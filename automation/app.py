@@ -55,7 +55,7 @@ from automation.functions.deployments import admit
 from automation.functions.pending_approval import PendingApproval
 from automation.functions.plan_summary import Line
 from automation.functions.restoration import Action, Restoration
-from automation.functions.state import BuildAdmitted, FunctionState, InternalStimulus
+from automation.functions.state import BuildAdmitted, FunctionState, InternalStimulus, TrialEnded
 from automation.functions.status import Status
 from automation.logs.kept import KeptLogs
 from automation.logs.queries import CorrelatedLogs, FunctionLogs
@@ -64,9 +64,11 @@ from automation.outbox import cloudevents
 from automation.outbox.outbox import Outbox
 from automation.outbox.sinks import EventRefused
 from automation.parts import Parts
-from automation.periodic_tasks import BUILDS, LOGS, ROLLOUTS, RUNS, PeriodicTasks
+from automation.periodic_tasks import BUILDS, LOGS, ROLLOUTS, RUNS, TRIALS, PeriodicTasks
 from automation.provenance import chains
 from automation.provenance.recorder import ProvenanceQueries
+from automation.runs import list as run_list
+from automation.runs.kept_calls import Filter
 from automation.runs.list import Runs
 from automation.runs.record import Run
 from automation.threads import BoundedExecutor
@@ -129,7 +131,7 @@ class Automation:
         self.job_runs = JobRuns(parts.jobs, parts.runs, self.state, settings, clock)
         self.observations = Observations(parts, self.runs, self.durable_runs, self.job_runs, self.ends)
 
-        readers = parts.runs.add, self.state, parts.turn(LOGS), clock
+        readers = parts.runs.add, self.state, parts.turn(LOGS), clock, parts.kept_calls.add
         self.collector = FunctionLogCollector(parts.pod_logs, kept, *readers)
         if parts.outbox:
             parts.outbox.start(self._settle)
@@ -164,6 +166,12 @@ class Automation:
         """
         deadline = self.parts.settings.build.deadline_seconds
         return self.apply(function, BuildAdmitted(job_name=job_name, deadline_seconds=deadline))
+
+    def end_trial(self, function: FunctionId, ended: TrialEnded) -> bool:
+        """Record a trial's verdict, and have what passes looked after at once. Raises PlatformError."""
+        changed = self.apply(function, ended)
+        self.periodic_tasks.trigger_from_thread(ROLLOUTS)
+        return changed
 
     def expire(self, function: FunctionId) -> bool:
         """Record that an approval has expired; return False if none has. Raises PlatformError."""
@@ -229,6 +237,8 @@ class Automation:
                 self.periodic_tasks.trigger(BUILDS)  # a build waits, or has made room for one
             if reply.status in replies.ROLLED_OUT or (begun and settings.pushes_images):
                 self.periodic_tasks.trigger(ROLLOUTS)
+            if reply.status == replies.HELD or (begun and settings.pushes_images):
+                self.periodic_tasks.trigger(TRIALS)
         return reply
 
     async def _start_job(self, event: JobStart) -> Reply:
@@ -376,6 +386,22 @@ class Automation:
     async def list_functions(self, query: Query) -> Page:
         """Return one page of the list of functions, each with its status. Raises PlatformError."""
         return await self.observations.page(query)
+
+    async def list_calls(self, query: run_list.Query, wanted: Filter) -> run_list.Page:
+        """Return one page of runs together with the calls that are kept. Raises PlatformError."""
+        return await self._readers.run(lambda: self.parts.kept_calls.page(query, wanted))
+
+    async def find_call(self, beginning: str, *, with_data: bool) -> Run | None:
+        """Return the kept call whose id begins so; None if there is none. Raises PlatformError."""
+        return await self._readers.run(lambda: self.parts.kept_calls.find(beginning, with_data=with_data))
+
+    async def tried_calls(
+        self, function: FunctionId, trial: str, *, with_data: bool
+    ) -> list[Mapping[str, Any]]:
+        """Return how each call fared in a trial. Raises PlatformError."""
+        return await self._readers.run(
+            lambda: self.parts.kept_calls.report(function, trial, with_data=with_data)
+        )
 
     async def list_plans(self, query: pending_plans.Query) -> pending_plans.Page:
         """Return one page of the plans that wait for approval. Raises PlatformError."""

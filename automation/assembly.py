@@ -12,6 +12,7 @@ from automation.background.checks import (
 from automation.background.drift import DRIFT_SECONDS
 from automation.background.image_scanner import SCAN_SECONDS, ImageScanner
 from automation.background.log_collector import LOCAL_LOG_SECONDS, LOG_SECONDS
+from automation.background.trials import TRIAL_SECONDS, TrialWatcher
 from automation.background.troubles import SURVEY_SECONDS, TROUBLE_SECONDS
 from automation.builds.queue import BuildStarter
 from automation.builds.unreported import RECONCILE_SECONDS, UnreportedBuilds
@@ -23,7 +24,7 @@ from automation.calls.statistics import ROUND_SECONDS as SAMPLE_SECONDS
 from automation.calls.statistics import CallCounter, CallHistory
 from automation.durable.orchestrator import DURABLE_SECONDS
 from automation.parts import Parts
-from automation.periodic_tasks import BUILDS, LOGS, ROLLOUTS, RUNS, SCANS, PeriodicTask
+from automation.periodic_tasks import BUILDS, LOGS, ROLLOUTS, RUNS, SCANS, TRIALS, PeriodicTask
 from automation.rollouts import ROLLOUT_SECONDS, RolloutWatcher
 from automation.settings import AutomationSettings
 from automation.stack_cleanup import CLEANUP_SECONDS, EXPIRY_SECONDS, StackCleanup
@@ -118,6 +119,7 @@ def _periodic_tasks(automation: Automation, parts: Parts) -> list[PeriodicTask]:
     starter = BuildStarter(parts.builds, parts.build_queue, automation.admit_build, clock)
     cluster = parts.jobs, parts.runs, automation.state, automation.job_runs.limits
     jobs = JobRunWatcher(*cluster, parts.turn(RUNS), clock)
+    trials = TrialWatcher(parts, automation.state, automation.end_trial)
     tasks = [
         PeriodicTask("sweep", cleanup.round, CLEANUP_SECONDS),
         PeriodicTask("reconciliation", reconciler.round, RECONCILE_SECONDS),
@@ -130,6 +132,7 @@ def _periodic_tasks(automation: Automation, parts: Parts) -> list[PeriodicTask]:
             LOCAL_LOG_SECONDS if settings.environment == "local" else LOG_SECONDS,
         ),
         PeriodicTask(RUNS, jobs.round, RUN_SECONDS),
+        PeriodicTask(TRIALS, trials.round, TRIAL_SECONDS, trials.pace),
         PeriodicTask("durable runs", automation.durable_runs.round, DURABLE_SECONDS),
         PeriodicTask("drift", automation.drift.round, DRIFT_SECONDS),
         PeriodicTask("failed calls", automation.troubles.count_calls, TROUBLE_SECONDS),

@@ -30,7 +30,7 @@ from automation.events.model import (
 from automation.function_stacks import records
 from automation.function_stacks.records import Record
 from automation.functions import approvals, build_results, reused_images, rollouts, state_machine
-from automation.functions.program import function_program, outputs, with_url
+from automation.functions.program import function_program, outputs, trial_job, with_url
 from automation.functions.replies import Decision
 from automation.functions.state import (
     ApplyStack,
@@ -59,7 +59,7 @@ _SPANS: Final[Mapping[type[Command], str]] = {
 }
 _NEWER: Final = {
     **dict.fromkeys(("on", "answers", "durable", "jobs"), DURABLE_PORT_NAME),
-    **dict.fromkeys(("connections", "http"), BROKER_PORT_NAME),
+    **dict.fromkeys(("connections", "http", "calls", "try"), BROKER_PORT_NAME),
 }
 """Fields of a specification that earlier replicas lose, each with a port that came in the same release."""
 _LOG: Final = logging.getLogger(__name__)
@@ -192,6 +192,7 @@ def _completed(state: FunctionState, request: Requested, parts: Parts) -> tuple[
         build_queue=queue,
         waits=meta.dry_run and queue is not None,
         policy=settings.rollout,
+        differing_calls=parts.gates.differing_calls,
         scan_policy=settings.scans,
         architecture=settings.functions.architecture,
         parked_by=waiting.by if waiting and waiting.plan_id == meta.plan_id else "",
@@ -218,7 +219,7 @@ def _with_pod_events(event: BuildFailed, parts: Parts) -> BuildFailed:
 def _require_readers(event: FunctionDeploy, parts: Parts) -> None:
     """Raise ReplicaOutdated if a replica runs, as in an upgrade, that cannot read the record."""
     for name, port in _NEWER.items():
-        if event.jobs if name == "jobs" else getattr(event.configuration, name):
+        if {"jobs": event.jobs, "try": event.tries, **vars(event.configuration)}[name]:
             _refuse_beside_earlier(f"spec.{name}", port, event.meta, parts)
 
 
@@ -393,6 +394,8 @@ def _carried_out(commands: Iterable[Command], change: _Change, parts: Parts) -> 
 def _update(command: ApplyStack, change: _Change, parts: Parts) -> None:
     """Bring the function's stack to its next state, and tell those who keep something of that."""
     record, state, settings = change.record, change.state, parts.settings
+    if state.trial and state.trial.is_running and state.trial != record.state.trial:
+        parts.jobs.create(trial_job(state, settings))  # first: a trial that is recorded has its Job
     for each in parts.observers:
         each.before(record.state, state)
     said = {"expect": record.version, "message": command.message}

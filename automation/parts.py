@@ -21,6 +21,7 @@ from automation.calls.messages import SchedulerCallbacks
 from automation.calls.statistics import CallHistory
 from automation.calls.subscribers import SubscriptionSource
 from automation.durable.journal import OpenRuns
+from automation.function_stacks import records
 from automation.function_stacks.function_list import FunctionList
 from automation.logs.kept import CollectedLogs
 from automation.logs.lines import PodLogs
@@ -32,6 +33,7 @@ from automation.ports import BuildObserver, DeploymentEngine, Destination, LiveL
 from automation.provenance import recorder as provenance
 from automation.provenance.recorder import ProvenanceStore
 from automation.rollouts import CallCounts, FunctionTriggers, RolloutObserver, ServiceObserver
+from automation.runs.kept_calls import KeptCalls
 from automation.runs.list import RunStore
 from automation.settings import AutomationSettings
 from automation.tracing import OFF, Tracer
@@ -73,7 +75,7 @@ class Parts:
     services: ServiceObserver
     pod_logs: PodLogs
     jobs: RunCluster
-    """Jobs of runs."""
+    """Jobs of runs and of trials."""
     turns: Callable[[str], ScanCursor]
     """Makes what tells how far all replicas are with a background task; see `turn`."""
     subscriptions: SubscriptionSource
@@ -103,6 +105,7 @@ class Parts:
     built_images: BuiltImages = field(init=False)
     directory: FunctionList = field(init=False)
     gates: ApprovalGates = field(init=False)
+    kept_calls: KeptCalls = field(init=False)
     kept_code: KeptCode = field(init=False)
     ledger: ProvenanceStore = field(init=False)
     observers: tuple[UpdateObserver, ...] = field(init=False)
@@ -128,12 +131,21 @@ class Parts:
         self.ledger = ProvenanceStore(self.archive)
         self.open_runs = OpenRuns(objects)
         self.runs = RunStore(objects, clock)
+        self.kept_calls = KeptCalls(
+            objects,
+            self.pod_logs,
+            self.runs,
+            lambda one: records.read(self.stacks, one).state,
+            settings,
+            clock,
+        )
         self.triggers = FunctionTriggers(self.services.trigger if settings.triggers else None)
         self.rollouts = RolloutObserver(self.services, self.triggers, self.functions.obstacle)
         self.observers = (
             BuildRecorder(self.archive, self.build_logs, clock),
             provenance.create(self.ledger, self.build_logs, settings),
             self.kept_code,
+            self.kept_calls,
             self.built_images,
             self.gates,
         )

@@ -203,6 +203,9 @@ class ApprovalGates:
     def __init__(self, settings: GateSettings, waiting: PendingPlans) -> None:
         self._waiting = waiting
         self.rules = approval_rules.parse(settings.rules) if settings.rules else ()
+        limits = (rule.calls_differ_above for rule in self.rules)
+        self.differing_calls = min((one for one in limits if one is not None), default=None)
+        """Number of calls that may differ or fail in a trial; None: no rule wants trials."""
         self.seconds = settings.expiry_seconds
         """Seconds after which a pending approval expires."""
         self._lock = threading.Lock()

@@ -21,6 +21,7 @@ BUILDS: Final = "turns"
 LOGS: Final = "logs"
 RUNS: Final = "runs"
 SCANS: Final = "scans"
+TRIALS: Final = "trials"
 """Names of tasks, of which an event may trigger some."""
 
 Ended = Callable[[], bool]
@@ -96,6 +97,11 @@ class PeriodicTasks:
         for one in self.rounds:
             if one.name == name:
                 one.triggered.set()
+
+    def trigger_from_thread(self, name: str) -> None:
+        """Do the same from another thread than the event loop's."""
+        for task in self._tasks[:1]:
+            task.get_loop().call_soon_threadsafe(self.trigger, name)
 
     async def close(self) -> None:
         """Stop the tasks; a run in progress ends after its current step."""

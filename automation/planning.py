@@ -6,6 +6,7 @@ An event whose plan trips a gate waits for approval. The same event with the id 
 import datetime
 import difflib
 import hashlib
+import math
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, replace
 from functools import cached_property
@@ -23,10 +24,11 @@ from automation.events.model import (
     EventMeta,
     FunctionDeploy,
     FunctionId,
+    FunctionPromote,
     Reply,
 )
 from automation.function_stacks import records
-from automation.functions import approvals, replies
+from automation.functions import approvals, replies, trials
 from automation.functions.approvals import EXPIRED, REJECTED, Ending
 from automation.functions.description import rollout
 from automation.functions.pending_approval import PendingApproval
@@ -42,10 +44,10 @@ from automation.functions.plans import (
     Step,
     demand,
 )
-from automation.functions.program import function_args, function_program, with_url
+from automation.functions.program import function_args, function_program, keeping_of, with_url
 from automation.functions.replies import Decision
 from automation.functions.state import ApplyStack, Deployment, FunctionState, Requested, SendReply
-from automation.functions.state_machine import after_build
+from automation.functions.state_machine import after_build, decide
 from automation.parts import Parts
 from automation.ports import SourceStore
 from automation.settings import AutomationSettings
@@ -157,7 +159,25 @@ class Planned:
     @cached_property
     def summary(self) -> tuple[Line, ...]:
         """The plan in people's words."""
-        return summary(self.before, self.state, self.then, self.plan, self.code)
+        return *summary(self.before, self.state, self.then, self.plan, self.code), *self._trial()
+
+    @property
+    def can_be_tried(self) -> bool:
+        """Whether a trial could tell anything of what the event leads to."""
+        old, new = self.before.serving, self.then.deployment
+        if not (old and new and isinstance(self.request.event, BuildRequest) and trials.may_differ(old, new)):
+            return False
+        return not (trials.obstacle(old, new) or keeping_of(old, self.parts.settings).off)
+
+    def _trial(self) -> list[Line]:
+        event, trial = self.request.event, self.before.trial
+        if isinstance(event, FunctionPromote) and event.trial and trial:
+            text = trial.verdict.text if trial.verdict else "its trial has not ended"
+            return [Line(about="calls", text=text, attention=self.plan.harmed > 0)]
+        is_wanted = self.request.differing_calls is not None or getattr(event, "tries", False)
+        return [Line(about="calls", text="it is tried on past calls first")] * (
+            is_wanted and self.can_be_tried
+        )
 
     @cached_property
     def code(self) -> CodeChange | None:
@@ -194,6 +214,7 @@ class Planned:
             "rollout": rollout(self.then.rollout) if self.then.rollout else None,
             "reason": getattr(event, "reason", "") or None,
             "gates": list(self.gates),
+            "can_be_tried": self.can_be_tried,
         }
         return replace(found, fields={**found.fields, **more})
 
@@ -233,6 +254,8 @@ def planned(
     reply = next(one.reply for one in commands if isinstance(one, SendReply))
     reply = with_url(reply, state, parts.settings)
     updates = any(isinstance(one, ApplyStack) for one in commands)
+    if reply.status == replies.HELD:
+        state = decide(before, replace(request, passes_trial=True), now)[0]
     then = after_build(state, request, now) if updates and not reply.repeated else state
     steps = _preview(before, replace(then, build=state.build), parts) if updates else ()
     jobs = before.jobs, then.jobs
@@ -243,6 +266,7 @@ def planned(
         jobs=jobs,
         jobs_at_once=most_at_once(parts.settings),
         running=None if jobs[0] == jobs[1] else _running(before, parts.settings),
+        harmed=_harmed(before, state),
     )
     return Planned(
         request=request,
@@ -351,6 +375,14 @@ def _parked(found: Planned, now: datetime.datetime) -> Decision:
 
 def _preview(before: FunctionState, after: FunctionState, parts: Parts) -> tuple[Step, ...]:
     return parts.stacks.preview(after.function.stack, function_program(after, parts.settings, before))
+
+
+def _harmed(before: FunctionState, after: FunctionState) -> float:
+    """Return how many calls differ or fail with what a promotion takes out of a trial; any before its end."""
+    trial = before.trial
+    if not (trial and trial.is_open and after.trial and after.trial.id == trial.id and after.trial.revision):
+        return 0
+    return trial.verdict.harmed if trial.verdict else math.inf
 
 
 def _open_runs(before: FunctionState, parts: Parts) -> Mapping[int, int]:

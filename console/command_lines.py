@@ -25,13 +25,14 @@ def command_of(event: Mapping[str, Any]) -> str:
     command, field = _OWN.get(kind(event["type"]), ("", ""))
     reason = data.pop("reason", None) if command.startswith(("rollback", "promote", "delete")) else None
     value = data.pop(field, None)
+    trial = ["--trial", str(data.pop("trial"))] if command == "promote" and "trial" in data else []
     if not command or data or not event.get("subject"):
         subject = ["--subject", event["subject"]] if event.get("subject") else []
         return _line("send", event["type"], *subject, _json(event.get("data") or {}))
     if field == "build_id":
         return _line(*command.split(), value or event["subject"])
     said = [] if value is None else [_json(value) if field == "payload" else str(value)]
-    return _line(*command.split(), event["subject"], *said, *(["--reason", reason] if reason else []))
+    return _line(*command.split(), event["subject"], *said, *trial, *(["--reason", reason] if reason else []))
 
 
 def _json(value: Any) -> str:

@@ -16,7 +16,6 @@ from automation.dead_letters import texts as letter_texts
 from automation.functions import failures, status, texts
 from console import graphs, plan_texts, run_steps, times
 from console.command_lines import command_of
-from console.run_texts import event_of, title_of
 
 PREFIX: Final = "/console/static/"
 
@@ -131,8 +130,8 @@ _ENVIRONMENT.filters.update(
     quoted=shlex.quote,
     tuple=tuple,
     numbered=plan_texts.numbered,
-    run_title=title_of,
-    run_event=event_of,
+    run_title=texts.title_of,
+    run_event=texts.event_of,
     run_error=failures.message_of,
 )
 _ENVIRONMENT.globals.update(

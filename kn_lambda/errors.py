@@ -15,7 +15,7 @@ class Exit(IntEnum):
     UNREACHED = 3
     """The service is unreachable, or denies access."""
     WAITS = 4
-    """The change is waiting for approval, or the plan is outdated."""
+    """The change is waiting for approval or after its trial, or the plan is outdated."""
     LATE = 5
     """Timeout. The operation continues."""
     UNKNOWN = 6

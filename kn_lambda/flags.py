@@ -106,6 +106,12 @@ _SPEC = (
     _flag("--runtime", "such as python3.14 (default: detected from the files)", default=""),
     _flag("--image", "deploy this image instead of code", default=""),
     _switch("--force", "build even if the code is unchanged"),
+    _flag(
+        "--try",
+        "try it on the last calls first; it waits unless all are answered the same",
+        dest="tries",
+        action="store_true",
+    ),
 )
 
 _STATES = ("failed", "sent-again", "succeeded", "waiting", "running", "cancelled")
@@ -124,6 +130,7 @@ FLAGS: dict[str, tuple[Flag, ...]] = {
     ),
     "deploy": (_FOLDER, *_SPEC, *_CHANGES, *_WAITS, _YES),
     "plan": (_FOLDER, *_SPEC, _switch("--expect-no-changes", "exit with 7 if there are changes")),
+    "trial": (_HERE,),
     "approve": (_flag("plan", "its id, or the beginning of it", metavar="PLAN", nargs="?", default=""),),
     "reject": (_flag("plan", "its id, or the beginning of it", metavar="PLAN"), _REASON),
     "invoke": (
@@ -195,6 +202,7 @@ FLAGS: dict[str, tuple[Flag, ...]] = {
             default=None,
         ),
         _switch("--all", "all of the traffic, without further steps"),
+        _flag("--trial", "roll out what waits after this trial instead", metavar="ID", default=""),
         *_CHANGES,
     ),
     "diff": (
@@ -221,9 +229,12 @@ FLAGS: dict[str, tuple[Flag, ...]] = {
             nargs="?",
             default="",
         ),
+        _switch("--all", "also the last calls that went well"),
+        _switch("--slow", "of all those, the slowest first"),
         _flag(
-            "--all", "of all functions, also in a function's folder", dest="everywhere", action="store_true"
+            "--grep", "of all those, the ones with this in event, answer or error", metavar="TEXT", default=""
         ),
+        _flag("-A --all-functions", "also in a function's folder", dest="everywhere", action="store_true"),
         _flag("--state", "only those in this state", choices=_STATES, default=""),
         _OF_EVENTS,
         _flag("--limit", "how many", type=int, default=20, metavar="N"),
@@ -303,6 +314,7 @@ EXAMPLES = {
         """send order.paid '{"order": 17}'""",
         """send io.knative.lambda.command.build.start --subject demo/hello '{"force": true}'""",
     ),
+    "runs ls": ("runs ls hello --all", """runs ls hello --grep '"order": 17'"""),
     "runs retry": ("runs retry 3f9a01c2", "runs retry --all hello"),
     "runs callback": ("runs callback 3fa1b2c4 true", "runs callback 3fa1b2c4 approval --fail 'too late'"),
     "secret set": ("secret set hello API_KEY", "secret set hello API_KEY < file"),

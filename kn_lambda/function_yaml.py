@@ -24,6 +24,8 @@ _SETTINGS: Final = (
     "jobs",
     "durable",
     "http",
+    "calls",
+    "try",
 )
 """Parts of `spec` with numbers and truth values only."""
 _TEXTS: Final = ("runtime", "resources", "env", "source", "on", "eventing", "connections")

@@ -41,6 +41,8 @@ def told(answer: Mapping[str, Any], output: Output, names: list[str]) -> Exit:
         if answer["changes"] or answer.get("configuration"):
             output.say("  nothing was changed yet; each object and line of code: -o json")
             output.say(f"  to make just this change: --plan-id {answer['plan_id']}")
+        if answer.get("can_be_tried") and all(line["about"] != "calls" for line in answer["summary"]):
+            output.say("  to see first how it answers the last calls: --try")
         return Exit.DONE
     if answer["status"] == "parked":
         show_plan(answer, output)

@@ -5,6 +5,7 @@ from typing import Any
 
 from kn_lambda import conditions, platform_code
 from kn_lambda.client import Service, path_of
+from kn_lambda.commands.trial import tell
 from kn_lambda.errors import CommandError, Exit
 from kn_lambda.flags import seconds
 from kn_lambda.output import Output, shown
@@ -22,19 +23,20 @@ def wait(
     deadline: float,
     output: Output,
     build: str = "",
+    trial: str = "",
     *,
     turn: bool = False,
 ) -> dict[str, Any]:
-    """Return the function when a revision has its share of the traffic: the given one, or that of a build.
+    """Return the function when a revision has its share of the traffic: this one, or a build's or trial's.
 
     With `turn` only until the build has left its queue. Raises CommandError with the reason if the revision
-    fails, if another one takes its place, and after the timeout.
+    fails, waits after its trial, or has given its place to another one, and after the timeout.
     """
     platform_code.use()
-    from automation.functions.status import Level, outcome
+    from automation.functions.status import Level, Reason, outcome, own_trial
 
     path = path_of("functions", *name.split("/"))
-    seen = told = ""
+    seen, told, has_verdict = "", "", False
     while True:
         left = deadline - time.monotonic()
         if left <= 0:
@@ -49,14 +51,22 @@ def wait(
             continue
         seen = answer.headers.get("etag", "")
         found: dict[str, Any] = answer.json()
-        stands = outcome(found, revision, build)
+        stands, tried = outcome(found, revision, build, trial), own_trial(found, build, trial)
+        if tried.get("verdict") and not (has_verdict or turn):
+            has_verdict = True
+            tell(service, name, tried, output)
         if stands is None or (turn and (found["build"] or {}).get("status") != "queued"):
             return found
+        if stands.reason is Reason.TRIED:
+            ways = "".join(f"\n  to {one.label.lower()}: kn-lambda {one.command}" for one in stands.remedies)
+            raise CommandError(
+                f"nothing was rolled out; {stands.note.lower().removesuffix('.')}{ways}", Exit.WAITS
+            )
         if stands.level is not Level.WAITS:
             failed = stands.as_json()
             hint = next(iter(conditions.commands([failed])), "")
             raise CommandError(f"{name}: " + "\n".join(conditions.lines(failed)), Exit.FAILED, hint)
-        if stands.cause and stands.line != told:
+        if (stands.cause or stands.reason is Reason.TRYING) and stands.line != told:
             told = stands.line
             output.say(
                 f"  {shown(told)}" + (f"; {stands.note.lower().removesuffix('.')}" if stands.note else "")

@@ -37,6 +37,23 @@ def why(run: Mapping[str, Any]) -> str:
     return f"next try {_ahead(run['next_try_at'])}: {told}" if run.get("next_try_at") else told
 
 
+def about(run: Mapping[str, Any]) -> str:
+    """Return what tells a call from others, on one line: subject, error, the beginning of its data."""
+    platform_code.use()
+    from automation.functions import texts
+
+    data, subject = (run.get("data_preview") or "")[:_RESULT_CHARACTERS], texts.subject_of(run)
+    return "  ".join(filter(None, (subject, why(run), data))) or f"{texts.event_of(run)} {run['event']['id']}"
+
+
+def took(run: Mapping[str, Any]) -> str:
+    """Return how long a run's last call took; empty: not known."""
+    platform_code.use()
+    from automation.functions import texts
+
+    return "" if run["duration_ms"] is None else texts.seconds(run["duration_ms"] / 1000)
+
+
 def next_command(run: Mapping[str, Any]) -> str:
     """Return the command that is likely to come next; empty if the run ended well."""
     name = run["id"][:RUN_CHARACTERS]
@@ -74,6 +91,8 @@ def lines_of(run: Mapping[str, Any], output: Output) -> Iterator[str]:
     for name in ("data", "result"):
         if run.get(name) is not None:
             yield f"{name} {shown(json.dumps(run[name], ensure_ascii=False))}"
+    if run.get("data_withheld"):
+        yield "its data and its result are shown to those with the right `data`"
     if run.get("steps"):
         yield ""
         yield table(("STEP", "STATE", "BEGAN", "ENDED", "TRIES", "RESULT"), _rows(run["steps"]))
@@ -117,6 +136,8 @@ def _story(run: Mapping[str, Any], output: Output) -> str:
     if run["kind"] == "durable":
         ended = "" if run["state"] in OPEN else f", ended {_at(run['ended_at'], output)}"
         return f"{what}: {run['state']}, begun {_at(run['began_at'], output)}{ended}"
+    if [one["what"] for one in run["history"]] == ["succeeded"]:
+        return f"{what} succeeded {_at(run['ended_at'], output)}, after {took(run)}"
     more = f" and {run['more']} more calls like it" if run["more"] else ""
     following = f"; the next try is {_at(run['next_try_at'], output)}" if run.get("next_try_at") else ""
     return f"{what} failed {tries}{more}, last {_at(run['ended_at'], output)}{following}"

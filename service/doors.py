@@ -118,6 +118,7 @@ SERVICE: Final = (
         "GET /functions/{third_party_id}/{parser_id}/restore",
         "GET /functions/{third_party_id}/{parser_id}/revisions/{revision}/code",
         "GET /functions/{third_party_id}/{parser_id}/revisions/{revision}/provenance",
+        "GET /functions/{third_party_id}/{parser_id}/trial",
         "GET /functions/{third_party_id}/{parser_id}/waiting-runs",
         "GET /functions/{third_party_id}/{parser_id}/waiting-runs/questions",
         "POST /functions/{third_party_id}/{parser_id}/waiting-runs/answers",  # asks, and changes nothing
@@ -182,6 +183,7 @@ SERVICE: Final = (
         "GET /console/functions/{third_party_id}/{parser_id}",
         "GET /console/functions/{third_party_id}/{parser_id}/code",
         "GET /console/functions/{third_party_id}/{parser_id}/runs",
+        "GET /console/functions/{third_party_id}/{parser_id}/trial",
         "GET /console/plans",
         "GET /console/plans/{plan_id}",
         "GET /console/platform",

@@ -522,6 +522,20 @@ paths:
         '503': *unavailable
       security: [{token: []}]
     parameters: *function
+  /functions/{third_party_id}/{parser_id}/trial:
+    get:
+      operationId: trial
+      summary: Show the latest trial of a function, and how each past call fared in it
+      responses:
+        '200': {description: Success., content: {application/json: {schema: {$ref: '#/components/schemas/Trial'}}}}
+        '401': *unauthorized
+        '403': *forbidden
+        '404': *not_found
+        '429': *too_many
+        '500': *failure
+        '503': *unavailable
+      security: [{token: []}]
+    parameters: *function
   /functions/{third_party_id}/{parser_id}/waiting-runs:
     get:
       operationId: waitingRuns
@@ -713,7 +727,10 @@ paths:
         schema: *name
       - *correlation_id
       - *limit
-      - {name: continue, in: query, schema: {type: string, pattern: '^[0-9]{14}/[A-Za-z0-9._/-]{1,250}$'}}
+      - {name: continue, in: query, schema: {type: string, pattern: '^[0-9]{14}/[A-Za-z0-9._/~-]{1,250}$'}}
+      - {name: all, in: query, schema: {type: string, enum: ['true']}, description: 'With the calls that are kept: of the function, else of the 20 that were called last.'}
+      - {name: slowest, in: query, schema: {type: string, enum: ['true']}, description: 'The same by duration, on one page.'}
+      - {name: text, in: query, schema: {type: string, minLength: 1, maxLength: 200}, description: 'Of these, those with this text in their event, answer or error.'}
   /runs/{run_id}:
     get:
       operationId: run
@@ -1115,6 +1132,7 @@ components:
         build: {anyOf: [{type: object}, {type: 'null'}]}
         revision: {anyOf: [{type: integer, minimum: 0}, {type: 'null'}]}
         given_up: {$ref: '#/components/schemas/GivenUp'}
+        trial: {anyOf: [{$ref: '#/components/schemas/Trial'}, {type: 'null'}], description: 'The latest one, without `calls`.'}
         revisions: {type: array, items: {type: object}}
         parked: {anyOf: [{$ref: '#/components/schemas/Parked'}, {type: 'null'}]}
         drift: {anyOf: [{type: object}, {type: 'null'}], description: Kubernetes objects that differ from the applied state.}
@@ -1131,6 +1149,29 @@ components:
         url: {anyOf: [{type: string}, {type: 'null'}]}
         events: {type: array, items: {type: object}}
       required: [third_party_id, parser_id, phase, build, revision, revisions, events]
+    Trial:
+      type: object
+      properties:
+        id: {type: string, description: '`function.promote` with this `trial` rolls out what waits.'}
+        status: {type: string, enum: [running, waiting, rolled_out, dropped]}
+        beside: {type: integer, description: The revision that it is compared with.}
+        revision: {anyOf: [{type: integer}, {type: 'null'}], description: The revision that it became.}
+        build_id: {anyOf: [{type: string}, {type: 'null'}]}
+        by: {anyOf: [{type: string}, {type: 'null'}]}
+        began_at: {type: string, format: date-time}
+        verdict: {anyOf: [{type: object}, {type: 'null'}], description: '`text`, and the number of `calls` by kind.'}
+        calls:
+          type: array
+          items:
+            type: object
+            properties:
+              id: {type: string, description: As in `/runs`.}
+              subject: {type: string}
+              data: {anyOf: [{type: string}, {type: 'null'}], description: 'The beginning of it; null without the right `data`.'}
+              kind: {type: string, enum: [same, mended, differs, fails, unjudged]}
+              what: {type: string, description: 'The fields that differ, the error, or what it lacks.'}
+              example: {anyOf: [{type: string}, {type: 'null'}], description: 'A new value beside the old one; null without the right `data`.'}
+      required: [id, status, beside, revision, began_at, verdict]
     Status:
       type: object
       description: How a function is. It is no part of the ETag.
@@ -1391,6 +1432,8 @@ components:
         duration_ms: {anyOf: [{type: number}, {type: 'null'}]}
         event: {type: object}
         has_data: {type: boolean, description: Whether the event is kept with the run.}
+        data_preview: {anyOf: [{type: string}, {type: 'null'}], description: The beginning of the data of a kept call.}
+        data_withheld: {type: boolean, description: 'Whether it is kept with its data, which needs the right `data`.'}
         error: {type: object}
         correlation_id: {anyOf: [{type: string}, {type: 'null'}]}
         trace_id: {anyOf: [{type: string}, {type: 'null'}]}
@@ -1404,7 +1447,7 @@ components:
         data: {description: 'The payload of the event, also of one that is a dead letter; null if it is not kept.'}
         lines: {type: array, items: {type: object}, description: Log lines of the call.}
         history: {type: array, items: {type: object}}
-        result: {description: What the handler of a Job or of a durable function returned.}
+        result: {description: What the handler returned.}
         obstacle: {anyOf: [{type: string}, {type: 'null'}], description: 'Why a Job has no pod on a node yet, such as `it waits for a node: 0/1 nodes are available: 1 Insufficient cpu`.'}
         progress: {anyOf: [{type: object}, {type: 'null'}], description: 'How far a Job is: value, message and time of the latest line that its handler logged with `progress`.'}
         steps:

@@ -11,7 +11,7 @@ from pathlib import Path
 from typing import Final
 
 from automation.events.model import Sender
-from components.settings.token_rules import APPROVE, DEPLOY, OPERATE, READ, RIGHTS, token
+from components.settings.token_rules import APPROVE, DATA, DEPLOY, OPERATE, READ, RIGHTS, token
 from service.errors import AccessDenied, Unauthorized
 from service.secret_files import SecretLines
 
@@ -39,6 +39,11 @@ class Holder:
     def sorted_rights(self) -> list[str]:
         """The rights in the order of RIGHTS."""
         return [right for right in RIGHTS if right in self.rights]
+
+    @property
+    def sees_data(self) -> bool:
+        """Whether events and answers of kept calls are shown. Who deploys could log them anyway."""
+        return not self.rights.isdisjoint((DATA, DEPLOY))
 
     @property
     def sender(self) -> Sender:

@@ -21,7 +21,7 @@ from automation.periodic_tasks import Place
 from automation.ports import Admissions, BuildObjects, ByteStream, LiveLog, Reservation
 from automation.settings import AutomationSettings
 from components import naming
-from components.manifests import job_run, kaniko, scan
+from components.manifests import job_run, kaniko, scan, trial
 from components.manifests.function import ANSWERS, CONTAINER, MIN_SCALE, NUMBER, ON, PENDING, ROLLOUT
 from components.manifests.metadata import platform_labels
 from components.manifests.rabbitmq_topology import KINDS
@@ -32,6 +32,7 @@ from monitor import event_sender
 from monitor.build_log import MAX_LINES
 from monitor.caller import ANSWERED
 from monitor.events import Message
+from monitor.trial.caller import REPORTED
 
 # Reads functions' Knative Services and pods from the cluster, to judge rollouts.
 
@@ -377,7 +378,7 @@ class KubernetesFunctionLogs(InCluster):
                 response.release_conn()
 
 
-# Creates and reads the Jobs of runs.
+# Creates and reads the Jobs of runs and of trials.
 
 SETTLED: Final = "build.notifi.network/settled"
 """Label of Jobs whose end is recorded."""
@@ -393,6 +394,7 @@ class KubernetesJobRuns(InCluster):
         self._pods = f"/api/v1/namespaces/{settings.namespace}/pods"
         self._events = f"/api/v1/namespaces/{settings.namespace}/events"
         self._jobs = f"/apis/batch/v1/namespaces/{settings.namespace}/jobs"
+        self._config_maps = f"/api/v1/namespaces/{settings.namespace}/configmaps"
 
     def create(self, job: Json) -> bool:
         with translated("runs cannot be looked at or changed"):
@@ -431,16 +433,31 @@ class KubernetesJobRuns(InCluster):
             except NotFound:
                 return
 
+    def trials(self) -> Sequence[Json]:
+        labels = f"app.kubernetes.io/component={trial.COMPONENT},{IDENTIFIED}"
+        with translated("trials cannot be looked at or changed"):
+            return list(self._client.pages(self._jobs, labels=labels, limit=_PAGE))
+
+    def provide(self, config_map: Json) -> None:
+        with translated("trials cannot be looked at or changed"), contextlib.suppress(AlreadyExists):
+            self._client.create(self._config_maps, dict(config_map))
+
     def answer(self, pod: str) -> Json | None:
+        return self._logged(pod, job_run.CALLER, ANSWERED)
+
+    def report(self, pod: str) -> Json | None:
+        return self._logged(pod, trial.CALLER, REPORTED)
+
+    def _logged(self, pod: str, container: str, message: str) -> Json | None:
         with translated("runs cannot be looked at or changed"):
             try:
-                text = self._client.text(f"{self._pods}/{pod}/log", container=job_run.CALLER)
+                text = self._client.text(f"{self._pods}/{pod}/log", container=container)
             except ApiError as error:
                 if error.code not in (400, 404):
                     raise
                 return None
-        lines = (json.loads(line) for line in text.splitlines() if ANSWERED in line and line.startswith("{"))
-        return next((line for line in lines if line.get("msg") == ANSWERED), None)
+        lines = (json.loads(line) for line in text.splitlines() if message in line and line.startswith("{"))
+        return next((line for line in lines if line.get("msg") == message), None)
 
     def _patch(self, job: str, change: Json) -> bool:
         """Change a Job; return False if there is none."""

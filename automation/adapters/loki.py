@@ -7,7 +7,7 @@ The labels `namespace`, `pod` and `container` are those that Grafana Alloy and P
 import base64
 import json
 import time
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any, Final
 
 import urllib3
@@ -16,6 +16,7 @@ from urllib3.exceptions import HTTPError
 from automation.adapters import http_proxy
 from automation.errors import DependencyUnavailable
 from automation.events.model import FunctionId
+from automation.functions.pods import KEPT_CALLS
 from automation.logs.kept import DAY, MINUTE
 from automation.logs.lines import PodLine
 from automation.settings import AutomationSettings
@@ -59,12 +60,12 @@ class Loki:
         now = time.time_ns()
         start = max(since + 1, now - OLDEST)
         if tail:
-            yield from sorted(self._page(function, start, now, min(tail, PAGE), "backward"))
+            yield from _logged(self._page(function, start, now, min(tail, PAGE), "backward"))
             return
         known: set[PodLine] = set()
         """Lines of the moment that the next page begins with."""
         while found := sorted(self._page(function, start, now, PAGE, "forward")):
-            yield from (line for line in found if line not in known)
+            yield from _logged(line for line in found if line not in known)
             last = found[-1].at
             known = {line for line in found if line.at == last}
             start = last if last > start else last + 1
@@ -80,7 +81,7 @@ class Loki:
             begun = spans.pop()[0] if spans and spans[-1][1] > at - MINUTE else at - MINUTE
             spans.append((begun, at))
         for start, end in reversed(spans):
-            yield sorted(self._page(function, max(start, since), end + 1, PAGE, "forward"))
+            yield _logged(self._page(function, max(start, since), end + 1, PAGE, "forward"))
 
     def close(self) -> None:
         """Release connections."""
@@ -118,3 +119,8 @@ class Loki:
         elif login:
             headers["Authorization"] = f"Bearer {login}"
         return headers
+
+
+def _logged(lines: Iterable[PodLine]) -> list[PodLine]:
+    """Return lines in their order, without the calls that runtimes hand over."""
+    return sorted(line for line in lines if not line.text.endswith(KEPT_CALLS))

@@ -1,4 +1,4 @@
-"""Keeps the lines of functions' logs, and records the failed calls that they tell of.
+"""Keeps the lines of functions' logs, and records the calls that they tell of.
 
 One replica at a time reads the pods' logs, every few seconds: an idle pod stays for 30 seconds, so its last
 lines are read, too. A call costs nothing here, a pod that writes one request for its lines in a minute. What
@@ -21,9 +21,10 @@ from automation.functions.state import FunctionState
 from automation.logs.kept import DAY, HOUR
 from automation.logs.lines import SECOND, PodLine, PodLogs, PodReader, restarts_of, revision_of
 from automation.periodic_tasks import ReplicaTurn, ScanCursor
+from automation.runs.calls import Call, PodCalls
+from automation.runs.kept_calls import is_durable, tells_calls
 from automation.runs.list import PROCESS_ENDED, FailedCalls, OpenEvents, fewer
 from automation.runs.record import FAILED, Entry
-from components.manifests.containers import plain_values
 
 LOG_SECONDS: Final = 10.0
 LOCAL_LOG_SECONDS: Final = 1.0
@@ -32,6 +33,8 @@ get that of their reading."""
 
 FLUSH_SECONDS: Final = 60
 """How long the lines of a running pod wait for others, as each object costs a request."""
+CALLS_SECONDS: Final = 300
+"""How long further calls of a function wait for others, while its pods live: readers find them there."""
 FLUSH_CHARACTERS: Final = 256 * 1024
 MAX_CHARACTERS: Final = 4 * 1024 * 1024
 """Lines of one pod that wait for a storage that is away; then the pod's log is read no further."""
@@ -59,9 +62,9 @@ class LineStore(Protocol):
 
 
 class FunctionLogCollector:
-    """Reads all pods, one round at a time. `record` stores failed calls and raises DependencyUnavailable.
+    """Reads all pods, one round at a time. Without a store the lines are kept elsewhere.
 
-    Without a store the lines are kept elsewhere.
+    `record` stores failed calls, `keep` the last calls of a function; both raise DependencyUnavailable.
     """
 
     def __init__(
@@ -72,7 +75,10 @@ class FunctionLogCollector:
         find: Callable[[FunctionId], FunctionState],
         cursor: ScanCursor,
         now: Callable[[], datetime.datetime],
+        keep: Callable[[FunctionId, Iterable[Call]], None],
     ) -> None:
+        self._keep = keep
+        self._kept_at: dict[FunctionId, float] = {}
         self._logs = logs
         self._store = store
         self._record = record
@@ -93,6 +99,7 @@ class FunctionLogCollector:
             errors = self._meet([pod for name, pod in present.items() if name not in self._pods])
             errors += self._readers.map(lambda pod: pod.read(present, ended), self._pods.values())
             errors += self._record_failures()
+            errors += self._keep_calls()
             errors += self._readers.map(lambda pod: pod.flush(self._store), self._pods.values())
             self._pods = {name: pod for name, pod in self._pods.items() if name in present or pod.waits}
             if error := next(filter(None, errors), None):
@@ -104,6 +111,7 @@ class FunctionLogCollector:
         with self._lock:
             for pod in self._pods.values():
                 pod.flush(self._store, now=True)
+            self._keep_calls(now=True)
             self._readers.shutdown(wait=False, cancel_futures=True)
 
     def _meet(self, pods: Iterable[Json]) -> list[PlatformError | None]:
@@ -137,6 +145,27 @@ class FunctionLogCollector:
                 break
         return ends
 
+    def _keep_calls(self, *, now: bool = False) -> list[PlatformError | None]:
+        """Store the calls of functions whose time has come; those that cannot be stored wait."""
+        recent = time.monotonic() - CALLS_SECONDS
+        self._kept_at = {function: at for function, at in self._kept_at.items() if at > recent}
+        by_function = defaultdict[FunctionId, list[_Pod]](list)
+        for pod in (pod for pod in self._pods.values() if pod.calls):
+            by_function[pod.function].append(pod)
+
+        def keep(function: FunctionId, pods: Sequence[_Pod]) -> PlatformError | None:
+            if now or function not in self._kept_at or any(pod.is_leaving for pod in pods):
+                try:
+                    self._keep(function, [call for pod in pods for call in pod.calls.calls()])
+                except PlatformError as error:
+                    return error
+                self._kept_at[function] = time.monotonic()
+                for pod in pods:
+                    pod.calls.clear()
+            return None
+
+        return list(self._readers.map(keep, by_function, by_function.values()))
+
     def _record_failures(self) -> list[PlatformError | None]:
         """Record the failed calls of this round; those that cannot be recorded wait for the next one."""
         by_function = defaultdict[FunctionId, list[_Pod]](list)
@@ -160,30 +189,31 @@ class _Pod:
     def __init__(self, name: str, function: FunctionId, events: OpenEvents, reader: PodReader) -> None:
         self.function = function
         self.failed: list[Entry] = []
+        self.calls = PodCalls(reader.revision)
         self._name = name
         self._reader = reader
-        self._calls = FailedCalls(function, events)
+        self._failures = FailedCalls(function, events)
         self._lines: list[PodLine] = []
         self._characters = 0
         self._allowed = BURST_CHARACTERS
-        self._leaving = False
+        self.is_leaving = False
         """Whether Kubernetes may soon know no more of what was read: the pod ends, or its container has."""
         self._restarts = 0
 
     @property
     def waits(self) -> bool:
         """Whether something is still to be stored."""
-        return bool(self._lines or self.failed)
+        return bool(self._lines or self.failed or self.calls)
 
     def read(self, present: Mapping[str, Json], ended: Callable[[], bool]) -> PlatformError | None:
         """Read new lines; return the error if that fails."""
         pod = present.get(self._name)
-        self._leaving = pod is None or "deletionTimestamp" in pod["metadata"]
+        self.is_leaving = pod is None or "deletionTimestamp" in pod["metadata"]
         if pod is None:
             return None
         self._allowed = min(self._allowed + ROUND_CHARACTERS, BURST_CHARACTERS)
         restarts = restarts_of(pod)
-        self._leaving |= restarts > self._restarts
+        self.is_leaving |= restarts > self._restarts
         self._restarts = restarts
         try:
             more = True
@@ -197,7 +227,7 @@ class _Pod:
     def flush(self, store: LineStore | None, *, now: bool = False) -> PlatformError | None:
         """Store the lines if it is time; return the error if that fails."""
         due = self._lines and self._lines[0].at <= time.time_ns() - FLUSH_SECONDS * SECOND
-        if self._lines and (now or due or self._leaving or self._characters > FLUSH_CHARACTERS):
+        if self._lines and (now or due or self.is_leaving or self._characters > FLUSH_CHARACTERS):
             try:
                 if store:
                     store.put(self.function, self._lines)
@@ -207,21 +237,17 @@ class _Pod:
         return None
 
     def _add(self, lines: Sequence[PodLine], pod: Json) -> None:
-        for entry in self._calls.feed(lines):
+        for entry in self._failures.feed(lines):
             end = last_end([pod], _EPOCH) if entry.message == PROCESS_ENDED else None
             message = f"{entry.message}: {end.why}" if end else entry.message
-            is_attempt = entry.kind == FAILED and _is_durable(pod)
+            is_attempt = entry.kind == FAILED and is_durable(pod)
             self.failed.append(replace(entry, message=message, is_attempt=is_attempt))
+        if tells_calls(pod):
+            self.calls.feed(lines, self._reader.kept_calls)
         self._lines += lines
         characters = sum(len(line.text) + 1 for line in lines)
         self._characters += characters
-        self._allowed -= characters
-
-
-def _is_durable(pod: Json) -> bool:
-    """Whether a pod's function is durable, by its variables."""
-    containers = pod.get("spec", {}).get("containers") or ()
-    return any(plain_values(each).get("DURABLE") == "true" for each in containers)
+        self._allowed -= characters + sum(map(len, self._reader.kept_calls))
 
 
 def _nanoseconds(stamp: str) -> int:

@@ -71,6 +71,15 @@ class RunCluster(Protocol):
     def answer(self, pod: str) -> Json | None:
         """Return the function's answer, with `status` and `body`; None if it gave none."""
 
+    def trials(self) -> Sequence[Json]:
+        """Return the Jobs of all trials."""
+
+    def provide(self, config_map: Json) -> None:
+        """Create a ConfigMap, unless there is one of its name."""
+
+    def report(self, pod: str) -> Json | None:
+        """Return the report of a trial; None if its pod has none."""
+
     def close(self) -> None:
         """Release connections."""
 

@@ -7,6 +7,7 @@ from dataclasses import dataclass, fields, replace
 from typing import Any, Final
 
 from components.manifests.function import FunctionArgs
+from components.manifests.kept_calls import Keeping
 
 # Configuration of a function: scale, resources, environment variables, schedules, events and rollout.
 #
@@ -120,6 +121,8 @@ class Configuration:
     """Limits of its runs if the handler is durable; None: it is not."""
     http: bool | None = None
     """True: the handler answers requests of the web; None: only if it is a web application."""
+    calls: Keeping | None = None
+    """What is kept of its calls; None: as the environment has it."""
     rollout: RolloutPolicy | None = None
     """Rollout policy of the function; None: the environment's."""
     failures: FailureLimit | None = None
@@ -323,12 +326,24 @@ def changed_settings(old: Configuration, new: Configuration) -> Iterator[str]:
         yield f"it is durable: {days}" if new.durable else "it is no longer durable"
     if old.http != new.http:
         yield f"its handler {'answers' if new.http else 'no longer answers'} requests at its address"
+    if old.calls != new.calls:
+        yield kept_of_calls(new.calls or Keeping())
     if old.rollout != new.rollout:
         steps = "".join(f"{step} %, then " for step in new.rollout.steps) if new.rollout else ""
         yield f"later revisions get {steps}all traffic{'' if new.rollout else ', or as the platform has it'}"
     if old.failures != new.failures:
         most = f"more than {new.failures.percent} %" if new.failures else "as many as the platform has it"
         yield f"later revisions go back if {most} of their calls fail"
+
+
+def kept_of_calls(keeping: Keeping) -> str:
+    """Return what is kept of a function's calls."""
+    if keeping.off:
+        return "only failed calls are kept"
+    requests = ", with their HTTP requests" if keeping.requests else ""
+    return f"its last calls are kept{requests}" + (
+        f", without {', '.join(keeping.mask)}" if keeping.mask else ""
+    )
 
 
 def changed_jobs(old: JobLimits | None, new: JobLimits | None) -> Iterator[str]:

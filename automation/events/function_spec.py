@@ -39,6 +39,7 @@ from automation.events.triggers import answers, schedules, subscriptions
 from automation.source.languages import LANGUAGES
 from components.manifests.function import LONGEST_TIMEOUT
 from components.manifests.function_variables import RESERVED, refusal
+from components.manifests.kept_calls import MASKS_ALLOWED, Keeping, masks
 
 # Parses the section `durable` of a specification: how long runs may take, and are kept.
 
@@ -74,6 +75,28 @@ def answers_requests(spec: Fields) -> bool | None:
             "`http: {}`, and put a proxy of your own before the function",
         )
     return True
+
+
+# Parses the section `calls` of a specification: what is kept of them.
+
+
+def keeping(spec: Fields) -> Keeping | None:
+    """Return what `false` or an object says; `true` takes that back."""
+    value = spec.value("calls")
+    if value is None or isinstance(value, bool):
+        return Keeping(off=True) if value is False else None
+    calls = section(spec, "calls")
+    only(calls, "spec.calls", "mask", "requests")
+    try:
+        mask = masks(calls.value("mask") if calls.has("mask") else [])
+    except ValueError:
+        calls.note(
+            "spec.calls.mask",
+            f"{shown(calls.value('mask'))} is not allowed; allowed: a list of {MASKS_ALLOWED}",
+        )
+        return None
+    found = Keeping(mask=mask, requests=calls.flag("requests"))
+    return None if found == Keeping() else found
 
 
 # Parses the section `scaling` of a specification: how many instances a function has.
@@ -266,6 +289,7 @@ _FIELDS_OF: Final[Mapping[str, frozenset[str]]] = {
     "on": frozenset({"on"}),
     "durable": frozenset({"durable"}),
     "http": frozenset({"http"}),
+    "calls": frozenset({"calls"}),
     "answers": frozenset({"answers"}),
     "connections": frozenset({"connections"}),
     "rollout": frozenset({"rollout", "failures"}),
@@ -294,6 +318,9 @@ _TAG: Final = Syntax(
     lambda text: re.fullmatch(r"[A-Za-z0-9_][A-Za-z0-9_.-]{0,127}", text) is not None,
 )
 _CONNECTION: Final = re.compile(r"[a-z0-9](?:[a-z0-9-]{0,61}[a-z0-9])?").fullmatch
+_TRIAL: Final = Syntax(
+    "the id of a trial, 8 hexadecimal digits", lambda text: re.fullmatch(r"[0-9a-f]{8}", text) is not None
+)
 _COMMIT: Final = Syntax(
     "7 to 64 hexadecimal digits", lambda text: re.fullmatch(r"[0-9a-f]{7,64}", text) is not None
 )
@@ -326,6 +353,7 @@ def promote(reading: Reading) -> FunctionPromote:
         meta=reading.meta,
         function=reading.required_function,
         percent=100 if percent is None else percent,
+        trial=reading.fields.text("trial", syntax=_TRIAL) or "",
         reason=reading.fields.prose("reason", limit=MAX_REASON_CHARACTERS),
     )
 
@@ -378,6 +406,8 @@ def _deploy(reading: Reading, *, whole: bool) -> FunctionDeploy:
         "connections",
         "eventing",
         "build",
+        "calls",
+        "try",
         "rollout",
         "canary",
         "jobs",
@@ -410,6 +440,7 @@ def _deploy(reading: Reading, *, whole: bool) -> FunctionDeploy:
         said=EVERYTHING if whole else said,
         layers=layers,
         canary=shares(spec, "canary"),
+        tries=spec.flag("try"),
         jobs=resources.job_limits(spec),
         keeps_jobs=not whole and not spec.has("jobs"),
         force=build.flag("force_rebuild", "force"),
@@ -468,6 +499,7 @@ def configuration(spec: Fields) -> Configuration:
         schedules=schedules(spec),
         on=subscriptions(spec),
         answers=answers(spec),
+        calls=keeping(spec),
         connections=_connections(spec),
         durable=durable_limits(spec),
         http=answers_requests(spec),

@@ -322,6 +322,8 @@ class FunctionDeploy:
     """Where the settings come from, which then decides what stays; None: not told."""
     canary: tuple[int, ...] = ()
     """Shares of the traffic for the new revision alone, in percent; empty: as configured."""
+    tries: bool = False
+    """Whether what is new is tried on past calls, and waits unless all of them are answered the same."""
     jobs: JobLimits | None = None
     """Limits of runs as Jobs; None: none are allowed."""
     keeps_jobs: bool = False
@@ -341,6 +343,8 @@ class FunctionPromote:
     meta: EventMeta
     function: FunctionId
     percent: int = 100
+    trial: str = ""
+    """Id of a trial whose deployment is rolled out instead, whatever the trial says; empty: none."""
     reason: str = ""
 
 

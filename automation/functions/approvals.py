@@ -153,7 +153,8 @@ def _trips(rule: Rule, plan: Plan, gained: bool) -> bool:
     strands = rule.runs_above is None or sum(plan.runs.values()) > rule.runs_above
     count = len(counted) + (plan.changes_jobs and not rule.kinds and "update" in rule.steps)
     widens = gained or not rule.rights_widened
-    return count > rule.more_than and widens and strands and _demands(rule, plan)
+    harms = rule.calls_differ_above is None or plan.harmed > rule.calls_differ_above
+    return count > rule.more_than and widens and strands and harms and _demands(rule, plan)
 
 
 def _demands(rule: Rule, plan: Plan) -> bool:

@@ -207,8 +207,7 @@ def _roll_out(transition: Transition, build: Build) -> Decision:
         reason=_reason(transition.state, build),
     )
     state = replace(reused_images.succeeded(transition.state, deployment.image), build=done, canary=())
-    state = rollouts.deployed(transition, state, deployment, steps=transition.state.canary)
-    return transition.commit(state, replies.service_created(state))
+    return rollouts.roll_out(transition, state, deployment, transition.state.canary, replies.service_created)
 
 
 def _reason(state: FunctionState, build: Build) -> str:
@@ -235,8 +234,8 @@ def _adopt(transition: Transition, event: BuildComplete) -> Decision:
         origin=Origin(event_id=event.meta.id, event_source=event.meta.source),
         architecture=transition.architecture,
     )
-    adopted = rollouts.deployed(transition, replace(state, desired_at=transition.time), deployment)
-    return transition.commit(adopted, replies.service_created(adopted))
+    state = replace(state, desired_at=transition.time)
+    return rollouts.roll_out(transition, state, deployment, (), replies.service_created)
 
 
 def _origin(build: Build, reuse: Reuse | None) -> Origin | None:

@@ -5,7 +5,7 @@ from dataclasses import replace
 from typing import Final, TypeGuard
 
 from automation.errors import InvalidEvent, Saturated
-from automation.events.model import BuildCancel, BuildRequest, BuildStart
+from automation.events.model import BuildCancel, BuildRequest, BuildStart, FunctionDeploy
 from automation.functions import replies, reused_images
 from automation.functions.replies import Decision
 from automation.functions.rollouts import configured, handler_of, reconfigured
@@ -64,12 +64,14 @@ def start(transition: Transition) -> Decision:
     if isinstance(prepared.event, BuildStart) and (lost := state.numbered(prepared.event.revision)):
         state = replace(state, configuration=lost.configuration)
     build, running = state.build, state.deployment
+    tries = isinstance(prepared.event, FunctionDeploy) and prepared.event.tries
     if not prepared.event.force:
         if _under_way(build, transition.now) and build.content_hash == prepared.content_hash:
             answer = replies.queued if build.is_queued else replies.started
             joined = replace(
                 state, build=_joined(build, prepared.event), canary=transition.canary or state.canary
             )
+            joined = replace(joined, tried_build=build.job_name) if tries else joined
             return transition.commit(joined, answer(state.function, build, joined=True))
         if running and running.content_hash == prepared.content_hash:
             kept = replace(state, build=given_up(build, transition.now))
@@ -79,7 +81,10 @@ def start(transition: Transition) -> Decision:
     is_full = queue and not queue.has_room(state.function.third_party_id)
     answer = replies.queued if transition.request.waits and is_full else replies.started
     retried = isinstance(prepared.event, BuildStart) and prepared.event.retry
-    state = replace(state, build=build, canary=state.canary if retried else transition.canary)
+    tried = build.job_name if tries or (retried and state.tries_build) else ""
+    state = replace(
+        state, build=build, canary=state.canary if retried else transition.canary, tried_build=tried
+    )
     state = reused_images.begun(state, prepared, transition.now)
     said = answer(state.function, build, reuses=bool(state.reuse))
     said = replies.with_notes(said, prepared, state.configuration, is_new=transition.state.is_gone)

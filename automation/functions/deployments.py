@@ -65,8 +65,7 @@ def _image(transition: Transition, event: FunctionDeploy) -> Decision:
     same = running and (running.image, running.handler) == (deployment.image, deployment.handler)
     if running and same and running.configuration == deployment.configuration and not event.force:
         return transition.commit(state, replies.already_runs(state, running))
-    state = rollouts.deployed(transition, state, deployment, steps=transition.canary)
-    return transition.commit(state, replies.service_created(state))
+    return rollouts.roll_out(transition, state, deployment, transition.canary, replies.service_created)
 
 
 def _configuration(transition: Transition, event: FunctionDeploy) -> Decision:

@@ -9,7 +9,7 @@ from automation.events.configuration import Configuration
 from automation.events.scan_policy import Exposure
 from automation.functions import texts
 from automation.functions.drift import Drift
-from automation.functions.state import Author, Build, Deployment, FunctionState, Handled, Rollout
+from automation.functions.state import Author, Build, Deployment, FunctionState, Handled, Rollout, Trial
 
 
 def describe(state: FunctionState) -> dict[str, Any]:
@@ -27,6 +27,7 @@ def describe(state: FunctionState) -> dict[str, Any]:
         "configuration": configuration(state.configuration),
         "rollout": rollout(state.rollout) if state.rollout else None,
         "given_up": given_up(state),
+        "trial": trial(state.trial) if state.trial else None,
         "revisions": [_revision(one, state) for one in reversed([*state.previous, *present])],
         "parked": state.parked.as_json() if state.parked else None,
         "drift": _drift(state.drift) if state.drift else None,
@@ -111,6 +112,21 @@ def rollout(rollout: Rollout) -> dict[str, Any]:
         "ready_at": _time(rollout.step_at),
         "failures": dataclasses.asdict(rollout.policy.failures) if rollout.policy.failures else None,
         "failure": rollout.failure or None,
+    }
+
+
+def trial(found: Trial) -> dict[str, Any]:
+    """Return how far a trial is, and its verdict."""
+    ended = "rolled_out" if found.revision else "dropped" if found.is_dropped else "waiting"
+    return {
+        "id": found.id,
+        "status": "running" if found.is_running else ended,
+        "beside": found.beside,
+        "revision": found.revision or None,
+        "build_id": found.candidate.build_id if found.is_built else None,
+        "by": (found.author and found.author.name) or None,
+        "began_at": _time(found.began_at),
+        "verdict": found.verdict.as_json() if found.verdict else None,
     }
 
 

@@ -222,6 +222,8 @@ class Plan:
     """Number of the function's Jobs that may run at one time."""
     running: Demand | None = None
     """Demand of the function's instances, where only the limits of Jobs change."""
+    harmed: float = 0
+    """Past calls that differ or fail with what the plan rolls out, as far as a trial has to tell."""
 
     @property
     def counts(self) -> dict[str, int]:

@@ -32,9 +32,13 @@ _NO_MEMORY: Final = re.compile("heap out of memory|runtime: out of memory")
 """What V8 and Go write when they give up, which may be before the kernel ends them."""
 _FATAL: Final = re.compile("^(?:fatal error|fatal python error|panic): .+", re.IGNORECASE | re.MULTILINE)
 """First lines of long reports by V8, Go and Python."""
+_CRITICAL: Final = re.compile('"level":"critical".*"logger":"wrapper"')
+"""The last line of a runtime that cannot start."""
 _OF_A_CALL: Final = "the event was not handled"
 """What the wrapper reports of a call that failed, at its next start also of those that ended its process."""
 _LONGEST: Final = 300
+KEPT_CALLS: Final = '","level":"info","logger":"wrapper","message":"calls"}'
+"""End of the lines by which runtimes hand over calls. They are no log, and not everybody may read them."""
 
 
 class ProcessEnd(NamedTuple):
@@ -134,6 +138,25 @@ def ends(pod: Json) -> Iterator[ProcessEnd]:
             yield ProcessEnd(at, f"{how}: {said}" if said else how, "running" in container["state"], revision)
 
 
+def status_of_container(pod: Json, name: str) -> Json:
+    """Return the status of a pod's container; empty before it has one."""
+    status = pod.get("status", {})
+    found = (*(status.get("containerStatuses") or ()), *(status.get("initContainerStatuses") or ()))
+    return next((one for one in found if one["name"] == name), {})
+
+
+def last_termination(container: Json) -> Json:
+    """Return how a container has ended last, by its status; empty if it never has."""
+    states = (container.get("state") or {}, container.get("lastState") or {})
+    return next((state["terminated"] for state in states if state.get("terminated")), {})
+
+
+def start_failure(container: Json) -> str:
+    """Return why a runtime has not started, by its container's status; empty: it has, or may still."""
+    log = clean(last_termination(container).get("message") or "").rstrip()
+    return _last_words(log) if _CRITICAL.search(log.rpartition("\n")[2]) else ""
+
+
 def _crash(pod: Json) -> tuple[str, bool]:
     """Return how the function's container crashes, empty if it does not, and whether it always will."""
     for container, ended in _ended(pod):
@@ -147,13 +170,9 @@ def _crash(pod: Json) -> tuple[str, bool]:
 
 def _ended(pod: Json) -> Iterator[tuple[Json, Json]]:
     """Yield the function's container with its last end. In a run's pod it is among the init containers."""
-    status = pod.get("status", {})
-    for name in ("containerStatuses", "initContainerStatuses"):
-        for container in status.get(name) or ():
-            states = (container.get("state") or {}, container.get("lastState") or {})
-            ended = next((state["terminated"] for state in states if state.get("terminated")), None)
-            if container["name"] == CONTAINER and ended:
-                yield container, ended
+    container = status_of_container(pod, CONTAINER)
+    if ended := last_termination(container):
+        yield container, ended
 
 
 def _why(pod: Json, ended: Json) -> tuple[str, str]:
@@ -182,7 +201,7 @@ def _last_words(log: str) -> str:
     """Return the line that tells why, without the wrapper's reports on calls."""
     if found := _FATAL.search(log):
         return found[0][:_LONGEST]
-    for line in reversed(log.splitlines()):
+    for line in reversed([line for line in log.splitlines() if not line.endswith(KEPT_CALLS)]):
         try:
             told = json.loads(line)
             said = str(told["message"])

@@ -17,10 +17,12 @@ from automation.source.languages import DOCKERFILE
 from components import naming
 from components.declarations import Program
 from components.function_stack import build_component, function_component
+from components.manifests import trial
 from components.manifests.function import WEB, FunctionArgs
 from components.manifests.function_connections import FUNCTIONS
 from components.manifests.function_variables import RESERVED, RESERVED_IF_DURABLE, OwnOfDurable
 from components.manifests.kaniko import BuildArgs
+from components.manifests.kept_calls import Keeping
 from components.manifests.observability import telemetry
 from components.settings.functions import SERVICE
 
@@ -138,6 +140,7 @@ def function_args(state: FunctionState, deployment: Deployment, settings: Automa
         **called,
         "TIMEOUT_SECONDS": str(timeout),
         **own,
+        **keeping_of(deployment, settings).variables(secrets),
         **{name: value for name, value in {**defaults, **others}.items() if name not in secrets},
         **{name: value for name, value in configuration.env if name not in taken},
     }
@@ -179,6 +182,26 @@ def function_args(state: FunctionState, deployment: Deployment, settings: Automa
         **_scale(configuration),
         **_resources(configuration),
     )
+
+
+def trial_job(state: FunctionState, settings: AutomationSettings) -> dict[str, Any]:
+    """Return the Job of the function's trial. It is not in the stack, whose history would keep its calls."""
+    assert state.trial is not None
+    assert state.serving is not None
+    old, new = (function_args(state, one, settings) for one in (state.serving, state.trial.candidate))
+    name = trial_job_name(state)
+    return trial.job(trial.TrialArgs(name=name, old=old, new=new, monitor_image=settings.monitor_image))
+
+
+def trial_job_name(state: FunctionState) -> str:
+    """Return the name of that Job; empty if there was no trial."""
+    return f"trial-{naming.digest(str(state.function))}-{state.trial.id}" if state.trial else ""
+
+
+def keeping_of(deployment: Deployment | None, settings: AutomationSettings) -> Keeping:
+    """Return what is kept of a deployment's calls; nothing without one."""
+    own = (deployment.configuration.calls or Keeping()) if deployment else Keeping(off=True)
+    return own.within(settings.functions.keeping)
 
 
 def start_events_url(state: FunctionState, settings: AutomationSettings) -> str:

@@ -12,7 +12,15 @@ from automation.events.model import EventMeta, FunctionId, Notice, Reply
 from automation.functions import texts
 from automation.functions.description import configuration, rollout
 from automation.functions.plans import Plan
-from automation.functions.state import Build, Command, Deployment, FunctionState, PreparedBuild, SendReply
+from automation.functions.state import (
+    Build,
+    Command,
+    Deployment,
+    FunctionState,
+    PreparedBuild,
+    SendReply,
+    Trial,
+)
 from automation.source.languages import DOCKERFILE
 from components import naming
 
@@ -28,6 +36,8 @@ DELETED: Final = "deleted"
 ROLLED_OUT: Final = frozenset({"service_created", "updated", "rolled_back"})
 """Statuses of replies after which a new revision starts."""
 STARTED: Final = "started"
+HELD: Final = "held"
+"""The status of a deployment that has to pass a trial."""
 ACCEPTED: Final = "accepted"
 """The status of what the Broker has: the sender does not wait for its end."""
 _WITHOUT_A_BUILD: Final = "; only its code is new, and the rest of its image is reused"
@@ -46,7 +56,7 @@ _PUBLIC: Final = frozenset(
             "service_name",
             "url",
         ),
-        *("runtime", "revision", "restored", "percent", "run_id", "invocation_id", "state"),
+        *("runtime", "revision", "restored", "percent", "run_id", "invocation_id", "state", "trial_id"),
     )
 )
 """Fields that say what became of an event, or would become of it."""
@@ -174,6 +184,13 @@ def service_created(state: FunctionState) -> Reply:
     fields = _deployment_fields(state.function, state.deployment)
     message = f"{fields['service_name']} is being rolled out"
     return Reply(status="service_created", message=message, fields=fields)
+
+
+def held(function: FunctionId, trial: Trial) -> Reply:
+    """Answer that nothing is rolled out before a trial has passed."""
+    name = _name(function)
+    fields: dict[str, object] = {"service_name": name, "trial_id": trial.id}
+    return Reply(status=HELD, message=f"{name} is not rolled out before its trial", fields=fields)
 
 
 def build_failed(state: FunctionState, build: Build) -> Reply:

@@ -1,13 +1,14 @@
 """Rollouts: a new revision gets the traffic in steps, or is given up; and which revisions are remembered."""
 
 import datetime
+from collections.abc import Callable
 from dataclasses import replace
 from typing import Final
 
 from automation.errors import InvalidEvent
 from automation.events.configuration import MIXED, NEW, Configuration, FailureLimit, RolloutPolicy
-from automation.events.model import BuildRequest, FunctionDeploy, FunctionPromote, FunctionRollback
-from automation.functions import layers, replies
+from automation.events.model import BuildRequest, FunctionDeploy, FunctionPromote, FunctionRollback, Reply
+from automation.functions import layers, replies, trials
 from automation.functions.replies import Decision
 from automation.functions.state import (
     ApplyStack,
@@ -16,8 +17,10 @@ from automation.functions.state import (
     Requested,
     Rollout,
     RolloutObserved,
+    Trial,
+    TrialEnded,
 )
-from automation.functions.transition import Transition
+from automation.functions.transition import Transition, with_author
 from components.manifests.function_variables import RESERVED_IF_DURABLE, refusal
 
 # When a new revision is given up: it fails for a while, is late, or too many of its calls fail.
@@ -219,6 +222,54 @@ def deployed(
     return replace(state, deployment=numbered, previous=previous, rollout=rollout)
 
 
+def roll_out(
+    transition: Transition,
+    state: FunctionState,
+    deployment: Deployment,
+    steps: tuple[int, ...],
+    reply: Callable[[FunctionState], Reply],
+) -> Decision:
+    """Roll out what an event leads to and answer by `reply`, unless it has to pass a trial first."""
+    trial = trials.begun(transition, state, deployment, steps)
+    if trial and not trial.passes:
+        return transition.commit(replace(state, trial=trial), replies.held(state.function, trial))
+    state = (
+        _tried(transition, state, trial) if trial else deployed(transition, state, deployment, steps=steps)
+    )
+    return transition.commit(state, reply(state))
+
+
+def end_trial(transition: Transition) -> Decision:
+    """Record a trial's verdict, and roll out what passes."""
+    before, ended = transition.state, transition.stimulus
+    assert isinstance(ended, TrialEnded)
+    if before.trial is None or before.trial.id != ended.id or not before.trial.is_running:
+        return before, ()
+    trial = replace(before.trial, verdict=ended.verdict)
+    state = _tried(transition, before, trial) if trial.passes else replace(before, trial=trial)
+    apply = ApplyStack(cause=transition.cause, message=f"trial {trial.id}: {ended.verdict.text}")
+    return with_author(before, state, None), (apply,)
+
+
+def _promote_tried(transition: Transition, event: FunctionPromote) -> Decision:
+    """Roll out the deployment of a trial. It is named, as who promotes a canary does not mean it."""
+    state, trial = transition.state, transition.state.trial
+    if trial is None or trial.id != event.trial or not trial.is_open:
+        other = f"; trial {trial.id} does" if trial and trial.is_open else "; deploy it again"
+        raise InvalidEvent(f"trial: nothing of {state.function} waits in trial {event.trial}{other}")
+    state = _tried(transition, replace(state, desired_at=transition.time), trial)
+    return transition.commit(state, replies.service_created(state))
+
+
+def _tried(transition: Transition, state: FunctionState, trial: Trial) -> FunctionState:
+    """Return the state with the deployment of a trial, which keeps the event that wanted it as its cause."""
+    wanted = replace(state, configuration=trial.candidate.configuration)
+    state = deployed(transition, wanted, trial.candidate, steps=trial.canary)
+    assert state.deployment is not None
+    deployment = replace(state.deployment, cause=trial.candidate.cause)
+    return replace(state, deployment=deployment, trial=replace(trial, revision=deployment.number))
+
+
 def remade(transition: Transition) -> FunctionState:
     """Return the state of a function whose Knative Service is gone, and with it the names of its revisions.
 
@@ -290,6 +341,8 @@ def promote(transition: Transition) -> Decision:
     assert isinstance(event, FunctionPromote)
     if transition.outdated:
         return replies.outdated(state, event.meta)
+    if event.trial:
+        return _promote_tried(transition, event)
     if state.deployment is None or state.rollout is None or state.rollout.has_arrived:
         return replies.nothing_to_promote(state, event.meta)
     if event.percent < WHOLE and not state.rollout.stable_revision:
@@ -471,6 +524,9 @@ def reconfigured(
         told = replace(running, configuration=state.configuration)
         return transition.commit(replace(state, deployment=told), replies.updated(state.function, told))
     wanted = replace(wanted, reason=transition.reason)
-    state = deployed(transition, state, wanted, steps=transition.canary)
+    return roll_out(transition, state, wanted, transition.canary, _updated)
+
+
+def _updated(state: FunctionState) -> Reply:
     assert state.deployment is not None
-    return transition.commit(state, replies.updated(state.function, state.deployment))
+    return replies.updated(state.function, state.deployment)

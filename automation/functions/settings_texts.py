@@ -3,7 +3,9 @@
 from collections.abc import Iterator, Mapping
 from typing import Any
 
+from automation.events.configuration import kept_of_calls
 from components.manifests.function import WEB
+from components.manifests.kept_calls import Keeping
 
 
 def is_web(revision: Mapping[str, Any]) -> bool:
@@ -38,6 +40,11 @@ def settings_of(found: Mapping[str, Any]) -> Iterator[tuple[str, str]]:
         yield "A call may take", f"{timeout} s"
     if connections := found.get("connections"):
         yield "Connections", ", ".join(connections)
+    if calls := found.get("calls"):
+        yield (
+            "Calls",
+            kept_of_calls(Keeping(off=calls["off"], mask=calls["mask"], requests=calls["requests"])),
+        )
     for one in found.get("schedules", ()):
         yield f"Schedule {one['name']}", f"{one['schedule']} ({one['time_zone'] or 'UTC'})"
     for name, text in found.get("env", {}).items():

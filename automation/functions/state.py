@@ -28,6 +28,7 @@ from automation.events.scan_policy import OPEN, Exposure, Finding, Scan
 from automation.functions.build_queue import BuildQueue
 from automation.functions.drift import Drift, Drifted
 from automation.functions.pending_approval import PendingApproval
+from automation.functions.verdicts import Verdict
 from components.settings.scan import ScanSettings
 
 
@@ -281,6 +282,49 @@ class Rollout:
 
 
 @dataclass(frozen=True, kw_only=True)
+class Trial:
+    """A deployment that is tried on past calls before it gets traffic, and what came of that."""
+
+    id: str
+    candidate: Deployment
+    beside: int
+    """Number of the deployment that it is compared with."""
+    began_at: datetime.datetime
+    is_asked: bool = False
+    """Whether its sender wanted the trial, and not only a gate."""
+    is_built: bool = False
+    """Whether the end of a build has begun it."""
+    differing_calls: int | None = None
+    """Number of calls that gates let differ or fail; None: no gate looks at that."""
+    canary: tuple[int, ...] = ()
+    author: Author | None = None
+    verdict: Verdict | None = None
+    """None: the calls are still being made."""
+    revision: int = 0
+    """Number under which it was rolled out; 0: it was not."""
+    is_dropped: bool = False
+    """Whether another change has taken its place."""
+
+    @property
+    def is_open(self) -> bool:
+        """Whether it may still be rolled out."""
+        return not (self.revision or self.is_dropped)
+
+    @property
+    def is_running(self) -> bool:
+        """Whether its verdict is awaited."""
+        return self.is_open and self.verdict is None
+
+    @property
+    def passes(self) -> bool:
+        """Whether it is rolled out without anybody's word. Gates let pass what cannot be judged."""
+        verdict, most = self.verdict, self.differing_calls
+        if verdict is None or (self.is_asked and not verdict.is_clean):
+            return False
+        return most is None or verdict.harmed <= most
+
+
+@dataclass(frozen=True, kw_only=True)
 class Handled:
     """A handled event, kept to recognise repetitions."""
 
@@ -364,6 +408,10 @@ class FunctionState:
     """Rollout of the newest deployment; None: completed."""
     canary: tuple[int, ...] = ()
     """Shares of the traffic for the deployment of the latest build alone; empty: as configured."""
+    tried_build: str = ""
+    """Name of the Job of a build whose sender wants a trial; empty: none does."""
+    trial: Trial | None = None
+    """The latest trial; None: there was none."""
     approved: str = ""
     """What was approved of the latest build's end, see `plan_ids.end_digest`; empty: nothing."""
     deleted_at: datetime.datetime | None = None
@@ -431,6 +479,11 @@ class FunctionState:
     def has_job(self) -> bool:
         """Whether the latest build's Job belongs in the stack."""
         return self.build is not None and self.build.has_job and not (self.reuse and self.reuse.by_service)
+
+    @property
+    def tries_build(self) -> bool:
+        """Whether the sender of the latest build wants its image tried."""
+        return self.build is not None and self.build.job_name == self.tried_build
 
     @property
     def serving(self) -> Deployment | None:
@@ -588,6 +641,10 @@ class Requested:
     """Numbers of the revisions on which durable runs have not ended."""
     not_durable: str = ""
     """Why the event can make no function durable; empty: it can."""
+    differing_calls: int | None = None
+    """As in Trial."""
+    passes_trial: bool = False
+    """Whether it is decided as if its trial had gone well, as plans are."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -657,7 +714,19 @@ class ImageScanned:
     """Findings for which it would not be rolled out today, worst first."""
 
 
-InternalStimulus = BuildAdmitted | RolloutObserved | TombstoneExpired | DriftSeen | DriftHeal | ImageScanned
+@dataclass(frozen=True, kw_only=True)
+class TrialEnded:
+    """The verdict of a trial."""
+
+    id: str
+    verdict: Verdict
+    policy: RolloutPolicy = AT_ONCE
+    """As in Requested."""
+
+
+InternalStimulus = (
+    TrialEnded | BuildAdmitted | RolloutObserved | TombstoneExpired | DriftSeen | DriftHeal | ImageScanned
+)
 """Stimuli that do not come from an event."""
 
 Stimulus = Requested | InternalStimulus

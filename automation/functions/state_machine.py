@@ -43,6 +43,7 @@ from automation.functions.state import (
     RolloutObserved,
     Stimulus,
     TombstoneExpired,
+    TrialEnded,
 )
 from automation.functions.transition import InvalidTransition, Transition, kind
 from automation.source.image_layers import Pushed
@@ -90,6 +91,7 @@ TRANSITIONS: Final[dict[tuple[Phase, type], _Handler]] = {
         for phase in Phase
     },
     **{(phase, RolloutObserved): rollouts.observe for phase in Phase},
+    **{(phase, TrialEnded): rollouts.end_trial for phase in Phase},
     **{(phase, DriftSeen): restoration.see_drift for phase in Phase},
     **{(phase, DriftHeal): restoration.heal_drift for phase in Phase},
     **{(phase, ImageScanned): build_results.see_scan for phase in Phase},
@@ -116,11 +118,11 @@ def after_build(state: FunctionState, request: Requested, now: datetime.datetime
     """Return the state after the successful build that the event has begun, joined or configured.
 
     `state` is the one after the event; without such a build it is returned unchanged. The image to come
-    stands under its tag, as its digest is not known yet. Its scan is taken to find nothing.
+    stands under its tag, as its digest is not known yet. Its scan and its trial are taken to go well.
     """
     if not isinstance(request.event, BuildRequest) or state.build is None or not state.build.is_live:
         return state
-    return ended(state, replace(request, scan_policy=OPEN), now)[0]
+    return ended(state, replace(request, scan_policy=OPEN, passes_trial=True), now)[0]
 
 
 def ended(

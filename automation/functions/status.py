@@ -46,12 +46,14 @@ class Reason(enum.StrEnum):
     BUILD_FAILED = "BuildFailed"
     GIVEN_UP = "RevisionGivenUp"
     APPROVAL = "ApprovalNeeded"
+    TRIED = "TrialNotPassed"
     QUESTION = "AnswerNeeded"
     CANARY = "PromotionNeeded"
     VULNERABLE = "ImageVulnerable"
     DRIFT = "Drifted"
     DECEIVABLE = "RebuildNeeded"
     BUILDING = "Building"
+    TRYING = "Trying"
     STARTING = "Starting"
     DELETED = "Deleted"
     OVERTAKEN = "Overtaken"
@@ -167,7 +169,7 @@ def status_of(found: Json, seen: Observed | None = None) -> Status:
     seen = seen or Observed()
     if found["phase"] == "deleted":
         return Status("deleted", tuple(_deleted(found)))
-    kinds = _failures(found, seen), _questions(found, seen), _risks(found), _work(found)
+    kinds = _failures(found, seen), _questions(found, seen), _trial(found), _risks(found), _work(found)
     conditions = tuple(
         sorted((one for kind in kinds for one in kind), key=lambda one: [*Level].index(one.level))
     )
@@ -176,12 +178,16 @@ def status_of(found: Json, seen: Observed | None = None) -> Status:
     return Status(FAILING if fails and found["phase"] == "ready" else found["phase"], conditions)
 
 
-def outcome(found: Json, revision: int | None, build: str = "") -> Condition | None:
-    """Return how one deployment stands, known by its revision or its build; None: it is ready.
+def outcome(found: Json, revision: int | None, build: str = "", trial: str = "") -> Condition | None:
+    """Return how one deployment stands, known by its revision, its build or its trial; None: it is ready.
 
-    Without either the newest one is meant.
+    Without any the newest one is meant.
     """
     status, name, latest = status_of(found), _name(found), found["build"] or {}
+    tried = own_trial(found, build, trial)
+    if (tried or trial) and not (revision := tried.get("revision")):
+        held = status.first(Reason.TRYING, Reason.TRIED) if tried else None
+        return held or _overtaken(None, f"your trial of {name} was ended", f"get {name}")
     own = (one["revision"] for one in found["revisions"] if build and one["build_id"] == build)
     # Ids of builds may repeat: an earlier revision is not that of a build which has not succeeded.
     if latest.get("build_id") != build or latest["status"] == "succeeded":
@@ -203,6 +209,40 @@ def outcome(found: Json, revision: int | None, build: str = "") -> Condition | N
     if found["revision"] is None:
         return _overtaken(None, f"{name} is {found['phase']}", f"events {name}")
     return status.first(Reason.REVISION_FAILED, Reason.STARTING)
+
+
+def own_trial(found: Json, build: str, trial: str) -> Json:
+    """Return a function's latest trial if it has this id, or is of this build; else nothing."""
+    tried, latest = found.get("trial") or {}, found["build"] or {}
+    is_built = build and tried.get("build_id") == build and latest.get("status") == "succeeded"
+    return tried if is_built or (trial and tried.get("id") == trial) else {}
+
+
+def _trial(found: Json) -> Iterator[Condition]:
+    trial, name = found.get("trial") or {}, _name(found)
+    if trial.get("status") not in ("running", "waiting"):
+        return
+    go = Remedy(
+        label="Roll it out",
+        command=f"promote {name} --trial {trial['id']}",
+        event="command.function.promote",
+        data={"trial": trial["id"]},
+    )
+    stay = _rollback(found, found["revision"], f"Stay with revision {found['revision']}")
+    see = Remedy(label="See the calls", command=f"trial {name}", page=f"functions/{name}/trial")
+    verdict = trial["verdict"]
+    yield Condition(
+        reason=Reason.TRIED if verdict else Reason.TRYING,
+        level=Level.ASKS if verdict else Level.WAITS,
+        title="A change waits after its trial" if verdict else "A change is being tried on past calls",
+        cause=verdict["text"] if verdict else "",
+        note=f"Revision {trial['beside']} answers.",
+        since=trial["began_at"],
+        by=trial["by"],
+        remedies=(*([see] if verdict and any(verdict["calls"].values()) else []), go, stay)
+        if verdict
+        else (),
+    )
 
 
 def _deleted(found: Json) -> Iterator[Condition]:

@@ -15,6 +15,7 @@ from automation.events.model import (
     EventMeta,
     FunctionDeploy,
     FunctionEvent,
+    FunctionRollback,
     Reply,
 )
 from automation.events.scan_policy import OPEN
@@ -33,6 +34,7 @@ from automation.functions.state import (
     Requested,
     RolloutObserved,
     Stimulus,
+    TrialEnded,
 )
 from components import naming
 from components.settings.scan import ScanSettings
@@ -43,17 +45,22 @@ REASON_CHARACTERS: Final = 256
 """Characters of a sender's reason that are recorded."""
 
 
-def with_author(before: FunctionState, state: FunctionState, request: Requested) -> FunctionState:
-    """Return the state with the author of the deployment or build that a request has led to."""
+def with_author(before: FunctionState, state: FunctionState, request: Requested | None) -> FunctionState:
+    """Return the state with the author of the deployment or build that a request, or a trial, has led to."""
     authors: dict[int | str, Author] = {one.revision or one.build_id: one for one in before.authors}
     build, deployment = state.build, state.deployment
     known = before.build.build_id if before.build else ""
-    if build and build.build_id != known:
+    if request and build and build.build_id != known:
         authors[build.build_id] = _author(request, authors.get(known), build_id=build.build_id)
     if deployment and (before.deployment is None or deployment.number != before.deployment.number):
         asked = authors.pop(deployment.build_id, None)
-        if not isinstance(request.event, BuildComplete):
-            asked = _author(request)
+        if state.trial and state.trial.revision == deployment.number:
+            approver = _author(request).approver if request else ""
+            asked = state.trial.author and replace(
+                state.trial.author, approver=approver or state.trial.author.approver
+            )
+        elif request:
+            asked = asked if isinstance(request.event, BuildComplete) else _author(request)
         if asked:
             authors[deployment.number] = replace(asked, revision=deployment.number)
     kept: set[int | str] = {one.number for one in state.previous}
@@ -61,6 +68,13 @@ def with_author(before: FunctionState, state: FunctionState, request: Requested)
     kept |= {build.build_id} if build else set()
     found = tuple(one for key, one in authors.items() if key in kept and (one.name or one.commit))
     return state if found == state.authors else replace(state, authors=found)
+
+
+def author_of(state: FunctionState, request: Requested) -> Author | None:
+    """Return who wants the deployment that a request leads to."""
+    if not isinstance(request.event, BuildComplete):
+        return _author(request)
+    return next((one for one in state.authors if state.build and one.build_id == state.build.build_id), None)
 
 
 def _author(request: Requested, before: Author | None = None, build_id: str = "") -> Author:
@@ -252,12 +266,14 @@ class Transition:
         """Id that deployments and commands record as their cause."""
         if isinstance(self.stimulus, RolloutObserved):
             return f"rollout-of-{self.stimulus.number}"
+        if isinstance(self.stimulus, TrialEnded):
+            return f"trial-{self.stimulus.id}"
         return self.meta.id if isinstance(self.stimulus, Requested) else "drift"
 
     @property
     def policy(self) -> RolloutPolicy:
         """The environment's rollout policy."""
-        if isinstance(self.stimulus, Requested):
+        if isinstance(self.stimulus, Requested | TrialEnded):
             return self.stimulus.policy
         return self.state.rollout.policy if self.state.rollout else RolloutPolicy()
 
@@ -296,7 +312,13 @@ class Transition:
         """
         meta, superseded, reason = self.meta, self.request.superseded, self.reason
         state = with_author(self.state, state, self.request)
-        event = self.request.event
+        event, trial = self.request.event, state.trial
+        decides = (
+            isinstance(event, BuildRequest | FunctionRollback) or state.deployment != self.state.deployment
+        )
+        if decides and trial and trial.is_open and trial is self.state.trial:
+            state = replace(state, trial=replace(trial, is_dropped=True))
+            answer = answer.with_notes([f"what waited in trial {trial.id} is not rolled out any more"])
         if isinstance(event, FunctionDeploy) and not event.keeps_jobs:
             state = replace(state, jobs=event.jobs)
         recorded = record_reply(state, meta, answer, superseded, self.now, reason)

@@ -9,6 +9,7 @@ from typing import Any, Final, NamedTuple, Protocol
 
 from automation.builds.logs import Lines
 from automation.events.model import FunctionId
+from automation.functions.pods import KEPT_CALLS
 from automation.functions.state import FunctionState
 from automation.logs import messages
 from components.manifests.function import NUMBER
@@ -25,6 +26,7 @@ SECOND: Final = 10**9
 """Nanoseconds in a second."""
 
 _REVISION: Final = "serving.knative.dev/revision"
+_CALLS_END: Final = f"{KEPT_CALLS}\n".encode()
 
 Json = Mapping[str, Any]
 
@@ -68,6 +70,8 @@ class PodReader:
         self._restarts = 0
         self._limit = PIECE_BYTES
         self._lines = Lines()
+        self.kept_calls: list[str] = []
+        """What the last reading had of `KEPT_CALLS`, which is not among its lines."""
 
     def read(self, restarts: int, tail: int = 0) -> tuple[list[PodLine], bool]:
         """Return the next lines, and whether there are more already. Raises DependencyUnavailable.
@@ -75,6 +79,7 @@ class PodReader:
         `restarts` is the present number of the container's restarts.
         """
         found: list[PodLine] = []
+        self.kept_calls = []
         if restarts > self._restarts and self._read(found, tail, previous=True):
             return found, True
         self._restarts = restarts
@@ -86,9 +91,8 @@ class PodReader:
         for at, text in _stamped(data):
             if at > before:
                 self.last = max(self.last, at)
-                found += [
-                    PodLine(at, self._name, self.revision, line.text) for line in self._lines.feed(text)
-                ]
+                lines = self._lines.feed(self._without_calls(text) if text.endswith(_CALLS_END) else text)
+                found += [PodLine(at, self._name, self.revision, line.text) for line in lines]
         full = len(data) >= limit
         if not full:
             self._limit = PIECE_BYTES
@@ -99,6 +103,12 @@ class PodReader:
         else:
             self._limit, self.last = PIECE_BYTES, (before // SECOND + 1) * SECOND
         return full
+
+    def _without_calls(self, line: bytes) -> bytes:
+        """Take the calls out of a line, and return what the function has printed before them."""
+        printed, _, calls = line.removesuffix(_CALLS_END).rpartition(b'{"calls":"')
+        self.kept_calls.append(calls.decode("utf-8", "replace"))
+        return printed and printed + b"\n"
 
 
 def restarts_of(pod: Json) -> int:

@@ -75,7 +75,7 @@ class FailedCalls:
         for line in lines:
             failed = NOT_HANDLED in line.text
             if told := last_of_call(line) if failed or self._events else None:
-                event = _cause({"subject": request_of(told), **told["cloudevent"]})
+                event = Cause.of({"subject": request_of(told), **told["cloudevent"]})
                 if failed:
                     yield replace(self._failed(line, told, event), is_repetition=self._events.add(event))
                 elif self._events.close(event):
@@ -132,15 +132,6 @@ def _first_tries(entries: Iterable[Entry]) -> int:
     return sum(not entry.is_repetition for entry in entries)
 
 
-def _cause(event: Mapping[str, Any]) -> Cause:
-    return Cause(
-        id=str(event.get("id", "")),
-        source=str(event.get("source", "")),
-        type=str(event.get("type", "")),
-        subject=str(event.get("subject") or ""),
-    )
-
-
 # Lists runs, and counts failed calls: all are in a bucket, whose lifecycle deletes them.
 
 DEFAULT_LIMIT: Final = 30
@@ -172,6 +163,11 @@ class Query:
     limit: int = DEFAULT_LIMIT
     after: str = ""
     """`Page.after` of the page before."""
+
+    @property
+    def is_of_one(self) -> bool:
+        """Whether it reads the list of one function."""
+        return bool(self.third_party_id and self.parser_id and not self.correlation_id)
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -307,7 +303,7 @@ def _objects(entry: Entry) -> Iterator[tuple[str, bytes]]:
 def _folder(query: Query) -> str:
     if query.correlation_id:
         return model.correlated_folder(query.correlation_id)
-    if query.third_party_id and query.parser_id:
+    if query.is_of_one:
         return f"{record.OF_FUNCTIONS}{query.third_party_id}/{query.parser_id}/"
     return record.LATEST
 

@@ -117,6 +117,7 @@ _DIRECT: Final = "io.knative.lambda.invoke.sync"
 """Type of calls whose sender waits for the answer."""
 _LATE: Final = datetime.timedelta(seconds=15)
 _NOT_FAILED: Final = -1
+_PREVIEW_CHARACTERS: Final = 120
 
 _LATEST: Final = 10**13
 """Time from which the keys count down, in milliseconds since 1970: the year 2286."""
@@ -130,6 +131,11 @@ class Cause:
     source: str
     type: str
     subject: str = ""
+
+    @classmethod
+    def of(cls, event: Mapping[str, Any]) -> Self:
+        """Read an event's attributes, whatever a log has in their place."""
+        return cls(**{name: str(event.get(name) or "") for name in cls.__dataclass_fields__})
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -189,7 +195,7 @@ class Entry:
         listed = self.kind in (FAILED, ANSWERED, ASKED) or (self.is_durable and self.kind == BEGUN)
         if self.is_attempt or not listed:
             return ()
-        down = f"{max(0, _LATEST - milliseconds(self.at)):014d}"
+        down = countdown(self.at)
         function = f"{self.function.third_party_id}/{self.function.parser_id}"
         calls = {FAILED: 1 + self.more, ASKED: _NOT_FAILED, BEGUN: _NOT_FAILED}.get(self.kind, 0)
         folders = [LATEST, *([model.correlated_folder(self.correlation_id)] if self.correlation_id else [])]
@@ -210,12 +216,11 @@ class Entry:
         """Read an entry; fields of later versions are ignored."""
         found: dict[str, Any] = json.loads(text)
         known = {name: value for name, value in found.items() if name in cls.__dataclass_fields__}
-        event = {name: value for name, value in found["event"].items() if name in Cause.__dataclass_fields__}
         return cls(
             **known
             | {
                 "function": FunctionId(*found["function"]),
-                "event": Cause(**event),
+                "event": Cause.of(found["event"]),
                 "at": datetime.datetime.fromisoformat(found["at"]),
                 "lines": tuple((at, text) for at, text in found.get("lines", ())),
             }
@@ -266,6 +271,10 @@ class Run:
     """All entries, the oldest first."""
     next_try_at: datetime.datetime | None = None
     """When the Broker delivers its event again, by itself; None: it does not."""
+    data: str = ""
+    """What the handler got, as JSON text, if the call is kept with that."""
+    withholds_data: bool = False
+    """Whether it is, and the reader may not see it."""
 
     @property
     def first_revision(self) -> int | None:
@@ -277,7 +286,12 @@ class Run:
     @property
     def listed_at(self) -> datetime.datetime:
         """Time of its first key in the lists."""
-        return max(entry.at for entry in self.history if entry.index_keys)
+        return max((entry.at for entry in self.history if entry.index_keys), default=self.ended_at)
+
+    @property
+    def went_well(self) -> bool:
+        """Whether it is a call that has not failed, as far as is kept."""
+        return self.kind == CALL and [one.kind for one in self.history] == [SUCCEEDED]
 
     @property
     def title(self) -> str:
@@ -306,6 +320,8 @@ class Run:
             "duration_ms": last.duration_ms,
             "event": vars(last.event) | {"subject": last.event.subject or None},
             "has_data": self.has_event,
+            "data_preview": self.data[:_PREVIEW_CHARACTERS] or None,
+            "data_withheld": self.withholds_data,
             "error": error,
             "correlation_id": last.correlation_id or None,
             "trace_id": last.trace_id or None,
@@ -328,6 +344,16 @@ def run_id(function: FunctionId, source: str, event_id: str) -> str:
     """Return the id of the run of a function for an event."""
     named = "\n".join((function.third_party_id, function.parser_id, source, event_id))
     return hashlib.sha256(named.encode("utf-8", "surrogatepass")).hexdigest()[:16]
+
+
+def countdown(moment: datetime.datetime) -> str:
+    """Return a time as the keys of lists have it."""
+    return f"{max(0, _LATEST - milliseconds(moment)):014d}"
+
+
+def place(run: Run, *, of_one: bool) -> str:
+    """Return how a run's key begins in the list of its function, or in one of several."""
+    return "/".join((countdown(run.listed_at), *([] if of_one else [str(run.function)]), run.id))
 
 
 def folder(run: str) -> str:

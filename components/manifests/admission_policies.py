@@ -79,7 +79,7 @@ def function_policy(name: str, registries: Iterable[str], audience: str = "") ->
             " stack's key mesh to the service mesh that adds it",
         ),
     ]
-    return _policy(name, _pods("function"), rules)
+    return _policy(name, _pods("function", "trial"), rules)
 
 
 def _token(audience: str) -> str:
@@ -121,8 +121,8 @@ def label_policy(name: str, namespace: str) -> Manifest:
     """Return the policy that requires labels of functions or builds on the automation service's objects."""
     user = f"system:serviceaccount:{namespace}:{SERVICE_ACCOUNT}"
     label = f'object.spec.template.?metadata.?labels[?"{_COMPONENT}"].orValue("none")'
-    # The pod of a run's Job is one of its function, with all rules for those.
-    wanted = 'request.resource.group == "batch" ? ["build", "function"] : ["function"]'
+    # The pod of a run's Job is one of its function, with all rules for those. So is a trial's.
+    wanted = 'request.resource.group == "batch" ? ["build", "function", "trial"] : ["function"]'
     target = Target(
         resources=(_resources("batch", "jobs"), _resources("serving.knative.dev", "services")),
         condition=f'request.userInfo.username == "{user}"',
@@ -132,8 +132,8 @@ def label_policy(name: str, namespace: str) -> Manifest:
         name="labels",
         offenders=f"[{label}].filter(l, !(l in ({wanted})))",
         problem=f"pods labelled {_COMPONENT}",
-        remedy=f"{SERVICE_ACCOUNT} makes Jobs labelled build or function, and Knative Services labelled"
-        " function; set the label in the pod template",
+        remedy=f"{SERVICE_ACCOUNT} makes Jobs labelled build, function or trial, and Knative Services"
+        " labelled function; set the label in the pod template",
     )
     return _policy(name, target, [rule])
 
@@ -287,11 +287,12 @@ def _root_rule(exempt: str, allowed: str) -> Rule:
     )
 
 
-def _pods(component: str) -> Target:
-    ours = platform_labels(component).items()
+def _pods(component: str, *alike: str) -> Target:
+    allowed = {key: [value] for key, value in platform_labels(component).items()}
+    allowed[_COMPONENT] += alike
     wanted = " && ".join(
-        f"object.metadata.?labels[?{json.dumps(key)}].orValue('') == {json.dumps(value)}"
-        for key, value in ours
+        f"object.metadata.?labels[?{json.dumps(key)}].orValue('') in {_texts(values)}"
+        for key, values in allowed.items()
     )
     return Target(resources=(_resources("", "pods"),), condition=wanted, subject=f"{component} pod")
 

@@ -37,9 +37,11 @@ RESERVED: Final = frozenset(each.name for each in fields(Own)) | {
     "K_CONFIGURATION",
     "K_REVISION",
     "K_SERVICE",
+    "KNATIVE_LAMBDA_CALLS",
+    "KNATIVE_LAMBDA_TRIAL",
     "PORT",
 }
-"""Names that a specification cannot set, with those that Knative sets."""
+"""Names that a specification cannot set, with those that Knative sets, and those of kept calls and trials."""
 
 RESERVED_IF_DURABLE: Final = RESERVED | {each.name for each in fields(OwnOfDurable)}
 """Names that the specification of a durable function cannot set."""

@@ -90,6 +90,10 @@ _FLUX_RECEIVERS: Final = 9292
 """Port of notification-controller behind the Service `webhook-receiver` (config/manager/deployment.yaml)."""
 _NOTIFI_GRPC: Final = 4000
 _NOTIFI_HTTP: Final = 5000
+_BUT_TRIALS: Final[Manifest] = {
+    "matchExpressions": [{"key": "app.kubernetes.io/component", "operator": "NotIn", "values": ["trial"]}]
+}
+"""All pods but those of trials, which reach nothing."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -158,7 +162,7 @@ def network_policies(args: NetworkArgs, pods: Mapping[str, Any] | None = None) -
     """
     rules: dict[str, tuple[Manifest, list[Manifest], list[Manifest]]] = {
         "default-deny": ({}, [], []),
-        "dns": ({}, [], [_dns()]),
+        "dns": (_BUT_TRIALS, [], [_dns()]),
         "functions": (_ours("function"), _into_functions(args), _out_of_functions(args)),
         "builds": (_ours("build"), [], _out_of_builds(args)),
         "service": (_ours("service"), _into_service(args), _out_of_service(args)),
@@ -192,7 +196,7 @@ def network_policies(args: NetworkArgs, pods: Mapping[str, Any] | None = None) -
         rules = {
             key: (pods, _by_mesh(into, port), _by_mesh(out, port)) for key, (pods, into, out) in rules.items()
         }
-        rules["mesh"] = ({}, _probes(args.mesh), _to_control_plane(args.mesh))
+        rules["mesh"] = (_BUT_TRIALS, _probes(args.mesh), _to_control_plane(args.mesh))
     return {key: _policy(key, args.namespace, *rule) for key, rule in rules.items()}
 
 

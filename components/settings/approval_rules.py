@@ -23,6 +23,8 @@ WIDENED: Final = "widened"
 MAX_RULES: Final = 32
 MAX_RUNS: Final = 10_000
 """Maximum number of durable runs of one function that have not ended."""
+TRIED_CALLS: Final = 100
+"""Past calls that new code is tried on."""
 _MAX_RESOURCES: Final = 1000
 _NAME: Final = re.compile(r"[a-z0-9](?:[a-z0-9-]{0,61}[a-z0-9])?")
 _KIND: Final = re.compile(r"[A-Z][A-Za-z0-9]{0,62}")
@@ -57,6 +59,8 @@ class Rule:
     """Monthly cost in US dollars that the function's pods must exceed. It must also increase."""
     runs_above: int | None = None
     """Number that the function's durable runs must exceed, of those that have not ended."""
+    calls_differ_above: int | None = None
+    """Number of past calls that new code must answer otherwise, or fail at. With it all new code is tried."""
 
     @property
     def limits_demand(self) -> bool:
@@ -159,6 +163,7 @@ _CONDITIONS: Final[Mapping[str, _Condition]] = {
     "kinds": _Condition("kinds", _words(_KIND.fullmatch), frozenset, 'a list of kinds such as "Service"'),
     "more_than": _count("more_than", _MAX_RESOURCES),
     "runs_above": _count("runs_above", MAX_RUNS),
+    "calls_differ_above": _count("calls_differ_above", TRIED_CALLS),
     "rights": _Condition(
         "rights_widened", lambda given: given == WIDENED, lambda given: True, f'"{WIDENED}"'
     ),

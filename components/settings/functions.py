@@ -4,6 +4,7 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, ClassVar, Final
 
 from components.manifests.function_connections import Connection
+from components.manifests.kept_calls import Keeping, masks
 from components.manifests.network_policies import EVERYWHERE, INTERNET
 from components.settings import function_connections, values
 from components.settings.fields import SECRET, Group, setting
@@ -25,6 +26,11 @@ def _connections(value: str) -> str:
     """Validate the JSON text of connections and return it unchanged."""
     function_connections.parse(value)
     return value
+
+
+def _masks(value: str) -> tuple[str, ...]:
+    """Parse names of fields, separated by commas."""
+    return masks([name.strip() for name in value.split(",")])
 
 
 def _networks(value: str) -> tuple[str, ...]:
@@ -101,6 +107,15 @@ class FunctionSettings(Group):
     """JSON object of what functions may reach beside port 443. Empty: nothing more."""
     https: tuple[str, ...] = setting(_networks, EVERYWHERE)
     """Networks that functions reach on port 443, or INTERNET. Empty: none."""
+    calls: bool = setting(values.flag, True, variable="FUNCTION_CALLS")
+    """Whether the last calls of functions are kept, some with event and answer. Failed calls always are."""
+    calls_mask: tuple[str, ...] = setting(_masks, (), variable="FUNCTION_CALLS_MASK")
+    """Names of fields whose values are kept of no function."""
+
+    @property
+    def keeping(self) -> Keeping:
+        """What is kept of calls at most."""
+        return Keeping(off=not self.calls, mask=self.calls_mask)
 
     @property
     def places(self) -> tuple[Connection, ...]:

@@ -18,12 +18,15 @@ OPERATE: Final = "operate"
 """Cancel and retry builds, check for drift, replay and purge dead letters."""
 DEPLOY: Final = "deploy"
 APPROVE: Final = "approve"
+DATA: Final = "data"
+"""See events and answers of kept calls."""
 
 RIGHTS: Final[Mapping[str, frozenset[str]]] = {
     READ: frozenset({READ}),
     OPERATE: frozenset({READ, OPERATE}),
     DEPLOY: frozenset({READ, OPERATE, DEPLOY}),
     APPROVE: frozenset({READ, APPROVE}),
+    DATA: frozenset({READ, DATA}),
 }
 """Rights that each right includes."""
 

@@ -76,8 +76,15 @@ def draw(container: Json, sandbox: Sandbox) -> Blueprint:
         env=env,
         cwd=cwd if cwd is not None and cwd.is_dir() else folder / "home",
         writable=sandbox.folder if is_read_only else None,
+        is_isolated=_is_on_trial(container, sandbox.pod),
     )
     return Blueprint(command=command, image=image, termination_log=termination_log)
+
+
+def _is_on_trial(container: Json, pod: Json) -> bool:
+    """Whether a cluster's policies would cut a container off. A trial's caller has to reach the others."""
+    component = pod["metadata"].get("labels", {}).get("app.kubernetes.io/component")
+    return bool(component == "trial" and container["name"] != "caller")
 
 
 def _mounts(container: Json, sandbox: Sandbox) -> dict[str, Path]:

@@ -18,7 +18,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 _WATCHDOG = Path(__file__).with_name("watchdog.py")
-_READ_ONLY = Path(__file__).with_name("read_only.py")
+_CONFINEMENT = Path(__file__).with_name("confinement.py")
 _SHARED = ("/tmp", "/dev", "/proc")  # noqa: S108 - what programs write to by its own name
 
 
@@ -35,6 +35,8 @@ class Command:
     cwd: Path
     writable: Path | None = None
     """The only folder that it may write below, beside those that all programs write to. None: no limit."""
+    is_isolated: bool = False
+    """Whether it may not write to those either, and connects to nobody."""
 
 
 class ContainerProcess:
@@ -115,7 +117,7 @@ class Launcher:
         try:
             process = await asyncio.create_subprocess_exec(
                 *self._prefix,
-                *_limits(command.writable),
+                *_limits(command),
                 program,
                 *command.argv[1:],
                 stdin=asyncio.subprocess.DEVNULL,
@@ -141,11 +143,12 @@ class Launcher:
             self._watchdog.stdin.write(line.encode())
 
 
-def _limits(writable: Path | None) -> list[str]:
+def _limits(command: Command) -> list[str]:
     """Return the prefix for a command that may write below a folder only."""
-    if writable is None:
+    if command.writable is None:
         return []
-    return [sys.executable, "-I", "-S", str(_READ_ONLY), str(writable), *_SHARED, "--"]
+    more = ("--offline", "/dev") if command.is_isolated else _SHARED
+    return [sys.executable, "-I", "-S", str(_CONFINEMENT), str(command.writable), *more, "--"]
 
 
 async def _tie() -> list[str]:

@@ -70,10 +70,14 @@ def deploy(given: Namespace, output: Output) -> int:
             try:
                 revision, build = answer.get("revision"), answer["build_id"] if is_new else ""
                 own = None if is_new else revision
-                found = rollout.wait(service, name, own, deadline, output, build)
+                found = rollout.wait(service, name, own, deadline, output, build, answer.get("trial_id", ""))
             except CommandError as error:
                 error.message += missing_files.remedy(error.message, left_out)
                 raise
+        if given.tries and is_new and (found.get("trial") or {}).get("revision") != found["revision"]:
+            output.say(
+                "it was not tried: nothing ran before it, or nothing is new that could change an answer"
+            )
         url = found.get("url") or answer.get("url") or ""
         event = Path(given.folder) / "event.json"
         sample = shlex.quote(f"@{event}") if event.is_file() else "'{}'"
@@ -121,7 +125,7 @@ def specification(given: Namespace, service: Service, output: Output) -> tuple[s
         layers["file"] = {key: value for key, value in spec.items() if key != "source"}
     if "env" not in spec and (given.env or given.secret or given.unset):
         spec["env"] = _present(service, name)
-    spec = _merged(spec, given, own_secret)
+    spec = _merged(spec, given, own_secret) | ({"try": True} if given.tries else {})
     metadata |= {"namespace": third_party, "name": parser}
     return name, {"metadata": metadata, "spec": spec, "layers": layers}
 

@@ -3,7 +3,7 @@
 from argparse import Namespace
 
 from kn_lambda import platform_code
-from kn_lambda.client import path_of, service_of
+from kn_lambda.client import Service, path_of, service_of
 from kn_lambda.errors import CommandError, Exit
 from kn_lambda.function_names import named
 from kn_lambda.output import Output
@@ -17,8 +17,12 @@ def promote(given: Namespace, output: Output) -> int:
 
     if given.all and given.percent is not None:
         raise CommandError("give a share or --all, not both", Exit.MISUSED)
+    if given.trial and (given.all or given.percent is not None):
+        raise CommandError("--trial rolls out as `deploy` does: give no share with it", Exit.MISUSED)
     with service_of(given) as service:
         name = named(given.name, service.settings)
+        if given.trial:
+            return _roll_out(service, "/".join(name), given, output)
         found = service.get(path_of("functions", *name))
         percent = 100 if given.all else given.percent
         if percent is None:
@@ -28,3 +32,12 @@ def promote(given: Namespace, output: Output) -> int:
         if percent < 100:
             output.say(f"  next: kn-lambda promote {full}, or at once: kn-lambda promote {full} --all")
         return status
+
+
+def _roll_out(service: Service, name: str, given: Namespace, output: Output) -> int:
+    """Roll out what waits after a trial."""
+    answer = change(service, "function.promote", {"trial": given.trial}, given, name)
+    status = told(answer, output, [name])
+    if answer["status"] == "service_created":
+        output.say(f"  next: kn-lambda get {name} --watch")
+    return status

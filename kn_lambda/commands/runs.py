@@ -1,4 +1,4 @@
-"""`runs ls|show|logs|cancel|retry|callback`: failed calls, Jobs and runs of durable functions."""
+"""`runs ls|show|logs|cancel|retry|callback`: calls, Jobs and runs of durable functions."""
 
 import json
 from argparse import Namespace
@@ -18,11 +18,13 @@ from kn_lambda.prompts import confirmed
 from kn_lambda.run_texts import (
     OPEN,
     RUN_CHARACTERS,
+    about,
     first_line,
     function_of,
     lines_of,
     next_command,
     place_of,
+    took,
     why,
 )
 
@@ -49,27 +51,54 @@ def runs_of(service: Service, name: str = "") -> list[dict[str, Any]]:
 
 
 def list_runs(given: Namespace, output: Output) -> None:
-    """List runs, the latest first: failed calls, Jobs, and those of durable functions."""
+    """List runs, the latest first: failed calls, Jobs, those of durable functions, and the last calls."""
     here = "" if given.name or given.everywhere or given.correlation else current_folder.function_name()
+    said = {"all": given.all and "true", "slowest": given.slow and "true", "text": given.grep}
+    wanted = {name: value for name, value in said.items() if value}
     with service_of(given) as service:
         name = given.name or here
         function = named(name, service.settings) if name else ("", "")
-        runs = _runs(
-            service, function, max(given.limit, _SEARCHED) if given.state else given.limit, given.correlation
-        )
+        most = max(given.limit, _SEARCHED) if given.state else given.limit
+        runs = _runs(service, function, most, correlation_id=given.correlation, **wanted)
         found = list(islice((one for one in runs if given.state in ("", one["state"])), given.limit))
-    _print(found, output)
+    (_print_calls if wanted else _print)(found, output)
     if here:
-        output.say(f"  this is of {'/'.join(function)}; of all functions: kn-lambda runs ls --all")
+        output.say(f"  this is of {'/'.join(function)}; of all functions: kn-lambda runs ls -A")
     if found:
         output.say(f"  next: kn-lambda runs show {found[0]['id'][:RUN_CHARACTERS]}")
     elif given.state:
         output.say(f"no run is {given.state}")
+    elif given.grep:
+        output.say("no call that is kept has this text")
+        output.say(
+            "  of a busy function only some have their data kept, and searching that needs the right `data`"
+        )
+    elif wanted:
+        output.say("no call of the last days is kept")
     else:
         whose = f" for {shown(given.correlation)}" if given.correlation else ""
         output.say(f"no call has failed{whose} in the last days, and no Job or durable function ran")
+        output.say(f"  calls that went well: kn-lambda runs ls {given.name and f'{given.name} '}--all")
     if not found or any(one["state"] == "failed" and not one.get("has_data") for one in found):
         output.say("  events that were given up, also before any call: kn-lambda dead ls")
+
+
+def _print_calls(found: Sequence[Mapping[str, Any]], output: Output) -> None:
+    terminal = output.out.isatty()
+    rows = [
+        (
+            one["id"][:RUN_CHARACTERS],
+            function_of(one),
+            one["revision"],
+            age(one["ended_at"], terminal=terminal),
+            took(one),
+            one["state"],
+            about(one),
+        )
+        for one in found
+    ]
+    titles = ("RUN", "FUNCTION", "REVISION", "LAST", "TOOK", "STATE", "EVENT")
+    output.result(found, table(titles, rows) if rows else "", [one["id"] for one in found])
 
 
 def _print(found: Sequence[Mapping[str, Any]], output: Output) -> None:
@@ -219,9 +248,7 @@ def _may_be_over(kind: str, data: str) -> bool:
     return kind in ("", "end") or _CALL_ENDS in data
 
 
-def _runs(
-    service: Service, function: tuple[str, str], limit: int, correlation_id: str = ""
-) -> Iterator[dict[str, Any]]:
+def _runs(service: Service, function: tuple[str, str], limit: int, **asked: str) -> Iterator[dict[str, Any]]:
     after = ""
     while limit > 0:
         third_party, parser = function
@@ -229,9 +256,8 @@ def _runs(
             _PATH,
             third_party_id=third_party,
             parser_id=parser,
-            correlation_id=correlation_id,
             limit=min(limit, _PAGE),
-            **{"continue": after},
+            **{"continue": after, **asked},
         )
         yield from page["runs"][:limit]
         limit -= len(page["runs"])

@@ -29,6 +29,7 @@ from service.console_pages import (
     runs,
     sign_in,
     static_files,
+    trial,
 )
 from service.console_pages.responses import Console as Console
 from service.console_pages.responses import is_opened, refusing
@@ -45,7 +46,7 @@ def endpoints(console: Console, sessions: Sessions, rate: ReadRate) -> list[Endp
     """Return the endpoints. Errors are answered with pages."""
     modules = (
         *(build, call, change, code, dead_letters, events, failed_calls, function, functions, new_function),
-        *(plans, platform, runs),
+        *(plans, platform, runs, trial),
     )
     waiting = Shared(lambda: _undecided(console))
     found = [

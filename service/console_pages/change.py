@@ -28,7 +28,7 @@ SOURCE: Final = "console"
 """`source` of events from the console."""
 
 _SHOWN_ON_PAGE: Final = frozenset(
-    {"service_created", "updated", "rolled_back", "promoted", "deleted", "cancelled"}
+    {"service_created", "updated", "rolled_back", "promoted", "deleted", "cancelled", "held"}
 )
 """Replies whose result is shown on the function's page."""
 _HEADERS: Final = (("content-type", "application/cloudevents+json"),)

@@ -21,9 +21,9 @@ from automation.dead_letters import texts
 from automation.dead_letters.filters import MAX_COUNT
 from automation.dead_letters.letters import CAUSES, DeadLetterQueue
 from automation.errors import DependencyUnavailable, InvalidEvent, PlatformError, StackBusy
+from automation.functions.texts import with_subject
 from automation.runs.list import MAX_LIMIT, Query
 from automation.runs.record import CALL, FAILED
-from console.run_texts import with_subject
 from service.console_pages.responses import Console, redirect_to
 from service.errors import AccessDenied, NotFound
 from service.rest.authorization import Endpoint

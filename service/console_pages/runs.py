@@ -5,6 +5,7 @@ import json
 import math
 from typing import Any, Final
 
+from starlette.datastructures import QueryParams
 from starlette.requests import Request
 from starlette.responses import Response
 
@@ -14,12 +15,12 @@ from automation.durable.runs import awaited_answer
 from automation.errors import PlatformError
 from automation.events.model import FunctionId
 from automation.functions.failures import grouped, message_of, place_of
+from automation.functions.texts import with_subject
 from automation.logs.lines import SECOND
 from automation.logs.messages import QUIET
 from automation.runs.list import Query
 from automation.runs.record import ANSWERED, DURABLE, FAILED, JOB, RUNNING, WAITING, Run
 from console.run_steps import Times, tree
-from console.run_texts import with_subject
 from service.console_pages import dead_letters
 from service.console_pages.failed_code import failed_lines, named_lines
 from service.console_pages.function_log import LogLine, line_of
@@ -28,7 +29,7 @@ from service.errors import NotFound, error_headers
 from service.rest import durable_runs, run_events
 from service.rest.authorization import Endpoint
 from service.rest.parameters import function_of
-from service.rest.runs import latest_lines, send_again, stop, the_run, whole
+from service.rest.runs import latest_lines, listed, send_again, stop, the_run, whole
 
 LIST_PATH: Final = "/console/functions/{third_party_id}/{parser_id}/runs"
 RUN_PATH: Final = "/console/runs/{run_id}"
@@ -49,19 +50,20 @@ def endpoints(console: Console) -> list[Endpoint]:
     automation = console.automation
 
     async def list_runs(request: Request) -> Response:
-        function, after = function_of(request), request.query_params.get("continue", "")
-        query = Query(
-            third_party_id=function.third_party_id, parser_id=function.parser_id, limit=LISTED, after=after
-        )
-        page = await automation.runs.list(query)
+        function, given = function_of(request), request.query_params
+        wanted = {name: given[name] for name in ("all", "slowest", "text") if given.get(name)}
+        after = {"continue": given["continue"]} if given.get("continue") else {}
+        asked = QueryParams({**vars(function), **wanted, **after, "limit": LISTED})
+        page = await listed(automation, asked, with_data=request.state.holder.sees_data)
         address = request.url.path
         return console.page(
             request,
             "runs",
             name=str(function),
             runs=await automation.observations.runs(page.runs),
-            first=after and address,
-            following=page.after and page_after(address, {}, page.after),
+            wanted=wanted,
+            first=after and page_after(address, wanted, ""),
+            following=page.after and page_after(address, wanted, page.after),
         )
 
     async def show(request: Request) -> Response:
@@ -100,7 +102,8 @@ def endpoints(console: Console) -> list[Endpoint]:
         return {
             "run": with_subject(run, letter),
             "message": message_of(run),
-            "reads": reads or letter is not None,
+            "went_well": found.went_well,
+            "reads": reads or letter is not None or found.went_well,
             "data": texts.data_of(letter) if letter else run["data"],
             "throw_away": letter and dead_letters.address(letter["place"], "purge", letter=letter["id"]),
             "where": place_of(run),

@@ -1,4 +1,4 @@
-"""Endpoints for functions: their list, and one of them, also as soon as it changes, with its drift."""
+"""Endpoints for functions: their list, one of them, also as soon as it changes, its drift and its trial."""
 
 import asyncio
 import hashlib
@@ -22,6 +22,7 @@ from service.rest.parameters import function_of
 
 LIST_PATH: Final = "/functions"
 FUNCTION_PATH: Final = "/functions/{third_party_id}/{parser_id}"
+TRIAL_PATH: Final = f"{FUNCTION_PATH}/trial"
 DRIFT_PATH: Final = f"{FUNCTION_PATH}/drift"
 
 LONGEST_WAIT: Final = 30
@@ -76,6 +77,10 @@ def endpoints(automation: Automation, draining: Callable[[], bool]) -> list[Endp
     async def drift(request: Request) -> Response:
         return await shown(await described(function_of(request), automation.check_drift))
 
+    async def trial(request: Request) -> Response:
+        found = await described(function_of(request), automation.describe)
+        return JSONResponse(await trial_of(automation, request, found))
+
     async def shown(found: Mapping[str, Any]) -> Response:
         status = await automation.status(found)
         return JSONResponse({**found, "status": status.as_json()}, headers={"etag": _etag(found)})
@@ -83,8 +88,18 @@ def endpoints(automation: Automation, draining: Callable[[], bool]) -> list[Endp
     return [
         Endpoint("GET", LIST_PATH, functions),
         Endpoint("GET", FUNCTION_PATH, function),
+        Endpoint("GET", TRIAL_PATH, trial),
         Endpoint("POST", DRIFT_PATH, drift),
     ]
+
+
+async def trial_of(automation: Automation, request: Request, found: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the latest trial of a described function, with how each call fared. Raises NotFound."""
+    function, trial = function_of(request), found["trial"]
+    if trial is None:
+        raise NotFound(f"{function} has had no trial; deploy it with --try, or with `try: true` in spec")
+    calls = await automation.tried_calls(function, trial["id"], with_data=request.state.holder.sees_data)
+    return {**trial, "calls": calls}
 
 
 def query_of(asked: QueryParams) -> Query:

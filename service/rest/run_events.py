@@ -22,7 +22,7 @@ async def letter_of(letters: DeadLetters, request: Request, run: Run) -> dict[st
 
     While the queue is read, its messages are hidden from others: not for pages that refresh themselves.
     """
-    if run.has_event or run.kind != CALL or run.next_try_at:
+    if run.has_event or run.kind != CALL or run.next_try_at or run.went_well:
         return None
     try:
         letter, place = await _letter(letters, request, run)

@@ -1,4 +1,4 @@
-"""Endpoints for runs: failed calls, with what is known of them, and a way to send their events again."""
+"""Endpoints for runs and kept calls, with what is known of them, and a way to send their events again."""
 
 import contextlib
 import datetime
@@ -22,7 +22,8 @@ from automation.events.http_binding import STRUCTURED
 from automation.events.model import Invocation
 from automation.logs.lines import SECOND, PodLine, progress
 from automation.logs.queries import Query as LogQuery
-from automation.runs.list import DEFAULT_LIMIT, MAX_LIMIT, Query
+from automation.runs.kept_calls import Filter
+from automation.runs.list import DEFAULT_LIMIT, MAX_LIMIT, Page, Query
 from automation.runs.record import DURABLE, JOB, RUNNING, SENT_AGAIN, WAITING, Run
 from service.errors import NotFound, StateConflict
 from service.event_handler import CloudEventHandler
@@ -49,12 +50,16 @@ _PLACE: Final = Syntax(
     "the `continue` of the page before",
     lambda text: len(text) < 300 and text.isascii() and text.isprintable(),
 )
+_TRUE: Final = Syntax("true", lambda text: text == "true")
 _PARAMETERS: Final[Mapping[str, Syntax]] = {
     "third_party_id": NAME,
     "parser_id": NAME,
     "correlation_id": parameters.CORRELATION_ID,
     "limit": parameters.up_to(MAX_LIMIT),
     "continue": _PLACE,
+    "all": _TRUE,
+    "slowest": _TRUE,
+    "text": Syntax("up to 200 characters", lambda text: 0 < len(text) <= 200),
 }
 
 
@@ -67,7 +72,7 @@ def endpoints(
     """Return the endpoints."""
 
     async def runs(request: Request) -> Response:
-        page = await automation.runs.list(query_of(request.query_params))
+        page = await listed(automation, request.query_params, with_data=request.state.holder.sees_data)
         found = await automation.observations.runs(page.runs)
         return JSONResponse({"runs": found, "count": len(found), "continue": page.after or None})
 
@@ -104,17 +109,24 @@ def endpoints(
     ]
 
 
-def query_of(asked: QueryParams) -> Query:
-    """Return the query of the parameters. Raises InvalidEvent."""
+async def listed(automation: Automation, asked: QueryParams, *, with_data: bool) -> Page:
+    """Return the page that parameters ask for; with any filter it has kept calls. Raises PlatformError."""
     given: dict[str, Any] = parameters.checked(asked, _PARAMETERS)
     after, limit = given.pop("continue", ""), int(given.pop("limit", DEFAULT_LIMIT))
-    return Query(**given, limit=limit, after=after)
+    every, slowest, text = (given.pop(name, "") for name in ("all", "slowest", "text"))
+    query = Query(**given, limit=limit, after=after)
+    if not (every or slowest or text):
+        return await automation.runs.list(query)
+    return await automation.list_calls(query, Filter(with_data=with_data, text=text, slowest=bool(slowest)))
 
 
 async def the_run(automation: Automation, request: Request) -> Run:
     """Return the run of the path, by its id or the beginning of it. Raises PlatformError."""
     run_id = request.path_params["run_id"]
-    found = await automation.runs.find(run_id) if _ID.fullmatch(run_id) else None
+    found = None
+    if _ID.fullmatch(run_id):
+        with_data = request.state.holder.sees_data
+        found = await automation.runs.find(run_id) or await automation.find_call(run_id, with_data=with_data)
     if found is None:
         raise NotFound("there is no such run, it has expired, or several begin so; GET /runs lists all")
     return found
@@ -124,15 +136,15 @@ async def whole(automation: Automation, run: Run) -> dict[str, Any]:
     """Return all that is known of a run as JSON, but for data that only its dead letter has."""
     if run.kind == DURABLE:
         return {**run.as_json(whole=True), **await durable_runs.details(automation, run)}
-    (listed,) = await automation.observations.runs([run])
+    (told,) = await automation.observations.runs([run])
     more = {"data": await data_of(automation, run), "progress": await progress_of(automation, run)}
-    return {"obstacle": None, **listed, **run.as_json(whole=True), "state": listed["state"], **more}
+    return {"obstacle": None, **told, **run.as_json(whole=True), "state": told["state"], **more}
 
 
 async def data_of(automation: Automation, run: Run) -> Any:
     """Return what the handler got, as JSON; None if the event is not kept."""
     message = await automation.runs.event(run.id) if run.has_event else None
-    return json.loads(message)["data"].get("payload") if message else None
+    return json.loads(message)["data"].get("payload") if message else json.loads(run.data or "null")
 
 
 async def progress_of(automation: Automation, run: Run) -> dict[str, Any] | None:
@@ -195,6 +207,8 @@ async def send_again(
         return {"run_id": run.id, "status": "accepted", "message": "it runs again", "result": None}
     if run.kind == DURABLE:
         return await durable_runs.repeat(automation, request, run)
+    if run.went_well:
+        raise StateConflict("this call went well: to make it once more, send its data as a new call")
     if run.next_try_at:
         raise StateConflict(
             f"the platform still tries this event, next at {run.next_try_at:%H:%M:%S} UTC: "

@@ -2,7 +2,7 @@
 
 import pytest
 
-from console.run_texts import title_of
+from automation.functions.texts import title_of
 from tests.automation.functions.test_status import run
 
 

@@ -27,6 +27,8 @@ type call struct {
 	came *arrival
 	// exchange is the request of the web that the call is for; nil for an event.
 	exchange *exchange
+	// requests are those that it has sent, where they are kept.
+	requests []*outgoing
 }
 
 // trace is a W3C trace context; its texts are empty if the request had none, or a malformed one. It is the handler's

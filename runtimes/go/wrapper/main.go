@@ -9,8 +9,8 @@
 // Files, lowest first: settings, events (requests to events, pure), context (of one call), logs, call_failures (errors to
 // error classes, pure), handlers (fitting the parser's function), crashes (events that may end the process), results
 // (what handlers return, as JSON), invoker (running the function within its time), replies (outcomes to responses, pure),
-// dead_letters (events that are refused for good), metrics, memory (its limit), tracing (spans), routes, http11 (requests
-// and answers), server, shutdown. Web functions add exchanges (answers in pieces), function_urls (requests as AWS's events),
+// dead_letters (events that are refused for good), metrics, memory (its limit), tracing (spans), kept_calls (a sample
+// of them) with masks and outgoing_requests, routes, http11 (requests and answers), server, shutdown. Web functions add exchanges (answers in pieces), function_urls (requests as AWS's events),
 // applications (an http.Handler as a handler) and web_routes. Files of the same name do the same in all languages.
 package wrapper
 
@@ -66,6 +66,15 @@ func run(handler any) int {
 	respond := app.respond
 	if settings.web {
 		respond = webApp{app, application != nil}.respond
+	} else { // requests of the web hold cookies and keys
+		app.kept = newKeptCalls(os.Getenv)
+	}
+	if path := os.Getenv("KNATIVE_LAMBDA_TRIAL"); path != "" {
+		trial, err := newReplayed(path)
+		if err != nil {
+			return fail(neverStarts, "the calls of the trial cannot be read: "+err.Error())
+		}
+		respond = trial.around(respond)
 	}
 	server, err := listen(settings, respond)
 	if err != nil {

@@ -19,6 +19,7 @@ type app struct {
 	invoker  *invoker
 	metrics  *metrics
 	tracer   *tracer
+	kept     *keptCalls
 	log      *slog.Logger
 	refusing atomic.Bool
 	// stuck says that a handler did not end; the instance has to be replaced.
@@ -115,18 +116,20 @@ func (a *app) event(request *request, early func(*response)) *response {
 		return a.refuse(c, invalidRequest(invalid))
 	}
 	c.coldStart = a.metrics.begin()
+	a.kept.begin(c)
 	if err != nil {
-		return a.finish(c, outcome{failure: fromError(err)})
+		return a.finish(request, c, outcome{failure: fromError(err)})
 	}
-	made, inTime := a.invoker.invoke(c, parser, request.peer, func(made outcome) { early(a.finish(c, made)) })
+	made, inTime := a.invoker.invoke(c, parser, request.peer, func(made outcome) { early(a.finish(request, c, made)) })
 	if !inTime {
 		return nil
 	}
-	return a.finish(c, made)
+	return a.finish(request, c, made)
 }
 
-func (a *app) finish(c *call, made outcome) *response {
+func (a *app) finish(request *request, c *call, made outcome) *response {
 	made = deliverable(c, made)
+	a.kept.add(request, c, made)
 	a.metrics.end(made.duration, made.failure, c.trace.sampledID())
 	return a.answer(c, made)
 }

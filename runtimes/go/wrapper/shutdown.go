@@ -57,6 +57,7 @@ func finish(settings settings, app *app, server *server, before map[string]strin
 	if !drained {
 		log.Error("requests were still in flight at the end of the drain time")
 	}
+	app.kept.flush()
 	app.tracer.close(spansTimeout)
 	forget(app.invoker.suspects.running) // they have not ended the process
 	awaitCleanUp(before, limit)

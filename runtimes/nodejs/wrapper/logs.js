@@ -55,6 +55,12 @@ function writeLater(name, message, fields, context) {
   else timer ??= setTimeout(flush, FLUSH_MS).unref();
 }
 
+/** Write a whole line as it is, whatever the level. */
+function writeLine(line) {
+  flush();
+  emit(line);
+}
+
 /** Write what waits. */
 function flush() {
   clearTimeout(timer);
@@ -184,4 +190,4 @@ function timestamp() {
   return `${secondText}${String(time - whole * 1000).padStart(3, '0')}Z`;
 }
 
-module.exports = { configure, flush, logger, quoted, write, writeLate, writeLater };
+module.exports = { configure, flush, logger, quoted, write, writeLate, writeLater, writeLine };

@@ -11,6 +11,7 @@ const fs = require('node:fs');
 const path = require('node:path');
 const { App } = require('./routes');
 const handlers = require('./handlers');
+const { KeptCalls, keepingFrom } = require('./kept_calls');
 const logs = require('./logs');
 const { Server } = require('./server');
 const { InvalidSettings, settingsFrom } = require('./settings');
@@ -29,6 +30,13 @@ async function main() {
   const code = functionFolder(path.join(__dirname, '..', 'code'));
   process.chdir(code);
   process.env.PATH = [path.join(code, 'node_modules', '.bin'), process.env.PATH].join(path.delimiter);
+  // Runs have their journal, and requests of the web hold cookies and keys.
+  const keeping = settings.web || settings.durable !== 'false' ? null : keepingFrom(process.env);
+  let app = null;
+  // Before the function's code takes what sends requests.
+  if (keeping?.requests) require('./outgoing_requests').keep(() => app?.invoker.current()?.context);
+  const trial = process.env.KNATIVE_LAMBDA_TRIAL;
+  const replayed = trial && new (require('./outgoing_requests').Replayed)(trial);
   let handler = await (settings.web ? handlers.loadForWeb : handlers.load)(settings.handler, code);
   if (settings.durable !== 'false') handler = require('./durable_checks').checkable(handler, settings.handler, code);
   process.exit = refuseExit;
@@ -36,8 +44,10 @@ async function main() {
   const stopped = new Promise((resolve) => (stop = resolve));
   const tracer = tracerOf(process.env, settings);
   const Routes = settings.web ? require('./web_routes').WebApp : App;
-  const app = new Routes(settings, handler, stop, tracer);
-  const server = new Server((request, send) => app.handle(request, send), settings.maxBodyBytes);
+  app = new Routes(settings, handler, stop, tracer);
+  app.kept = keeping && new KeptCalls(keeping);
+  const handle = (request, send) => app.handle(request, send);
+  const server = new Server(replayed ? replayed.around(handle) : handle, settings.maxBodyBytes);
   const port = await server.listen(settings.host, settings.port);
   const finished = onSignals(stop, () => app.isCalling());
   process.off('SIGTERM', leave);

@@ -24,6 +24,7 @@ class App {
   #settings;
   invoker;
   tracer;
+  kept = null; // what keeps a sample of the calls
   accepting = true;
   #onStuck;
   #eventOf;
@@ -110,7 +111,8 @@ class App {
     return problem(503, this.stuck ? 'a handler is stuck' : 'shutting down');
   }
 
-  #event({ headers, body, caller }, send) {
+  #event(request, send) {
+    const { headers, body } = request;
     this.tracer?.receive();
     let call;
     try {
@@ -131,22 +133,23 @@ class App {
       return;
     }
     if (!this.#platform) {
-      this.#invoke(headers, call, leftMs, caller, send);
+      this.#invoke(request, call, leftMs, send);
       return;
     }
     this.#platform.calls(call.data).then(
       (isItsOwn) => {
-        if (isItsOwn) this.#invoke(headers, call, leftMs, caller, send);
+        if (isItsOwn) this.#invoke(request, call, leftMs, send);
         else this.#passOn(this.contextOf(headers, call, false), call.data, send);
       },
       ({ message }) => this.#refuse(this.contextOf(headers, call, false), failures.platformAway(message), send),
     );
   }
 
-  #invoke(headers, call, leftMs, caller, send) {
-    const context = this.contextOf(headers, call, this.metrics.begin());
-    this.invoker.call(this.#eventOf(call), context, leftMs, caller, (ended) => {
+  #invoke(request, call, leftMs, send) {
+    const context = this.contextOf(request.headers, call, this.metrics.begin());
+    this.invoker.call(this.#eventOf(call), context, leftMs, request.caller, (ended) => {
       const outcome = deliverable(context, ended);
+      this.kept?.add(request, call.data, context, outcome);
       this.count(context, outcome);
       this.#answer(context, outcome, send);
     });

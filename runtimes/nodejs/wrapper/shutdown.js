@@ -36,6 +36,7 @@ async function finish(app, server, tracer, drainSeconds, ownEnd) {
   const drained = await server.drain(drainSeconds);
   await unfollowed(latest - performance.now());
   if (!drained) logs.write('error', 'wrapper', 'requests were still in flight at the end of the drain time');
+  app.kept?.flush();
   await tracer?.close(SPANS_SECONDS);
   await ownEnd(latest - performance.now());
   logs.write('info', 'wrapper', 'stopped');

@@ -16,6 +16,14 @@ if TYPE_CHECKING:
 
     from .call_failures import Outcome
 
+    class Outgoing(Protocol):
+        """A request that a call has sent; see `outgoing_requests.py`."""
+
+        sent: bytes
+        received: bytes
+
+        def told(self) -> dict[str, Any]: ...  # noqa: D102
+
     class Recording(Protocol):
         """The spans of a call; see `tracing.py`."""
 
@@ -72,6 +80,8 @@ class Context:
     """Its records carry the call's ids, like those of any other logger while the handler runs."""
     recording: "Recording | None"
     """The spans of the call; None if it is not sampled."""
+    requests: "tuple[Outgoing, ...]" = ()
+    """Those that the call has sent, where they are kept."""
 
     def __init__(
         self,

@@ -14,6 +14,7 @@ import time
 from typing import TYPE_CHECKING
 
 from . import handlers, logs, shutdown
+from .kept_calls import KeptCalls, keeping_from
 from .main_thread import MainThread
 from .routes import App
 from .server import Limits, Server
@@ -21,6 +22,7 @@ from .settings import InvalidSettings, Settings, sends_spans, settings_from
 
 if TYPE_CHECKING:
     from .durable_calls import Platform, Replays
+    from .outgoing_requests import Replayed
     from .tracing import Tracer
 
 NEVER_STARTS = 78
@@ -38,6 +40,7 @@ def main() -> int:
         settings = settings_from(os.environ)
         logs.configure(settings)
         logs.watch_threads()
+        kept, replayed = _kept(settings), _replayed()  # before the function's code makes a connection
         _settle(own, code)
         handler = _load(settings, code)
         if settings.durable != "false":
@@ -48,7 +51,7 @@ def main() -> int:
             from .mixed_events import MixedHandler
 
             handler = MixedHandler(*handler)
-        return _serve(settings, handler)
+        return _serve(settings, handler, kept, replayed)
     except (InvalidSettings, handlers.HandlerError) as error:
         _fail(str(error), error)
         return 1 if _may_pass(error.__cause__) else NEVER_STARTS
@@ -93,7 +96,9 @@ def _settle(own: str, code: str) -> None:
         os.environ["PATH"] = os.pathsep.join((f"{sys.prefix}/bin", os.environ.get("PATH", os.defpath)))
 
 
-def _serve(settings: Settings, handler: handlers.Handler) -> int:
+def _serve(
+    settings: Settings, handler: handlers.Handler, kept: KeptCalls | None, replayed: "Replayed | None"
+) -> int:
     tracer = _tracer(settings) if sends_spans(os.environ) else None
     main_thread = MainThread()
     app = _routes(settings)(
@@ -103,10 +108,12 @@ def _serve(settings: Settings, handler: handlers.Handler) -> int:
         tracer=tracer,
         main_thread=main_thread,
         platform=_platform(settings),
+        kept=kept,
     )
     app.begin()
     limits = Limits(max_body_bytes=settings.max_body_bytes)
-    server = Server(app, host=settings.host, port=settings.port, limits=limits)
+    routes = replayed.around(app) if replayed else app
+    server = Server(routes, host=settings.host, port=settings.port, limits=limits)
     own = {number: shutdown.own_handler(number) for number in (signal.SIGTERM, signal.SIGINT)}
     server.stop_on(own)
     app.metrics.ready(_age_seconds())
@@ -132,6 +139,26 @@ def _routes(settings: Settings) -> type[App]:
     from .web_routes import WebApp  # not loaded for nothing
 
     return WebApp
+
+
+def _kept(settings: Settings) -> KeptCalls | None:
+    """Return what keeps calls. Runs have their journal, and requests of the web hold cookies and keys."""
+    keeping = keeping_from(os.environ)
+    if keeping is None or settings.web or settings.durable != "false":
+        return None
+    if keeping.requests:
+        from .outgoing_requests import keep  # http.client is worth 10 ms of a cold start
+
+        keep()
+    return KeptCalls(keeping)
+
+
+def _replayed() -> "Replayed | None":
+    if not (path := os.environ.get("KNATIVE_LAMBDA_TRIAL")):
+        return None
+    from .outgoing_requests import Replayed
+
+    return Replayed(path)
 
 
 def _tracer(settings: Settings) -> "Tracer | None":

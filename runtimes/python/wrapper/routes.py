@@ -13,6 +13,7 @@ from .events import Call, InvalidEvent, decode, described
 from .handlers import Handler
 from .http11 import Request, Response
 from .invoker import Invoker
+from .kept_calls import KeptCalls
 from .main_thread import MainThread
 from .metrics import CONTENT_TYPE, OPEN_CONTENT_TYPE, Metrics, memory_mb
 from .results import deliverable
@@ -40,7 +41,9 @@ class App:
         main_thread: MainThread,
         tracer: "Tracer | None" = None,
         platform: "Platform | Replays | None" = None,
+        kept: KeptCalls | None = None,
     ) -> None:
+        self.kept = kept
         self._settings = settings
         self._handler = handler
         self._platform = platform
@@ -128,10 +131,10 @@ class App:
         context = self._context(request, call, received, self.metrics.begin())
 
         def on_late(outcome: Outcome) -> None:
-            connection.answer_early(self._end(context, outcome))
+            connection.answer_early(self._end(request, call, context, outcome))
 
         outcome = self._invoker.call(call.data, context, on_late, connection.is_gone, within_seconds=left)
-        return None if outcome is None else self._end(context, outcome)
+        return None if outcome is None else self._end(request, call, context, outcome)
 
     def _beside_runs(
         self, platform: "Platform | Replays", request: Request, call: Call, received: int
@@ -155,8 +158,10 @@ class App:
             recording.finish()
         return answer
 
-    def _end(self, context: Context, outcome: Outcome) -> Response:
+    def _end(self, request: Request, call: Call, context: Context, outcome: Outcome) -> Response:
         outcome = deliverable(context, outcome)
+        if self.kept:
+            self.kept.add(request, call.data, context, outcome)
         self._count(context, outcome)
         return self._answer(context, outcome)
 

@@ -40,6 +40,8 @@ def finish(app: "App", server: "Server", tracer: "Tracer | None", drain_seconds:
     if not drained:
         _log.error("requests were still in flight at the end of the drain time")
     app.end(latest - time.monotonic())
+    if app.kept:
+        app.kept.flush()
     if tracer:
         tracer.close(SPANS_SECONDS)
     _log.info("stopped")

@@ -4,11 +4,11 @@ from pathlib import Path
 import pytest
 
 from emulator.images import ImageConfig
-from emulator.node import read_only
+from emulator.node import confinement
 from tests.emulator.node.world import FAST, python, running_node
 
 
-@pytest.mark.skipif(not read_only.is_supported(), reason="needs Landlock of Linux 5.19 or newer")
+@pytest.mark.skipif(not confinement.is_supported(), reason="needs Landlock of Linux 5.19 or newer")
 async def test_a_read_only_container_writes_to_its_volumes_and_to_tmp_alone() -> None:
     script = (
         "import os, pathlib, shutil, tempfile\n"
