@@ -92,7 +92,7 @@ class TrialWatcher:
             return Verdict(
                 unjudged="its calls are not kept" if is_off else "no past call is kept with its event"
             )
-        chosen = [_request(one, state.function) for one in reversed(odd_first(whole, TRIED_CALLS))]
+        chosen = [as_request(one, state.function) for one in reversed(odd_first(whole, TRIED_CALLS))]
         while len(packed := gzip.compress(json.dumps(chosen).encode(), mtime=0)) > _MOST_BYTES:
             chosen = chosen[len(chosen) // 4 + 1 :]
         self._cluster.provide(manifests.calls(dict(job), packed))
@@ -131,7 +131,8 @@ class TrialWatcher:
             return Verdict(unjudged="the running code does not start without network and Secrets")
         found: Sequence[dict[str, Any]] = report["calls"]
         for one in found:
-            frames = own_frames(one.pop("stack", ""))
+            del one["is_doubted"]
+            frames = own_frames(one.pop("stack"))
             if frames and one["kind"] == FAILS:
                 one["what"] += f" in {frames[-1].file}, line {frames[-1].line}"
         self._parts.kept_calls.keep_report(state.function, {"id": state.trial.id, "calls": found})
@@ -145,7 +146,7 @@ def _waits(job: Json) -> bool:
     return bool(job["spec"].get("suspend"))
 
 
-def _request(call: Call, function: FunctionId) -> dict[str, Any]:
+def as_request(call: Call, function: FunctionId) -> dict[str, Any]:
     """Return a call as a trial makes it again: without its sender's deadline, which is over."""
     assert call.sample is not None
     run = call.run(function, with_data=True).as_json()

@@ -26,6 +26,7 @@ SECOND: Final = 10**9
 """Nanoseconds in a second."""
 
 _REVISION: Final = "serving.knative.dev/revision"
+_TAILS: Final = 8
 _CALLS_END: Final = f"{KEPT_CALLS}\n".encode()
 
 Json = Mapping[str, Any]
@@ -87,7 +88,15 @@ class PodReader:
 
     def _read(self, found: list[PodLine], tail: int, *, previous: bool = False) -> bool:
         limit, before = self._limit, self.last
-        data = self._logs.read(self._name, since=before // SECOND, tail=tail, limit=limit, previous=previous)
+        asked = tail
+        for _ in range(_TAILS):  # lines with calls do not count among the last ones
+            data = self._logs.read(
+                self._name, since=before // SECOND, tail=asked, limit=limit, previous=previous
+            )
+            needed = tail + data.count(_CALLS_END)
+            if not 0 < data.count(b"\n") == asked < needed:
+                break
+            asked = needed
         for at, text in _stamped(data):
             if at > before:
                 self.last = max(self.last, at)

@@ -19,7 +19,7 @@ from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
 from monitor import logs
-from monitor.trial.comparison import DIFFERS, FAILS, Answer, Try, judged
+from monitor.trial.comparison import Answer, Comparison, Try
 
 REPORTED = "the trial has ended"
 
@@ -109,8 +109,8 @@ def tried(calls: Sequence[Json], functions: Sequence[Function]) -> dict[str, Any
     for name, function in zip(("old", "again", "new"), functions, strict=True):
         if not function.listens(START_SECONDS):
             return {"silent": name}
-    tries: list[list[Try]] = [[] for _ in calls]
-    failed = [call["failed"] for call in calls]
+    comparison = Comparison([call["failed"] for call in calls])
+    tries = comparison.tries
     with ThreadPoolExecutor(len(functions)) as threads:
 
         def make(numbers: Sequence[int], latest: float) -> bool:
@@ -119,7 +119,7 @@ def tried(calls: Sequence[Json], functions: Sequence[Function]) -> dict[str, Any
                 if silent == MOST_SILENT or time.monotonic() > latest:
                     return False
                 made = Try(*threads.map(Function.call, functions, [number] * 3, [calls[number]] * 3))
-                tries[number].append(made)
+                comparison.add(number, made)
                 silent += any(one.error in (_LATE, "ENDED") for one in made)
             return not silent
 
@@ -128,12 +128,12 @@ def tried(calls: Sequence[Json], functions: Sequence[Function]) -> dict[str, Any
         varied = [at for at, own in enumerate(tries) if own and not own[0].is_alike]
         while goes_on and varied and sum(map(len, tries)) < SAMPLES:
             goes_on = make(varied, latest)
-        findings = judged(tries, failed)
+        findings = comparison.findings()
         for _ in range(1, ROUNDS):
-            doubted = [at for at, one in enumerate(findings) if one.kind in (DIFFERS, FAILS)]
+            doubted = [at for at, one in enumerate(findings) if one.is_doubted]
             if goes_on and doubted:
                 goes_on = make(doubted, latest)
-                findings = judged(tries, failed)
+                findings = comparison.findings()
     told = [{**call["about"], **one._asdict()} for call, one in zip(calls, findings, strict=True)]
     return {"calls": told, "slower": _slower(calls, tries, functions) if goes_on else ""}
 

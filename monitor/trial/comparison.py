@@ -5,6 +5,7 @@ beside the new one. Where its own two answers agree, the new one has to as well;
 them (`variation`). A difference counts if it is there in every try of a call.
 """
 
+import functools
 import json
 import math
 from collections import Counter, defaultdict
@@ -21,6 +22,7 @@ _LENGTH, _ITEM = "#", "[]"
 _NO_CHANCE = 14
 """Of three answers, the odd one is the new code's so often in a row once in five million times."""
 _CHARACTERS = 80
+_NAMED = 5
 
 Place = tuple[str, ...]
 
@@ -60,21 +62,70 @@ class Finding(NamedTuple):
     example: str = ""
     """The first value that differs, beside the old one."""
     stack: str = ""
+    is_doubted: bool = False
+    """Whether further tries may show that it was chance."""
 
 
-def judged(tries: Sequence[Sequence[Try]], failed: Sequence[bool]) -> list[Finding]:
-    """Return how each call fares, by all of its tries. `failed` says which ones did so in their time."""
-    values = _Values([[one for one in own if not any(each.error for each in one)] for own in tries])
-    return [
-        _by_errors(own, has_failed=failed[at]) or values.finding(at)
-        if own
-        else Finding(UNJUDGED, "time ran out")
-        for at, own in enumerate(tries)
-    ]
+class Comparison:
+    """Takes the tries of calls as they are made; `failed` says which calls did so in their time."""
+
+    def __init__(self, failed: Sequence[bool]) -> None:
+        self.tries: list[list[Try]] = [[] for _ in failed]
+        self._failed = failed
+        self._unordered: set[Place] = set()
+        self._differences: dict[tuple[int, int], _Differences] = {}
+        """Of the tries so far, by the numbers of call and try."""
+
+    def add(self, call: int, made: Try) -> None:
+        """Take a further try of a call."""
+        self.tries[call].append(made)
+        if reordered := set(_reordered(made.old.value, made.again.value)) - self._unordered:
+            self._unordered |= reordered
+            self._differences.clear()
+
+    def findings(self) -> list[Finding]:
+        """Return how each call fares, by all of its tries."""
+        values = _Values([list(self._of(call)) for call in range(len(self.tries))])
+        found = [
+            _by_errors(own, has_failed=self._failed[at]) or values.finding(at)
+            for at, own in enumerate(self.tries)
+        ]
+        by_chance = any(one.old.error != one.again.error for own in self.tries for one in own)
+        is_sure = not by_chance and sum(one.kind == FAILS for one in found) >= _NO_CHANCE
+        return [one._replace(is_doubted=not is_sure) if one.kind == FAILS else one for one in found]
+
+    def _of(self, call: int) -> Iterator["_Differences"]:
+        """Yield the differences in a call's tries in which nothing failed."""
+        for number, made in enumerate(self.tries[call]):
+            if (call, number) not in self._differences and not any(one.error for one in made):
+                old, *others = (self._sorted(one.value) for one in made)
+                own, new = ({at: (was, now) for at, was, now in _differences(old, one)} for one in others)
+                self._differences[call, number] = _Differences(own, new)
+            if (call, number) in self._differences:
+                yield self._differences[call, number]
+
+    def _sorted(self, value: Any, place: Place = ()) -> Any:
+        """Return a value with those lists sorted whose order is up to chance."""
+        if not self._unordered or not isinstance(value, dict | list):
+            return value
+        if isinstance(value, dict):
+            return {key: self._sorted(each, (*place, key)) for key, each in value.items()}
+        items = [self._sorted(each, (*place, _ITEM)) for each in value]
+        return sorted(items, key=text_of) if place in self._unordered else items
+
+
+class _Differences(NamedTuple):
+    """The old value and the other one, wherever one try has two."""
+
+    own: dict[Place, tuple[Any, Any]]
+    """Between the answers of the old code."""
+    new: dict[Place, tuple[Any, Any]]
 
 
 def _by_errors(tries: Sequence[Try], *, has_failed: bool) -> Finding | None:
     """Return how a call fares that fails or lacks something; None if its values decide."""
+    if not tries:
+        return Finding(UNJUDGED, "time ran out")
     old, again, new = tries[0]
     if old.needs:
         return Finding(UNJUDGED, f"needs {old.needs}")
@@ -90,87 +141,60 @@ def _by_errors(tries: Sequence[Try], *, has_failed: bool) -> Finding | None:
 
 
 class _Values:
-    """The answers of all tries in which nothing failed."""
+    """Judges calls by the differences in all tries of all calls."""
 
-    def __init__(self, tries: Sequence[Sequence[Try]]) -> None:
-        pairs = ((one.old.value, one.again.value) for own in tries for one in own)
-        self._unordered = {place for pair in pairs for place in _reordered(*pair)}
-        self._tries = [[[self._sorted(each.value) for each in one] for one in own] for own in tries]
-        varied, known = defaultdict[Place, list[tuple[Any, Any]]](list), set[tuple[Place, str]]()
-        for old, again, _ in (one for own in self._tries for one in own):
-            for place, *pair in _differences(old, again):
-                varied[_general(place)].append((pair[0], pair[1]))
-                known.update((_general(place), text_of(each)) for each in pair)
+    def __init__(self, tries: Sequence[Sequence[_Differences]]) -> None:
+        self._tries, every = tries, [one for own in tries for one in own]
+        varied = defaultdict[Place, list[tuple[Any, Any]]](list)
+        for place, pair in (item for one in every for item in one.own.items()):
+            varied[_general(place)].append(pair)
         self._variations = {place: Variation(pairs) for place, pairs in varied.items()}
-        self._doubts = [list(map(self._unlike, own)) for own in self._tries]
-        fresh = Counter(
-            (_general(place), text_of(new))
-            for own in self._tries
-            for old, _, answer in own
-            for place, _, new in _differences(old, answer)
+        choices = {place for place, variation in self._variations.items() if variation.is_choice}
+        known = {(place, text_of(each)) for place in choices for pair in varied[place] for each in pair}
+        chosen = Counter(
+            (general, text_of(new))
+            for one in every
+            for place, (_, new) in one.new.items()
+            if (general := _general(place)) in choices
         )
-        self._foreign = {
-            (place, text)
-            for (place, text), count in fresh.items()
-            if count >= _NO_CHANCE and (place, text) not in known
-            if place in self._variations and self._variations[place].is_choice
-        }
+        self._foreign = {value for value, count in chosen.items() if count >= _NO_CHANCE} - known
         """Values that the new code often chooses, and the old one never."""
-        firsts = Counter(
-            place for own in self._doubts if own for place, pair in own[0].items() if not is_clock(*pair)
-        )
-        self._steady = {
-            place for place, count in firsts.items() if count >= _NO_CHANCE and _general(place) not in varied
+        firsts = Counter(at for own in tries if own for at, pair in own[0].new.items() if not is_clock(*pair))
+        self._sure = {
+            at for at, count in firsts.items() if count >= _NO_CHANCE and _general(at) not in varied
         }
         """Places where first tries count alone: code may answer otherwise to an event that it has seen."""
 
     def finding(self, call: int) -> Finding:
         """Return how a call fares whose first try went well."""
-        first, *others = self._doubts[call]
-        found = {
-            place: pair
-            for place, pair in first.items()
-            if place in self._steady or all(place in each for each in others)
+        tries = self._tries[call]
+        sure = {
+            place
+            for place, (_, new) in tries[0].new.items()
+            if place in self._sure or (self._foreign and (_general(place), text_of(new)) in self._foreign)
         }
-        old, _, new = self._tries[call][0]
-        for place, was, now in _differences(old, new) if self._foreign else ():
-            if (_general(place), text_of(now)) in self._foreign:
-                found.setdefault(place, (was, now))
+        found = [at for at in tries[0].new if at in sure or all(self._is_unlike(one, at) for one in tries)]
         lists = [place[:-1] for place in found if place[-1] == _LENGTH]
         # The items of a list that has another length are likely to be shifted.
         places = [one for one in found if one[-1] == _LENGTH or not any(one[: len(x)] == x for x in lists)]
         if not places:
             return Finding(SAME)
         was, now = (
-            f"{each} items" if places[0][-1] == _LENGTH else _short(each) for each in found[places[0]]
+            f"{one} items" if places[0][-1] == _LENGTH else _short(one) for one in tries[0].new[places[0]]
         )
-        return Finding(
-            DIFFERS, ", ".join([*dict.fromkeys(map(_name, places))][:5]), f"{now} instead of {was}"
-        )
+        what = ", ".join([*dict.fromkeys(map(_name, places))][:_NAMED])
+        return Finding(DIFFERS, what, f"{now} instead of {was}", is_doubted=not sure.issuperset(places))
 
-    def _unlike(self, answers: Sequence[Any]) -> dict[Place, tuple[Any, Any]]:
-        """Return where the new answer of one try is not like the old ones, with the old and the new value."""
-        old, again, new = answers
-        varies = {place for place, *_ in _differences(old, again)}
-        return {
-            place: (was, now)
-            for place, was, now in _differences(old, new)
-            if not (place in varies and self._variations[_general(place)].allows(was, now))
-        }
-
-    def _sorted(self, value: Any, place: Place = ()) -> Any:
-        """Return a value with those lists sorted whose order is up to chance."""
-        if not self._unordered or not isinstance(value, dict | list):
-            return value
-        if isinstance(value, dict):
-            return {key: self._sorted(each, (*place, key)) for key, each in value.items()}
-        items = [self._sorted(each, (*place, _ITEM)) for each in value]
-        return sorted(items, key=text_of) if place in self._unordered else items
+    def _is_unlike(self, one: _Differences, place: Place) -> bool:
+        """Whether the new value of one try is neither the old one, nor like it where that varies."""
+        if place not in one.new:
+            return False
+        return place not in one.own or not self._variations[_general(place)].allows(*one.new[place])
 
 
 def _differences(one: Any, other: Any, place: Place = ()) -> Iterator[tuple[Place, Any, Any]]:
     """Yield where two values differ. The order of keys and the last digits of fractions are no difference."""
-    if one == other and text_of(one) == text_of(other):  # for Python, 1 is True
+    if one == other and repr(one) == repr(other):  # for Python, 1 is True
         return
     if isinstance(one, dict) and isinstance(other, dict):
         for key in one | other:
@@ -200,6 +224,7 @@ def _reordered(one: Any, other: Any, place: Place = ()) -> Iterator[Place]:
             yield from _reordered(*pair, (*place, _ITEM))
 
 
+@functools.cache
 def _general(place: Place) -> Place:
     """Return a place without the numbers of items."""
     return tuple(_ITEM if part.startswith(_ITEM) else part for part in place)

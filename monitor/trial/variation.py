@@ -102,8 +102,9 @@ def _unit(number: float) -> float:
 
 def _apart(one: str, other: str) -> float | None:
     """Return the seconds between two times that are written alike, but for fractions; else None."""
-    forms = {re.sub(r"\d", "9", re.sub(r"[.,]\d+", "", each)) for each in (one, other)}
-    if len(forms) > 1 or not (_TIME.fullmatch(one) and _TIME.fullmatch(other)):
+    if not (_TIME.fullmatch(one) and _TIME.fullmatch(other)):
+        return None
+    if len({re.sub(r"\d", "9", re.sub(r"[.,]\d+", "", each)) for each in (one, other)}) > 1:
         return None
     try:
         first, second = map(datetime.datetime.fromisoformat, (one, other))

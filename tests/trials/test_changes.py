@@ -1,0 +1,43 @@
+"""Changes of functions in three languages, and what a trial has to say of each: `changes.jsonl`."""
+
+import dataclasses
+import functools
+import json
+from pathlib import Path
+
+import pytest
+
+from components.manifests.kept_calls import Keeping
+from monitor.trial import caller
+from tests.trials.shop import orders
+from tests.trials.workbench import verdict
+
+pytestmark = pytest.mark.long
+
+CHANGES = [json.loads(line) for line in Path(__file__).with_name("changes.jsonl").read_text().splitlines()]
+
+
+@pytest.fixture(scope="module")
+def calls_of(workbench):
+    @functools.cache
+    def kept(name):
+        calls = workbench.kept(name, orders(60), Keeping(requests=True))
+        # The mailer had no server here, and would have had one in its time.
+        return [dataclasses.replace(one, code="") for one in calls] if name == "mailer" else calls
+
+    return kept
+
+
+@pytest.mark.parametrize(
+    ("name", "_", "expected", "change"), CHANGES, ids=[": ".join(c[:2]) for c in CHANGES]
+)
+def test_a_trial_says_what_a_change_does(workbench, calls_of, bank, monkeypatch, name, _, expected, change):
+    if missing := workbench.missing(name):
+        pytest.skip(missing)
+    monkeypatch.setattr(caller, "START_SECONDS", 1)  # nobody starts a process again here
+    calls, asked = calls_of(name), len(bank.asked)
+
+    report = workbench.report(name, calls, change)
+
+    assert verdict(report) == expected, [one for one in report["calls"] if one["kind"] != "same"][:3]
+    assert bank.asked[asked:] == []

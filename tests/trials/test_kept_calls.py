@@ -1,0 +1,73 @@
+"""What the three runtimes keep of calls, and what they never do."""
+
+import json
+
+import pytest
+
+from components.manifests.kept_calls import Keeping
+from tests.trials.shop import orders
+from tests.trials.workbench import KEY
+
+ORDER = {"order": 17, "customer": {"name": "Ada Lovelace", "age": 36}, "items": [{"price": 2.5, "count": 2}]}
+
+
+@pytest.fixture(params=["shop", "shop-js", "shop-go"])
+def kept(request, workbench):
+    if missing := workbench.missing(request.param):
+        pytest.skip(missing)
+    return lambda events, keeping=None, **more: workbench.kept(
+        request.param, events, keeping or Keeping(), **more
+    )
+
+
+def test_a_call_is_kept_with_its_event_its_answer_and_its_requests(kept, bank):
+    (call,) = kept([ORDER], Keeping(requests=True))
+
+    assert (call.event.id, call.event.subject, call.code) == ("e0", "order 0", "")
+    assert json.loads(call.sample["body"]) == ORDER
+    assert call.sample["headers"]["ce-id"] == "e0"
+    rate, charge = call.sample["requests"]
+    assert (rate["url"], json.loads(rate["answer"])) == (f"{bank.url}/rate?to=EUR&key=masked", {"rate": 1})
+    assert (charge["method"], json.loads(charge["body"])) == ("POST", {"order": 17, "amount": 5})
+    assert json.loads(charge["answer"])["receipt"] == json.loads(call.sample["answer"])["receipt"]
+
+
+def test_what_is_masked_is_nowhere(kept):
+    (call,) = kept([ORDER], Keeping(mask=("amount", "customer", "receipt", "subject", "to"), requests=True))
+
+    assert json.loads(call.sample["body"])["customer"] == {"name": "masked", "age": 0}
+    assert json.loads(call.sample["answer"]) == {
+        "order": 17,
+        "receipt": "masked",
+        "thanks": "Thank you, masked",
+    }
+    assert json.loads(call.sample["requests"][1]["body"]) == {"order": 17, "amount": 0}
+    assert [text for text in ("Ada", KEY, "EUR", "order 0") if text in repr(call)] == []
+
+
+@pytest.mark.parametrize(
+    ("keeping", "variables", "fields"),
+    [
+        (Keeping(), {}, [{"headers", "body", "answer", "odd", "mask"}]),
+        (Keeping(off=True), {}, []),
+        (Keeping(), {"K_REVISION": ""}, []),
+    ],
+)
+def test_what_is_kept_is_what_the_platform_says(kept, keeping, variables, fields):
+    assert [set(call.sample) for call in kept([ORDER], keeping, **variables)] == fields
+
+
+def test_long_events_are_kept_up_to_a_limit(kept):
+    noise = "".join(order["paid"] + str(hash(str(order))) for order in orders(600))
+
+    long, longer = kept([{**ORDER, "note": noise}, {**ORDER, "note": noise * 2}])
+
+    assert (json.loads(long.sample["body"])["note"], "body" in longer.sample) == (noise, False)
+
+
+def test_of_many_calls_the_first_are_kept_and_those_that_fail(kept):
+    calls = kept([ORDER] * 140, BANK="http://127.0.0.1:1")
+
+    assert [one.event.id for one in calls[:100]] == [f"e{number}" for number in range(100)]
+    assert 115 < len(calls) < 130
+    assert all(one.code and one.sample["odd"] for one in calls[105:115])

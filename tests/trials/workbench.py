@@ -1,0 +1,89 @@
+"""Calls that real runtimes keep, and trials on them, without a platform around."""
+
+import contextlib
+import datetime
+import gzip
+import json
+import shutil
+import uuid
+from collections.abc import Mapping, Sequence
+from pathlib import Path
+from typing import Any
+
+from automation.background.trials import as_request
+from automation.events.model import FunctionId
+from automation.functions.pods import KEPT_CALLS
+from automation.runs.calls import Call, PodCalls, merged
+from components.manifests.kept_calls import MASKED, VARIABLE, Keeping
+from monitor.trial import caller
+from tests.runtimes.process import FunctionProcess
+from tests.runtimes.toolchains import toolchains
+
+FUNCTIONS = Path(__file__).with_name("functions")
+KEY = "a-key-of-the-bank"
+Change = Sequence[Sequence[str]] | Mapping[str, str]
+"""Texts of the code with what takes their place, or variables."""
+
+
+class Workbench:
+    """Functions by their names in FUNCTIONS; `shop-go` is `order-go` with a bank."""
+
+    def __init__(self, folder: Path, bank: str) -> None:
+        self._folder, self._bank, self._runtimes = folder, bank, toolchains(folder)
+
+    def missing(self, name: str) -> str:
+        """Return why a function cannot run here; empty if it can."""
+        return self._runtime(name).missing()
+
+    def start(self, name: str, change: Change = (), **variables: str) -> FunctionProcess:
+        """Start a function, and do not wait for it."""
+        source = FUNCTIONS / name.replace("shop-go", "order-go")
+        if isinstance(change, Mapping):
+            variables |= change
+        elif change:
+            source = Path(shutil.copytree(source, self._folder / uuid.uuid4().hex))
+            (file,) = source.glob("parser.*")
+            for before, after in change:
+                assert before in file.read_text(), before
+                file.write_text(file.read_text().replace(before, after))
+        usual = {"BANK": self._bank, "KEY": KEY} if name.startswith("shop") else {}
+        return self._runtime(name).start_folder(source, usual | variables)
+
+    def kept(self, name: str, events: Sequence[Any], keeping: Keeping, **variables: str) -> list[Call]:
+        """Call a function with events, and return what it keeps of that, the oldest first."""
+        said = {"K_REVISION": "r", **keeping.variables(["KEY"]), **variables}
+        with contextlib.closing(self.start(name, **said)) as function:
+            function.started()
+            for number, event in enumerate(events):
+                function.send(event, ce_id=f"e{number}", ce_subject=f"order {number}")
+            function.terminate()
+            function.exit_status()
+        told, begin = PodCalls(1), '{"calls":"'
+        told.feed(
+            (), (one[len(begin) : -len(KEPT_CALLS)] for one in function.lines if one.endswith(KEPT_CALLS))
+        )
+        found = merged(told.calls(), Keeping(), datetime.datetime.now(datetime.UTC))
+        return sorted(found, key=lambda call: int(call.event.id[1:]))
+
+    def report(self, name: str, calls: Sequence[Call], change: Change = ()) -> dict[str, Any]:
+        """Try a changed function on calls, with the variables that a trial's pod has."""
+        requests, file = [as_request(call, FunctionId("a", "b")) for call in calls], self._folder / "calls.gz"
+        file.write_bytes(gzip.compress(json.dumps(requests).encode()))
+        said = {"KNATIVE_LAMBDA_TRIAL": str(file), VARIABLE: "false", "LOG_LEVEL": "debug", "KEY": MASKED}
+        with contextlib.ExitStack() as ends:
+            three = [
+                ends.enter_context(contextlib.closing(self.start(name, own, PYTHONHASHSEED=seed, **said)))
+                for own, seed in (((), "1"), ((), "2"), (change, "1"))
+            ]
+            return caller.tried(requests, [caller.Function("127.0.0.1", one.started().port) for one in three])
+
+    def _runtime(self, name: str) -> Any:
+        return self._runtimes[{"js": "nodejs", "go": "go"}.get(name.rpartition("-")[2], "python")]
+
+
+def verdict(report: Mapping[str, Any]) -> str:
+    """Return the worst that a report says."""
+    kinds = {call["kind"] for call in report["calls"]} | ({"slower"} if report["slower"] else set())
+    return next(
+        kind for kind in ("fails", "differs", "unjudged", "slower", "mended", "same") if kind in kinds
+    )
