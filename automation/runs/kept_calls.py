@@ -122,7 +122,14 @@ class KeptCalls:
         # What comes after the last run that was read belongs to the next page.
         ahead = sorted(place for place in places if query.after < place < (recorded.after or _LAST))
         after = ahead[query.limit - 1] + _LAST if len(ahead) > query.limit else recorded.after
-        return Page(runs=tuple(places[place] for place in ahead[: query.limit]), after=after)
+        chosen = [places[place] for place in ahead[: query.limit]]
+        if query.after or recorded.after:  # the run of a failed call may be on another page
+            chosen = [
+                one
+                for one in chosen
+                if one.went_well or one.id == one.entry.run_id or not self._runs.find(one.entry.run_id)
+            ]
+        return Page(runs=tuple(chosen), after=after)
 
     def keep_report(self, function: FunctionId, report: Json) -> None:
         """Store how each call fared in a trial, in the place of the one before."""

@@ -77,6 +77,7 @@ class Pods:
             {
                 "metadata": {
                     "name": name,
+                    "creationTimestamp": stamp(0),
                     "labels": {
                         "serving.knative.dev/revision": f"{KNATIVE}{self.revisions[name]}",
                         "build.notifi.network/third-party-id": self.functions[name].third_party_id,
@@ -147,6 +148,16 @@ class JobCluster:
 
     def answer(self, pod):
         return self.answers.get(pod)
+
+    report = answer
+
+    def trials(self):
+        found = [job for name, job in self.all.items() if name.startswith("trial-")]
+        made = {"uid": "1", "creationTimestamp": worlds.NOW.isoformat()}
+        return [{**job, "metadata": made | job["metadata"]} for job in found]
+
+    def provide(self, config_map):
+        assert config_map["metadata"]["name"] in self.all
 
     def close(self):
         pass

@@ -1,0 +1,251 @@
+"""What is tried before it is rolled out, and what becomes of it by its verdict."""
+
+import dataclasses
+import json
+
+import pytest
+
+from automation.background.trials import TrialWatcher
+from automation.errors import InvalidEvent
+from automation.events.configuration import Configuration, Durable
+from automation.events.model import FunctionPromote, Sender
+from automation.functions.state import TrialEnded
+from automation.functions.status import status_of
+from automation.functions.verdicts import Verdict, grouped
+from automation.runs.calls import Call
+from automation.runs.record import Cause, milliseconds
+from components.settings.approval_rules import GateSettings
+from tests.automation.conftest import World
+
+NEW = b"def handler(event):\n    return 2\n"
+OTHER = "sha256:" + "b" * 64
+GATE = json.dumps([{"name": "answers", "when": {"calls_differ_above": 1}}])
+SAME, DIFFERS = ("same", ""), ("differs", "total")
+VERDICTS = {
+    "same": Verdict(groups=grouped([SAME, ("mended", "KeyError")])),
+    "one differs": Verdict(groups=grouped([SAME, DIFFERS])),
+    "two are harmed": Verdict(groups=grouped([DIFFERS, ("fails", "KeyError: 'vat' in parser.py, line 8")])),
+    "one is not judged": Verdict(groups=grouped([SAME, ("unjudged", "needs a database")])),
+    "slower": Verdict(groups=grouped([SAME]), slower="40 ms instead of 1 ms"),
+    "no calls": Verdict(unjudged="no past call is kept with its event"),
+    "does not start": Verdict(failure="the new code does not start: No module named 'cgi'"),
+}
+
+
+class Trials(World):
+    """A function whose first revision runs."""
+
+    async def begin(self, rules=""):
+        self.put()
+        await self.deploy()
+        self.ready()
+        self.parts.gates.__init__(GateSettings(rules=rules), self.parts.plans)
+        return self
+
+    async def change(self, **fields):
+        """Have other code built, and return the reply to the end of its build."""
+        self.put(NEW)
+        started = await self.send(self.function_deploy(source_prefix="global/parser/p1/", **fields))
+        return await self.send(self.build_complete(started, image_digest=OTHER))
+
+    def end(self, verdict):
+        self.automation.apply(self.function, TrialEnded(id=self.describe()["trial"]["id"], verdict=verdict))
+
+    def promotion(self, trial="", by="ann"):
+        meta = dataclasses.replace(self.meta("function.promote"), sender=Sender(name=by))
+        return FunctionPromote(
+            meta=meta, function=self.function, trial=trial or self.describe()["trial"]["id"]
+        )
+
+    @property
+    def stands(self):
+        found = self.describe()
+        return found["revision"], (found["trial"] or {}).get("status")
+
+
+@pytest.fixture
+async def world(tmp_path):
+    world = Trials(tmp_path)
+    yield world
+    await world.automation.close(5)
+
+
+@pytest.mark.parametrize(
+    ("verdict", "if_asked", "at_a_gate"),
+    [
+        ("same", 2, 2),
+        ("one differs", 1, 2),
+        ("two are harmed", 1, 1),
+        ("one is not judged", 1, 2),
+        ("slower", 1, 2),
+        ("no calls", 1, 2),
+        ("does not start", 1, 1),
+    ],
+)
+@pytest.mark.parametrize("is_asked", [True, False])
+async def test_the_verdict_decides_which_revision_runs(world, is_asked, verdict, if_asked, at_a_gate):
+    await world.begin("" if is_asked else GATE)
+
+    assert (await world.change(tries=is_asked)).status == "held"
+    assert (world.stands, len(world.jobs.all)) == ((1, "running"), 1)
+    world.end(VERDICTS[verdict])
+
+    revision = if_asked if is_asked else at_a_gate
+    assert world.stands == (revision, "waiting" if revision == 1 else "rolled_out")
+
+
+@pytest.mark.parametrize(
+    ("fields", "status", "stands"),
+    [
+        ({"image": "registry.test/other:1"}, "held", (1, "running")),
+        ({"has_source": False, "configuration": Configuration(env=(("A", "1"),))}, "held", (1, "running")),
+        ({"has_source": False, "configuration": Configuration(max_scale=3)}, "updated", (2, None)),
+        (
+            {"image": "registry.test/other:1", "configuration": Configuration(durable=Durable())},
+            "held",
+            (1, "waiting"),
+        ),
+    ],
+)
+async def test_whatever_may_answer_otherwise_is_tried(world, fields, status, stands):
+    await world.begin()
+
+    assert ((await world.send(world.function_deploy(tries=True, **fields))).status, world.stands) == (
+        status,
+        stands,
+    )
+
+
+async def test_nothing_is_tried_unless_somebody_wants_it_and_something_runs(world):
+    assert (await world.change(tries=True)).status == "service_created"
+    assert (
+        await world.send(world.function_deploy(image="registry.test/other:1"))
+    ).status == "service_created"
+
+
+async def test_what_waits_is_rolled_out_by_its_name_alone_and_stays_its_authors(world):
+    await world.begin()
+    world.put(NEW)
+    event = world.function_deploy(source_prefix="global/parser/p1/", tries=True, id="wanted", canary=(10,))
+    started = await world.send(
+        dataclasses.replace(event, meta=dataclasses.replace(event.meta, sender=Sender(name="bo")))
+    )
+    await world.send(world.build_complete(started, image_digest=OTHER))
+    world.end(VERDICTS["one differs"])
+
+    (condition,) = status_of(world.describe()).conditions
+    assert (
+        condition.line
+        == "a change waits after its trial: of the last 2 calls 1 answers the same, 1 differs (total)"
+    )
+    await world.send(dataclasses.replace(world.promotion(), trial=""))
+    with pytest.raises(InvalidEvent, match=r"nothing of tp1/p1 waits in trial 00000000; trial .* does"):
+        await world.send(world.promotion("00000000"))
+    assert world.stands == (1, "waiting")
+    await world.send(world.promotion())
+
+    found = world.describe()
+    assert (world.stands, found["revisions"][0]["by"], found["rollout"]["percent"]) == (
+        (2, "rolled_out"),
+        "bo",
+        10,
+    )
+
+
+@pytest.mark.parametrize("verdict", ["two are harmed", "does not start", None])
+async def test_at_a_gate_a_promotion_waits_for_approval(world, verdict):
+    await world.begin(GATE)
+    await world.change()
+    if verdict:
+        world.end(VERDICTS[verdict])
+
+    event = world.promotion()
+    parked = await world.send(event)
+
+    assert (parked.status, parked.fields["gates"], world.stands[0]) == ("parked", ["answers"], 1)
+    assert parked.fields["summary"][-1]["text"] == (
+        VERDICTS[verdict].text if verdict else "its trial has not ended"
+    )
+    meta = dataclasses.replace(
+        event.meta, plan_id=parked.fields["plan_id"], sender=Sender(name="cy", approves=True)
+    )
+    await world.send(dataclasses.replace(event, meta=meta))
+    assert (world.stands, world.describe()["revisions"][0]["revision"]) == ((2, "rolled_out"), 2)
+
+
+@pytest.mark.parametrize("other", [lambda w: w.rollback("1"), lambda w: w.build_start(force=True)])
+async def test_another_change_takes_the_place_of_a_trial_and_of_its_job(world, other):
+    await world.begin()
+    await world.change(tries=True)
+
+    reply = await world.send(other(world))
+    world.end(VERDICTS["same"])
+
+    assert (world.stands, "is not rolled out any more" in reply.fields["notes"][0]) == ((1, "dropped"), True)
+    watcher(world).round()
+    assert world.jobs.all == {}
+
+
+def watcher(world):
+    return TrialWatcher(world.parts, world.automation.state, world.automation.apply)
+
+
+def ended(code, said=""):
+    return {"state": {"terminated": {"exitCode": code, "reason": "Error", "message": said}}}
+
+
+CRITICAL = ended(78, '{"level":"critical","message":"no cgi","logger":"wrapper"}\n')
+FAILED = {
+    "kind": "fails",
+    "what": "KeyError",
+    "stack": '  File "/app/code/a.py", line 8, in f',
+    "is_doubted": False,
+}
+
+
+@pytest.mark.parametrize(
+    ("containers", "report", "text"),
+    [
+        ({"old": {"ready": True}}, None, None),
+        ({"new": CRITICAL}, None, None),
+        ({"old": {"ready": True}, "new": CRITICAL}, None, "the new code does not start: no cgi"),
+        (
+            {"old": CRITICAL, "new": CRITICAL},
+            None,
+            "not judged: the running code does not start without network and Secrets: no cgi",
+        ),
+        (
+            {"guard": ended(1, "its pod reaches the network")},
+            None,
+            "the trial could not be made: its pod reaches the network",
+        ),
+        ({"caller": ended(0)}, None, "the trial could not be made: its report is lost"),
+        ({"caller": ended(0)}, {"silent": "new"}, "the new code does not start: it does not listen"),
+        (
+            {"caller": ended(0)},
+            {"calls": [FAILED], "slower": ""},
+            "the last call fails: KeyError in a.py, line 8",
+        ),
+    ],
+)
+async def test_the_pod_of_a_trial_tells_its_verdict(world, containers, report, text):
+    await world.begin()
+    sample = {"headers": {}, "body": "{}", "mask": []}
+    call = Call(
+        at=milliseconds(world.clock()), ms=1, event=Cause(id="1", source="s", type="t"), sample=sample
+    )
+    world.parts.kept_calls.add(world.function, [call])
+    await world.change(tries=True)
+    watcher(world).round()
+    ((name, job),) = world.jobs.all.items()
+    job["status"].clear()
+
+    statuses = [{"name": each, "state": {}, **status} for each, status in containers.items()]
+    world.jobs.pods[name] = {"metadata": {"name": name}, "status": {"containerStatuses": statuses}}
+    world.jobs.answers[name] = report and json.loads(json.dumps(report))
+    watcher(world).round()
+
+    assert ((world.describe()["trial"]["verdict"] or {}).get("text"), bool(world.jobs.all)) == (
+        text,
+        not text,
+    )
