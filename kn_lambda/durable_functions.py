@@ -48,11 +48,14 @@ def change_of(spec: Mapping[str, Any], file: str, now: Mapping[str, Any]) -> tup
 
     `file` is the `file_with_sdk`, `now` the function's present configuration.
     """
-    if spec.get("durable") is not None or bool(file) == ("durable" in now):
+    if spec.get("durable") is not None or not (file or "durable" in now):
         return {}, ""
-    if file:
+    if "durable" not in now:
         return {"durable": {}}, f"{file} imports AWS's durable execution SDK: the function is durable"
-    return {}, (
+    # It is said again, as what a deployment added last time would else count as taken out of function.yaml.
+    if file:
+        return {"durable": now["durable"]}, ""
+    return {"durable": now["durable"]}, (
         "the function stays durable, though its handler imports none of AWS's SDKs; `durable: false` below "
         "spec in function.yaml ends that"
     )

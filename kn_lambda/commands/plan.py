@@ -17,6 +17,8 @@ def plan(given: Namespace, output: Output) -> int:
         name, data = specification(given, service, output)
         with code_of(given, service, name, data["spec"], output) as (code, _):
             data["spec"] |= code
+            if "file" in data["layers"] and "durable" in code:  # as `deploy` does
+                data["layers"]["file"] |= {"durable": code["durable"]}
             answer = change(service, KIND, data, given, name)
         told(answer, output, [name])
         suggest_check(answer, given, name, output)

@@ -56,11 +56,11 @@ def test_the_handlers_file_tells_or_one_that_it_imports(folder, files, handler, 
     ("spec", "file", "now", "added", "notice"),
     [
         ({}, "a.py", {}, {"durable": {}}, "a.py imports AWS's durable execution SDK"),
-        ({}, "a.py", {"durable": {"retention_days": 3}}, {}, ""),
+        ({}, "a.py", {"durable": {"retention_days": 3}}, {"durable": {"retention_days": 3}}, ""),
         ({"durable": {"retentionDays": 3}}, "a.py", {}, {}, ""),
         ({"durable": False}, "a.py", {}, {}, ""),
         ({}, "", {}, {}, ""),
-        ({}, "", {"durable": {}}, {}, "stays durable"),
+        ({}, "", {"durable": {}}, {"durable": {}}, "stays durable"),
         ({"durable": {}}, "", {"durable": {}}, {}, ""),
     ],
 )
