@@ -96,7 +96,7 @@ def carry_out(event: FunctionEvent, superseded: tuple[EventMeta, ...], parts: Pa
         decision, approved = state_machine.decide(before, request, now), ""
 
         # Plan, for those who want to see it first, or have to agree.
-        if meta.dry_run or (is_new and (meta.plan_id or parts.gates.rules)):
+        if meta.dry_run or (is_new and (meta.plan_id or parts.gates.rules_for(before.function))):
             plan = planning.planned(request, before, decision, context, waiting, parts, now)
             if meta.dry_run:
                 return plan.answer()
@@ -174,7 +174,7 @@ def _completed(state: FunctionState, request: Requested, parts: Parts) -> tuple[
         _require_readers(event, parts)
     if isinstance(event, FunctionRollback):
         event = _with_image(event, state, parts)
-    if parts.gates.rules:
+    if parts.gates.rules_for(state.function):
         event = _by_digest(event, parts)
     if isinstance(event, BuildComplete):
         state, event = _as_pushed(state, event, parts)

@@ -208,6 +208,10 @@ class ApprovalGates:
         self._lock = threading.Lock()
         self._counts: Counter[str] = Counter()
 
+    def rules_for(self, function: FunctionId) -> list[approval_rules.Rule]:
+        """Return the rules for a function. Without any its events need no plan."""
+        return [rule for rule in self.rules if rule.is_for(function)]
+
     @property
     def counts(self) -> Mapping[str, int]:
         """Number of plans of this process by outcome."""

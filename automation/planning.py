@@ -172,7 +172,7 @@ class Planned:
     @cached_property
     def rules(self) -> tuple[str, ...]:
         """Names of the rules that the plan trips."""
-        return approvals.matching_rules(self.parts.gates.rules, self.plan)
+        return approvals.matching_rules(self.parts.gates.rules_for(self.before.function), self.plan)
 
     @property
     def is_approved(self) -> bool:

@@ -131,7 +131,7 @@ class JobRuns:
         self._find = find
         self._settings = settings
         rules = approval_rules.parse(settings.gates.rules) if settings.gates.rules else ()
-        self._gated = any(rule.limits_demand for rule in rules)
+        self._limiting = [rule for rule in rules if rule.limits_demand]
         self._now = now
         self._listed: tuple[datetime.datetime, BuildQueue] | None = None
 
@@ -259,7 +259,8 @@ class JobRuns:
                 f"job.timeoutSeconds: {wanted.timeout_seconds} is not allowed; allowed: at most {most}, "
                 "which functionJobSeconds of the environment sets"
             )
-        if self._gated and (more := limits.exceeded_by(wanted)):
+        is_gated = any(rule.is_for(event.function) for rule in self._limiting)
+        if is_gated and (more := limits.exceeded_by(wanted)):
             raise InvalidEvent(
                 f"job: {'; '.join(more)}: gates look at spec.jobs of {event.function}, so raise it there",
                 details=tuple(more),

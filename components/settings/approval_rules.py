@@ -25,6 +25,7 @@ MAX_RUNS: Final = 10_000
 """Maximum number of durable runs of one function that have not ended."""
 _MAX_RESOURCES: Final = 1000
 _NAME: Final = re.compile(r"[a-z0-9](?:[a-z0-9-]{0,61}[a-z0-9])?")
+_FUNCTION: Final = re.compile(r"[\w.-]+/[\w.-]+", re.ASCII)
 _KIND: Final = re.compile(r"[A-Z][A-Za-z0-9]{0,62}")
 
 
@@ -41,6 +42,8 @@ class Rule:
     """An approval rule. A plan matches if all conditions are true."""
 
     name: str
+    functions: frozenset[str] = frozenset()
+    """Functions that the rule is for, as `third party/name`. Empty: all."""
     steps: frozenset[str] = frozenset(STEPS)
     """Operations that count, from STEPS."""
     kinds: frozenset[str] = frozenset()
@@ -57,6 +60,10 @@ class Rule:
     """Monthly cost in US dollars that the function's pods must exceed. It must also increase."""
     runs_above: int | None = None
     """Number that the function's durable runs must exceed, of those that have not ended."""
+
+    def is_for(self, function: object) -> bool:
+        """Return whether the rule is for a function."""
+        return not self.functions or str(function) in self.functions
 
     @property
     def limits_demand(self) -> bool:
@@ -157,6 +164,9 @@ def _amount(field: str) -> _Condition:
 _CONDITIONS: Final[Mapping[str, _Condition]] = {
     "steps": _Condition("steps", _words(STEPS.__contains__), frozenset, f"a list of {', '.join(STEPS)}"),
     "kinds": _Condition("kinds", _words(_KIND.fullmatch), frozenset, 'a list of kinds such as "Service"'),
+    "functions": _Condition(
+        "functions", _words(_FUNCTION.fullmatch), frozenset, 'a list of names such as "shop/prices"'
+    ),
     "more_than": _count("more_than", _MAX_RESOURCES),
     "runs_above": _count("runs_above", MAX_RUNS),
     "rights": _Condition(

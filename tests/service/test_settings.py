@@ -329,7 +329,7 @@ def test_mistakes_in_gate_rules_are_reported_together():
     assert problem.startswith("GATE_RULES: ")
     assert "; rule 1: name is 'Big': give" in problem
     assert problem.endswith(
-        "; rule 1: 'kind' means nothing; allowed: steps, kinds, more_than, runs_above, rights, "
+        "; rule 1: 'kind' means nothing; allowed: steps, kinds, functions, more_than, runs_above, rights, "
         "cores_above, gib_above, monthly_usd_above"
     )
 

@@ -43,6 +43,16 @@ async def parked_deletion(world, id="d1"):
     return await world.send(world.delete(id))
 
 
+@pytest.mark.parametrize(("suffix", "status"), [("", "parked"), ("-too", "started")])
+async def test_a_rule_that_names_functions_holds_up_no_others(tmp_path, suffix, status):
+    rule = f'{{"name": "one", "when": {{"functions": ["tp1/p1{suffix}"]}}}}'
+    world = World(tmp_path, gates=GateSettings(rules=f"[{rule}]"))
+    world.put()
+
+    assert (await world.send(world.build_start())).status == status
+    await world.automation.close(5)
+
+
 async def test_the_deletion_of_a_function_waits_for_approval_if_runs_would_be_stopped(tmp_path):
     rule = '{"name": "runs", "when": {"runs_above": 0, "steps": ["delete"], "kinds": ["Service"]}}'
     world = World(tmp_path, gates=GateSettings(rules=f"[{rule}]"))
