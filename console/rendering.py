@@ -47,6 +47,11 @@ def render(template: str, **values: Any) -> str:
     return _ENVIRONMENT.get_template(f"{template}.html").render(now=now, **values)
 
 
+def name_program(typed: str) -> None:
+    """Set what the commands on all pages begin with. Templates read it once, so it comes before the first."""
+    _ENVIRONMENT.globals["program"] = typed
+
+
 def address(name: str) -> str:
     """Return a static file's URL, with a hash of the content: browsers can cache it for ever."""
     return f"{PREFIX}{name}?v={hashlib.sha256(ASSETS[name].content).hexdigest()[:12]}"
@@ -144,6 +149,7 @@ _ENVIRONMENT.globals.update(
     differences=texts.differences,
     intention=texts.intention,
     of_letter=letter_texts,
+    program="kn-lambda",
     promotions=status.promotions,
     standing=texts.standing,
     traffic=texts.traffic,

@@ -1,61 +1,106 @@
-"""Functions to start from, one for each language. Each answers a call as it is."""
+"""Functions to start from, for `kn-lambda init` and the console. Each works as it is.
+
+A template is a folder of `starters`: its code in each language, their packages, and what all of them share.
+"""
 
 from collections.abc import Mapping
 from dataclasses import dataclass
-from typing import Final
+from pathlib import Path
+from typing import Any, Final
 
-_PYTHON: Final = '''\
-def handler(event):
-    """Greets whoever the event names."""
-    name = event.get("name", "world")
-    print("greeting", name)
-    return {"greeting": f"Hello, {name}!"}
-'''
+import yaml
 
-_NODEJS: Final = """\
-// Greets whoever the event names.
-exports.handler = async (event) => {
-  const { name = "world" } = event;
-  console.log("greeting", name);
-  return { greeting: `Hello, ${name}!` };
-};
-"""
-
-_GO: Final = """\
-package parser
-
-import "fmt"
-
-// Handler greets whoever the event names.
-func Handler(event map[string]any) (map[string]any, error) {
-	name, named := event["name"].(string)
-	if !named {
-		name = "world"
-	}
-	fmt.Println("greeting", name)
-	return map[string]any{"greeting": "Hello, " + name + "!"}, nil
-}
-"""
+_FOLDER: Final = Path(__file__).parent / "starters"
+_SHARED: Final = ("function.yaml", "event.json")
 
 
 @dataclass(frozen=True)
-class Starter:
-    """Code in one language."""
+class Template:
+    """A kind of function."""
 
+    name: str
+    title: str
+    about: str
+    lacks: tuple[str, ...] = ()
+    """Languages that it cannot be written in."""
+
+
+@dataclass(frozen=True)
+class Language:
+    """A language, and its files."""
+
+    name: str
     title: str
     file: str
-    code: str
     packages: str
     """File that lists packages."""
     example: str
     """A line of that file."""
+    empty: str = ""
+    """That file without packages; empty: it is not needed then."""
 
 
-STARTERS: Final[Mapping[str, Starter]] = {
-    "python": Starter("Python", "parser.py", _PYTHON, "requirements.txt", "requests==2.32.5"),
-    "nodejs": Starter(
-        "JavaScript", "parser.js", _NODEJS, "package.json", '{"dependencies": {"dayjs": "1.11.19"}}'
-    ),
-    "go": Starter("Go", "parser.go", _GO, "go.mod", "module example.com/hello"),
+_NPM: Final = "package.json", '{"dependencies": {"dayjs": "1.11.19"}}'
+_MODULE: Final = "module example.com/hello"
+
+TEMPLATES: Final[Mapping[str, Template]] = {
+    one.name: one
+    for one in (
+        Template("call", "A call", "Answers who asks"),
+        Template("event", "An event", "Runs when one comes"),
+        Template("request", "A request", "Answers at its address"),
+        Template("clock", "The clock", "Runs each hour or night"),
+        Template("steps", "Steps that wait", "Goes on after days", lacks=("go",)),
+    )
 }
-"""Starters by the language's name in events."""
+LANGUAGES: Final[Mapping[str, Language]] = {
+    one.name: one
+    for one in (
+        Language("python", "Python", "parser.py", "requirements.txt", "requests==2.32.5"),
+        Language("nodejs", "JavaScript", "parser.js", *_NPM),
+        Language("typescript", "TypeScript", "parser.ts", *_NPM),
+        Language("go", "Go", "parser.go", "go.mod", _MODULE, f"{_MODULE}\n\ngo 1.24\n"),
+    )
+}
+
+
+@dataclass(frozen=True)
+class Starter:
+    """A template in one language."""
+
+    template: Template
+    language: Language
+    files: Mapping[str, str]
+    """Texts by their names."""
+
+    @property
+    def code(self) -> str:
+        """The handler's file."""
+        return self.files[self.language.file]
+
+    @property
+    def packages(self) -> str:
+        """The list of its packages; empty: it needs none."""
+        return self.files.get(self.language.packages, "")
+
+    @property
+    def spec(self) -> dict[str, Any]:
+        """What its function.yaml says."""
+        text = self.files.get("function.yaml", "spec: {}")
+        return dict(yaml.load(text, yaml.BaseLoader)["spec"])  # noqa: S506 - reads texts only, so `on` is no boolean
+
+
+def starter(template: str, language: str) -> Starter:
+    """Return a template in a language. Raises LookupError with those that there are."""
+    if template not in TEMPLATES:
+        raise LookupError(f"there is no template {template!r}; allowed: {', '.join(TEMPLATES)}")
+    allowed = [name for name in LANGUAGES if name not in TEMPLATES[template].lacks]
+    if language not in allowed:
+        raise LookupError(
+            f"the template {template} is not there in {language}; allowed: {', '.join(allowed)}"
+        )
+    written = LANGUAGES[language]
+    paths = (_FOLDER / template / name for name in (written.file, written.packages, *_SHARED))
+    files = {written.packages: written.empty} if written.empty else {}
+    files |= {path.name: path.read_text("utf-8") for path in paths if path.exists()}
+    return Starter(TEMPLATES[template], written, files)

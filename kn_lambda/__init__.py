@@ -6,6 +6,7 @@
   flags             their flags
   errors            exit statuses, and the error that ends a command
   output            results on standard output, messages on standard error
+  hints             commands in messages, as they have to be typed
   prompts           what commands ask for at the terminal
   conditions        how a function is, as the service has judged it
   run_texts         runs as text

@@ -1,9 +1,9 @@
 """The list of commands and their functions. It imports nothing, so that `--help` is fast."""
 
 COMMANDS = {
-    "init": ("create a folder with an example function", "init:init"),
+    "init": ("create a folder with a function to start from", "init:init"),
     "dev": ("run a folder's function locally, and restart it when a file changes", "dev:dev"),
-    "deploy": ("build and deploy a folder; prints the function's URL", "deploy:deploy"),
+    "deploy": ("build and deploy folders; prints the functions' URLs", "deploy_folders:deploy_folders"),
     "plan": ("show what `deploy` would change", "plan:plan"),
     "approve": ("approve a pending plan; without a plan: list the pending ones", "approve:approve"),
     "reject": ("reject a pending plan", "reject:reject"),

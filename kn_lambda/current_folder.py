@@ -1,5 +1,6 @@
 """The function of the current folder, which is meant where a command names none."""
 
+import contextlib
 from argparse import Namespace
 from pathlib import Path
 from typing import Final
@@ -33,13 +34,22 @@ def complete(given: Namespace) -> None:
 
 def function_name() -> str:
     """Return the name of the current folder's function; empty if it is no function's."""
-    return _name_in(Path.cwd()) if _is_function(Path.cwd()) else ""
+    return _name_in(Path.cwd()) if is_function(Path.cwd()) else ""
+
+
+def folder_of(name: str) -> str:
+    """Return a function's folder for a hint: the current one, or one of its name; else `FOLDER`."""
+    own = name.rpartition("/")[2]
+    with contextlib.suppress(CommandError, OSError):
+        if function_name() in (name, own):
+            return "."
+    return own if Path(own).is_dir() else "FOLDER"
 
 
 def _take_number(given: Namespace, number: str, after: str) -> None:
     """Take a number in the place of the name for what comes after the name, in a function's folder."""
     rest = vars(given)[after]
-    if (len(rest) > 1 if isinstance(rest, list) else rest) or not _is_function(Path.cwd()):
+    if (len(rest) > 1 if isinstance(rest, list) else rest) or not is_function(Path.cwd()):
         return
     given.name = _name_in(Path.cwd())
     value = number if after == "data" else int(number)
@@ -48,7 +58,7 @@ def _take_number(given: Namespace, number: str, after: str) -> None:
 
 def _name_in(folder: Path) -> str:
     """Return the name that a deployment of the folder has."""
-    if not _is_function(folder):
+    if not is_function(folder):
         raise CommandError(
             f"the following arguments are required: NAME ({folder} is no function's folder)",
             Exit.MISUSED,
@@ -58,7 +68,8 @@ def _name_in(folder: Path) -> str:
     return function_names.in_metadata(metadata) or function_names.of_folder(folder)
 
 
-def _is_function(folder: Path) -> bool:
+def is_function(folder: Path) -> bool:
+    """Return whether a folder has function.yaml, or a handler by its usual name."""
     if any((folder / name).exists() for name in MANIFESTS):
         return True
     from kn_lambda import platform_code

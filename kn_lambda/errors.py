@@ -2,6 +2,8 @@
 
 from enum import IntEnum
 
+from kn_lambda.command_list import COMMANDS
+
 
 class Exit(IntEnum):
     """Exit statuses."""
@@ -35,6 +37,12 @@ class CommandError(Exception):
         self.message = message
         self.status = status
         self.hint = hint
+
+    @property
+    def remedy(self) -> str:
+        """The hint as it is said."""
+        first = self.hint.partition(" ")[0]
+        return f"see: kn-lambda {self.hint}" if first in (*COMMANDS, "--help") else self.hint
 
 
 class NotReached(CommandError):

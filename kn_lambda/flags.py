@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 
 from kn_lambda.command_list import COMMANDS
 from kn_lambda.errors import CommandError, Exit
+from kn_lambda.hints import copyable
 
 if TYPE_CHECKING:
     from typing import Any, NoReturn
@@ -58,6 +59,10 @@ _BUILD = _flag(
 )
 _CONTEXT = _flag("context_name", "the context's name", metavar="NAME")
 _FOLDER = _flag("folder", "the project's folder", metavar="FOLDER", nargs="?", default=".")
+_SEVERAL = (
+    _flag("more", "further ones", metavar="FOLDER...", nargs="*", default=[]),
+    _switch("--changed", "of all functions in and below the folders, those that differ from what runs"),
+)
 _KEY = _flag("key", "the variable's name", metavar="KEY")
 _CLUSTER = (
     _flag("--kube-context", "the cluster, by its context in kubeconfig", metavar="NAME", default=""),
@@ -114,7 +119,15 @@ FLAGS: dict[str, tuple[Flag, ...]] = {
     "run": (_switch("--fresh", "delete the functions of earlier runs first"),),
     "init": (
         _flag("folder", "the new folder", metavar="FOLDER", nargs="?", default="hello"),
-        _flag("--language", "its language", choices=("python", "nodejs", "go"), default="python"),
+        _flag(
+            "--template",
+            "what starts it: a call (default), an event, a request, the clock; or steps that wait",
+            choices=("call", "event", "request", "clock", "steps"),
+            default="call",
+        ),
+        _flag(
+            "--language", "its language", choices=("python", "nodejs", "typescript", "go"), default="python"
+        ),
     ),
     "dev": (
         _FOLDER,
@@ -122,7 +135,7 @@ FLAGS: dict[str, tuple[Flag, ...]] = {
         _flag("--event", "data for a call after each start", metavar="DATA", default=""),
         _HANDLER,
     ),
-    "deploy": (_FOLDER, *_SPEC, *_CHANGES, *_WAITS, _YES),
+    "deploy": (_FOLDER, *_SPEC, *_CHANGES, *_WAITS, _YES, *_SEVERAL),
     "plan": (_FOLDER, *_SPEC, _switch("--expect-no-changes", "exit with 7 if there are changes")),
     "approve": (_flag("plan", "its id, or the beginning of it", metavar="PLAN", nargs="?", default=""),),
     "reject": (_flag("plan", "its id, or the beginning of it", metavar="PLAN"), _REASON),
@@ -290,9 +303,15 @@ FLAGS: dict[str, tuple[Flag, ...]] = {
     "completion": (_flag("shell", "bash, zsh or fish", choices=("bash", "zsh", "fish"), metavar="SHELL"),),
 }
 EXAMPLES = {
-    "init": ("init hello", "deploy hello"),
+    "init": ("init hello", "init shop --template request --language typescript"),
     "dev": ("dev hello --event @hello/event.json",),
-    "deploy": ("deploy hello", "deploy hello --env MODE=fast --canary 10,50", "deploy hello --plan"),
+    "deploy": (
+        "deploy hello",
+        "deploy hello --env MODE=fast --canary 10,50",
+        "deploy hello --plan",
+        "deploy shop charge mail",
+        "deploy functions --changed",
+    ),
     "invoke": (
         """invoke hello '{"name": "Ada"}'""",
         "invoke hello @photo.png",
@@ -368,7 +387,7 @@ def _places(command: str) -> list[dict[str, Any]]:
 def parser(command: str) -> Parser:
     """Return the parser of one command. Building all of them takes longer than most commands."""
     text = COMMANDS[command][0]
-    examples = "".join(f"\n  kn-lambda {example}" for example in EXAMPLES.get(command, ()))
+    examples = copyable("".join(f"\n  kn-lambda {example}" for example in EXAMPLES.get(command, ())))
     places = [
         f"[{one['metavar']}]" if one.get("nargs") in ("?", "*") else one["metavar"]
         for one in _places(command)

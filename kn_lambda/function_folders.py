@@ -40,8 +40,8 @@ def refuse(folder: Path, code: "Code", handler: str) -> None:
     functions = _functions(code, 1 if found else _DEPTH)
     if len(functions) > bool(found) and not _is_function(code, entry, functions.values()):
         raise CommandError(
-            f"{folder} is a folder of functions: {', '.join(functions)}; name one of them, or give --handler "
-            "if all are one function",
+            f"{folder} is a folder of functions: {', '.join(functions)}; name one of them, give --changed "
+            "for all that differ from what runs, or --handler if all are one function",
             Exit.MISUSED,
             f"deploy {folder / next(iter(functions))}",
         )

@@ -21,6 +21,10 @@ from kn_lambda.output import shown
 LOCAL: Final = "local"
 """Built-in context for the platform on this machine."""
 TOKEN: Final = "api-token"  # noqa: S105 - a file's name
+REVIEWER: Final = "reviewer"
+"""Built-in context for a second person on that platform, who may approve what the first one has sent."""
+TOKENS: Final = {LOCAL: TOKEN, REVIEWER: "reviewer-token"}
+"""Files with the tokens of both, in the platform's data folder."""
 _DATA: Final = Path(".local", "run")
 """Data folder of a platform, in a checkout."""
 _ADDRESSES: Final = "addresses.json"

@@ -120,11 +120,8 @@ def _failed(error: CommandError) -> int:
     output = Output()
     output.say(f"{output.paint('red', 'error')}: {shown_lines(error.message)}")
     if error.hint:
-        output.say(f"  see: kn-lambda {error.hint}" if error.hint.split()[0] in _FIRST else f"  {error.hint}")
+        output.say(f"  {error.remedy}")
     return error.status
-
-
-_FIRST = {name.split()[0] for name in COMMANDS} | {"--help"}
 
 
 def _printed(text: str) -> int:

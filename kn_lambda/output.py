@@ -5,12 +5,13 @@ On a terminal, control characters in texts of users and functions are escaped.
 
 import json
 import os
-import re
 import sys
 import unicodedata
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any, Final, TextIO
+
+from kn_lambda.hints import copyable
 
 TABLE: Final = "table"
 JSON: Final = "json"
@@ -30,17 +31,6 @@ _TURNING: Final = {"LRE", "RLE", "LRO", "RLO", "PDF", "LRI", "RLI", "FSI", "PDI"
 
 _NARROWEST: Final = 30
 """Characters of a column; a narrower one is put below its row."""
-_NAME: Final = "kn-lambda "
-_HINT: Final = re.compile(rf"^  .*{_NAME}.*$", re.M)
-"""A line with commands that may be typed next."""
-
-
-def program() -> str:
-    """Return what `kn-lambda` has to be typed as, with a space: its path if the shell does not find it."""
-    import shutil
-
-    typed = sys.argv[0]
-    return f"{typed} " if typed.endswith("bin/kn-lambda") and not shutil.which("kn-lambda") else _NAME
 
 
 @dataclass
@@ -77,7 +67,7 @@ class Output:
     def say(self, text: str) -> None:
         """Print a message for the user."""
         if not self.quiet:
-            self.err.write(_HINT.sub(lambda found: found[0].replace(_NAME, program()), text) + "\n")
+            self.err.write(copyable(text) + "\n")
             self.err.flush()
 
     def paint(self, colour: str, text: str, stream: TextIO | None = None) -> str:

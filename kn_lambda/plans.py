@@ -8,6 +8,7 @@ from typing import Any, Final
 
 from kn_lambda.client import Service, event
 from kn_lambda.errors import Exit
+from kn_lambda.local_platforms import LOCAL, REVIEWER
 from kn_lambda.output import Output, shown
 
 COMMAND: Final = "io.knative.lambda.command."
@@ -30,7 +31,7 @@ def change(service: Service, kind: str, data: Any, given: Namespace, name: str =
     return answer
 
 
-def told(answer: Mapping[str, Any], output: Output, names: list[str]) -> Exit:
+def told(answer: Mapping[str, Any], output: Output, names: list[str], service: Service | None = None) -> Exit:
     """Print the reply to a change, and return the exit status."""
     for note in (answer.get("reply") or answer).get("notes", ()):
         output.say(shown(note))
@@ -44,12 +45,18 @@ def told(answer: Mapping[str, Any], output: Output, names: list[str]) -> Exit:
         return Exit.DONE
     if answer["status"] == "parked":
         show_plan(answer, output)
-        output.say(
-            f"waiting for approval ({', '.join(answer['gates'])}): kn-lambda approve {answer['plan_id']}"
-        )
+        output.say(f"waiting for approval ({', '.join(answer['gates'])})")
+        output.say(f"  next, by somebody else: kn-lambda approve {answer['plan_id']}{as_another(service)}")
         return Exit.WAITS
     output.result(answer, shown(answer["message"]), names)
     return Exit.DONE
+
+
+def as_another(service: Service | None) -> str:
+    """Return the flag by which the user is a second person; only a platform on this machine has one."""
+    if service is None or "api" not in service.settings.cluster:
+        return ""
+    return f" --context {LOCAL if service.settings.context == REVIEWER else REVIEWER}"
 
 
 def show_plan(plan: Mapping[str, Any], output: Output) -> None:

@@ -1,6 +1,8 @@
 """Waits for a build and for the rollout of its revision."""
 
+import shlex
 import time
+from pathlib import Path
 from typing import Any
 
 from kn_lambda import conditions, platform_code
@@ -63,6 +65,12 @@ def wait(
             )
         if not seen:  # A service without support for waiting.
             time.sleep(0.3)
+
+
+def sample_in(folder: Path) -> str:
+    """Return data for a first call of a folder's function, as it is typed."""
+    event = folder / "event.json"
+    return shlex.quote(f"@{event}") if event.is_file() else "'{}'"
 
 
 def report(name: str, found: dict[str, Any], output: Output, seconds: float, sample: str = "'{}'") -> None:

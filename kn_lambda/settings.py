@@ -15,7 +15,7 @@ from urllib.parse import urlsplit
 
 from kn_lambda import local_platforms, platform_code
 from kn_lambda.errors import CommandError, Exit
-from kn_lambda.local_platforms import LOCAL
+from kn_lambda.local_platforms import LOCAL, REVIEWER, TOKENS
 
 _LOCAL_THIRD_PARTY: Final = "demo"
 
@@ -115,15 +115,15 @@ def write_config(path: Path, content: Mapping[str, Any]) -> None:
 
 
 def context_of(given: Mapping[str, str | None], env: Mapping[str, str]) -> tuple[str, Mapping[str, Any]]:
-    """Return name and values of a command's context; the local one has none. Raises CommandError."""
+    """Return name and values of a command's context; the built-in ones have none. Raises CommandError."""
     config = read_config(config_file(env))
     name = given.get("context") or env.get("KN_LAMBDA_CONTEXT") or config.get("current") or LOCAL
     contexts = {LOCAL: {}, **config.get("contexts", {})}
-    if name not in contexts:
+    if name not in (*contexts, REVIEWER):
         raise CommandError(
             f"there is no context {name!r}; known: {', '.join(contexts)}", Exit.MISUSED, "context ls"
         )
-    return name, contexts[name]
+    return name, contexts.get(name) or {}
 
 
 def find(given: Mapping[str, str | None], env: Mapping[str, str], folder: Path) -> Settings:
@@ -136,10 +136,10 @@ def find(given: Mapping[str, str | None], env: Mapping[str, str], folder: Path) 
             {key: env.get(f"KN_LAMBDA_{key.upper()}") for key in ("server", "token", "third_party")},
         ),
     ]
-    if name != LOCAL:
+    if name != LOCAL and (context or name != REVIEWER):
         layers.append((f"context {name} of {config_file(env)}", context))
     elif not any(layer.get("server") for _, layer in layers):
-        layers += _local(folder, env)
+        layers += _local(folder, env, name)
     return _merged(layers, name)
 
 
@@ -155,15 +155,17 @@ def _merged(layers: list[tuple[str, Mapping[str, Any]]], context: str) -> Settin
     return found
 
 
-def _local(folder: Path, env: Mapping[str, str]) -> Iterator[tuple[str, Mapping[str, Any]]]:
+def _local(folder: Path, env: Mapping[str, str], context: str) -> Iterator[tuple[str, Mapping[str, Any]]]:
     """Yield the local platform that a command in the folder means, if there is one. Raises CommandError."""
     if found := local_platforms.nearest(folder, state_folder(env)):
         data, addresses = found
+        if not (data / TOKENS[context]).exists():
+            raise CommandError(f"the platform in {data} has no {context} yet; start it again", Exit.MISUSED)
         yield (
             f"the platform in {data}",
             {
                 "server": addresses.service,
-                "token": (data / local_platforms.TOKEN).read_text().strip(),
+                "token": (data / TOKENS[context]).read_text().strip(),
                 "third_party": _LOCAL_THIRD_PARTY,
                 "kube": {"api": addresses.api, "kubeconfig": str(data / "kubeconfig")},
             },

@@ -5,11 +5,12 @@ import secrets
 from pathlib import Path
 
 from emulator.addresses import Addresses
+from kn_lambda.local_platforms import LOCAL, TOKENS
 
 
-def tokens_file(addresses: Addresses) -> Path:
-    """Return the file with the API token, which the first call creates."""
-    path = Path(addresses.data) / "api-token"
+def tokens_file(addresses: Addresses, person: str = LOCAL) -> Path:
+    """Return the file with a person's API token, which the first call creates."""
+    path = Path(addresses.data) / TOKENS[person]
     if not path.exists():
         path.touch(mode=0o600)
         path.write_text(f"{secrets.token_urlsafe(24)}\n")
@@ -17,11 +18,11 @@ def tokens_file(addresses: Addresses) -> Path:
 
 
 def named_tokens(addresses: Addresses) -> Path:
-    """Return the file with the token's name and permissions. It has all permissions."""
+    """Return the file with the tokens' names and permissions. Each has all permissions."""
     path = Path(addresses.data) / "api-tokens"
-    token = tokens_file(addresses).read_text().strip()
+    tokens = {person: tokens_file(addresses, person).read_text().strip() for person in TOKENS}
     path.touch(mode=0o600)
-    path.write_text(f"{token} name=local rights=deploy,approve\n")
+    path.write_text("".join(f"{token} name={name} rights=deploy,approve\n" for name, token in tokens.items()))
     return path
 
 

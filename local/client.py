@@ -27,6 +27,7 @@ PARSER_LABEL = "build.notifi.network/parser-id"
 JOBS = f"/apis/batch/v1/namespaces/{NAMESPACE}/jobs"
 SERVICES = f"/apis/serving.knative.dev/v1/namespaces/{NAMESPACE}/services"
 TRIGGERS = f"/apis/eventing.knative.dev/v1/namespaces/{NAMESPACE}/triggers"
+_BUILDS = "app.kubernetes.io/component=build"
 
 
 class ClientError(Exception):
@@ -121,6 +122,12 @@ class Client:
         if response.status not in (200, 404):
             raise ClientError(f"GET {url} answered {response.status}: {answer}")
         return answer if response.status == 200 else {}
+
+    async def is_building(self) -> bool:
+        """Return whether a build runs or waits."""
+        jobs = (await self.api("GET", f"{JOBS}?labelSelector={quote(_BUILDS)}"))["items"]
+        ends = ({one["type"] for one in job.get("status", {}).get("conditions", ())} for job in jobs)
+        return any(each.isdisjoint({"Complete", "Failed"}) for each in ends)
 
     async def watch(self, path: str, labels: str) -> AsyncIterator[tuple[str, dict[str, Any]]]:
         """Yield (event type, object) of a collection: first the existing objects, then each change.

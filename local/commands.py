@@ -4,10 +4,11 @@ import asyncio
 import contextlib
 import json
 import os
+import shlex
 import shutil
 import signal
 import time
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from pathlib import Path
 
 import aiohttp
@@ -30,12 +31,15 @@ from local.examples import Examples, Step
 from local.processes import ROOT, Session, StartFailed
 from local.progress import Phase, Timeline, duration, renderer, visible
 from local.restarts import Backoff, PlatformEnded, keep
-from local.settings import tracing_environment
+from local.settings import people_environment, tracing_environment
 
 WORK = ROOT / ".local"
 CACHE = WORK / "cache"
 EXAMPLES = ROOT / "examples"
 NOT_RUNNING = "no platform is running: start one with `make run` in another terminal"
+_FIRST = "hello"
+"""The example that the next steps call."""
+_LOOK_SECONDS = 1.0
 
 
 def examples(console: Console) -> list[Example]:
@@ -89,7 +93,7 @@ async def run(console: Console, work: Path = WORK, traces: str = "", *, fresh: b
         cache=work / "cache",
         ports=FIXED_PORTS,
         dead_letter_api=True,
-        service_environment=tracing_environment(traces),
+        service_environment=people_environment() | tracing_environment(traces),
         announce=_note,
     )
     stopped = asyncio.Event()
@@ -150,35 +154,46 @@ async def _run(session: Session, console: Console, *, fresh: bool) -> int:
 
 
 async def _welcome(session: Session, addresses: Addresses, console: Console) -> None:
-    """Print the addresses, deploy new and changed examples, and print the next steps."""
+    """Print the addresses and the next steps, and deploy new and changed examples meanwhile."""
     _print_addresses(addresses, console)
     try:
         async with Client(addresses, session.token) as client:
             await EventRecorder.remove_left(client)
             known = Examples(client, session.data / "examples.json")
-            steps = await known.steps([example.folder for example in examples(console)])
-            for folder in _chosen(steps, Step.TELL):
-                console.print(
-                    visible(
-                        f"  {folder.name} differs from its example and stays as it is; to get the example:"
-                    )
-                )
-                console.print(
-                    visible(f"    {start_message.COMMAND} deploy {start_message.here(folder)}"),
-                    soft_wrap=True,
-                )
-            if new := [Example.load(folder) for folder in _chosen(steps, Step.DEPLOY)]:
-                console.print("\nThe examples are being deployed:\n")
-                async with EventRecorder(client) as recorder:
-                    deployments = await _deploy_all(client, recorder, new, console, known=known)
-                _report(deployments, console)
+            chosen = [one for one in examples(console) if one.parser_id != start_message.GATED]
+            for example in chosen:
+                if example.parser_id == _FIRST:
+                    await _offer(example, known, client, console)
+            _print_next_steps(addresses, console)
+            for example in sorted(chosen, key=lambda one: one.is_compiled):
+                if example.parser_id != _FIRST:
+                    await _offer(example, known, client, console)
     except (aiohttp.ClientError, ClientError) as error:
         failure(console, "the examples are not deployed", error)
-    _print_next_steps(addresses, console)
 
 
-def _chosen(steps: Mapping[Path, Step], wanted: Step) -> list[Path]:
-    return [folder for folder, step in steps.items() if step is wanted]
+async def _offer(example: Example, known: Examples, client: Client, console: Console) -> None:
+    """Deploy an example if it is new or changed, when nobody else builds.
+
+    One at a time leaves the other slots to people's own builds.
+    """
+    while await client.is_building():
+        await asyncio.sleep(_LOOK_SECONDS)
+    name, step = example.parser_id, (await known.steps([example.folder]))[example.folder]
+    if step is Step.TELL:
+        console.print(visible(f"  {name} differs from its example and stays as it is; to get the example:"))
+        again = f"{start_message.command()} deploy {shlex.quote(str(example.folder))}"
+        console.print(visible(f"    {again}"), soft_wrap=True)
+    elif step is Step.DEPLOY:
+        async with EventRecorder(client) as recorder:
+            deployment = Deployment(example, client, recorder, lambda _: None)
+            try:
+                await deployment.deploy()
+            except DeployFailed as error:
+                failure(console, "an example is not deployed", error)
+                return
+        await known.deployed(name)
+        console.print(visible(f"  the example {name} is ready", "dim"))
 
 
 def failure(console: Console, what: str, why: object) -> None:
@@ -220,14 +235,13 @@ async def _deploy_all(
     console: Console,
     *,
     once: bool = False,
-    known: Examples | None = None,
 ) -> list[Deployment]:
     """Deploy and call the examples concurrently, and delete them if `once` is set.
 
-    A failure does not affect the others. `known` remembers what is deployed.
+    A failure does not affect the others.
 
     Compiled examples are built one after the other. The first one also compiles the standard library, which
-    takes a minute: two at once would leave no slot to the user's own builds.
+    takes a minute: the others then find it in the cache.
     """
     compiler = asyncio.Lock()
     with renderer(console) as show:
@@ -238,8 +252,6 @@ async def _deploy_all(
             with contextlib.suppress(DeployFailed):  # The timeline contains the error.
                 async with turn:
                     await deployment.deploy()
-                if known:
-                    await known.deployed(deployment.example.parser_id)
                 await deployment.call()
                 await deployment.call(Phase.WARM)
                 if once:
@@ -273,7 +285,8 @@ def _print_addresses(addresses: Addresses, console: Console) -> None:
 
 
 def _print_next_steps(addresses: Addresses, console: Console) -> None:
-    console.print("\n[bold]Next, try:[/bold]")
+    console.print("\n[bold]Next, in another terminal:[/bold]")
     for text, command in start_message.next_steps(addresses):
         console.print(visible(f"\n  # {text}", "green"), soft_wrap=True)
         console.print(visible(f"  {command}"), soft_wrap=True)
+    console.print()

@@ -1,5 +1,6 @@
 """Settings of the local platform's service: environment variables."""
 
+import json
 import os
 from pathlib import Path
 
@@ -18,8 +19,9 @@ from emulator.addresses import (
     SOURCE_BUCKET,
     Addresses,
 )
-from local import stack
+from local import stack, start_message
 from local.api_tokens import named_tokens
+from local.deploy import THIRD_PARTY
 
 
 def service_environment(addresses: Addresses, port: int) -> dict[str, str]:
@@ -59,6 +61,15 @@ def service_environment(addresses: Addresses, port: int) -> dict[str, str]:
         "DEAD_LETTERS_URL": addresses.dead_letter_api,
         "API_TOKENS_FILE": str(named_tokens(addresses)),
         "CONSOLE": "true",
+    }
+
+
+def people_environment() -> dict[str, str]:
+    """Return the variables of a platform for people: commands that they can copy, and a gate to try."""
+    gate = {"name": start_message.GATED, "when": {"functions": [f"{THIRD_PARTY}/{start_message.GATED}"]}}
+    return {
+        "CONSOLE_PROGRAM": start_message.command(),
+        "GATE_RULES": stack.setting("gateRules") or json.dumps([gate]),
     }
 
 

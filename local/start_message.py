@@ -1,14 +1,21 @@
-"""Text for the user when the platform runs: addresses and commands to copy. Pure."""
+"""Text for the user when the platform runs: addresses and commands to copy."""
 
+import os
 import shlex
+import sys
+import time
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Final
 
 from emulator.addresses import Addresses
-from kn_lambda.platform_code import IS_CHECKOUT
+from kn_lambda import hints
+from kn_lambda.platform_code import IS_CHECKOUT, ROOT
+from local.api_tokens import tokens_file
+from service import sign_in_links
 
-COMMAND: Final = ".venv/bin/kn-lambda" if IS_CHECKOUT else "kn-lambda"
+GATED: Final = "four-eyes"
+"""The example whose changes wait for approval. People deploy it themselves, to see that."""
 FRESH: Final = "make run FRESH=1" if IS_CHECKOUT else "kn-lambda run --fresh"
 """The command that begins with an empty platform."""
 _NEW: Final = "mine"
@@ -29,22 +36,32 @@ def addresses_of(addresses: Addresses) -> dict[str, str]:
     }
 
 
-def here(path: Path) -> str:
-    """Return a path as a word of a command, relative to the current folder if it is below."""
-    return shlex.quote(str(path.relative_to(Path.cwd()) if path.is_relative_to(Path.cwd()) else path))
+def command() -> str:
+    """Return `kn-lambda` as it can be typed in another terminal, whichever folder that is in.
+
+    An environment that is active in this terminal may not be there, so its programs count as not found.
+    """
+    path = Path(sys.executable).with_name(hints.NAME)
+    if not path.exists():
+        return hints.NAME
+    return shlex.quote(str(path)) if sys.prefix == os.environ.get("VIRTUAL_ENV") else hints.program(str(path))
 
 
 def next_steps(addresses: Addresses) -> Iterator[tuple[str, str]]:
-    """Return pairs of a task and its command, in the order of a first visit."""
-    sign_in = f"open {addresses.service}/console, and sign in with the token that this prints"
-    yield sign_in, f"cat {here(Path(addresses.data) / 'api-token')}"
-    yield "call a function", f"""{COMMAND} invoke hello '{{"name": "you"}}'"""
+    """Return pairs of a task and its link or command, in the order of a first visit."""
+    typed, token = command(), tokens_file(addresses).read_text()
+    yield (
+        f"open the console; this link signs in once, within {sign_in_links.MINUTES} minutes",
+        sign_in_links.link(f"{addresses.service}/console", token, time.time()),
+    )
+    yield "get another such link", f"{typed} console"
+    yield "call a function", f"""{typed} invoke hello '{{"name": "you"}}'"""
     if Path(_NEW).exists():
-        yield f"deploy what you changed in {_NEW}", f"{COMMAND} deploy {_NEW}"
+        yield f"deploy what you changed in {_NEW}", f"{typed} deploy {shlex.quote(str(Path(_NEW).resolve()))}"
     else:
-        yield (
-            "create a function, change it, and deploy it",
-            f"{COMMAND} init {_NEW} && {COMMAND} deploy {_NEW}",
-        )
-    yield "list all functions", f"{COMMAND} ls"
-    yield "list all commands", f"{COMMAND} --help"
+        yield "create a function, change it, and deploy it", f"{typed} init {_NEW} && {typed} deploy {_NEW}"
+    gated = shlex.quote(str(ROOT / "examples" / GATED))
+    yield "try a change that a second person has to approve", f"{typed} deploy {gated}"
+    yield "print the token, for curl and scripts", f"cat {shlex.quote(str(tokens_file(addresses)))}"
+    yield "list all functions", f"{typed} ls"
+    yield "list all commands", f"{typed} --help"

@@ -55,6 +55,10 @@ def server(settings: Settings) -> Server:
         app.state.metrics.registry.register(ApprovalMetrics(automation.gate_counts))
     if settings.automation.drift.checks_per_minute:
         app.state.metrics.registry.register(DriftMetrics(automation.drift_counts))
+    if settings.http.console_program:
+        from console.rendering import name_program
+
+        name_program(settings.http.console_program)
     settle_memory()
     return Server(app, settings.http, settings.automation.environment)
 

@@ -40,6 +40,8 @@ class HttpSettings:
     """API_TOKENS_FILE: bearer tokens of the REST API, one a line; None: the API refuses every request."""
     console: bool = False
     """CONSOLE: whether the console is served."""
+    console_program: str | None = None
+    """CONSOLE_PROGRAM: how people type `kn-lambda`, for the commands on the console's pages."""
     identity: IdentitySettings | None = None
     """IDENTITY_*: identity provider that signs users in to the console; None: they sign in with a token."""
     signatures: SignatureSettings = UNSIGNED
@@ -82,6 +84,7 @@ def read_http(
         request_timeout_seconds=variables.seconds("REQUEST_TIMEOUT_SECONDS", 30),
         api_tokens_file=None if tokens is None else Path(tokens),
         console=bool(variables.option(ServiceSettings, "console")),
+        console_program=variables.text("CONSOLE_PROGRAM", variable_syntax.PATH),
         identity=identity_settings.read(variables),
         signatures=_signatures(variables),
         webhook_origins=variables.option(ServiceSettings, "webhook_origins") or (),

@@ -12,8 +12,9 @@ from collections.abc import Callable, Mapping
 from typing import Final
 from urllib.parse import urlsplit
 
+from service import sign_in_links
 from service.errors import AccessDenied, Unauthorized
-from service.tokens import Holder, Tokens, digest_of
+from service.tokens import READ, Holder, Tokens, digest_of
 
 COOKIE: Final = "__Host-knative-lambda"
 """The prefix `__Host-` has browsers accept the cookie only from its own host, over a trusted connection."""
@@ -40,12 +41,33 @@ class Sessions:
     def __init__(self, tokens: Tokens, clock: Callable[[], float]) -> None:
         self._tokens = tokens
         self._clock = clock
+        self._used: dict[str, int] = {}
 
     def begin(self, token: str) -> str:
         """Return the cookie for a token with the right to read. Raises Unauthorized or AccessDenied."""
         self._tokens.check(f"Bearer {token}")
-        end = str(int(self._clock()) + SECONDS)
-        return f"{end}.{_signature(digest_of(token), end)}"
+        return self._session(digest_of(token), SECONDS)
+
+    def redeem(self, ticket: str) -> str:
+        """Return the cookie for the ticket of a link. Raises Unauthorized or AccessDenied.
+
+        A replica remembers the tickets that it took until they end; others do not know of that.
+        """
+        now, parts = self._clock(), sign_in_links.TICKET.fullmatch(ticket)
+        self._used = {used: end for used, end in self._used.items() if end > now}
+        if parts and int(parts[1]) > now and ticket not in self._used:
+            for digest, holder in self._tokens.known():
+                if hmac.compare_digest(sign_in_links.signature(digest, parts[1], parts[2]), parts[3]):
+                    holder.require(READ)
+                    self._used[ticket] = int(parts[1])
+                    return self._session(digest, SECONDS)
+        raise Unauthorized(
+            f"this link signs in no more: it works once, within {sign_in_links.MINUTES} minutes"
+        )
+
+    def _session(self, digest: bytes, seconds: int) -> str:
+        end = str(int(self._clock()) + seconds)
+        return f"{end}.{_signature(digest, end)}"
 
     def for_forwarding(self, right: str, held: frozenset[str]) -> str:
         """Return a session with a right, to forward a request of a user who signed in without a token.
@@ -57,9 +79,8 @@ class Sessions:
             known = [one for one in self._tokens.known() if right in one[1].rights]
         except AccessDenied:
             return ""
-        end = str(int(self._clock()) + FORWARDED_SECONDS)
         best = max(known, key=lambda one: len(one[1].rights & held), default=None)
-        return f"{end}.{_signature(best[0], end)}" if best else ""
+        return self._session(best[0], FORWARDED_SECONDS) if best else ""
 
     def check(self, authorization: str | None, right: str) -> Holder:
         """Return the holder of a header's token or forwarded session. Raises Unauthorized or AccessDenied.

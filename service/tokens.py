@@ -4,14 +4,13 @@ A line is a token, or `TOKEN name=ann rights=read,deploy`. All lines are valid a
 token can be handed out before the old one is removed. The file is reloaded after changes.
 """
 
-import hashlib
 import hmac
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
 from automation.events.model import Sender
-from components.settings.token_rules import APPROVE, DEPLOY, OPERATE, READ, RIGHTS, token
+from components.settings.token_rules import APPROVE, DEPLOY, OPERATE, READ, RIGHTS, digest_of, token
 from service.errors import AccessDenied, Unauthorized
 from service.secret_files import SecretLines
 
@@ -105,8 +104,3 @@ def _read(line: str) -> tuple[bytes, Holder] | None:
     """Return a token's digest and its holder; None for a comment. Raises BadLine, without the token."""
     found = token(line)
     return (digest_of(found.token), Holder(name=found.name, rights=found.rights)) if found else None
-
-
-def digest_of(token: str) -> bytes:
-    """Return the digest of a token."""
-    return hashlib.sha256(token.strip().encode("utf-8", "replace")).digest()

@@ -3,6 +3,7 @@
 An update checks them before its first change, and the service when it reads them. Pure.
 """
 
+import hashlib
 import re
 from collections.abc import Mapping
 from dataclasses import dataclass
@@ -61,3 +62,8 @@ def token(line: str) -> TokenLine | None:
     return TokenLine(
         token=found, name=name, rights=frozenset(one for right in rights for one in RIGHTS[right])
     )
+
+
+def digest_of(token: str) -> bytes:
+    """Return the digest of a token."""
+    return hashlib.sha256(token.strip().encode("utf-8", "replace")).digest()

@@ -203,5 +203,21 @@ document.addEventListener("keydown", (event) => {
   else location.assign("/console#search");
 });
 
+/** A link with a ticket signs in by itself, and leaves the history without it. */
+function redeem() {
+  const ticket = new URLSearchParams(location.hash.slice(1)).get("ticket");
+  if (!ticket) return;
+  const next = location.pathname + location.search;
+  history.replaceState(null, "", next);
+  const form = Object.assign(document.createElement("form"), { method: "post", action: "/console/sign-in" });
+  for (const [name, value] of Object.entries({ ticket, next })) {
+    form.append(Object.assign(document.createElement("input"), { type: "hidden", name, value }));
+  }
+  document.body.append(form);
+  form.submit();
+}
+addEventListener("hashchange", redeem);
+redeem();
+
 customElements.define("live-view", LiveView);
 customElements.define("copy-text", CopyText);

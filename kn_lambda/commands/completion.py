@@ -178,8 +178,8 @@ def _values(name: str, settings: Mapping[str, Any], current: str, typed: Iterabl
     """Yield the values of an argument by its name."""
     if choices := settings.get("choices"):
         yield from ((str(one), "") for one in choices)
-    elif name in ("folder", "data", "event"):
-        yield (FOLDERS if name == "folder" else FILES), ""
+    elif name in ("folder", "more", "data", "event"):
+        yield (FILES if name in ("data", "event") else FOLDERS), ""
     elif name in ("context", "context_name"):
         yield from _contexts()
     elif name in ("name", "names", "all", "subject", "build", "plan", "letter", "run", "step", "from"):

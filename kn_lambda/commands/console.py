@@ -1,9 +1,11 @@
 """`console`: the service's console in a browser."""
 
+import time
 import webbrowser
 from argparse import Namespace
 from http import HTTPStatus
 
+from kn_lambda import platform_code
 from kn_lambda.client import path_of, service_of
 from kn_lambda.errors import CommandError, Exit
 from kn_lambda.function_names import named
@@ -20,8 +22,21 @@ def console(given: Namespace, output: Output) -> None:
             raise CommandError("this service has no console: its setting CONSOLE is off", Exit.UNKNOWN)
         address = service.url.rstrip("/") + path_of("console", *page)
         output.result({"url": address}, address, [address])
+        # A script's log is no place for a link that signs in, unless it leads to this machine.
+        if service.settings.token and (output.out.isatty() or "api" in service.settings.cluster):
+            address = _signing_in(address, service.settings.token, output)
         if output.out.isatty():
             webbrowser.open(address)
         if service.settings.kube:
             output.say("the port forwarding to the cluster is open until Ctrl-C")
             service.hold()
+
+
+def _signing_in(address: str, token: str, output: Output) -> str:
+    """Say and return a link to the address that signs in by itself."""
+    platform_code.use()
+    from service.sign_in_links import MINUTES, link
+
+    found = link(address, token, time.time())
+    output.say(f"  to sign in, once and within {MINUTES} minutes: {found}")
+    return found

@@ -24,7 +24,8 @@ def delete(given: Namespace, output: Output) -> int:
         if not given.plan:
             confirmed(f"delete {', '.join(f'{name}{_runs(service, name)}' for name in names)}", given, output)
         for name in names:
-            worst = max(worst, told(change(service, "service.delete", {}, given, name), output, [name]))
+            answer = change(service, "service.delete", {}, given, name)
+            worst = max(worst, told(answer, output, [name], service))
     return worst
 
 

@@ -2,7 +2,6 @@
 
 import contextlib
 import functools
-import shlex
 import tempfile
 import time
 from argparse import Namespace
@@ -54,7 +53,7 @@ def deploy(given: Namespace, output: Output) -> int:
             with going_on(name):
                 answer = change(service, KIND, data, given, name)
         if answer["status"] in ("planned", "parked") or given.no_wait:
-            status = told(answer, output, [name])
+            status = told(answer, output, [name], service)
             suggest_check(answer, given, name, output)
             return status
         output.say(f"{answer['message']} ({time.monotonic() - began:.1f} s)")
@@ -75,8 +74,7 @@ def deploy(given: Namespace, output: Output) -> int:
                 error.message += missing_files.remedy(error.message, left_out)
                 raise
         url = found.get("url") or answer.get("url") or ""
-        event = Path(given.folder) / "event.json"
-        sample = shlex.quote(f"@{event}") if event.is_file() else "'{}'"
+        sample = rollout.sample_in(Path(given.folder))
         rollout.report(name, found, output, time.monotonic() - began, sample)
         if found["revision"] > 1:
             tell_waiting(service, name, found["revision"], output)

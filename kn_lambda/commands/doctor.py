@@ -1,4 +1,8 @@
-"""`doctor`: checks each step of the connection to a function, and suggests remedies."""
+"""`doctor`: checks each step of the connection to a function, and suggests remedies.
+
+To see whether events are taken, it has the service send the Broker one that starts nothing,
+`io.knative.lambda.trial`.
+"""
 
 import os
 import socket
@@ -10,6 +14,7 @@ from typing import Any, Final
 from kn_lambda import conditions, versions
 from kn_lambda.client import Service, service_of
 from kn_lambda.errors import CommandError, Exit
+from kn_lambda.hints import copyable
 from kn_lambda.output import Output, shown_lines
 from kn_lambda.proxies import Way
 from kn_lambda.restoration import all_functions, name_of, undelivered
@@ -36,7 +41,8 @@ def doctor(given: Namespace, output: Output) -> int:
         sign = output.paint(*_SIGNS[well], output.out)
         if output.format == "table":
             output.line(
-                None, f"{sign}  {name:<10}{shown_lines(found)}" + ("" if well else f"\n      {remedy}")
+                None,
+                f"{sign}  {name:<10}{shown_lines(found)}" + ("" if well else f"\n      {copyable(remedy)}"),
             )
     failed = [name for name, well, _, _ in hops if well is False]
     if output.format != "table":

@@ -15,6 +15,7 @@ from typing import Any, Final, NoReturn
 
 from kn_lambda import platform_code
 from kn_lambda.errors import CommandError, Exit
+from kn_lambda.hints import program
 from kn_lambda.installation import platform_command
 from kn_lambda.output import Output
 
@@ -75,9 +76,9 @@ def _new(words: list[str]) -> int:
     place = shlex.quote(str(folder))
     output = Output()
     output.result({}, str(folder))
-    output.say(
-        f"  next: cd {place}, set the values in stacks/Pulumi.dev.yaml, and kn-lambda env stack init dev"
-    )
+    command = program(os.path.abspath(sys.argv[0]))  # a relative path would not be found from there
+    output.say(f"  next: set the values in {place}/stacks/Pulumi.dev.yaml")
+    output.say(f"  then: cd {place} && {command} env stack init dev")
     return Exit.DONE
 
 

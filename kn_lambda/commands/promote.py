@@ -24,7 +24,8 @@ def promote(given: Namespace, output: Output) -> int:
         if percent is None:
             percent = next_share(found["rollout"])
         full = "/".join(name)
-        status = told(change(service, "function.promote", {"percent": percent}, given, full), output, [full])
+        answer = change(service, "function.promote", {"percent": percent}, given, full)
+        status = told(answer, output, [full], service)
         if percent < 100:
             output.say(f"  next: kn-lambda promote {full}, or at once: kn-lambda promote {full} --all")
         return status

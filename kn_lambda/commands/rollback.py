@@ -20,7 +20,7 @@ def rollback(given: Namespace, output: Output) -> int:
     with service_of(given) as service:
         name = full_name(service, given.name)
         answer = change(service, "function.rollback", {"revision": target} if target else {}, given, name)
-        status = told(answer, output, [name])
+        status = told(answer, output, [name], service)
         if answer["status"] in ("started", "queued"):
             output.say("  its image is gone: the code that ran then is built again")
         if answer["status"] in ("rolled_back", "started", "queued") and not given.no_wait:

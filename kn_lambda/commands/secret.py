@@ -12,6 +12,7 @@ from typing import Any, Final
 from kn_lambda import platform_code, prompts
 from kn_lambda.client import Service, path_of, service_of
 from kn_lambda.cluster import Cluster, Conflict
+from kn_lambda.current_folder import folder_of
 from kn_lambda.errors import CommandError, Exit
 from kn_lambda.function_names import named
 from kn_lambda.output import Output
@@ -31,6 +32,12 @@ def secret_of(name: tuple[str, str]) -> str:
 def secrets_of(given: Namespace, service: Service) -> tuple[Cluster, str, str]:
     """Return a service's cluster, its namespace, and the path of the Secrets there. Raises CommandError."""
     where = {"context": given.kube_context} if given.kube_context else dict(service.settings.cluster)
+    if not where:  # kubectl's default cluster may be any other one
+        raise CommandError(
+            f"the cluster of {service.url} is not known: give --kube-context NAME, here or to `context set`",
+            Exit.MISUSED,
+            "to list the names: kubectl config get-contexts",
+        )
     namespace = given.namespace or where.get("namespace") or service.get("/whoami").get("namespace") or ""
     if not namespace:
         raise CommandError("the service does not tell its namespace; give --namespace", Exit.MISUSED)
@@ -96,12 +103,11 @@ def set_value(given: Namespace, output: Output) -> None:
         uses = _uses(service, secret)
     output.result({"secret": secret.name, "key": given.key}, "", [f"{secret.name}/{given.key}"])
     output.say(f"{given.key} is in {secret}")
+    deploy = f"kn-lambda deploy {folder_of(given.name)}"
     if given.key in uses:
-        output.say(
-            "  instances that start from now on get it; for new ones at once: kn-lambda deploy --force"
-        )
+        output.say(f"  instances that start from now on get it; for new ones at once: {deploy} --force")
     else:
-        output.say(f"  next: kn-lambda deploy FOLDER --secret {given.key}")
+        output.say(f"  next: {deploy} --secret {given.key}")
 
 
 def list_keys(given: Namespace, output: Output) -> None:
@@ -119,12 +125,14 @@ def remove(given: Namespace, output: Output) -> None:
     with service_of(given) as service:
         secret = _Secret(given, service)
         if given.key not in secret.read():
-            raise CommandError(f"there is no {given.key} in {secret}", Exit.UNKNOWN, "secret ls")
+            raise CommandError(
+                f"there is no {given.key} in {secret}", Exit.UNKNOWN, f"secret ls {given.name}"
+            )
         if given.key in _uses(service, secret):
             raise CommandError(
                 f"{'/'.join(secret.function)} uses {given.key}, and could not start without it",
                 Exit.MISUSED,
-                f"deploy FOLDER --unset {given.key}",
+                f"deploy {folder_of(given.name)} --unset {given.key}",
             )
         secret.change(lambda data: {key: value for key, value in data.items() if key != given.key})
     output.result({"secret": secret.name, "key": given.key}, "", [f"{secret.name}/{given.key}"])

@@ -7,7 +7,7 @@ import asyncio
 import difflib
 import hashlib
 import tarfile
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from typing import IO, Any, Final, Self
 
@@ -76,7 +76,12 @@ def edited(archive: IO[bytes], texts: Mapping[str, str]) -> tuple[str, IO[bytes]
                     content = content.replace(b"\n", b"\r\n")
                 yield name, len(content), (content,)
 
-        _, made = build_context.pack(contents(), executable)
+        return packed(contents(), executable)
+
+
+def packed(files: Iterable[File], executable: Collection[str] = ()) -> tuple[str, IO[bytes]]:
+    """Return the SHA-256 of an archive of files, sorted by path, and the archive, to be closed."""
+    _, made = build_context.pack(files, executable)
     digest = hashlib.sha256()
     while piece := made.read(PIECE_BYTES):
         digest.update(piece)

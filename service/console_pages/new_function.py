@@ -1,6 +1,7 @@
 """Page with an editor for a new function, which is deployed by one button."""
 
-import re
+import asyncio
+import contextlib
 from collections.abc import Mapping
 from typing import Any, Final
 
@@ -12,16 +13,14 @@ from automation.events.field_readers import NAME
 from automation.events.model import FunctionId
 from automation.events.types import NEWER
 from automation.function_stacks.function_list import Query
-from console.starter_code import STARTERS
+from console.starter_code import LANGUAGES, TEMPLATES, Starter, starter
 from service.console_pages.change import event_of, result_page, said, sent
+from service.console_pages.code import packed
 from service.console_pages.responses import Console, redirect_to
 from service.errors import error_headers
 from service.rest.authorization import Endpoint
 
 PATH: Final = "/console/new"
-
-_PROBLEM: Final = re.compile(r"(?:spec\.)?([a-z]+)", re.ASCII)
-_FIELDS: Final = {"name": "name", "code": "code", "env": "variables", "schedules": "schedule"}
 
 
 def endpoints(console: Console) -> list[Endpoint]:
@@ -32,7 +31,14 @@ def endpoints(console: Console) -> list[Endpoint]:
         given = dict(request.query_params)
         if "name" not in given:
             given["name"] = await _third_party(console)
-        return _page(console, request, given)
+        begun = _shown(given)
+        schedule = next((one["schedule"] for one in begun.spec.get("schedules", ())), "")
+        offered = {
+            "packages": begun.packages,
+            "on": ", ".join(begun.spec.get("on", ())),
+            "schedule": schedule,
+        }
+        return _page(console, request, offered | given)
 
     async def deploy(request: Request) -> Response:
         given = await console.form(request)
@@ -45,6 +51,7 @@ def endpoints(console: Console) -> list[Endpoint]:
                 )
             event = event_of({"type": f"{NEWER}command.function.deploy", "subject": str(function)})
             event["data"] = _data(function, given)
+            event["data"]["spec"]["source"] = await _stored(console, function, given)
             answer = said(await sent(console, request, event))
         except PlatformError as error:
             request.state.context.add_error(error)
@@ -77,15 +84,43 @@ def _function(name: str) -> FunctionId:
     return FunctionId(third_party, parser)
 
 
+def _chosen(given: Mapping[str, str]) -> Starter:
+    """Return the starter that a form names. Raises InvalidEvent."""
+    try:
+        return starter(given.get("template", "call"), given.get("language", "python"))
+    except LookupError as error:
+        raise InvalidEvent(str(error)) from None
+
+
+def _shown(given: Mapping[str, str]) -> Starter:
+    """Return the starter that a page shows: as much of the named one as there is."""
+    for wanted in (given, {**given, "language": "python"}):
+        with contextlib.suppress(InvalidEvent):
+            return _chosen(wanted)
+    return _chosen({})
+
+
+async def _stored(console: Console, function: FunctionId, given: Mapping[str, str]) -> dict[str, Any]:
+    """Store the form's files as the editor of a function's code does, and return them as `spec.source`."""
+    language = _chosen(given).language
+    if not given.get("code", "").strip():
+        raise InvalidEvent(f"{language.file} is empty; write the handler there")
+    texts = {language.file: given["code"], language.packages: given.get("packages", "")}
+    files = {name: text.encode() for name, text in sorted(texts.items()) if text.strip()}
+    digest, made = await asyncio.to_thread(
+        packed, [(name, len(data), (data,)) for name, data in files.items()]
+    )
+    place = console.automation.code.place(function, digest)
+    with made:
+        await console.automation.code.put(place, made)
+    return {"type": "s3", "s3": {"bucket": place.bucket, "key": place.key}}
+
+
 def _data(function: FunctionId, given: Mapping[str, str]) -> dict[str, Any]:
-    """Return the data of the event that deploys what the form says. Raises InvalidEvent."""
-    inline = {"code": given.get("code", "")}
-    if given.get("packages", "").strip():
-        inline["dependencies"] = given["packages"]
-    spec: dict[str, Any] = {
-        "source": {"type": "inline", "inline": inline},
-        "runtime": {"language": given.get("language", "")},
-    }
+    """Return the data of the event that deploys what the form says, without the code. Raises InvalidEvent."""
+    spec = {key: value for key, value in _chosen(given).spec.items() if key not in ("on", "schedules")}
+    if types := given.get("on", "").replace(",", " ").split():
+        spec["on"] = types
     if variables := _variables(given.get("variables", "")):
         spec["env"] = variables
     if schedule := given.get("schedule", "").strip():
@@ -117,13 +152,13 @@ def _page(
     problems: tuple[str, ...] | Any = (),
 ) -> Response:
     """Answer with the form as it was filled in."""
-    language = given.get("language", "")
     return console.page(
         request,
         "new_function",
         status=status,
         given=given,
-        language=language if language in STARTERS else "python",
-        starters=STARTERS,
+        starter=_shown(given),
+        templates=TEMPLATES,
+        languages=LANGUAGES,
         problems=problems,
     )

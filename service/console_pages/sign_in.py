@@ -1,4 +1,4 @@
-"""Pages to sign in with a token, and to sign out."""
+"""Pages to sign in with a token or the ticket of a link, and to sign out."""
 
 import re
 import urllib.parse
@@ -25,12 +25,17 @@ _OURS: Final = re.compile(r"/console([/?][\x21-\x7e]*)?")
 def endpoints(sessions: Sessions, rate: ReadRate, read: ReadBody) -> list[Endpoint]:
     """Return the endpoints."""
 
-    async def arrive(request: Request) -> Response:
-        """Redirect to the wanted page; a browser that arrives without the new cookie has not kept it."""
-        address = _address(request.query_params.get("next", HOME))
+    def is_signed_in(request: Request) -> bool:
         try:
             sessions.holder(request.cookies.get(COOKIE, ""), READ)
         except Unauthorized:
+            return False
+        return True
+
+    async def arrive(request: Request) -> Response:
+        """Redirect to the wanted page; a browser that arrives without the new cookie has not kept it."""
+        address = _address(request.query_params.get("next", HOME))
+        if not is_signed_in(request):
             problem = "This browser has not kept the session. Open the page over HTTPS, and allow cookies."
             return form(request, address, problem=problem if "next" in request.query_params else "")
         return redirect_to(address)
@@ -39,9 +44,12 @@ def endpoints(sessions: Sessions, rate: ReadRate, read: ReadBody) -> list[Endpoi
         require_own_page(request.headers)
         given = form_of(await read(request))
         address = _address(given.get("next", HOME))
+        ticket = given.get("ticket")
         try:
-            value = sessions.begin(given.get("token", ""))
+            value = sessions.redeem(ticket) if ticket else sessions.begin(given.get("token", ""))
         except (Unauthorized, AccessDenied) as error:
+            if ticket and is_signed_in(request):  # a second click on the link
+                return redirect_to(address)
             request.state.context.add_error(error)
             return form(request, address, problem=error.message, status=error.status)
         rate.admit()  # as everywhere after the token, or strangers would use up the readers' rate

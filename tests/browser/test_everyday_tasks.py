@@ -1,9 +1,12 @@
 """What people come to the console for, from its first page on: by a phone, and by a keyboard."""
 
+import time
+
 import httpx
 import pytest
 
 from automation.events.model import FunctionId
+from service.sign_in_links import link
 from tests.browser.pages import AXE, MARKS, serving, signed_in
 from tests.service.durable_world import QUESTION, REFUNDS, begin, deploy_refunds, until
 from tests.service.rest_world import BEARER, TOKEN
@@ -171,3 +174,15 @@ async def test_a_new_function_is_typed_and_what_was_typed_is_kept(page):
     await page.get_by_role("heading", name="shop/vat").wait_for()
     await page.get_by_text("A build is under way").wait_for()
     await look(page)
+
+
+async def test_a_link_signs_in_by_itself_and_leaves_the_history(browser, world):
+    async with serving(world) as server, await browser.new_context() as context:
+        page, plans = await context.new_page(), f"{server.address}/console/plans"
+
+        await page.goto(link(plans, TOKEN, time.time()))
+
+        await page.get_by_role("button", name="Sign out").first.wait_for()
+        assert page.url == plans
+        await page.go_back()
+        assert "ticket" not in page.url

@@ -1,11 +1,31 @@
-"""Functions to start from."""
+"""Functions to start from. tests/e2e/platforms/test_first_steps.py deploys and calls each."""
 
-from console.starter_code import STARTERS
+import pytest
+
+from automation.source.code import held
+from automation.source.languages import detect
+from console.starter_code import LANGUAGES, TEMPLATES, starter
+from kn_lambda.flags import FLAGS
 
 
-def test_the_python_function_answers_as_it_is():
-    code = {}
-    exec(STARTERS["python"].code, code)
+@pytest.mark.parametrize(
+    ("template", "language"),
+    [
+        (name, language)
+        for name, one in TEMPLATES.items()
+        for language in LANGUAGES
+        if language not in one.lacks
+    ],
+)
+def test_a_build_finds_the_handler_or_the_application(template, language):
+    chosen = starter(template, language)
 
-    assert code["handler"]({"name": "Ada"}) == {"greeting": "Hello, Ada!"}
-    assert code["handler"]({}) == {"greeting": "Hello, world!"}
+    found = detect(held({name: text.encode() for name, text in chosen.files.items()}))
+
+    assert (found.entry, bool(found.application)) == (chosen.language.file, template == "request")
+
+
+def test_init_offers_all_of_them():
+    offered = {words[0]: settings.get("choices") for words, settings in FLAGS["init"]}
+
+    assert (offered["--template"], offered["--language"]) == (tuple(TEMPLATES), tuple(LANGUAGES))

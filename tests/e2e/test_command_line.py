@@ -115,8 +115,12 @@ async def test_a_function_gets_secret_values_and_bytes(kn, session, tmp_path):
     (tmp_path / "vault" / "parser.py").write_text(code)
     (tmp_path / "photo").write_bytes(b"\xff\xd8\x00")
     cluster = {"KUBECONFIG": str(session.addresses.kubeconfig)}
+    context = json.loads(session.addresses.kubeconfig.read_text())["current-context"]
+    store = ("secret", "set", "vault", "API_KEY")
 
-    assert (await kn("secret", "set", "vault", "API_KEY", stdin=b"hunter2\n", **cluster))[0] == Exit.DONE
+    status, _, told = await kn(*store, stdin=b"hunter2\n", **cluster)
+    assert (status, "give --kube-context" in told) == (Exit.MISUSED, True), "kubectl's default may be any"
+    assert (await kn(*store, "--kube-context", context, stdin=b"hunter2\n", **cluster))[0] == Exit.DONE
     assert (await kn("deploy", "vault", "--secret", "API_KEY"))[0] == Exit.DONE
 
     assert json.loads((await kn("invoke", "vault", "@photo"))[1]) == ["hunter2", "<class 'bytes'>", 3]

@@ -2,7 +2,7 @@
 
 import pytest
 
-from kn_lambda.output import Output, pairs, shown, shown_lines, table
+from kn_lambda.output import pairs, shown, shown_lines, table
 
 
 @pytest.mark.parametrize(
@@ -42,23 +42,6 @@ def test_a_value_with_lines_keeps_to_its_column():
     assert pairs({"name": "hello", "why": "line 1\nname  other", "url": ""}) == (
         "name  hello\nwhy   line 1\n      name  other"
     )
-
-
-@pytest.mark.parametrize(
-    ("typed", "found", "told"),
-    [
-        (".venv/bin/kn-lambda", None, ".venv/bin/kn-lambda ls"),
-        ("/usr/bin/kn-lambda", "/usr/bin/kn-lambda", "kn-lambda ls"),
-        ("pytest", None, "kn-lambda ls"),
-    ],
-)
-def test_advice_is_what_the_shell_finds(monkeypatch, capsys, typed, found, told):
-    monkeypatch.setattr("sys.argv", [typed])
-    monkeypatch.setattr("shutil.which", lambda name: found)
-
-    Output().say("kn-lambda is here\n  next: kn-lambda ls")
-
-    assert capsys.readouterr().err == f"kn-lambda is here\n  next: {told}\n"
 
 
 @pytest.mark.parametrize(

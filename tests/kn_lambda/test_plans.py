@@ -28,7 +28,7 @@ def test_lines_about_the_same_stand_below_each_other(capsys):
     ("answer", "status", "said"),
     [
         ({"status": "planned", "changes": [1]}, Exit.DONE, "to make just this change: --plan-id plan-1"),
-        ({"status": "parked", "gates": ["cost"]}, Exit.WAITS, "(cost): kn-lambda approve plan-1"),
+        ({"status": "parked", "gates": ["cost"]}, Exit.WAITS, "somebody else: kn-lambda approve plan-1\n"),
     ],
 )
 def test_a_change_that_was_not_made_says_how_to_make_it(answer, status, said, capsys):

@@ -13,4 +13,7 @@ def test_the_api_token_stays_the_same_and_is_kept_from_others(tmp_path):
 
     assert tokens_file(here).read_text() == token
     assert stat.S_IMODE(tokens_file(here).stat().st_mode) == 0o600
-    assert token.strip() in named_tokens(here).read_text()
+    assert named_tokens(here).read_text().splitlines() == [
+        f"{token.strip()} name=local rights=deploy,approve",
+        f"{tokens_file(here, 'reviewer').read_text().strip()} name=reviewer rights=deploy,approve",
+    ]

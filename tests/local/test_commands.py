@@ -11,6 +11,7 @@ from kn_lambda.settings import find
 from local import commands
 from local.commands import EXAMPLES
 from local.deploy import Example
+from local.examples import Step
 from local.progress import Timeline
 
 GO, PYTHON = {"hello-go", "block-size-go"}, {"hello", "block-summary"}
@@ -43,6 +44,24 @@ async def test_compiled_examples_are_deployed_one_at_a_time_beside_the_others(mo
     assert len(seen) == 4
     assert all(len(GO & each) <= 1 for each in seen)
     assert any(each > PYTHON for each in seen), "the others do not wait"
+
+
+async def test_an_example_waits_until_nobody_else_builds(monkeypatch):
+    building, seen = [True, True, False], []
+
+    class Platform:
+        async def is_building(self):
+            return building.pop(0)
+
+        async def steps(self, folders):
+            seen.append(list(building))
+            return dict.fromkeys(folders, Step.LEAVE)
+
+    monkeypatch.setattr(commands, "_LOOK_SECONDS", 0)
+
+    await commands._offer(Example.load(EXAMPLES / "hello"), Platform(), Platform(), Console(quiet=True))
+
+    assert seen == [[]], "what it is to become is decided afterwards: its user may have deployed it"
 
 
 def test_its_user_needs_no_configuration_in_the_folder(tmp_path, monkeypatch):

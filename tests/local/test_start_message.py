@@ -1,6 +1,7 @@
 """What `make run` prints at its start: addresses, and commands that there are."""
 
 import shlex
+from dataclasses import replace
 
 import pytest
 
@@ -23,11 +24,16 @@ def test_every_command_to_copy_is_one_that_there_is(tmp_path, monkeypatch, is_ma
     monkeypatch.chdir(tmp_path)
     if is_made:
         (tmp_path / "mine").mkdir()
-    _, *commands = next_steps(HERE)
+    (_, link), *commands = next_steps(replace(HERE, data=str(tmp_path)))
+    token = (tmp_path / "api-token").read_text().strip()
+    assert (link.startswith(f"{HERE.service}/console#ticket="), token in link) == (True, False)
     assert any("init mine" in command for _, command in commands) != is_made
     for _, command in commands:
         for part in command.split(" && "):
             program, word, *rest = shlex.split(part)
+            if program == "cat":
+                assert word == str(tmp_path / "api-token")
+                continue
             assert program.endswith("kn-lambda")
             assert word == "--help" or parser(word).parse_args(rest)
 
@@ -37,14 +43,6 @@ def test_all_addresses_are_shown():
         HERE.broker, HERE.service, HERE.gateway, HERE.storage, HERE.api, HERE.data,
         f"{HERE.service}/console",
     }  # fmt: skip
-
-
-def test_the_token_is_named_from_where_one_is(tmp_path, monkeypatch):
-    here = Addresses(**{**HERE.__dict__, "data": str(tmp_path / ".local" / "run")})
-    monkeypatch.chdir(tmp_path)
-
-    assert next(next_steps(here))[1] == "cat .local/run/api-token"
-    assert next(next_steps(HERE))[1] == "cat /data/api-token"
 
 
 def test_addresses_survive_their_file(tmp_path):

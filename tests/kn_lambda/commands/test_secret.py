@@ -41,6 +41,13 @@ def way(request, kubeconfig, local_api, monkeypatch, tmp_path):
     return [] if request.param == "directly" else ["--kube-context", context]
 
 
+@pytest.mark.parametrize("words", ["set a/f KEY", "ls a/f", "rm a/f KEY"])
+def test_the_default_cluster_of_kubectl_is_not_taken_for_that_of_an_address(home, server, capsys, words):
+    assert main(["secret", *words.split(), "--server", server.url]) == Exit.MISUSED
+
+    assert "give --kube-context NAME" in capsys.readouterr().err
+
+
 def typed(monkeypatch, value):
     monkeypatch.setattr("sys.stdin", io.TextIOWrapper(io.BytesIO(value)))
 

@@ -5,20 +5,28 @@ import re
 import pytest
 
 from automation.events.model import FunctionId
-from console.starter_code import STARTERS
+from console.starter_code import starter
 from tests.service.console_world import HOSTILE, words
 from tests.service.rest_world import TOKEN
 
 PATH = "/console/new"
 
 
-@pytest.mark.parametrize("language", [*STARTERS, "cobol"])
-async def test_the_editor_has_code_that_answers(author, language):
-    page = await author.get(PATH, params={"language": language})
-    starter = STARTERS.get(language, STARTERS["python"])
+@pytest.mark.parametrize(
+    ("template", "language", "file", "shown"),
+    [
+        ("call", "go", "parser.go", "Hello, "),
+        ("event", "typescript", "parser.ts", 'name="on" value="order.created"'),
+        ("clock", "nodejs", "parser.js", 'name="schedule" value="0 * * * *"'),
+        ("steps", "go", "parser.py", "aws-durable-execution-sdk-python=="),
+        ("poem", "cobol", "parser.py", "Hello, "),
+    ],
+)
+async def test_the_editor_has_a_function_to_start_from(author, template, language, file, shown):
+    page = await author.get(PATH, params={"template": template, "language": language})
 
-    assert starter.file in words(page)
-    assert "Hello, " in page.text
+    assert file in words(page)
+    assert shown in page.text
     assert 'value="acme/"' in page.text
 
 
@@ -26,7 +34,7 @@ async def test_a_function_is_deployed_at_once_and_its_page_opens(author, hello):
     given = {
         "name": "acme/vat",
         "language": "python",
-        "code": STARTERS["python"].code,
+        "code": starter("call", "python").code,
         "packages": "",
         "variables": "CURRENCY=CHF\nRATE = 8.1 ",
         "schedule": "0 2 * * *",
@@ -53,11 +61,18 @@ async def test_a_function_is_deployed_at_once_and_its_page_opens(author, hello):
         ({"variables": "CURRENCY"}, "'CURRENCY' has no '='"),
         ({"schedule": "at night"}, "spec.schedules"),
         ({"timeout": "soon"}, "spec.timeoutSeconds"),
-        ({"language": "cobol"}, "spec.runtime.language"),
+        ({"language": "cobol"}, "allowed: python, nodejs, typescript, go"),
+        ({"template": "poem"}, "there is no template 'poem'"),
     ],
 )
 async def test_a_refused_function_keeps_the_values_of_its_form(author, changed, why):
-    given = {"name": "acme/vat", "language": "python", "code": f"# {HOSTILE}\n", "variables": "", **changed}
+    given = {
+        "name": "acme/vat",
+        "language": "python",
+        "code": f"# {HOSTILE}\ndef handler(event): ...",
+        "variables": "",
+        **changed,
+    }
     page = await author.post(PATH, data=given)
 
     assert page.status_code == 400
@@ -67,9 +82,20 @@ async def test_a_refused_function_keeps_the_values_of_its_form(author, changed, 
     assert f'value="{given["name"]}"' in page.text
 
 
+@pytest.mark.parametrize(("template", "setting"), [("event", "on"), ("steps", "durable")])
+async def test_a_function_gets_the_settings_of_its_template(author, hello, template, setting):
+    code, on = starter(template, "python").code, "order.paid" if template == "event" else ""
+
+    await author.post(PATH, data={"name": "acme/new", "template": template, "code": code, "on": on})
+
+    assert (await hello.automation.describe(FunctionId("acme", "new")))["configuration"][setting]
+
+
 async def test_a_name_is_free_again_after_its_function_was_deleted(author, hello):
     await hello.send(hello.delete())
-    page = await author.post(PATH, data={"name": "acme/hello", "language": "go", "code": STARTERS["go"].code})
+    page = await author.post(
+        PATH, data={"name": "acme/hello", "language": "go", "code": starter("call", "go").code}
+    )
 
     assert page.url.path == "/console/functions/acme/hello"
 

@@ -1,8 +1,11 @@
 """The pages to sign in and out."""
 
+import time
+
 import httpx
 import pytest
 
+from service.sign_in_links import link
 from tests.service.console_world import PAGES, sign_in
 from tests.service.rest_world import TOKEN
 
@@ -56,6 +59,37 @@ async def test_a_wrong_token_is_refused_with_the_reason(stranger):
     assert response.status_code == 401
     assert "this token is not known" in response.text
     assert "set-cookie" not in response.headers
+
+
+def ticket(token=TOKEN, age=0):
+    return link("", token, time.time() - age).removeprefix("#ticket=")
+
+
+@pytest.mark.parametrize(
+    ("made", "status"),
+    [
+        pytest.param(ticket, 303, id="new"),
+        pytest.param(lambda: ticket(age=601), 401, id="old"),
+        pytest.param(lambda: ticket("wrong-0123456789abcdef"), 401, id="of another token"),
+        pytest.param(lambda: f"9{ticket()}", 401, id="made longer"),
+        pytest.param(lambda: ticket()[:-1], 401, id="cut off"),
+        pytest.param(lambda: TOKEN, 401, id="the token"),
+    ],
+)
+async def test_a_link_signs_in_while_it_is_good(stranger, made, status):
+    assert (await stranger.post("/console/sign-in", data={"ticket": made()})).status_code == status
+    assert (await stranger.get("/console")).is_success == (status == 303)
+
+
+async def test_a_link_signs_in_once_and_then_leads_on_who_is_signed_in(stranger):
+    form = {"ticket": ticket(), "next": "/console/plans"}
+    await stranger.post("/console/sign-in", data=form)
+
+    again = await stranger.post("/console/sign-in", data=form)
+    stranger.cookies.clear()
+
+    assert (again.headers["location"], "set-cookie" in again.headers) == ("/console/plans", False)
+    assert "it works once" in (await stranger.post("/console/sign-in", data=form)).text
 
 
 async def test_signing_out_takes_the_cookie_away(reader):

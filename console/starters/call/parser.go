@@ -1,0 +1,13 @@
+package parser
+
+import "fmt"
+
+// Handler greets whoever the event names.
+func Handler(event map[string]any) (map[string]any, error) {
+	name, named := event["name"].(string)
+	if !named {
+		name = "world"
+	}
+	fmt.Println("greeting", name)
+	return map[string]any{"greeting": "Hello, " + name + "!"}, nil
+}
