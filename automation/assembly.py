@@ -1,4 +1,14 @@
-"""Puts the parts of automation together; nothing else knows all of them."""
+"""Puts the parts of automation together; nothing else knows all of them.
+
+Every replica does all background work, but for the logs of functions, which one at a time reads and keeps;
+the module of each task says how often. It gives waiting builds their turn, gives runs as Jobs theirs and
+records how they end, moves canaries on or back, compares objects with what was applied, has images that run
+scanned again, rejects expired plans, tries whether network policies are enforced, and reports builds whose
+monitor did not, by the same rules and with the same event id. It remembers for a day how functions' processes
+ended (`automation/calls/calls.py`). Every hour it removes the stacks of functions that were deleted 24 hours
+ago, reports builds as `lost` 5 minutes after their deadline, has the code of revisions kept that is missing,
+and finds unsent events. Its first hourly round reads all stacks, later ones those that have changed.
+"""
 
 from automation.app import Automation
 from automation.background.checks import (

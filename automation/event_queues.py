@@ -5,6 +5,10 @@ it is answered once the newer one is recorded. Copies of an event that is not an
 answer: senders repeat events after a timeout, and would fill the queue with them.
 
 Limits are those of one third party. Others still find places and threads, twice as many being there.
+
+A sender that hangs up, or gets a 503 after 30 seconds (`REQUEST_TIMEOUT_SECONDS`), stops nothing: the same
+event sent again tells how the work ended. On SIGTERM a replica finishes what it has accepted. Python runs one
+thread at a time, so a replica uses one core and a little more.
 """
 
 import asyncio

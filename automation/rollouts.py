@@ -1,4 +1,9 @@
-"""Sees whether a new revision works: Knative, its pods, its Trigger and its health all have to say so."""
+"""Sees whether a new revision works: Knative, its pods, its Trigger and its health all have to say so.
+
+A revision is ready when events and requests reach it: the function's Trigger is ready, and `/health` answers
+by the gateway, which calls no handler. One that only these two keep from being ready stays, as an earlier one
+would be reached no better.
+"""
 
 import datetime
 import logging

@@ -1,4 +1,41 @@
-"""Storage: the buckets of code, build contexts and functions' stacks."""
+"""Storage: the buckets of code, build contexts and functions' stacks.
+
+In the bucket of code:
+
+- `global/parser/{parser}/`: the default place of a parser's code. Deleted: never.
+
+In the bucket of state:
+
+- `.pulumi/stacks/knative-lambda-functions/fn-….json`: a function's stack; `history` (20 updates) and
+  `backups` beside `stacks`, unless the bucket keeps versions. Deleted: 24 hours after the function.
+- `code/fn-…/{content hash}.tar.gz`: the code of each revision that can run again, as its build context
+  (`automation/builds/kept_code.py`). Deleted: with the last revision that has it, or with the stack.
+- `durable/{journals,due,replicas,open,asking}/…`: durable runs: what each has done, when it goes on and who
+  sees to that, which have not ended, which ask somebody (`automation/durable/journal.py`). Deleted: by the
+  service, `retentionDays` after the end.
+
+In the bucket of contexts:
+
+- `build-context/{parser}/{third party}/{content hash}/context.tar.gz`: a build context. Deleted: with the
+  function, or after `storageContextDays` (7).
+- `build-context/{parser}/{third party}/code/{SHA-256}`: code that was uploaded over REST, for its build.
+  Deleted: after `storageContextDays`.
+- `builds/{entries,logs,attestations,sboms}/{build}/{job}.…`: a build with its log and documents, for readers.
+  Deleted: after `storageContextDays`.
+- `builds/index/{time}/{third party}/{parser}/{build}/{job}/{status}`: empty; the time counts down, so that a
+  list begins with the newest build. It reads 20,000 keys at most, about 10,000 builds. Deleted: after
+  `storageContextDays`.
+- `builds/plans/{expiry}/{third party}/{parser}/{plan}`, `builds/parked-events/{plan}`: plans that wait for
+  approval, and their events. Deleted: after `storageContextDays`.
+- `runs/entries/{run}/…`, `runs/functions/…`, `runs/latest/…`: failed calls, with two lists of them:
+  `automation/runs/record.py`. Deleted: after `storageContextDays`.
+- `runs/signed/{message}/{try}`: answers of signed calls, for repetitions: `automation/calls/calls.py`.
+  Deleted: after `storageContextDays`.
+- `logs/{third party}/{parser}/…`: lines of functions' logs by pod: `automation/logs/kept.py`. Deleted: after
+  `storageContextDays`.
+- `provenance/{image,source,event}/{digest}/{third party}/{parser}/…`: which event, code and Job led to a
+  revision. Deleted: never.
+"""
 
 from dataclasses import dataclass
 from typing import Any

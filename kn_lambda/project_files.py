@@ -2,6 +2,10 @@
 
 Monorepos share code by links. They are followed within the Git repository only: what is elsewhere on a
 machine was not meant for this project, and a clone could link to the user's keys.
+
+Ignored files are needed if the handler, `main` or `exports` of package.json, requirements.txt,
+pyproject.toml, go.mod, `//go:embed` or a Dockerfile name them. An ignored folder then goes as a whole,
+without files that are ignored by their own names (`*.pem`).
 """
 
 import contextlib

@@ -3,6 +3,8 @@
 A sender signs `{webhook-id}.{webhook-timestamp}.{content}` by HMAC-SHA256 and sends the result in base64 as
 `webhook-signature: v1,...`. The content is the body, in binary mode after the `ce-*` headers
 (`signed_content`): otherwise a build could be turned into a deletion under the same signature.
+
+Recognising a repeated call costs two requests to the storage for each signed one.
 """
 
 import base64

@@ -5,6 +5,28 @@ paths:
     post:
       operationId: send
       summary: Send an event
+      description: |
+        The `status` of a reply, by the kind of event. "Of the function" are `service_name`, `image_uri`, `revision`, `url`, and `content_hash` and
+        `build_id` if the platform built the image.
+
+        - `started`, `queued` (build): its Job runs, or waits; or one of the same code does. Fields: `job_name`, `build_id`, `service_name`,
+          `image_uri`, `content_hash`; `url` if an older version runs; `runtime`, if the event named a version.
+        - `skipped` (build): this code runs already. Fields: of the function.
+        - `superseded` (build): a newer build of the function came while this one waited. Fields: `superseded_by`: its event's id.
+        - `service_created` (build's result): rolled out; the function may not be ready yet. Fields: of the function.
+        - `build_failed`, `refused` (build's result): the build failed, or its image is not rolled out; a function that runs is left alone. Fields:
+          `job_name`, `build_id`, `reason`.
+        - `updated` (specification): no build was needed: the new configuration is rolled out, or will be with the build under way. Fields: of the
+          function, or `build_id`.
+        - `promoted`, `rolled_back` (promotion, rollback): the newest revision has its share; the earlier one is rolled out. Fields: of the
+          function, `percent` or `restored`.
+        - `cancelled`, `deleted` (cancellation, deletion): the build is given up; the function is gone, or never was. Fields: `job_name`,
+          `build_id`; `service_name`.
+        - `accepted` (call): 202: the Broker has it. Fields: `service_name`, `invocation_id`.
+        - `accepted` (an event of others): 202: the Broker has it. Fields: `takers`.
+        - `acknowledged` (counted): nothing was changed.
+        - `skipped` (any): a repetition, or a later event decided. Fields: those of the first answer, or none.
+        - `planned`, `parked` (any): a dry run; a gate holds the event. Fields: of the plan.
       responses: &event_responses
         '200':
           description: The result of the event, or the response of a function that was called synchronously.
@@ -68,6 +90,26 @@ paths:
     post:
       operationId: sendEvents
       summary: Send an event
+      description: |
+        A request has at most 256 headers of 64 KiB together, which arrive within 10 s. A body arrives within 30 s; those of more than 256 KiB are
+        read one after the other.
+
+        The answer to a batch has `results`: the reply or error of each event with its `http_status`. Events of one function are carried out in
+        order; if one has to be sent again, so have those after it (409).
+
+        The reply to a dry run (`dryrun`) is a plan. Null is what stays, or is not known. Its fields:
+
+        - `summary`: the plan in words: lines with `about`, `text`, and `attention` for what an approver should look at
+        - `code`: `files` that differ from the running revision (`compared_with`), with `added` and `removed` lines, and the `lines` themselves.
+          `unknown` says why there are none
+        - `revision_before`, `revision_after`, `rollout`: the newest revision, and how it gets its traffic
+        - `configuration`: variables, scale and schedules `before` and `after`
+        - `rights_gained`, `rights_lost`: of Roles, bindings and IAM roles, Secrets in variables, and connections
+        - `demand`: `cores`, `gib` and `monthly_usd` (at AWS Fargate's prices) that all pods of the function may be guaranteed, with as many Jobs as
+          may run at one time. GPUs are not counted
+        - `changes`, `steps`: number of objects, and each object with its `differences`. The image that is yet to be built stands under its tag
+        - `phase_before`, `phase_after`: the function's phase, now and right after the event
+        - `gates`: those at which the event would wait
       responses: *event_responses
       requestBody: *event_body
   /cloud-events:
@@ -225,6 +267,17 @@ paths:
     get:
       operationId: listDeadLetters
       summary: List dead letters, oldest first
+      description: |
+        Parameters of this list, and fields in the body of a replay or purge:
+
+        - `filter`: `key=value`, several with commas: `category`, `cause`, `reason`, `type`, `source`, `third_party`, `id`, `letter`. `*` at the end
+          stands for any end.
+        - `maxAge`, `minAge`: how long ago it died: `90s`, `30m`, `24h`, `7d`.
+        - `count`: at most so many; without it 50 in a list, 10 in a replay and 1000 in a purge.
+        - `place`: `waiting` (default) or `poison`.
+
+        `next` of the answer goes into the parameter `after`. `complete: false`: not all letters were looked at; ask again. `GET /api/dlq` tells how
+        many letters there are, why, and what holds replays back.
       responses: *event_of_plan_responses
       security: [{token: []}]
   /api/dlq/letters/{letter}:
@@ -246,6 +299,12 @@ paths:
     post:
       operationId: replayDeadLetters
       summary: Replay dead letters
+      description: |
+        The body chooses letters as the list does: `{"count": 10, "filter": "category=transient", "maxAge": "24h"}`. With `force` they are replayed
+        also while the queue has no consumer, or a backlog. An event that changes a function needs the right `deploy`.
+
+        `failures` are letters that stay: no queue takes their type, their body is no event, or the token may not send them. `stopped` says why the
+        rest waits. For a pass of the schedule, now: `POST /dlq/process` of the Service `knative-lambda-dlq-handler`, by `kubectl port-forward`.
       responses: *event_of_plan_responses
       security: [{token: []}]
       requestBody: {content: {application/json: {schema: {type: object}}}}
@@ -253,6 +312,8 @@ paths:
     post:
       operationId: purgeDeadLetters
       summary: Purge dead letters
+      description: |
+        The body chooses letters as the list does, and confirms: `{"filter": "category=permanent", "confirm": true}`.
       responses: *event_of_plan_responses
       security: [{token: []}]
       requestBody: {content: {application/json: {schema: {type: object}}}}
@@ -822,6 +883,8 @@ paths:
     get:
       operationId: build
       summary: Show a build
+      description: |
+        Where senders used one `build_id` twice the latest build is meant.
       responses:
         '200': {description: Success., content: {application/json: {schema: {$ref: '#/components/schemas/BuildWithLog'}}}}
         '401': *unauthorized
@@ -840,6 +903,8 @@ paths:
     get:
       operationId: sbom
       summary: Download the SBOM of a build's image
+      description: |
+        `scan` of the build itself has the numbers by severity, how many are `fixable`, and the ten worst findings, or why the scan failed.
       responses:
         '200':
           description: The software bill of materials.
@@ -856,6 +921,16 @@ paths:
     get:
       operationId: attestation
       summary: Download the attestation of a build's image
+      description: |
+        The `buildType` `https://build.notifi.network/kaniko-job/v1` means:
+
+        - `externalParameters`: `event` (id, source), `third_party_id`, `parser_id`, `source`; `language` and `runtime` if the event named them
+        - `internalParameters`: `job`, `namespace`, `build_id`, `handler` (`Dockerfile` for the folder's own), `executor_image`
+        - `resolvedDependencies`: the context; `contextHash` is the SHA-256 of all its paths and contents. Base images and packages are not listed
+        - `builder.id`: `https://build.notifi.network/builder/{environment}/{namespace}`
+
+        Images with other code alone have the `buildType` `https://build.notifi.network/code-layer/v1`. It has no `executor_image`, no `job` where
+        the service pushed, and among `resolvedDependencies` the `image` whose other layers it has.
       responses:
         '200':
           description: SLSA provenance, v1.
@@ -874,6 +949,10 @@ paths:
     get:
       operationId: logs
       summary: Read or follow a build's log
+      description: |
+        Without `Accept: text/plain` the log comes as server-sent events. `end` has `status`, `reason` and `exit_code`; an event `error` means: come
+        back. Secrets that can be recognised are masked. Each replica serves 16 readers at a time, others get 429; who reads nothing for a minute is
+        disconnected.
       responses:
         '200':
           description: 'The log of a build. Server-sent events: each line has its number as id, comments keep the connection open, an event `waits` says `why` the

@@ -6,6 +6,23 @@ of its specification). The provider is not the process's: Pulumi's SDK would tra
 
 A build.start costs 3 to 4 % more CPU with its ten spans, and an event that is only counted nearly twice as
 much with its one: hence MINOR_SPANS.
+
+The spans of an event's trace:
+
+- `CloudEvents Process {type}`: an event, from the request's first byte to the reply
+- `wait in queue`, `carry out`: the wait for earlier events of the function; the work, which may go on after
+  the reply
+- `build`: appears when the build has ended: `wait for turn` if it had to, `wait for pod`, `run kaniko`, and
+  `report` until the service has the result
+- `receive_cloudevent`: a call; what the handler calls with its `traceparent` is below `handler_execution`
+
+Search by `correlation.id`, `error.type` (of a build its reason), `lambda.function`, `build.job_name`,
+`cloudevents.event_id` (of a function's span `ce.id`) or `faas.coldstart`. Of the service's spans only
+failures that are not the sender's have status ERROR.
+
+Without a collector 2,048 spans wait in memory, and the rest is dropped. Of events that are only counted
+(`parser.*`, `response.*`) 50 a second have spans; dry runs and background work have none. `baggage` is not
+passed on. A killed process loses its last spans: 5 seconds of the service, one second of a function.
 """
 
 import contextlib

@@ -1,4 +1,11 @@
-"""The queue of builds, if their number is limited: who may start at once, and who has the next turn."""
+"""The queue of builds, if their number is limited: who may start at once, and who has the next turn.
+
+Where builds are limited, one that finds no free slot gets a suspended Job. Every replica lists the Jobs and
+decides by them alone which build is next (`automation/functions/build_queue.py` has the order). Turns and
+taken slots are written to the ConfigMap `knative-lambda-build-turns` first, and the API server refuses the
+slower of two replicas. So the limit holds over all of them, and any replica can finish a turn that another
+began.
+"""
 
 import contextlib
 import datetime

@@ -65,7 +65,7 @@ class Kind(enum.StrEnum):
 
     CONTINUES = "continues"
     BREAKS = "breaks"
-    """It fails with its next call."""
+    """It fails with its next call: a step was renamed, added or removed before the point where it waits."""
     FAILS_LATER = "fails later"
     """It fails behind what it waits for, before it does anything new."""
     SKIPS = "skips"

@@ -1,4 +1,15 @@
-"""What the storage has of durable runs: journals, which are due or open, and who looks after them."""
+"""What the storage has of durable runs: journals, which are due or open, and who looks after them.
+
+A run of a durable function is a journal: objects with rising numbers, each created once, as the storage
+refuses a second one. `automation/durable/run_state.py` adds them up, without I/O. Whoever adds the entry
+"called" calls the function; if that replica falls silent, another one adds the next. So any replica goes on
+with any run, and a run that waits is only a key that names the moment.
+
+A call of more than 5 seconds gets the entry "detached", since its function tells any replica that it goes on,
+and later how it has ended (`runtimes/*/wrapper/durable_calls`). Nobody makes it again beside itself, whatever
+becomes of its replica. A replica that ends adds the entry for functions that were built before; their runs go
+on when the call's time limit is over.
+"""
 
 import json
 import secrets

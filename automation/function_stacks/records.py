@@ -1,4 +1,15 @@
-"""Reads what a function's stack records of it, and changes that alone."""
+"""Reads what a function's stack records of it, and changes that alone.
+
+- The stack `fn-{third party}-{parser}` of the project `knative-lambda-functions` has an output `record`: the
+  function's state as one line of JSON. The other outputs, such as phase, image and URL, are for people.
+- The record is replaced after the objects. So a failed creation or change leaves the old record. Deletions
+  come last: if one fails, the record is new, the object is still in the state, and the next delivery of the
+  event finishes the work.
+- A decision holds for the version of the stack that it was made on. If the stack has moved, the event is
+  decided again.
+- Records stay small, since each update writes them: 10 earlier revisions and those that durable runs need, 32
+  events with their answers, 4,096 characters of a failed log.
+"""
 
 import functools
 import random

@@ -2,6 +2,22 @@
 
 Each write of a stack's state replaces the one that it followed from, and no other. So a process that has
 written down that it works on a stack has it, until its record is there or the note is two minutes old.
+
+- A stack that has moved (`If-Match`) is decided on again at once, up to 8 times. One that somebody works on
+  is tried 4 times within about a second, then the answer is 409.
+- An update first writes down which objects it is about to touch. Its note ends early if its process is known
+  to have ended, in the same pod.
+- A creation without an answer stays in the state as pending. The next update looks for its object by manager
+  and labels, deletes it, and creates it anew. It is not adopted: a Job may have ended meanwhile, and its
+  result would have been taken for that of an unknown build. A change without an answer is made again.
+- An object that was deleted by hand comes back with the next event that changes it, or by healing. A Job that
+  has ended is never put back: that would build again. An object that somebody else has made is left alone.
+
+`pulumi`, `python -m engine` and replicas of 0.1.0 take Pulumi's lock files, and read the state after that. So
+the service looks for locks before its first write and after its last one (`claimed` in
+`state_storage/stack_files.py`): a lock that has come meanwhile may belong to somebody who overwrites the
+record, and the event is decided again. Where storage lets several writers be first, the service takes such
+locks itself, with the alert StateStorageUnsafe.
 """
 
 import contextlib

@@ -3,6 +3,9 @@
 The third party with the fewest running builds is next, so that five hundred builds of one do not delay the
 others. Among equals, the build that has waited longest is next. A priority adds to the waiting time or
 reduces it, so a build of low priority starts in the end, too.
+
+A burst may pass the limit of waiting builds for 5 seconds. `GET /functions/…` shows a build's place under
+`build.queue`.
 """
 
 import datetime

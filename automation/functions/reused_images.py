@@ -1,6 +1,15 @@
 """Decides whether a new image can be an earlier one with other code, or has to be built. Pure.
 
 Any doubt leads to a build, and so does any error: then the same build goes on with a Job of the same name.
+
+Plan, log, `reused_image` of the build and its attestation tell of a reuse. There is none if
+
+- packages, the version, the handler's name, the base image's name or the platform's own part differ, or the
+  last build is over 24 hours old: fixes of base images arrive a day later at most;
+- something runs after the code is copied: TypeScript that is compiled, install scripts, `prepare`, packages
+  from the folder itself;
+- the build is forced or a retry, vulnerabilities were found since the last build, or a scan refuses the new
+  image.
 """
 
 import datetime

@@ -9,6 +9,21 @@ rules lead any order and any repetition to one result:
 
 Commands are carried out in order. The first failure ends the list, and the old state stays recorded.
 `SendReply` comes last.
+
+In detail:
+
+- A repetition applies the recorded state once more, which finishes what a crash left undone. For a minute
+  further ones get the same answer at once, because senders repeat whole batches. Of two events with the same
+  time the later arrival counts.
+- The result of a build counts only for the current build: Job, build id and content hash have to fit, as far
+  as they are named. A success after a failure of the same build counts, a failure after its success does not.
+  The image rolled out is the one that the registry has under the build's tag, whatever the result says.
+- An image that names no build was built elsewhere. It is rolled out if it is in the platform's repository and
+  no build is under way.
+- Content that is being built or runs already is known by a hash over the paths and contents of its build
+  context.
+- A deleted function keeps its record for 24 hours, so that a late event does not bring it back. A rollback
+  that names its last revision does.
 """
 
 import datetime

@@ -2,6 +2,13 @@
 
 Events depend on the recorded states, not on the transition between them. Their ids depend on the cause, so a
 decision that is repeated gives the same events.
+
+- They are recorded by the update that makes them true. A failed update sends nothing, and a broker that is
+  down fails no command.
+- Threads send them right after the update, in order for each function, and try again after 0.25 seconds up to
+  a minute. An event that the sink calls wrong (400, 410, 413, 415, 422) is given up and logged.
+- Delivery is at least once, with the same `id`. After a crash they come 6 minutes to an hour late, when a
+  replica finds them in the records. With 256 unsent events a function takes no further commands (503).
 """
 
 import datetime

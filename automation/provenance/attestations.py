@@ -3,7 +3,7 @@
 Formats: in-toto/attestation, spec/v1/statement.md and spec/v1/resource_descriptor.md; slsa.dev,
 spec/v1.0/provenance, with slsa-framework/slsa, docs/spec/v1.1/schema/provenance.proto: buildDefinition has
 buildType, externalParameters, internalParameters and resolvedDependencies; runDetails has builder, metadata.
-docs/builds.md, "Attestations", explains our parameters.
+service/openapi.yaml explains our parameters.
 """
 
 import base64

@@ -1,7 +1,22 @@
 """Finds the file with a project's handler, by its usual names or by the code. Pure.
 
-Tests, type declarations and configuration files of tools are not counted as a project's code. The order of
-the searches is in `languages`.
+The handler is, in this order:
+
+1. the one that `spec.runtime.handler` names, now or in an earlier event: `shop.app.orders`,
+   `dist/index.handler`, `orders.Handle`;
+2. in `parser.py`, `parser.js` or `parser.go`;
+3. in the `main` file of package.json, unless only a usual file at the top has a function `handler`;
+4. in a usual file at the top (`main`, `handler`, `index`; of several the first with a function `handler`), in
+   the only source file there, or in the only one with a function `handler`;
+5. in the same places of a Python package that pyproject.toml names, or of the only one under `src/`, of
+   `src/` itself, and of a package at the top whose handler imports from it
+   (`from orders.prices import price`);
+6. in the only module of Go, with or without a go.work, that has a function for it.
+
+Tests, type declarations and configurations of tools do not count while there are other files, nor does
+TypeScript under `src/` where a script is to make package.json's `main` of it. A named handler stays with
+later builds, until a whole specification comes without one. A file that certainly has no handler, or one with
+other arguments than event and context, is refused before the build, unless the project is a web application.
 """
 
 import json

@@ -8,6 +8,9 @@ lists these packages; for other tools the build searches the installed packages.
 A project that cannot run as it is gets a stage before that. It runs the project's own `build` script with
 developers' dependencies, or else compiles its TypeScript (runtimes/nodejs/wrapper/compile_typescript.js). The
 function's image has the files that this stage leaves, in place of those that were sent.
+
+Without a script `build` it is the one that names `main` as its output, or one such as `compile` or `prepare`
+that runs a compiler. The project's own `prepare` runs last and may fail: then the files are as before it.
 """
 
 import posixpath

@@ -1,4 +1,9 @@
-"""The command `manifests`: writes a stack's Kubernetes objects as files for a Git repository."""
+"""The command `manifests`: writes a stack's Kubernetes objects as files for a Git repository.
+
+Left out are objects with a secret value, resources of other packages, objects that are only read, patches,
+and Jobs with a `ttlSecondsAfterFinished`, which would run again. Secrets in plain text are readable for their
+owner alone.
+"""
 
 import argparse
 from collections.abc import Mapping

@@ -1,4 +1,7 @@
-"""`invoke`: a call of a function, and its response."""
+"""`invoke`: a call of a function, and its response.
+
+JSON may have comments. With `-o json` a call that fails prints its `error`, with `code` and `message`.
+"""
 
 import json
 from argparse import Namespace

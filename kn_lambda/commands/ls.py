@@ -1,4 +1,9 @@
-"""`ls`: the list of functions."""
+"""`ls`: the list of functions.
+
+A list looks closer at 50 functions of a page, and knows of a broken Trigger once an event or `get` has met
+it. Waiting events are named from 100 on, where the stack has `functionPrometheusUri`. A run that has waited
+for its answer since before 0.2.0 is in `runs ls` only.
+"""
 
 from argparse import Namespace
 from collections.abc import Iterator, Mapping

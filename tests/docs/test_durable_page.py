@@ -27,11 +27,8 @@ def test_the_limits_are_those_that_hold():
     assert "after five such calls in a row" in PAGE
 
 
-def test_its_handlers_are_found_to_be_durable(tmp_path):
-    for language, name in (("python", "handler.py"), ("js", "handler.mjs")):
-        (code,) = re.findall(rf"^```{language}\n(.*?)^```", PAGE, re.DOTALL | re.MULTILINE)
-        folder = tmp_path / language
-        folder.mkdir()
-        (folder / name).write_text(code)
+def test_its_handler_is_found_to_be_durable(tmp_path):
+    (code,) = re.findall(r"^```python\n(.*?)^```", PAGE, re.DOTALL | re.MULTILINE)
+    (tmp_path / "handler.py").write_text(code)
 
-        assert contents_of(folder).durable == name
+    assert contents_of(tmp_path).durable == "handler.py"

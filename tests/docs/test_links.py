@@ -6,7 +6,10 @@ import pytest
 
 from tests.docs.pages import ROOT
 
-PAGES = [ROOT / name for name in ("README.md", "CONTRIBUTING.md", "engine/README.md", "stacks/README.md")]
+PAGES = [
+    ROOT / "CONTRIBUTING.md",
+    *(ROOT / name / "README.md" for name in ("", "engine", "stacks", "runtimes")),
+]
 DOCS = [*PAGES, *sorted((ROOT / "docs").rglob("*.md"))]
 
 

@@ -1,5 +1,7 @@
 """docs/settings.md names the variables that are read, and those that are required."""
 
+import re
+
 import pytest
 
 from components.manifests.function_variables import RESERVED
@@ -9,7 +11,7 @@ from runtimes.python.wrapper import tracing
 from service import settings as service_settings
 from service.consumer import settings as consumer_settings
 from service.dead_letters import settings as dead_letter_settings
-from tests.docs.pages import ROOT, first_cells, rows, section
+from tests.docs.pages import ROOT, first_cells, named, rows, section
 
 SETTINGS = (ROOT / "docs" / "settings.md").read_text()
 
@@ -50,7 +52,19 @@ READERS = {
     "## A function": (function_settings, wrapper_settings.InvalidSettings),
     "## A build's monitor": (monitor_settings.settings_from, monitor_settings.InvalidSettings),
 }
+IN_DOCSTRINGS = {
+    "## The dead letter sink": dead_letter_settings,
+    "## The consumer": consumer_settings,
+    "## A build's monitor": monitor_settings,
+}
 BESIDE_THE_SERVICE = ("## The dead letter sink", "## The consumer")
+
+
+def listed(title):
+    """Return the variables that the page lists, or the module of a program that only the platform starts."""
+    if title not in IN_DOCSTRINGS:
+        return first_cells(section(SETTINGS, title))
+    return named("".join(re.findall(r"^- ((?:`\w+`,?\s*)+)", IN_DOCSTRINGS[title].__doc__, re.MULTILINE)))
 
 
 def asked_for(title):
@@ -71,10 +85,10 @@ def test_the_table_of_settings_names_exactly_the_variables_that_are_read(title):
     asked = asked_for(title)
     if title in BESIDE_THE_SERVICE:
         # They read all HTTP settings of the service, and have a use for some.
-        asked -= first_cells(section(SETTINGS, "## The service")) - first_cells(section(SETTINGS, title))
+        asked -= listed("## The service") - listed(title)
 
     own = RESERVED if title == "## A function" else set()
-    assert first_cells(section(SETTINGS, title)) == asked | own
+    assert listed(title) == asked | own
 
 
 def test_the_page_tells_which_variables_of_functions_are_the_platforms_own():

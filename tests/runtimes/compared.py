@@ -20,7 +20,7 @@ TRACE = "0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331"
 SHIFT_JIS = "text/plain; charset=shift_jis", "茶".encode("shift_jis")
 TOO_LONG = gzip.compress(bytes(11 * 2**20))
 
-# What docs/functions.md explains, by its first words.
+# What runtimes/README.md explains, by its first words.
 WHOLE = "Whole numbers beyond 2^53"
 POINT = "`1.0` is the whole number 1"
 RANGE = "Numbers beyond 1e308"

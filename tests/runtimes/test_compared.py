@@ -1,4 +1,4 @@
-"""The same function gives the same answer in every language, but for what docs/functions.md explains."""
+"""The same function gives the same answer in every language, but for what runtimes/README.md explains."""
 
 import json
 import re
@@ -9,7 +9,7 @@ import pytest
 from tests.runtimes.compared import TABLES, Answer
 from tests.runtimes.conftest import LANGUAGES
 
-PAGE = Path(__file__).parents[2] / "docs/functions.md"
+PAGE = Path(__file__).parents[2] / "runtimes/README.md"
 PASSING = frozenset({"ce-time", "connection", "content-length", "date", "keep-alive"})
 """Headers that are new each time, or about the connection."""
 NEW_ID = re.compile(r"[0-9a-f]{8}-[0-9a-f]{4}-4[0-9a-f]{3}-[89ab][0-9a-f]{3}-[0-9a-f]{12}")

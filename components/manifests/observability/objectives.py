@@ -4,6 +4,9 @@ An alert fires when both a long and a short window exceed the burn rate: the lon
 matters, the short one that it continues (sre.google/workbook/alerting-on-slos, "Multiwindow,
 Multi-Burn-Rate Alerts"). A plain threshold on the error rate pages for short peaks, or misses a slow
 burn.
+
+Critical is when an hour uses up 2 % of the budget, or six hours 5 %; warning when a day uses up 10 %, or
+three days use it as fast as it comes. Both need ten requests at least, and end when the trouble does.
 """
 
 from collections.abc import Callable

@@ -1,0 +1,185 @@
+"""What a newcomer types after `make run`: its hints, the tutorial, the recipes and the starting points."""
+
+import hmac
+import json
+import os
+import re
+import shutil
+import signal
+import subprocess
+import sys
+import time
+
+import pytest
+
+from console.starter_code import TEMPLATES
+from tests.docs.pages import ROOT, blocks, section
+
+pytestmark = pytest.mark.long
+
+TUTORIAL, RECIPES = ((ROOT / "docs" / name).read_text() for name in ("tutorial.md", "recipes.md"))
+MAKE_RUN = """
+import sys
+from local import __main__, commands
+commands.examples = lambda console: [commands.Example.load(commands.EXAMPLES / "hello")]
+sys.exit(__main__.main())
+"""
+"""What `make run` starts, without the examples that nobody calls here."""
+
+
+class Terminal:
+    """A shell of somebody with an empty home, and without `kn-lambda` on the PATH."""
+
+    def __init__(self, home, folder):
+        self.output = home / f"terminal-{folder.name}.txt"
+        with self.output.open("w") as output:
+            self.shell = subprocess.Popen(
+                ["bash", "-o", "pipefail"],
+                cwd=folder,
+                env=variables(home),
+                text=True,
+                stdin=subprocess.PIPE,
+                stdout=output,
+                stderr=output,
+            )
+
+    def types(self, command, status=0):
+        """Return what a command prints."""
+        before = len(self.output.read_text())
+        self.shell.stdin.write(f'{{ {command}\n}} </dev/null\necho "[status $?]"\n')
+        self.shell.stdin.flush()
+        end = until(lambda: re.fullmatch(r"(.*)\[status (\d+)\]\n", self.output.read_text()[before:], re.S))
+        assert int(end[2]) == status, f"{command}\n{end[1]}"
+        return end[1]
+
+    def sees(self, text, command):
+        """Type a command again until it prints the text: events take their time."""
+        until(lambda: text in self.types(command), self.output.read_text, seconds=60)
+
+
+def variables(home):
+    own = {name: value for name, value in os.environ.items() if not name.startswith(("KN_LAMBDA", "XDG_"))}
+    path = [each for each in own["PATH"].split(":") if not os.path.exists(f"{each}/kn-lambda")]
+    return {**own, "HOME": str(home), "PATH": ":".join(path)}
+
+
+def until(found, told=str, seconds=500):
+    deadline = time.monotonic() + seconds
+    while not (result := found()):
+        assert time.monotonic() < deadline, told()
+        time.sleep(0.2)
+    return result
+
+
+@pytest.fixture(scope="module")
+def home(tmp_path_factory):
+    """A home with a platform that runs, and its start message in `run.txt`."""
+    home = tmp_path_factory.mktemp("home")
+    with (home / "run.txt").open("w") as log:
+        command = [sys.executable, "-c", MAKE_RUN, "--work", home / ".local", "run"]
+        platform = subprocess.Popen(command, cwd=ROOT, env=variables(home), stdout=log, stderr=log)
+    try:
+        until(lambda: "--help" in (home / "run.txt").read_text(), (home / "run.txt").read_text)
+        yield home
+    finally:
+        platform.send_signal(signal.SIGINT)
+        platform.wait(60)
+
+
+@pytest.fixture
+def terminal(home, tmp_path):
+    """A terminal in a folder that has what the pages need of a checkout."""
+    folder = home / tmp_path.name
+    folder.mkdir()
+    (folder / ".venv").symlink_to(sys.prefix)
+    (folder / "examples").symlink_to(ROOT / "examples")
+    terminal = Terminal(home, folder)
+    terminal.folder = folder
+    yield terminal
+    terminal.shell.communicate()
+
+
+def commands(block):
+    """Return the commands of a block: lines, with their here documents."""
+    return re.findall(r"^.*<<'EOF'\n(?s:.*?)^EOF$|^.+$", block, re.MULTILINE)
+
+
+def hint(said):
+    return re.search(r"^  next[^:]*: (.+)$", said, re.MULTILINE)[1]
+
+
+def test_the_tutorial_shows_what_its_commands_print(terminal):
+    start, *parts = re.findall(r"^```(sh|text)\n(.*?)\n```", TUTORIAL, re.DOTALL | re.MULTILINE)
+    assert start == ("sh", "make run")
+
+    last = said = ""
+    for kind, block in parts:
+        if kind == "sh":
+            for last in commands(block):
+                said = terminal.types(last)
+        elif block not in said:
+            assert last.startswith("kn-lambda"), said
+            terminal.sees(block, last)
+
+    assert "unchanged: 3 of 3" in terminal.types("kn-lambda deploy --changed")
+    terminal.types("kn-lambda plan confirm --expect-no-changes")
+
+
+def test_the_hints_of_the_start_work_when_they_are_copied(home, terminal):
+    console, call, new, gated, *_ = re.findall(r"^  (\S*kn-lambda .*)$", (home / "run.txt").read_text(), re.M)
+
+    assert "/console#ticket=" in terminal.types(console)
+    assert "Hello, you!" in terminal.types(call)
+    assert "Hello, Ada!" in terminal.types(hint(terminal.types(new).partition("is ready")[2]))
+    approve = hint(terminal.types(gated, status=4))
+    refused = terminal.types(approve.replace(" --context reviewer", ""), status=3)
+    assert f"see: {approve}" in refused
+    terminal.types(approve)
+    terminal.sees('"phase": "ready"', ".venv/bin/kn-lambda get four-eyes -o json")
+
+
+def test_the_recipes_with_code_answer(terminal):
+    for name, title, file in (("hook", "A webhook", "app"), ("aws", "Code of AWS Lambda", "lambda_function")):
+        (terminal.folder / name).mkdir()
+        (code,) = blocks(section(RECIPES, f"## {title}"), "python")
+        (terminal.folder / name / f"{file}.py").write_text(code)
+    (terminal.folder / "hook" / "requirements.txt").write_text("flask\n")
+    store, deploy = commands(*blocks(section(RECIPES, "## A secret"), "sh"))
+    terminal.types("source .venv/bin/activate")
+
+    assert hint(terminal.types(f"echo key | {store}")) == deploy
+    url = terminal.types(f"{deploy} -q").strip()
+    terminal.types("kn-lambda deploy aws")
+
+    body = '{"ref": "main"}'
+    post = f"curl -s {url}/github --json '{body}' -H 'X-Hub-Signature-256: sha256="
+    assert '"main"' in terminal.types(f"{post}{hmac.digest(b'key', body.encode(), 'sha256').hex()}'")
+    assert "401" in terminal.types(f"{post}0'")
+    assert json.loads(terminal.types("kn-lambda invoke aws")).keys() == {"request", "left"}
+
+
+ANSWERS = {
+    "call": "Hello, Ada!",
+    "event": "order 17",
+    "request": "Hello, Ada!",
+    "clock": "ran",
+    "steps": "20",
+}
+
+
+@pytest.mark.timeout(600)  # Go compiles its standard library
+@pytest.mark.parametrize(
+    ("language", "program"), [("python", "bash"), ("nodejs", "node"), ("typescript", "node"), ("go", "go")]
+)
+def test_every_starting_point_answers_its_own_event(terminal, language, program):
+    if not shutil.which(program):
+        pytest.skip(f"{program} is not installed")
+    names = {f"{name}-{language}": name for name, one in TEMPLATES.items() if language not in one.lacks}
+    terminal.types("source .venv/bin/activate")
+    for name, template in names.items():
+        terminal.types(f"kn-lambda init {name} --template {template} --language {language}")
+
+    terminal.types(f"kn-lambda deploy {' '.join(names)}")
+
+    for name, template in names.items():
+        assert ANSWERS[template] in terminal.types(f"kn-lambda invoke {name} @{name}/event.json")
