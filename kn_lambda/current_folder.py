@@ -69,14 +69,14 @@ def _name_in(folder: Path) -> str:
 
 
 def is_function(folder: Path) -> bool:
-    """Return whether a folder has function.yaml, or a handler by its usual name."""
+    """Return whether a folder has function.yaml, a handler by its usual name, or a web application."""
     if any((folder / name).exists() for name in MANIFESTS):
         return True
     from kn_lambda import platform_code
 
     platform_code.use()
     from automation.source.code import Code, Member
-    from kn_lambda.function_folders import entry_of
+    from kn_lambda.function_folders import detected, entry_of
 
     files = {
         path.name: Member(size=path.stat().st_size, place=str(path))
@@ -84,4 +84,5 @@ def is_function(folder: Path) -> bool:
         if path.is_file()
     }
     code = Code(files, lambda wanted: iter([(Path(each.place).read_bytes(),) for each in wanted]))
-    return bool(entry_of(code))
+    found = detected(code)
+    return bool(entry_of(code) or (found and found.application and "__init__.py" not in code))

@@ -12,7 +12,7 @@ if TYPE_CHECKING:
     from automation.source.code import Code
     from automation.source.languages import Detected
 
-_PROJECTS: Final = {
+PROJECTS: Final = {
     "python": ("requirements.txt", "pyproject.toml", "Pipfile", "setup.py", "setup.cfg"),
     "nodejs": ("package.json",),
     "go": ("go.mod", "go.work"),
@@ -33,7 +33,7 @@ def refuse(folder: Path, code: "Code", handler: str) -> None:
     from automation.source.handler_files import main
 
     found = detected(code)
-    projects = _PROJECTS[found.language.name] if found else ()
+    projects = PROJECTS[found.language.name] if found else ()
     if handler or any(name in code for name in (*MANIFESTS, *projects)) or (not found and main(code)):
         return
     entry = found.entry if found else ""

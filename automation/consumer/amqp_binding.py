@@ -2,11 +2,6 @@
 
 Attributes may have any of three prefixes: `cloudEvents:` and `cloudEvents_` of the CloudEvents AMQP binding
 1.0.2, and `ce-` of eventing-rabbitmq. Structured events and batches are sent unchanged.
-
-For publishers: texts and bytes need their type in the header `content-type`, as Knative's source drops AMQP's
-property. Headers of CloudEvents' AMQP binding (`cloudEvents:id`) are understood where `eventingDelivery` is
-`amqp`; Knative's source drops these messages without an error. The exchange `knative-broker` takes the same
-events, and as routing key also the name of its queues, `build-events` or `job-events`.
 """
 
 import datetime

@@ -19,12 +19,16 @@ from kn_lambda.commands.deploy import deploy, specification
 from kn_lambda.commands.runs_check import tell_waiting
 from kn_lambda.current_folder import is_function
 from kn_lambda.errors import CommandError, Exit, NotReached
-from kn_lambda.output import Output, shown_lines, table
+from kn_lambda.function_folders import PROJECTS
+from kn_lambda.output import Output, shown, shown_lines, table
+from kn_lambda.project_files import few
 
 _OF_ONE: Final = ("name", "image", "id", "plan_id")
 """Flags that cannot mean several functions."""
 _OF_OTHERS: Final = ("node_modules", "vendor", "venv", "site-packages", "__pycache__", "test", "tests")
 """Folders in which no functions are looked for, like hidden ones."""
+_SOURCES: Final = ("src", "lib", "dist", "build")
+"""Folders whose handler is that of the project around them."""
 _UNCHANGED: Final = "unchanged"
 _READY: Final = "ready"
 _FAILED: Final = "failed"
@@ -63,7 +67,7 @@ def deploy_folders(given: Namespace, output: Output) -> int:
     rollout.deadline(given.timeout)  # refuses a wrong one before anything is sent
     began = time.monotonic()
     with service_of(given) as service:
-        deployments = _named(_folders(given), given, service)
+        deployments = _named(_folders(given, output), given, service)
         try:
             for one in deployments:
                 with _alone(one, output):
@@ -78,27 +82,37 @@ def deploy_folders(given: Namespace, output: Output) -> int:
     return next((one.exit for one in deployments if one.exit), Exit.DONE)
 
 
-def _folders(given: Namespace) -> list[Path]:
+def _folders(given: Namespace, output: Output) -> list[Path]:
     """Return the folders of the functions, each once. Raises CommandError."""
     found: dict[Path, Path] = {}
+    unclear: list[Path] = []
     for folder in map(Path, (given.folder, *given.more)):
         if not folder.exists():
             raise CommandError(f"{folder} does not exist; nothing was deployed", Exit.MISUSED)
-        below = list(_functions_in(folder)) if given.changed and folder.is_dir() else []
+        below = _functions_in(folder, unclear) if given.changed and folder.is_dir() else []
         found |= {each.resolve(): each for each in below or [folder]}
+    if names := [shown(each) for each in unclear if each.resolve() not in found]:
+        output.say(f"no function was found in {few(names)}; a function.yaml there marks one")
     return list(found.values())
 
 
-def _functions_in(folder: Path) -> Iterator[Path]:
-    """Yield a folder if it is a function's, else those of the functions below it."""
+def _functions_in(folder: Path, unclear: list[Path]) -> list[Path]:
+    """Return a folder if it is a function's, else those of the functions below it.
+
+    Projects without any are added to `unclear`: they may be libraries, or have their handlers deep inside.
+    """
     if not os.access(folder, os.R_OK | os.X_OK):
-        return
+        return []
     if is_function(folder):
-        yield folder
-        return
-    for each in sorted(folder.iterdir()):
-        if each.is_dir() and not (each.is_symlink() or each.name[0] == "." or each.name in _OF_OTHERS):
-            yield from _functions_in(each)
+        return [folder]
+    inside = (each for each in sorted(folder.iterdir()) if each.is_dir() and not each.is_symlink())
+    own = (each for each in inside if each.name[0] != "." and each.name not in _OF_OTHERS)
+    below = [found for each in own for found in _functions_in(each, unclear)]
+    if any(folder / name in below for name in _SOURCES):
+        return [folder]
+    if not below and any((folder / name).exists() for names in PROJECTS.values() for name in names):
+        unclear.append(folder)
+    return below
 
 
 def _named(folders: Iterable[Path], given: Namespace, service: Service) -> list[_Deployment]:

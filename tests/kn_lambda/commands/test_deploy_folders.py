@@ -68,3 +68,22 @@ def test_all_are_sent_before_any_is_waited_for(done, capsys, words, status, step
 
     assert done == steps.split()
     assert [one["result"] for one in json.loads(capsys.readouterr().out or "[]")] == results.split()
+
+
+@pytest.mark.parametrize(
+    ("files", "sent", "said"),
+    [
+        ({"web/app.py": "from flask import Flask\napp = Flask('a')"}, "web", ""),
+        ({"ts/package.json": "{}", "ts/src/index.ts": "export function handler() {}"}, "ts", ""),
+        ({"requirements.txt": "", "src/jobs/one/parser.py": CODE}, "one", ""),
+        ({"own/function.yaml": "", "own/Dockerfile": "", "own/tools/parser.py": CODE}, "own", ""),
+        ({"one/parser.py": CODE, "own/Dockerfile": ""}, "one", "no function was found in here/own"),
+    ],
+)
+def test_functions_are_found_below_a_folder(done, capsys, files, sent, said):
+    written(Path("here"), files)
+
+    main(["deploy", "here", "--changed", "--no-wait"])
+
+    assert done == [f"sent:{sent}"]
+    assert said in capsys.readouterr().err
