@@ -12,7 +12,7 @@ if TYPE_CHECKING:
     from automation.source.code import Code
     from automation.source.languages import Detected
 
-_PROJECTS: Final = {
+PROJECTS: Final = {
     "python": ("requirements.txt", "pyproject.toml", "Pipfile", "setup.py", "setup.cfg"),
     "nodejs": ("package.json",),
     "go": ("go.mod", "go.work"),
@@ -33,15 +33,15 @@ def refuse(folder: Path, code: "Code", handler: str) -> None:
     from automation.source.handler_files import main
 
     found = detected(code)
-    projects = _PROJECTS[found.language.name] if found else ()
+    projects = PROJECTS[found.language.name] if found else ()
     if handler or any(name in code for name in (*MANIFESTS, *projects)) or (not found and main(code)):
         return
     entry = found.entry if found else ""
     functions = _functions(code, 1 if found else _DEPTH)
     if len(functions) > bool(found) and not _is_function(code, entry, functions.values()):
         raise CommandError(
-            f"{folder} is a folder of functions: {', '.join(functions)}; name one of them, or give --handler "
-            "if all are one function",
+            f"{folder} is a folder of functions: {', '.join(functions)}; name one of them, give --changed "
+            "for all that differ from what runs, or --handler if all are one function",
             Exit.MISUSED,
             f"deploy {folder / next(iter(functions))}",
         )
