@@ -29,7 +29,7 @@ from automation.events.model import (
 )
 from automation.function_stacks import records
 from automation.function_stacks.records import Record
-from automation.functions import approvals, build_results, reused_images, rollouts, state_machine
+from automation.functions import approvals, build_results, public, reused_images, rollouts, state_machine
 from automation.functions.program import function_program, outputs, with_url
 from automation.functions.replies import Decision
 from automation.functions.state import (
@@ -59,7 +59,7 @@ _SPANS: Final[Mapping[type[Command], str]] = {
 }
 _NEWER: Final = {
     **dict.fromkeys(("on", "answers", "durable", "jobs"), DURABLE_PORT_NAME),
-    **dict.fromkeys(("connections", "http"), BROKER_PORT_NAME),
+    **dict.fromkeys(("connections", "http", "public"), BROKER_PORT_NAME),
 }
 """Fields of a specification that earlier replicas lose, each with a port that came in the same release."""
 _LOG: Final = logging.getLogger(__name__)
@@ -94,6 +94,10 @@ def carry_out(event: FunctionEvent, superseded: tuple[EventMeta, ...], parts: Pa
 
         # Decide what the function becomes.
         decision, approved = state_machine.decide(before, request, now), ""
+        if is_new and isinstance(event, BuildRequest):
+            public.require_guards(decision[0], parts.settings)
+        if is_new:
+            public.require_room(before, decision[0], parts.settings, parts.directory.summaries)
 
         # Plan, for those who want to see it first, or have to agree.
         if meta.dry_run or (is_new and (meta.plan_id or parts.gates.rules)):

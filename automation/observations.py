@@ -16,7 +16,7 @@ from automation.errors import PlatformError
 from automation.events.model import FunctionId
 from automation.function_stacks import records
 from automation.function_stacks.function_list import Page, Query
-from automation.functions import approvals
+from automation.functions import approvals, public
 from automation.functions.description import describe
 from automation.functions.failures import was_refused
 from automation.functions.program import function_name
@@ -66,6 +66,8 @@ class Observations:
         state = approvals.with_expiry(record.state, now)
         name = function_name(state)
         found = {**describe(state), "url": parts.settings.url_of(name) if state.deployment else None}
+        if address := public.url(state, parts.settings):
+            found["public_url"] = address
         build = found["build"]
         if build and build["status"] == BuildStatus.QUEUED and (queue := parts.build_queue.limited()):
             build["queue"] = queue.place(build["job_name"])

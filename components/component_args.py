@@ -21,6 +21,7 @@ from components.manifests import flux
 from components.manifests.dead_letters import sink_url as dead_letters_url
 from components.manifests.external_secrets import REGISTRY, STATE, STORAGE
 from components.manifests.iam import Buckets, Places, Repositories
+from components.manifests.knative import GATEWAY_LABELS
 from components.manifests.network_policies import amqp_port
 from components.manifests.observability import telemetry
 from components.manifests.observability.promql import Scope
@@ -306,6 +307,8 @@ def _pull_secret(args: PlatformSettings) -> str:
 
 def network(args: PlatformSettings, namespace: pulumi.Output[str]) -> NetworkArgs:
     """Return the arguments of Network."""
+    # The namespace of a gateway on the internet has other pods too, such as those that get its certificates.
+    gateway = GATEWAY_LABELS[args.knative.ingress] if args.functions.domain else {}
     return NetworkArgs(
         namespace=namespace,
         broker_name=naming.broker_name(args.environment),
@@ -314,6 +317,7 @@ def network(args: PlatformSettings, namespace: pulumi.Output[str]) -> NetworkArg
         serving_namespace=args.neighbours.serving_namespace,
         eventing_namespace=args.knative.eventing_namespace,
         ingress_namespace=args.neighbours.ingress_namespace,
+        gateway_labels=tuple(gateway.items()),
         monitoring_namespace=args.neighbours.monitoring_namespace,
         notifi_namespace=args.neighbours.notifi_namespace,
         api_server_cidr=args.neighbours.api_server_cidr,

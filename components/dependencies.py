@@ -105,6 +105,7 @@ def _knative(settings: PlatformSettings) -> KnativeArgs:
         eventing=not settings.delivery.over_amqp,
         node_selectors=bool(settings.functions.architecture),
         untagged_registries=settings.knative.untagged_registries,
+        issuer=settings.knative.issuer,
     )
 
 

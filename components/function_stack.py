@@ -45,10 +45,12 @@ def function_component(name: str, args: FunctionArgs) -> Component:
     # Pods need the account and the configuration; the Trigger needs its subscriber.
     needed = (account.name, config.name)
     service = kubernetes_resource(f"{name}-service", manifests.knative_service(args), depends_on=needed)
-    subscriptions = {}
+    callers = {}
     if args.trigger:
         schedules = {f"schedule-{schedule}": source for schedule, source in ping_sources(args).items()}
-        subscriptions = {"trigger": manifests.start_trigger(args), **schedules}
+        callers = {"trigger": manifests.start_trigger(args), **schedules}
+    if mapping := manifests.domain_mapping(args):
+        callers["address"] = mapping
     return Component(
         type="knative-lambda:components:FunctionComponent",
         name=name,
@@ -58,7 +60,7 @@ def function_component(name: str, args: FunctionArgs) -> Component:
             service,
             *(
                 kubernetes_resource(f"{name}-{part}", manifest, depends_on=(service.name,))
-                for part, manifest in subscriptions.items()
+                for part, manifest in callers.items()
             ),
         ),
         outputs={"service_name": args.function_name},

@@ -12,7 +12,16 @@ from typing import Final
 
 from rich.text import Text
 
-from doctor import capacity, cluster, environment, network, object_storage, operators, secrets_at_rest
+from doctor import (
+    capacity,
+    cluster,
+    environment,
+    network,
+    object_storage,
+    operators,
+    public_addresses,
+    secrets_at_rest,
+)
 from doctor.cluster import Cluster
 from doctor.finding import Finding, State
 from doctor.stack import Manifest, Stack
@@ -32,6 +41,7 @@ _CHECKS: Final[Mapping[str, Callable[[Cluster, Sequence[Manifest]], Iterator[Fin
     "storage class": cluster.storage_class,
     "network policies": network.policies,
     "gateway": network.gateway,
+    "public addresses": public_addresses.lacks,
     "storage": object_storage.creations,
     "Secrets at rest": secrets_at_rest.encryption,
     "environment": environment.objects,

@@ -6,6 +6,7 @@ from typing import Any, Final
 
 from automation.adapters.kubernetes import NAME as CONFIGMAP
 from automation.background.checks import ENFORCED, IGNORED, POLICIES
+from components.manifests.knative import GATEWAY_LABELS
 from components.manifests.service import NAME as SERVICE
 from doctor.cluster import Cluster
 from doctor.finding import Finding, State
@@ -15,12 +16,12 @@ Manifest = dict[str, Any]
 
 _GATEWAYS: Final = r".*/(kourier-internal|knative-local-gateway)|contour-internal/envoy"
 """Services, as `namespace/name`, of the gateways inside the cluster that Knative Serving can have."""
-_INTO_FUNCTIONS: Final = "knative-lambda-functions"
+INTO_FUNCTIONS: Final = "knative-lambda-functions"
 
 
 def policies(cluster: Cluster, manifests: Sequence[Manifest]) -> Iterator[Finding]:
     """Tell whether NetworkPolicies are enforced, as the service has tried. It is only a recommendation."""
-    service = _named(manifests, "Deployment", SERVICE)
+    service = named(manifests, "Deployment", SERVICE)
     if service is None:
         return
     seen, subject = _seen(cluster, service), "network policies"
@@ -37,26 +38,42 @@ def policies(cluster: Cluster, manifests: Sequence[Manifest]) -> Iterator[Findin
 def gateway(cluster: Cluster, manifests: Sequence[Manifest]) -> Iterator[Finding]:
     """Check whether the stack's policies let the gateway of functions in."""
     services = cluster.client.pages("/api/v1/services")
-    places = [f"{one['metadata']['namespace']}/{one['metadata']['name']}" for one in services]
-    found = sorted({place.partition("/")[0] for place in places if re.fullmatch(_GATEWAYS, place)})
-    policy = _named(manifests, "NetworkPolicy", _INTO_FUNCTIONS)
+    gateways = [
+        one for one in services if re.fullmatch(_GATEWAYS, f"{_space(one)}/{one['metadata']['name']}")
+    ]
+    found = sorted(set(map(_space, gateways)))
+    policy = named(manifests, "NetworkPolicy", INTO_FUNCTIONS)
     if not policy or not found:  # A missing gateway has its own finding, as Knative Serving.
         return
-    let_in = {
-        peer["namespaceSelector"]["matchLabels"]["kubernetes.io/metadata.name"]
-        for rule in policy["spec"]["ingress"]
-        for peer in rule.get("from", ())
-        if "namespaceSelector" in peer and "podSelector" not in peer
-    }
-    if let_in.intersection(found):
-        yield Finding("gateway", State.OK, f"in {found[0]}" if len(found) == 1 else f"in {', '.join(found)}")
+    namespace, labels = let_in(policy)[1]
+    pods = [one.get("spec", {}).get("selector", {}) for one in gateways if _space(one) == namespace]
+    if any(labels.items() <= each.items() for each in pods):
+        yield Finding("gateway", State.OK, f"in {', '.join(found)}")
         return
-    yield Finding(
-        "gateway",
-        State.MISSING if _seen(cluster, policy) == ENFORCED else State.NOTE,
-        f"it is in {found[0]}, and policies let only that of {', '.join(sorted(let_in))} reach functions",
-        f"python -m engine config set ingressNamespace {found[0]}",
-    )
+    problem = f"it is in {found[0]}, and policies let only that of {namespace} reach functions"
+    remedy = f"ingressNamespace {found[0]}"
+    if pods:
+        kinds = (name for name, own in GATEWAY_LABELS.items() if own.items() <= pods[0].items())
+        wanted = ", ".join(f"{name}={value}" for name, value in labels.items())
+        problem = f"policies let only pods with {wanted} reach functions, and its pods have other labels"
+        remedy = f"knativeIngress {next(kinds, '|'.join(GATEWAY_LABELS))}"
+    state = State.MISSING if _seen(cluster, policy) == ENFORCED else State.NOTE
+    yield Finding("gateway", state, problem, f"python -m engine config set {remedy}")
+
+
+def let_in(policy: Manifest) -> list[tuple[str, dict[str, str]]]:
+    """Return namespace and labels of the activator and the gateway, as the policy of functions has them."""
+    return [
+        (
+            peer["namespaceSelector"]["matchLabels"]["kubernetes.io/metadata.name"],
+            peer.get("podSelector", {}).get("matchLabels", {}),
+        )
+        for peer in policy["spec"]["ingress"][0]["from"]
+    ]
+
+
+def _space(service: Manifest) -> str:
+    return str(service["metadata"]["namespace"])
 
 
 def _seen(cluster: Cluster, beside: Manifest) -> str:
@@ -68,5 +85,6 @@ def _seen(cluster: Cluster, beside: Manifest) -> str:
         return ""
 
 
-def _named(manifests: Sequence[Manifest], kind: str, name: str) -> Manifest | None:
+def named(manifests: Sequence[Manifest], kind: str, name: str) -> Manifest | None:
+    """Return one of the stack's objects; None if it has no such."""
     return next((one for one in manifests if (one["kind"], one["metadata"]["name"]) == (kind, name)), None)

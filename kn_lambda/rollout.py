@@ -71,6 +71,7 @@ def report(name: str, found: dict[str, Any], output: Output, seconds: float, sam
     `sample` is data for a first call, as it is typed.
     """
     platform_code.use()
+    from automation.events.configuration import callers
     from automation.functions.settings_texts import is_web, kind_of
     from automation.functions.texts import share
 
@@ -78,10 +79,15 @@ def report(name: str, found: dict[str, Any], output: Output, seconds: float, sam
         f"revision {found['revision']} of {name} is ready: it {share(found['rollout'])} ({seconds:.1f} s)"
     )
     asks = (one for one in conditions.status_of(found)["conditions"] if one["reason"] == "PromotionNeeded")
-    commands, url = conditions.commands(asks)[:1], found.get("url")
+    commands, url = conditions.commands(asks)[:1], found.get("public_url") or found.get("url")
     if not commands and url and is_web(newest := found["revisions"][0]):
         where = ", inside of the cluster" if ".svc" in url else ""
         output.say(f"  it is {kind_of(newest)}")
-        output.say(f"  next{where}: curl -i {shown(url)}/")
+        public, token = newest["configuration"].get("public"), ""
+        if public is not None and "public_url" in found:
+            soon = "; a new address waits a minute for its certificate" if url.startswith("https:") else ""
+            output.say(f"  it is public, {callers(public)}{soon}")
+            token = f' -H "Authorization: Bearer ${held}"' if (held := public["token_from"]) else ""
+        output.say(f"  next{where}: curl -i{token} {shown(url)}/")
     else:
         conditions.advise(commands or [f"invoke {name} {sample}"], output)

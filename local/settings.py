@@ -50,6 +50,7 @@ def service_environment(addresses: Addresses, port: int) -> dict[str, str]:
         "DURABLE_URL": f"http://127.0.0.1:{port}",
         "START_EVENTS_URL": f"http://127.0.0.1:{port}{START_EVENTS_PATH}",
         "FUNCTION_URL": f"http://{{name}}.{{namespace}}.localhost:{addresses.gateway.rsplit(':', 1)[1]}",
+        "FUNCTION_DOMAIN": "localhost",
         "KUBECONFIG": str(Path(addresses.data) / "service-kubeconfig"),
         "PULUMI_BACKEND_URL": f"file://{addresses.data}/state",
         "PULUMI_CONFIG_PASSPHRASE": stack.PASSPHRASE,

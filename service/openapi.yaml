@@ -1129,6 +1129,7 @@ components:
           anyOf: [{type: object, properties: {at: {type: string, format: date-time}, why: {type: string}}}, {type: 'null'}]
           description: The last end of the function's process since the last change, for a day.
         url: {anyOf: [{type: string}, {type: 'null'}]}
+        public_url: {type: string, description: 'Its address on the internet, while that leads to it.'}
         events: {type: array, items: {type: object}}
       required: [third_party_id, parser_id, phase, build, revision, revisions, events]
     Status:

@@ -90,6 +90,16 @@ class Durable:
 
 
 @dataclass(frozen=True, kw_only=True)
+class Public:
+    """Who may call a function from the internet: with a token or a signature, or without both anybody."""
+
+    token_from: str = ""
+    """Name of the environment variable with the bearer tokens."""
+    signature_from: str = ""
+    """Name of the environment variable with the keys of signatures."""
+
+
+@dataclass(frozen=True, kw_only=True)
 class Configuration:
     """Configuration of one function. CPU and memory are Kubernetes quantities."""
 
@@ -120,6 +130,8 @@ class Configuration:
     """Limits of its runs if the handler is durable; None: it is not."""
     http: bool | None = None
     """True: the handler answers requests of the web; None: only if it is a web application."""
+    public: Public | None = None
+    """Its callers from the internet; None: it is reached inside of the cluster only."""
     rollout: RolloutPolicy | None = None
     """Rollout policy of the function; None: the environment's."""
     failures: FailureLimit | None = None
@@ -323,12 +335,21 @@ def changed_settings(old: Configuration, new: Configuration) -> Iterator[str]:
         yield f"it is durable: {days}" if new.durable else "it is no longer durable"
     if old.http != new.http:
         yield f"its handler {'answers' if new.http else 'no longer answers'} requests at its address"
+    if new.public and old.public != new.public:
+        yield f"it is public: {callers(vars(new.public))}"
     if old.rollout != new.rollout:
         steps = "".join(f"{step} %, then " for step in new.rollout.steps) if new.rollout else ""
         yield f"later revisions get {steps}all traffic{'' if new.rollout else ', or as the platform has it'}"
     if old.failures != new.failures:
         most = f"more than {new.failures.percent} %" if new.failures else "as many as the platform has it"
         yield f"later revisions go back if {most} of their calls fail"
+
+
+def callers(public: Mapping[str, str]) -> str:
+    """Return who may call a function from the internet, by the fields of its Public."""
+    ways = {"token_from": "a token of", "signature_from": "a signature by a key of"}
+    needed = [f"{way} {public[name]}" for name, way in ways.items() if public.get(name)]
+    return f"for callers with {' or '.join(needed)}" if needed else "for anybody"
 
 
 def changed_jobs(old: JobLimits | None, new: JobLimits | None) -> Iterator[str]:

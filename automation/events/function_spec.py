@@ -21,6 +21,7 @@ from automation.events.configuration import (
     Durable,
     FailureLimit,
     Layers,
+    Public,
     RolloutPolicy,
     SecretVariable,
 )
@@ -59,21 +60,19 @@ def durable_limits(spec: Fields) -> Durable | None:
 # Parses the section `http` of a specification, which has the handler answer requests of the web.
 
 
-def answers_requests(spec: Fields) -> bool | None:
-    """Return True for an object or `true`; `false` takes that back."""
+def requests(spec: Fields) -> dict[str, Any]:
+    """Return the fields of a configuration that say whose requests are answered; `false` takes all back."""
     value = spec.value("http")
     if value is None or value is False:
-        return None
+        return {}
     http = Fields({}, spec.problems) if value is True else section(spec, "http")
-    for name in sorted(http.names - {"public"}):
-        spec.note(f"spec.http.{name[:64]}", "is not known; write `http: {}`")
+    only(http, "spec.http", "public", "token_from", "signature_from")
+    guards = {name: http.text(name, syntax=_VARIABLE) or "" for name in ("token_from", "signature_from")}
     if http.flag("public"):
-        spec.note(
-            "spec.http.public",
-            "true is not allowed; allowed: false, as functions are reached inside of the cluster only; write "
-            "`http: {}`, and put a proxy of your own before the function",
-        )
-    return True
+        return {"http": True, "public": Public(**guards)}
+    if any(guards.values()):
+        spec.note("spec.http", "only callers from the internet show tokens or signatures; add `public: true`")
+    return {"http": True}
 
 
 # Parses the section `scaling` of a specification: how many instances a function has.
@@ -265,7 +264,7 @@ _FIELDS_OF: Final[Mapping[str, frozenset[str]]] = {
     "schedules": frozenset({"schedules"}),
     "on": frozenset({"on"}),
     "durable": frozenset({"durable"}),
-    "http": frozenset({"http"}),
+    "http": frozenset({"http", "public"}),
     "answers": frozenset({"answers"}),
     "connections": frozenset({"connections"}),
     "rollout": frozenset({"rollout", "failures"}),
@@ -433,7 +432,7 @@ def _layers(fields: Fields) -> Layers:
     file, flags = (section(layers, name) for name in ("file", "flags"))
     found = [configuration(part) for part in (file, flags)]
     in_file, by_flags = (
-        one.settings | {name for name in ("jobs", "handler") if _names_it(part, name)}
+        one.settings | {name for name in ("jobs", "handler", "public") if _names_it(part, name)}
         for one, part in zip(found, (file, flags), strict=True)
     )
     value = layers.value("unset") or []
@@ -451,7 +450,9 @@ def _layers(fields: Fields) -> Layers:
 
 
 def _names_it(part: Fields, name: str) -> bool:
-    return part.has(name) if name == "jobs" else section(part, "runtime").has(name)
+    if name == "handler":
+        return section(part, "runtime").has(name)
+    return part.has("http" if name == "public" else name)  # `http` without the word says that it is not
 
 
 def configuration(spec: Fields) -> Configuration:
@@ -470,7 +471,7 @@ def configuration(spec: Fields) -> Configuration:
         answers=answers(spec),
         connections=_connections(spec),
         durable=durable_limits(spec),
-        http=answers_requests(spec),
+        **requests(spec),
         rollout=rollout_policy(rollout) if spec.has("rollout") else None,
         failures=failure_limit(section(rollout, "failures")) if rollout.has("failures") else None,
     )

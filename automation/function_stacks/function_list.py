@@ -16,7 +16,7 @@ from itertools import islice
 from typing import Any, Final
 
 from automation.events.model import FunctionId
-from automation.functions import approvals, record
+from automation.functions import approvals, public, record
 from automation.functions.description import deployed, describe
 from automation.functions.record import RECORD
 from automation.functions.state import FunctionState
@@ -111,9 +111,9 @@ class FunctionList:
         """Yield all functions. Raises DependencyUnavailable."""
         return (FunctionId(one["third_party_id"], one["parser_id"]) for one in self.summaries())
 
-    def summaries(self) -> Iterator[dict[str, Any]]:
-        """Yield the `summary` of each function. Raises DependencyUnavailable."""
-        query = Query(limit=MAX_LISTED)
+    def summaries(self, third_party_id: str = "") -> Iterator[dict[str, Any]]:
+        """Yield the `summary` of each function, or of a third party's. Raises DependencyUnavailable."""
+        query = Query(third_party_id=third_party_id, limit=MAX_LISTED)
         while True:
             page = self.page(query)
             yield from page.functions
@@ -181,6 +181,7 @@ def summary(state: FunctionState) -> dict[str, Any]:
         if state.parked
         else None,
         "desired_at": state.desired_at.astimezone(datetime.UTC).isoformat() if state.desired_at else None,
+        **({public.INSTANCES: instances} if (instances := public.instances(state)) else {}),
     }
 
 

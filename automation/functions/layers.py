@@ -38,6 +38,7 @@ _PATHS: Final[Mapping[str, str]] = {
     "cpu_limit": "resources.limits.cpu",
     "memory_limit": "resources.limits.memory",
     "failures": "rollout.failures",
+    "public": "http.public",
     HANDLER: "runtime.handler",
 }
 _FLAGS: Final[Mapping[str, str]] = {

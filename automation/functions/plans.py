@@ -11,10 +11,11 @@ from itertools import product
 from typing import Any, Final
 
 from automation.events.configuration import JobLimits, cores, octets
-from components.manifests import function_connections
+from components.manifests import function_connections, public_address
 from components.prices import CORE_HOUR, GIB_HOUR, HOURS_IN_A_MONTH
 
-# Rights that Kubernetes objects grant: Roles, bindings, IAM roles, Secrets in variables, connections.
+# Rights that Kubernetes objects grant: Roles, bindings, IAM roles, Secrets in variables, connections,
+# public addresses.
 #
 # The rules of a Role and its bindings are separate rights, so a plan shows a change of either.
 
@@ -59,6 +60,8 @@ def granted(manifest: Mapping[str, Any]) -> Iterator[Right]:
             yield from (Right(holder, what, configured=True) for what in _secrets(container))
         for name in function_connections.named((template.get("metadata") or {}).get("labels") or {}):
             yield Right(holder, f"reach {name}", configured=True)
+        for what in public_address.rights((manifest.get("metadata") or {}).get("annotations") or {}):
+            yield Right(holder, what, configured=True)
 
 
 def is_function(manifest: Mapping[str, Any]) -> bool:

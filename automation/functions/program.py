@@ -9,7 +9,7 @@ from typing import Any, Final
 
 from automation.events.configuration import Configuration, cores, octets
 from automation.events.model import Reply
-from automation.functions import record, reused_images
+from automation.functions import public, record, reused_images
 from automation.functions.record import RECORD
 from automation.functions.state import Build, BuildStatus, Deployment, FunctionState
 from automation.settings import AutomationSettings
@@ -19,9 +19,10 @@ from components.declarations import Program
 from components.function_stack import build_component, function_component
 from components.manifests.function import WEB, FunctionArgs
 from components.manifests.function_connections import FUNCTIONS
-from components.manifests.function_variables import RESERVED, RESERVED_IF_DURABLE, OwnOfDurable
+from components.manifests.function_variables import RESERVED, RESERVED_IF_DURABLE, OwnOfDurable, OwnOfPublic
 from components.manifests.kaniko import BuildArgs
 from components.manifests.observability import telemetry
+from components.manifests.public_address import PublicAddress
 from components.settings.functions import SERVICE
 
 START_EVENTS: Final = "start_events"
@@ -62,6 +63,7 @@ def summary(state: FunctionState, settings: AutomationSettings) -> dict[str, str
         "image": state.deployment.image if state.deployment else "",
         "service_name": name if state.deployment else "",
         "url": settings.url_of(name) if state.deployment else "",
+        "public_url": public.url(state, settings),
         "job_name": state.build.job_name if state.build and state.has_job else "",
         START_EVENTS: start_events_url(state, settings),
     }
@@ -126,18 +128,20 @@ def function_args(state: FunctionState, deployment: Deployment, settings: Automa
     configuration, rollout = deployment.configuration, state.rollout
     timeout = configuration.timeout_seconds or settings.function_timeout_seconds
     handler = "" if deployment.handler == DOCKERFILE.manifest else deployment.handler
-    if handler and configuration.http:
+    if handler and (configuration.http or configuration.public):
         handler = WEB + handler.removeprefix(WEB)
     called = {"HANDLER": handler} if handler else {}
     place = f"{settings.durable_url}/functions/{state.function.third_party_id}"
     others = {"FUNCTIONS_URL": place} if FUNCTIONS in configuration.connections else {}
     own, defaults = _durable(configuration, settings)
-    taken = RESERVED_IF_DURABLE if configuration.durable else RESERVED
+    address, guards = _public(state, deployment, settings)
+    taken = (RESERVED_IF_DURABLE if configuration.durable else RESERVED).union(guards)
     secrets = {each.name: (each.secret, each.key) for each in configuration.secrets if each.name not in taken}
     variables = {
         **called,
         "TIMEOUT_SECONDS": str(timeout),
         **own,
+        **guards,
         **{name: value for name, value in {**defaults, **others}.items() if name not in secrets},
         **{name: value for name, value in configuration.env if name not in taken},
     }
@@ -166,6 +170,7 @@ def function_args(state: FunctionState, deployment: Deployment, settings: Automa
         on=configuration.on,
         answers=configuration.answers,
         connections=configuration.connections,
+        public=address,
         number=deployment.number,
         architecture=deployment.architecture,
         pending=rollout is not None,
@@ -200,6 +205,22 @@ def _durable(
     regions = dict.fromkeys(("AWS_REGION", "AWS_DEFAULT_REGION"), settings.storage.region)
     keys = dict.fromkeys(("AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"), "durable")
     return vars(own), {**regions, **keys}
+
+
+def _public(
+    state: FunctionState, deployment: Deployment, settings: AutomationSettings
+) -> tuple[PublicAddress | None, dict[str, str]]:
+    """Return the address of a public function, and the variables by which its wrapper guards it."""
+    callers, url = deployment.configuration.public, settings.public_url_of(function_name(state))
+    if callers is None or not url or not public.is_guarded(deployment):
+        return None, {}
+    own = OwnOfPublic(
+        FUNCTION_PUBLIC_URL=url,
+        FUNCTION_TOKEN_FROM=callers.token_from,
+        FUNCTION_SIGNATURE_FROM=callers.signature_from,
+    )
+    asks, is_open = callers.token_from or callers.signature_from, public.url(state, settings)
+    return PublicAddress(url=url, for_anybody=not asks, is_open=bool(is_open)), vars(own)
 
 
 def _telemetry(name: str, settings: AutomationSettings) -> dict[str, str]:

@@ -433,7 +433,7 @@ def configured(transition: Transition, event: BuildRequest) -> FunctionState:
     if isinstance(event, FunctionDeploy):
         if configuration.durable and (taken := event.configuration.variables & RESERVED_IF_DURABLE):
             raise InvalidEvent(f"spec.env: {refusal(min(taken))}")
-        if configuration.durable and configuration.http:
+        if configuration.durable and (configuration.http or configuration.public):
             raise InvalidEvent(
                 "spec.http: a durable function answers no requests; take `durable` or `http` away"
             )

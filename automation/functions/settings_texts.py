@@ -3,18 +3,21 @@
 from collections.abc import Iterator, Mapping
 from typing import Any
 
-from components.manifests.function import WEB
+from automation.events.configuration import callers
+from components.manifests.function import OWN_SERVER, WEB
 
 
 def is_web(revision: Mapping[str, Any]) -> bool:
     """Return whether a revision answers requests of the web."""
-    return bool(revision["handler"].startswith(WEB) or revision["configuration"].get("http"))
+    return bool(revision["handler"].startswith(WEB) or {"http", "public"} & revision["configuration"].keys())
 
 
 def kind_of(revision: Mapping[str, Any]) -> str:
     """Return what a revision does at its address."""
     if revision["handler"] == "Dockerfile":
         return "a server of its own"
+    if revision["handler"] == WEB + OWN_SERVER:
+        return "a server, by its Procfile or script `start`: it answers requests, and gets events as POST /"
     if revision["handler"].startswith(WEB):
         return "a web application: it answers requests, and gets events as POST /"
     return "a handler for requests and events" if is_web(revision) else "a handler for events"
@@ -38,6 +41,8 @@ def settings_of(found: Mapping[str, Any]) -> Iterator[tuple[str, str]]:
         yield "A call may take", f"{timeout} s"
     if connections := found.get("connections"):
         yield "Connections", ", ".join(connections)
+    if "public" in found:
+        yield "Public", callers(found["public"])
     for one in found.get("schedules", ()):
         yield f"Schedule {one['name']}", f"{one['schedule']} ({one['time_zone'] or 'UTC'})"
     for name, text in found.get("env", {}).items():

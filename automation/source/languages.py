@@ -13,7 +13,7 @@ from typing import Final
 
 from automation.source import base_images, handler_files, nodejs_packages, typescript, web_applications
 from automation.source.code import Code, held
-from components.manifests.function import WEB
+from components.manifests.function import OWN_SERVER, WEB
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -118,6 +118,8 @@ class Detected:
 
     def called(self, paths: Collection[str]) -> str:
         """Return the handler's name for the wrapper; empty: its language's build has one for it."""
+        if self.application == OWN_SERVER:
+            return OWN_SERVER
         name = self.named or ("" if self.language is GO else self.application)
         return handler_files.called(paths, self.entry, name) if name else ""
 
@@ -137,12 +139,14 @@ def detect(paths: Collection[str], language: str | None = None, named: str = "")
     main file, in the only source file, or in the only one with a function `handler`. If several languages
     match, the one whose entry file is named `parser` wins, then one with an entry file at the top. A
     Dockerfile is used if no language is named and there is no handler. Without both a web application is
-    looked for. Raises UnknownLanguage.
+    looked for, and last a command that starts a server. Raises UnknownLanguage.
     """
     if language is not None and language not in LANGUAGES:
         raise UnknownLanguage(f"language {language!r} cannot be built; allowed: {', '.join(LANGUAGES)}")
     code = paths if isinstance(paths, Code) else held(dict.fromkeys(paths, b""))
     candidates = [LANGUAGES[language]] if language else list(LANGUAGES.values())
+    if named == OWN_SERVER:
+        return _own_server(code, candidates)
     found = _found(code, candidates, named)
     own = language is None and DOCKERFILE.manifest in code
     if own and not any(each.named or handler_files.is_there(code, each.entry) for each in found):
@@ -169,8 +173,19 @@ def _application(code: Code, found: list[Detected], candidates: list[Language]) 
     if web is None:
         return None
     language = LANGUAGES[web.language]
-    entry = _built(code, web.entry, "") if language is NODEJS else web.entry
+    entry = _built(code, web.entry, "") if language is NODEJS and web.name != OWN_SERVER else web.entry
     return Detected(language=language, entry=entry, application=web.name)
+
+
+def _own_server(code: Code, candidates: list[Language]) -> Detected:
+    """Return the project's own server, which is asked for whatever else it has. Raises UnknownLanguage."""
+    web = web_applications.own_server(code, [each.name for each in candidates])
+    if web is None:
+        raise UnknownLanguage(
+            f"{OWN_SERVER} is named as the handler, and nothing starts a server in Python or JavaScript; "
+            "add a Procfile with a line `web: COMMAND`, or a script `start`"
+        )
+    return Detected(language=LANGUAGES[web.language], entry=web.entry, named=OWN_SERVER, application=web.name)
 
 
 def is_part(code: Code, folder: str, named: str) -> bool:
@@ -197,7 +212,7 @@ def named_before(code: Code, language: str | None, running: str) -> str:
     running = running.removeprefix(WEB)
     module, _, function = running.rpartition(".")
     if not module:
-        return "" if running == DOCKERFILE.manifest else running
+        return "" if running in (DOCKERFILE.manifest, OWN_SERVER) else running
     try:
         there = detect(code, language, running)
     except UnknownLanguage:

@@ -23,8 +23,17 @@ from automation.source.base_images import IMAGE, Dependencies, Toolchain, checke
 from automation.source.code import Code
 from automation.source.handler_files import TYPESCRIPT as SOURCES
 from automation.source.handler_files import InvalidManifest, package_of
-from automation.source.nodejs_packages import GROUPS, Packages, is_used, lacks_compiler, name_of, read
+from automation.source.nodejs_packages import (
+    GROUPS,
+    Packages,
+    has_build,
+    is_used,
+    lacks_compiler,
+    name_of,
+    read,
+)
 from automation.source.typescript import COMPILER, TYPESCRIPT, has_metadata, is_plain
+from components.manifests.function import OWN_SERVER
 from components.settings.builds import INDEX_URL
 
 HANDLER: Final = re.compile(r"[A-Za-z0-9_@(\[][A-Za-z0-9_@+=,()\[\]./-]{0,300}")
@@ -68,10 +77,11 @@ def files(
     function's there. Raises InvalidManifest.
     """
     made = entry not in code
-    built = made or is_used(code, entry)
+    is_server = named == OWN_SERVER
+    built = has_build(code) if is_server else made or is_used(code, entry)
     # Packages beside the function are imported by name, which a search in their sources could not follow.
     beside = any(path.endswith(SOURCES) and not path.startswith(f"{folder}/") for path in whole if folder)
-    compiled = not built and (
+    compiled = not (built or is_server) and (
         not is_plain(code, entry, tools.base_image) or (beside and entry.endswith(SOURCES))
     )
     handler = named or f"{_stem(entry) if made or compiled else _module(code, entry)}.handler"

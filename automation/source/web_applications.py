@@ -12,6 +12,7 @@ from typing import Final, NamedTuple
 from automation.source import handler_files
 from automation.source.code import PIECE_BYTES, Code
 from automation.source.handler_files import GO_NAMES, SCRIPTS, USUAL, code_of
+from components.manifests.function import OWN_SERVER
 
 GO_LISTENS: Final = re.compile(
     r"\bhttp\.ListenAndServe(?=\()|\b(?P<server>\w+(?:\.\w+){0,4})\.ListenAndServe\(\)"
@@ -27,6 +28,9 @@ _STARTED: Final = re.compile(
 )
 """The module that a server of Python is started with."""
 _RUN: Final = re.compile(r"(?:^|\s)(?:\./)?([\w/.-]+\.(?:py|[cm]?[jt]s))\b")
+_BY_NODE: Final = re.compile(r"(?:^|\s)(?:node|np[mx]|yarn|pnpm)\s")
+_PACKAGE: Final = "package.json"
+_OF_PYTHON: Final = ("requirements.txt", "pyproject.toml")
 _OF_PROJECT: Final = re.compile(r"\w+/wsgi\.py|\w+/asgi\.py|cmd/[\w-]+/main\.go")
 
 _HANDLERS: Final = "handler|main|parse|lambda_handler|handle"
@@ -97,21 +101,40 @@ def is_named(code: Code, entry: str, name: str) -> bool:
 
 
 def find(code: Code, entries: list[str], languages: list[str]) -> Application | None:
-    """Return a project's application in one of these languages; `entries` are where a handler would be."""
+    """Return a project's application in one of these languages, else its own server.
+
+    `entries` are where a handler would be.
+    """
     if any(_may_have_handler(code, entry) for entry in entries):
         return None
     for path in dict.fromkeys((*_started(code), *entries, *_usual(code))):
         language = {"py": "python", "go": "go"}.get(path.rpartition(".")[2], "nodejs")
         if path in code and language in languages and (name := _application(code, path)):
             return Application(language, path, name)
-    return None
+    return own_server(code, languages)
+
+
+def own_server(code: Code, languages: list[str]) -> Application | None:
+    """Return the server that a command of the project starts; its entry is the file with that command."""
+    file, command = next(_commands(code), ("", ""))
+    has_python = any(path.endswith(".py") or path in _OF_PYTHON for path in code)
+    is_node = file == _PACKAGE or _BY_NODE.search(command[:1000]) or (_PACKAGE in code and not has_python)
+    language = "nodejs" if is_node else "python" if has_python else ""
+    return Application(language, file, OWN_SERVER) if file and language in languages else None
+
+
+def _commands(code: Code) -> Iterator[tuple[str, str]]:
+    """Yield the project's own commands with their files: `web` of a Procfile, and the script `start`."""
+    if found := re.search(r"(?m)^\ufeff?web:[ \t]*(\S.*)", _text(code, "Procfile")):
+        yield "Procfile", found[1]
+    scripts = handler_files.package_of(code).get("scripts")
+    if isinstance(scripts, dict) and scripts.get("start"):
+        yield _PACKAGE, str(scripts["start"])
 
 
 def _started(code: Code) -> Iterator[str]:
-    """Yield the files that the project's own commands start: `web` of a Procfile, and the script `start`."""
-    scripts = handler_files.package_of(code).get("scripts")
-    commands = re.findall(r"(?m)^web:(.*)", _text(code, "Procfile"))
-    for command in (*commands, str(scripts.get("start", "")) if isinstance(scripts, dict) else ""):
+    """Yield the files that the project's own commands start."""
+    for _, command in _commands(code):
         if module := _STARTED.search(command[:1000]):
             yield handler_files.located(code, "python", f"{module[1]}.app")
         yield from _RUN.findall(command[:1000])

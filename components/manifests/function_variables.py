@@ -33,6 +33,17 @@ class OwnOfDurable:
     """Leads AWS's durable execution SDKs to the service."""
 
 
+@dataclass(frozen=True, kw_only=True)
+class OwnOfPublic:
+    """Those of public functions, which have the wrapper guard requests from outside."""
+
+    FUNCTION_PUBLIC_URL: str
+    FUNCTION_TOKEN_FROM: str
+    """Name of the variable with the tokens of callers."""
+    FUNCTION_SIGNATURE_FROM: str
+    """Name of the variable with the keys of their signatures."""
+
+
 RESERVED: Final = frozenset(each.name for each in fields(Own)) | {
     "K_CONFIGURATION",
     "K_REVISION",

@@ -112,6 +112,8 @@ class NetworkArgs:
     """Namespace of the PingSources' adapter."""
     ingress_namespace: str = "knative-serving"
     """Namespace of the gateway for Knative Services."""
+    gateway_labels: tuple[tuple[str, str], ...] = ()
+    """Labels of the gateway's pods there. Empty: every pod of that namespace reaches functions."""
     monitoring_namespace: str = "monitoring"
     """Namespace of Prometheus."""
     notifi_namespace: str = "notifi"
@@ -266,8 +268,9 @@ def _into_functions(args: NetworkArgs) -> list[Manifest]:
     """Requests come from the activator or the gateway, never from another pod."""
     activator = _elsewhere(args.serving_namespace, {"app": "activator"})
     autoscaler = _elsewhere(args.serving_namespace, {"app": "autoscaler"})
+    gateway = _elsewhere(args.ingress_namespace, dict(args.gateway_labels))
     return [
-        _from([activator, _elsewhere(args.ingress_namespace)], *_QUEUE_PROXY),
+        _from([activator, gateway], *_QUEUE_PROXY),
         _from([autoscaler], _QUEUE_METRICS),
         _metrics(args, HTTP, _QUEUE_METRICS, _USER_METRICS),
     ]

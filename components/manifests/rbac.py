@@ -36,6 +36,7 @@ def service_rules(engine: str) -> list[Manifest]:
         _rule("", ["pods/log"], ["get"]),
         _rule("serving.knative.dev", ["services"], list(dict.fromkeys([*verbs, "list"]))),
         _rule("serving.knative.dev", ["revisions"], ["list", "patch"]),
+        _rule("serving.knative.dev", ["domainmappings"], verbs),
         _rule("eventing.knative.dev", ["triggers"], verbs),
         _rule("sources.knative.dev", ["pingsources"], verbs),
         _rule("rabbitmq.com", [*KINDS], ["list", "patch"]),

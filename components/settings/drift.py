@@ -8,7 +8,7 @@ from components.settings import values
 from components.settings.fields import Group, setting
 
 ALL_KINDS: Final = "all"
-REPAIRABLE_KINDS: Final = ("ServiceAccount", "ConfigMap", "Service", "Trigger", "PingSource")
+REPAIRABLE_KINDS: Final = ("ServiceAccount", "ConfigMap", "Service", "Trigger", "PingSource", "DomainMapping")
 """Kinds of a function's objects whose drift can be repaired."""
 
 USUAL: Final = 30

@@ -1,5 +1,6 @@
 """Defaults for functions: rollouts, architecture, and allowed image sources."""
 
+import re
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, ClassVar, Final
 
@@ -19,6 +20,34 @@ SERVICE: Final = "service"
 FUNCTION: Final = "function"
 
 _NONE: Final = "none"
+_OTHERS: Final = "*"
+_PUBLIC_INSTANCES: Final = 100
+_LABEL: Final = r"[a-z0-9](?:[a-z0-9-]{0,61}[a-z0-9])?"
+_LONGEST_DOMAIN: Final = 200
+"""Leaves room for a function's name in the 253 characters of a host."""
+
+
+def _domain(value: str) -> str:
+    """Validate a domain, below which functions get their names."""
+    is_inside = f".{value}".endswith((".svc", ".cluster.local"))
+    if is_inside or len(value) > _LONGEST_DOMAIN or not re.fullmatch(rf"(?:{_LABEL}\.)*{_LABEL}", value):
+        raise ValueError("give a domain of the internet in lower case, such as fn.example.com, without `*.`")
+    return value
+
+
+def _instances(value: str) -> dict[str, int]:
+    """Parse numbers by third party, such as `20,acme=200`; the one without a name is for all others."""
+    found = [re.fullmatch(r"(?:([^\s=]+)=)?([0-9]{1,6})", part.strip()) for part in value.split(",")]
+    limits = {each[1] or _OTHERS: int(each[2]) for each in found if each}
+    if len(limits) != len(found):
+        raise ValueError("give a number for all third parties, and others by name, such as 20,acme=200,eve=0")
+    return limits
+
+
+def _limits(value: str) -> str:
+    """Validate the text of numbers by third party and return it unchanged."""
+    _instances(value)
+    return value
 
 
 def _connections(value: str) -> str:
@@ -101,6 +130,15 @@ class FunctionSettings(Group):
     """JSON object of what functions may reach beside port 443. Empty: nothing more."""
     https: tuple[str, ...] = setting(_networks, EVERYWHERE)
     """Networks that functions reach on port 443, or INTERNET. Empty: none."""
+    domain: str = setting(_domain, "", variable="FUNCTION_DOMAIN")
+    """Domain below which public functions have their addresses. Empty: none may be public."""
+    public_instances: str = setting(_limits, "", variable="FUNCTION_PUBLIC_INSTANCES")
+    """Most instances of all public functions of a third party, see `public_instances_of`."""
+
+    def public_instances_of(self, third_party_id: str) -> int:
+        """Return how many instances the public functions of a third party may have together."""
+        limits = _instances(self.public_instances) if self.public_instances else {}
+        return limits.get(third_party_id, limits.get(_OTHERS, _PUBLIC_INSTANCES))
 
     @property
     def places(self) -> tuple[Connection, ...]:

@@ -1,11 +1,14 @@
 """Installation of Knative by this environment."""
 
 from dataclasses import dataclass
-from typing import ClassVar
+from typing import TYPE_CHECKING, ClassVar
 
 from components.manifests.knative import INGRESSES
 from components.settings import values
 from components.settings.fields import Group, setting
+
+if TYPE_CHECKING:
+    from components.settings.stack_configuration import PlatformSettings
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -22,3 +25,19 @@ class KnativeSettings(Group):
     """Namespace of Knative Eventing."""
     untagged_registries: tuple[str, ...] = setting(values.registries, ())
     """Registries whose tags Knative does not resolve to digests, because they have no HTTPS."""
+    issuer: str = setting(values.label, "")
+    """ClusterIssuer of public functions' certificates. Empty: the gateway is not reached from outside."""
+
+    def conflicts(self, settings: "PlatformSettings") -> list[str]:
+        """Reject a domain that Knative would not serve, and an issuer that nothing would use."""
+        if self.managed and settings.functions.domain and not self.issuer:
+            return [
+                f"functionDomain is '{settings.functions.domain}', but knativeIssuer is not set: set it to a "
+                "ClusterIssuer of cert-manager for that domain, or remove the domain"
+            ]
+        if self.issuer and not self.managed:
+            return [
+                f"knativeIssuer is '{self.issuer}', but knativeManaged is false: remove it, and name the "
+                "issuer where Knative is installed"
+            ]
+        return []

@@ -158,6 +158,9 @@ CONFIGURATION: Final = _kind(
 )
 REVISION: Final = _kind(_SERVING, "Revision", "revisions", "rev", categories=_KNATIVE, custom=True)
 ROUTE: Final = _kind(_SERVING, "Route", "routes", "rt", categories=_KNATIVE, custom=True)
+DOMAINMAPPING: Final = _kind(
+    "serving.knative.dev/v1beta1", "DomainMapping", "domainmappings", "dm", categories=_KNATIVE, custom=True
+)
 _EVENTING = ("all", "knative", "eventing")
 BROKER: Final = _kind("eventing.knative.dev/v1", "Broker", "brokers", categories=_EVENTING, custom=True)
 TRIGGER: Final = _kind("eventing.knative.dev/v1", "Trigger", "triggers", categories=_EVENTING, custom=True)

@@ -13,6 +13,7 @@ BUFFERED_BYTES = 64 * 1024
 """Bodies of known length up to this are passed on in one piece, longer ones as they come."""
 _IDLE_CONNECTION_SECONDS = 3.0
 """Shorter than servers keep idle connections open, so that none is used just as its pod closes it."""
+_FORWARDED = "X-Forwarded-For"
 _HOP_BY_HOP = frozenset(
     [
         "connection",
@@ -74,11 +75,15 @@ class Proxy:
         """
         assert self._session is not None
         data = body if body is not None else request.content
+        headers = end_to_end(request.headers)
+        # As queue-proxy does. Wrappers know by it what has passed the gateway.
+        headers[_FORWARDED] = ", ".join([*headers.getall(_FORWARDED, ()), request.remote or "unknown"])
+        headers["Host"] = request.host
         try:
             return await self._session.request(
                 request.method,
                 _target(request, backend),
-                headers=end_to_end(request.headers),
+                headers=headers,
                 data=data if request.body_exists else None,
                 allow_redirects=False,
             )

@@ -15,7 +15,7 @@ from aiohttp import web
 from emulator.serving.forwarding import BUFFERED_BYTES, BadResponse, NotSent, Proxy, pass_back
 from emulator.serving.load_balancing import Unavailable
 from emulator.serving.revision import RevisionRuntime
-from emulator.serving.routing import Address, parse_host
+from emulator.serving.routing import Address, host_name, parse_host
 
 _RETRY_SECONDS = 0.02
 """Pause after a refused connection: the pod has ended, and its status says so a moment later."""
@@ -46,6 +46,8 @@ class Gateway:
     def __init__(self, find: FindRevision, *, host: str, port: int = 0) -> None:
         self.metrics = GatewayMetrics()
         self.port = port
+        self.mapped: dict[str, Address] = {}
+        """Services by the names of their DomainMappings."""
         self._host = host
         self._find = find
         self._proxy = Proxy()
@@ -77,7 +79,7 @@ class Gateway:
         self.metrics.requests += 1
         if not request.rel_url.raw_path.startswith("/"):
             return _error(400, f"the target {request.raw_path!r} is no path; expected one that begins with /")
-        address = parse_host(request.host)
+        address = self.mapped.get(host_name(request.host)) or parse_host(request.host)
         revision = self._find(address) if address is not None else None
         if revision is None:
             return _error(404, f"no Service with traffic has the host {request.host!r}")

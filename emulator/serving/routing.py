@@ -11,10 +11,15 @@ Address = tuple[str, str]
 _SUFFIXES = (".svc.cluster.local", ".svc", ".localhost", "")
 
 
+def host_name(host: str) -> str:
+    """Return the name in a Host header."""
+    name = host.rpartition(":")[0] if host.rpartition(":")[2].isdigit() and ":" in host else host
+    return name.lower().rstrip(".")
+
+
 def parse_host(host: str) -> Address | None:
     """Return the namespace and name in a Host header, or None if it is not a Service's host."""
-    name = host.rpartition(":")[0] if host.rpartition(":")[2].isdigit() and ":" in host else host
-    name = name.lower().rstrip(".")
+    name = host_name(host)
     suffix = next(suffix for suffix in _SUFFIXES if name.endswith(suffix))
     labels = name.removesuffix(suffix).split(".") if suffix else name.split(".")
     return (labels[1], labels[0]) if len(labels) == 2 and all(labels) else None

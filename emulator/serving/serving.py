@@ -3,7 +3,8 @@
 It departs from the real thing: revisions make their pods themselves (no Deployment, no PodAutoscaler
 object); no queue-proxy runs in the pods, the gateway does its work; of Configurations and Routes only those
 of Services count; `timeoutSeconds` bounds the whole exchange and holds for the waiting too; a request to a
-revision whose pods fail to start is answered with 503 at once instead of waiting.
+revision whose pods fail to start is answered with 503 at once instead of waiting; DomainMappings have
+neither a status nor a certificate.
 """
 
 import asyncio
@@ -11,7 +12,7 @@ import logging
 from collections.abc import Callable, Sequence
 
 from emulator.apiserver.errors import ApiError
-from emulator.apiserver.kinds import KSERVICE, POD, REVISION
+from emulator.apiserver.kinds import DOMAINMAPPING, KSERVICE, POD, REVISION
 from emulator.apiserver.store import Store
 from emulator.apiserver.watch import Event, Watch
 from emulator.images import ImageStore
@@ -66,7 +67,12 @@ class Serving:
         """Start the gateway, and process the objects in the store."""
         await self._gateway.start()
         self._controller.start()
-        handlers = {KSERVICE: self._on_service, REVISION: self._on_revision, POD: self._on_pod}
+        handlers = {
+            KSERVICE: self._on_service,
+            REVISION: self._on_revision,
+            POD: self._on_pod,
+            DOMAINMAPPING: self._on_mapping,
+        }
         for kind, handler in handlers.items():
             watch = self._store.watch(kind)
             self._watches.append(watch)
@@ -111,6 +117,13 @@ class Serving:
             self._needed.pop((namespace, name), None)
         else:
             self._controller.reconcile(namespace, name)
+
+    def _on_mapping(self, event: Event) -> None:
+        namespace, host = key(event.object)
+        if event.type == "DELETED":
+            self._gateway.mapped.pop(host, None)
+        else:
+            self._gateway.mapped[host] = namespace, event.object["spec"]["ref"]["name"]
 
     def _on_revision(self, event: Event) -> None:
         address = key(event.object)

@@ -80,7 +80,9 @@ def deploy(given: Namespace, output: Output) -> int:
         rollout.report(name, found, output, time.monotonic() - began, sample)
         if found["revision"] > 1:
             tell_waiting(service, name, found["revision"], output)
-        output.result({"name": name, "url": url, **_told(found)}, url, [name])
+        public = {"public_url": found["public_url"]} if "public_url" in found else {}
+        result = {"name": name, "url": url, **public, **_told(found)}
+        output.result(result, found.get("public_url", url), [name])
     return Exit.DONE
 
 

@@ -21,7 +21,7 @@ Hop = tuple[str, bool | None, str, str]
 _SIGNS: Final = {True: ("green", "ok  "), False: ("red", "fail"), None: ("yellow", "note")}
 _ENVIRONMENT: Final = "platform"
 _LOOK: Final = "in the folder of the environment's program: kn-lambda env doctor"
-_OBJECTS: Final = "ksvc,triggers,pingsources,configmaps,serviceaccounts"
+_OBJECTS: Final = "ksvc,domainmappings,triggers,pingsources,configmaps,serviceaccounts"
 """Kinds of a function's objects."""
 
 

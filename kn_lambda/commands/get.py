@@ -60,6 +60,7 @@ def _summary(name: str, found: Mapping[str, Any], status: Mapping[str, Any], out
             "ended": ended and f"{when(ended['at'], output)}: {ended['why']}",
             "kind": newest and kind_of(newest),
             "url": found.get("url"),
+            "public url": found.get("public_url"),
             "revision": newest and f"{found['revision']}, which {texts.share(found['rollout'])}",
             "deployed": newest and f"{made}, {when(newest['deployed_at'], output)}",
             "change": newest and ", ".join(filter(None, [texts.change(newest), texts.commit(newest)])),

@@ -195,7 +195,7 @@ func (e *event) hold(body []byte, mediaType, contentType string) error {
 		e.content = body
 	default:
 		return refuse("content type '%s': a body has to be JSON, as application/json or %s, text, as text/plain, "+
-			"or bytes, as application/octet-stream", mediaType, structuredAs)
+			"or bytes, as application/octet-stream; for forms %s", mediaType, structuredAs, forTheWeb)
 	}
 	e.data, _ = json.Marshal(e.content) // texts and bytes always can be
 	return nil
@@ -206,6 +206,8 @@ func isJSON(mediaType string) bool {
 	format, isOne := strings.CutSuffix(subtype, "+json")
 	return consistsOf(kind, mediaName+"+") && (subtype == "json" || isOne && consistsOf(format, mediaName))
 }
+
+const forTheWeb = "have the function answer the web: add `http: {}` below `spec` in its function.yaml"
 
 // isBytes tells what reaches a handler as bytes; forms are refused, and so is what says no type.
 func isBytes(mediaType string) bool {

@@ -11,7 +11,8 @@
 // (what handlers return, as JSON), invoker (running the function within its time), replies (outcomes to responses, pure),
 // dead_letters (events that are refused for good), metrics, memory (its limit), tracing (spans), routes, http11 (requests
 // and answers), server, shutdown. Web functions add exchanges (answers in pieces), function_urls (requests as AWS's events),
-// applications (an http.Handler as a handler) and web_routes. Files of the same name do the same in all languages.
+// applications (an http.Handler as a handler), public_requests (guards) and web_routes. Files of the same name do the same in
+// all languages.
 package wrapper
 
 import (
@@ -65,7 +66,11 @@ func run(handler any) int {
 	app.tracer = newTracer(os.Getenv, &settings)
 	respond := app.respond
 	if settings.web {
-		respond = webApp{app, application != nil}.respond
+		guard, err := guardOf(settings, os.Getenv)
+		if err != nil {
+			return fail(neverStarts, err.Error())
+		}
+		respond = webApp{app, application != nil, guard}.respond
 	}
 	server, err := listen(settings, respond)
 	if err != nil {

@@ -54,7 +54,7 @@ func (a *app) respond(request *request, early func(*response)) *response {
 		if method == http.MethodPost {
 			return a.event(request, early)
 		}
-		return problem(http.StatusMethodNotAllowed, method+" / is not served; POST an event", "POST")
+		return problem(http.StatusMethodNotAllowed, method+" / is not served; POST an event, or "+forTheWeb, "POST")
 	case "/health", "/healthz", "/ready", "/readyz", "/metrics":
 		switch {
 		case !reading:

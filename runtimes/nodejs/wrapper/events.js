@@ -21,6 +21,7 @@ const ATTRIBUTE_NAME = /^[a-z0-9]{1,64}$/;
 const JSON_DATA = 'application/json';
 const JSON_TYPE = /^[\w.!#$&^+-]+\/(?:[\w.!#$&^-]+\+)?json$/;
 // What is refused as data: a caller that meant JSON finds out, and so does one who says nothing.
+const FOR_THE_WEB = 'have the function answer the web: add `http: {}` below `spec` in its function.yaml';
 const FORM_TYPE = /^(?:multipart\/.*|application\/x-www-form-urlencoded|(?!.+\/.).*)$/;
 const QUOTED = /^"((?:[^"\\]|\\.)*)"$/;
 const RFC_3339 = /^\d{4}-\d\d-\d\dT(?!24)\d\d:\d\d:\d\d(?:\.\d+)?(?:Z|[+-]\d\d:\d\d)$/i;
@@ -167,7 +168,7 @@ function content(body, mediaType, contentType) {
   if (FORM_TYPE.test(mediaType)) {
     throw new InvalidEvent(
       `content type '${mediaType}': a body has to be JSON, as application/json or application/cloudevents+json, ` +
-        'text, as text/plain, or bytes, as application/octet-stream',
+        `text, as text/plain, or bytes, as application/octet-stream; for forms ${FOR_THE_WEB}`,
     );
   }
   if (!mediaType.startsWith('text/')) return body;
@@ -259,4 +260,4 @@ function isRecord(value) {
   return value !== null && typeof value === 'object' && !Array.isArray(value);
 }
 
-module.exports = { ATTRIBUTES, DIRECT_SOURCE, DIRECT_TYPE, InvalidEvent, decode, described, unquote };
+module.exports = { FOR_THE_WEB, ATTRIBUTES, DIRECT_SOURCE, DIRECT_TYPE, InvalidEvent, decode, described, unquote };

@@ -29,7 +29,9 @@ async function main() {
   const code = functionFolder(path.join(__dirname, '..', 'code'));
   process.chdir(code);
   process.env.PATH = [path.join(code, 'node_modules', '.bin'), process.env.PATH].join(path.delimiter);
-  let handler = await (settings.web ? handlers.loadForWeb : handlers.load)(settings.handler, code);
+  const load = settings.web ? handlers.loadForWeb : handlers.load;
+  const isServer = settings.web && settings.handler === 'Procfile';
+  let handler = await (isServer ? require('./own_server').started(settings) : load(settings.handler, code));
   if (settings.durable !== 'false') handler = require('./durable_checks').checkable(handler, settings.handler, code);
   process.exit = refuseExit;
   let stop;
@@ -47,7 +49,7 @@ async function main() {
   logs.write('info', 'wrapper', 'ready', { handler: handler.name, port, start_ms: Math.round(performance.now()) });
   app.watch();
   const signal = await stopped;
-  const ownEnd = (milliseconds) => (process.listenerCount(signal) > 1 ? finished(milliseconds) : undefined);
+  const ownEnd = (milliseconds) => (process.listenerCount(signal) > 1 ? finished(milliseconds) : handler.end?.());
   exit(await finish(app, server, tracer, settings.drainSeconds, ownEnd));
 }
 

@@ -5,7 +5,7 @@ const { randomUUID } = require('node:crypto');
 const { Context, correlationId, parseTrace } = require('./context');
 const durable = require('./durable');
 const { platformOf } = require('./durable_calls');
-const { InvalidEvent, decode, described } = require('./events');
+const { FOR_THE_WEB, InvalidEvent, decode, described } = require('./events');
 const failures = require('./call_failures');
 const { Invoker } = require('./invoker');
 const logs = require('./logs');
@@ -55,7 +55,7 @@ class App {
     if (path === '/') {
       const told = this.#settings.reportRefused ? (answer) => send(withEvent(answer, request)) : send;
       if (method === 'POST') this.#event(request, told);
-      else send(problem(405, `${method} / is not served; POST an event`, 'Allow', 'POST'));
+      else send(problem(405, `${method} / is not served; POST an event, or ${FOR_THE_WEB}`, 'Allow', 'POST'));
     } else if (!HEALTH.has(path) && path !== '/metrics') {
       send(problem(404, 'served are POST / and GET /health, /healthz, /ready, /readyz, /metrics'));
     } else if (method !== 'GET' && method !== 'HEAD') {

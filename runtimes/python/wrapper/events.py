@@ -34,6 +34,7 @@ _PLAIN = re.compile(r"[ !#$&-~]*")
 _PERCENT = re.compile(r"%([0-9A-Fa-f]{2})")
 _QUOTED = re.compile(r'"((?:[^"\\]|\\.)*)"')
 _ESCAPED = re.compile(r"\\(.)")
+FOR_THE_WEB = "have the function answer the web: add `http: {}` below `spec` in its function.yaml"
 _FORM_TYPE = re.compile(r"multipart/.*|application/x-www-form-urlencoded|(?!.+/.).*")
 """What is refused as data: a caller that meant JSON finds out, and so does one who says nothing."""
 _JSON_TYPE = re.compile(r"[\w.!#$&^+-]+/(?:[\w.!#$&^-]+\+)?json", re.ASCII)
@@ -208,7 +209,8 @@ def _content(body: bytes, media_type: str, content_type: str) -> Any:
     if _FORM_TYPE.fullmatch(media_type):
         raise InvalidEvent(
             f"content type {media_type!r}: a body has to be JSON, as application/json or "
-            "application/cloudevents+json, text, as text/plain, or bytes, as application/octet-stream"
+            "application/cloudevents+json, text, as text/plain, or bytes, as application/octet-stream; "
+            f"for forms {FOR_THE_WEB}"
         )
     if not media_type.startswith("text/"):
         return body

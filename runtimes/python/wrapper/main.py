@@ -60,6 +60,10 @@ def main() -> int:
 def _load(settings: Settings, code: str) -> handlers.Handler:
     if not settings.web:
         return handlers.load(settings.handler, code)
+    if settings.handler == "Procfile":
+        from .own_server import started
+
+        return started(settings)
     from .applications import fitted  # not loaded for nothing
 
     return handlers.load(settings.handler, code, fitted)

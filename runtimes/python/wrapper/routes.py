@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any
 from . import call_failures, dead_letters, durable, logs, pending_connections, replies
 from .call_failures import Failure, Outcome
 from .context import Context, correlation_id, current, new_id, parse_trace
-from .events import Call, InvalidEvent, decode, described
+from .events import FOR_THE_WEB, Call, InvalidEvent, decode, described
 from .handlers import Handler
 from .http11 import Request, Response
 from .invoker import Invoker
@@ -78,7 +78,9 @@ class App:
                 return response
             return dead_letters.with_event(response, request)
         if request.path == "/":
-            return problem(405, f"{request.method} / is not served; POST an event", "Allow: POST")
+            return problem(
+                405, f"{request.method} / is not served; POST an event, or {FOR_THE_WEB}", "Allow: POST"
+            )
         if request.path not in _HEALTH_PATHS and request.path != "/metrics":
             return problem(404, "served are POST / and GET /health, /healthz, /ready, /readyz, /metrics")
         if request.method not in ("GET", "HEAD"):

@@ -4,6 +4,7 @@ A request is a call like any other: it waits for a place, has its time, and is c
 """
 
 import logging
+import os
 import time
 from functools import cached_property
 from typing import TYPE_CHECKING
@@ -21,6 +22,7 @@ from .server import Connection
 
 if TYPE_CHECKING:
     from .asgi import Asgi
+    from .public_requests import Guard
 
 OWN = "/_knative-lambda"
 _GONE = 499
@@ -31,12 +33,18 @@ _log = logging.getLogger("wrapper")
 class WebApp(App):
     """One web function."""
 
+    _guard: "Guard | None" = None
+
     @cached_property
     def _lifespan(self) -> "Asgi | None":
         return self._handler.lifespan if isinstance(self._handler, Application) else None
 
     def begin(self) -> None:
         """See App."""
+        if os.environ.get("FUNCTION_PUBLIC_URL"):
+            from .public_requests import Guard  # not loaded for nothing
+
+            self._guard = Guard(self._settings, os.environ)
         try:
             if self._lifespan:
                 self._invoker.wait_for(self._lifespan.begin())
@@ -55,8 +63,13 @@ class WebApp(App):
 
     def __call__(self, request: Request, connection: Connection) -> Response | None:
         """See App."""
+        by_gateway = "x-forwarded-for" in request.headers  # Knative's queue-proxy adds it to every request
         if request.path.startswith(f"{OWN}/") and request.path != f"{OWN}/":
+            if by_gateway:  # not 404, which the service would take for the gateway's own answer
+                return problem(403, f"paths below {OWN}/ are the platform's, and not served by the gateway")
             return super().__call__(request._replace(path=request.path.removeprefix(OWN)), connection)
+        if by_gateway and self._guard and (refusal := self._guard.refusal(request)):
+            return refusal
         if request.path == "/" and request.method == "POST" and _is_event(request):
             return super().__call__(request, connection)
         return self._request(request, connection)

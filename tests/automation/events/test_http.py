@@ -11,14 +11,18 @@ from tests.automation.events.specifications import problems, read, with_spec
 def test_a_handler_answers_requests_or_not_by_its_specification(said, http):
     event = read({"http": said}, "command.service.update")
 
-    assert (event.configuration.http, event.said) == (http, {"http"})
+    assert (event.configuration.http, event.said) == (http, {"http", "public"})
 
 
 @pytest.mark.parametrize(
     ("sections", "problem"),
     [
-        ({"http": {"public": True}}, "spec.http.public: true is not allowed; allowed: false"),
-        ({"http": {"token": "a"}}, "spec.http.token: is not known; write `http: {}`"),
+        ({"http": {"tokenFrom": "TOKEN"}}, "spec.http: only callers from the internet show tokens"),
+        ({"http": {"public": True, "tokenFrom": "a b"}}, '"a b" is not allowed; allowed: '),
+        (
+            {"http": {"token": "a"}},
+            "spec.http.token: is not known; allowed: public, tokenFrom, signatureFrom",
+        ),
         ({"http": "on"}, 'spec.http: "on" is not allowed; allowed: an object'),
     ],
 )

@@ -31,6 +31,7 @@ def test_the_service_may_change_what_functions_and_builds_are_made_of_and_look_a
         {"apiGroups": [""], "resources": ["pods/log"], "verbs": ["get"]},
         {"apiGroups": ["serving.knative.dev"], "resources": ["services"], "verbs": [*verbs, "list"]},
         {"apiGroups": ["serving.knative.dev"], "resources": ["revisions"], "verbs": ["list", "patch"]},
+        {"apiGroups": ["serving.knative.dev"], "resources": ["domainmappings"], "verbs": verbs},
         {"apiGroups": ["eventing.knative.dev"], "resources": ["triggers"], "verbs": verbs},
         {"apiGroups": ["sources.knative.dev"], "resources": ["pingsources"], "verbs": verbs},
         {
@@ -45,7 +46,7 @@ def test_rights_for_pulumis_own_engine_add_listing():
     rules = service_rules("automation-api")
     applied = [tuple(rule["verbs"]) for rule in rules if "create" in rule["verbs"]]
 
-    assert applied == [("get", "create", "patch", "delete", "watch", "list")] * 5
+    assert applied == [("get", "create", "patch", "delete", "watch", "list")] * 6
     assert [rule["resources"] for rule in rules] == [rule["resources"] for rule in service_rules("embedded")]
 
 

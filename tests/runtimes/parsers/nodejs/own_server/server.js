@@ -1,0 +1,14 @@
+// A server as people write it without any framework.
+const { text } = require('node:stream/consumers');
+
+process.on('SIGTERM', () => setTimeout(() => process.exit(console.log('the server has cleaned up')), 100));
+console.log(`pid ${process.pid}`);
+require('node:http')
+  .createServer(async (request, response) => {
+    const body = await text(request);
+    if (request.url === '/exit') process.exit(3);
+    response.writeHead(request.url === '/fail' ? 502 : 200, { 'content-type': 'application/json', 'set-cookie': ['a=1', 'b=2'] });
+    if (request.url === '/endless') setInterval(() => response.write('tick\n'), 20);
+    else response.end(JSON.stringify([request.method, request.url, body, request.headers.host]));
+  })
+  .listen(process.env.FIXED || process.env.PORT, '127.0.0.1');
