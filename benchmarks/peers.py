@@ -1,5 +1,7 @@
 """The wrappers beside their peers: Google's functions-framework and Knative's func; same event, same answer.
 
+A request of the web is compared, too: a public function beside the peers' HTTP functions, which all greet.
+
 Each peer is installed into a folder that is kept, and started as its maker's documentation says for
 production. Its function reads and makes events with the CloudEvents SDK that comes with it. `bench-builds`
 calls `measure`; alone, `python -m benchmarks.peers` puts the same into results/builds.json under `peers`.
@@ -29,6 +31,7 @@ NODE = "nodejs22"
 
 CPU_AIMS = {"python": 1 / 6, "nodejs": 1 / 3, "go": 1 / 2}
 """At most this share of what the best peer takes."""
+REQUEST_AIM = 1.0
 FIRST_ANSWER_AIM = 1 / 3
 MEMORY_AIM = 1 / 2
 
@@ -112,16 +115,18 @@ def _installed(language: str, peer: Peer) -> Path:
     """Return the folder with a peer and its function, made at the first need. Raises Missing."""
     folder = KEPT / f"{language}-{peer.maker}-{peer.version}"
     done = folder / "installed"
-    if not done.exists():
+    # Go's function is compiled in.
+    source = (FUNCTIONS / "google.go").read_text() if language == "go" else ""
+    if not done.exists() or done.read_text() != source:
         shutil.rmtree(folder, ignore_errors=True)
     folder.mkdir(parents=True, exist_ok=True)
-    for name in (peer.maker, "answers"):
+    for name in (peer.maker, "answers", *(["web/python/parser"] if language == "python" else [])):
         file = FUNCTIONS / f"{name}.{_SUFFIXES[language]}"
         if file.exists():
             shutil.copy(file, folder)
     if not done.exists():
         _INSTALL[language](peer, folder)
-        done.touch()
+        done.write_text(source)
     return folder
 
 
@@ -136,7 +141,8 @@ def measure(languages: Sequence[str] = tuple(PEERS)) -> dict[str, Any]:
 def _measure(runtime: runtimes.Runtime, log: IO[bytes]) -> dict[str, Any]:
     if runtime.missing():
         return {"skipped": {"wrapper": runtime.missing()}}
-    sides, skipped = {"wrapper": runtimes.wrapped(runtime, log, **_CONTAINER)}, {}
+    sides, skipped = {"wrapper": runtimes.wrapped(runtime, log, None, **_CONTAINER)}, {}
+    web = {}
     for peer in PEERS[runtime.language]:
         try:
             folder = _installed(runtime.language, peer)
@@ -147,7 +153,34 @@ def _measure(runtime: runtimes.Runtime, log: IO[bytes]) -> dict[str, Any]:
         if isinstance(runtime, Interpreted) and runtime.language == "nodejs":
             command = (runtime.command[0], *command)
         sides[peer.maker] = runtimes.starter(command, folder, log, **_ENVIRONMENT)
-    return {"skipped": skipped, **(_figures(sides, CPU_AIMS[runtime.language]) if len(sides) > 1 else {})}
+        web[peer.maker] = runtimes.starter(
+            command, folder, log, **_ENVIRONMENT | {"FUNCTION_TARGET": "greet"}
+        )
+    if not web:
+        return {"skipped": skipped}
+    return {"skipped": skipped, **_figures(sides, CPU_AIMS[runtime.language]), **_requests(runtime, web, log)}
+
+
+def _requests(runtime: runtimes.Runtime, peers: Mapping[str, turns.Start], log: IO[bytes]) -> dict[str, Any]:
+    """Return the CPU time of a request of the web, by each interface of the language."""
+    code, own = FUNCTIONS / "web" / runtime.language, {}
+    for interface, name in _INTERFACES[runtime.language].items():
+        public = {"HANDLER": f"web:parser.{name}", "FUNCTION_PUBLIC_URL": "https://acme-p1.fn.example.com"}
+        own[interface] = runtimes.wrapped(runtime, log, code, **_CONTAINER, **public)
+    calls = turns.calls({**own, **peers}, 1, ROUNDS, turns.PAGE)
+    others = {name: calls[name].cpu_us for name in peers}
+    return {
+        f"request_cpu_us_{interface}": _beside({"wrapper": calls[interface].cpu_us, **others}, REQUEST_AIM)
+        for interface in own
+    }
+
+
+_INTERFACES = {
+    "python": {"asgi": "handler"},
+    "nodejs": {"node": "handler", "fetch": "worker"},
+    "go": {"handler": "Handler"},
+}
+"""Names of the web functions in frameworks/web, by their interfaces."""
 
 
 _CONTAINER = {"NODE_OPTIONS": "--max-semi-space-size=1"}

@@ -102,9 +102,9 @@ def _bare(runtime: Runtime, work: Path) -> tuple[str, ...]:
     return (str(program),)
 
 
-def wrapped(runtime: Runtime, log: Any, **more: str) -> turns.Start:
+def wrapped(runtime: Runtime, log: Any, code: Path | None = None, **more: str) -> turns.Start:
     """Lay the function out and build it with a first start, then start it like the bare server."""
-    first = runtime.start("plain", {}).started()
+    first = (runtime.start_folder(code, more) if code else runtime.start("plain", {})).started()
     first.close()
     arguments, folder = first.process.args, first.folder
     assert isinstance(arguments, Sequence)

@@ -29,11 +29,13 @@ QUIET = 0.1
 STARTS = 20
 
 _BODY = json.dumps({"contextId": "c", "parameters": {"blockId": "999999", "logIndices": [0]}}).encode()
-_REQUEST = (
+EVENT = (
     b"POST / HTTP/1.1\r\nHost: f\r\nContent-Type: application/json\r\nce-specversion: 1.0\r\nce-id: e-1\r\n"
     b"ce-source: network.notifi.acme\r\nce-type: network.notifi.lambda.parser.start\r\nce-subject: p1\r\n"
     b"Content-Length: %d\r\n\r\n%b" % (len(_BODY), _BODY)
 )
+PAGE = b"GET / HTTP/1.1\r\nHost: acme-p1.fn.example.com\r\nX-Forwarded-For: 192.0.2.1\r\nAccept: */*\r\n\r\n"
+"""A request from the internet."""
 _CPU_CLOCK = 2
 """Linux numbers the clock of a process's CPU time by its inverted id, and the kind in three bits."""
 
@@ -44,7 +46,8 @@ Start = Callable[[int], subprocess.Popen[str]]
 class Client:
     """Some connections, a call on each at one time; no library, so that what is measured is the server."""
 
-    def __init__(self, port: int, connections: int = 1) -> None:
+    def __init__(self, port: int, connections: int = 1, request: bytes = EVENT) -> None:
+        self._request = request
         self._sockets = [
             socket.create_connection(("127.0.0.1", port), timeout=20) for _ in range(connections)
         ]
@@ -52,10 +55,10 @@ class Client:
             each.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
 
     def call(self, count: int = 1) -> None:
-        """Send the event on every connection, read the whole answers; again, until at least `count` calls."""
+        """Ask on every connection, read the whole answers; again, until at least `count` calls."""
         for _ in range(-(-count // len(self._sockets))):
             for each in self._sockets:
-                each.sendall(_REQUEST)
+                each.sendall(self._request)
             for each in self._sockets:
                 _read_answer(each)
 
@@ -117,7 +120,9 @@ class Calls:
     """What is its own, and its share of what others use as well."""
 
 
-def calls(sides: Mapping[str, Start], connections: int, rounds: int = ROUNDS) -> dict[str, Calls]:
+def calls(
+    sides: Mapping[str, Start], connections: int, rounds: int = ROUNDS, request: bytes = EVENT
+) -> dict[str, Calls]:
     """Call every server, with so many calls at one time."""
     found = {name: Calls() for name in sides}
     with contextlib.ExitStack() as stack:
@@ -125,7 +130,7 @@ def calls(sides: Mapping[str, Start], connections: int, rounds: int = ROUNDS) ->
         for number in range(-WARM_UPS, rounds):
             for name, (process, port) in running.items():
                 # New connections: some servers close idle ones. What those cost falls on the calls before.
-                with contextlib.closing(connected(port, connections)) as client:
+                with contextlib.closing(connected(port, connections, request)) as client:
                     client.call(REQUESTS)
                     before, began = cpu_us(process.pid), time.perf_counter()
                     client.call(REQUESTS)
@@ -203,12 +208,12 @@ def serving(start: Start) -> Iterator[tuple[subprocess.Popen[str], int]]:
         process.wait()
 
 
-def connected(port: int, connections: int = 1) -> Client:
+def connected(port: int, connections: int = 1, request: bytes = EVENT) -> Client:
     """Connect to a server as soon as it listens."""
     deadline = time.monotonic() + 20
     while True:
         try:
-            return Client(port, connections)
+            return Client(port, connections, request)
         except ConnectionRefusedError:
             assert time.monotonic() < deadline, "the server does not listen"
             time.sleep(0.0005)

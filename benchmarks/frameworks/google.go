@@ -70,5 +70,6 @@ func serve(writer http.ResponseWriter, request *http.Request) {
 
 func main() {
 	functions.HTTP("handle", serve)
+	functions.HTTP("greet", func(writer http.ResponseWriter, _ *http.Request) { writer.Write([]byte("Hello")) })
 	log.Fatal(funcframework.StartHostPort("127.0.0.1", os.Getenv("PORT")))
 }

@@ -9,3 +9,5 @@ functions.http('handle', async ({ headers, body }, response) => {
   const message = HTTP.binary(await answer(HTTP.toEvent({ headers, body })));
   response.set(message.headers).send(message.body);
 });
+
+functions.http('greet', (_request, response) => response.setHeader('content-type', 'text/plain').end('Hello'));

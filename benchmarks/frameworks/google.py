@@ -12,3 +12,9 @@ def handle(request: Request) -> tuple[bytes, int, dict[str, str]]:
     event = from_http(request.headers, request.get_data())
     headers, body = to_binary(CloudEvent(*answer(event["id"], event.data)))
     return body, 200, headers
+
+
+@functions_framework.http
+def greet(_request: Request) -> str:
+    """Answer a request of the web."""
+    return "Hello"

@@ -1,6 +1,6 @@
 'use strict';
-// A function of events for Knative's func.
+// A function of events, or of the web, for Knative's func.
 
 const { answer } = require('./answers');
 
-exports.handle = (_context, event) => answer(event);
+exports.handle = process.env.FUNCTION_TARGET === 'greet' ? () => 'Hello' : (_context, event) => answer(event);

@@ -1,5 +1,6 @@
-"""A function of events for Knative's func, and what `func` adds to start it."""
+"""A function of events, or of the web, for Knative's func, and what `func` adds to start it."""
 
+import os
 from typing import Any
 
 from answers import answer
@@ -13,5 +14,11 @@ async def handle(scope: dict[str, Any], receive: Any, send: Any) -> None:
     await send.binary(CloudEvent(*answer(event.get_id(), event.get_data())))
 
 
-if __name__ == "__main__":
+if __name__ == "__main__" and os.environ["FUNCTION_TARGET"] == "greet":
+    from func_python import http
+    from parser import handler
+
+    handler.__name__ = "handle"  # what `func` knows a function by
+    http.serve(handler)
+elif __name__ == "__main__":
     serve(handle)

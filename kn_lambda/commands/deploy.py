@@ -66,7 +66,8 @@ def deploy(given: Namespace, output: Output) -> int:
                 rollout.wait(service, name, None, deadline, output, answer["build_id"], turn=True)
             if builds:
                 follow_build(service, answer["build_id"], deadline, output, verbose=given.verbose)
-            is_new = "build_id" in answer and answer["status"] != "skipped"
+            # A revision is not known by its build: one that is restored in its place may have the same.
+            is_new = "build_id" in answer and "revision" not in answer and answer["status"] != "skipped"
             try:
                 revision, build = answer.get("revision"), answer["build_id"] if is_new else ""
                 own = None if is_new else revision

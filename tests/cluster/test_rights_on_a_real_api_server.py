@@ -12,6 +12,7 @@ APPLIED = [
     ("", "serviceaccounts"),
     ("batch", "jobs"),
     ("serving.knative.dev", "services"),
+    ("serving.knative.dev", "domainmappings"),
     ("eventing.knative.dev", "triggers"),
     ("sources.knative.dev", "pingsources"),
 ]

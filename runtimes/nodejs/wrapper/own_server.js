@@ -31,7 +31,8 @@ async function started(settings) {
   await once(free.close(), 'close');
   // Held meanwhile: a server that took the wrapper's port would be reached without any guard.
   const own = await listening(settings.host, settings.port);
-  const env = { ...process.env, PATH: [process.env.PATH, path.dirname(process.execPath)].join(path.delimiter), PORT: port };
+  const PATH = [process.env.PATH, path.dirname(process.execPath)].join(path.delimiter);
+  const env = { ...process.env, PATH, HOST: '127.0.0.1', HOSTNAME: '127.0.0.1', PORT: port }; // Next.js listens on HOSTNAME
   const child = spawn('/bin/sh', ['-c', SHELL + command], { env, stdio: ['pipe', 'inherit', 'inherit'], detached: true });
   const why = await silence(child, port);
   if (why) throw new HandlerError(`\`${command}\` ${why}; it has to listen on the port in $PORT`, { cause: new Error(why) });

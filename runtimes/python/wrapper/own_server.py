@@ -47,7 +47,7 @@ def started(settings: Settings) -> Application:
         process = subprocess.Popen(
             ["/bin/sh", "-c", _SHELL + command],
             stdin=subprocess.PIPE,
-            env={**os.environ, "PATH": path, "PORT": str(port)},
+            env={**os.environ, "PATH": path, "HOST": "127.0.0.1", "PORT": str(port)},
             start_new_session=True,
         )
         if why := _silence(process, port):

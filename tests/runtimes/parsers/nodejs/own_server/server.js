@@ -11,4 +11,4 @@ require('node:http')
     if (request.url === '/endless') setInterval(() => response.write('tick\n'), 20);
     else response.end(JSON.stringify([request.method, request.url, body, request.headers.host]));
   })
-  .listen(process.env.FIXED || process.env.PORT, '127.0.0.1');
+  .listen(process.env.FIXED || process.env.PORT, process.env.HOST);

@@ -35,5 +35,5 @@ def end(*_):
 signal.signal(signal.SIGTERM, end)
 print(f"pid {os.getpid()}")
 ThreadingHTTPServer(
-    ("127.0.0.1", int(os.environ.get("FIXED") or os.environ["PORT"])), Answers
+    (os.environ["HOST"], int(os.environ.get("FIXED") or os.environ["PORT"])), Answers
 ).serve_forever()
