@@ -1300,6 +1300,7 @@ components:
                 description: The plan that waits for approval.
               desired_at: {anyOf: [{type: string, format: date-time}, {type: 'null'}]}
               deceivable: *deceivable
+              public_instances: {type: integer, minimum: 1, description: 'Of a public function, the most instances that callers can start.'}
               status: {$ref: '#/components/schemas/Status'}
               failed_calls: {type: integer, minimum: 0, description: 'Failed calls of the last day, but for those that succeeded at last or never reached the handler.'}
               last_failure: {anyOf: [{type: string}, {type: 'null'}], description: Id of the run that failed last.}

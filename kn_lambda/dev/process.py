@@ -80,10 +80,10 @@ def serving(
 def _says_http(spec: Mapping[str, Any]) -> bool:
     """Return whether a specification has its handler answer requests. Raises CommandError."""
     from automation.events.field_readers import Fields
-    from automation.events.function_spec import answers_requests
+    from automation.events.function_spec import requests
 
     fields = Fields(spec, [], "spec")
-    said = answers_requests(fields)
+    said = requests(fields)
     if fields.problems:
         raise CommandError("\n".join(map(str, fields.problems)), Exit.MISUSED)
     return bool(said)

@@ -15,7 +15,8 @@ first argument of older functions), `crashes` (events that may end the process),
 durable functions, pure), `durable_checks` (their runs replayed without effects), `metrics`, `tracing`
 (spans), `routes`, `shutdown`, `main`. Modules of the same name do the same in all languages.
 Web functions add `exchanges` (answers in pieces), `function_urls` (requests as AWS's events), `wsgi`, `asgi`,
-`applications` (these as handlers) and `web_routes`. `install_packages` is a program for the image's build.
+`applications` (these as handlers), `own_server` (a Procfile's as one), `public_requests` (guards) and
+`web_routes`. `install_packages` is a program for the image's build.
 
 Imports are relative, so that the package works under any name; heavy modules (asyncio, http.server, email,
 uuid) stay out of the start, which every cold start pays for.

@@ -51,7 +51,8 @@ def started(settings: Settings) -> Application:
             start_new_session=True,
         )
         if why := _silence(process, port):
-            raise HandlerError(f"`{command}` {why}; it has to listen on the port in $PORT") from OSError()
+            cause = ChildProcessError(why)  # with a cause, the next start may work
+            raise HandlerError(f"`{command}` {why}; it has to listen on the port in $PORT") from cause
     ending = threading.Event()
     threading.Thread(target=_watch, args=(process, ending), daemon=True).start()
     atexit.register(_stop, process, ending)

@@ -72,6 +72,7 @@ def test_the_defaults_follow_from_the_environment():
             ingress="kourier",
             eventing_namespace="knative-eventing",
             untagged_registries=(),
+            issuer="letsencrypt",
         ),
         neighbours=NeighbourSettings(
             serving_namespace="knative-serving",
@@ -226,6 +227,8 @@ def test_keys_all_reach_their_settings():
             shared_sources=("https://github.com/team/*", "shop"),
             own_secrets=True,
             connections='{"orders-db": "postgres.data.svc:5432"}',
+            domain="fn.example.com",
+            public_instances="20,acme=200",
             https=("internet",),
             durable_events="function",
         ),
