@@ -1,4 +1,4 @@
-"""A server of one's own is put on the internet of the local platform, gets a token, and is taken off again."""
+"""On the local platform a server of one's own is made public, gets a token, and is public no more."""
 
 import json
 from urllib.parse import urlsplit

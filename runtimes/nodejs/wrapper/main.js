@@ -49,7 +49,7 @@ async function main() {
   logs.write('info', 'wrapper', 'ready', { handler: handler.name, port, start_ms: Math.round(performance.now()) });
   app.watch();
   const signal = await stopped;
-  const ownEnd = (milliseconds) => (process.listenerCount(signal) > 1 ? finished(milliseconds) : handler.end?.());
+  const ownEnd = (milliseconds) => (process.listenerCount(signal) > 1 ? finished(milliseconds) : handler.end?.(milliseconds));
   exit(await finish(app, server, tracer, settings.drainSeconds, ownEnd));
 }
 

@@ -38,9 +38,9 @@ async function started(settings) {
   if (why) throw new HandlerError(`\`${command}\` ${why}; it has to listen on the port in $PORT`, { cause: new Error(why) });
   await once(own.close(), 'close');
   child.once('exit', ended);
-  const end = () => {
+  const end = (milliseconds) => {
     process.kill(-child.pid, 'SIGTERM');
-    return once(child.off('exit', ended), 'exit');
+    return Promise.race([once(child.off('exit', ended), 'exit'), sleep(Math.max(milliseconds, 0))]);
   };
   return { ...fitted(NAME, (incoming, outgoing) => passOn(port, incoming, outgoing)), end };
 }

@@ -44,6 +44,8 @@ class Application(Handler):
     """One whose function takes an exchange. It is called with a request's, or with an event's data."""
 
     lifespan: "Asgi | None" = None
+    stop: Callable[[float], None] | None = None
+    """Ends a server of its own, and waits for that up to so many seconds."""
 
     def __call__(self, data: Any, context: Context) -> Any:
         """Have the application answer; the result may be awaitable."""

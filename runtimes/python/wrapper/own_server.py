@@ -3,7 +3,6 @@
 It gets another PORT than the wrapper's, so that its requests are calls like any other.
 """
 
-import atexit
 import contextlib
 import functools
 import http.client
@@ -55,8 +54,9 @@ def started(settings: Settings) -> Application:
             raise HandlerError(f"`{command}` {why}; it has to listen on the port in $PORT") from cause
     ending = threading.Event()
     threading.Thread(target=_watch, args=(process, ending), daemon=True).start()
-    atexit.register(_stop, process, ending)
-    return Application(NAME, functools.partial(_pass_on, port), True)
+    application = Application(NAME, functools.partial(_pass_on, port), True)
+    application.stop = functools.partial(_stop, process, ending)
+    return application
 
 
 def _command() -> str:
@@ -86,11 +86,11 @@ def _watch(process: "subprocess.Popen[bytes]", ending: threading.Event) -> None:
         os._exit(1)
 
 
-def _stop(process: "subprocess.Popen[bytes]", ending: threading.Event) -> None:
+def _stop(process: "subprocess.Popen[bytes]", ending: threading.Event, seconds: float) -> None:
     ending.set()
-    with contextlib.suppress(ProcessLookupError):
+    with contextlib.suppress(ProcessLookupError, subprocess.TimeoutExpired):
         os.killpg(process.pid, signal.SIGTERM)
-    process.wait()
+        process.wait(seconds)
 
 
 def _pass_on(port: int, exchange: Exchange) -> None:

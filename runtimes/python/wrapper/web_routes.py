@@ -53,6 +53,8 @@ class WebApp(App):
 
     def end(self, seconds: float) -> None:
         """See App."""
+        if isinstance(self._handler, Application) and self._handler.stop:
+            self._handler.stop(seconds)
         try:
             if self._lifespan:
                 self._invoker.wait_for(self._lifespan.end(), seconds)

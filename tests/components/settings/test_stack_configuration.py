@@ -72,7 +72,6 @@ def test_the_defaults_follow_from_the_environment():
             ingress="kourier",
             eventing_namespace="knative-eventing",
             untagged_registries=(),
-            issuer="letsencrypt",
         ),
         neighbours=NeighbourSettings(
             serving_namespace="knative-serving",
@@ -321,6 +320,7 @@ def test_keys_all_reach_their_settings():
             ingress="istio",
             eventing_namespace="events",
             untagged_registries=("registry.test:5000",),
+            issuer="letsencrypt",
         ),
         rabbitmq=RabbitmqSettings(
             cluster="rabbit",
