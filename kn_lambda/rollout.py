@@ -85,7 +85,7 @@ def report(name: str, found: dict[str, Any], output: Output, seconds: float, sam
         output.say(f"  it is {kind_of(newest)}")
         public, token = newest["configuration"].get("public"), ""
         if public is not None and "public_url" in found:
-            soon = "; a new address waits a minute for its certificate" if url.startswith("https:") else ""
+            soon = "; a new address may still wait for its certificate" if url.startswith("https:") else ""
             output.say(f"  it is public, {callers(public)}{soon}")
             token = f' -H "Authorization: Bearer ${held}"' if (held := public["token_from"]) else ""
         output.say(f"  next{where}: curl -i{token} {shown(url)}/")

@@ -111,7 +111,8 @@ def find(code: Code, entries: list[str], languages: list[str]) -> Application | 
         language = {"py": "python", "go": "go"}.get(path.rpartition(".")[2], "nodejs")
         if path in code and language in languages and (name := _application(code, path)):
             return Application(language, path, name)
-    return own_server(code, languages)
+    # Beside code in Go a script `start` is that of a tool.
+    return None if any(entry.endswith(".go") for entry in entries) else own_server(code, languages)
 
 
 def own_server(code: Code, languages: list[str]) -> Application | None:

@@ -29,6 +29,7 @@ def code(files):
         ({"main.py": "def handler(event): ...", "Procfile": "web: python main.py"}, "", ("python", "")),
         ({"index.js": "exports.handler = () => 1", "package.json": NEXT}, "", ("nodejs", "")),
         ({"server.py": SERVER, "Procfile": "worker: python server.py"}, "", ("python", "")),
+        ({"parser.go": "package parser\nfunc Parse() {}", "package.json": NEXT}, "", ("go", "")),
         ({"Dockerfile": "FROM node", "package.json": NEXT}, "", ("dockerfile", "")),
     ],
 )
