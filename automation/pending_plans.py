@@ -203,9 +203,6 @@ class ApprovalGates:
     def __init__(self, settings: GateSettings, waiting: PendingPlans) -> None:
         self._waiting = waiting
         self.rules = approval_rules.parse(settings.rules) if settings.rules else ()
-        limits = (rule.calls_differ_above for rule in self.rules)
-        self.differing_calls = min((one for one in limits if one is not None), default=None)
-        """Number of calls that may differ or fail in a trial; None: no rule wants trials."""
         self.seconds = settings.expiry_seconds
         """Seconds after which a pending approval expires."""
         self._lock = threading.Lock()
@@ -214,6 +211,11 @@ class ApprovalGates:
     def rules_for(self, function: FunctionId) -> list[approval_rules.Rule]:
         """Return the rules for a function. Without any its events need no plan."""
         return [rule for rule in self.rules if rule.is_for(function)]
+
+    def differing_calls(self, function: FunctionId) -> int | None:
+        """Return how many calls may differ or fail in a function's trial; None: no rule wants one."""
+        limits = (rule.calls_differ_above for rule in self.rules_for(function))
+        return min((one for one in limits if one is not None), default=None)
 
     @property
     def counts(self) -> Mapping[str, int]:

@@ -1226,6 +1226,7 @@ components:
           anyOf: [{type: object, properties: {at: {type: string, format: date-time}, why: {type: string}}}, {type: 'null'}]
           description: The last end of the function's process since the last change, for a day.
         url: {anyOf: [{type: string}, {type: 'null'}]}
+        public_url: {type: string, description: 'Its address on the internet, while that leads to it.'}
         events: {type: array, items: {type: object}}
       required: [third_party_id, parser_id, phase, build, revision, revisions, events]
     Trial:
@@ -1419,6 +1420,7 @@ components:
                 description: The plan that waits for approval.
               desired_at: {anyOf: [{type: string, format: date-time}, {type: 'null'}]}
               deceivable: *deceivable
+              public_instances: {type: integer, minimum: 1, description: 'Of a public function, the most instances that callers can start.'}
               status: {$ref: '#/components/schemas/Status'}
               failed_calls: {type: integer, minimum: 0, description: 'Failed calls of the last day, but for those that succeeded at last or never reached the handler.'}
               last_failure: {anyOf: [{type: string}, {type: 'null'}], description: Id of the run that failed last.}

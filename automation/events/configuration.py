@@ -91,6 +91,16 @@ class Durable:
 
 
 @dataclass(frozen=True, kw_only=True)
+class Public:
+    """Who may call a function from the internet: with a token or a signature, or without both anybody."""
+
+    token_from: str = ""
+    """Name of the environment variable with the bearer tokens."""
+    signature_from: str = ""
+    """Name of the environment variable with the keys of signatures."""
+
+
+@dataclass(frozen=True, kw_only=True)
 class Configuration:
     """Configuration of one function. CPU and memory are Kubernetes quantities."""
 
@@ -123,6 +133,8 @@ class Configuration:
     """True: the handler answers requests of the web; None: only if it is a web application."""
     calls: Keeping | None = None
     """What is kept of its calls; None: as the environment has it."""
+    public: Public | None = None
+    """Its callers from the internet; None: it is reached inside of the cluster only."""
     rollout: RolloutPolicy | None = None
     """Rollout policy of the function; None: the environment's."""
     failures: FailureLimit | None = None
@@ -328,6 +340,8 @@ def changed_settings(old: Configuration, new: Configuration) -> Iterator[str]:
         yield f"its handler {'answers' if new.http else 'no longer answers'} requests at its address"
     if old.calls != new.calls:
         yield kept_of_calls(new.calls or Keeping())
+    if new.public and old.public != new.public:
+        yield f"it is public: {callers(vars(new.public))}"
     if old.rollout != new.rollout:
         steps = "".join(f"{step} %, then " for step in new.rollout.steps) if new.rollout else ""
         yield f"later revisions get {steps}all traffic{'' if new.rollout else ', or as the platform has it'}"
@@ -344,6 +358,13 @@ def kept_of_calls(keeping: Keeping) -> str:
     return f"its last calls are kept{requests}" + (
         f", without {', '.join(keeping.mask)}" if keeping.mask else ""
     )
+
+
+def callers(public: Mapping[str, str]) -> str:
+    """Return who may call a function from the internet, by the fields of its Public."""
+    ways = {"token_from": "a token of", "signature_from": "a signature by a key of"}
+    needed = [f"{way} {public[name]}" for name, way in ways.items() if public.get(name)]
+    return f"for callers with {' or '.join(needed)}" if needed else "for anybody"
 
 
 def changed_jobs(old: JobLimits | None, new: JobLimits | None) -> Iterator[str]:

@@ -65,7 +65,8 @@ def deploy(given: Namespace, output: Output) -> int:
                 rollout.wait(service, name, None, deadline, output, answer["build_id"], turn=True)
             if builds:
                 follow_build(service, answer["build_id"], deadline, output, verbose=given.verbose)
-            is_new = "build_id" in answer and answer["status"] != "skipped"
+            # A revision is not known by its build: one that is restored in its place may have the same.
+            is_new = "build_id" in answer and "revision" not in answer and answer["status"] != "skipped"
             try:
                 revision, build = answer.get("revision"), answer["build_id"] if is_new else ""
                 own = None if is_new else revision
@@ -82,7 +83,9 @@ def deploy(given: Namespace, output: Output) -> int:
         rollout.report(name, found, output, time.monotonic() - began, sample)
         if found["revision"] > 1:
             tell_waiting(service, name, found["revision"], output)
-        output.result({"name": name, "url": url, **_told(found)}, url, [name])
+        public = {"public_url": found["public_url"]} if "public_url" in found else {}
+        result = {"name": name, "url": url, **public, **_told(found)}
+        output.result(result, found.get("public_url", url), [name])
     return Exit.DONE
 
 

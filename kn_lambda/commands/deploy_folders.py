@@ -32,6 +32,7 @@ _SOURCES: Final = ("src", "lib", "dist", "build")
 _UNCHANGED: Final = "unchanged"
 _READY: Final = "ready"
 _FAILED: Final = "failed"
+_UNFINISHED: Final = {Exit.LATE: "not ready yet", Exit.WAITS: "waits"}
 
 
 @dataclass
@@ -73,7 +74,7 @@ def deploy_folders(given: Namespace, output: Output) -> int:
                 with _alone(one, output):
                     _send(one, given, output)
             for one in deployments:
-                if one.result not in (_FAILED, "parked") and not (given.plan or given.no_wait):
+                if not one.exit and not (given.plan or given.no_wait):
                     with _alone(one, output):
                         _wait(one, service, given, output, began)
         except KeyboardInterrupt:
@@ -142,7 +143,7 @@ def _alone(one: _Deployment, output: Output) -> Iterator[None]:
     except NotReached:
         raise
     except CommandError as error:
-        one.result, one.exit = "not ready yet" if error.status is Exit.LATE else _FAILED, error.status
+        one.result, one.exit = _UNFINISHED.get(error.status, _FAILED), error.status
         loud = Output(colour=output.colour)
         loud.say(f"{loud.paint('red', 'error')}: {one.folder}: {shown_lines(error.message)}")
         if error.hint:
@@ -167,7 +168,8 @@ def _wait(one: _Deployment, service: Service, given: Namespace, output: Output, 
     """Wait until a function is ready. An unchanged one that does not work fails again, or CI would pass."""
     build = one.reply.get("build_id", "") if one.reply["status"] != "skipped" else ""
     revision = None if build else one.reply.get("revision")
-    found = rollout.wait(service, one.name, revision, rollout.deadline(given.timeout), output, build)
+    deadline, trial = rollout.deadline(given.timeout), one.reply.get("trial_id", "")
+    found = rollout.wait(service, one.name, revision, deadline, output, build, trial)
     one.url = found.get("url") or ""
     if one.result == _UNCHANGED:
         return

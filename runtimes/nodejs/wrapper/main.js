@@ -37,7 +37,9 @@ async function main() {
   if (keeping?.requests) require('./outgoing_requests').keep(() => app?.invoker.current()?.context);
   const trial = process.env.KNATIVE_LAMBDA_TRIAL;
   const replayed = trial && new (require('./outgoing_requests').Replayed)(trial);
-  let handler = await (settings.web ? handlers.loadForWeb : handlers.load)(settings.handler, code);
+  const load = settings.web ? handlers.loadForWeb : handlers.load;
+  const isServer = settings.web && settings.handler === 'Procfile';
+  let handler = await (isServer ? require('./own_server').started(settings) : load(settings.handler, code));
   if (settings.durable !== 'false') handler = require('./durable_checks').checkable(handler, settings.handler, code);
   process.exit = refuseExit;
   let stop;
@@ -57,7 +59,7 @@ async function main() {
   logs.write('info', 'wrapper', 'ready', { handler: handler.name, port, start_ms: Math.round(performance.now()) });
   app.watch();
   const signal = await stopped;
-  const ownEnd = (milliseconds) => (process.listenerCount(signal) > 1 ? finished(milliseconds) : undefined);
+  const ownEnd = (milliseconds) => (process.listenerCount(signal) > 1 ? finished(milliseconds) : handler.end?.(milliseconds));
   exit(await finish(app, server, tracer, settings.drainSeconds, ownEnd));
 }
 

@@ -226,6 +226,8 @@ def test_keys_all_reach_their_settings():
             shared_sources=("https://github.com/team/*", "shop"),
             own_secrets=True,
             connections='{"orders-db": "postgres.data.svc:5432"}',
+            domain="fn.example.com",
+            public_instances="20,acme=200",
             https=("internet",),
             durable_events="function",
         ),
@@ -318,6 +320,7 @@ def test_keys_all_reach_their_settings():
             ingress="istio",
             eventing_namespace="events",
             untagged_registries=("registry.test:5000",),
+            issuer="letsencrypt",
         ),
         rabbitmq=RabbitmqSettings(
             cluster="rabbit",
