@@ -38,7 +38,7 @@ class FunctionTriggers:
 
         `takes_others`: those of others have to reach it as well, which come by the platform's Trigger.
         """
-        names = [naming.function_name(function.third_party_id, function.parser_id)]
+        names = [function.name]
         names += [naming.FOREIGN_EVENTS_TRIGGER] if takes_others else []
         now = datetime.datetime.now(datetime.UTC)
         each = (undelivered(name, self._find(name), now) for name in names if self._find)

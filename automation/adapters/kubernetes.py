@@ -18,9 +18,8 @@ from automation.events.model import IDENTIFIED, FunctionId
 from automation.functions.pods import condition, refusals_of, refused, waits
 from automation.outbox.sinks import Breaker, BreakerPolicy
 from automation.periodic_tasks import Place
-from automation.ports import Admissions, BuildObjects, ByteStream, LiveLog, Reservation
+from automation.ports import Admissions, BuildObjects, ByteStream, Json, LiveLog, Reservation
 from automation.settings import AutomationSettings
-from components import naming
 from components.manifests import job_run, kaniko, scan
 from components.manifests.function import ANSWERS, CONTAINER, MIN_SCALE, NUMBER, ON, PENDING, ROLLOUT
 from components.manifests.metadata import platform_labels
@@ -33,65 +32,98 @@ from monitor.build_log import MAX_LINES
 from monitor.caller import ANSWERED
 from monitor.events import Message
 
-# Reads functions' Knative Services and pods from the cluster, to judge rollouts.
-
+NAME: Final = "knative-lambda-{task}"
+"""ConfigMap with what all replicas know of a task. The API server compares its version."""
+DRIFT: Final = "drift"
+_JOB_OF_POD: Final = "batch.kubernetes.io/job-name"
 _UNSEEN: Final = "functions cannot be looked at"
 
 
 class InCluster:
-    """A client for the cluster that functions are deployed to."""
+    """A client for the namespace that functions are deployed to, with the paths of its collections."""
 
     def __init__(self, settings: AutomationSettings) -> None:
         self._client = Client(lambda: connect(Source(kubeconfig=settings.kubeconfig)))
+        self._namespace = settings.namespace
+        self._pods = self._path("/api/v1", "pods")
+        self._events = self._path("/api/v1", "events")
+        self._jobs = self._path("/apis/batch/v1", "jobs")
+        self._services = self._path("/apis/serving.knative.dev/v1", "services")
 
     def close(self) -> None:
         """Close its connections. It cannot be used afterwards."""
         self._client.close()
 
+    def _path(self, api: str, below: str) -> str:
+        return f"{api}/namespaces/{self._namespace}/{below}"
+
+    def _find(self, path: str) -> dict[str, Any] | None:
+        with contextlib.suppress(NotFound):
+            return self._client.get(path)
+        return None
+
+    def _pods_of(self, job: str) -> list[dict[str, Any]]:
+        return list(self._client.list(self._pods, labels=f"{_JOB_OF_POD}={job}")["items"])
+
+    def _refusal(self, job: str) -> str:
+        return refused(self._client.list(self._events, fields=refusals_of(job))["items"])
+
+    def _read_shared(self, task: str) -> tuple[Mapping[str, str], str]:
+        """Return what all replicas know of a task, and the version of its ConfigMap; empty: there is none."""
+        found = self._find(self._path("/api/v1", f"configmaps/{NAME.format(task=task)}"))
+        return (found.get("data") or {}, found["metadata"]["resourceVersion"]) if found else ({}, "")
+
+    def _write_shared(self, task: str, data: Mapping[str, str], version: str) -> str:
+        """Replace that version, and return the new one; empty: another replica has changed it."""
+        name, path = NAME.format(task=task), self._path("/api/v1", "configmaps")
+        labels = {"app.kubernetes.io/name": "knative-lambda", "app.kubernetes.io/component": task}
+        metadata = {"name": name, "namespace": self._namespace, "labels": labels}
+        body = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata, "data": data}
+        try:
+            if version:
+                metadata["resourceVersion"] = version
+                written = self._client.patch(f"{path}/{name}", body, "merge")
+            else:
+                written = self._client.create(path, body)
+        except (Conflict, NotFound):
+            return ""
+        return str(written["metadata"]["resourceVersion"])
+
 
 class KubernetesRollouts(InCluster):
-    """See ServiceObserver; the cluster is the one that functions are deployed to."""
-
-    def __init__(self, settings: AutomationSettings) -> None:
-        super().__init__(settings)
-        self._path = f"/apis/serving.knative.dev/v1/namespaces/{settings.namespace}/services"
-        self._revisions = f"/apis/serving.knative.dev/v1/namespaces/{settings.namespace}/revisions"
-        self._pods = f"/api/v1/namespaces/{settings.namespace}/pods"
-        self._triggers = f"/apis/eventing.knative.dev/v1/namespaces/{settings.namespace}/triggers"
+    """See ServiceObserver."""
 
     def pending(self) -> list[dict[str, Any]]:
-        return self._all(self._path, f"{ROLLOUT}={PENDING},{IDENTIFIED}")
+        return self._all(self._services, f"{ROLLOUT}={PENDING},{IDENTIFIED}")
 
     def functions(self) -> list[FunctionId]:
         # Services of people's own programs have no number of a deployment.
         with translated(_UNSEEN):
             return [
                 FunctionId.labelled(one)
-                for one in self._client.pages(self._path, labels=IDENTIFIED, limit=_PAGE)
+                for one in self._client.pages(self._services, labels=IDENTIFIED, limit=_PAGE)
                 if NUMBER in (one["metadata"].get("annotations") or {})
             ]
 
     def service(self, function: FunctionId) -> dict[str, Any] | None:
-        name = naming.function_name(function.third_party_id, function.parser_id)
-        with translated(_UNSEEN), contextlib.suppress(NotFound):
-            return self._client.get(f"{self._path}/{name}")
-        return None
+        with translated(_UNSEEN):
+            return self._find(f"{self._services}/{function.name}")
 
     def pods(self, revision: str) -> list[dict[str, Any]]:
         return self._all(self._pods, f"serving.knative.dev/revision={revision}")
 
     def rest(self, function: FunctionId, revisions: Collection[str]) -> None:
-        for one in self._all(self._revisions, function.selector):
+        path = self._path("/apis/serving.knative.dev/v1", "revisions")
+        for one in self._all(path, function.selector):
             name, notes = one["metadata"]["name"], one["metadata"].get("annotations") or {}
             if name in revisions and notes.get(MIN_SCALE, "0") != "0":
                 with translated(_UNSEEN):
                     change = {"metadata": {"annotations": {MIN_SCALE: "0"}}}
-                    self._client.patch(f"{self._revisions}/{name}", change, "merge")
+                    self._client.patch(f"{path}/{name}", change, "merge")
 
     def trigger(self, name: str) -> dict[str, Any] | None:
-        with translated(_UNSEEN), contextlib.suppress(NotFound):
-            return self._client.get(f"{self._triggers}/{name}")
-        return None
+        with translated(_UNSEEN):
+            return self._find(self._path("/apis/eventing.knative.dev/v1", f"triggers/{name}"))
 
     def earlier_replica(self, port: str) -> str:
         labels = selector_text(platform_labels("service"))
@@ -121,7 +153,8 @@ def translated(what: str) -> Iterator[None]:
 _PAGE: Final = 100
 """Objects in one response of the API server: parsing it, some 1 MB, blocks all other threads."""
 
-TURNS: Final = "knative-lambda-build-turns"
+_TURNS: Final = "build-turns"
+TURNS: Final = NAME.format(task=_TURNS)
 """ConfigMap with the builds that were admitted last."""
 
 _UNFINISHED: Final = "status.successful=0"
@@ -130,44 +163,41 @@ _JOBS: Final = "jobs"
 _RESERVED: Final = "reserved"
 """Keys of that ConfigMap. Each reservation is a line: the Job's name, the third party's id and the time."""
 _BUILDS: Final = "app.kubernetes.io/name=knative-lambda,app.kubernetes.io/component=build"
-_JOB_OF_POD: Final = "batch.kubernetes.io/job-name"
 
 _BROKER_PATIENCE: Final = BreakerPolicy(failures=1, open_seconds=20)
 """A request takes 10 s if the Broker hangs. The next reconciliation, 30 s later, tries again."""
 
 
 class KubernetesBuilds(InCluster):
-    """See BuildObserver; the cluster is the one that functions are deployed to."""
+    """See BuildObserver."""
 
     def __init__(self, settings: AutomationSettings) -> None:
         super().__init__(settings)
-        self._namespace = settings.namespace
-        self._config_maps = f"/api/v1/namespaces/{settings.namespace}/configmaps"
         self._broker_url = settings.delivery.broker_uri
         self._breaker = Breaker(_BROKER_PATIENCE)
 
     def builds(self) -> list[BuildObjects]:
         pods: dict[str, list[dict[str, Any]]] = defaultdict(list)
-        for pod in self._all("/api/v1", "pods"):
+        for pod in self._all(self._pods):
             labels = pod["metadata"].get("labels") or {}
             pods[labels.get(_JOB_OF_POD) or labels.get("job-name", "")].append(pod)
         # Jobs are read after pods, so that a Job's state is never older than that of its pods. The next
         # reconciliation sees a pod's end that this one missed.
         return [
-            BuildObjects(job, tuple(pods.get(job["metadata"]["name"], ())))
-            for job in self._all("/apis/batch/v1", "jobs")
+            BuildObjects(job, tuple(pods.get(job["metadata"]["name"], ()))) for job in self._all(self._jobs)
         ]
 
     def log(self, pod: str) -> str:
-        path = f"/api/v1/namespaces/{self._namespace}/pods/{pod}/log"
         with translated("builds cannot be looked at"):
-            return self._client.text(path, container=kaniko.EXECUTOR, tailLines=str(MAX_LINES))
+            return self._client.text(
+                f"{self._pods}/{pod}/log", container=kaniko.EXECUTOR, tailLines=str(MAX_LINES)
+            )
 
     def pod_events(self, pod: str) -> tuple[str, ...]:
-        path = f"/api/v1/namespaces/{self._namespace}/events"
         about = f"involvedObject.kind=Pod,involvedObject.name={pod}"
         with translated("builds cannot be looked at"):
-            return build_events.event_lines(self._client.list(path, fields=about, limit=str(_PAGE))["items"])
+            found = self._client.list(self._events, fields=about, limit=str(_PAGE))
+        return build_events.event_lines(found["items"])
 
     def report(self, event: Message) -> None:
         if not self._breaker.allows():
@@ -181,60 +211,35 @@ class KubernetesBuilds(InCluster):
             raise DependencyUnavailable(f"the broker did not take it: {answer.status or ''} {answer.detail}")
 
     def jobs(self) -> list[dict[str, Any]]:
-        return list(self._all("/apis/batch/v1", "jobs", fields=_UNFINISHED))
+        return list(self._all(self._jobs, fields=_UNFINISHED))
 
     def job_names(self) -> frozenset[str]:
-        return frozenset(job["metadata"]["name"] for job in self._all("/apis/batch/v1", "jobs"))
+        return frozenset(job["metadata"]["name"] for job in self._all(self._jobs))
 
     def lacks_nodes(self) -> bool:
         return any(
             condition.get("reason") == "Unschedulable"
-            for pod in self._all("/api/v1", "pods", fields="status.phase=Pending")
+            for pod in self._all(self._pods, fields="status.phase=Pending")
             for condition in pod["status"].get("conditions") or ()
         )
 
     def admissions(self) -> Admissions:
-        """See BuildObserver; they are kept in a ConfigMap."""
         with translated("builds cannot be looked at"):
-            try:
-                found = self._client.get(f"{self._config_maps}/{TURNS}")
-            except NotFound:
-                return Admissions()
-        data = found.get("data") or {}
+            data, version = self._read_shared(_TURNS)
         return Admissions(
             jobs=frozenset(data.get(_JOBS, "").split()),
-            version=found["metadata"]["resourceVersion"],
+            version=version,
             reserved=tuple(map(_reservation, data.get(_RESERVED, "").splitlines())),
         )
 
     def record_admissions(self, turns: Admissions) -> str:
-        """See BuildObserver; the API server compares the version."""
-        labels = {"app.kubernetes.io/name": "knative-lambda", "app.kubernetes.io/component": "build-turns"}
-        body: dict[str, Any] = {
-            "apiVersion": "v1",
-            "kind": "ConfigMap",
-            "metadata": {"name": TURNS, "namespace": self._namespace, "labels": labels},
-            "data": {
-                _JOBS: " ".join(sorted(turns.jobs)),
-                _RESERVED: "\n".join(
-                    f"{one.job_name} {one.third_party_id} {one.at.isoformat()}" for one in turns.reserved
-                ),
-            },
-        }
+        lines = (f"{one.job_name} {one.third_party_id} {one.at.isoformat()}" for one in turns.reserved)
+        data = {_JOBS: " ".join(sorted(turns.jobs)), _RESERVED: "\n".join(lines)}
         with translated("builds cannot be looked at"):
-            try:
-                if not turns.version:
-                    written = self._client.create(self._config_maps, body)
-                else:
-                    body["metadata"]["resourceVersion"] = turns.version
-                    written = self._client.patch(f"{self._config_maps}/{TURNS}", body, "merge")
-            except (Conflict, NotFound):
-                return ""
-        return str(written["metadata"]["resourceVersion"])
+            return self._write_shared(_TURNS, data, turns.version)
 
-    def _all(self, api: str, plural: str, fields: str = "") -> Iterator[dict[str, Any]]:
+    def _all(self, path: str, fields: str = "") -> Iterator[dict[str, Any]]:
         """Yield a collection page by page."""
-        path = f"{api}/namespaces/{self._namespace}/{plural}"
         with translated("builds cannot be looked at"):
             yield from self._client.pages(path, fields=fields, labels=_BUILDS, limit=_PAGE)
 
@@ -258,12 +263,7 @@ deleted."""
 
 
 class KubernetesBuildLogs(InCluster):
-    """See LiveLogs; the cluster is the one that builds run in."""
-
-    def __init__(self, settings: AutomationSettings) -> None:
-        super().__init__(settings)
-        self._events = f"/api/v1/namespaces/{settings.namespace}/events"
-        self._pods = f"/api/v1/namespaces/{settings.namespace}/pods"
+    """See LiveLogs."""
 
     def open(self, job_name: str, *, follow: bool) -> LiveLog | None:
         return self._open(job_name, kaniko.EXECUTOR, follow=follow)
@@ -272,7 +272,7 @@ class KubernetesBuildLogs(InCluster):
         with translated("the build's log cannot be read"):
             if pod := self._pod(job_name):
                 return waits(pod)
-            return refused(self._client.list(self._events, fields=refusals_of(job_name))["items"])
+            return self._refusal(job_name)
 
     def scanned(self, job_name: str) -> ByteStream | None:
         found = self._open(job_name, scan.SCANNER, follow=False)
@@ -299,8 +299,7 @@ class KubernetesBuildLogs(InCluster):
 
     def _pod(self, job_name: str) -> dict[str, Any]:
         """Return the latest pod of a Job; an empty one if there is none."""
-        found = self._client.list(self._pods, labels=f"batch.kubernetes.io/job-name={job_name}")["items"]
-        return max(found, key=_created, default={})
+        return max(self._pods_of(job_name), key=_created, default={})
 
 
 class _Response:
@@ -344,16 +343,12 @@ def _state(pod: dict[str, Any], container: str) -> dict[str, Any]:
 class KubernetesFunctionLogs(InCluster):
     """See PodLogs."""
 
-    def __init__(self, settings: AutomationSettings) -> None:
-        super().__init__(settings)
-        self._path = f"/api/v1/namespaces/{settings.namespace}/pods"
-
     def pods(self, function: FunctionId | None, address: str = "") -> list[dict[str, Any]]:
         labels = f"app.kubernetes.io/component=function,{function.selector if function else IDENTIFIED}"
         # Pods that have ended keep their address in their status, and others may have it by now.
         fields = f"status.podIP={address},status.phase=Running" if address else ""
         with translated("the function's log cannot be read"):
-            return list(self._client.pages(self._path, labels=labels, fields=fields))
+            return list(self._client.pages(self._pods, labels=labels, fields=fields))
 
     def read(self, pod: str, *, since: int, tail: int, limit: int, previous: bool) -> bytes:
         query = {"container": CONTAINER, "timestamps": "true", "limitBytes": str(limit)}
@@ -366,7 +361,7 @@ class KubernetesFunctionLogs(InCluster):
             query["previous"] = "true"
         with translated("the function's log cannot be read"):
             try:
-                response = self._client.stream(f"{self._path}/{pod}/log", COPY_SECONDS, **query)
+                response = self._client.stream(f"{self._pods}/{pod}/log", COPY_SECONDS, **query)
             except ApiError as error:
                 if error.code not in NOTHING_TO_READ:
                     raise
@@ -382,17 +377,9 @@ class KubernetesFunctionLogs(InCluster):
 SETTLED: Final = "build.notifi.network/settled"
 """Label of Jobs whose end is recorded."""
 
-Json = Mapping[str, Any]
-
 
 class KubernetesJobRuns(InCluster):
     """See RunCluster."""
-
-    def __init__(self, settings: AutomationSettings) -> None:
-        super().__init__(settings)
-        self._pods = f"/api/v1/namespaces/{settings.namespace}/pods"
-        self._events = f"/api/v1/namespaces/{settings.namespace}/events"
-        self._jobs = f"/apis/batch/v1/namespaces/{settings.namespace}/jobs"
 
     def create(self, job: Json) -> bool:
         with translated("runs cannot be looked at or changed"):
@@ -410,12 +397,11 @@ class KubernetesJobRuns(InCluster):
 
     def pod(self, job: str) -> Json | None:
         with translated("runs cannot be looked at or changed"):
-            found = self._client.list(self._pods, labels=f"batch.kubernetes.io/job-name={job}")["items"]
-        return found[0] if found else None
+            return next(iter(self._pods_of(job)), None)
 
     def refusal(self, job: str) -> str:
         with translated("runs cannot be looked at or changed"):
-            return refused(self._client.list(self._events, fields=refusals_of(job))["items"])
+            return self._refusal(job)
 
     def begin(self, job: str) -> bool:
         return self._patch(job, {"spec": {"suspend": False}})
@@ -425,18 +411,15 @@ class KubernetesJobRuns(InCluster):
         self._patch(job, {"metadata": {"labels": {SETTLED: "true"}}, "spec": lifetime})
 
     def delete(self, job: str) -> None:
-        with translated("runs cannot be looked at or changed"):
-            try:
-                self._client.delete(f"{self._jobs}/{job}", {"propagationPolicy": "Background"})
-            except NotFound:
-                return
+        with translated("runs cannot be looked at or changed"), contextlib.suppress(NotFound):
+            self._client.delete(f"{self._jobs}/{job}", {"propagationPolicy": "Background"})
 
     def answer(self, pod: str) -> Json | None:
         with translated("runs cannot be looked at or changed"):
             try:
                 text = self._client.text(f"{self._pods}/{pod}/log", container=job_run.CALLER)
             except ApiError as error:
-                if error.code not in (400, 404):
+                if error.code not in NOTHING_TO_READ:
                     raise
                 return None
         lines = (json.loads(line) for line in text.splitlines() if ANSWERED in line and line.startswith("{"))
@@ -458,27 +441,18 @@ _SELECTED: Final = f"{ON},{IDENTIFIED}"
 
 
 class KubernetesSubscriptions(InCluster):
-    """See SubscriptionSource; the cluster is the one that functions are deployed to."""
-
-    def __init__(self, settings: AutomationSettings) -> None:
-        super().__init__(settings)
-        self._path = f"/apis/serving.knative.dev/v1/namespaces/{settings.namespace}/services"
+    """See SubscriptionSource."""
 
     def all(self) -> tuple[dict[FunctionId, Said], str]:
-        with translated("functions cannot be looked at"):
-            found = self._client.list(self._path, labels=_SELECTED)
+        with translated(_UNSEEN):
+            found = self._client.list(self._services, labels=_SELECTED)
         return dict(map(_read, found["items"])), found["metadata"]["resourceVersion"]
 
     def changes(self, version: str, seconds: float) -> Iterator[tuple[FunctionId, Said]]:
-        with translated("functions cannot be looked at"):
-            try:
-                for kind, service in self._client.watch(
-                    self._path, version, seconds=seconds, labels=_SELECTED
-                ):
-                    function, said = _read(service)
-                    yield function, Said() if kind == "DELETED" else said
-            except Gone:
-                return
+        with translated(_UNSEEN), contextlib.suppress(Gone):
+            for kind, one in self._client.watch(self._services, version, seconds=seconds, labels=_SELECTED):
+                function, said = _read(one)
+                yield function, Said() if kind == "DELETED" else said
 
 
 def _read(service: Mapping[str, Any]) -> tuple[FunctionId, Said]:
@@ -486,49 +460,22 @@ def _read(service: Mapping[str, Any]) -> tuple[FunctionId, Said]:
     return FunctionId.labelled(service), Said(annotations.get(ON, ""), annotations.get(ANSWERS, ""))
 
 
-# Stores how far all replicas are with a task in a ConfigMap, whose version the API server compares.
-
-NAME: Final = "knative-lambda-{task}"
-DRIFT: Final = "drift"
-
-
 class KubernetesTaskTurns(InCluster):
-    """See ScanCursor; the cluster is the one that functions are deployed to."""
+    """See ScanCursor."""
 
     def __init__(self, settings: AutomationSettings, task: str = DRIFT) -> None:
-        self._task = task
-        self._name = NAME.format(task=task)
         super().__init__(settings)
-        self._namespace = settings.namespace
-        self._path = f"/api/v1/namespaces/{settings.namespace}/configmaps"
+        self._task = task
 
     def place(self) -> Place:
         with translated(f"the turn of {self._task} cannot be read or taken"):
-            try:
-                found = self._client.get(f"{self._path}/{self._name}")
-            except NotFound:
-                return Place()
-        data, version = found.get("data") or {}, found["metadata"]["resourceVersion"]
+            data, version = self._read_shared(self._task)
         return Place(last=data.get("last", ""), at=_time(data.get("at", "")), version=version)
 
     def move(self, place: Place) -> bool:
-        labels = {"app.kubernetes.io/name": "knative-lambda", "app.kubernetes.io/component": self._task}
-        body: dict[str, Any] = {
-            "apiVersion": "v1",
-            "kind": "ConfigMap",
-            "metadata": {"name": self._name, "namespace": self._namespace, "labels": labels},
-            "data": {"last": place.last, "at": place.at.isoformat() if place.at else ""},
-        }
+        data = {"last": place.last, "at": place.at.isoformat() if place.at else ""}
         with translated(f"the turn of {self._task} cannot be read or taken"):
-            try:
-                if not place.version:
-                    self._client.create(self._path, body)
-                else:
-                    body["metadata"]["resourceVersion"] = place.version
-                    self._client.patch(f"{self._path}/{self._name}", body, "merge")
-            except (Conflict, NotFound):
-                return False
-        return True
+            return bool(self._write_shared(self._task, data, place.version))
 
 
 def _time(text: str) -> datetime.datetime | None:
@@ -546,19 +493,16 @@ _TRIED: Final = "build.notifi.network/tried-again-at"
 
 
 class KubernetesTopology(InCluster):
-    """See Topology; the cluster is the one that functions are deployed to."""
-
-    def __init__(self, settings: AutomationSettings) -> None:
-        super().__init__(settings)
-        self._path = f"/apis/rabbitmq.com/v1beta1/namespaces/{settings.namespace}"
+    """See Topology."""
 
     def undeclared(self, *, ours: bool) -> list[str]:
         own = selector_text(platform_labels("rabbitmq"))
+        paths = [self._path("/apis/rabbitmq.com/v1beta1", plural) for plural in KINDS]
         with translated(_WHAT), contextlib.suppress(NotFound):  # as without this operator
             return [
-                f"{self._path}/{plural}/{one['metadata']['name']}"
-                for plural in KINDS
-                for one in self._client.pages(f"{self._path}/{plural}", labels=own if ours else "")
+                f"{path}/{one['metadata']['name']}"
+                for path in paths
+                for one in self._client.pages(path, labels=own if ours else "")
                 if condition(one, "Ready").get("status") == "False"
             ]
         return []

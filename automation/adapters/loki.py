@@ -19,7 +19,6 @@ from automation.events.model import FunctionId
 from automation.logs.kept import DAY, MINUTE
 from automation.logs.lines import PodLine
 from automation.settings import AutomationSettings
-from components import naming
 from components.manifests.function import CONTAINER
 from components.manifests.observability import logql
 
@@ -89,9 +88,8 @@ class Loki:
     def _page(
         self, of: FunctionId, start: int, end: int, limit: int, way: str, text: str = ""
     ) -> Iterator[PodLine]:
-        function = naming.function_name(of.third_party_id, of.parser_id)
         fields = {
-            "query": query(self._namespace, function, text),
+            "query": query(self._namespace, of.name, text),
             "start": str(start),
             "end": str(end),
             "limit": str(limit),

@@ -12,6 +12,7 @@ import urllib3
 from prometheus_client.parser import text_string_to_metric_families
 from urllib3.exceptions import HTTPError
 
+from automation.adapters.kubernetes import InCluster, translated
 from automation.calls.statistics import (
     HOURS,
     MINUTES,
@@ -25,15 +26,13 @@ from automation.calls.statistics import (
 )
 from automation.errors import DependencyUnavailable
 from automation.events.model import IDENTIFIED, FunctionId
+from automation.ports import Json
 from automation.rollouts import Calls
 from automation.settings import AutomationSettings
-from components import naming
 from components.manifests.function import METRICS_PATH, PORT
 from components.manifests.observability.alerts.delivery import DEPTH
 from components.manifests.observability.alerts.functions import CALLS
 from components.manifests.observability.promql import increase_since_birth, selector
-from kubernetes_client.kubeconfig import ConfigError, Source, connect
-from kubernetes_client.rest import ApiError, Client, Unreachable
 
 # Reads functions' calls from Prometheus, over its HTTP API: those of a revision, and their history.
 #
@@ -74,48 +73,47 @@ def backlog_query(namespace: str) -> str:
     return f"topk({_MOST_QUEUES}, max by (queue) ({queues}) > {_MANY})"
 
 
-class PrometheusCalls:
-    """See CallCounts."""
+class Prometheus:
+    """A client of Prometheus, for the functions of one namespace. Thread-safe."""
 
     def __init__(self, url: str, namespace: str, seconds: float = SECONDS) -> None:
-        self._url = f"{url.rstrip('/')}/api/v1/query"
+        self._url = f"{url.rstrip('/')}/api/v1"
         self._namespace = namespace
         self._pool = urllib3.PoolManager(timeout=urllib3.Timeout(total=seconds), retries=False)
-
-    def calls(self, revision: str) -> Calls:
-        return self._ask(revision_query(self._namespace, revision), f"{revision}'s calls", _calls)
-
-    def backlog(self) -> Mapping[str, int]:
-        return self._ask(backlog_query(self._namespace), "waiting events", _backlog)
-
-    def _ask(self, query: str, what: str, read: Callable[[dict[str, Any]], _Found]) -> _Found:
-        try:
-            return read(json.loads(self._pool.request("GET", self._url, fields={"query": query}).data))
-        except (HTTPError, ValueError, KeyError, TypeError, IndexError) as error:
-            raise DependencyUnavailable(
-                f"Prometheus does not tell of {what}: {str(error)[:_SHOWN]}"
-            ) from error
 
     def close(self) -> None:
         self._pool.clear()
 
+    def _ask(self, path: str, what: str, read: Callable[[list[Json]], _Found], **fields: str) -> _Found:
+        """Return what `read` makes of the series in an answer. Raises DependencyUnavailable."""
+        try:
+            answer = json.loads(self._pool.request("GET", f"{self._url}/{path}", fields=fields).data)
+            if answer["status"] != "success":
+                raise ValueError(str(answer.get("error", answer["status"])))
+            return read(answer["data"]["result"])
+        except (HTTPError, ValueError, KeyError, TypeError, IndexError) as error:
+            shown = str(error)[:_SHOWN]
+            raise DependencyUnavailable(f"Prometheus does not tell of {what}: {shown}") from error
 
-def series(answer: dict[str, Any]) -> list[dict[str, Any]]:
-    """Return the series of a response. Raises ValueError, KeyError, TypeError if it has none."""
-    if answer["status"] != "success":
-        raise ValueError(str(answer.get("error", answer["status"])))
-    found: list[dict[str, Any]] = answer["data"]["result"]
-    return found
+
+class PrometheusCalls(Prometheus):
+    """See CallCounts."""
+
+    def calls(self, revision: str) -> Calls:
+        asked = revision_query(self._namespace, revision)
+        return self._ask("query", f"{revision}'s calls", _calls, query=asked)
+
+    def backlog(self) -> Mapping[str, int]:
+        return self._ask("query", "waiting events", _backlog, query=backlog_query(self._namespace))
 
 
-def _calls(answer: dict[str, Any]) -> Calls:
-    """Return the calls in a response. Raises ValueError, KeyError, TypeError if it has none."""
-    by_status = {one["metric"].get("status", ""): float(one["value"][1]) for one in series(answer)}
+def _calls(series: list[Json]) -> Calls:
+    by_status = {one["metric"].get("status", ""): float(one["value"][1]) for one in series}
     return Calls(total=round(sum(by_status.values())), failed=round(by_status.get("error", 0)))
 
 
-def _backlog(answer: dict[str, Any]) -> dict[str, int]:
-    return {one["metric"]["queue"].split(".")[1]: round(float(one["value"][1])) for one in series(answer)}
+def _backlog(series: list[Json]) -> dict[str, int]:
+    return {one["metric"]["queue"].split(".")[1]: round(float(one["value"][1])) for one in series}
 
 
 def query(namespace: str, function: str) -> str:
@@ -148,44 +146,33 @@ def day_query(namespace: str) -> str:
     return f"sum_over_time({recorded}[59m:{SLOT_SECONDS}s])"
 
 
-class PrometheusHistory:
-    """See CallHistory. Thread-safe."""
+class PrometheusHistory(Prometheus):
+    """See CallHistory."""
 
-    def __init__(self, url: str, namespace: str, seconds: float = SECONDS) -> None:
-        self._url = f"{url.rstrip('/')}/api/v1/query_range"
-        self._namespace = namespace
-        self._pool = urllib3.PoolManager(timeout=urllib3.Timeout(total=seconds), retries=False)
-        self._day: tuple[float, Day] | None = None
-        """The latest day that was read, with its end."""
+    _day: tuple[float, Day] | None = None
+    """The latest day that was read, with its end."""
 
     def history(self, function: FunctionId) -> History:
-        name = naming.function_name(function.third_party_id, function.parser_id)
         start = time.time() - (MINUTES - 1) * _MINUTE
-        return self._ask(query(self._namespace, name), start, MINUTES, _MINUTE, _history)
+        return self._range(query(self._namespace, function.name), start, MINUTES, _MINUTE, _history)
 
     def day(self) -> Day:
         end = time.time() // SLOT_SECONDS * SLOT_SECONDS
         if self._day is None or self._day[0] != end:
             start = end - (HOURS - 1) * _HOUR
-            self._day = end, self._ask(day_query(self._namespace), start, HOURS, _HOUR, _day)
+            self._day = end, self._range(day_query(self._namespace), start, HOURS, _HOUR, _day)
         return self._day[1]
 
-    def close(self) -> None:
-        self._pool.clear()
-
-    def _ask(
+    def _range(
         self, query: str, start: float, count: int, step: int, read: Callable[[Iterable["_Series"]], _Found]
     ) -> _Found:
         """Return what `read` makes of a query's series at `count` moments. Raises DependencyUnavailable."""
-        end = start + (count - 1) * step
-        fields = {"query": query, "start": f"{start:.3f}", "end": f"{end:.3f}", "step": str(step)}
-        try:
-            answer = self._pool.request("GET", self._url, fields=fields)
-            found = series(json.loads(answer.data))
-            return read([_Series(one["metric"], one["values"], start, count, step) for one in found])
-        except (HTTPError, ValueError, KeyError, TypeError, IndexError) as error:
-            shown = str(error)[:_SHOWN]
-            raise DependencyUnavailable(f"Prometheus does not tell of calls: {shown}") from error
+
+        def points(series: list[Json]) -> _Found:
+            return read([_Series(one["metric"], one["values"], start, count, step) for one in series])
+
+        times = {"start": f"{start:.3f}", "end": f"{start + (count - 1) * step:.3f}", "step": str(step)}
+        return self._ask("query_range", "calls", points, query=query, **times)
 
 
 class _Series(NamedTuple):
@@ -241,20 +228,17 @@ _FAMILY: Final = "knative_lambda_function_duration_seconds"
 _PORTS: Final = "node.local/ports"
 
 
-class PodMetrics:
+class PodMetrics(InCluster):
     """See Instances."""
 
     def __init__(self, settings: AutomationSettings) -> None:
-        self._client = Client(lambda: connect(Source(kubeconfig=settings.kubeconfig)))
-        self._path = f"/api/v1/namespaces/{settings.namespace}/pods"
+        super().__init__(settings)
         self._http = urllib3.PoolManager(timeout=urllib3.Timeout(total=POD_SECONDS), retries=False)
 
     def look(self) -> Iterator[Instance]:
-        try:
+        with translated("functions' pods cannot be listed"):
             selected = f"app.kubernetes.io/component=function,{IDENTIFIED}"
-            pods = list(self._client.pages(self._path, labels=selected))
-        except (ApiError, Unreachable, ConfigError, HTTPError) as error:
-            raise DependencyUnavailable(f"functions' pods cannot be listed: {error}") from error
+            pods = list(self._client.pages(self._pods, labels=selected))
         for pod in pods:
             if pod.get("status", {}).get("phase") != "Running":
                 continue
@@ -264,7 +248,7 @@ class PodMetrics:
                 yield Instance(FunctionId.labelled(pod), pod["metadata"]["name"], durations(text))
 
     def close(self) -> None:
-        self._client.close()
+        super().close()
         self._http.clear()
 
 

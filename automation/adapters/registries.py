@@ -24,6 +24,7 @@ from automation.source.image_layers import Pushed
 from components.manifests import aws_regions
 from components.manifests import ecr_lifecycle as manifests
 from components.manifests.aws_regions import Cloud
+from state_storage.s3_retries import error_code
 
 _LOG: Final = logging.getLogger(__name__)
 
@@ -202,7 +203,7 @@ class Ecr(OpenRegistry):
         try:
             return dict(call())
         except ClientError as error:
-            code = _code(error)
+            code = error_code(error)
             if code in absent:
                 return None
             if code in _DENIALS:
@@ -216,9 +217,9 @@ class Ecr(OpenRegistry):
         try:
             call()
         except ClientError as error:
-            if _code(error) == "RepositoryAlreadyExistsException":
+            if error_code(error) == "RepositoryAlreadyExistsException":
                 return  # another replica was faster
-            if _code(error) in _DENIALS:
+            if error_code(error) in _DENIALS:
                 raise DependencyUnavailable(
                     f"the repository {place} is missing and cannot be made: give the service's role {right}, "
                     "or make the repository"
@@ -252,10 +253,6 @@ class Ecr(OpenRegistry):
             if found and found.access_key == self._settings.access_key_id:
                 providers.remove(EnvProvider.METHOD)
         return boto3.Session(botocore_session=session)
-
-
-def _code(error: ClientError) -> str:
-    return str(error.response.get("Error", {}).get("Code", ""))
 
 
 def _unavailable(place: str, error: Exception) -> DependencyUnavailable:

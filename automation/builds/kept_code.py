@@ -61,7 +61,7 @@ class KeptCode:
         ids = function.third_party_id, function.parser_id
         folder = Source(bucket=self._settings.context_bucket, key=naming.context_folder(*ids))
         contexts = (key.removeprefix(folder.key).partition("/")[0] for key in self._store.keys(folder))
-        return self.hashes(naming.stack_name(*ids)) | frozenset(contexts)
+        return self.hashes(function.stack) | frozenset(contexts)
 
     def settle(self, state: FunctionState, kept: Iterable[str], *, forgotten: bool) -> None:
         """Keep what is missing, and remove what no revision needs.
@@ -109,8 +109,7 @@ def spooled(context: Code) -> Iterator[IO[bytes]]:
 
 def kept_place(settings: AutomationSettings, function: FunctionId, digest: str) -> Source:
     """Return where the code of a revision is kept."""
-    stack = naming.stack_name(function.third_party_id, function.parser_id)
-    return _inside(settings, stack, f"{digest}{_SUFFIX}")
+    return _inside(settings, function.stack, f"{digest}{_SUFFIX}")
 
 
 def context_place(settings: AutomationSettings, function: FunctionId, digest: str) -> Source:

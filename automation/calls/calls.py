@@ -32,7 +32,6 @@ from automation.outbox.cloudevents import Message
 from automation.outbox.sinks import EventRefused, EventSink
 from automation.ports import Objects
 from automation.threads import BoundedExecutor
-from components import naming
 
 # Has a signed call of functions carried out once, over all replicas: whoever saw it could send it again.
 #
@@ -299,7 +298,7 @@ class Caller:
     def _start(self, call: Invocation) -> Reply:
         state = self._find(call.function)
         require_deployment(state)
-        name = _name(state)
+        name = state.function.name
         if call.meta.dry_run:
             return _planned(call)
         if self._durable and state.is_durable:
@@ -321,7 +320,7 @@ class Caller:
         if state.rollout and state.rollout.has_failed:
             said = f"{call.function} does not work"
             raise FunctionBroken(f"{said}: {state.rollout.failure}", public=said)
-        name = _name(state)
+        name = state.function.name
         if call.meta.dry_run:
             return _planned(call)
         if self._durable and state.is_durable:
@@ -372,10 +371,6 @@ def require_deployment(state: FunctionState) -> Deployment:
 
 def _answer(call: Invocation, answer: FunctionAnswer) -> Reply:
     return Reply(status="answered", message=f"{call.function} answered {answer.status}", answer=answer)
-
-
-def _name(state: FunctionState) -> str:
-    return naming.function_name(state.function.third_party_id, state.function.parser_id)
 
 
 def _planned(call: Invocation) -> Reply:

@@ -14,7 +14,6 @@ from typing import Any, Final, Generic, NamedTuple, Protocol, TypeVar
 from automation.errors import DependencyUnavailable
 from automation.events.model import FunctionId
 from automation.threads import BoundedExecutor
-from components import naming
 
 # Call statistics for the console: of a function for each minute of the last hour, of all for a day.
 
@@ -247,7 +246,7 @@ class CallCounter:
             for slot, sums in self._sums.items():
                 hour = HOURS - 1 - (self._slot() - slot) // _SLOTS
                 for (function, status), count in sums.items() if hour >= 0 else ():
-                    own = functions[naming.function_name(function.third_party_id, function.parser_id)]
+                    own = functions[function.name]
                     own.calls[hour] += count
                     own.errors[hour] += count if status == "error" else 0
         began = datetime.datetime.fromtimestamp(self._began, datetime.UTC)

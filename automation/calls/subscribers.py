@@ -18,7 +18,6 @@ from automation.events.triggers import matcher, types_of
 from automation.events.types import NEWER, PING
 from components.manifests.function import START_EVENT
 from components.manifests.schedule import OURS
-from components.naming import function_name
 
 # Finds the functions that an event starts, by their `on:`. Pure but for the table, which others replace.
 #
@@ -163,8 +162,7 @@ def _answered_itself(function: FunctionId, event: Attributes) -> bool:
     """Return whether an event is a function's own plain answer, which would start it for ever."""
     if not event["type"].startswith(f"{NEWER}response."):
         return False
-    name = function_name(function.third_party_id, function.parser_id)
-    return bool(event["source"] == f"io.knative.lambda/{name}")
+    return bool(event["source"] == f"io.knative.lambda/{function.name}")
 
 
 # Chains of functions that start each other: who starts whom, circles, and the longest chain.

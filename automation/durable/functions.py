@@ -44,7 +44,6 @@ from automation.runs.record import ANSWERED, BEGUN, CANCELLED, MOVED, ROOTS, Cau
 from automation.runs.record import SUCCEEDED as ENDED_WELL
 from automation.settings import AutomationSettings
 from components.manifests.function import revision_tag
-from components.naming import function_name
 
 OUTCOMES: Final = ("begun", "succeeded", "failed", "timed_out", "stopped")
 AWS: Final = "aws"
@@ -112,7 +111,7 @@ class DurableFunctions:
 
     def call(self, call: Invocation, state: FunctionState, seconds: float) -> Reply:
         """See DurableCalls."""
-        run, name = self.begin(call, state), _name(call.function)
+        run, name = self.begin(call, state), call.function.name
         if seconds:
             run = self.executions.wait(run.id, seconds)
         if seconds and not run.is_running:
@@ -201,7 +200,7 @@ class DurableFunctions:
     ) -> Outcome:
         """Call the revision of a deployment, and wait for its answer as long as that may take."""
         seconds = min(self._timeout(deployment), within)
-        name = _name(call.function)
+        name = call.function.name
         if deployment.configuration.durable and deployment.revision:
             name = f"{revision_tag(deployment.number)}-{name}"
         message = messages.start(call, subject=call.meta.subject)
@@ -287,14 +286,14 @@ class DurableFunctions:
         context = self._context(execution)
         if execution.status == SUCCEEDED:
             result = {"statusCode": 200, "body": _value(execution.result)}
-            return messages.event(call, _name(function), 200, {**context, "result": result}, ended_at)
+            return messages.event(call, function.name, 200, {**context, "result": result}, ended_at)
         error = execution.error or {}
         told = {
             "code": "RUNTIME_ERROR",
             "message": f"{error.get('ErrorType') or execution.status}: {error.get('ErrorMessage') or ''}",
             "retryable": False,
         }
-        return messages.event(call, _name(function), 500, {**context, "error": told}, ended_at)
+        return messages.event(call, function.name, 500, {**context, "error": told}, ended_at)
 
     def _context(self, execution: Execution) -> dict[str, str]:
         """Return the scheduler's id of a run that it asked for."""
@@ -320,7 +319,7 @@ class DurableFunctions:
         """Return what a run's first entry says of its function."""
         deployment = state.serving
         assert deployment is not None
-        limits, name = _limits(state), _name(state.function)
+        limits, name = _limits(state), state.function.name
         place = f"arn:aws:lambda:{self._settings.storage.region}:{_ACCOUNT}"
         return {
             "function": [state.function.third_party_id, state.function.parser_id],
@@ -359,10 +358,6 @@ def _value(result: str | None) -> Any:
         return json.loads(result or "null")
     except ValueError:
         return result
-
-
-def _name(function: FunctionId) -> str:
-    return function_name(function.third_party_id, function.parser_id)
 
 
 def _short(name: str) -> str:

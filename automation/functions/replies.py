@@ -14,7 +14,6 @@ from automation.functions.description import configuration, rollout
 from automation.functions.plans import Plan
 from automation.functions.state import Build, Command, Deployment, FunctionState, PreparedBuild, SendReply
 from automation.source.languages import DOCKERFILE
-from components import naming
 
 Decision = tuple[FunctionState, tuple[Command, ...]]
 """The next state, and the commands that lead to it."""
@@ -151,7 +150,7 @@ def _under_way(function: FunctionId, build: Build, status: str, message: str) ->
             "build_id": build.build_id,
             "image_uri": build.image,
             "content_hash": build.content_hash,
-            "service_name": _name(function),
+            "service_name": function.name,
             **({"runtime": build.runtime} if build.runtime else {}),
         },
     )
@@ -314,17 +313,13 @@ def nothing_planned(message: str) -> Reply:
 
 def _deployment_fields(function: FunctionId, deployment: Deployment) -> dict[str, object]:
     fields = {
-        "service_name": _name(function),
+        "service_name": function.name,
         "image_uri": deployment.image,
         "content_hash": deployment.content_hash,
         "build_id": deployment.build_id,
         "revision": deployment.number,
     }
     return {key: value for key, value in fields.items() if value}
-
-
-def _name(function: FunctionId) -> str:
-    return naming.function_name(function.third_party_id, function.parser_id)
 
 
 def cancelled(state: FunctionState, build: Build) -> Reply:
@@ -340,4 +335,4 @@ def cancelled(state: FunctionState, build: Build) -> Reply:
 def deleted(function: FunctionId, present: bool) -> Reply:
     """Answer that the function is deleted."""
     message = "the function was deleted" if present else "there was no such function"
-    return Reply(status=DELETED, message=message, fields={"service_name": _name(function)})
+    return Reply(status=DELETED, message=message, fields={"service_name": function.name})

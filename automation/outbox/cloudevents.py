@@ -11,7 +11,6 @@ from automation.events.http_binding import STRUCTURED
 from automation.events.model import PREFIX, FunctionId, Kind, OutboxEvent, encode, identity, text_of
 from automation.events.types import NEWER
 from automation.functions.state import Build, BuildStatus, Deployment, FunctionState
-from components import naming
 from monitor.failures import Reason
 
 # Data of lifecycle events: fields of the platform contract, section 1.4.
@@ -34,11 +33,6 @@ def named(state: FunctionState) -> dict[str, Any]:
     return {"name": state.function.parser_id, "namespace": state.function.third_party_id}
 
 
-def service_name(state: FunctionState) -> str:
-    """Return the name of the Knative Service."""
-    return naming.function_name(state.function.third_party_id, state.function.parser_id)
-
-
 def of_function(state: FunctionState) -> dict[str, Any]:
     """Return the data of `lifecycle.function.*`."""
     deployment = state.deployment
@@ -57,7 +51,7 @@ def of_service(state: FunctionState, deployment: Deployment, url: str) -> dict[s
     """Return the data of `lifecycle.service.*`, without the Knative Service's status."""
     return {
         **named(state),
-        "serviceName": service_name(state),
+        "serviceName": state.function.name,
         "url": url,
         "imageUri": deployment.image,
         "revision": deployment.number,

@@ -27,7 +27,7 @@ from automation.events.scan_policy import VULNERABILITIES, Finding
 from automation.functions.drift import Drift
 from automation.functions.state import Build, BuildStatus, Deployment, FunctionState, Phase
 from automation.outbox import cloudevents
-from automation.outbox.cloudevents import named, service_name, timestamp
+from automation.outbox.cloudevents import named, timestamp
 
 # Events about a function's drift, from two states: found, changed or gone.
 
@@ -69,7 +69,7 @@ def drift_alert(before: FunctionState, after: FunctionState, now: datetime.datet
     known = drift or ended
     if known is None:
         return None
-    service = service_name(after)
+    service = after.function.name
     return {
         **cloudevents.named(after),
         "alertName": "FunctionDrifted",
@@ -193,7 +193,7 @@ def vulnerability_alert(
     exposure = after.exposed if found else over
     if exposure is None or after.deployment is None:
         return None
-    service = service_name(after)
+    service = after.function.name
     runs = f"the image that {service} runs has new vulnerabilities: {len(found)}"
     return {
         **named(after),
@@ -217,7 +217,7 @@ CALLBACK = "fusion.execution.response"
 def build_alert(state: FunctionState, build: Build, now: datetime.datetime) -> dict[str, Any]:
     """Return the data of an alert about a failed build, or about the first successful one after it."""
     failed, since = bool(build.reason), build.failing_since or now
-    name = service_name(state)
+    name = state.function.name
     return {
         **named(state),
         "alertName": "BuildFailed",
@@ -233,7 +233,7 @@ def build_alert(state: FunctionState, build: Build, now: datetime.datetime) -> d
 
 def gate_alert(state: FunctionState) -> dict[str, Any]:
     """Return the data of an alert about a plan that waits for approval; it ends when the plan expires."""
-    parked, name = state.parked, service_name(state)
+    parked, name = state.parked, state.function.name
     assert parked is not None
     return {
         **named(state),
@@ -250,7 +250,7 @@ def gate_alert(state: FunctionState) -> dict[str, Any]:
 
 def revision_alert(state: FunctionState, revision: int, reason: str, message: str) -> dict[str, Any]:
     """Return the data of an alert about a revision that fails."""
-    deployment, name = state.deployment, service_name(state)
+    deployment, name = state.deployment, state.function.name
     assert deployment is not None
     instead = f", revision {deployment.restored} runs again" if deployment.number != revision else ""
     return {
@@ -267,7 +267,7 @@ def revision_alert(state: FunctionState, revision: int, reason: str, message: st
 
 def revision_recovered(state: FunctionState, now: datetime.datetime) -> dict[str, Any]:
     """Return the data of the alert that ends a revision's alert."""
-    deployment, name = state.deployment, service_name(state)
+    deployment, name = state.deployment, state.function.name
     assert deployment is not None
     return {
         **named(state),
@@ -492,13 +492,13 @@ def _service(change: StateChange, config: OutboxConfig) -> Iterator[_EventData]:
     word = "deleted" if new is None else "created" if old is None else "updated"
     shown = new or old
     assert shown is not None
-    url = config.url_of(cloudevents.service_name(change.after)) if new else ""
+    url = config.url_of(change.after.function.name) if new else ""
     data = cloudevents.of_service(change.after, shown, url)
     yield f"lifecycle.service.{word}", data, Kind.LIFECYCLE
 
 
 def _readiness(change: StateChange, config: OutboxConfig) -> Iterator[_EventData]:
-    url = config.url_of(cloudevents.service_name(change.after))
+    url = config.url_of(change.after.function.name)
     for word, data in readiness_changes(change.before, change.after, url):
         yield f"lifecycle.{word}", data, Kind.LIFECYCLE
     for word, data in drift_changes(change.before, change.after):

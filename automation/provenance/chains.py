@@ -16,7 +16,6 @@ from collections.abc import Iterator
 from typing import Any, Final
 
 from automation.functions.state import Deployment, FunctionState
-from components import naming
 
 FOLDER: Final = "provenance/"
 """Folder of the chains. They are kept longer than build contexts, unlike objects under `builds/`."""
@@ -56,7 +55,7 @@ def of(state: FunctionState, deployment: Deployment) -> dict[str, Any]:
         else None,
         "image": {"uri": deployment.image, "repository": image, "digest": digest or None},
         "update": {
-            "stack": naming.stack_name(function.third_party_id, function.parser_id),
+            "stack": function.stack,
             "event_id": deployment.cause or None,
             "at": deployment.deployed_at.isoformat(),
             "restored": deployment.restored or None,
@@ -68,16 +67,8 @@ def of(state: FunctionState, deployment: Deployment) -> dict[str, Any]:
 def newest(before: FunctionState, after: FunctionState) -> Deployment | None:
     """Return the deployment that a change added; None if it added none."""
     old, new = before.deployment, after.deployment
-    known = (
-        old is not None
-        and new is not None
-        and (old.number, old.deployed_at)
-        == (
-            new.number,
-            new.deployed_at,
-        )
-    )
-    return None if known else new
+    is_known = old and new and (old.number, old.deployed_at) == (new.number, new.deployed_at)
+    return None if is_known else new
 
 
 def keys(chain: dict[str, Any], deployment: Deployment) -> Iterator[str]:
