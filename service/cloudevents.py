@@ -14,7 +14,6 @@ from collections import Counter
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from typing import Any, Final, Literal
-from urllib.parse import unquote
 
 from cloudevents.core.base import BaseCloudEvent
 from cloudevents.core.bindings.http import HTTPMessage
@@ -26,8 +25,8 @@ from cloudevents.core.exceptions import (
 from cloudevents.core.v1.event import CloudEvent
 
 from automation.errors import InvalidEvent
-from automation.events.field_readers import header_text, refusal
-from automation.events.http_binding import BATCH, STRUCTURED, as_headers, media_type
+from automation.events.field_readers import header_attributes, header_text, refusal
+from automation.events.http_binding import BATCH, REQUIRED, STRUCTURED, as_headers, media_type
 from automation.events.model import EventMeta, Reply
 from components.manifests.function import START_EVENT
 from service import strict_json
@@ -38,7 +37,6 @@ Mode = Literal["binary", "structured", "batch"]
 MAX_BATCH: Final = 100
 """Events in one batch: the default size of the event queue."""
 
-REQUIRED: Final = ("id", "source", "specversion", "type")
 
 _CALL: Final = START_EVENT
 """The service only sees these events go by. Their data is for the function, and may be texts or bytes."""
@@ -202,11 +200,7 @@ def _checked_type(headers: Mapping[str, str], problems: list[str]) -> str:
 
 
 def _binary(message: HTTPMessage, problems: list[str]) -> BaseCloudEvent | None:
-    attributes: dict[str, Any] = {
-        name[3:]: unquote(header_text(value))
-        for name, value in message.headers.items()
-        if name.startswith("ce-")
-    }
+    attributes: dict[str, Any] = header_attributes(message.headers)
     if "content-type" in message.headers:
         attributes["datacontenttype"] = header_text(message.headers["content-type"])
     data = None

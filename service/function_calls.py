@@ -15,6 +15,7 @@ from starlette.responses import Response
 from automation import long_messages
 from automation.app import Automation
 from automation.errors import InvalidEvent
+from automation.events.http_binding import STRUCTURED, media_type
 from automation.events.types import NEWER
 from components.manifests.function import start_source
 from service import strict_json
@@ -22,7 +23,7 @@ from service.errors import AccessDenied
 from service.event_handler import CloudEventHandler
 from service.routing import Endpoint
 
-_HEADERS: Final = (("content-type", "application/cloudevents+json"),)
+_HEADERS: Final = (("content-type", STRUCTURED),)
 
 
 def endpoints(
@@ -39,7 +40,7 @@ def endpoints(
                 " those of their own third party, if they name this connection"
             )
         # Browsers send other types for any page, and the local platform cannot tell these from functions.
-        if request.headers.get("content-type", "").partition(";")[0].strip().lower() != "application/json":
+        if media_type(request.headers.get("content-type", "")) != "application/json":
             raise InvalidEvent("the body is not marked as JSON; send `content-type: application/json`")
         body = await read(request)
         event = await long_messages.run(len(body), _event, third_party, parser, body)

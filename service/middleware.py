@@ -15,10 +15,11 @@ from starlette.responses import Response
 from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
 from automation.errors import PlatformError
+from automation.events.http_binding import TRACE
 from service.errors import ShuttingDown, UnexpectedError, error_response
 from service.logs import current_request, fields, level_of
 from service.request_body import has_body, linger
-from service.request_context import CORRELATION_HEADER, TRACE_CONTEXT, TRACE_HEADER, RequestContext, begin
+from service.request_context import CORRELATION_HEADER, TRACE_HEADER, RequestContext, begin
 from service.request_metrics import METHODS, RequestMetrics
 from service.security_headers import SECURITY_HEADERS
 
@@ -100,7 +101,7 @@ class _Exchange:
         # `tracestate` may have several headers. A repeated `traceparent` is invalid, and a new trace begins.
         traces: dict[str, str] = {
             name: ", ".join(value for each, value in pairs if each == name)
-            for name in TRACE_CONTEXT
+            for name in TRACE
             if name in headers
         }
         self.context: RequestContext = begin(headers, traces)

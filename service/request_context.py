@@ -14,12 +14,11 @@ from urllib.parse import unquote
 
 from automation.errors import Fault, PlatformError
 from automation.events.field_readers import header_text
+from automation.events.http_binding import TRACE
 from automation.events.model import Batch, Event, Sender
 
 CORRELATION_HEADER: Final = "x-correlation-id"
 TRACE_HEADER: Final = "x-trace-id"
-TRACE_CONTEXT: Final = ("traceparent", "tracestate")
-"""Headers of W3C Trace Context."""
 
 _CORRELATION_ID: Final = re.compile(r"[!-~]{1,128}")
 _TRACEPARENT: Final = re.compile(
@@ -106,13 +105,13 @@ def _trace(attributes: Mapping[str, Any]) -> tuple[str | None, str]:
 def begin(headers: Mapping[str, str], traces: Mapping[str, str] | None = None) -> RequestContext:
     """Return the context of a request with these headers, in lower case.
 
-    `traces` holds the headers of TRACE_CONTEXT, joined if they were sent several times.
+    `traces` holds the headers of TRACE, joined if they were sent several times.
     """
     named = header_text(headers.get("ce-correlationid", ""))
     found = correlation_id(headers.get(CORRELATION_HEADER), named)
     parent, state = _trace(headers if traces is None else traces)
     if not parent and "ce-traceparent" in headers:
-        own = {name: header_text(headers.get(f"ce-{name}", "")) for name in TRACE_CONTEXT}
+        own = {name: header_text(headers.get(f"ce-{name}", "")) for name in TRACE}
         parent, state = _trace({name: unquote(text) for name, text in own.items()})
     return RequestContext(
         correlation_id=found or str(uuid.uuid4()),

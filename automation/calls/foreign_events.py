@@ -22,7 +22,7 @@ from automation.calls.subscribers import Said, Subscribers
 from automation.dead_letters.letters import Letter, explained, explanations, receive
 from automation.errors import DependencyUnavailable, InvalidEvent
 from automation.events.field_readers import OWNER, shown, third_party_of
-from automation.events.http_binding import STRUCTURED
+from automation.events.http_binding import media_type
 from automation.events.model import (
     EventMeta,
     ForeignEvent,
@@ -37,13 +37,12 @@ from automation.events.model import (
 )
 from automation.events.parser import SERVED, is_foreign
 from automation.events.types import NEWER
-from automation.outbox.cloudevents import Message
+from automation.outbox.cloudevents import Message, structured
 from automation.outbox.sinks import EventRefused, EventSink
 from automation.rollouts import FunctionTriggers
 from automation.threads import BoundedExecutor
 from components.manifests.function import START_EVENT, start_source
 
-ANSWER: Final = NEWER + "response.success"
 _UNREACHED: Final = 424
 """Status of the dead letter of a function that nothing reaches. One worth a retry would be sent again by
 itself, and be lost."""
@@ -314,12 +313,6 @@ def _answered(event: Any, at: int, answer: Mapping[str, str], trace: Trace) -> M
     return structured({**made, **said, **whose, **trace.attributes()})
 
 
-def structured(event: Mapping[str, Any]) -> Message:
-    """Return the request that sends an event; what is None is left out."""
-    said = {name: value for name, value in event.items() if value is not None}
-    return Message(body=encode({"specversion": "1.0", **said}), content_type=STRUCTURED)
-
-
 def _content(event: Letter) -> dict[str, Any]:
     """Return an event's data with its type.
 
@@ -401,7 +394,7 @@ def _payload(event: Letter) -> tuple[JsonText | None, bool]:
         if document.get("data_base64") is None:
             return _text_of(document.get("data")), False
         body, kind = base64.b64decode(document["data_base64"], validate=True), document.get("datacontenttype")
-    kind = (kind or _JSON).partition(";")[0].strip().lower()
+    kind = media_type(kind or _JSON)
     if not body:
         return None, False
     if kind == _JSON or kind.endswith("+json"):

@@ -5,10 +5,9 @@ import json
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from typing import Any, Final
-from urllib.parse import quote
 
 from automation.errors import DependencyUnavailable, InvalidEvent
-from automation.events.http_binding import STRUCTURED
+from automation.events.http_binding import as_headers
 from automation.events.model import (
     Execution,
     FunctionAnswer,
@@ -20,7 +19,7 @@ from automation.events.model import (
 )
 from automation.events.types import NEWER, PING
 from automation.functions.state import FunctionState
-from automation.outbox.cloudevents import Message, callback
+from automation.outbox.cloudevents import Message, callback, structured
 from automation.outbox.sent_events import ended_execution
 from automation.outbox.sinks import BreakerPolicy, EventRefused, GuardedSink
 from automation.runs.record import ANSWERED, SUCCEEDED, Cause, Entry
@@ -38,7 +37,6 @@ _GATEWAY_ERRORS: Final = frozenset({502, 503})
 _LATER: Final = frozenset({408, 425, 429})
 """Statuses of temporary refusals: the same request may succeed later."""
 _KEPT: Final = frozenset({"content-type", "retry-after"})
-_SAFE: Final = "".join(chr(code) for code in range(0x21, 0x7F) if chr(code) not in '"%')
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -176,10 +174,7 @@ def event(
     ids = {"functionName": name, "invocationId": call.invocation_id, "correlationId": call.correlation_id}
     return FunctionAnswer(
         status=status,
-        headers={
-            "content-type": "application/json",
-            **{f"ce-{key}": quote(value, safe=_SAFE) for key, value in attributes.items()},
-        },
+        headers={"content-type": "application/json", **as_headers(attributes)},
         body=json.dumps({**ids, **data}).encode(),
     )
 
@@ -268,7 +263,6 @@ def _type(call: Invocation) -> str:
 def _structured(call: Invocation, *, data: JsonText | None, **attributes: str) -> Message:
     meta = call.meta
     document = {
-        "specversion": "1.0",
         **attributes,
         "time": meta.time.isoformat() if meta.time else None,
         "datacontenttype": "application/octet-stream" if call.is_bytes else "application/json",
@@ -277,8 +271,7 @@ def _structured(call: Invocation, *, data: JsonText | None, **attributes: str) -
         "tracestate": meta.tracestate or None,
         "data_base64" if call.is_bytes else "data": data,
     }
-    said = {name: value for name, value in document.items() if value is not None}
-    return Message(body=encode(said), content_type=STRUCTURED)
+    return structured(document)
 
 
 # Reports the results of function runs to Notifi's scheduler: platform contract, section 9.

@@ -7,13 +7,13 @@ Attributes may have any of three prefixes: `cloudEvents:` and `cloudEvents_` of 
 import datetime
 from collections.abc import Mapping
 from typing import Any, Final
-from urllib.parse import quote, unquote
+from urllib.parse import quote
 
-from automation.dead_letters.letters import PREFIX, STRUCTURED, TRACE, Letter, Message, inside
+from automation.dead_letters.letters import Letter, Message, inside
 from automation.dead_letters.rabbitmq import FAILURES, Link, amqp
 from automation.errors import DependencyUnavailable
-from automation.events.field_readers import header_text
-from automation.events.http_binding import UNQUOTED
+from automation.events.field_readers import header_attributes
+from automation.events.http_binding import PREFIX, TRACE, UNQUOTED, is_structured
 
 PREFIXES: Final = ("cloudEvents:", "cloudEvents_", PREFIX)
 _DATA_TYPE: Final = "datacontenttype"
@@ -37,7 +37,7 @@ def request(message: Message) -> dict[str, str]:
 
 def attributes(message: Message) -> dict[str, str]:
     """Return the attributes of the event in a message; empty if it is no event."""
-    if _content_type(message).lower().startswith(STRUCTURED):
+    if is_structured(_content_type(message)):
         return inside(message.body)
     found = {_attribute(name): _text(value) for name, value in message.headers.items()}
     return {name: value for name, value in found.items() if name}
@@ -68,9 +68,7 @@ def reply(headers: Mapping[str, str], body: bytes, now: datetime.datetime) -> Me
         routing_key=headers["ce-type"],
         message_id=None,
         content_type=headers.get("content-type"),
-        headers={
-            name: unquote(header_text(value)) for name, value in headers.items() if name.startswith(PREFIX)
-        },
+        headers={PREFIX + name: value for name, value in header_attributes(headers).items()},
         body=body,
         timestamp=now,
     )
@@ -80,7 +78,7 @@ def _content_type(message: Message) -> str:
     """Return the content type: the header's, which Knative's source reads, else that of the AMQP property."""
     named = {_attribute(name) or name.lower(): _text(value) for name, value in message.headers.items()}
     said = message.content_type or ""
-    if said.lower().startswith(STRUCTURED):
+    if is_structured(said):
         return said
     return named.get("content-type") or named.get(_DATA_TYPE) or said
 

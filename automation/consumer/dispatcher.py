@@ -55,7 +55,6 @@ from components.naming import function_name
 SERVICE: Final = "service"
 FUNCTION: Final = "function"
 NOBODY: Final = "nobody"
-RECEIVERS: Final = (SERVICE, FUNCTION, NOBODY)
 
 _SOURCE: Final = "network.notifi."
 
@@ -127,7 +126,6 @@ _UNSENDABLE: Final = 400
 DELIVERED: Final = "delivered"
 DEAD: Final = "dead_lettered"
 DROPPED: Final = "dropped"
-OUTCOMES: Final = (DELIVERED, DEAD, DROPPED)
 """Accepted by its receiver; stored as a dead letter; without a receiver."""
 
 _Given = ParamSpec("_Given")

@@ -12,11 +12,9 @@ from typing import Any, Final
 from automation.dead_letters.letters import (
     CAUSES,
     EXPLANATIONS,
-    PREFIX,
     REFUSAL,
     REJECTED,
     REPLAYS,
-    STRUCTURED,
     Message,
     cause_of,
     inside,
@@ -24,6 +22,7 @@ from automation.dead_letters.letters import (
     replays_of,
 )
 from automation.errors import InvalidEvent
+from automation.events.http_binding import PREFIX, is_structured
 from automation.events.model import FunctionId
 from automation.runs.record import run_id
 from components.manifests.function import START_EVENT, start_source
@@ -181,7 +180,7 @@ def replay(message: Message, kept: StoredLetter) -> Message:
         if not name.startswith("x-") and name.removeprefix(PREFIX) not in _ADDED
     }
     body, content_type = message.body, message.content_type
-    if _is_structured(message):
+    if is_structured(message.content_type):
         body = _restored(message.body, added)
     else:
         # Functions of earlier versions refuse data without a type; Knative's source reads the header alone.
@@ -197,18 +196,10 @@ def replay(message: Message, kept: StoredLetter) -> Message:
     )
 
 
-def _is_structured(message: Message) -> bool:
-    return (message.content_type or "").lower().startswith(STRUCTURED)
-
-
 def _attributes(message: Message) -> dict[str, str]:
-    if _is_structured(message):
+    if is_structured(message.content_type):
         return inside(message.body)
-    return {
-        name.removeprefix(PREFIX): str(value)
-        for name, value in message.headers.items()
-        if name.startswith(PREFIX)
-    }
+    return {name: str(value) for name, value in message.beside.items()}
 
 
 def _identity(attributes: Mapping[str, str], message: Message) -> str:

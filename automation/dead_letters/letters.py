@@ -9,10 +9,10 @@ from collections.abc import Callable, Iterable, Mapping
 from contextlib import AbstractAsyncContextManager
 from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Any, Final, Protocol
-from urllib.parse import unquote
 
 from automation.errors import DependencyUnavailable, InvalidEvent, StackBusy
-from automation.events.field_readers import header_text
+from automation.events.field_readers import header_attributes
+from automation.events.http_binding import PREFIX, REQUIRED, TRACE, is_structured
 
 if TYPE_CHECKING:
     from automation.dead_letters.filters import StoredLetter
@@ -190,17 +190,10 @@ class Causes:
 # stored as headers with the prefix `ce-`. This is the CloudEvents binding of eventing-rabbitmq, so that a
 # RabbitmqSource can publish the event again as it was.
 
-REQUIRED: Final = ("id", "source", "specversion", "type")
 
 MAX_ATTRIBUTES_BYTES: Final = 64 * 1024
 """Maximum size of all attributes together: RabbitMQ accepts headers in one frame, of 128 KiB by default."""
 
-STRUCTURED: Final = "application/cloudevents+json"
-PREFIX: Final = "ce-"
-"""Prefix of headers that are attributes, as in eventing-rabbitmq's binding."""
-
-TRACE: Final = ("traceparent", "tracestate")
-"""Attributes that are also sent as headers of their own: W3C's Trace Context."""
 
 WAITING_KEY: Final = "dlq"
 POISON_KEY: Final = "poison"
@@ -275,6 +268,12 @@ class Message:
     timestamp: datetime.datetime | None
     """Time when it was stored; None: unknown."""
 
+    @property
+    def beside(self) -> dict[str, Any]:
+        """The attributes of an event in binary mode."""
+        own = (name for name in self.headers if name.startswith(PREFIX))
+        return {name.removeprefix(PREFIX): self.headers[name] for name in own}
+
 
 def receive(headers: Iterable[tuple[str, str]], body: bytes) -> Letter:
     """Return the dead letter in an HTTP message, with header names in lower case.
@@ -284,8 +283,8 @@ def receive(headers: Iterable[tuple[str, str]], body: bytes) -> Letter:
     """
     fields = dict(headers)
     content_type = fields.get("content-type", "")
-    structured = content_type.lower().startswith(STRUCTURED)
-    attributes = inside(body) if structured else _beside(fields)
+    structured = is_structured(content_type)
+    attributes = inside(body) if structured else header_attributes(fields)
     problems = [
         f"{name}: missing; dead letters are CloudEvents" for name in REQUIRED if not attributes.get(name)
     ]
@@ -343,15 +342,6 @@ def _routing_key(letter: Letter, place: str) -> str:
     for prefix in _PREFIXES:
         event_type = event_type.removeprefix(prefix)
     return f"{place}.{event_type}".encode()[:_MAX_KEY_BYTES].decode(errors="ignore")
-
-
-def _beside(fields: Mapping[str, str]) -> dict[str, str]:
-    """Return the attributes of an event in binary mode; headers have them percent-encoded or as UTF-8."""
-    return {
-        name.removeprefix("ce-"): unquote(header_text(value))
-        for name, value in fields.items()
-        if name.startswith("ce-")
-    }
 
 
 def inside(body: bytes) -> dict[str, str]:
@@ -413,16 +403,10 @@ def explained(
     }
     if not letter.structured:
         return {**kept, **{PREFIX + name: value for name, value in told.items()}}, body
-    return kept, json.dumps({**json.loads(body), **told}).encode()
+    return kept, with_failure(letter, told).body
 
 
 # Interfaces of the dead letter store, and its errors.
-#
-# DependencyUnavailable
-# LettersFull           503  the queue is full: the sender keeps the event and sends it again
-# LettersUnavailable    503  the store is unreachable or not set up: likewise
-# QueueInUse            409  another call has access to the letters
-# TargetRefuses         503  no queue accepts the replayed event; the letter stays
 
 
 class LettersFull(DependencyUnavailable):

@@ -17,10 +17,7 @@ from urllib.parse import urlsplit
 import urllib3
 
 from automation.dead_letters.letters import (
-    PREFIX,
     REFUSAL,
-    STRUCTURED,
-    TRACE,
     DeadLetterQueue,
     Letter,
     LettersUnavailable,
@@ -38,6 +35,7 @@ from automation.dead_letters.letters import (
     replays_of,
 )
 from automation.errors import InvalidEvent
+from automation.events.http_binding import STRUCTURED, TRACE, is_structured
 
 # Dead letters as files in one folder: the store of the local platform.
 #
@@ -178,17 +176,14 @@ def letters(settings: FolderSettings, place: DeadLetterQueue) -> dict[Path, Mess
 def _message(document: dict[str, Any]) -> Message:
     letter = receive([("content-type", STRUCTURED)], json.dumps(document["event"]).encode())
     now = datetime.datetime.fromisoformat(document["received"])
-    kept = keep(letter, retries=_RETRIES, most_replays=1, now=now)
-    return dataclasses.replace(kept, timestamp=now)
+    return keep(letter, retries=_RETRIES, most_replays=1, now=now)
 
 
 def _event(message: Message) -> dict[str, Any]:
-    if (message.content_type or "").lower().startswith(STRUCTURED):
+    if is_structured(message.content_type):
         event: dict[str, Any] = json.loads(message.body)
         return event
-    attributes = {
-        name.removeprefix(PREFIX): value for name, value in message.headers.items() if name.startswith(PREFIX)
-    }
+    attributes = message.beside
     if message.content_type:
         attributes["datacontenttype"] = message.content_type
     return {**attributes, "data_base64": base64.b64encode(message.body).decode()}

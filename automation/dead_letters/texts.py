@@ -9,7 +9,7 @@ from collections.abc import Mapping
 from typing import Any, Final
 
 from automation.dead_letters import letters
-from automation.events.http_binding import STRUCTURED
+from automation.events.http_binding import is_structured
 from automation.functions import texts
 
 Json = Mapping[str, Any]
@@ -69,7 +69,7 @@ def data_of(letter: Json) -> Any:
     if letter.get("data") is None:
         return _decoded(letter.get("data_base64") or "")
     data = _parsed(letter["data"])
-    if isinstance(data, dict) and (letter.get("content_type") or "").lower().startswith(STRUCTURED):
+    if isinstance(data, dict) and is_structured(letter.get("content_type")):
         return _decoded(data["data_base64"]) if "data_base64" in data else data.get("data")
     return data
 

@@ -7,8 +7,10 @@ import re
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from typing import Any, Final
+from urllib.parse import unquote
 
 from automation.errors import InvalidEvent
+from automation.events.http_binding import PREFIX
 from automation.events.model import Event, EventMeta, FunctionId
 from components import naming
 
@@ -131,6 +133,15 @@ def header_text(value: str) -> str:
     if quoted := _QUOTED.fullmatch(value):
         value = _ESCAPED.sub(r"\1", quoted[1])
     return as_utf8(value)
+
+
+def header_attributes(headers: Mapping[str, str]) -> dict[str, str]:
+    """Return the attributes of an event in binary mode; headers have them percent-encoded or as UTF-8."""
+    return {
+        name.removeprefix(PREFIX): unquote(header_text(value))
+        for name, value in headers.items()
+        if name.startswith(PREFIX)
+    }
 
 
 def whole(value: Any) -> int | None:

@@ -12,6 +12,12 @@ from urllib.parse import quote
 STRUCTURED: Final = "application/cloudevents+json"
 BATCH: Final = "application/cloudevents-batch+json"
 
+REQUIRED: Final = ("id", "source", "specversion", "type")
+PREFIX: Final = "ce-"
+"""Prefix of headers that are attributes, also in eventing-rabbitmq's messages."""
+TRACE: Final = ("traceparent", "tracestate")
+"""Attributes that are also sent as headers of their own: W3C's Trace Context."""
+
 UNQUOTED: Final = "".join(chr(code) for code in range(0x21, 0x7F) if chr(code) not in '"%')
 """Characters that attributes have in headers as they are."""
 _PLAIN: Final = re.compile(f"[{re.escape(UNQUOTED)}]*")
@@ -20,7 +26,7 @@ _PLAIN: Final = re.compile(f"[{re.escape(UNQUOTED)}]*")
 def as_headers(attributes: Mapping[str, str]) -> dict[str, str]:
     """Return attributes as the headers of binary mode."""
     return {
-        f"ce-{name}": value if _PLAIN.fullmatch(value) else quote(value, UNQUOTED)
+        PREFIX + name: value if _PLAIN.fullmatch(value) else quote(value, UNQUOTED)
         for name, value in attributes.items()
     }
 
@@ -28,3 +34,8 @@ def as_headers(attributes: Mapping[str, str]) -> dict[str, str]:
 def media_type(content_type: str) -> str:
     """Return a content type without its parameters, in lower case."""
     return content_type.partition(";")[0].strip().lower()
+
+
+def is_structured(content_type: str | None) -> bool:
+    """Return whether a body is one event with its attributes."""
+    return (content_type or "").lower().startswith(STRUCTURED)

@@ -243,6 +243,12 @@ class Message:
     content_type: str
 
 
+def structured(event: Mapping[str, Any]) -> Message:
+    """Return the request that sends an event; what is None is left out."""
+    said = {name: value for name, value in event.items() if value is not None}
+    return Message(body=encode({"specversion": "1.0", **said}), content_type=STRUCTURED)
+
+
 def source(function: FunctionId) -> str:
     """Return the `source` of the platform's events about a function (contract, section 1.4)."""
     return f"io.knative.lambda/builder/{function}"
@@ -257,13 +263,8 @@ def message(outbox_event: OutboxEvent, function: FunctionId) -> Message:
 
 def trial() -> Message:
     """Return an event that nobody takes: it shows whether the Broker takes events."""
-    event = {
-        "specversion": "1.0",
-        "id": str(uuid.uuid4()),
-        "type": f"{NEWER}trial",
-        "source": "io.knative.lambda/builder",
-    }
-    return Message(body=encode(event), content_type=STRUCTURED)
+    said = {"id": str(uuid.uuid4()), "type": f"{NEWER}trial", "source": "io.knative.lambda/builder"}
+    return structured(said)
 
 
 def callback(data: Mapping[str, object]) -> Message:

@@ -3,8 +3,9 @@
 from typing import Final
 from urllib.parse import quote
 
-from automation.dead_letters.letters import PREFIX, STRUCTURED, Message, inside
+from automation.dead_letters.letters import Message, inside
 from automation.errors import InvalidEvent
+from automation.events.http_binding import PREFIX, is_structured
 from automation.events.parser import CHANGING
 from components.settings.token_rules import DEPLOY, OPERATE
 from service import event_authorization
@@ -21,8 +22,7 @@ def right_for(event: Message) -> str:
     Only events that may change a function are parsed: calls may be long, and this program has little memory.
     """
     content_type = event.content_type or ""
-    is_structured = content_type.lower().startswith(STRUCTURED)
-    data_type = inside(event.body).get("datacontenttype", "") if is_structured else content_type
+    data_type = inside(event.body).get("datacontenttype", "") if is_structured(content_type) else content_type
     if data_type.strip().lower().startswith(_EVENTS):
         return DEPLOY  # the Broker delivers data of this type as events of their own
     if event.routing_key not in CHANGING:

@@ -17,6 +17,7 @@ from starlette.types import Message, Receive, Scope, Send
 from automation.builds.logs import Log
 from automation.errors import InvalidEvent, PlatformError
 from automation.events.field_readers import shown
+from automation.events.http_binding import media_type
 from service.errors import NotAcceptable
 
 KEEP_ALIVE_SECONDS: Final = 15.0
@@ -107,7 +108,7 @@ def event(name: str, data: dict[str, object], id: str = "") -> str:
 def form_of(request: Request) -> str:
     """Return the response's content type: events, unless only text is accepted. Raises NotAcceptable."""
     accept = request.headers.get("accept", "")
-    ranges = {one.partition(";")[0].strip().lower() for one in accept.split(",")}
+    ranges = set(map(media_type, accept.split(",")))
     if ranges & {"", "*/*", "text/*", EVENTS}:
         return EVENTS
     if TEXT in ranges:

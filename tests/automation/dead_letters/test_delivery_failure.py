@@ -5,7 +5,8 @@ import json
 import pytest
 
 from automation.dead_letters.filters import describe
-from automation.dead_letters.letters import STRUCTURED, explanations, keep, receive, with_failure
+from automation.dead_letters.letters import explanations, keep, receive, with_failure
+from automation.events.http_binding import STRUCTURED
 from tests.automation.dead_letters.test_causes import NOON
 
 
