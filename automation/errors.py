@@ -1,23 +1,5 @@
 """Errors that cross the boundary between automation and its callers.
 
-    PlatformError
-      InvalidEvent          400  invalid attributes, data or names; never retried
-      SourceNotFound        422  no code at the place that the event names
-      RevisionNotFound      404  an unknown revision, or one whose code is not kept
-      FunctionUnknown       404  a call of an unknown function
-      FunctionNotReady      409  a call of a function without a working revision; retry after 5 seconds
-        FunctionBroken      409  a call of a function that does not start; retry once it is repaired
-      SourceDenied          403  the platform may not read the sender's own bucket
-      ApprovalDenied        403  the sender's token may not approve this plan
-      CallUnderWay          409  a signed call is repeated before its answer; retry after 5 seconds
-      StackBusy             409  another process holds the function's stack; retry after 5 seconds
-      ReplicaOutdated       503  a replica of an earlier release would lose what the event sets; retry
-      OutOfTurn             409  an earlier event of the batch failed; send both again
-      PlanOutdated          412  the event would change something other than the approved plan; plan again
-      Saturated             429  a queue or limit is full; retry after 5 seconds
-      DependencyUnavailable 503  storage, API server or state backend failed; retry
-      DeployFailed          500  the engine could not carry out the update
-
 Each error has a fault (sender, platform or dependency), an HTTP status, and the seconds after which a retry
 makes sense (None: never). The message is for the caller and holds no stack trace and no secret.
 """

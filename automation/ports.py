@@ -148,9 +148,6 @@ class SourceStore(Protocol):
 Json = Mapping[str, Any]
 
 
-# Interfaces to the bucket and the cluster for builds. Their adapters are in `automation.adapters`.
-
-
 class ByteStream(Protocol):
     """A stream of bytes."""
 

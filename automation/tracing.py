@@ -9,25 +9,29 @@ import contextlib
 import datetime
 from collections.abc import Mapping
 from contextlib import AbstractContextManager
-from typing import Final, Protocol
+from typing import Final
 
 Attributes = Mapping[str, str | int]
 """Attributes of a span, named by OpenTelemetry's semantic conventions where these have a name."""
 
 
-class Span(Protocol):
-    """A running piece of work."""
+class Span:
+    """A running piece of work; this one is not recorded."""
 
     @property
     def traceparent(self) -> str | None:
         """Parent for further spans. None: nothing is traced."""
+        return None
 
     def set_attributes(self, attributes: Attributes) -> None:
         """Add attributes that were unknown at the start."""
 
 
-class Tracer(Protocol):
-    """Records spans. Thread-safe. Never raises, and never waits for the collector."""
+NOTHING: Final = contextlib.nullcontext(Span())
+
+
+class Tracer:
+    """A tracer that records nothing. Others are thread-safe, never raise, and never wait for a collector."""
 
     def span(
         self,
@@ -45,6 +49,7 @@ class Tracer(Protocol):
         since 1970, by default now. Without a parent, only a span with `serves`, for a request, is recorded:
         it begins a trace. Spans with `minor` are left out if there are many of them.
         """
+        return NOTHING
 
     def past(
         self,
@@ -60,59 +65,11 @@ class Tracer(Protocol):
 
         `failure` is an error text. Empty: success.
         """
+        return None
 
     def close(self, seconds: float) -> None:
         """Send the recorded spans, for at most this many seconds. Spans not sent by then are lost."""
 
 
-class _Nothing(contextlib.AbstractContextManager["_Nothing"]):
-    """The span of a tracer that is off."""
-
-    traceparent: str | None = None
-
-    def __exit__(self, *_: object) -> None:
-        """Do not handle errors."""
-
-    def set_attributes(self, attributes: Attributes) -> None:
-        """Record nothing."""
-
-
-NOTHING: Final = _Nothing()
-"""A span that is not recorded."""
-
-
-class Off:
-    """A tracer that records nothing."""
-
-    def span(
-        self,
-        name: str,
-        *,
-        parent: str | None = None,
-        attributes: Attributes | None = None,
-        began_ns: int | None = None,
-        serves: bool = False,
-        minor: bool = False,
-    ) -> AbstractContextManager[Span]:
-        """Record nothing."""
-        return NOTHING
-
-    def past(
-        self,
-        name: str,
-        *,
-        parent: str | None,
-        began: datetime.datetime,
-        ended: datetime.datetime,
-        attributes: Attributes | None = None,
-        failure: str = "",
-    ) -> str | None:
-        """Record nothing."""
-        return None
-
-    def close(self, seconds: float) -> None:
-        """Send nothing."""
-
-
-OFF: Final[Tracer] = Off()
+OFF: Final = Tracer()
 """The tracer without an endpoint."""

@@ -36,7 +36,6 @@ REPLICAS: Final = 3
 RUNS: Final = 120
 LONGEST_SECONDS: Final = 600
 """After this time without an end the oldest run counts as stuck."""
-STEPS: Final = 12
 SOON_SECONDS: Final = 10.0
 MONTH: Final = 30 * 24 * 3600
 

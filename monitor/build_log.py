@@ -42,9 +42,9 @@ def clean(text: str) -> str:
     return _NAMED_SECRET.sub(rf"\g<1>{MASK}", text)
 
 
-def tail(log: str, *, max_lines: int = MAX_LINES, max_bytes: int = MAX_BYTES) -> str:
+def tail(log: str, *, max_bytes: int = MAX_BYTES) -> str:
     """Return the cleaned end of a log, limited in lines and in bytes of UTF-8."""
-    lines = clean(log).rstrip("\n").split("\n")[-max_lines:]
+    lines = clean(log).rstrip("\n").split("\n")[-MAX_LINES:]
     raw = "\n".join(lines).encode("utf-8", "replace")
     return raw[-max_bytes:].decode("utf-8", "ignore")
 

@@ -27,7 +27,7 @@ from opentelemetry.trace import SpanKind, StatusCode
 from opentelemetry.trace.propagation.tracecontext import TraceContextTextMapPropagator
 
 from automation.errors import Fault, PlatformError
-from automation.tracing import NOTHING, Attributes, Span
+from automation.tracing import NOTHING, Attributes, Span, Tracer
 from service import VERSION
 from service.rate_limits import Bucket, Rate
 from service.settings import GRPC, TracingSettings
@@ -44,7 +44,7 @@ _CONTEXT: Final = TraceContextTextMapPropagator()
 _current: ContextVar[Context | None] = ContextVar("span", default=None)
 
 
-class OtlpTracer:
+class OtlpTracer(Tracer):
     """Records spans and sends them in batches, in its own thread. Drops spans while the queue is full."""
 
     def __init__(self, exporter: SpanExporter) -> None:
@@ -107,7 +107,7 @@ class OtlpTracer:
             self._exporter.shutdown()
 
 
-class _Recorded:
+class _Recorded(Span):
     """A span of the SDK."""
 
     def __init__(self, span: trace.Span) -> None:

@@ -125,14 +125,13 @@ class Builds:
         live: LiveLogs,
         state_of: Callable[[FunctionId], FunctionState],
         *,
-        readers: BoundedExecutor | None = None,
         max_followers: int = MAX_FOLLOWERS,
     ) -> None:
         self._archive = archive
         self._live = live
         self._state_of = state_of
         self._catalogue = BuildQueries(archive, live, state_of)
-        self._readers = readers or BoundedExecutor()
+        self._readers = BoundedExecutor()
         self._followers = ThreadPoolExecutor(max_followers, thread_name_prefix="follower")
         self._max_followers = max_followers
         self._following: set[LogFollower] = set()

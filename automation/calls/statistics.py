@@ -222,7 +222,6 @@ class CallCounter:
         return len(found)
 
     def history(self, function: FunctionId) -> History:
-        """See CallHistory."""
         minutes = [_Span() for _ in range(MINUTES)]
         now = self._clock()
         with self._lock:
@@ -240,7 +239,6 @@ class CallCounter:
         )
 
     def day(self) -> Day:
-        """See CallHistory."""
         functions = defaultdict[str, Hours](Hours)
         with self._lock:
             for slot, sums in self._sums.items():
@@ -253,7 +251,6 @@ class CallCounter:
         return Day(functions=functions, since=began if self._clock() - self._began < HOURS * 3600 else None)
 
     def close(self) -> None:
-        """See CallHistory."""
         self._instances.close()
 
     def _slot(self) -> int:

@@ -66,7 +66,6 @@ class FolderLetters:
         self._settings = settings
 
     async def put(self, message: Message) -> None:
-        """See Letters."""
         now = datetime.datetime.now(datetime.UTC)
         document = {"received": now.isoformat(), "event": _event(message)}
         name = f"{now:%Y%m%dT%H%M%S.%f}-{uuid.uuid4().hex[:8]}.json"
@@ -78,15 +77,12 @@ class FolderLetters:
             raise LettersUnavailable("the folder of dead letters cannot be written to") from error
 
     async def depth(self) -> int:
-        """See Letters."""
         return len(letters(self._settings, DeadLetterQueue.WAITING))
 
     async def poison(self) -> int:
-        """See Letters."""
         return len(letters(self._settings, DeadLetterQueue.POISON))
 
     async def check(self) -> None:
-        """See Letters."""
         if not self._settings.folder.is_dir():
             raise LettersUnavailable("the folder of dead letters is not there")
 
@@ -103,7 +99,6 @@ class FolderSessions:
 
     @asynccontextmanager
     async def open(self, place: DeadLetterQueue) -> AsyncIterator[QueueSession]:
-        """See QueueSessions."""
         try:
             lock = (self._settings.folder / _LOCK).open("w")
         except OSError as error:
@@ -125,7 +120,6 @@ class FolderSession:
         self._http = http
 
     async def look(self, wish: Callable[[Message], Visit]) -> tuple[list[TakenMessage], bool]:
-        """See QueueSession."""
         held = []
         for path, message in letters(self._settings, self._place).items():
             match wish(message):
@@ -140,12 +134,10 @@ class FolderSession:
         return ReplayTarget(waiting=0, takers=1)
 
     async def send(self, held: TakenMessage, message: Message) -> None:
-        """See QueueSession."""
         await asyncio.to_thread(self._post, message.body)
         await self.drop(held)
 
     async def drop(self, held: TakenMessage) -> None:
-        """See QueueSession."""
         held.receipt.unlink(missing_ok=True)
 
     def _post(self, body: bytes) -> None:

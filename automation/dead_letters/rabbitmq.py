@@ -293,7 +293,6 @@ class RabbitmqSessions:
 
     @asynccontextmanager
     async def open(self, place: DeadLetterQueue) -> AsyncIterator[QueueSession]:
-        """See QueueSessions."""
         queue = self._settings.poison_queue if place is DeadLetterQueue.POISON else self._settings.queue
         try:
             connection = await connect(self._settings.server)
@@ -336,7 +335,6 @@ class RabbitmqSession:
         self._in_hand: set[int] = set()
 
     async def look(self, wish: Callable[[Message], Visit]) -> tuple[list[TakenMessage], bool]:
-        """See QueueSession."""
         self._reading = await open_channel(self._connection)
         await self._reading.set_qos(prefetch_count=_ALL)
         queue = await self._reading.get_queue(self._queue, ensure=True)

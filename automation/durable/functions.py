@@ -58,7 +58,7 @@ _LOG: Final = logging.getLogger(__name__)
 
 
 class DurableFunctions:
-    """Thread-safe. Methods raise PlatformError and Refused."""
+    """See DurableCalls, Starter and Surroundings. Thread-safe. Methods raise PlatformError and Refused."""
 
     def __init__(
         self,
@@ -110,7 +110,6 @@ class DurableFunctions:
         return begun
 
     def call(self, call: Invocation, state: FunctionState, seconds: float) -> Reply:
-        """See DurableCalls."""
         run, name = self.begin(call, state), call.function.name
         if seconds:
             run = self.executions.wait(run.id, seconds)
@@ -185,7 +184,6 @@ class DurableFunctions:
         return {**self._beginning(state), **said, "event": event, "invocation_id": run, "name": run}
 
     def invoke(self, execution: Execution, payload: str, invocation: str) -> Outcome:
-        """See Surroundings."""
         function = FunctionId(*execution.origin["function"])
         state = self._find(function)
         # A run goes on with the code that it began with, as long as that is known.
@@ -215,7 +213,6 @@ class DurableFunctions:
         return _outcome(answered, durable=durable)
 
     def longest_call(self, execution: Execution) -> float:
-        """See Surroundings."""
         state = self._find(FunctionId(*execution.origin["function"]))
         deployment = state.numbered(execution.revisions[-1]) or state.deployment
         return self._timeout(deployment) if deployment else 0.0
@@ -224,7 +221,6 @@ class DurableFunctions:
         return deployment.configuration.timeout_seconds or self._settings.function_timeout_seconds
 
     def begun(self, execution: Execution) -> None:
-        """See Surroundings."""
         one = OpenRun(execution.revisions[-1], execution.id)
         self.open_runs.add(FunctionId(*execution.origin["function"]), one)
         self._store.add([_entry(execution, BEGUN, execution.started_at)])
@@ -271,7 +267,6 @@ class DurableFunctions:
         self.executions.stop_all((one.run for one in self.open_runs.of(function)), FUNCTION_DELETED)
 
     def forgotten(self, execution: Execution) -> None:
-        """See Surroundings."""
         for key in list(self._objects.keys(f"{ROOTS[1]}{folder(execution.id)}")):
             if body := self._objects.get(key):
                 for listed in Entry.loads(body).index_keys:

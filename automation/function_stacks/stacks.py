@@ -198,15 +198,12 @@ class FunctionStacks:
         """Stacks whose objects this process has touched without a record of it: they are applied again."""
 
     def outputs(self, stack: str) -> Snapshot:
-        """See DeploymentEngine."""
         with translated(stack):
             return _snapshot(self._read(StackRef(self._project, stack)))
 
     def up(
         self, stack: str, program: Program, *, expect: str, message: str, restore: bool = False
     ) -> Snapshot:
-        """See DeploymentEngine."""
-
         def change(ref: StackRef) -> str:
             update = Update(self._storage, self._objects, ref, self._free(ref, expect), message)
             again = restore or ref in self._unsettled
@@ -220,8 +217,6 @@ class FunctionStacks:
         return Snapshot(outputs=program.outputs, version=self._in_turn(stack, change))
 
     def record(self, stack: str, outputs: Mapping[str, str], *, expect: str, message: str) -> Snapshot:
-        """See DeploymentEngine."""
-
         def change(ref: StackRef) -> str:
             update = Update(self._storage, self._objects, ref, self._free(ref, expect), message)
             return update.record(outputs)
@@ -229,13 +224,11 @@ class FunctionStacks:
         return Snapshot(outputs=outputs, version=self._in_turn(stack, change))
 
     def preview(self, stack: str, program: Program) -> tuple[Step, ...]:
-        """See DeploymentEngine."""
         with translated(stack):
             state = self._read(StackRef(self._project, stack))
         return tuple(one.step for one in planned(state.objects, program.components))
 
     def drift(self, stack: str) -> tuple[Step, ...]:
-        """See DeploymentEngine."""
         found = []
         with translated(stack):
             for one in self._read(StackRef(self._project, stack)).objects.values():
@@ -249,8 +242,6 @@ class FunctionStacks:
         return tuple(found)
 
     def remove(self, stack: str, *, expect: str) -> None:
-        """See DeploymentEngine."""
-
         def change(ref: StackRef) -> str:
             state = self._free(ref, expect)
             if state.objects or state.pending:
@@ -262,22 +253,18 @@ class FunctionStacks:
         self._in_turn(stack, change)
 
     def listed(self, prefix: str = "", after: str = "") -> Iterator[Listed]:
-        """See DeploymentEngine."""
         with translated("*"):
             for one in self._storage.listed(self._project, prefix, after):
                 yield Listed(one.name, one.mark)
 
     def check(self) -> None:
-        """See DeploymentEngine."""
         with translated("*"):
             self._storage.check()
 
     def is_unsafe(self) -> bool:
-        """See DeploymentEngine."""
         return self._is_ordered() is False
 
     def close(self, grace_seconds: float) -> None:
-        """See DeploymentEngine."""
         del grace_seconds  # nothing runs by itself
         self._objects.close()
 

@@ -12,7 +12,7 @@ import hashlib
 import json
 from dataclasses import dataclass
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Final, Protocol
+from typing import TYPE_CHECKING, Any, Final
 
 from automation.errors import DependencyUnavailable
 from automation.events.model import FunctionId
@@ -136,18 +136,7 @@ PAYLOAD_TYPE: Final = "application/vnd.in-toto+json"
 """Payload type of in-toto statements (in-toto/attestation, spec/v1/envelope.md)."""
 
 
-class Signer(Protocol):
-    """Signs bytes."""
-
-    @property
-    def key_id(self) -> str:
-        """Id of the key: an unsigned hint for verifiers."""
-
-    def sign(self, data: bytes) -> bytes:
-        """Return the signature."""
-
-
-def sealed(body: bytes, signer: Signer) -> bytes:
+def sealed(body: bytes, signer: "FileSigner") -> bytes:
     """Return a statement in a signed envelope, as JSON text."""
     signature = signer.sign(pre_authentication(PAYLOAD_TYPE, body))
     envelope = {
@@ -176,11 +165,11 @@ class FileSigner:
 
     @property
     def key_id(self) -> str:
-        """SHA-256 of the public key's 32 bytes, in hex."""
+        """An unsigned hint for verifiers: SHA-256 of the public key's 32 bytes, in hex."""
         return hashlib.sha256(self._key().public_key().public_bytes_raw()).hexdigest()
 
     def sign(self, data: bytes) -> bytes:
-        """See Signer."""
+        """Return the signature."""
         return self._key().sign(data)
 
     def _key(self) -> "Ed25519PrivateKey":

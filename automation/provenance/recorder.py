@@ -15,7 +15,7 @@ from automation.events.scan_policy import COMPLETE
 from automation.functions.state import Deployment, FunctionState
 from automation.ports import ByteStream, LiveLogs
 from automation.provenance import attestations, chains
-from automation.provenance.attestations import Builder, FileSigner, Signer, sealed
+from automation.provenance.attestations import Builder, FileSigner, sealed
 from automation.settings import AutomationSettings
 from automation.threads import BoundedExecutor
 
@@ -144,7 +144,7 @@ class ProvenanceRecorder:
     """See UpdateObserver. Without a signer, attestations are statements without an envelope."""
 
     def __init__(
-        self, ledger: ProvenanceStore, live: LiveLogs, builder: Builder, signer: Signer | None = None
+        self, ledger: ProvenanceStore, live: LiveLogs, builder: Builder, signer: FileSigner | None = None
     ) -> None:
         self._ledger = ledger
         self._live = live
@@ -223,15 +223,11 @@ class ProvenanceQueries:
     """
 
     def __init__(
-        self,
-        ledger: ProvenanceStore,
-        remembered: Callable[[FunctionId, int], Chain | None],
-        *,
-        readers: BoundedExecutor | None = None,
+        self, ledger: ProvenanceStore, remembered: Callable[[FunctionId, int], Chain | None]
     ) -> None:
         self._ledger = ledger
         self._remembered = remembered
-        self._readers = readers or BoundedExecutor()
+        self._readers = BoundedExecutor()
 
     async def of_revision(self, function: FunctionId, revision: int) -> Chain | None:
         """Return the chain of a revision; None if the function's record does not have it."""
