@@ -10,6 +10,7 @@ import gc
 gc.disable()
 
 import sys
+from dataclasses import fields
 from typing import Final
 
 from automation.assembly import create
@@ -20,7 +21,7 @@ from service.app import AppSettings, create_app
 from service.approval_metrics import ApprovalMetrics
 from service.drift_metrics import DriftMetrics
 from service.durable_metrics import DurableMetrics
-from service.http_settings import SettingsError
+from service.http_settings import RequestSettings, SettingsError
 from service.outbox_metrics import OutboxMetrics
 from service.server import Server, run
 from service.settings import Settings, TracingSettings, read
@@ -89,23 +90,9 @@ def app_settings(settings: Settings) -> AppSettings:
         source=settings.source,
         environment=settings.automation.environment,
         namespace=settings.automation.namespace,
-        max_body_bytes=settings.http.max_body_bytes,
-        body_timeout_seconds=settings.http.body_timeout_seconds,
-        request_timeout_seconds=settings.http.request_timeout_seconds,
-        api_tokens_file=settings.http.api_tokens_file,
-        console=settings.http.console,
-        identity=settings.http.identity,
-        signatures=settings.http.signatures,
-        webhook_origins=settings.http.webhook_origins,
-        build_rate=settings.http.build_rate,
-        third_party_build_rate=settings.http.third_party_build_rate,
-        source_rate=settings.http.source_rate,
-        read_rate=settings.http.read_rate,
         refused_events_url=settings.automation.refused_events_url,
         dead_letters_url=settings.dead_letters_url,
-        durable_port=settings.http.durable_port,
-        broker_port=settings.http.broker_port,
-        shutdown_grace_seconds=settings.http.shutdown_grace_seconds,
+        **{one.name: getattr(settings.http, one.name) for one in fields(RequestSettings)},
     )
 
 

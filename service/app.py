@@ -4,13 +4,11 @@ import asyncio
 import contextlib
 import functools
 import time
-from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
+from collections.abc import AsyncIterator
 from dataclasses import dataclass
-from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
 from starlette.applications import Starlette
-from starlette.exceptions import HTTPException
 from starlette.middleware import Middleware
 from starlette.requests import Request
 from starlette.responses import Response
@@ -24,17 +22,17 @@ from service import durable_sdk_api, event_schemas, function_calls, openapi, res
 from service.broker_receiver import MAX_BYTES as FOREIGN_BYTES
 from service.broker_receiver import BrokerReceiver, PassingEvents
 from service.doors import SERVICE, Port
-from service.errors import refuse_routing
 from service.event_authorization import Gate
 from service.event_handler import CloudEventHandler
-from service.event_signatures import UNSIGNED, Signatures, SignatureSettings
+from service.event_signatures import Signatures
+from service.http_settings import RequestSettings
 from service.identity_settings import IdentitySettings
 from service.metrics import Metrics
-from service.middleware import ErrorMiddleware
-from service.rate_limits import UNLIMITED, Rate, RateLimits, ReadRate
+from service.middleware import application
+from service.rate_limits import RateLimits, ReadRate
 from service.readiness import Health
 from service.rejected_events import RejectedEvents
-from service.request_body import MAX_ARRIVING_BYTES, Arriving, read_body
+from service.request_body import MAX_ARRIVING_BYTES, Arriving, ReadBody, read_body
 from service.rest.authorization import Guard
 from service.rest.dead_letter_forwarding import DeadLetters
 from service.rest.environment import Environment
@@ -46,7 +44,6 @@ from service.webhook_handshake import Handshake
 if TYPE_CHECKING:
     from service.identity import Identities
 
-ReadBody = Callable[[Request], Awaitable[bytes]]
 
 MIN_CLOSE_SECONDS: Final = 1.0
 """Minimum time for automation to close, even if requests have used up the grace period."""
@@ -59,7 +56,7 @@ _FORWARDED: Final = frozenset({"forwarded", "x-forwarded-for"})
 
 
 @dataclass(frozen=True, kw_only=True)
-class AppSettings:
+class AppSettings(RequestSettings):
     """Settings of the application."""
 
     source: str
@@ -67,38 +64,10 @@ class AppSettings:
     environment: str = "dev"
     namespace: str = ""
     """Namespace of the functions."""
-    max_body_bytes: int
-    body_timeout_seconds: float
-    request_timeout_seconds: float
-    """How long a request waits for its event."""
-    api_tokens_file: Path | None
-    """Bearer tokens of the REST API, one a line; None: the API refuses every request."""
-    console: bool = False
-    """Whether the console is served."""
-    identity: IdentitySettings | None = None
-    """Identity provider that signs users in to the console; None: they sign in with a token."""
-    signatures: SignatureSettings = UNSIGNED
-    """Signatures that events require."""
-    webhook_origins: tuple[str, ...] = ()
-    """Senders whose webhook handshake is accepted, or `*` for all."""
-    build_rate: Rate
-    """Limit of build requests."""
-    third_party_build_rate: Rate
-    """Limit of build requests of each third party."""
-    source_rate: Rate = UNLIMITED
-    """Limit of events of each `source`."""
-    read_rate: Rate
-    """Limit of REST requests."""
     refused_events_url: str = ""
     """Dead letter sink for rejected events from the Broker; empty: none."""
     dead_letters_url: str = ""
     """URL of the dead letter service; empty: none."""
-    durable_port: int = 0
-    """Port of their own for durable functions; 0: none."""
-    broker_port: int = 0
-    """Port for the Broker alone; 0: none."""
-    shutdown_grace_seconds: float
-    """How long accepted events may be processed after SIGTERM."""
 
 
 class HttpHandler:
@@ -138,7 +107,7 @@ class HttpHandler:
 
 
 def create_app(automation: Automation, settings: AppSettings, tracer: Tracer = OFF) -> Starlette:
-    """Return the application; `app.state.health` takes it out of service, its lifespan closes automation."""
+    """Return the application; its lifespan closes automation."""
     metrics = Metrics()
     metrics.watch(lambda: automation.stats)
     health = Health(automation, metrics)
@@ -176,9 +145,7 @@ def create_app(automation: Automation, settings: AppSettings, tracer: Tracer = O
     async def scrape(request: Request) -> Response:
         # Metrics need no token, so whoever comes by a gateway is told no names.
         is_inside = Port.HTTP in ports.of(request.scope) and not _FORWARDED.intersection(request.headers)
-        accept = request.headers.get("accept", "")
-        body, content_type = metrics.render(accept, metrics.everything if is_inside else None)
-        return Response(body, headers={"content-type": content_type})
+        return await metrics.scrape(request, metrics.everything if is_inside else None)
 
     handshake = Handshake(settings.webhook_origins, settings.source_rate)
     asked = EVENT_PATHS if settings.webhook_origins else ()
@@ -226,20 +193,25 @@ def create_app(automation: Automation, settings: AppSettings, tracer: Tracer = O
         *routing.routes(SERVICE, endpoints, guard.admit, ports),
         *routing.routes(SERVICE, runs, durable_sdk_api.admitting(tokens), ports),
     ]
-    app = Starlette(
-        routes=routes,
-        middleware=[
-            Middleware(PassingEvents, automation=automation, ports=ports),
-            Middleware(ErrorMiddleware, metrics=metrics, paths=[route.path for route in routes]),
-        ],
-        exception_handlers={HTTPException: refuse_routing},
-        lifespan=lambda app: _living(
-            [refused, letters] if refused else [letters],
-            _ending(automation, cloud_events, health, settings.shutdown_grace_seconds, tracer),
-        ),
-    )
+
+    @contextlib.asynccontextmanager
+    async def lifespan(app: Starlette) -> AsyncIterator[None]:
+        """Close automation within the grace period, which starts with draining; then send the last spans."""
+        try:
+            yield
+        finally:
+            deadline = health.drain() + settings.shutdown_grace_seconds
+            await cloud_events.drain(max(0.0, deadline - time.monotonic()))
+            await automation.close(max(MIN_CLOSE_SECONDS, deadline - time.monotonic()))
+            left = min(MAX_FLUSH_SECONDS, max(MIN_CLOSE_SECONDS, deadline - time.monotonic()))
+            await asyncio.to_thread(tracer.close, left)
+        if refused:  # last, because the last events may still use them
+            refused.close()
+        letters.close()
+
+    passing = Middleware(PassingEvents, automation=automation, ports=ports)
+    app = application(routes, metrics, health, lifespan, passing)
     app.router.redirect_slashes = False
-    app.state.health = health
     app.state.metrics = metrics
     app.state.sign_out = settings.identity.sign_out if settings.identity else ""
     return app
@@ -252,33 +224,3 @@ def _identities(settings: IdentitySettings) -> "Identities":
 
     keys = identity_keys.IssuerKeys(functools.partial(keys_of, settings.issuer), time.monotonic)
     return identity.Identities(settings, keys, time.time)
-
-
-@contextlib.asynccontextmanager
-async def _living(
-    parts: Sequence[RejectedEvents | DeadLetters], ending: contextlib.AbstractAsyncContextManager[None]
-) -> AsyncIterator[None]:
-    """Close `parts` after `ending`, because the last events may still use them."""
-    async with ending:
-        yield
-    for part in parts:
-        part.close()
-
-
-@contextlib.asynccontextmanager
-async def _ending(
-    automation: Automation,
-    cloud_events: CloudEventHandler,
-    health: Health,
-    grace_seconds: float,
-    tracer: Tracer,
-) -> AsyncIterator[None]:
-    """Close automation within the grace period, which starts with draining; then send the last spans."""
-    try:
-        yield
-    finally:
-        deadline = health.drain() + grace_seconds
-        await cloud_events.drain(max(0.0, deadline - time.monotonic()))
-        await automation.close(max(MIN_CLOSE_SECONDS, deadline - time.monotonic()))
-        left = min(MAX_FLUSH_SECONDS, max(MIN_CLOSE_SECONDS, deadline - time.monotonic()))
-        await asyncio.to_thread(tracer.close, left)

@@ -5,7 +5,7 @@ alone, without a line in the log.
 """
 
 import logging
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Sequence
 from typing import Final
 from urllib.parse import unquote
 
@@ -28,7 +28,7 @@ from service.doors import Port
 from service.event_authorization import Gate
 from service.metrics import Metrics
 from service.rejected_events import RejectedEvents
-from service.request_body import linger
+from service.request_body import ReadBody, linger
 from service.routing import Ports
 
 _RESPONSE: Final = f"{NEWER}response."
@@ -85,7 +85,7 @@ class BrokerReceiver:
         self,
         automation: Automation,
         gate: Gate,
-        read: Callable[[Request], Awaitable[bytes]],
+        read: ReadBody,
         refused: RejectedEvents | None,
         metrics: Metrics,
     ) -> None:
@@ -157,9 +157,8 @@ class BrokerReceiver:
 
 def _traced(request: Request, letter: Letter) -> Trace:
     """Return an event's ids, and have the request's log line name them."""
-    context, attributes = request.state.context, letter.attributes
-    context.use_attributes(attributes)
-    context.log.update(event_id=attributes["id"][:128], event_type=attributes["type"][:128])
+    context = request.state.context
+    context.describe_unread(letter.attributes)
     return Trace(
         correlation_id=context.correlation_id,
         traceparent=context.traceparent,

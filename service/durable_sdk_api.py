@@ -19,6 +19,7 @@ from automation.durable.runs import DurableRuns
 from automation.errors import PlatformError
 from service.doors import Door
 from service.errors import error_body, error_headers
+from service.request_body import ReadBody
 from service.request_context import RequestContext
 from service.routing import Admit, Endpoint, Handle
 from service.tokens import RIGHTS, Tokens
@@ -31,7 +32,6 @@ MAX_BYTES: Final = 8 * 1024 * 1024
 _DENIED: Final = (401, 403)
 _SIGNED: Final = re.compile(r"AWS4-HMAC-SHA256 +Credential=(.+?)/[0-9]{8}/")
 
-ReadBody = Callable[[Request], Awaitable[bytes]]
 Do = Callable[[Request, bytes], Awaitable[Response]]
 
 

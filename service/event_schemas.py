@@ -1,6 +1,5 @@
 """Serves the JSON Schemas of all event types, and converts `build.start` data between versions."""
 
-from collections.abc import Awaitable, Callable
 from typing import Any, Final
 
 from starlette.requests import Request
@@ -13,6 +12,7 @@ from automation.events.model import text_of
 from automation.events.types import BUILD_START, TYPES, convert
 from service import asyncapi, strict_json
 from service.errors import NotFound
+from service.request_body import ReadBody
 from service.routing import Endpoint
 
 DOCUMENT_PATH: Final = schemas.PATH + "/{event_type}/{version}"
@@ -22,7 +22,7 @@ ASYNCAPI_PATH: Final = "/asyncapi.json"
 _MEDIA_TYPE: Final = "application/schema+json"
 
 
-def endpoints(read: Callable[[Request], Awaitable[bytes]]) -> list[Endpoint]:
+def endpoints(read: ReadBody) -> list[Endpoint]:
     """Return the endpoints; `read` reads a request's body within limits."""
 
     async def convert_data(request: Request) -> Response:

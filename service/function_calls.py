@@ -5,7 +5,6 @@ Who calls is known by the address of the pod: the network keeps others from taki
 
 import ipaddress
 import json
-from collections.abc import Awaitable, Callable
 from typing import Final
 from uuid import uuid4
 
@@ -21,14 +20,13 @@ from components.manifests.function import start_source
 from service import strict_json
 from service.errors import AccessDenied
 from service.event_handler import CloudEventHandler
+from service.request_body import ReadBody
 from service.routing import Endpoint
 
 _HEADERS: Final = (("content-type", STRUCTURED),)
 
 
-def endpoints(
-    automation: Automation, cloud_events: CloudEventHandler, read: Callable[[Request], Awaitable[bytes]]
-) -> list[Endpoint]:
+def endpoints(automation: Automation, cloud_events: CloudEventHandler, read: ReadBody) -> list[Endpoint]:
     """Return the endpoint."""
 
     async def call(request: Request) -> Response:

@@ -23,13 +23,9 @@ class SettingsError(Exception):
 
 
 @dataclass(frozen=True, kw_only=True)
-class HttpSettings:
-    """Addresses, timeouts, limits and credentials of an HTTP server."""
+class RequestSettings:
+    """Timeouts, limits and credentials of requests, and the ports that not everybody reaches."""
 
-    host: str
-    """HOST: address to listen on; by default loopback for local, else every address."""
-    port: int
-    """PORT; 0 takes any free one."""
     max_body_bytes: int
     """MAX_BODY_BYTES: longest request body."""
     body_timeout_seconds: float
@@ -60,6 +56,16 @@ class HttpSettings:
     """DURABLE_PORT: where durable functions record what they have done; 0: on PORT."""
     broker_port: int = 0
     """BROKER_PORT: where the Broker delivers events that functions take, and nobody else may; 0: on PORT."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class HttpSettings(RequestSettings):
+    """Settings of an HTTP server."""
+
+    host: str
+    """HOST: address to listen on; by default loopback for local, else every address."""
+    port: int
+    """PORT; 0 takes any free one."""
     tls: TlsSettings | None = None
     """TLS_*: port and certificate of HTTPS; None: HTTP only."""
     drain_delay_seconds: float
@@ -70,7 +76,7 @@ def read_http(
     variables: Variables, *, local: bool, max_body_bytes: int = DEFAULT_MAX_BODY_BYTES
 ) -> HttpSettings:
     """Return the settings of an HTTP server; `variables` collects the problems."""
-    tokens = variables.text("API_TOKENS_FILE", variable_syntax.PATH)
+    tokens = variables.path("API_TOKENS_FILE")
     everywhere = "0.0.0.0"  # noqa: S104 in a pod, the network policy restricts access
     return HttpSettings(
         host=variables.text("HOST", variable_syntax.HOST) or ("127.0.0.1" if local else everywhere),
@@ -80,7 +86,7 @@ def read_http(
         ),
         body_timeout_seconds=variables.seconds("BODY_TIMEOUT_SECONDS", 30),
         request_timeout_seconds=variables.seconds("REQUEST_TIMEOUT_SECONDS", 30),
-        api_tokens_file=None if tokens is None else Path(tokens),
+        api_tokens_file=tokens,
         console=bool(variables.option(ServiceSettings, "console")),
         identity=identity_settings.read(variables),
         signatures=_signatures(variables),
@@ -98,21 +104,20 @@ def read_http(
 
 
 def _tls(variables: Variables) -> TlsSettings | None:
-    files = {name: variables.text(name, variable_syntax.PATH) for name in ("TLS_CERT_FILE", "TLS_KEY_FILE")}
+    certificate, key = variables.path("TLS_CERT_FILE"), variables.path("TLS_KEY_FILE")
     port = variables.integer("TLS_PORT", 8443, minimum=0, maximum=65535)
-    certificate, key = files.values()
     if certificate and key:
-        return TlsSettings(port=port, certificate=Path(certificate), key=Path(key))
+        return TlsSettings(port=port, certificate=certificate, key=key)
     if certificate or key:
         variables.add_problem("TLS_CERT_FILE and TLS_KEY_FILE: one is set; set both or none")
     return None
 
 
 def _signatures(variables: Variables) -> SignatureSettings:
-    keys = variables.text("SIGNATURE_KEYS_FILE", variable_syntax.PATH)
+    keys = variables.path("SIGNATURE_KEYS_FILE")
     # Triggers deliver to "/", and a Broker does not sign events.
     paths = variables.option(ServiceSettings, "signed_paths") or EVENT_PATHS[1:]
-    return SignatureSettings(keys_file=None if keys is None else Path(keys), paths=paths)
+    return SignatureSettings(keys_file=keys, paths=paths)
 
 
 def _rate(variables: Variables, name: str) -> Rate:

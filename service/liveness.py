@@ -42,3 +42,9 @@ class Lifecycle(ABC):
     async def live(self, request: Request) -> JSONResponse:
         """Answer 200. Dependencies do not count: restarting this process would not repair them."""
         return JSONResponse({"status": "healthy", "healthy": True, "version": VERSION})
+
+    def _by_rabbitmq(self, state: str) -> JSONResponse:
+        """Return the readiness of a program that needs nothing else."""
+        is_ready = state == "ok" and not self.draining
+        body = {"ready": is_ready, "dependencies": {"rabbitmq": state}, "version": VERSION}
+        return JSONResponse(body, status_code=200 if is_ready else 503)

@@ -10,7 +10,7 @@ import time
 from collections.abc import Callable, Iterator, Mapping
 from typing import Final
 
-from prometheus_client import CollectorRegistry, Counter, Gauge, Histogram, ProcessCollector
+from prometheus_client import CollectorRegistry, Counter
 
 from automation.errors import DependencyUnavailable, Fault, PlatformError, Saturated
 from automation.event_queues import Stats
@@ -69,7 +69,6 @@ class Metrics(RequestMetrics):
         self._build_metrics()
         self._named_metrics()
         self._begin_at_zero()
-        ProcessCollector(registry=self.registry)
 
     def _event_metrics(self) -> None:
         self.received = self._counter("cloudevents_received_total", "CloudEvents decoded.", "type", "mode")
@@ -88,11 +87,10 @@ class Metrics(RequestMetrics):
         self.duplicates = self._counter(
             "duplicate_events_skipped_total", "Events that had been carried out before.", "event_type"
         )
-        self.dependencies = Gauge(
+        self.dependencies = self._gauge(
             "knative_lambda_dependency_up",
             "Whether a dependency answered when readiness was last asked for.",
-            ("dependency",),
-            registry=self.registry,
+            "dependency",
         )
 
     def _build_metrics(self) -> None:
@@ -105,9 +103,7 @@ class Metrics(RequestMetrics):
         self.build_seconds = self._histogram(
             "build_duration_seconds", "Builds that ended, by duration.", BUILD_BUCKETS, "status"
         )
-        info = Gauge(
-            "knative_lambda_build_info", "The running version.", ("version",), registry=self.registry
-        )
+        info = self._gauge("knative_lambda_build_info", "The running version.", "version")
         info.labels(VERSION).set(1)
 
     def _named_metrics(self) -> None:
@@ -145,23 +141,20 @@ class Metrics(RequestMetrics):
 
     def watch(self, stats: Callable[[], Stats]) -> None:
         """Read queue depth, its limit and active work from automation whenever metrics are scraped."""
-        depth = Gauge("async_job_queue_depth", "Events accepted and waiting.", registry=self.registry)
+        depth = self._gauge("async_job_queue_depth", "Events accepted and waiting.")
         depth.set_function(lambda: stats().queue_depth)
-        limit = Gauge(
-            "knative_lambda_queue_limit",
-            "Events that may be waiting or worked on at one time.",
-            registry=self.registry,
+        limit = self._gauge(
+            "knative_lambda_queue_limit", "Events that may be waiting or worked on at one time."
         )
         limit.set_function(lambda: stats().limit)
-        active = Gauge("async_jobs_active", "Events being worked on.", registry=self.registry)
+        active = self._gauge("async_jobs_active", "Events being worked on.")
         active.set_function(lambda: stats().active)
 
     def watch_state(self, is_unsafe: Callable[[], bool]) -> None:
         """Ask whether the storage of functions' stacks is safe, whenever metrics are scraped."""
-        unsafe = Gauge(
+        unsafe = self._gauge(
             "knative_lambda_state_storage_unsafe",
             "1: the storage lets several writers be first, so that only locks keep functions' records apart.",
-            registry=self.registry,
         )
         unsafe.set_function(is_unsafe)
 
@@ -252,9 +245,3 @@ class Metrics(RequestMetrics):
         self.builds.labels(status).inc()
         if seconds is not None:
             self.build_seconds.labels(status).observe(seconds)
-
-    def _counter(self, name: str, text: str, *labels: str) -> Counter:
-        return Counter(name, text, labels, registry=self.registry)
-
-    def _histogram(self, name: str, text: str, buckets: tuple[float, ...], *labels: str) -> Histogram:
-        return Histogram(name, text, labels, buckets=buckets, registry=self.registry)

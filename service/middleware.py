@@ -6,17 +6,22 @@ It wraps the whole ASGI application, and is the only place that catches all exce
 import asyncio
 import logging
 import time
-from collections.abc import Callable, Collection
+from collections.abc import Callable, Collection, Sequence
 from typing import Final
 
+from starlette.applications import Starlette
 from starlette.datastructures import Headers, MutableHeaders
+from starlette.exceptions import HTTPException
+from starlette.middleware import Middleware
 from starlette.requests import ClientDisconnect
 from starlette.responses import Response
-from starlette.types import ASGIApp, Message, Receive, Scope, Send
+from starlette.routing import Route
+from starlette.types import ASGIApp, Lifespan, Message, Receive, Scope, Send
 
 from automation.errors import PlatformError
 from automation.events.http_binding import TRACE
-from service.errors import ShuttingDown, UnexpectedError, error_response
+from service.errors import ShuttingDown, UnexpectedError, error_response, refuse_routing
+from service.liveness import Lifecycle
 from service.logs import current_request, fields, level_of
 from service.request_body import has_body, linger
 from service.request_context import CORRELATION_HEADER, TRACE_HEADER, RequestContext, begin
@@ -86,6 +91,25 @@ class ErrorMiddleware:
             self._metrics.request_seconds.labels(*labels).observe(seconds)
         level = level_of(status, method=method, is_minor=scope.get("minor", False))
         logger.log(level, "request answered", extra=exchange.summary(status, seconds))
+
+
+def application(
+    routes: Sequence[Route],
+    metrics: RequestMetrics,
+    health: Lifecycle,
+    lifespan: Lifespan[Starlette],
+    *before: Middleware,
+) -> Starlette:
+    """Return a program's application; `app.state.health` takes it out of service."""
+    errors = Middleware(ErrorMiddleware, metrics=metrics, paths=[route.path for route in routes])
+    app = Starlette(
+        routes=routes,
+        middleware=[*before, errors],
+        exception_handlers={HTTPException: refuse_routing},
+        lifespan=lifespan,
+    )
+    app.state.health = health
+    return app
 
 
 class _Exchange:

@@ -140,10 +140,8 @@ class RateLimits:
         """
         if not self._source.per_second or (event is not None and event in self._received):
             return
-        bucket = self._sources.of(source)
-        if wait := bucket.wait(self._source, self._clock()):
+        if wait := self._sources.of(source).take(self._source, self._clock()):
             raise RateLimited(SOURCE, self._source, wait, f"source {shown(source)}")
-        bucket.level += 1
         if event is not None:
             self._received.add(event)
 

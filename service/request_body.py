@@ -5,7 +5,7 @@ import contextlib
 import math
 import zlib
 from collections import Counter
-from collections.abc import AsyncIterator, Mapping
+from collections.abc import AsyncIterator, Awaitable, Callable, Mapping
 from contextlib import asynccontextmanager
 from typing import Any, Final
 
@@ -18,6 +18,9 @@ from service.strict_json import InvalidJson, loads
 
 DEFAULT_MAX_BODY_BYTES: Final = 2 * 1024 * 1024 + 64 * 1024
 """Longest body, if MAX_BODY_BYTES sets no other: 2 MiB of data, and 64 KiB for the attributes of an event."""
+
+ReadBody = Callable[[Request], Awaitable[bytes]]
+"""Reads a request's body within limits."""
 
 MAX_ARRIVING_BYTES: Final = 64 * 2**20
 """Limit for all request bodies that a port is reading at one time; they are read before authentication."""
@@ -36,12 +39,6 @@ _GZIP_FORMAT: Final = 31
 _OBJECT_BYTES: Final = 64 * 1024
 _OBJECT_SECONDS: Final = 10.0
 """How long a small JSON object may be, and how long it may take."""
-
-
-def announced_bytes(request: Request, most: int) -> int:
-    """Return the Content-Length, or `most` if it is missing, invalid or larger."""
-    length = request.headers.get("content-length", "")
-    return min(int(length), most) if length.isdecimal() and len(length) < 19 else most
 
 
 class Arriving:
@@ -184,3 +181,11 @@ class ByteBudget:
         finally:
             self._free_bytes += taken
             self._freed.set()
+
+    @asynccontextmanager
+    async def body(self, request: Request, limit_bytes: int, timeout_seconds: float) -> AsyncIterator[bytes]:
+        """Provide a request's body, which waits unread until there is room for it. Raises as `read_body`."""
+        length = request.headers.get("content-length", "")
+        is_announced = length.isdecimal() and len(length) < 19
+        async with self.of(min(int(length), limit_bytes) if is_announced else limit_bytes):
+            yield await read_body(request, limit_bytes=limit_bytes, timeout_seconds=timeout_seconds)

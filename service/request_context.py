@@ -81,6 +81,11 @@ class RequestContext:
         if not self.traceparent:
             self.traceparent, self.tracestate = _trace(attributes)
 
+    def describe_unread(self, attributes: Mapping[str, str]) -> None:
+        """Use the attributes of an event whose data is not read, and add its ids to the log line."""
+        self.use_attributes(attributes)
+        self.log.update(event_id=attributes["id"][:128], event_type=attributes["type"][:128])
+
     def describe(self, event: Event) -> None:
         """Add the event's ids to the log line, never its data."""
         self.log.update(event_id=event.meta.id[:128], event_type=event.meta.type)

@@ -6,8 +6,6 @@ from collections.abc import AsyncIterator
 from dataclasses import dataclass
 
 from starlette.applications import Starlette
-from starlette.exceptions import HTTPException
-from starlette.middleware import Middleware
 from starlette.requests import Request
 from starlette.responses import JSONResponse, Response
 
@@ -15,13 +13,11 @@ from automation import long_messages
 from automation.consumer.amqp_binding import Ingress
 from automation.consumer.dispatcher import Dispatcher
 from automation.dead_letters.letters import receive
-from service import VERSION
 from service.consumer.metrics import Metrics
 from service.doors import CONSUMER
-from service.errors import refuse_routing
 from service.liveness import Lifecycle
-from service.middleware import ErrorMiddleware
-from service.request_body import ByteBudget, announced_bytes, read_body
+from service.middleware import application
+from service.request_body import ByteBudget
 from service.routing import Endpoint, nobody_asks, routes
 
 
@@ -47,33 +43,7 @@ class Health(Lifecycle):
     async def ready(self, request: Request) -> JSONResponse:
         """Answer 200 while events are consumed from RabbitMQ, otherwise 503."""
         state = "ok" if self._dispatcher.consuming else "no events from RabbitMQ; the log has the reason"
-        is_ready = self._dispatcher.consuming and not self.draining
-        body = {"ready": is_ready, "dependencies": {"rabbitmq": state}, "version": VERSION}
-        return JSONResponse(body, status_code=200 if is_ready else 503)
-
-
-class Receiver:
-    """Receives events over HTTP."""
-
-    def __init__(self, ingress: Ingress, settings: AppSettings) -> None:
-        self._ingress = ingress
-        self._settings = settings
-        self._memory = ByteBudget(settings.in_flight_bytes)
-
-    async def receive(self, request: Request) -> Response:
-        """Answer 202 once the event is in RabbitMQ. The body is empty, because one would be a reply event."""
-        limit = self._settings.max_body_bytes
-        async with self._memory.of(announced_bytes(request, limit)):
-            body = await read_body(
-                request, limit_bytes=limit, timeout_seconds=self._settings.body_timeout_seconds
-            )
-            event = await long_messages.run(len(body), receive, request.headers.items(), body)
-            request.state.context.use_attributes(event.attributes)
-            request.state.context.log.update(
-                event_id=event.attributes["id"][:128], event_type=event.attributes["type"][:128]
-            )
-            await self._ingress.take(event)
-        return Response(status_code=202)
+        return self._by_rabbitmq(state)
 
 
 def create_app(
@@ -81,30 +51,25 @@ def create_app(
 ) -> Starlette:
     """Return the application, which delivers events while it runs."""
     metrics.watch(dispatcher)
-    health = Health(dispatcher)
+    health, memory = Health(dispatcher), ByteBudget(settings.in_flight_bytes)
 
-    async def scrape(request: Request) -> Response:
-        body, content_type = metrics.render(request.headers.get("accept", ""))
-        return Response(body, headers={"content-type": content_type})
+    async def take(request: Request) -> Response:
+        """Answer 202 once the event is in RabbitMQ. The body is empty, because one would be a reply event."""
+        async with memory.body(request, settings.max_body_bytes, settings.body_timeout_seconds) as body:
+            event = await long_messages.run(len(body), receive, request.headers.items(), body)
+            request.state.context.describe_unread(event.attributes)
+            await ingress.take(event)
+        return Response(status_code=202)
 
-    endpoints = [Endpoint("POST", "/", Receiver(ingress, settings).receive), *health.endpoints(scrape)]
-    app = Starlette(
-        routes=routes(CONSUMER, endpoints, nobody_asks),
-        middleware=[Middleware(ErrorMiddleware, metrics=metrics, paths=[one.path for one in endpoints])],
-        exception_handlers={HTTPException: refuse_routing},
-        lifespan=lambda app: _lifespan(dispatcher, ingress, settings.grace_seconds),
-    )
-    app.state.health = health
-    return app
+    @contextlib.asynccontextmanager
+    async def lifespan(app: Starlette) -> AsyncIterator[None]:
+        running = asyncio.create_task(dispatcher.run(grace_seconds=settings.grace_seconds))
+        try:
+            yield
+        finally:
+            dispatcher.end()
+            await running
+            await ingress.close()
 
-
-@contextlib.asynccontextmanager
-async def _lifespan(dispatcher: Dispatcher, ingress: Ingress, grace_seconds: float) -> AsyncIterator[None]:
-    """Deliver events while the application runs; at its end, running deliveries have `grace_seconds`."""
-    running = asyncio.create_task(dispatcher.run(grace_seconds=grace_seconds))
-    try:
-        yield
-    finally:
-        dispatcher.end()
-        await running
-        await ingress.close()
+    endpoints = [Endpoint("POST", "/", take), *health.endpoints(metrics.scrape)]
+    return application(routes(CONSUMER, endpoints, nobody_asks), metrics, health, lifespan)

@@ -2,8 +2,6 @@
 
 from typing import Final
 
-from prometheus_client import Counter, Gauge, Histogram, ProcessCollector
-
 from automation.consumer.dispatcher import DEAD, DELIVERED, DROPPED, FUNCTION, NOBODY, SERVICE, Dispatcher
 from service.request_metrics import RequestMetrics
 
@@ -24,38 +22,29 @@ class Metrics(RequestMetrics):
 
     def __init__(self) -> None:
         super().__init__()
-        self.deliveries = Counter(
+        self.deliveries = self._counter(
             "knative_lambda_deliveries_total",
             "Events from RabbitMQ that were delivered, dead-lettered or dropped, by receiver.",
-            ("receiver", "outcome"),
-            registry=self.registry,
+            "receiver",
+            "outcome",
         )
-        self.retries = Counter(
-            "knative_lambda_delivery_retries_total",
-            "Deliveries that failed and were repeated.",
-            ("receiver",),
-            registry=self.registry,
+        self.retries = self._counter(
+            "knative_lambda_delivery_retries_total", "Deliveries that failed and were repeated.", "receiver"
         )
-        self.seconds = Histogram(
+        self.seconds = self._histogram(
             "knative_lambda_delivery_seconds",
             "Events delivered or dead-lettered, by duration including retries.",
-            ("receiver",),
-            registry=self.registry,
-            buckets=DELIVERY_BUCKETS,
+            DELIVERY_BUCKETS,
+            "receiver",
         )
-        self.under_way = Gauge(
-            "knative_lambda_deliveries_under_way", "Events being delivered.", registry=self.registry
-        )
-        self.consuming = Gauge(
-            "knative_lambda_consuming",
-            "1: events are consumed from RabbitMQ; 0: it is not reachable.",
-            registry=self.registry,
+        self.under_way = self._gauge("knative_lambda_deliveries_under_way", "Events being delivered.")
+        self.consuming = self._gauge(
+            "knative_lambda_consuming", "1: events are consumed from RabbitMQ; 0: it is not reachable."
         )
         for receiver, outcome in _ENDS:
             self.deliveries.labels(receiver, outcome)
         for receiver in (SERVICE, FUNCTION):
             self.retries.labels(receiver)
-        ProcessCollector(registry=self.registry)
 
     def watch(self, dispatcher: Dispatcher) -> None:
         """Read the dispatcher's state at each scrape."""

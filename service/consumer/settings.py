@@ -7,7 +7,6 @@ from typing import Final
 from automation.consumer.dispatcher import DispatcherConfig, Routes
 from automation.dead_letters.rabbitmq import RabbitmqSettings
 from components import naming
-from components.settings.service import LOG_LEVELS
 from service import variable_syntax
 from service.dead_letters.settings import MAX_BODY_BYTES, read_server
 from service.http_settings import HttpSettings, SettingsError, read_http
@@ -35,7 +34,7 @@ def read(environ: Mapping[str, str]) -> Settings:
     """Return the settings. Raises SettingsError with every mistake."""
     variables = Variables(environ)
     environment = variables.text("ENVIRONMENT", variable_syntax.LABEL) or "dev"
-    log_level = variables.choice("LOG_LEVEL", LOG_LEVELS, aliases={"warning": "warn"}) or "info"
+    log_level = variables.log_level()
     http = read_http(variables, local=environment == "local", max_body_bytes=MAX_BODY_BYTES)
     route = DispatcherConfig(
         queue=variables.required("EVENTS_QUEUE", variable_syntax.QUEUE) or "",

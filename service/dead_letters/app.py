@@ -9,24 +9,20 @@ from pathlib import Path
 from typing import Final
 
 from starlette.applications import Starlette
-from starlette.exceptions import HTTPException
-from starlette.middleware import Middleware
 from starlette.requests import Request
 from starlette.responses import JSONResponse, Response
 
 from automation.dead_letters.letters import Letters, LettersUnavailable, QueueSessions, receive
 from automation.dead_letters.local_folder import refused_event
 from automation.dead_letters.replays import DeadLetterManager, Rules
-from service import VERSION
 from service.dead_letters import rest
 from service.dead_letters.metrics import Metrics
 from service.dead_letters.schedule import Schedule
 from service.dead_letters.sink import Sink
 from service.doors import DEAD_LETTERS
-from service.errors import refuse_routing
 from service.liveness import Lifecycle
-from service.middleware import ErrorMiddleware
-from service.request_body import ByteBudget, announced_bytes, read_body
+from service.middleware import application
+from service.request_body import ByteBudget
 from service.routing import Endpoint, routes
 from service.sessions import Sessions
 from service.tokens import Tokens
@@ -64,10 +60,7 @@ class Health(Lifecycle):
 
     async def ready(self, request: Request) -> JSONResponse:
         """Answer 200 if RabbitMQ is reachable, even with a full queue, otherwise 503 with the reason."""
-        state = await self._state()
-        is_ready = state == "ok" and not self.draining
-        body = {"ready": is_ready, "dependencies": {"rabbitmq": state}, "version": VERSION}
-        return JSONResponse(body, status_code=200 if is_ready else 503)
+        return self._by_rabbitmq(await self._state())
 
     async def _state(self) -> str:
         try:
@@ -80,37 +73,10 @@ class Health(Lifecycle):
         return "ok"
 
 
-class Receiver:
-    """Receives dead letters over HTTP. Requests wait unread while the memory for them is used up."""
-
-    def __init__(self, sink: Sink, settings: AppSettings) -> None:
-        self._sink = sink
-        self._settings = settings
-        self._memory = ByteBudget(settings.in_flight_bytes)
-
-    async def receive(self, request: Request) -> Response:
-        """Answer 202 once the event is stored. The body is empty, because one would be a reply event."""
-        async with self._memory.of(announced_bytes(request, self._settings.max_body_bytes)):
-            body = await read_body(
-                request,
-                limit_bytes=self._settings.max_body_bytes,
-                timeout_seconds=self._settings.body_timeout_seconds,
-            )
-            # Parsed in this process: the container has no memory for a second one, as the service has.
-            arrived = receive(request.headers.items(), body)
-            letter = refused_event(arrived, request.headers.get("host", ""))
-            request.state.context.use_attributes(letter.attributes)
-            request.state.context.log.update(
-                event_id=letter.attributes["id"][:128], event_type=letter.attributes["type"][:128]
-            )
-            await self._sink.take(letter)
-        return Response(status_code=202)
-
-
 def create_app(letters: Letters, sessions: QueueSessions, settings: AppSettings) -> Starlette:
     """Return the application; its lifespan closes the store."""
     metrics = Metrics()
-    health = Health(letters)
+    health, memory = Health(letters), ByteBudget(settings.in_flight_bytes)
     sink = Sink(
         letters,
         metrics,
@@ -121,27 +87,25 @@ def create_app(letters: Letters, sessions: QueueSessions, settings: AppSettings)
     manager = DeadLetterManager(sessions, settings.rules, metrics)
     schedule = Schedule(manager, metrics, settings.replay_seconds) if settings.replay_seconds else None
 
+    async def take(request: Request) -> Response:
+        """Answer 202 once the event is stored. The body is empty, because one would be a reply event."""
+        async with memory.body(request, settings.max_body_bytes, settings.body_timeout_seconds) as body:
+            # Parsed in this process: the container has no memory for a second one, as the service has.
+            letter = refused_event(receive(request.headers.items(), body), request.headers.get("host", ""))
+            request.state.context.describe_unread(letter.attributes)
+            await sink.take(letter)
+        return Response(status_code=202)
+
     async def scrape(request: Request) -> Response:
         waiting, poison = await sink.depths()
         metrics.depth.set(waiting)
         metrics.poison_depth.set(poison)
-        body, content_type = metrics.render(request.headers.get("accept", ""))
-        return Response(body, headers={"content-type": content_type})
+        return await metrics.scrape(request)
 
-    endpoints = [
-        Endpoint("POST", "/", Receiver(sink, settings).receive),
-        *health.endpoints(scrape),
-        *rest.endpoints(manager),
-    ]
+    endpoints = [Endpoint("POST", "/", take), *health.endpoints(scrape), *rest.endpoints(manager)]
     admit = rest.admitting(Sessions(Tokens(settings.api_tokens_file), time.time))
-    app = Starlette(
-        routes=routes(DEAD_LETTERS, endpoints, admit),
-        middleware=[Middleware(ErrorMiddleware, metrics=metrics, paths=[one.path for one in endpoints])],
-        exception_handlers={HTTPException: refuse_routing},
-        lifespan=lambda app: _lifespan(letters, schedule),
-    )
-    app.state.health = health
-    return app
+    found = routes(DEAD_LETTERS, endpoints, admit)
+    return application(found, metrics, health, lambda app: _lifespan(letters, schedule))
 
 
 @contextlib.asynccontextmanager

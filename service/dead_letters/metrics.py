@@ -3,8 +3,6 @@
 import math
 from typing import Final
 
-from prometheus_client import Counter, Gauge, Histogram, ProcessCollector
-
 from automation.dead_letters.filters import CATEGORIES
 from automation.dead_letters.letters import CAUSES, REASONS
 from service.request_metrics import RequestMetrics
@@ -22,50 +20,30 @@ class Metrics(RequestMetrics):
 
     def __init__(self) -> None:
         super().__init__()
-        self.letters = Counter(
-            "dlq_messages_total", "Dead letters stored.", ("reason",), registry=self.registry
+        self.letters = self._counter("dlq_messages_total", "Dead letters stored.", "reason")
+        self.causes = self._counter("dlq_messages_by_cause_total", "Dead letters stored, by cause.", "cause")
+        self.age = self._histogram(
+            "dlq_message_age_seconds", "Dead letters stored, by the age of their event.", AGE_BUCKETS
         )
-        self.causes = Counter(
-            "dlq_messages_by_cause_total",
-            "Dead letters stored, by cause.",
-            ("cause",),
-            registry=self.registry,
-        )
-        self.age = Histogram(
-            "dlq_message_age_seconds",
-            "Dead letters stored, by the age of their event.",
-            registry=self.registry,
-            buckets=AGE_BUCKETS,
-        )
-        self.depth = Gauge(
-            "dlq_depth_gauge", "Dead letters in the queue; NaN if unknown.", registry=self.registry
-        )
+        self.depth = self._gauge("dlq_depth_gauge", "Dead letters in the queue; NaN if unknown.")
         self.depth.set(math.nan)
-        self.poison_depth = Gauge(
-            "dlq_poison_depth",
-            "Dead letters that failed too many replays; NaN if unknown.",
-            registry=self.registry,
+        self.poison_depth = self._gauge(
+            "dlq_poison_depth", "Dead letters that failed too many replays; NaN if unknown."
         )
         self.poison_depth.set(math.nan)
-        self.poison = Counter(
-            "dlq_poison_messages_total",
-            "Dead letters that failed their last replay.",
-            registry=self.registry,
+        self.poison = self._counter(
+            "dlq_poison_messages_total", "Dead letters that failed their last replay."
         )
         self._replays = {
-            outcome: Counter(f"dlq_replay_{outcome}_total", text, ("category",), registry=self.registry)
+            outcome: self._counter(f"dlq_replay_{outcome}_total", text, "category")
             for outcome, text in (
                 ("success", "Dead letters replayed: published, confirmed and removed."),
                 ("failure", "Dead letters whose replay failed; they stay in the queue."),
             )
         }
-        self.replays = Counter(
-            "dlq_replay_total", "Attempts to replay a dead letter.", registry=self.registry
-        )
-        self.purged = Counter("dlq_purged_total", "Dead letters purged on request.", registry=self.registry)
-        self.passes = Counter(
-            "dlq_replay_passes_total", "Scheduled replays.", ("outcome",), registry=self.registry
-        )
+        self.replays = self._counter("dlq_replay_total", "Attempts to replay a dead letter.")
+        self.purged = self._counter("dlq_purged_total", "Dead letters purged on request.")
+        self.passes = self._counter("dlq_replay_passes_total", "Scheduled replays.", "outcome")
         for category in CATEGORIES:
             for counter in self._replays.values():
                 counter.labels(category)
@@ -75,7 +53,6 @@ class Metrics(RequestMetrics):
             self.causes.labels(cause)
         for reason in REASONS:
             self.letters.labels(reason)
-        ProcessCollector(registry=self.registry)
 
     def count_letter(self, reason: str, cause: str, age_seconds: float | None) -> None:
         """Count a stored dead letter."""

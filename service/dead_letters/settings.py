@@ -8,7 +8,6 @@ from typing import Final
 from automation.dead_letters.local_folder import FolderSettings
 from automation.dead_letters.rabbitmq import RabbitmqSettings, Server
 from automation.dead_letters.replays import Rules
-from components.settings.service import LOG_LEVELS
 from service import variable_syntax
 from service.http_settings import HttpSettings, SettingsError, read_http
 from service.variables import Variables
@@ -58,7 +57,7 @@ def read(environ: Mapping[str, str]) -> Settings:
     """Return the settings. Raises SettingsError with every mistake."""
     variables = Variables(environ)
     environment = variables.text("ENVIRONMENT", variable_syntax.LABEL) or "dev"
-    log_level = variables.choice("LOG_LEVEL", LOG_LEVELS, aliases={"warning": "warn"}) or "info"
+    log_level = variables.log_level()
     http = read_http(variables, local=environment == "local", max_body_bytes=MAX_BODY_BYTES)
     rules = _rules(variables)
     folder = _folder(variables, rules)
@@ -86,25 +85,25 @@ def read(environ: Mapping[str, str]) -> Settings:
 def read_server(variables: Variables) -> Server:
     """Return address and credentials of RabbitMQ; `variables` collects the problems."""
     names = ("RABBITMQ_CA_FILE", "RABBITMQ_CERT_FILE", "RABBITMQ_KEY_FILE")
-    authority, certificate, key = (variables.text(name, variable_syntax.PATH) for name in names)
+    authority, certificate, key = map(variables.path, names)
     if bool(certificate) != bool(key):
         variables.add_problem(f"{names[1]} and {names[2]}: only one is set; set both, or neither")
     return Server(
         url=variables.required("RABBITMQ_URL", variable_syntax.AMQP_URL) or "",
         username_file=Path(variables.required("RABBITMQ_USERNAME_FILE", variable_syntax.PATH) or ""),
         password_file=Path(variables.required("RABBITMQ_PASSWORD_FILE", variable_syntax.PATH) or ""),
-        ca_file=Path(authority) if authority else None,
-        certificate_file=Path(certificate) if certificate else None,
-        key_file=Path(key) if key else None,
+        ca_file=authority,
+        certificate_file=certificate,
+        key_file=key,
     )
 
 
 def _folder(variables: Variables, rules: Rules) -> FolderSettings | None:
-    folder = variables.text("DLQ_FOLDER", variable_syntax.PATH)
+    folder = variables.path("DLQ_FOLDER")
     if folder is None:
         return None
     target = variables.required("TARGET_URL", variable_syntax.WEB_URL) or ""
-    return FolderSettings(folder=Path(folder), target_url=target, most_replays=rules.most_replays)
+    return FolderSettings(folder=folder, target_url=target, most_replays=rules.most_replays)
 
 
 def _rabbitmq(variables: Variables) -> RabbitmqSettings:
