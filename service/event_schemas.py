@@ -17,7 +17,6 @@ from service.routing import Endpoint
 
 DOCUMENT_PATH: Final = schemas.PATH + "/{event_type}/{version}"
 
-ASYNCAPI_PATH: Final = "/asyncapi.json"
 
 _MEDIA_TYPE: Final = "application/schema+json"
 
@@ -44,7 +43,7 @@ def endpoints(read: ReadBody) -> list[Endpoint]:
 
     return [
         Endpoint("GET", schemas.PATH, _listed),
-        Endpoint("GET", ASYNCAPI_PATH, _asyncapi),
+        Endpoint("GET", "/asyncapi.json", _asyncapi),
         Endpoint("GET", DOCUMENT_PATH, _document),
         Endpoint("POST", DOCUMENT_PATH, convert_data),
     ]

@@ -13,8 +13,6 @@ from service.rest.authorization import Endpoint
 from service.rest.builds import the_build
 from service.rest.log_stream import END, EVENTS, LogResponse, event, form_of, last_of
 
-LOGS_PATH: Final = "/builds/{build_id}/logs"
-
 _DIGITS: Final = 12
 
 
@@ -32,7 +30,7 @@ def endpoints(automation: Automation, draining: Callable[[], bool]) -> list[Endp
         log = automation.builds.log(build, after=after)
         return LogResponse(log, form, _events if form == EVENTS else _text, draining)
 
-    return [Endpoint("GET", LOGS_PATH, logs)]
+    return [Endpoint("GET", "/builds/{build_id}/logs", logs)]
 
 
 def _events(piece: Piece) -> str:

@@ -19,12 +19,7 @@ from service.errors import NotFound, StateConflict
 from service.event_handler import CloudEventHandler
 from service.received_events import parse_received
 from service.rest import parameters
-from service.rest.authorization import Endpoint, Handle
-
-LIST_PATH: Final = "/builds"
-BUILD_PATH: Final = "/builds/{build_id}"
-CANCEL_PATH: Final = "/builds/{build_id}/cancel"
-RETRY_PATH: Final = "/builds/{build_id}/retry"
+from service.rest.authorization import Endpoint
 
 _LONG: Final = frozenset({"logs_preview", "pod_events", "scan"})
 
@@ -39,25 +34,8 @@ _PARAMETERS: Final[Mapping[str, Syntax]] = {
 
 def endpoints(automation: Automation, cloud_events: CloudEventHandler, source: str) -> list[Endpoint]:
     """Return the endpoints; `source` is the one of the events that they create."""
-    return [
-        Endpoint("GET", LIST_PATH, _list(automation)),
-        Endpoint("GET", BUILD_PATH, _build(automation)),
-        Endpoint("POST", CANCEL_PATH, _cancel(automation, cloud_events, source)),
-        Endpoint("POST", RETRY_PATH, _retry(automation, cloud_events, source)),
-    ]
 
-
-async def the_build(automation: Automation, request: Request, *, preview: bool = False) -> Entry:
-    """Return the build of the path. Raises NotFound, DependencyUnavailable or Saturated."""
-    build_id = request.path_params["build_id"]
-    found = await automation.builds.find(build_id, preview=preview) if BUILD_ID.accepts(build_id) else None
-    if found is None:
-        raise NotFound("there is no such build, or it has expired; GET /builds lists all")
-    return found
-
-
-def _list(automation: Automation) -> Handle:
-    async def answer(request: Request) -> Response:
+    async def builds(request: Request) -> Response:
         began = time.monotonic()
         query = _query(request.query_params)
         found = await automation.builds.list(query)
@@ -72,19 +50,10 @@ def _list(automation: Automation) -> Handle:
             }
         )
 
-    return answer
+    async def one(request: Request) -> Response:
+        return JSONResponse(vars(await the_build(automation, request, preview=True)))
 
-
-def _build(automation: Automation) -> Handle:
-    async def answer(request: Request) -> Response:
-        found = await the_build(automation, request, preview=True)
-        return JSONResponse(vars(found))
-
-    return answer
-
-
-def _cancel(automation: Automation, cloud_events: CloudEventHandler, source: str) -> Handle:
-    async def answer(request: Request) -> Response:
+    async def cancel(request: Request) -> Response:
         build = await the_build(automation, request)
         if build.ended:
             raise _already_ended(build)
@@ -95,11 +64,7 @@ def _cancel(automation: Automation, cloud_events: CloudEventHandler, source: str
             raise _already_ended(build)
         return JSONResponse(reply)
 
-    return answer
-
-
-def _retry(automation: Automation, cloud_events: CloudEventHandler, source: str) -> Handle:
-    async def answer(request: Request) -> Response:
+    async def retry(request: Request) -> Response:
         build = await the_build(automation, request)
         if not build.ended:
             raise StateConflict(f"build {build.build_id} is {build.status}; cancel it, or wait for its end")
@@ -110,7 +75,21 @@ def _retry(automation: Automation, cloud_events: CloudEventHandler, source: str)
         reply = await _process(cloud_events, request, attributes, build)
         return JSONResponse(reply, status_code=200 if reply["status"] == "skipped" else 202)
 
-    return answer
+    return [
+        Endpoint("GET", "/builds", builds),
+        Endpoint("GET", "/builds/{build_id}", one),
+        Endpoint("POST", "/builds/{build_id}/cancel", cancel),
+        Endpoint("POST", "/builds/{build_id}/retry", retry),
+    ]
+
+
+async def the_build(automation: Automation, request: Request, *, preview: bool = False) -> Entry:
+    """Return the build of the path. Raises NotFound, DependencyUnavailable or Saturated."""
+    build_id = request.path_params["build_id"]
+    found = await automation.builds.find(build_id, preview=preview) if BUILD_ID.accepts(build_id) else None
+    if found is None:
+        raise NotFound("there is no such build, or it has expired; GET /builds lists all")
+    return found
 
 
 async def _process(

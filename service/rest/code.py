@@ -21,7 +21,6 @@ from service.rest.authorization import Endpoint
 from service.rest.parameters import function_of, revision_of
 
 CODE_PATH: Final = "/functions/{third_party_id}/{parser_id}/code/{sha256}"
-REVISION_PATH: Final = "/functions/{third_party_id}/{parser_id}/revisions/{revision}/code"
 
 PIECE_BYTES: Final = 1024 * 1024
 """Part of an archive that is in memory at one time; the body timeout applies to each."""
@@ -70,7 +69,7 @@ def endpoints(automation: Automation, piece_seconds: float) -> list[Endpoint]:
     return [
         Endpoint("HEAD", CODE_PATH, exists),
         Endpoint("PUT", CODE_PATH, upload),
-        Endpoint("GET", REVISION_PATH, download),
+        Endpoint("GET", "/functions/{third_party_id}/{parser_id}/revisions/{revision}/code", download),
     ]
 
 

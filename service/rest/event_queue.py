@@ -2,15 +2,12 @@
 
 import datetime
 from collections.abc import Callable
-from typing import Final
 
 from starlette.requests import Request
 from starlette.responses import JSONResponse, Response
 
 from automation.app import Automation
 from service.rest.authorization import Endpoint
-
-PATH: Final = "/async-jobs/stats"
 
 
 def endpoints(automation: Automation, draining: Callable[[], bool]) -> list[Endpoint]:
@@ -29,4 +26,4 @@ def endpoints(automation: Automation, draining: Callable[[], bool]) -> list[Endp
             }
         )
 
-    return [Endpoint("GET", PATH, stats)]
+    return [Endpoint("GET", "/async-jobs/stats", stats)]

@@ -28,9 +28,6 @@ from service.rest.authorization import Endpoint
 from service.rest.log_stream import END, EVENTS, LogResponse, event, form_of, last_of
 from service.rest.parameters import MAX_REVISION, function_of
 
-LOGS_PATH: Final = "/functions/{third_party_id}/{parser_id}/logs"
-WAY_PATH: Final = "/logs"
-
 MAX_LINES: Final = 10_000
 MAX_SECONDS: Final = 30 * 24 * 3600
 
@@ -74,7 +71,10 @@ def endpoints(automation: Automation, draining: Callable[[], bool]) -> list[Endp
         ]
         return JSONResponse({"lines": lines, "count": len(lines), "complete": found.complete})
 
-    return [Endpoint("GET", LOGS_PATH, logs), Endpoint("GET", WAY_PATH, way)]
+    return [
+        Endpoint("GET", "/functions/{third_party_id}/{parser_id}/logs", logs),
+        Endpoint("GET", "/logs", way),
+    ]
 
 
 def log_of(

@@ -20,7 +20,6 @@ from service.rest import parameters
 from service.rest.authorization import Endpoint
 from service.rest.parameters import function_of
 
-LIST_PATH: Final = "/functions"
 FUNCTION_PATH: Final = "/functions/{third_party_id}/{parser_id}"
 DRIFT_PATH: Final = f"{FUNCTION_PATH}/drift"
 
@@ -81,7 +80,7 @@ def endpoints(automation: Automation, draining: Callable[[], bool]) -> list[Endp
         return JSONResponse({**found, "status": status.as_json()}, headers={"etag": _etag(found)})
 
     return [
-        Endpoint("GET", LIST_PATH, functions),
+        Endpoint("GET", "/functions", functions),
         Endpoint("GET", FUNCTION_PATH, function),
         Endpoint("POST", DRIFT_PATH, drift),
     ]

@@ -32,14 +32,15 @@ def checked(parameters: QueryParams, allowed: Mapping[str, Syntax]) -> dict[str,
     """Return the parameters by name. Raises InvalidEvent with every problem."""
     pairs = parameters.multi_items()
     names = [name for name, _ in pairs]
-    problems = [text for name, value in pairs for text in _problems(name, value, allowed)]
+    problems = [text for name, value in pairs for text in problems_of(name, value, allowed)]
     problems += [f"{name}: given more than once" for name in allowed if names.count(name) > 1]
     if problems:
         raise InvalidEvent(f"the query is wrong: {'; '.join(problems)}", details=tuple(problems))
     return dict(pairs)
 
 
-def _problems(name: str, value: str, allowed: Mapping[str, Syntax]) -> list[str]:
+def problems_of(name: str, value: str, allowed: Mapping[str, Syntax]) -> list[str]:
+    """Return what is wrong with one parameter."""
     syntax = allowed.get(name)
     if syntax is None:
         return [f"{shown(name)} is no parameter; allowed: {', '.join(allowed)}"]

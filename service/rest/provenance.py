@@ -1,6 +1,6 @@
 """Endpoints for the provenance of revisions, and for attestations and SBOMs of builds."""
 
-from typing import Any, Final
+from typing import Final
 
 from starlette.datastructures import QueryParams
 from starlette.requests import Request
@@ -8,18 +8,13 @@ from starlette.responses import JSONResponse, Response
 
 from automation.app import Automation
 from automation.errors import InvalidEvent
-from automation.events.field_readers import ATTRIBUTE, Syntax, shown
+from automation.events.field_readers import ATTRIBUTE, Syntax
 from automation.provenance import attestations as envelope
 from automation.provenance.chains import hex_of
 from service.errors import NotFound
-from service.rest.authorization import Endpoint, Handle
+from service.rest.authorization import Endpoint
 from service.rest.builds import the_build
-from service.rest.parameters import function_of, revision_of
-
-REVISION_PATH: Final = "/functions/{third_party_id}/{parser_id}/revisions/{revision}/provenance"
-SEARCH_PATH: Final = "/provenance"
-ATTESTATION_PATH: Final = "/builds/{build_id}/attestation"
-SBOM_PATH: Final = "/builds/{build_id}/sbom"
+from service.rest.parameters import function_of, problems_of, revision_of
 
 _DIGEST: Final = Syntax(
     "64 hex digits, with or without `sha256:` before them", lambda text: hex_of(text) is not None
@@ -29,16 +24,8 @@ _PARAMETERS: Final = {"digest": _DIGEST, "event": ATTRIBUTE}
 
 def endpoints(automation: Automation) -> list[Endpoint]:
     """Return the endpoints."""
-    return [
-        Endpoint("GET", REVISION_PATH, _revision(automation)),
-        Endpoint("GET", SEARCH_PATH, _search(automation)),
-        Endpoint("GET", ATTESTATION_PATH, _attestation(automation)),
-        Endpoint("GET", SBOM_PATH, _sbom(automation)),
-    ]
 
-
-def _revision(automation: Automation) -> Handle:
-    async def answer(request: Request) -> Response:
+    async def revision(request: Request) -> Response:
         found = await automation.evidence.of_revision(function_of(request), revision_of(request))
         if found is None:
             raise NotFound(
@@ -46,21 +33,13 @@ def _revision(automation: Automation) -> Handle:
             )
         return JSONResponse(dict(found))
 
-    return answer
-
-
-def _search(automation: Automation) -> Handle:
-    async def answer(request: Request) -> Response:
+    async def search(request: Request) -> Response:
         name, value = _asked(request.query_params)
         evidence = automation.evidence
         found = await (evidence.by_digest(value) if name == "digest" else evidence.by_event(value))
         return JSONResponse({"revisions": [dict(chain) for chain in found], "count": len(found)})
 
-    return answer
-
-
-def _attestation(automation: Automation) -> Handle:
-    async def answer(request: Request) -> Response:
+    async def attestation(request: Request) -> Response:
         build = await the_build(automation, request)
         found = await automation.evidence.attestation(build)
         if found is None:
@@ -69,18 +48,19 @@ def _attestation(automation: Automation) -> Handle:
             )
         return Response(found, media_type=_media_type(found))
 
-    return answer
-
-
-def _sbom(automation: Automation) -> Handle:
-    async def answer(request: Request) -> Response:
+    async def sbom(request: Request) -> Response:
         build = await the_build(automation, request)
         found = await automation.evidence.sbom(build)
         if found is None:
             raise NotFound(f"build {build.build_id} has no SBOM: its image was not scanned")
         return Response(found, media_type="application/vnd.cyclonedx+json")
 
-    return answer
+    return [
+        Endpoint("GET", "/functions/{third_party_id}/{parser_id}/revisions/{revision}/provenance", revision),
+        Endpoint("GET", "/provenance", search),
+        Endpoint("GET", "/builds/{build_id}/attestation", attestation),
+        Endpoint("GET", "/builds/{build_id}/sbom", sbom),
+    ]
 
 
 def _media_type(attestation: bytes) -> str:
@@ -89,19 +69,11 @@ def _media_type(attestation: bytes) -> str:
     return "application/vnd.dsse.envelope.v1+json" if signed else envelope.PAYLOAD_TYPE
 
 
-def _asked(parameters: QueryParams) -> tuple[str, str]:
+def _asked(asked: QueryParams) -> tuple[str, str]:
     """Return the only parameter of the query. Raises InvalidEvent with every problem."""
-    pairs: list[tuple[str, Any]] = parameters.multi_items()
-    problems = [
-        f"{shown(name)} is no parameter; allowed: {', '.join(_PARAMETERS)}"
-        for name, _ in pairs
-        if name not in _PARAMETERS
-    ]
-    problems += [
-        f"{name}: {shown(value)} is not allowed; allowed: {_PARAMETERS[name].allowed}"
-        for name, value in pairs
-        if name in _PARAMETERS and not _PARAMETERS[name].accepts(value)
-    ]
+    pairs = asked.multi_items()
+    unknown_first = sorted(pairs, key=lambda pair: pair[0] in _PARAMETERS)
+    problems = [text for pair in unknown_first for text in problems_of(*pair, _PARAMETERS)]
     if len(pairs) != 1 and not problems:
         problems.append("give exactly one of digest and event")
     if problems:

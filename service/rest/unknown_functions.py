@@ -1,14 +1,10 @@
 """Endpoint that names the functions which are in the cluster, while the state does not know them."""
 
-from typing import Final
-
 from starlette.requests import Request
 from starlette.responses import JSONResponse, Response
 
 from automation.app import Automation
 from service.rest.authorization import Endpoint
-
-PATH: Final = "/unknown-functions"
 
 
 def endpoints(automation: Automation) -> list[Endpoint]:
@@ -19,4 +15,4 @@ def endpoints(automation: Automation) -> list[Endpoint]:
         ids = [{"third_party_id": one.third_party_id, "parser_id": one.parser_id} for one in found]
         return JSONResponse({"functions": ids})
 
-    return [Endpoint("GET", PATH, unknown)]
+    return [Endpoint("GET", "/unknown-functions", unknown)]

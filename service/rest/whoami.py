@@ -1,14 +1,10 @@
 """Endpoint that shows name and rights of the token in use, and the environment."""
 
-from typing import Final
-
 from starlette.requests import Request
 from starlette.responses import JSONResponse, Response
 
 from service import VERSION
 from service.rest.authorization import Endpoint
-
-PATH: Final = "/whoami"
 
 
 def endpoints(environment: str, namespace: str) -> list[Endpoint]:
@@ -26,4 +22,4 @@ def endpoints(environment: str, namespace: str) -> list[Endpoint]:
             }
         )
 
-    return [Endpoint("GET", PATH, whoami)]
+    return [Endpoint("GET", "/whoami", whoami)]

@@ -5,7 +5,6 @@ import json
 import pytest
 
 from automation.dead_letters.letters import (
-    STRUCTURED,
     DeadLetterQueue,
     LettersUnavailable,
     Visit,
@@ -13,6 +12,7 @@ from automation.dead_letters.letters import (
     receive,
 )
 from automation.dead_letters.local_folder import FolderLetters, FolderSessions, FolderSettings
+from automation.events.http_binding import STRUCTURED
 from tests.automation.worlds import NOW
 
 
