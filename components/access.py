@@ -6,9 +6,9 @@ import pulumi
 
 from components.engines import EMBEDDED
 from components.kubernetes_objects import kubernetes_object, version
-from components.manifests import kaniko
+from components.manifests import kaniko, metadata
 from components.manifests import rbac as manifests
-from components.manifests.metadata import Manifest, object_meta, platform_labels
+from components.manifests.metadata import Manifest
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -74,13 +74,9 @@ class Access(pulumi.ComponentResource):
 
     def _storage_secret(self, name: str, args: AccessArgs) -> pulumi.Output[str]:
         """Declare the Secret of static keys; return what changes with it."""
-        manifest = {
-            "apiVersion": "v1",
-            "kind": "Secret",
-            "metadata": object_meta(kaniko.STORAGE_SECRET, args.namespace, platform_labels("storage")),
-            "stringData": {
-                kaniko.ACCESS_KEY_ID: args.access_key_id,
-                kaniko.SECRET_ACCESS_KEY: pulumi.Output.secret(args.secret_access_key),
-            },
+        keys = {
+            kaniko.ACCESS_KEY_ID: args.access_key_id,
+            kaniko.SECRET_ACCESS_KEY: pulumi.Output.secret(args.secret_access_key),
         }
+        manifest = metadata.secret(kaniko.STORAGE_SECRET, args.namespace, "storage", keys)
         return version(kubernetes_object(name, manifest, pulumi.ResourceOptions(parent=self)))

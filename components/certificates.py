@@ -58,13 +58,7 @@ class Certificates(pulumi.ComponentResource):
         self.issuer = pulumi.Output.from_input(issuer)
         self.rabbitmq_secret = pulumi.Output.from_input(args.rabbitmq_secret)
         self.service_secret = pulumi.Output.from_input(service.TLS_SECRET)
-        self.register_outputs(
-            {
-                "issuer": self.issuer,
-                "rabbitmq_secret": self.rabbitmq_secret,
-                "service_secret": self.service_secret,
-            }
-        )
+        self.register_outputs({key: getattr(self, key) for key in Certificates.__annotations__})
 
     def _authority(self, name: str, args: CertificatesArgs, issuer: str) -> pulumi.Resource:
         """Create the CA and return its ClusterIssuer."""

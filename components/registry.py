@@ -6,8 +6,8 @@ from typing import Final
 import pulumi
 
 from components.kubernetes_objects import kubernetes_object
+from components.manifests import metadata
 from components.manifests.aws_regions import Cloud
-from components.manifests.metadata import object_meta, platform_labels
 from components.settings.registry import ECR
 
 PULL_SECRET: Final = "knative-lambda-registry-pull"  # noqa: S105 - an object's name
@@ -141,13 +141,8 @@ class Registry(pulumi.ComponentResource):
         """Create a Secret if there are credentials. Return its name, or an empty text."""
         if config is None:
             return pulumi.Output.from_input("")
-        manifest = {
-            "apiVersion": "v1",
-            "kind": "Secret",
-            "metadata": object_meta(secret, namespace, platform_labels("registry")),
-            "type": "kubernetes.io/dockerconfigjson",
-            "stringData": {_DOCKER_CONFIG: config},
-        }
+        manifest = metadata.secret(secret, namespace, "registry", {_DOCKER_CONFIG: config})
+        manifest["type"] = "kubernetes.io/dockerconfigjson"
         made = kubernetes_object(name, manifest, pulumi.ResourceOptions(parent=self))
         name_of_secret: pulumi.Output[str] = made.id.apply(lambda _: secret)
         return name_of_secret

@@ -71,13 +71,7 @@ class Roles(pulumi.ComponentResource):
         self.service_role_arn = self._role(f"{name}-service", service, provider, args)
         self.build_role_arn = self._role(f"{name}-build", build, provider, args)
         self.gitops_role_arn = self._role(f"{name}-gitops", gitops, provider, args)
-        self.register_outputs(
-            {
-                "service_role_arn": self.service_role_arn,
-                "build_role_arn": self.build_role_arn,
-                "gitops_role_arn": self.gitops_role_arn,
-            }
-        )
+        self.register_outputs({key: getattr(self, key) for key in Roles.__annotations__})
 
     def _oidc_provider(self, name: str, args: RolesArgs) -> pulumi.Output[str]:
         """Return the ARN of the OIDC provider, which is created unless it exists."""

@@ -8,7 +8,7 @@ import pulumi
 
 from components.kubernetes_objects import kubernetes_object, version, within
 from components.manifests import service as manifests
-from components.manifests.metadata import Manifest, object_meta, platform_labels
+from components.manifests.metadata import Manifest, secret
 from components.manifests.service_environment import (
     ATTESTATION_KEY,
     KEYS,
@@ -69,13 +69,8 @@ class Service(pulumi.ComponentResource):
             "loki-login": (manifests.LOKI_SECRET, LOKI_LOGIN, args.loki_login),
         }
         return {
-            role: {
-                "apiVersion": "v1",
-                "kind": "Secret",
-                "metadata": object_meta(secret, args.namespace, platform_labels("service")),
-                "stringData": {key: pulumi.Output.secret(value)},
-            }
-            for role, (secret, key, value) in given.items()
+            role: secret(name, args.namespace, "service", {key: pulumi.Output.secret(value)})
+            for role, (name, key, value) in given.items()
             if value is not None
         }
 

@@ -59,13 +59,7 @@ class Storage(pulumi.ComponentResource):
         super().__init__("knative-lambda:components:Storage", name, None, opts)
         state_bucket = self._set_buckets(name, args)
         self.state_url = state_bucket.apply(lambda bucket: _state_url(bucket, args))
-        self.register_outputs(
-            {
-                "source_bucket": self.source_bucket,
-                "context_bucket": self.context_bucket,
-                "state_url": self.state_url,
-            }
-        )
+        self.register_outputs({key: getattr(self, key) for key in Storage.__annotations__})
 
     def _set_buckets(self, name: str, args: StorageArgs) -> pulumi.Output[str]:
         """Set the outputs and return the name of the state bucket."""

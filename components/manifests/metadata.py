@@ -34,6 +34,12 @@ def object_meta(
     return {**meta, "annotations": annotations} if annotations else meta
 
 
+def secret(name: str, namespace: Any, component: str, texts: dict[str, Any]) -> Manifest:
+    """Return a Secret of the platform."""
+    metadata = object_meta(name, namespace, platform_labels(component))
+    return {"apiVersion": "v1", "kind": "Secret", "metadata": metadata, "stringData": texts}
+
+
 NO_WAIT: Final = {"pulumi.com/skipAwait": "true"}
 """Annotations of objects that `up` does not wait for: their pods need objects that are created later."""
 
