@@ -281,64 +281,40 @@ class BuildObserver(Protocol):
         """Release connections; the observer cannot be used afterwards."""
 
 
-# The registry that builds push to: prepares repositories, and never replaces an image whose tag is fixed.
+class Destination:
+    """The registry that images are pushed to. A call takes seconds at most; raises DependencyUnavailable.
 
-
-class Destination(Protocol):
-    """The registry that images are pushed to. A call takes seconds at most; raises DependencyUnavailable."""
+    This one creates repositories on the first push, lets tags move, and knows nothing of its images.
+    """
 
     def is_taken(self, image: str) -> bool:
         """Return whether this tag is fixed to another image; False if tags can move or that is unknown."""
+        return False
 
     def make_ready(self) -> None:
         """Make sure that functions' images and cached layers can be pushed."""
 
     def find(self, image: str) -> Pushed | None:
         """Return what an image's name stands for now, without a digest if for nothing; None: not known."""
+        return None
 
     def has(self, image: str) -> bool | None:
         """Return whether an image can be pulled; None: not known."""
+        found = self.find(image)
+        return None if found is None else bool(found.digest)
 
     def push_code(self, image: str, reused: str, context: IO[bytes]) -> Pushed:
         """Push an earlier image, named by digest, with the code of a build context instead of its own.
 
         Raises NotReplaceable if it needs a build.
         """
+        raise NotReplaceable("no registry is known")
 
     def close(self) -> None:
         """Release connections; the destination cannot be used any more."""
 
 
-class OpenRegistry:
-    """A registry that creates repositories on the first push, and whose tags can move."""
-
-    def is_taken(self, image: str) -> bool:
-        """See Destination."""
-        del image
-        return False
-
-    def make_ready(self) -> None:
-        """See Destination; there is nothing to do."""
-
-    def find(self, image: str) -> Pushed | None:
-        """See Destination; that is not known."""
-        del image
-        return None
-
-    def has(self, image: str) -> bool | None:
-        """See Destination."""
-        found = self.find(image)
-        return None if found is None else bool(found.digest)
-
-    def push_code(self, image: str, reused: str, context: IO[bytes]) -> Pushed:
-        """See Destination; nothing can be pushed."""
-        raise NotReplaceable("no registry is known")
-
-    def close(self) -> None:
-        """See Destination; there is nothing to close."""
-
-
-OPEN: Final = OpenRegistry()
+OPEN: Final = Destination()
 
 
 def free_tag(image: str, destination: Destination, meta: EventMeta) -> str:

@@ -18,11 +18,8 @@ from automation.parts import utc_now
 from automation.tracing import OFF, Tracer
 from service import logs
 from service.app import AppSettings, create_app
-from service.approval_metrics import ApprovalMetrics
-from service.drift_metrics import DriftMetrics
-from service.durable_metrics import DurableMetrics
+from service.collectors import ApprovalMetrics, DriftMetrics, DurableMetrics, OutboxMetrics
 from service.http_settings import RequestSettings, SettingsError
-from service.outbox_metrics import OutboxMetrics
 from service.server import Server, run
 from service.settings import Settings, TracingSettings, read
 from service.trouble_metrics import TroubleMetrics

@@ -1,10 +1,10 @@
-"""The Starlette application: routes, and the HTTP handler at the head of the pipeline."""
+"""The Starlette application: routes, and the HTTP handlers at the head of the pipeline."""
 
 import asyncio
 import contextlib
 import functools
 import time
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Collection
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final
 
@@ -22,14 +22,14 @@ from service import durable_sdk_api, event_schemas, function_calls, openapi, res
 from service.broker_receiver import MAX_BYTES as FOREIGN_BYTES
 from service.broker_receiver import BrokerReceiver, PassingEvents
 from service.doors import SERVICE, Port
+from service.errors import MethodNotAllowed
 from service.event_authorization import Gate
 from service.event_handler import CloudEventHandler
 from service.event_signatures import Signatures
-from service.http_settings import RequestSettings
-from service.identity_settings import IdentitySettings
+from service.http_settings import IdentitySettings, RequestSettings
 from service.metrics import Metrics
 from service.middleware import application
-from service.rate_limits import RateLimits, ReadRate
+from service.rate_limits import Rate, RateLimits, ReadRate
 from service.readiness import Health
 from service.rejected_events import RejectedEvents
 from service.request_body import MAX_ARRIVING_BYTES, Arriving, ReadBody, read_body
@@ -39,11 +39,9 @@ from service.rest.environment import Environment
 from service.routing import Endpoint, Ports
 from service.sessions import Sessions
 from service.tokens import Tokens
-from service.webhook_handshake import Handshake
 
 if TYPE_CHECKING:
     from service.identity import Identities
-
 
 MIN_CLOSE_SECONDS: Final = 1.0
 """Minimum time for automation to close, even if requests have used up the grace period."""
@@ -53,6 +51,9 @@ MAX_FLUSH_SECONDS: Final = 5.0
 """Timeout for sending the last spans."""
 
 _FORWARDED: Final = frozenset({"forwarded", "x-forwarded-for"})
+
+ANY: Final = "*"
+_METHOD: Final = "POST"
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -104,6 +105,26 @@ class HttpHandler:
         # While draining, clients have to open new connections, which go to other replicas.
         closing = {"connection": "close"} if self._health.draining else {}
         return Response(answer.body, answer.status, headers={**answer.headers, **closing})
+
+
+class Handshake:
+    """Accepts the webhook handshake of known origins (`cloudevents/http-webhook.md`, 4); others get 405.
+
+    It grants no rights: tokens and signatures are still checked for each event.
+    """
+
+    def __init__(self, origins: Collection[str], rate: Rate) -> None:
+        self._origins = frozenset(map(str.lower, origins))
+        self._rate = str(max(1, int(rate.per_second * 60))) if rate.per_second else ANY
+        """Requests a minute."""
+
+    async def answer(self, request: Request) -> Response:
+        """Answer one OPTIONS request."""
+        origin = request.headers.get("webhook-request-origin", "")
+        if not origin or not self._origins & {origin.lower(), ANY}:
+            raise MethodNotAllowed(_METHOD)
+        allowed = {"webhook-allowed-origin": origin, "webhook-allowed-rate": self._rate}
+        return Response(headers={"allow": _METHOD, **allowed})
 
 
 def create_app(automation: Automation, settings: AppSettings, tracer: Tracer = OFF) -> Starlette:
@@ -220,7 +241,7 @@ def create_app(automation: Automation, settings: AppSettings, tracer: Tracer = O
 def _identities(settings: IdentitySettings) -> "Identities":
     """Return the verifier of ID tokens; the provider's keys are fetched with the first token."""
     from automation.adapters.identity_provider import keys_of
-    from service import identity, identity_keys
+    from service import identity
 
-    keys = identity_keys.IssuerKeys(functools.partial(keys_of, settings.issuer), time.monotonic)
+    keys = identity.IssuerKeys(functools.partial(keys_of, settings.issuer), time.monotonic)
     return identity.Identities(settings, keys, time.time)

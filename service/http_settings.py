@@ -1,17 +1,36 @@
-"""Settings of an HTTP server, for all programs that have one. They import no Pulumi and no engine."""
+"""Settings of an HTTP server, for all programs that have one.
 
+They import no Pulumi and no engine, and no cryptography, which only `service.identity` needs.
+"""
+
+from collections.abc import Mapping
 from dataclasses import dataclass
 from pathlib import Path
 
 from components.event_paths import EVENT_PATHS
+from components.settings.identity import IdentitySettings as IdentityOptions
+from components.settings.identity import rights_of
 from components.settings.service import ServiceSettings
-from service import identity_settings, variable_syntax
+from service import variable_syntax
 from service.event_signatures import UNSIGNED, SignatureSettings
-from service.identity_settings import IdentitySettings
 from service.rate_limits import DEFAULT_RATES, UNLIMITED, Rate
 from service.request_body import DEFAULT_MAX_BODY_BYTES
 from service.tls import TlsSettings
 from service.variables import Variables
+
+
+@dataclass(frozen=True, kw_only=True)
+class IdentitySettings:
+    """An identity provider, and the rights of its users."""
+
+    issuer: str
+    """IDENTITY_ISSUER: `iss` of its ID tokens, and the URL at which its keys are found."""
+    audience: str
+    """IDENTITY_AUDIENCE: `aud` of its ID tokens, the proxy's client id."""
+    rights: Mapping[str, frozenset[str]]
+    """IDENTITY_RIGHTS: rights by group, verified e-mail address or `*`."""
+    sign_out: str = ""
+    """IDENTITY_SIGN_OUT: URL at which the proxy ends its session; empty: none."""
 
 
 class SettingsError(Exception):
@@ -88,7 +107,7 @@ def read_http(
         request_timeout_seconds=variables.seconds("REQUEST_TIMEOUT_SECONDS", 30),
         api_tokens_file=tokens,
         console=bool(variables.option(ServiceSettings, "console")),
-        identity=identity_settings.read(variables),
+        identity=read_identity(variables),
         signatures=_signatures(variables),
         webhook_origins=variables.option(ServiceSettings, "webhook_origins") or (),
         build_rate=_rate(variables, "BUILD"),
@@ -101,6 +120,22 @@ def read_http(
         drain_delay_seconds=variables.seconds("DRAIN_DELAY_SECONDS", 0 if local else 3, minimum=0),
         tls=_tls(variables),
     )
+
+
+def read_identity(variables: Variables) -> IdentitySettings | None:
+    """Return the provider, if one is set; `variables` collects the problems."""
+    earlier = len(variables.problems)
+    fields = ("issuer", "audience", "rights", "sign_out")
+    issuer, audience, rights, sign_out = (variables.option(IdentityOptions, field) for field in fields)
+    if issuer and audience and rights:
+        return IdentitySettings(
+            issuer=issuer, audience=audience, rights=rights_of(rights), sign_out=sign_out or ""
+        )
+    if (issuer or audience or rights or sign_out) and len(variables.problems) == earlier:
+        variables.add_problem(
+            "IDENTITY_ISSUER, IDENTITY_AUDIENCE and IDENTITY_RIGHTS: set all of them or none"
+        )
+    return None
 
 
 def _tls(variables: Variables) -> TlsSettings | None:

@@ -4,6 +4,8 @@ A proxy in front of the console forwards the token as `Authorization: Bearer`. T
 header with a user name, which anyone who bypasses the proxy could send (OpenID Connect Core 1.0, 3.1.3.7).
 """
 
+import asyncio
+import math
 import re
 from collections.abc import Callable, Mapping
 from typing import Any, Final
@@ -13,11 +15,18 @@ from joserfc.errors import ClaimError, ExpiredTokenError, InvalidKeyIdError, Jos
 from joserfc.jwk import KeySet
 from joserfc.jws import JWSRegistry
 
+from automation.errors import DependencyUnavailable
 from components.settings.identity import EVERYBODY
 from service.errors import NotIdentified
-from service.identity_keys import RENEWED_SECONDS, IssuerKeys
-from service.identity_settings import IdentitySettings
+from service.http_settings import IdentitySettings
 from service.tokens import RIGHTS, Holder
+
+KEPT_SECONDS: Final = 3600.0
+"""How long keys are cached; so long a key that the provider has withdrawn may still be accepted."""
+RENEWED_SECONDS: Final = 60.0
+"""Minimum age of the keys before a token with an unknown key fetches them again: anyone can send one."""
+WAIT_SECONDS: Final = 5.0
+"""Timeout of a fetch, and the pause after a failed one."""
 
 LEEWAY_SECONDS: Final = 60
 """Allowed difference between the clocks of provider and service."""
@@ -36,6 +45,47 @@ _REASONS: Final = {
     "iss": "it was made by another issuer",
     "aud": "it is meant for another application",
 }
+
+
+class IssuerKeys:
+    """Caches the JSON Web Key Set that `fetch` returns in a thread; `clock` is monotonic. For one loop."""
+
+    def __init__(self, fetch: Callable[[], Any], clock: Callable[[], float]) -> None:
+        self._fetch = fetch
+        self._clock = clock
+        self._keys = KeySet([])
+        self._fetched = self._tried = -math.inf
+        self._fetching = asyncio.Lock()
+
+    async def known(self, *, within_seconds: float = KEPT_SECONDS) -> KeySet:
+        """Return keys that are at most so old. Raises DependencyUnavailable."""
+        if self._clock() - self._fetched < within_seconds:
+            return self._keys
+        async with self._fetching:
+            now = self._clock()
+            if now - self._fetched < within_seconds:  # another request has fetched them
+                return self._keys
+            if now - self._tried < WAIT_SECONDS:  # or has failed to
+                raise DependencyUnavailable(
+                    "the identity provider's keys could not be fetched a moment ago; try again soon"
+                )
+            try:
+                self._keys = await self._new()
+                self._fetched = self._clock()
+            finally:
+                self._tried = self._clock()
+            return self._keys
+
+    async def _new(self) -> KeySet:
+        try:
+            async with asyncio.timeout(WAIT_SECONDS):
+                return KeySet.import_key_set(await asyncio.to_thread(self._fetch))
+        except TimeoutError:
+            raise DependencyUnavailable(
+                f"the identity provider did not send its keys within {WAIT_SECONDS:g} seconds"
+            ) from None
+        except (JoseError, ValueError, KeyError, TypeError) as error:
+            raise DependencyUnavailable("the identity provider's keys cannot be read") from error
 
 
 class Identities:

@@ -10,9 +10,10 @@ from starlette.responses import Response, StreamingResponse
 from starlette.routing import Route
 from starlette.types import Scope
 
+from automation.durable.run_state import hidden
 from service.doors import Door, Port
 from service.errors import AccessDenied, NotFound
-from service.shown_keys import shown_to
+from service.tokens import OPERATE, Holder
 
 Handle = Callable[[Request], Awaitable[Response]]
 StillAdmitted = Callable[[], Awaitable[object]]
@@ -123,3 +124,26 @@ def _elsewhere(here: tuple[Port, ...]) -> AccessDenied | NotFound:
     if here == (Port.FUNCTIONS,):
         return AccessDenied("functions call others here, and nothing else")
     return NotFound("nothing is served at this path on this port")
+
+
+def shown_to(holder: Holder, response: Response) -> Response:
+    """Return a response with placeholders for keys of durable runs, unless its reader may answer callbacks.
+
+    Whoever knows a key may use it.
+    """
+    if OPERATE in holder.rights:
+        return response
+    if isinstance(response, StreamingResponse):
+        response.body_iterator = _hiding(response.body_iterator)
+        return response
+    shown = hidden(bytes(response.body).decode("latin-1")).encode("latin-1")  # leaves all other bytes alone
+    if shown != response.body:
+        response.body = shown
+        response.headers["content-length"] = str(len(shown))
+    return response
+
+
+async def _hiding(pieces: AsyncIterable[str | bytes | memoryview]) -> AsyncIterator[str | bytes | memoryview]:
+    """Yield the pieces of a response; those of logs are texts of whole lines."""
+    async for piece in pieces:
+        yield hidden(piece) if isinstance(piece, str) else piece

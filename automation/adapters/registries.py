@@ -18,7 +18,7 @@ from botocore.exceptions import BotoCoreError, ClientError
 from automation.adapters import code_layer, http_proxy, registry_client
 from automation.adapters.registry_client import TIMEOUT, AccessRefused, ImageName, Repository, login_in
 from automation.errors import DependencyUnavailable
-from automation.ports import Destination, OpenRegistry
+from automation.ports import Destination
 from automation.settings import AutomationSettings
 from automation.source.image_layers import Pushed
 from components.manifests import aws_regions
@@ -39,7 +39,7 @@ RETRY: Final = urllib3.Retry(total=2, connect=0, read=1, status=0, other=0)
 meanwhile."""
 
 
-class OciRegistry(OpenRegistry):
+class OciRegistry(Destination):
     """See Destination."""
 
     def __init__(self, settings: AutomationSettings) -> None:
@@ -103,7 +103,7 @@ def create(settings: AutomationSettings) -> Destination:
     return Ecr(settings, place) if place else OciRegistry(settings)
 
 
-class Ecr(OpenRegistry):
+class Ecr(Destination):
     """A Destination: the functions' repository and that of cached layers, in one account and region."""
 
     def __init__(self, settings: AutomationSettings, place: Cloud) -> None:

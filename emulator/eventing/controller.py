@@ -9,9 +9,8 @@ from emulator.apiserver.kinds import BROKER, KSERVICE, PINGSOURCE, SERVICE, TRIG
 from emulator.apiserver.store import Store
 from emulator.apiserver.watch import Event, Watch
 from emulator.eventing.broker import BrokerQueues
-from emulator.eventing.destinations import Place, place_of
 from emulator.eventing.ping_sources import Ping
-from emulator.eventing.statuses import view_broker, view_source, view_trigger
+from emulator.eventing.statuses import Place, place_of, view_broker, view_source, view_trigger
 from emulator.node.objects import Json, key, now, timestamp
 
 _log = logging.getLogger(__name__)

@@ -5,8 +5,7 @@ Exit status: 0 after a graceful shutdown, 2 for wrong settings, 3 if the port is
 
 import sys
 
-from automation.consumer.amqp_binding import Ingress
-from automation.consumer.dispatcher import Dispatcher
+from automation.consumer import Dispatcher, Ingress
 from automation.dead_letters.rabbitmq import Link, RabbitmqLetters
 from service import logs
 from service.consumer.app import AppSettings, create_app

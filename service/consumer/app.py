@@ -10,8 +10,7 @@ from starlette.requests import Request
 from starlette.responses import JSONResponse, Response
 
 from automation import long_messages
-from automation.consumer.amqp_binding import Ingress
-from automation.consumer.dispatcher import Dispatcher
+from automation.consumer import Dispatcher, Ingress
 from automation.dead_letters.letters import receive
 from service.consumer.metrics import Metrics
 from service.doors import CONSUMER

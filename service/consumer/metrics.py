@@ -2,7 +2,7 @@
 
 from typing import Final
 
-from automation.consumer.dispatcher import DEAD, DELIVERED, DROPPED, FUNCTION, NOBODY, SERVICE, Dispatcher
+from automation.consumer import DEAD, DELIVERED, DROPPED, FUNCTION, NOBODY, SERVICE, Dispatcher
 from service.request_metrics import RequestMetrics
 
 DELIVERY_BUCKETS: Final = (0.01, 0.05, 0.25, 1, 5, 30, 120, 600)

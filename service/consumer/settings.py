@@ -4,7 +4,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Final
 
-from automation.consumer.dispatcher import DispatcherConfig, Routes
+from automation.consumer import DispatcherConfig, Routes
 from automation.dead_letters.rabbitmq import RabbitmqSettings
 from components import naming
 from service import variable_syntax

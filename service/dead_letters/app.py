@@ -1,7 +1,10 @@
-"""Starlette application of the dead letter service: `POST /` stores an event; probes, metrics and the API."""
+"""The dead letter service: stores what is posted to `/`, replays it by a schedule, and serves the API."""
 
 import asyncio
 import contextlib
+import datetime
+import logging
+import math
 import time
 from collections.abc import AsyncIterator
 from dataclasses import dataclass
@@ -12,15 +15,25 @@ from starlette.applications import Starlette
 from starlette.requests import Request
 from starlette.responses import JSONResponse, Response
 
-from automation.dead_letters.letters import Letters, LettersUnavailable, QueueSessions, receive
+from automation.dead_letters.letters import (
+    Letter,
+    Letters,
+    LettersFull,
+    LettersUnavailable,
+    Message,
+    QueueInUse,
+    QueueSessions,
+    keep,
+    receive,
+)
 from automation.dead_letters.local_folder import refused_event
 from automation.dead_letters.replays import DeadLetterManager, Rules
+from automation.errors import DependencyUnavailable, PlatformError
 from service.dead_letters import rest
 from service.dead_letters.metrics import Metrics
-from service.dead_letters.schedule import Schedule
-from service.dead_letters.sink import Sink
 from service.doors import DEAD_LETTERS
 from service.liveness import Lifecycle
+from service.logs import fields
 from service.middleware import application
 from service.request_body import ByteBudget
 from service.routing import Endpoint, routes
@@ -29,6 +42,11 @@ from service.tokens import Tokens
 
 READY_TIMEOUT_SECONDS: Final = 2.5
 """Below the timeout of the readiness probe, 3 seconds, so that the probe sees the reason."""
+
+logger = logging.getLogger(__name__)
+
+FIRST_WAIT_SECONDS: Final = 0.2
+LONGEST_WAIT_SECONDS: Final = 3.0
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -71,6 +89,77 @@ class Health(Lifecycle):
         except LettersUnavailable as error:
             return f"{error.message}: {error.__cause__!r}"
         return "ok"
+
+
+class Sink:
+    """Stores dead letters; an error makes the sender deliver the event again."""
+
+    def __init__(
+        self, letters: Letters, metrics: Metrics, *, retries: int, most_replays: int, patience_seconds: float
+    ) -> None:
+        self._letters = letters
+        self._metrics = metrics
+        self._retries = retries
+        self._most_replays = most_replays
+        self._patience_seconds = patience_seconds
+
+    async def take(self, letter: Letter) -> None:
+        """Return once the event is stored. Raises LettersFull or LettersUnavailable after the last retry."""
+        now = datetime.datetime.now(datetime.UTC)
+        await self._put(keep(letter, retries=self._retries, most_replays=self._most_replays, now=now))
+        if letter.replays >= self._most_replays:
+            self._metrics.poison.inc()
+        self._metrics.count_letter(letter.reason, letter.cause, letter.age_seconds(now))
+
+    async def _put(self, message: Message) -> None:
+        deadline = time.monotonic() + self._patience_seconds
+        wait = FIRST_WAIT_SECONDS
+        while True:
+            try:
+                return await self._letters.put(message)
+            except (LettersFull, LettersUnavailable):
+                if time.monotonic() + wait > deadline:
+                    raise
+            await asyncio.sleep(wait)
+            wait = min(2 * wait, LONGEST_WAIT_SECONDS)
+
+    async def depths(self) -> tuple[float, float]:
+        """Return the lengths of the dead letter queue and the poison queue; NaN if unknown."""
+        try:
+            return await self._letters.depth(), await self._letters.poison()
+        except DependencyUnavailable:
+            return math.nan, math.nan
+
+
+class Schedule:
+    """Replays dead letters at a fixed interval; of several processes, the first one does it."""
+
+    def __init__(self, manager: DeadLetterManager, metrics: Metrics, every_seconds: float) -> None:
+        self._manager = manager
+        self._metrics = metrics
+        self._every_seconds = every_seconds
+
+    async def run(self) -> None:
+        """Replay until cancelled; errors are logged, and the next run tries again."""
+        while True:
+            await asyncio.sleep(self._every_seconds)
+            self._metrics.passes.labels(await self._pass()).inc()
+
+    async def _pass(self) -> str:
+        try:
+            report = await self._manager.pass_schedule()
+        except QueueInUse:
+            return "taken"
+        except PlatformError as error:
+            logger.warning("replay failed", extra=fields(error=error.message, cause=repr(error.__cause__)))
+            return "failed"
+        except Exception:
+            logger.exception("replay failed with an unexpected error")
+            return "failed"
+        if report.replayed or report.failed or report.stopped:
+            numbers = {"replayed": len(report.replayed), "failed": len(report.failed)}
+            logger.info("replayed dead letters", extra=fields(**numbers, stopped=report.stopped))
+        return "held_back" if report.stopped else "done"
 
 
 def create_app(letters: Letters, sessions: QueueSessions, settings: AppSettings) -> Starlette:

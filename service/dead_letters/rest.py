@@ -15,25 +15,33 @@ requests of its console with a session in place of a token.
 from collections.abc import Mapping
 from dataclasses import replace
 from typing import Any, Final
+from urllib.parse import quote
 
 from starlette.requests import Request
 from starlette.responses import JSONResponse, Response
 
 from automation.dead_letters.filters import MAX_COUNT, Query, read
-from automation.dead_letters.letters import DeadLetterQueue, Message
+from automation.dead_letters.letters import DeadLetterQueue, Message, inside
 from automation.dead_letters.replays import Admit, DeadLetterManager, NotAllowed, Report
 from automation.errors import InvalidEvent
-from service import routing
-from service.dead_letters.replay_rights import right_for
+from automation.events.http_binding import PREFIX, is_structured
+from automation.events.parser import CHANGING
+from components.settings.token_rules import DEPLOY, OPERATE
+from service import event_authorization, routing
 from service.doors import Door
 from service.errors import AccessDenied, NotFound
+from service.received_events import read as read_event
 from service.request_body import read_object
+from service.request_context import begin
 from service.routing import Endpoint
 from service.sessions import RIGHTS_HEADER, Sessions
 from service.tokens import RIGHTS, Holder
 
 _LISTED: Final = 50
 _REPLAYED: Final = 10
+
+_EVENTS: Final = "application/cloudevents"
+"""How the content types of events begin, alone and in batches."""
 
 
 class DeadLetterApi:
@@ -150,3 +158,24 @@ async def _fields(request: Request) -> dict[str, Any]:
 
 def _not_found() -> NotFound:
     return NotFound("there is no such letter in this queue; GET /api/dlq/letters lists them")
+
+
+def right_for(event: Message) -> str:
+    """Return the right that it takes to replay an event, as the service will read it.
+
+    Only events that may change a function are parsed: calls may be long, and this program has little memory.
+    """
+    content_type = event.content_type or ""
+    data_type = inside(event.body).get("datacontenttype", "") if is_structured(content_type) else content_type
+    if data_type.strip().lower().startswith(_EVENTS):
+        return DEPLOY  # the Broker delivers data of this type as events of their own
+    if event.routing_key not in CHANGING:
+        return OPERATE
+    attributes = {name: text for name, text in event.headers.items() if name.startswith(PREFIX)}
+    headers = {name: quote(str(text)) for name, text in attributes.items()} | {"content-type": content_type}
+    try:
+        found = read_event(headers.items(), event.body, begin({})).event
+    except InvalidEvent as error:
+        found = error
+    # What cannot be read here may be carried out by a service of another version.
+    return DEPLOY if isinstance(found, InvalidEvent) else event_authorization.needed(found, again=True)

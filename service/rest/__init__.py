@@ -9,19 +9,16 @@ from collections.abc import Callable
 from automation.app import Automation
 from service.event_handler import CloudEventHandler
 from service.rest import (
-    build_logs,
+    about,
     builds,
     code,
-    durable_checks,
-    event_queue,
+    durable_runs,
     function_logs,
     functions,
     plans,
     provenance,
     restoring,
     runs,
-    unknown_functions,
-    whoami,
 )
 from service.rest.authorization import Endpoint
 from service.rest.dead_letter_forwarding import DeadLetters
@@ -44,18 +41,15 @@ def endpoints(
     timeout for each piece of a long body, and `draining` returns whether the process is shutting down.
     """
     return [
-        *whoami.endpoints(environment, namespace),
+        *about.endpoints(automation, environment, namespace, draining),
         *code.endpoints(automation, piece_seconds),
         *plans.endpoints(automation, cloud_events),
         *functions.endpoints(automation, draining),
-        *event_queue.endpoints(automation, draining),
-        *builds.endpoints(automation, cloud_events, source),
-        *build_logs.endpoints(automation, draining),
+        *builds.endpoints(automation, cloud_events, source, draining),
         *function_logs.endpoints(automation, draining),
         *provenance.endpoints(automation),
-        *durable_checks.endpoints(automation),
+        *durable_runs.endpoints(automation),
         *restoring.endpoints(automation, source),
-        *unknown_functions.endpoints(automation),
         *runs.endpoints(automation, cloud_events, dead_letters, draining),
         *dead_letters.endpoints(),
     ]

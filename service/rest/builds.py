@@ -1,9 +1,9 @@
-"""Endpoints that list, show, cancel and retry builds."""
+"""Endpoints that list, show, cancel and retry builds, and stream their logs."""
 
 import datetime
 import time
 import uuid
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from typing import Any, Final
 
 from starlette.datastructures import QueryParams
@@ -12,6 +12,7 @@ from starlette.responses import JSONResponse, Response
 
 from automation.app import Automation
 from automation.builds.archive import STATUSES, Entry
+from automation.builds.logs import Piece
 from automation.builds.queries import DEFAULT_LIMIT, MAX_LIMIT, Query
 from automation.events.field_readers import BUILD_ID, NAME, Syntax
 from service.cloudevents import Received, answer_body
@@ -20,6 +21,7 @@ from service.event_handler import CloudEventHandler
 from service.received_events import parse_received
 from service.rest import parameters
 from service.rest.authorization import Endpoint
+from service.rest.log_stream import END, EVENTS, LogResponse, event, form_of, last_of
 
 _LONG: Final = frozenset({"logs_preview", "pod_events", "scan"})
 
@@ -31,9 +33,13 @@ _PARAMETERS: Final[Mapping[str, Syntax]] = {
     "limit": parameters.up_to(MAX_LIMIT),
 }
 
+_DIGITS: Final = 12
 
-def endpoints(automation: Automation, cloud_events: CloudEventHandler, source: str) -> list[Endpoint]:
-    """Return the endpoints; `source` is the one of the events that they create."""
+
+def endpoints(
+    automation: Automation, cloud_events: CloudEventHandler, source: str, draining: Callable[[], bool]
+) -> list[Endpoint]:
+    """Return the endpoints; `source` is that of the events that they create, `draining` ends a stream."""
 
     async def builds(request: Request) -> Response:
         began = time.monotonic()
@@ -75,11 +81,23 @@ def endpoints(automation: Automation, cloud_events: CloudEventHandler, source: s
         reply = await _process(cloud_events, request, attributes, build)
         return JSONResponse(reply, status_code=200 if reply["status"] == "skipped" else 202)
 
+    async def logs(request: Request) -> Response:
+        form = form_of(request)
+        after, complete = last_of(request, _DIGITS)
+        build = await the_build(automation, request)
+        if complete:
+            return Response(status_code=204)
+        if request.method == "HEAD":
+            return Response(media_type=form)
+        log = automation.builds.log(build, after=after)
+        return LogResponse(log, form, _events if form == EVENTS else _text, draining)
+
     return [
         Endpoint("GET", "/builds", builds),
         Endpoint("GET", "/builds/{build_id}", one),
         Endpoint("POST", "/builds/{build_id}/cancel", cancel),
         Endpoint("POST", "/builds/{build_id}/retry", retry),
+        Endpoint("GET", "/builds/{build_id}/logs", logs),
     ]
 
 
@@ -103,8 +121,8 @@ async def _process(
     ids = {"third_party_id": build.third_party_id, "parser_id": build.parser_id}
     context = request.state.context
     incoming = parse_received(Received(attributes, {**ids, **data}, "binary"), context)
-    event, reply = await cloud_events.carry_out(incoming, context)
-    return answer_body(event.meta, reply, trace_id=context.trace_id, now=_now())
+    sent, reply = await cloud_events.carry_out(incoming, context)
+    return answer_body(sent.meta, reply, trace_id=context.trace_id, now=_now())
 
 
 def _attributes(kind: str, event_id: str, source: str, build: Entry) -> dict[str, Any]:
@@ -134,3 +152,18 @@ def _already_ended(build: Entry) -> StateConflict:
 
 def _now() -> datetime.datetime:
     return datetime.datetime.now(datetime.UTC)
+
+
+def _events(piece: Piece) -> str:
+    lines = "".join(f"id: {line.number}\ndata: {line.text}\n\n" for line in piece.lines)
+    lines += event("waits", {"why": piece.waits}) if piece.waits else ""
+    return lines + (event(END, _outcome(piece.ended), END) if piece.ended else "")
+
+
+def _text(piece: Piece) -> str:
+    return "".join(f"{line.text}\n" for line in piece.lines)
+
+
+def _outcome(build: Entry) -> dict[str, object]:
+    names = ("build_id", "status", "reason", "message", "exit_code", "image_uri", "duration")
+    return {name: getattr(build, name) for name in names}

@@ -1,17 +1,31 @@
-"""What only runs of durable functions have: steps, answers that they wait for, a new run from a step on."""
+"""What only durable runs have: steps, answers that they wait for, a new run from a step on, other code."""
 
 import json
+from collections import Counter
 from collections.abc import Awaitable, Mapping
 from typing import Any, Final, TypeVar
 
 from starlette.requests import Request
+from starlette.responses import JSONResponse, Response
 
 from automation.app import Automation
+from automation.durable.checks import MAX_BYTES, REPLAYS, Replays
 from automation.durable.operations import Refused
 from automation.errors import InvalidEvent
 from automation.runs.record import DURABLE, RUNNING, Run
 from service.errors import StateConflict
 from service.request_body import read_object
+from service.rest.authorization import Endpoint
+from service.rest.parameters import function_of
+
+WAITING_PATH: Final = "/functions/{third_party_id}/{parser_id}/waiting-runs"
+CHECK_PATH: Final = f"{WAITING_PATH}/check"
+MOVE_PATH: Final = f"{WAITING_PATH}/move"
+QUESTIONS_PATH: Final = f"{WAITING_PATH}/questions"
+ANSWERS_PATH: Final = f"{WAITING_PATH}/answers"
+"""For code that is not deployed: whoever has it is asked what it would do."""
+
+_ANSWERS: Final = '{"answers": [{"run": "...", "entries": 3, "replays": [...]}]}'
 
 ANSWER_PATH: Final = "/runs/{run_id}/answer"
 FROM: Final = "from"
@@ -22,6 +36,64 @@ _ENDS: Final = ("state", "ended_at", "duration_ms", "result", "error")
 """What the record of a run's end has, too, and more of it: the place in the code."""
 
 _T = TypeVar("_T")
+
+
+def endpoints(automation: Automation) -> list[Endpoint]:
+    """Return the endpoints that tell what other code makes of a function's runs that wait."""
+
+    async def waiting(request: Request) -> Response:
+        runs = await automation.durable_runs.open(function_of(request))
+        return JSONResponse({"count": len(runs), "revisions": Counter(one.revision for one in runs)})
+
+    async def check(request: Request) -> Response:
+        return JSONResponse(await automation.durable_checks.check(function_of(request)))
+
+    async def move(request: Request) -> Response:
+        by = request.state.holder.name
+        return JSONResponse(await automation.durable_checks.move(function_of(request), by))
+
+    async def questions(request: Request) -> Response:
+        return JSONResponse({"questions": await automation.durable_checks.questions(function_of(request))})
+
+    async def answers(request: Request) -> Response:
+        replays = _replays(await read_object(request, _ANSWERS, MAX_BYTES))
+        return JSONResponse(await automation.durable_checks.judge(function_of(request), replays))
+
+    return [
+        Endpoint("GET", WAITING_PATH, waiting),
+        Endpoint("GET", QUESTIONS_PATH, questions),
+        Endpoint("POST", ANSWERS_PATH, answers),
+        Endpoint("POST", CHECK_PATH, check),
+        Endpoint("POST", MOVE_PATH, move),
+    ]
+
+
+def _replays(said: Mapping[str, Any]) -> dict[str, Replays]:
+    """Read the answers to questions. Raises InvalidEvent."""
+    answers = said.get("answers")
+    if not isinstance(answers, list) or not all(map(_is_answer, answers)):
+        raise InvalidEvent(f"body: send {_ANSWERS}, with the replays that the function's wrapper returns")
+    return {one["run"]: Replays(one["entries"], one["replays"]) for one in answers}
+
+
+def _is_answer(said: Any) -> bool:
+    return (
+        isinstance(said, dict)
+        and isinstance(said.get("run"), str)
+        and isinstance(said.get("replays"), list)
+        and len(said["replays"]) == REPLAYS
+        and all(map(_is_replay, said["replays"]))
+    )
+
+
+def _is_replay(said: Any) -> bool:
+    return (
+        isinstance(said, dict)
+        and isinstance(said.get("status"), str)
+        and isinstance(said.get("error") or {}, dict)
+        and isinstance(said.get("next"), list)
+        and all(isinstance(one, dict) and {"type", "name"} <= one.keys() for one in said["next"])
+    )
 
 
 async def details(automation: Automation, run: Run) -> Mapping[str, Any]:

@@ -79,10 +79,17 @@ def endpoints(automation: Automation, draining: Callable[[], bool]) -> list[Endp
         status = await automation.status(found)
         return JSONResponse({**found, "status": status.as_json()}, headers={"etag": _etag(found)})
 
+    async def unknown(request: Request) -> Response:
+        """Name the functions that are in the cluster, while the state does not know them."""
+        found = sorted(automation.troubles.unknown)
+        ids = [{"third_party_id": one.third_party_id, "parser_id": one.parser_id} for one in found]
+        return JSONResponse({"functions": ids})
+
     return [
         Endpoint("GET", "/functions", functions),
         Endpoint("GET", FUNCTION_PATH, function),
         Endpoint("POST", DRIFT_PATH, drift),
+        Endpoint("GET", "/unknown-functions", unknown),
     ]
 
 

@@ -1,12 +1,12 @@
 """Tags of images that are built again."""
 
-from automation.ports import OPEN, OpenRegistry, free_tag
+from automation.ports import OPEN, Destination, free_tag
 from tests.automation import worlds
 
 IMAGE = "registry.test/f:t"
 
 
-class Taken(OpenRegistry):
+class Taken(Destination):
     """Has every tag, and moves none."""
 
     def is_taken(self, image):

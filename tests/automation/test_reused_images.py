@@ -12,7 +12,7 @@ from automation.errors import DependencyUnavailable
 from automation.events.scan_policy import Finding
 from automation.functions import record
 from automation.functions.state import ImageScanned
-from automation.ports import BuildObjects, OpenRegistry
+from automation.ports import BuildObjects, Destination
 from automation.source.image_layers import NOT_COMPILED, NOT_REPLACEABLE, NotReplaceable, Pushed
 from components.settings.builds import BuildSettings
 from components.settings.scan import ScanSettings
@@ -23,7 +23,7 @@ OTHER = "sha256:" + "e" * 64
 KANIKO = "registry.test/kaniko:1"
 
 
-class Registry(OpenRegistry):
+class Registry(Destination):
     """Takes images of the service, unless it has an error."""
 
     def __init__(self, error=None):

@@ -1,6 +1,6 @@
 import pytest
 
-from automation.consumer.dispatcher import Routes
+from automation.consumer import Routes
 from components.broker import Broker, BrokerArgs
 from components.settings import EVENT_TYPES
 from tests.components.declaring import declare, environment

@@ -10,8 +10,8 @@ import threading
 import pytest
 from aio_pika.exceptions import AMQPError
 
-from automation.consumer import dispatcher
-from automation.consumer.dispatcher import Dispatcher
+from automation import consumer as dispatcher
+from automation.consumer import Dispatcher
 from automation.dead_letters import rabbitmq
 from automation.dead_letters.rabbitmq import RabbitmqLetters
 from components.manifests import rabbitmq_topology

@@ -2,7 +2,7 @@
 
 from prometheus_client import CollectorRegistry
 
-from service.approval_metrics import ApprovalMetrics
+from service.collectors import ApprovalMetrics
 
 
 def test_plans_at_gates_are_counted_by_outcome():

@@ -2,7 +2,7 @@
 
 from prometheus_client import CollectorRegistry
 
-from service.drift_metrics import DriftMetrics
+from service.collectors import DriftMetrics
 
 
 def test_drift_checks_are_counted_by_outcome():

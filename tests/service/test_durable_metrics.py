@@ -3,7 +3,7 @@
 from prometheus_client import CollectorRegistry
 
 from automation.durable.runs import Numbers
-from service.durable_metrics import DurableMetrics
+from service.collectors import DurableMetrics
 
 
 def test_runs_are_counted_by_outcome_beside_what_is_wrong_at_present():

@@ -9,10 +9,9 @@ import pytest
 
 from automation.adapters.identity_provider import keys_of
 from automation.errors import DependencyUnavailable
-from service import identity_keys
+from service import identity
 from service.errors import NotIdentified
-from service.identity import Identities
-from service.identity_keys import KEPT_SECONDS, RENEWED_SECONDS, WAIT_SECONDS, IssuerKeys
+from service.identity import KEPT_SECONDS, RENEWED_SECONDS, WAIT_SECONDS, Identities, IssuerKeys
 from tests.service.issuer import OTHER, RSA
 
 
@@ -77,7 +76,7 @@ async def test_a_provider_without_readable_keys_is_a_503(behind_proxy, issuer, c
 
 
 async def test_a_slow_provider_delays_no_other_requests(behind_proxy, issuer, monkeypatch):
-    monkeypatch.setattr(identity_keys, "WAIT_SECONDS", 0.5)
+    monkeypatch.setattr(identity, "WAIT_SECONDS", 0.5)
     issuer.gate.clear()
     waiting = [asyncio.create_task(behind_proxy.get("/console", headers=issuer.bearer())) for _ in range(5)]
     while not issuer.asked:

@@ -4,7 +4,7 @@ import pytest
 
 from components.settings import identity
 from service import tokens
-from service.identity_settings import IdentitySettings
+from service.http_settings import IdentitySettings
 from service.settings import read
 from tests.service.test_settings import LEAST, problems
 

@@ -5,7 +5,7 @@ import datetime
 from prometheus_client import CollectorRegistry
 
 from automation.outbox.outbox import OutboxStats
-from service.outbox_metrics import OutboxMetrics
+from service.collectors import OutboxMetrics
 
 NOW = datetime.datetime(2026, 1, 31, 12, tzinfo=datetime.UTC)
 

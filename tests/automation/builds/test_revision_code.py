@@ -10,7 +10,7 @@ from automation.errors import DependencyUnavailable, RevisionNotFound
 from automation.events.configuration import Configuration
 from automation.events.model import FunctionDeploy
 from automation.functions import rollouts
-from automation.ports import OpenRegistry
+from automation.ports import Destination
 from components.settings.storage import StorageSettings
 from tests.automation.conftest import CODE
 from tests.automation.environments import settings
@@ -146,7 +146,7 @@ def test_code_is_kept_beside_the_stacks_if_that_is_in_the_same_storage(backend, 
     assert made.protected_place == place
 
 
-class Registry(OpenRegistry):
+class Registry(Destination):
     """A registry that has lost some images."""
 
     def __init__(self, *lost):

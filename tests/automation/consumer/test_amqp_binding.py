@@ -2,7 +2,7 @@
 
 import pytest
 
-from automation.consumer.amqp_binding import attributes, request
+from automation.consumer import attributes, request
 from automation.dead_letters.letters import Message
 
 EVENT = {"ce-specversion": "1.0", "ce-id": "1", "ce-source": "shop", "ce-type": "order.paid"}

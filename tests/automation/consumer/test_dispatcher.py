@@ -6,8 +6,8 @@ from types import SimpleNamespace
 
 import pytest
 
-from automation.consumer import dispatcher
-from automation.consumer.dispatcher import DEAD, DELIVERED, SERVICE, Dispatcher, DispatcherConfig, Routes
+from automation import consumer
+from automation.consumer import DEAD, DELIVERED, SERVICE, Dispatcher, DispatcherConfig, Routes
 from tests.servers import answering
 
 HEADERS = {"ce-specversion": "1.0", "ce-id": "1", "ce-source": "shop", "ce-type": "order.created"}
@@ -86,8 +86,8 @@ def deliver(monkeypatch):
 
     async def delivered(*statuses, **attributes):
         rabbit, letters, counts = Rabbit(attributes), Letters(), Counts()
-        monkeypatch.setattr(dispatcher, "connect", rabbit.itself)
-        monkeypatch.setattr(dispatcher, "open_channel", rabbit.itself)
+        monkeypatch.setattr(consumer, "connect", rabbit.itself)
+        monkeypatch.setattr(consumer, "open_channel", rabbit.itself)
         with answering(ThreadingHTTPServer(("127.0.0.1", 0), Receiver)) as server:
             server.statuses = list(statuses)
             routes = Routes(service_url=f"http://127.0.0.1:{server.server_port}/")

@@ -2,7 +2,7 @@
 
 import pytest
 
-from automation.consumer.amqp_binding import Ingress
+from automation.consumer import Ingress
 from automation.dead_letters.letters import receive
 from automation.errors import DependencyUnavailable
 

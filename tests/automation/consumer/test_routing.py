@@ -6,8 +6,7 @@ import datetime
 import pytest
 
 from automation.calls.messages import start
-from automation.consumer.amqp_binding import attributes, published, reply
-from automation.consumer.dispatcher import Routes
+from automation.consumer import Routes, attributes, published, reply
 from automation.dead_letters.letters import receive
 from automation.events.parser import parse
 from components.function import FunctionArgs

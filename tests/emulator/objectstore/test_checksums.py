@@ -1,6 +1,6 @@
 import pytest
 
-from emulator.objectstore.checksums import ALGORITHMS
+from emulator.objectstore.bodies import ALGORITHMS
 from tests.emulator.objectstore.conftest import code_of
 
 

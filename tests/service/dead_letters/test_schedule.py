@@ -7,8 +7,8 @@ import pytest
 from automation.dead_letters.letters import QueueInUse
 from automation.dead_letters.replays import Report
 from automation.errors import DependencyUnavailable
+from service.dead_letters.app import Schedule
 from service.dead_letters.metrics import PASSES, Metrics
-from service.dead_letters.schedule import Schedule
 
 
 class Manager:

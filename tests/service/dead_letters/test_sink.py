@@ -3,7 +3,7 @@
 import pytest
 
 from automation.dead_letters.letters import LettersFull, receive
-from service.dead_letters import sink as sinks
+from service.dead_letters import app as sinks
 from service.dead_letters.metrics import Metrics
 
 

@@ -18,7 +18,7 @@ from kn_lambda.client import Service
 from kn_lambda.commands.runs_check import suggest_check, tell_waiting
 from kn_lambda.output import Output
 from kn_lambda.settings import find
-from service.rest import durable_checks
+from service.rest import durable_runs
 from tests.automation.durable.test_durable_checks import Shop, newer, order, renamed
 
 
@@ -36,7 +36,7 @@ async def shop(monkeypatch):
 
         return Route(endpoint.path, handle, methods=[endpoint.method])
 
-    app = Starlette(routes=[handled(one) for one in durable_checks.endpoints(automation)])
+    app = Starlette(routes=[handled(one) for one in durable_runs.endpoints(automation)])
     server = uvicorn.Server(uvicorn.Config(app, port=0, lifespan="off", log_config=None))
     serving = asyncio.create_task(server.serve())
     while not server.started:

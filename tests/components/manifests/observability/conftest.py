@@ -24,10 +24,7 @@ from automation.events.parser import SERVED
 from automation.outbox.outbox import OutboxStats
 from automation.parts import utc_now
 from service.app import AppSettings, create_app
-from service.approval_metrics import ApprovalMetrics
-from service.drift_metrics import DriftMetrics
-from service.durable_metrics import DurableMetrics
-from service.outbox_metrics import OutboxMetrics
+from service.collectors import ApprovalMetrics, DriftMetrics, DurableMetrics, OutboxMetrics
 from service.rate_limits import Rate
 from service.trouble_metrics import TroubleMetrics
 from tests.components.manifests.observability.exposed import Series, series

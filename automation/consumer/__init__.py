@@ -1,1 +1,0 @@
-"""Delivers RabbitMQ's events without Knative Eventing: message format, ingress and dispatcher."""
