@@ -70,7 +70,7 @@ class Entry:
     third_party_id: str
     parser_id: str
     status: str
-    """One of `statuses.STATUSES`."""
+    """One of `STATUSES`."""
     image_uri: str
     """Name of the image, with its tag; with its digest once that is known."""
     content_hash: str

@@ -35,7 +35,7 @@ class Query:
     third_party_id: str = ""
     parser_id: str = ""
     status: str = ""
-    """One of `statuses.STATUSES`."""
+    """One of `archive.STATUSES`."""
     correlation_id: str = ""
     limit: int = DEFAULT_LIMIT
 

@@ -1,7 +1,7 @@
 """Says which durable runs could go on with other code, and lets them.
 
-The newest revision is called for replays, by which `automation/durable/replay_verdicts.py` judges: nothing
-of a run is carried out. Those of code that is not deployed yet are made by whoever has it.
+The newest revision is called for replays, which decide: nothing of a run is carried out. Those of code that
+is not deployed yet are made by whoever has it.
 """
 
 import enum

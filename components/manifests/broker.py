@@ -9,9 +9,9 @@ from components.manifests.trigger import IN_BACKGROUND, compute_annotations
 
 BROKER_CLASS: Final = "RabbitMQBroker"
 RETRIES: Final = 5
+"""Retries after the first delivery."""
 RETRY_SECONDS: Final = 1
 """Time before the first retry; it doubles with each one."""
-"""Retries after the first delivery."""
 
 INGRESS: Final = Compute(cpu_requests=50, memory_requests=32, cpu_limits=1000, memory_limits=400)
 """Resources of the Broker's ingress and of its dead letter dispatcher.

@@ -74,6 +74,16 @@ def restricted(user: int = 1000) -> Manifest:
     }
 
 
+def restricted_pod(user: int = 1000) -> Manifest:
+    """Return the security context of a pod with `restricted` containers. Its files have the user's group."""
+    return {
+        "fsGroup": user,
+        "runAsNonRoot": True,
+        "runAsUser": user,
+        "seccompProfile": {"type": "RuntimeDefault"},
+    }
+
+
 def compute_resources(compute: Compute) -> Manifest:
     """Return a container's resources."""
     return resources(
