@@ -5,7 +5,6 @@ Who calls is known by the address of the pod: the network keeps others from taki
 
 import ipaddress
 import json
-from collections.abc import Awaitable, Callable
 from typing import Final
 from uuid import uuid4
 
@@ -15,19 +14,19 @@ from starlette.responses import Response
 from automation import long_messages
 from automation.app import Automation
 from automation.errors import InvalidEvent
+from automation.events.http_binding import STRUCTURED, media_type
 from automation.events.types import NEWER
 from components.manifests.function import start_source
 from service import strict_json
 from service.errors import AccessDenied
 from service.event_handler import CloudEventHandler
+from service.request_body import ReadBody
 from service.routing import Endpoint
 
-_HEADERS: Final = (("content-type", "application/cloudevents+json"),)
+_HEADERS: Final = (("content-type", STRUCTURED),)
 
 
-def endpoints(
-    automation: Automation, cloud_events: CloudEventHandler, read: Callable[[Request], Awaitable[bytes]]
-) -> list[Endpoint]:
+def endpoints(automation: Automation, cloud_events: CloudEventHandler, read: ReadBody) -> list[Endpoint]:
     """Return the endpoint."""
 
     async def call(request: Request) -> Response:
@@ -39,7 +38,7 @@ def endpoints(
                 " those of their own third party, if they name this connection"
             )
         # Browsers send other types for any page, and the local platform cannot tell these from functions.
-        if request.headers.get("content-type", "").partition(";")[0].strip().lower() != "application/json":
+        if media_type(request.headers.get("content-type", "")) != "application/json":
             raise InvalidEvent("the body is not marked as JSON; send `content-type: application/json`")
         body = await read(request)
         event = await long_messages.run(len(body), _event, third_party, parser, body)

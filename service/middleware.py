@@ -6,19 +6,25 @@ It wraps the whole ASGI application, and is the only place that catches all exce
 import asyncio
 import logging
 import time
-from collections.abc import Callable, Collection
+from collections.abc import Callable, Collection, Sequence
 from typing import Final
 
+from starlette.applications import Starlette
 from starlette.datastructures import Headers, MutableHeaders
+from starlette.exceptions import HTTPException
+from starlette.middleware import Middleware
 from starlette.requests import ClientDisconnect
 from starlette.responses import Response
-from starlette.types import ASGIApp, Message, Receive, Scope, Send
+from starlette.routing import Route
+from starlette.types import ASGIApp, Lifespan, Message, Receive, Scope, Send
 
 from automation.errors import PlatformError
-from service.errors import ShuttingDown, UnexpectedError, error_response
+from automation.events.http_binding import TRACE
+from service.errors import ShuttingDown, UnexpectedError, error_response, refuse_routing
+from service.liveness import Lifecycle
 from service.logs import current_request, fields, level_of
 from service.request_body import has_body, linger
-from service.request_context import CORRELATION_HEADER, TRACE_CONTEXT, TRACE_HEADER, RequestContext, begin
+from service.request_context import CORRELATION_HEADER, TRACE_HEADER, RequestContext, begin
 from service.request_metrics import METHODS, RequestMetrics
 from service.security_headers import SECURITY_HEADERS
 
@@ -87,6 +93,25 @@ class ErrorMiddleware:
         logger.log(level, "request answered", extra=exchange.summary(status, seconds))
 
 
+def application(
+    routes: Sequence[Route],
+    metrics: RequestMetrics,
+    health: Lifecycle,
+    lifespan: Lifespan[Starlette],
+    *before: Middleware,
+) -> Starlette:
+    """Return a program's application; `app.state.health` takes it out of service."""
+    errors = Middleware(ErrorMiddleware, metrics=metrics, paths=[route.path for route in routes])
+    app = Starlette(
+        routes=routes,
+        middleware=[*before, errors],
+        exception_handlers={HTTPException: refuse_routing},
+        lifespan=lifespan,
+    )
+    app.state.health = health
+    return app
+
+
 class _Exchange:
     """One request and its response."""
 
@@ -100,7 +125,7 @@ class _Exchange:
         # `tracestate` may have several headers. A repeated `traceparent` is invalid, and a new trace begins.
         traces: dict[str, str] = {
             name: ", ".join(value for each, value in pairs if each == name)
-            for name in TRACE_CONTEXT
+            for name in TRACE
             if name in headers
         }
         self.context: RequestContext = begin(headers, traces)

@@ -14,7 +14,6 @@ from typing import Any, Final, Generic, NamedTuple, Protocol, TypeVar
 from automation.errors import DependencyUnavailable
 from automation.events.model import FunctionId
 from automation.threads import BoundedExecutor
-from components import naming
 
 # Call statistics for the console: of a function for each minute of the last hour, of all for a day.
 
@@ -223,7 +222,6 @@ class CallCounter:
         return len(found)
 
     def history(self, function: FunctionId) -> History:
-        """See CallHistory."""
         minutes = [_Span() for _ in range(MINUTES)]
         now = self._clock()
         with self._lock:
@@ -241,20 +239,18 @@ class CallCounter:
         )
 
     def day(self) -> Day:
-        """See CallHistory."""
         functions = defaultdict[str, Hours](Hours)
         with self._lock:
             for slot, sums in self._sums.items():
                 hour = HOURS - 1 - (self._slot() - slot) // _SLOTS
                 for (function, status), count in sums.items() if hour >= 0 else ():
-                    own = functions[naming.function_name(function.third_party_id, function.parser_id)]
+                    own = functions[function.name]
                     own.calls[hour] += count
                     own.errors[hour] += count if status == "error" else 0
         began = datetime.datetime.fromtimestamp(self._began, datetime.UTC)
         return Day(functions=functions, since=began if self._clock() - self._began < HOURS * 3600 else None)
 
     def close(self) -> None:
-        """See CallHistory."""
         self._instances.close()
 
     def _slot(self) -> int:

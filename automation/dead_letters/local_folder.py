@@ -17,10 +17,7 @@ from urllib.parse import urlsplit
 import urllib3
 
 from automation.dead_letters.letters import (
-    PREFIX,
     REFUSAL,
-    STRUCTURED,
-    TRACE,
     DeadLetterQueue,
     Letter,
     LettersUnavailable,
@@ -38,6 +35,7 @@ from automation.dead_letters.letters import (
     replays_of,
 )
 from automation.errors import InvalidEvent
+from automation.events.http_binding import STRUCTURED, TRACE, is_structured
 
 # Dead letters as files in one folder: the store of the local platform.
 #
@@ -68,7 +66,6 @@ class FolderLetters:
         self._settings = settings
 
     async def put(self, message: Message) -> None:
-        """See Letters."""
         now = datetime.datetime.now(datetime.UTC)
         document = {"received": now.isoformat(), "event": _event(message)}
         name = f"{now:%Y%m%dT%H%M%S.%f}-{uuid.uuid4().hex[:8]}.json"
@@ -80,15 +77,12 @@ class FolderLetters:
             raise LettersUnavailable("the folder of dead letters cannot be written to") from error
 
     async def depth(self) -> int:
-        """See Letters."""
         return len(letters(self._settings, DeadLetterQueue.WAITING))
 
     async def poison(self) -> int:
-        """See Letters."""
         return len(letters(self._settings, DeadLetterQueue.POISON))
 
     async def check(self) -> None:
-        """See Letters."""
         if not self._settings.folder.is_dir():
             raise LettersUnavailable("the folder of dead letters is not there")
 
@@ -105,7 +99,6 @@ class FolderSessions:
 
     @asynccontextmanager
     async def open(self, place: DeadLetterQueue) -> AsyncIterator[QueueSession]:
-        """See QueueSessions."""
         try:
             lock = (self._settings.folder / _LOCK).open("w")
         except OSError as error:
@@ -127,7 +120,6 @@ class FolderSession:
         self._http = http
 
     async def look(self, wish: Callable[[Message], Visit]) -> tuple[list[TakenMessage], bool]:
-        """See QueueSession."""
         held = []
         for path, message in letters(self._settings, self._place).items():
             match wish(message):
@@ -142,12 +134,10 @@ class FolderSession:
         return ReplayTarget(waiting=0, takers=1)
 
     async def send(self, held: TakenMessage, message: Message) -> None:
-        """See QueueSession."""
         await asyncio.to_thread(self._post, message.body)
         await self.drop(held)
 
     async def drop(self, held: TakenMessage) -> None:
-        """See QueueSession."""
         held.receipt.unlink(missing_ok=True)
 
     def _post(self, body: bytes) -> None:
@@ -178,17 +168,14 @@ def letters(settings: FolderSettings, place: DeadLetterQueue) -> dict[Path, Mess
 def _message(document: dict[str, Any]) -> Message:
     letter = receive([("content-type", STRUCTURED)], json.dumps(document["event"]).encode())
     now = datetime.datetime.fromisoformat(document["received"])
-    kept = keep(letter, retries=_RETRIES, most_replays=1, now=now)
-    return dataclasses.replace(kept, timestamp=now)
+    return keep(letter, retries=_RETRIES, most_replays=1, now=now)
 
 
 def _event(message: Message) -> dict[str, Any]:
-    if (message.content_type or "").lower().startswith(STRUCTURED):
+    if is_structured(message.content_type):
         event: dict[str, Any] = json.loads(message.body)
         return event
-    attributes = {
-        name.removeprefix(PREFIX): value for name, value in message.headers.items() if name.startswith(PREFIX)
-    }
+    attributes = message.beside
     if message.content_type:
         attributes["datacontenttype"] = message.content_type
     return {**attributes, "data_base64": base64.b64encode(message.body).decode()}

@@ -44,7 +44,6 @@ from automation.runs.record import ANSWERED, BEGUN, CANCELLED, MOVED, ROOTS, Cau
 from automation.runs.record import SUCCEEDED as ENDED_WELL
 from automation.settings import AutomationSettings
 from components.manifests.function import revision_tag
-from components.naming import function_name
 
 OUTCOMES: Final = ("begun", "succeeded", "failed", "timed_out", "stopped")
 AWS: Final = "aws"
@@ -59,7 +58,7 @@ _LOG: Final = logging.getLogger(__name__)
 
 
 class DurableFunctions:
-    """Thread-safe. Methods raise PlatformError and Refused."""
+    """See DurableCalls, Starter and Surroundings. Thread-safe. Methods raise PlatformError and Refused."""
 
     def __init__(
         self,
@@ -111,8 +110,7 @@ class DurableFunctions:
         return begun
 
     def call(self, call: Invocation, state: FunctionState, seconds: float) -> Reply:
-        """See DurableCalls."""
-        run, name = self.begin(call, state), _name(call.function)
+        run, name = self.begin(call, state), call.function.name
         if seconds:
             run = self.executions.wait(run.id, seconds)
         if seconds and not run.is_running:
@@ -186,7 +184,6 @@ class DurableFunctions:
         return {**self._beginning(state), **said, "event": event, "invocation_id": run, "name": run}
 
     def invoke(self, execution: Execution, payload: str, invocation: str) -> Outcome:
-        """See Surroundings."""
         function = FunctionId(*execution.origin["function"])
         state = self._find(function)
         # A run goes on with the code that it began with, as long as that is known.
@@ -201,7 +198,7 @@ class DurableFunctions:
     ) -> Outcome:
         """Call the revision of a deployment, and wait for its answer as long as that may take."""
         seconds = min(self._timeout(deployment), within)
-        name = _name(call.function)
+        name = call.function.name
         if deployment.configuration.durable and deployment.revision:
             name = f"{revision_tag(deployment.number)}-{name}"
         message = messages.start(call, subject=call.meta.subject)
@@ -216,7 +213,6 @@ class DurableFunctions:
         return _outcome(answered, durable=durable)
 
     def longest_call(self, execution: Execution) -> float:
-        """See Surroundings."""
         state = self._find(FunctionId(*execution.origin["function"]))
         deployment = state.numbered(execution.revisions[-1]) or state.deployment
         return self._timeout(deployment) if deployment else 0.0
@@ -225,7 +221,6 @@ class DurableFunctions:
         return deployment.configuration.timeout_seconds or self._settings.function_timeout_seconds
 
     def begun(self, execution: Execution) -> None:
-        """See Surroundings."""
         one = OpenRun(execution.revisions[-1], execution.id)
         self.open_runs.add(FunctionId(*execution.origin["function"]), one)
         self._store.add([_entry(execution, BEGUN, execution.started_at)])
@@ -272,7 +267,6 @@ class DurableFunctions:
         self.executions.stop_all((one.run for one in self.open_runs.of(function)), FUNCTION_DELETED)
 
     def forgotten(self, execution: Execution) -> None:
-        """See Surroundings."""
         for key in list(self._objects.keys(f"{ROOTS[1]}{folder(execution.id)}")):
             if body := self._objects.get(key):
                 for listed in Entry.loads(body).index_keys:
@@ -287,14 +281,14 @@ class DurableFunctions:
         context = self._context(execution)
         if execution.status == SUCCEEDED:
             result = {"statusCode": 200, "body": _value(execution.result)}
-            return messages.event(call, _name(function), 200, {**context, "result": result}, ended_at)
+            return messages.event(call, function.name, 200, {**context, "result": result}, ended_at)
         error = execution.error or {}
         told = {
             "code": "RUNTIME_ERROR",
             "message": f"{error.get('ErrorType') or execution.status}: {error.get('ErrorMessage') or ''}",
             "retryable": False,
         }
-        return messages.event(call, _name(function), 500, {**context, "error": told}, ended_at)
+        return messages.event(call, function.name, 500, {**context, "error": told}, ended_at)
 
     def _context(self, execution: Execution) -> dict[str, str]:
         """Return the scheduler's id of a run that it asked for."""
@@ -320,7 +314,7 @@ class DurableFunctions:
         """Return what a run's first entry says of its function."""
         deployment = state.serving
         assert deployment is not None
-        limits, name = _limits(state), _name(state.function)
+        limits, name = _limits(state), state.function.name
         place = f"arn:aws:lambda:{self._settings.storage.region}:{_ACCOUNT}"
         return {
             "function": [state.function.third_party_id, state.function.parser_id],
@@ -359,10 +353,6 @@ def _value(result: str | None) -> Any:
         return json.loads(result or "null")
     except ValueError:
         return result
-
-
-def _name(function: FunctionId) -> str:
-    return function_name(function.third_party_id, function.parser_id)
 
 
 def _short(name: str) -> str:

@@ -11,7 +11,6 @@ from automation.events.http_binding import STRUCTURED
 from automation.events.model import PREFIX, FunctionId, Kind, OutboxEvent, encode, identity, text_of
 from automation.events.types import NEWER
 from automation.functions.state import Build, BuildStatus, Deployment, FunctionState
-from components import naming
 from monitor.failures import Reason
 
 # Data of lifecycle events: fields of the platform contract, section 1.4.
@@ -34,11 +33,6 @@ def named(state: FunctionState) -> dict[str, Any]:
     return {"name": state.function.parser_id, "namespace": state.function.third_party_id}
 
 
-def service_name(state: FunctionState) -> str:
-    """Return the name of the Knative Service."""
-    return naming.function_name(state.function.third_party_id, state.function.parser_id)
-
-
 def of_function(state: FunctionState) -> dict[str, Any]:
     """Return the data of `lifecycle.function.*`."""
     deployment = state.deployment
@@ -57,7 +51,7 @@ def of_service(state: FunctionState, deployment: Deployment, url: str) -> dict[s
     """Return the data of `lifecycle.service.*`, without the Knative Service's status."""
     return {
         **named(state),
-        "serviceName": service_name(state),
+        "serviceName": state.function.name,
         "url": url,
         "imageUri": deployment.image,
         "revision": deployment.number,
@@ -249,6 +243,12 @@ class Message:
     content_type: str
 
 
+def structured(event: Mapping[str, Any]) -> Message:
+    """Return the request that sends an event; what is None is left out."""
+    said = {name: value for name, value in event.items() if value is not None}
+    return Message(body=encode({"specversion": "1.0", **said}), content_type=STRUCTURED)
+
+
 def source(function: FunctionId) -> str:
     """Return the `source` of the platform's events about a function (contract, section 1.4)."""
     return f"io.knative.lambda/builder/{function}"
@@ -263,13 +263,8 @@ def message(outbox_event: OutboxEvent, function: FunctionId) -> Message:
 
 def trial() -> Message:
     """Return an event that nobody takes: it shows whether the Broker takes events."""
-    event = {
-        "specversion": "1.0",
-        "id": str(uuid.uuid4()),
-        "type": f"{NEWER}trial",
-        "source": "io.knative.lambda/builder",
-    }
-    return Message(body=encode(event), content_type=STRUCTURED)
+    said = {"id": str(uuid.uuid4()), "type": f"{NEWER}trial", "source": "io.knative.lambda/builder"}
+    return structured(said)
 
 
 def callback(data: Mapping[str, object]) -> Message:

@@ -1,9 +1,9 @@
-"""Endpoints that list, show, cancel and retry builds."""
+"""Endpoints that list, show, cancel and retry builds, and stream their logs."""
 
 import datetime
 import time
 import uuid
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from typing import Any, Final
 
 from starlette.datastructures import QueryParams
@@ -12,6 +12,7 @@ from starlette.responses import JSONResponse, Response
 
 from automation.app import Automation
 from automation.builds.archive import STATUSES, Entry
+from automation.builds.logs import Piece
 from automation.builds.queries import DEFAULT_LIMIT, MAX_LIMIT, Query
 from automation.events.field_readers import BUILD_ID, NAME, Syntax
 from service.cloudevents import Received, answer_body
@@ -19,12 +20,8 @@ from service.errors import NotFound, StateConflict
 from service.event_handler import CloudEventHandler
 from service.received_events import parse_received
 from service.rest import parameters
-from service.rest.authorization import Endpoint, Handle
-
-LIST_PATH: Final = "/builds"
-BUILD_PATH: Final = "/builds/{build_id}"
-CANCEL_PATH: Final = "/builds/{build_id}/cancel"
-RETRY_PATH: Final = "/builds/{build_id}/retry"
+from service.rest.authorization import Endpoint
+from service.rest.log_stream import END, EVENTS, LogResponse, event, form_of, last_of
 
 _LONG: Final = frozenset({"logs_preview", "pod_events", "scan"})
 
@@ -36,28 +33,15 @@ _PARAMETERS: Final[Mapping[str, Syntax]] = {
     "limit": parameters.up_to(MAX_LIMIT),
 }
 
-
-def endpoints(automation: Automation, cloud_events: CloudEventHandler, source: str) -> list[Endpoint]:
-    """Return the endpoints; `source` is the one of the events that they create."""
-    return [
-        Endpoint("GET", LIST_PATH, _list(automation)),
-        Endpoint("GET", BUILD_PATH, _build(automation)),
-        Endpoint("POST", CANCEL_PATH, _cancel(automation, cloud_events, source)),
-        Endpoint("POST", RETRY_PATH, _retry(automation, cloud_events, source)),
-    ]
+_DIGITS: Final = 12
 
 
-async def the_build(automation: Automation, request: Request, *, preview: bool = False) -> Entry:
-    """Return the build of the path. Raises NotFound, DependencyUnavailable or Saturated."""
-    build_id = request.path_params["build_id"]
-    found = await automation.builds.find(build_id, preview=preview) if BUILD_ID.accepts(build_id) else None
-    if found is None:
-        raise NotFound("there is no such build, or it has expired; GET /builds lists all")
-    return found
+def endpoints(
+    automation: Automation, cloud_events: CloudEventHandler, source: str, draining: Callable[[], bool]
+) -> list[Endpoint]:
+    """Return the endpoints; `source` is that of the events that they create, `draining` ends a stream."""
 
-
-def _list(automation: Automation) -> Handle:
-    async def answer(request: Request) -> Response:
+    async def builds(request: Request) -> Response:
         began = time.monotonic()
         query = _query(request.query_params)
         found = await automation.builds.list(query)
@@ -72,19 +56,10 @@ def _list(automation: Automation) -> Handle:
             }
         )
 
-    return answer
+    async def one(request: Request) -> Response:
+        return JSONResponse(vars(await the_build(automation, request, preview=True)))
 
-
-def _build(automation: Automation) -> Handle:
-    async def answer(request: Request) -> Response:
-        found = await the_build(automation, request, preview=True)
-        return JSONResponse(vars(found))
-
-    return answer
-
-
-def _cancel(automation: Automation, cloud_events: CloudEventHandler, source: str) -> Handle:
-    async def answer(request: Request) -> Response:
+    async def cancel(request: Request) -> Response:
         build = await the_build(automation, request)
         if build.ended:
             raise _already_ended(build)
@@ -95,11 +70,7 @@ def _cancel(automation: Automation, cloud_events: CloudEventHandler, source: str
             raise _already_ended(build)
         return JSONResponse(reply)
 
-    return answer
-
-
-def _retry(automation: Automation, cloud_events: CloudEventHandler, source: str) -> Handle:
-    async def answer(request: Request) -> Response:
+    async def retry(request: Request) -> Response:
         build = await the_build(automation, request)
         if not build.ended:
             raise StateConflict(f"build {build.build_id} is {build.status}; cancel it, or wait for its end")
@@ -110,7 +81,33 @@ def _retry(automation: Automation, cloud_events: CloudEventHandler, source: str)
         reply = await _process(cloud_events, request, attributes, build)
         return JSONResponse(reply, status_code=200 if reply["status"] == "skipped" else 202)
 
-    return answer
+    async def logs(request: Request) -> Response:
+        form = form_of(request)
+        after, complete = last_of(request, _DIGITS)
+        build = await the_build(automation, request)
+        if complete:
+            return Response(status_code=204)
+        if request.method == "HEAD":
+            return Response(media_type=form)
+        log = automation.builds.log(build, after=after)
+        return LogResponse(log, form, _events if form == EVENTS else _text, draining)
+
+    return [
+        Endpoint("GET", "/builds", builds),
+        Endpoint("GET", "/builds/{build_id}", one),
+        Endpoint("POST", "/builds/{build_id}/cancel", cancel),
+        Endpoint("POST", "/builds/{build_id}/retry", retry),
+        Endpoint("GET", "/builds/{build_id}/logs", logs),
+    ]
+
+
+async def the_build(automation: Automation, request: Request, *, preview: bool = False) -> Entry:
+    """Return the build of the path. Raises NotFound, DependencyUnavailable or Saturated."""
+    build_id = request.path_params["build_id"]
+    found = await automation.builds.find(build_id, preview=preview) if BUILD_ID.accepts(build_id) else None
+    if found is None:
+        raise NotFound("there is no such build, or it has expired; GET /builds lists all")
+    return found
 
 
 async def _process(
@@ -124,8 +121,8 @@ async def _process(
     ids = {"third_party_id": build.third_party_id, "parser_id": build.parser_id}
     context = request.state.context
     incoming = parse_received(Received(attributes, {**ids, **data}, "binary"), context)
-    event, reply = await cloud_events.carry_out(incoming, context)
-    return answer_body(event.meta, reply, trace_id=context.trace_id, now=_now())
+    sent, reply = await cloud_events.carry_out(incoming, context)
+    return answer_body(sent.meta, reply, trace_id=context.trace_id, now=_now())
 
 
 def _attributes(kind: str, event_id: str, source: str, build: Entry) -> dict[str, Any]:
@@ -155,3 +152,18 @@ def _already_ended(build: Entry) -> StateConflict:
 
 def _now() -> datetime.datetime:
     return datetime.datetime.now(datetime.UTC)
+
+
+def _events(piece: Piece) -> str:
+    lines = "".join(f"id: {line.number}\ndata: {line.text}\n\n" for line in piece.lines)
+    lines += event("waits", {"why": piece.waits}) if piece.waits else ""
+    return lines + (event(END, _outcome(piece.ended), END) if piece.ended else "")
+
+
+def _text(piece: Piece) -> str:
+    return "".join(f"{line.text}\n" for line in piece.lines)
+
+
+def _outcome(build: Entry) -> dict[str, object]:
+    names = ("build_id", "status", "reason", "message", "exit_code", "image_uri", "duration")
+    return {name: getattr(build, name) for name in names}

@@ -20,7 +20,6 @@ from service.rest import parameters
 from service.rest.authorization import Endpoint
 from service.rest.parameters import function_of
 
-LIST_PATH: Final = "/functions"
 FUNCTION_PATH: Final = "/functions/{third_party_id}/{parser_id}"
 TRIAL_PATH: Final = f"{FUNCTION_PATH}/trial"
 DRIFT_PATH: Final = f"{FUNCTION_PATH}/drift"
@@ -85,11 +84,18 @@ def endpoints(automation: Automation, draining: Callable[[], bool]) -> list[Endp
         status = await automation.status(found)
         return JSONResponse({**found, "status": status.as_json()}, headers={"etag": _etag(found)})
 
+    async def unknown(request: Request) -> Response:
+        """Name the functions that are in the cluster, while the state does not know them."""
+        found = sorted(automation.troubles.unknown)
+        ids = [{"third_party_id": one.third_party_id, "parser_id": one.parser_id} for one in found]
+        return JSONResponse({"functions": ids})
+
     return [
-        Endpoint("GET", LIST_PATH, functions),
+        Endpoint("GET", "/functions", functions),
         Endpoint("GET", FUNCTION_PATH, function),
         Endpoint("GET", TRIAL_PATH, trial),
         Endpoint("POST", DRIFT_PATH, drift),
+        Endpoint("GET", "/unknown-functions", unknown),
     ]
 
 
