@@ -22,7 +22,6 @@ from automation.background.checks import (
 from automation.background.drift import DRIFT_SECONDS
 from automation.background.image_scanner import SCAN_SECONDS, ImageScanner
 from automation.background.log_collector import LOCAL_LOG_SECONDS, LOG_SECONDS
-from automation.background.trials import TRIAL_SECONDS, TrialWatcher
 from automation.background.troubles import SURVEY_SECONDS, TROUBLE_SECONDS
 from automation.builds.queue import BuildStarter
 from automation.builds.unreported import RECONCILE_SECONDS, UnreportedBuilds
@@ -39,6 +38,7 @@ from automation.rollouts import ROLLOUT_SECONDS, RolloutWatcher
 from automation.settings import AutomationSettings
 from automation.stack_cleanup import CLEANUP_SECONDS, EXPIRY_SECONDS, StackCleanup
 from automation.tracing import OFF, Tracer
+from automation.trial_watcher import TRIAL_SECONDS, TrialWatcher
 
 
 def create(settings: AutomationSettings, tracer: Tracer = OFF) -> Automation:

@@ -10,6 +10,7 @@
   prompts           what commands ask for at the terminal
   conditions        how a function is, as the service has judged it
   run_texts         runs as text
+  trial_texts       the calls of a trial as text
   log_lines         log lines of functions, with their times and messages
 
   settings          the service's URL and token, from flags, variables, files, contexts or a local platform

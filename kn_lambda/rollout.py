@@ -7,10 +7,10 @@ from typing import Any
 
 from kn_lambda import conditions, platform_code
 from kn_lambda.client import Service, path_of
-from kn_lambda.commands.trial import tell
 from kn_lambda.errors import CommandError, Exit
 from kn_lambda.flags import seconds
 from kn_lambda.output import Output, shown
+from kn_lambda.trial_texts import tell
 
 
 def deadline(text: str) -> float:

@@ -422,7 +422,7 @@ class KubernetesJobRuns(InCluster):
 
     def provide(self, config_map: Json) -> None:
         with translated("trials cannot be looked at or changed"), contextlib.suppress(AlreadyExists):
-            self._client.create(self._config_maps, dict(config_map))
+            self._client.create(self._path("/api/v1", "configmaps"), dict(config_map))
 
     def answer(self, pod: str) -> Json | None:
         return self._logged(pod, job_run.CALLER, ANSWERED)

@@ -187,7 +187,7 @@ def service_created(state: FunctionState) -> Reply:
 
 def held(function: FunctionId, trial: Trial) -> Reply:
     """Answer that nothing is rolled out before a trial has passed."""
-    name = _name(function)
+    name = function.name
     fields: dict[str, object] = {"service_name": name, "trial_id": trial.id}
     return Reply(status=HELD, message=f"{name} is not rolled out before its trial", fields=fields)
 

@@ -1,6 +1,6 @@
 """Which deployments are tried on past calls before they get traffic, and which ones cannot be. Pure.
 
-`automation/background/trials.py` has them tried, and `rollouts` rolls out what passes or is promoted.
+`automation/trial_watcher.py` has them tried, and `rollouts` rolls out what passes or is promoted.
 """
 
 from dataclasses import replace

@@ -237,7 +237,7 @@ def _data(sample: Json) -> str:
     except (ValueError, TypeError, RecursionError):
         return json.dumps(body)
     if isinstance(data, dict) and "cloudevents" in str(headers.get("content-type")):
-        data, kind = data.get("data", data.get("data_base64")), data.get("type")
+        kind, data = data.get("type"), data.get("data", data.get("data_base64"))
     if isinstance(data, dict) and ".invoke." in str(kind):
         data = data.get("payload", data)
     return json.dumps(data, ensure_ascii=False)

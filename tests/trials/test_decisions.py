@@ -5,7 +5,6 @@ import json
 
 import pytest
 
-from automation.background.trials import TrialWatcher
 from automation.errors import InvalidEvent
 from automation.events.configuration import Configuration, Durable
 from automation.events.model import FunctionPromote, Sender
@@ -14,6 +13,7 @@ from automation.functions.status import status_of
 from automation.functions.verdicts import Verdict, grouped
 from automation.runs.calls import Call
 from automation.runs.record import Cause, milliseconds
+from automation.trial_watcher import TrialWatcher
 from components.settings.approval_rules import GateSettings
 from tests.automation.conftest import World
 

@@ -10,10 +10,10 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
-from automation.background.trials import as_request
 from automation.events.model import FunctionId
 from automation.functions.pods import KEPT_CALLS
 from automation.runs.calls import Call, PodCalls, merged
+from automation.trial_watcher import as_request
 from components.manifests.kept_calls import MASKED, VARIABLE, Keeping
 from monitor.trial import caller
 from tests.runtimes.process import FunctionProcess
