@@ -18,6 +18,7 @@ paths:
           `job_name`, `build_id`, `reason`.
         - `updated` (specification): no build was needed: the new configuration is rolled out, or will be with the build under way. Fields: of the
           function, or `build_id`.
+        - `held` (specification, build's result): nothing is rolled out before its trial. Fields: `service_name`, `trial_id`.
         - `promoted`, `rolled_back` (promotion, rollback): the newest revision has its share; the earlier one is rolled out. Fields: of the
           function, `percent` or `restored`.
         - `cancelled`, `deleted` (cancellation, deletion): the build is given up; the function is gone, or never was. Fields: `job_name`,

@@ -72,6 +72,7 @@ WANTED = {
         GET /functions/{third_party_id}/{parser_id}/restore
         GET /functions/{third_party_id}/{parser_id}/revisions/{revision}/code
         GET /functions/{third_party_id}/{parser_id}/revisions/{revision}/provenance
+        GET /functions/{third_party_id}/{parser_id}/trial
         GET /functions/{third_party_id}/{parser_id}/waiting-runs
         GET /functions/{third_party_id}/{parser_id}/waiting-runs/questions
         POST /functions/{third_party_id}/{parser_id}/waiting-runs/answers
@@ -103,6 +104,7 @@ WANTED = {
         GET /console/functions/{third_party_id}/{parser_id}
         GET /console/functions/{third_party_id}/{parser_id}/code
         GET /console/functions/{third_party_id}/{parser_id}/runs
+        GET /console/functions/{third_party_id}/{parser_id}/trial
         GET /console/plans
         GET /console/plans/{plan_id}
         GET /console/platform
