@@ -9,6 +9,7 @@ import sys
 from functools import partial
 from pathlib import Path
 
+import httpx
 import pytest
 
 from emulator.node import confinement
@@ -21,6 +22,14 @@ pytestmark = [
     pytest.mark.asyncio(loop_scope="session"),
     pytest.mark.skipif(not confinement.is_supported(), reason="needs Landlock of Linux 5.19 or newer"),
 ]
+
+PAGES = (
+    "/functions/trials/tried/trial",
+    "/functions/trials/tried/runs?all=true",
+    "/functions/trials/tried/runs?slowest=true",
+    "/functions/trials/tried/runs?text=total",
+    "/runs/{call}",
+)
 
 
 def typed(addresses, folder, *words, token=""):
@@ -59,6 +68,14 @@ def at_the_terminal(addresses, folder):
             lambda words=words: (one := kn(*words, "-o", "json", token=reader))[0] != 3 and one
         )
         assert (status, re.findall(r'price|instead|"calls":"', said)) == (Exit.DONE, [])
+
+    for token, sees_data in ((reader, False), (Path(addresses.data, "api-token").read_text().strip(), True)):
+        for page in PAGES:
+            address = f"{addresses.service}/console{page.format(call=call)}"
+            answer = httpx.get(address, headers={"Authorization": f"Bearer {token}"})
+            assert (answer.status_code, bool(re.search("price|instead", answer.text))) == (200, sees_data), (
+                page
+            )
 
     trial = json.loads(kn("trial", "tried", "-o", "json")[1])["id"]
     assert kn("promote", "tried", "--trial", trial)[0] == Exit.DONE
