@@ -8,7 +8,9 @@ import asyncio
 import contextvars
 import functools
 import logging
+import runpy
 from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
 from types import SimpleNamespace
 
 import pulumi
@@ -16,13 +18,11 @@ from google.protobuf import json_format
 from pulumi.runtime import settings
 from pulumi.runtime.mocks import MockMonitor
 
-from components.dependencies import Dependencies, DependenciesArgs
-from components.platform import Platform
-from components.settings import PlatformSettings
+from components.settings import KEYS, PlatformSettings
 from engine.program import sdk_shortcuts
+from tests.components.examples import ACCOUNT, SHARED
 
-ACCOUNT = "123456789012"
-"""An account of AWS, which environments with images in ECR have to name."""
+ROOT = Path(__file__).parents[2]
 
 
 class Cluster(pulumi.runtime.Mocks):
@@ -60,6 +60,25 @@ class Declared(MockMonitor):
     def RegisterResourceOutputs(self, request):
         self.outputs[name_of(request.urn)] = json_format.MessageToDict(request.outputs)
         return super().RegisterResourceOutputs(request)
+
+    def __contains__(self, name):
+        return name in self.requests or f"platform-{name}" in self.requests
+
+    def __getitem__(self, name):
+        """Return the inputs of a resource; those of an environment go without `platform-`."""
+        return self.inputs(name if name in self.requests else f"platform-{name}")
+
+    def of_kind(self, kind):
+        """Return the inputs of the resources of a kind, by name."""
+        return {name: self[name] for found, name, _ in self.identities() if found.endswith(f":{kind}")}
+
+    def pod(self, name):
+        """Return the pod of one of an environment's Deployments."""
+        return self[f"{name}-deployment"]["spec"]["template"]["spec"]
+
+    def is_secret(self, name, field="stringData"):
+        """Say whether a field of a resource's inputs travels as a secret."""
+        return is_secret(self.raw_inputs(name)[field])
 
     def inputs(self, name):
         """Return the inputs of a resource, secrets opened, whole numbers as int."""
@@ -105,35 +124,33 @@ def declare(program, config=None, secrets=()):
             loop.close()
 
 
-def environment(name="dev", /, *, secrets=(), **values):
-    """Return the declared resources of an environment with these settings, computed once per process.
-
-    `secrets` are names and texts. The platform's own resources are named from `platform` on.
-    """
-    return _environment(name, tuple(sorted(values.items())), tuple(sorted(dict(secrets).items())))
+def configured(program, keys):
+    """Run a program with these keys in its stack; secret ones are secrets."""
+    config = {f"knative-lambda:{key}": text for key, text in keys.items()}
+    return declare(program, config, [f"knative-lambda:{key}" for key in keys if KEYS[key].is_secret])
 
 
-@functools.cache
-def _environment(name, values, secrets):
-    def program():
-        hidden = {key: pulumi.Output.secret(text) for key, text in secrets}
-        texts = {"environment": name, "awsAccountId": ACCOUNT, **dict(values)}
-        Platform("platform", PlatformSettings.parse(texts, hidden))
-
-    return declare(program)
+def environment(name="dev", **keys):
+    """Return what the platform's program declares with these keys, computed once per process."""
+    return _environment(frozenset({"environment": name, "awsAccountId": ACCOUNT, **keys}.items()))
 
 
 @functools.cache
-def dependencies(name="dev", **values):
-    """Return what such an environment stands on, computed once per process. Names begin with `b`."""
-    parsed = PlatformSettings.parse({"environment": name, "awsAccountId": ACCOUNT, **values})
-    args = DependenciesArgs(settings=parsed, namespace=f"knative-lambda-{name}")
-    return declare(lambda: Dependencies("b", args))
+def _environment(keys):
+    return configured(lambda: runpy.run_path(str(ROOT / "__main__.py"), run_name="__main__"), dict(keys))
 
 
-def names(declared):
-    """Return the names of all declared resources."""
-    return {name for _, name, _ in declared.identities()}
+def having(*names, **keys):
+    """Return the first shared environment that has these keys: with any value, or with the given one."""
+    found = [one for one in SHARED if set(names) <= one.keys() and keys.items() <= one.items()]
+    assert found, "add these keys to one of SHARED in examples.py"
+    return environment(**found[0])
+
+
+def parse(**keys):
+    """Return the settings of an environment, dev unless they name another."""
+    secrets = {key: keys.pop(key) for key in [*keys] if key in KEYS and KEYS[key].is_secret}
+    return PlatformSettings.parse({"environment": "dev", "awsAccountId": ACCOUNT, **keys}, secrets)
 
 
 def _declare(program, config, secrets):
@@ -162,7 +179,7 @@ def name_of(urn):
 
 def opened(value):
     if isinstance(value, dict):
-        if "4dabf18193072939515e22adb298388d" in value:
+        if is_secret(value):
             return opened(value["value"])
         return {key: opened(item) for key, item in value.items()}
     if isinstance(value, list):

@@ -1,54 +1,35 @@
-"""A build, a function and a watched environment, as tests of several files declare them."""
-
-import dataclasses
+"""A build, a function and some environments, as tests of several files declare them."""
 
 from components import naming
 from components.build import BuildArgs
 from components.function import FunctionArgs
-from components.manifests.aws_regions import Cloud
-from components.manifests.iam import (
-    Buckets,
-    Places,
-    Repositories,
-    build_policy,
-    gitops_policy,
-    service_policy,
-)
 from components.manifests.observability.promql import Scope
-from components.registry import RegistryArgs
-from components.storage import StorageArgs
 
-CLOUD = Cloud(account="123456789012", region="us-west-2")
-BUCKETS = Buckets(source="code", context="contexts", state="states")
-REPOSITORIES = Repositories(functions="functions", cache="cache", service="service")
-PLACES = Places(cloud=CLOUD, buckets=BUCKETS, repositories=REPOSITORIES)
-POLICIES = {"service": service_policy, "build": build_policy, "gitops": gitops_policy}
-REGISTRY = "123456789012.dkr.ecr.us-west-2.amazonaws.com"
+ACCOUNT = "123456789012"
+ECR = f"{ACCOUNT}.dkr.ecr.us-west-2.amazonaws.com"
+ROLE = f"arn:aws:iam::{ACCOUNT}:role/builds"
+KEY = f"arn:aws:kms:us-west-2:{ACCOUNT}:key/1234abcd"
+ISSUER = "oidc.eks.us-west-2.amazonaws.com/id/A1B2"
+PROVIDER = f"arn:aws:iam::{ACCOUNT}:oidc-provider/{ISSUER}"
+UPSTREAM_SECRET = f"arn:aws:secretsmanager:us-west-2:{ACCOUNT}:secret:ecr-pullthroughcache/hub-a1"
 HASH = "ab" * 32
-JOB = naming.job_name("tp1", "p1", "b1")
+
 BUILD = BuildArgs(
-    job_name=JOB,
+    job_name=naming.job_name("tp1", "p1", "b1"),
     namespace="knative-lambda-dev",
     third_party_id="tp1",
     parser_id="p1",
     build_id="b1",
     content_hash=HASH,
-    context_bucket="knative-lambda-dev-context-tmp",
-    context_key=naming.context_key("t1", "p1", HASH),
-    image="registry.test/knative-lambdas:tp1-p1-abababab",
-    cache_repository="registry.test/kaniko-cache",
+    context_bucket="contexts",
+    context_key="key",
+    image="registry.test/functions:1",
+    cache_repository="registry.test/cache",
     executor_image="registry.test/kaniko:v1",
     monitor_image="registry.test/monitor:1",
     broker_url="http://broker.test",
     region="us-west-2",
     correlation_id="corr-1",
-)
-BUILD_FROM_MINIO = dataclasses.replace(
-    BUILD,
-    s3_endpoint="http://minio.test:9000",
-    static_keys=True,
-    insecure_registry=True,
-    traceparent="00-a-b-01",
 )
 FUNCTION = FunctionArgs(
     function_name="lambda-tp1-p1",
@@ -59,14 +40,6 @@ FUNCTION = FunctionArgs(
     broker="knative-lambda-broker-dev",
     broker_url="http://broker.test",
 )
-FUNCTION_LABELS = {
-    "app.kubernetes.io/name": "knative-lambda",
-    "app.kubernetes.io/component": "function",
-    "build.notifi.network/third-party-id": "tp1",
-    "build.notifi.network/parser-id": "p1",
-    "third-party-id": "tp1",
-    "parser-id": "p1",
-}
 SCOPE = Scope(
     environment="dev",
     namespace="knative-lambda-dev",
@@ -75,27 +48,102 @@ SCOPE = Scope(
     builds=5,
 )
 
+ELSEWHERE = {"storageEndpoint": "http://minio.storage.svc:9000", "registryAddress": "registry.test"}
+"""Nothing is in AWS."""
 
-def registry_args(**values):
-    given = {
-        "provider": "ecr",
-        "cloud": Cloud(account="123456789012", region="us-west-2"),
-        "namespace": "ns",
-        "address": REGISTRY,
-        "repository": "functions",
-        "cache_repository": "cache",
-        "service_repository": "service",
-        "retention_days": 90,
-    }
-    return RegistryArgs(**{**given, **values})
-
-
-def storage_args(**values):
-    given = {
-        "provider": "aws",
-        "cloud": Cloud(account="123456789012", region="us-west-2"),
-        "source_bucket": "code",
-        "context_bucket": "contexts",
-        "state_bucket": "states",
-    }
-    return StorageArgs(**{**given, **values})
+SHARED = [
+    {
+        "buildRoleArn": ROLE,
+        "deadLetterReplaySeconds": "3600",
+        "functionConnections": '{"orders-db": "postgres.data.svc:5432"}',
+        "functionImageSources": "ghcr.io/osscontainertools/samples",
+        "functionRolloutPauseSeconds": "60",
+        "functionRolloutReadySeconds": "120",
+        "functionRolloutSteps": "[10, 50]",
+        "identityAudience": "console",
+        "identityIssuer": "https://dex.auth.svc.cluster.local:5556",
+        "identityRights": '{"platform-team": "deploy,approve"}',
+        "knativeIngress": "contour",
+        "knativeUntaggedRegistries": "registry.test:5000,other:5000",
+        "observabilityAvailabilityPercent": "99.5",
+        "observabilityBuildSeconds": "240",
+        "observabilityDashboardLabels": "dashboards=yes",
+        "observabilityDeadLetters": "7",
+        "observabilityLabels": "release=kps, team=a",
+        "observabilityOtlpEndpoint": "http://alloy.observability.svc:4317",
+        "observabilityRunbookUrl": "https://wiki.test/runbook",
+        "observabilityTraceRatio": "0.1",
+        "quotaBuilds": "40",
+        "registryKmsKeyArn": KEY,
+        "registryRetentionDays": "90",
+        "registryUpstream": "registry-1.docker.io",
+        "registryUpstreamSecretArn": UPSTREAM_SECRET,
+        "schedulerUri": "http://notifi-scheduler.notifi.svc.cluster.local:5000",
+        "serviceConsole": "true",
+        "serviceLimitsMib": "2000",
+        "serviceReplicas": "4",
+        "serviceRequestsMib": "600",
+        "storageKmsKeyArn": KEY,
+        "tlsOnly": "true",
+    },
+    {
+        "awsOidcIssuerUrl": f"https://{ISSUER}",
+        "awsRegion": "cn-north-1",
+        "gitopsEnabled": "true",
+        "gitopsNamespace": "flux",
+        "gitopsToken": "very-secret",
+        "namespace": "a-namespace-with-a-name-that-is-cut",
+        "storageStateBucket": "states",
+    },
+    {
+        **ELSEWHERE,
+        "mesh": "linkerd",
+        "secretsStore": "vault",
+        "secretsStored": "storage,state,registry,rabbitmq",
+    },
+    {**ELSEWHERE, "eventingDelivery": "amqp", "mesh": "istio", "tlsIssuer": "company"},
+    {
+        **ELSEWHERE,
+        "environment": "prd",
+        "eventingDelivery": "amqp",
+        "knativeManaged": "false",
+        "observabilityEnabled": "false",
+        "subscriberUri": "http://elsewhere.test/",
+        "tlsClientCertificates": "true",
+        "tlsIssuer": "company",
+    },
+    {
+        "allowedRegistries": "ghcr.io/team",
+        "buildExecutorImage": "ghcr.io/team/kaniko:1",
+        "deadLetterReplaySeconds": "0",
+        "functionLokiLogin": "me:very-secret",
+        "functionLokiUri": "http://loki.test",
+        "notifiNamespace": "alerts",
+        "quotaPods": "7",
+        "registryAddress": "ghcr.io",
+        "registryPullConfig": '{"auths":{}}',
+        "registryRepository": "team/functions",
+        "serviceApiTokens": "a-token-of-16-ch",
+        "serviceAttestationKey": "-----BEGIN PRIVATE KEY-----",
+        "serviceImage": "ghcr.io/team/service:1",
+        "servicePassphrase": "open sesame",
+        "serviceSignatureKeys": "whsec_" + "A" * 32,
+        "storageAccessKeyId": "key",
+        "storageEndpoint": "https://r2.test",
+        "storagePathStyle": "false",
+        "storageRegion": "auto",
+        "storageSecretAccessKey": "very-secret",
+        "tlsEnabled": "false",
+    },
+    {**ELSEWHERE, "rabbitmqCluster": "shared", "rabbitmqManaged": "false", "rabbitmqNamespace": "queues"},
+    {**ELSEWHERE, "deadLetterUri": "http://letters.test/", "subscriberUri": "http://service.test/"},
+    {
+        "environment": "local",
+        "observabilityEnabled": "true",
+        "registryPullConfig": "{}",
+        "registryPushConfig": '{"auths":{}}',
+        "subscriberUri": "http://127.0.0.1:1/",
+    },
+]
+"""Keys of the environments that `having` chooses from. Declaring one takes time, so each has several keys
+that have nothing to do with each other."""

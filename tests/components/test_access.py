@@ -1,55 +1,238 @@
-import pulumi
+"""Who may do what: accounts in Kubernetes, roles in AWS, and the policies of admission.
 
-from components.access import Access, AccessArgs
-from tests.components.declaring import declare, environment, is_secret
+What those policies refuse is tried on a real API server, in tests/cluster.
+"""
 
-ROLE = "arn:aws:iam::123456789012:role/builds"
-ISSUER = "https://oidc.eks.us-west-2.amazonaws.com/id/A1B2"
-ROLES = {"awsOidcIssuerUrl": ISSUER, "storageStateBucket": "states"}
+import json
+from dataclasses import replace
+
+import pytest
+
+from components.manifests import admission_policies, iam
+from components.manifests.aws_regions import Cloud
+from components.manifests.rbac import service_rules
+from components.roles import Roles, RolesArgs
+from components.settings import ENVIRONMENTS
+from tests.components.declaring import declare, environment, having
+from tests.components.examples import ACCOUNT, ISSUER, KEY, PROVIDER, ROLE
+from tests.components.facts import at, that
+
+CLOUD = Cloud(account=ACCOUNT, region="us-west-2")
+BUCKETS = iam.Buckets(source="code", context="contexts", state="states")
+REPOSITORIES = iam.Repositories(functions="functions", cache="cache", service="service")
+PLACES = iam.Places(cloud=CLOUD, buckets=BUCKETS, repositories=REPOSITORIES)
+POLICIES = {"service": iam.service_policy, "build": iam.build_policy, "gitops": iam.gitops_policy}
+
+PULL = "BatchCheckLayerAvailability BatchGetImage GetDownloadUrlForLayer"
+PUSH = f"{PULL} CompleteLayerUpload InitiateLayerUpload PutImage UploadLayerPart"
+LOG_IN = {("ecr:GetAuthorizationToken", "*")}
 
 
-def test_iam_roles_are_written_on_the_accounts(configured):
-    meta = configured.inputs("platform-access-build-identity")["metadata"]
-
-    assert meta["annotations"] == {"eks.amazonaws.com/role-arn": ROLE}
-    assert "annotations" not in configured.inputs("platform-access-service-identity")["metadata"]
-
-
-def test_static_keys_are_kept_in_a_secret_and_travel_as_one():
-    def program():
-        secret = pulumi.Output.secret("very-secret")
-        Access("access", AccessArgs(namespace="ns", access_key_id="key", secret_access_key=secret))
-
-    platform = declare(program)
-
-    assert platform.inputs("access-storage")["metadata"]["name"] == "knative-lambda-storage"
-    assert platform.inputs("access-storage")["stringData"] == {
-        "access-key-id": "key",
-        "secret-access-key": "very-secret",
+def s3(actions, places):
+    return {
+        (f"s3:{action}", f"arn:aws:s3:::{place}") for action in actions.split() for place in places.split()
     }
-    assert is_secret(platform.raw_inputs("access-storage")["stringData"])
 
 
-def test_accounts_take_on_the_roles_that_were_made_for_them():
-    platform = environment(**ROLES)
-
-    roles = {
-        part: platform.inputs(f"platform-access-{part}-identity")["metadata"]["annotations"]
-        for part in ("build", "service")
-    }
-    assert roles == {
-        "build": {"eks.amazonaws.com/role-arn": "arn:aws:iam:::knative-lambda-kaniko-dev"},
-        "service": {"eks.amazonaws.com/role-arn": "arn:aws:iam:::knative-lambda-builder-dev"},
-    }
-    assert platform.outputs["platform"]["gitops_role_arn"] == "arn:aws:iam:::knative-lambda-gitops-dev"
+def ecr(actions, places):
+    arns = [f"arn:aws:ecr:us-west-2:{ACCOUNT}:repository/{place}" for place in places.split()]
+    return {(f"ecr:{action}", arn) for action in actions.split() for arn in arns}
 
 
-def test_a_registrys_secret_is_on_the_accounts_whose_pods_pull_from_it():
-    platform = environment(
-        registryAddress="ghcr.io", registryRepository="team/f", secrets={"registryPullConfig": "{}"}
-    )
+IN_S3 = {
+    "service": s3("GetObject", "code/*")
+    | s3("GetObject PutObject DeleteObject", "contexts/build-context/* states/*")
+    | s3("GetObject PutObject", "contexts/builds/* contexts/logs/* contexts/provenance/* contexts/runs/*")
+    | s3("ListBucket", "code contexts states")
+    | s3("GetBucketVersioning", "states"),
+    "build": s3("GetObject", "contexts/build-context/*"),
+    "gitops": set(),
+}
+MAKE = "DescribeImages DescribeRepositories CreateRepository PutLifecyclePolicy"
+IN_ECR = {
+    "service": ecr(MAKE, "functions functions/* cache"),
+    "build": ecr(PUSH, "functions functions/* cache") | LOG_IN,
+    "gitops": ecr("BatchGetImage ListImages", "functions service") | LOG_IN,
+}
 
-    for part in ("build", "service"):
-        account = platform.inputs(f"platform-access-{part}-identity")
-        assert account["imagePullSecrets"] == [{"name": "knative-lambda-registry-pull"}]
-    assert "imagePullSecrets" not in environment().inputs("platform-access-build-identity")
+
+def rights(actor, **places):
+    """Return every allowed action with each of its resources."""
+    statements = POLICIES[actor](replace(PLACES, **places))["Statement"]
+    return {(action, place) for each in statements for action in each["Action"] for place in each["Resource"]}
+
+
+@pytest.mark.parametrize("actor", POLICIES)
+def test_an_actor_has_just_its_rights_to_what_is_in_aws(actor):
+    assert rights(actor) == IN_S3[actor] | IN_ECR[actor]
+    assert rights(actor, repositories=None) == IN_S3[actor]
+    assert rights(actor, buckets=None) == IN_ECR[actor]
+    assert POLICIES[actor](iam.Places(cloud=CLOUD))["Statement"] == []
+
+
+ENCRYPTED = {"buckets": replace(BUCKETS, kms_key_arn=KEY)}
+CACHING = {"repositories": replace(REPOSITORIES, upstream_prefix="base")}
+
+
+@pytest.mark.parametrize(
+    ("actor", "places", "more"),
+    [
+        ("service", {"service_pushes": True}, ecr(PUSH, "functions functions/*") | LOG_IN),
+        ("service", ENCRYPTED | CACHING, {("kms:Decrypt", KEY), ("kms:GenerateDataKey", KEY)}),
+        ("build", ENCRYPTED, {("kms:Decrypt", KEY)}),
+        ("build", CACHING, ecr(f"{PULL} BatchImportUpstreamImage CreateRepository", "base/*")),
+        ("gitops", ENCRYPTED | CACHING, set()),
+    ],
+)
+def test_further_rights_come_with_what_needs_them(actor, places, more):
+    assert rights(actor, **places) == rights(actor) | more
+
+
+@pytest.mark.parametrize("actor", ["service", "build"])
+def test_a_key_is_used_through_s3_only(actor):
+    statements = POLICIES[actor](replace(PLACES, **ENCRYPTED))["Statement"]
+    (condition,) = (each["Condition"] for each in statements if KEY in each["Resource"])
+    assert condition == {"StringEquals": {"kms:ViaService": "s3.us-west-2.amazonaws.com"}}
+
+
+def roles(**given):
+    args = {"environment": "prd", "namespace": "ns", "gitops_namespace": "flux", "places": PLACES}
+    return declare(lambda: Roles("roles", RolesArgs(**args, oidc_provider_arn=PROVIDER, **given)))
+
+
+@pytest.mark.parametrize(
+    ("actor", "name", "account"),
+    [
+        ("service", "knative-lambda-builder-prd", "ns:knative-lambda-builder"),
+        ("build", "knative-lambda-kaniko-prd", "ns:kaniko-builder"),
+        ("gitops", "knative-lambda-gitops-prd", "flux:image-reflector-controller"),
+    ],
+)
+def test_a_role_has_its_own_policy_and_is_for_one_account_with_a_token_made_for_aws(actor, name, account):
+    made = roles()
+    assert (made[f"roles-{actor}-role"]["name"], made[f"roles-{actor}-policy"]["role"]) == (name, name)
+    assert made.outputs["roles"][f"{actor}_role_arn"] == f"arn:aws:iam:::{name}"
+    assert json.loads(made[f"roles-{actor}-policy"]["policy"]) == POLICIES[actor](PLACES)
+    that(made[f"roles-{actor}-role"]["assumeRolePolicy"]).has(f"""
+        Statement * Principal: [Federated: {PROVIDER}]
+        Statement 0 Action: sts:AssumeRoleWithWebIdentity
+        Statement 0 Condition:
+            StringEquals:
+                {ISSUER}:sub: system:serviceaccount:{account}
+                {ISSUER}:aud: sts.amazonaws.com
+    """)
+
+
+def test_a_role_that_was_made_elsewhere_is_not_made_again_and_no_function_has_one():
+    made = roles(build_role_arn=ROLE)
+    assert made.outputs["roles"]["build_role_arn"] == ROLE
+    assert made.of_kind("Role").keys() == {"roles-service-role", "roles-gitops-role"}
+
+
+def test_accounts_take_on_the_roles_that_are_given_or_made():
+    role, made = "metadata annotations eks.amazonaws.com/role-arn", having("awsOidcIssuerUrl")
+    that(having(buildRoleArn=ROLE)).has(f"""
+        access-build-identity {role}: {ROLE}
+        access-service-identity metadata annotations: null
+    """)
+    that(made).has(f"""
+        roles-oidc: {{url: https://{ISSUER}, clientIdLists: [sts.amazonaws.com]}}
+        access-build-identity {role}: arn:aws:iam:::knative-lambda-kaniko-dev
+        access-service-identity {role}: arn:aws:iam:::knative-lambda-builder-dev
+    """)
+    assert made.exports["gitops_role_arn"] == "arn:aws:iam:::knative-lambda-gitops-dev"
+
+
+def test_static_keys_are_in_a_secret_and_a_registrys_login_is_on_the_accounts():
+    made = having("storageAccessKeyId", "registryPullConfig")
+    assert made.is_secret("platform-access-storage")
+    that(made).has("""
+        access-storage metadata name: knative-lambda-storage
+        access-storage stringData: {access-key-id: key, secret-access-key: very-secret}
+        access-build-identity imagePullSecrets: [name: knative-lambda-registry-pull]
+        access-service-identity imagePullSecrets: [name: knative-lambda-registry-pull]
+    """)
+
+
+@pytest.mark.parametrize("name", ENVIRONMENTS)
+def test_a_build_reads_pods_the_service_changes_what_functions_are_made_of_and_nobody_has_more(name):
+    made, apply = environment(name), "get, create, patch, delete, watch"
+    assert at([*made.of_kind("Role").values()], "*", "metadata", "name") == [
+        "kaniko-builder",
+        "knative-lambda-builder",
+    ]
+    assert made.of_kind("ClusterRole") == made.of_kind("ClusterRoleBinding") == {}
+    that(made).has(f"""
+        access-build-identity automountServiceAccountToken: false
+        access-build-identity imagePullSecrets: null
+        access-build-binding roleRef:
+            {{apiGroup: rbac.authorization.k8s.io, kind: Role, name: kaniko-builder}}
+        access-build-binding subjects:
+            - {{kind: ServiceAccount, name: kaniko-builder, namespace: knative-lambda-{name}}}
+        access-build-role rules: [{{apiGroups: [""], resources: [pods, pods/log], verbs: [get]}}]
+        access-service-role rules:
+            - {{apiGroups: [""], resources: [configmaps, serviceaccounts], verbs: [{apply}]}}
+            - {{apiGroups: [batch], resources: [jobs], verbs: [{apply}, list]}}
+            - {{apiGroups: [""], resources: [events, pods], verbs: [list]}}
+            - {{apiGroups: [""], resources: [pods/log], verbs: [get]}}
+            - {{apiGroups: [serving.knative.dev], resources: [services], verbs: [{apply}, list]}}
+            - {{apiGroups: [serving.knative.dev], resources: [revisions], verbs: [list, patch]}}
+            - {{apiGroups: [eventing.knative.dev], resources: [triggers], verbs: [{apply}]}}
+            - {{apiGroups: [sources.knative.dev], resources: [pingsources], verbs: [{apply}]}}
+            - apiGroups: [rabbitmq.com]
+              resources: [exchanges, queues, policies, users, bindings, permissions]
+              verbs: [list, patch]
+    """)
+
+
+def test_pulumis_own_engine_may_also_list_what_it_applies():
+    rules = service_rules("automation-api")
+    applied = [rule["verbs"] for rule in rules if "create" in rule["verbs"]]
+    assert {" ".join(verbs) for verbs in applied} == {"get create patch delete watch list"}
+    assert at(rules, "*", "resources") == at(service_rules("embedded"), "*", "resources")
+
+
+@pytest.mark.parametrize(
+    ("key", "groups", "resources", "condition"),
+    [
+        ("functions", [""], ["pods"], """/component"].orValue('') == "function\""""),
+        ("builds", [""], ["pods"], """/component"].orValue('') == "build\""""),
+        ("builds", [""], ["pods"], """/name"].orValue('') == "knative-lambda\""""),
+        ("labels", ["batch", "serving.knative.dev"], ["jobs", "services"], '-stg:knative-lambda-builder"'),
+    ],
+)
+def test_a_policy_of_admission_is_in_force_in_its_environment_for_our_objects(
+    key, groups, resources, condition
+):
+    made, name = environment("stg"), f"knative-lambda-stg-{key}"
+    spec = made[f"admission-{key}-policy"]["spec"]
+    each = {"apiVersions": ["v1"], "operations": ["CREATE", "UPDATE"]}
+    that(made).has(f"""
+        admission-{key}-policy metadata name: {name}
+        admission-{key}-policy spec failurePolicy: Fail
+        admission-{key}-binding metadata name: {name}
+        admission-{key}-binding spec:
+            policyName: {name}
+            validationActions: [Deny, Audit]
+            matchResources:
+                namespaceSelector: {{matchLabels: {{kubernetes.io/metadata.name: knative-lambda-stg}}}}
+    """)
+    assert name in made.outputs["platform-admission"]["policies"]
+    assert condition in spec["matchConditions"][0]["expression"]
+    assert spec["matchConstraints"]["resourceRules"] == [
+        {"apiGroups": [group], "resources": [kind], **each}
+        for group, kind in zip(groups, resources, strict=True)
+    ]
+    for rule, validation in zip(
+        dict.fromkeys(at(spec, "variables", "*", "name")), spec["validations"], strict=True
+    ):
+        assert validation["expression"] == f"size(variables.{rule}) == 0"
+        assert f'variables.{rule}.join(", ")' in validation["messageExpression"], "names the offenders"
+        assert "; " in validation["message"], "and the remedy"
+
+
+def test_admission_allows_the_stacks_registries_whatever_their_order():
+    policy = having(allowedRegistries="ghcr.io/team")["admission-functions-policy"]
+    images = at(policy, "spec", "variables", "images", "expression")
+    assert '["ghcr.io/team/"].exists(r, c.image.startsWith(r))' in images
+    assert admission_policies.function_policy("p", "ab") == admission_policies.function_policy("p", "bab")

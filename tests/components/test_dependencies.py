@@ -1,81 +1,298 @@
-"""What an environment stands on: which parts are declared, in which order, and what others learn of them."""
+"""What an environment stands on: Knative, RabbitMQ and its queues, certificates, and Secrets from a store."""
+
+import re
 
 import pytest
 
-from components.certificates import Certificates
-from components.dependencies import Dependencies
-from components.external_secrets import ExternalSecrets
-from components.knative import Knative
-from components.rabbitmq import Rabbitmq
-from components.topology import Topology
-from tests.components.declaring import dependencies, environment, names
+from components.manifests.rabbitmq_cluster import SIZES
+from tests.components.declaring import environment, having
+from tests.components.facts import at, that, variables
+
+HOST = "rabbitmq-cluster-dev.rabbitmq-dev.svc"
+REFERENCE = {"name": "rabbitmq-cluster-dev", "namespace": "rabbitmq-dev"}
 
 
-@pytest.mark.parametrize(
-    ("name", "component"),
-    [
-        ("b", Dependencies),
-        ("b-knative", Knative),
-        ("b-certificates", Certificates),
-        ("b-rabbitmq", Rabbitmq),
-        ("b-topology", Topology),
-        ("b-secrets", ExternalSecrets),
-    ],
-)
-def test_outputs_are_the_declared_ones(stored, name, component):
-    assert set(stored.outputs[name]) == set(component.__annotations__)
+def configuration(made):
+    """Return RabbitMQ's settings by name."""
+    text = made["backing-rabbitmq-cluster"]["spec"]["rabbitmq"]["additionalConfig"]
+    return dict(line.split(" = ") for line in text.splitlines())
 
 
-def test_outputs_have_what_clients_of_rabbitmq_need(dev, stored):
-    assert dev.outputs["b"] == {
-        "amqp_host": "rabbitmq-cluster-dev.rabbitmq-dev.svc.cluster.local",
-        "amqp_port": 5671,
-        "amqp_handler_secret": "knative-lambda-dead-letters-user-credentials",
-        "amqp_consumer_secret": "",
-        "amqp_publisher_secret": "notifi-publisher-user-credentials",
-        "tls_secret": "rabbitmq-cluster-dev-tls",
+def test_outputs_have_what_clients_of_rabbitmq_need():
+    that(environment().outputs["platform-backing"]).has(f"""
+        amqp_host: {HOST}.cluster.local
+        amqp_port: 5671
+        amqp_handler_secret: knative-lambda-dead-letters-user-credentials
+        amqp_consumer_secret: ""
+        tls_secret: rabbitmq-cluster-dev-tls
+    """)
+    that(having("secretsStore").outputs).has(
+        "platform-backing amqp_handler_secret: knative-lambda-dead-letters-rabbitmq"
+    )
+    that(having(tlsEnabled="false").outputs).has("platform-backing amqp_port: 5672")
+
+
+@pytest.mark.parametrize(("name", "replicas"), [("dev", 1), ("stg", 2), ("prd", 3)])
+def test_knative_serves_inside_the_cluster_only_and_scales_to_zero(name, replicas):
+    """The cluster's default class of Brokers is left alone: eventing-rabbitmq refuses its configuration."""
+    serving = environment(name)["backing-knative-serving"]["spec"]
+    assert environment(name)["backing-knative-eventing"]["spec"] == {
+        "high-availability": {"replicas": replicas}
     }
-    assert stored.outputs["b"]["amqp_handler_secret"] == "knative-lambda-dead-letters-rabbitmq"
-    assert dependencies(tlsEnabled="false").outputs["b"]["amqp_port"] == 5672
+    that(serving).has(f"""
+        high-availability replicas: {replicas}
+        ingress kourier: {{enabled: true, service-type: ClusterIP}}
+        ingress istio: {{enabled: false}}
+        ingress contour: {{enabled: false}}
+        config domain: {{svc.cluster.local: ""}}
+        config network: {{ingress-class: kourier.ingress.networking.knative.dev}}
+        config autoscaler enable-scale-to-zero: "true"
+        config autoscaler container-concurrency-target-percentage: "70"
+    """)
+    assert {type(value) for table in serving["config"].values() for value in table.values()} == {str}
 
 
-def test_the_namespace_of_rabbitmq_is_guarded_like_the_platforms_own(dev):
-    meta = dev.inputs("b-rabbitmq-space-namespace")["metadata"]
+def test_knative_has_the_stacks_gateway_and_registries_or_is_left_to_another_environment():
+    that(having("knativeUntaggedRegistries", knativeIngress="contour")["backing-knative-serving"]).has("""
+        spec ingress contour: {enabled: true}
+        spec ingress kourier: {enabled: false}
+        spec config deployment registries-skipping-tag-resolving: registry.test:5000,other:5000
+    """)
+    assert "backing-knative" not in having(knativeManaged="false")
 
-    assert meta["name"] == "rabbitmq-dev"
-    assert meta["labels"]["pod-security.kubernetes.io/enforce"] == "baseline"
+
+def test_rabbitmq_is_one_node_in_dev_and_three_that_stay_apart_in_production():
+    nodes = {
+        "matchLabels": {
+            "app.kubernetes.io/name": "rabbitmq-cluster-prd",
+            "app.kubernetes.io/component": "rabbitmq",
+        }
+    }
+    that(environment()["backing-rabbitmq-cluster"]).has("{spec replicas: 1, spec affinity: null}")
+    that(environment("prd")).has(f"backing-rabbitmq-budget spec: {{maxUnavailable: 1, selector: {nodes}}}")
+    that(environment("prd")["backing-rabbitmq-cluster"]["spec"]).has(f"""
+        replicas: 3
+        resources: {{requests: {{cpu: 500m, memory: 2Gi}}, limits: {{cpu: 1000m, memory: 4Gi}}}}
+        persistence: {{storage: 20Gi}}
+        affinity podAntiAffinity requiredDuringSchedulingIgnoredDuringExecution:
+            - labelSelector: {nodes}
+              topologyKey: kubernetes.io/hostname
+    """)
+    that(environment("prd")["backing-rabbitmq-cluster"]["spec"]["override"]["statefulSet"]).has("""
+        spec template spec topologySpreadConstraints * topologyKey: [topology.kubernetes.io/zone]
+        spec template spec topologySpreadConstraints * whenUnsatisfiable: [ScheduleAnyway]
+    """)
+
+
+def test_rabbitmq_waits_until_a_dispatcher_has_delivered_the_hundred_events_that_it_took():
+    """One after the other, to a function of one place that takes all its time and fails."""
+    delivery = environment()["eventing-broker"]["spec"]["delivery"]
+    seconds = (delivery["retry"] + 1) * int(delivery["timeout"].strip("PTS")) + 2 ** delivery["retry"]
+    assert int(configuration(environment())["consumer_timeout"]) / 1000 > 100 * seconds
+    assert configuration(environment("prd"))["heartbeat"] == "60"
+
+
+def test_rabbitmq_has_tls_and_asks_for_certificates_only_where_the_stack_says_so():
+    """Its operator turns the check on with `caSecretName`, and RabbitMQ 4 refuses who shows none."""
+    secret, plain = "rabbitmq-cluster-dev-tls", having(tlsEnabled="false")
+    that(environment()["backing-rabbitmq-cluster"]).has(f"""
+        spec tls: {{secretName: {secret}, caSecretName: {secret}, disableNonTLSListeners: false}}
+        metadata annotations rabbitmq.com/topology-allowed-namespaces: knative-lambda-dev
+        metadata annotations rabbitmq.com/operator-connection-uri: http://{HOST}:15672
+    """)
+    that(having(tlsOnly="true")["backing-rabbitmq-cluster"]).has("""
+        spec tls disableNonTLSListeners: true
+        metadata annotations rabbitmq.com/operator-connection-uri: null
+    """)
+    that(configuration(environment())).has(
+        '{ssl_options.fail_if_no_peer_cert: "false", ssl_options.versions.2: tlsv1.2}'
+    )
+    that(configuration(having(tlsClientCertificates="true"))).has('ssl_options.fail_if_no_peer_cert: "true"')
+    that(plain).has("{backing-rabbitmq-cluster spec tls: null, backing-certificates: null}")
+    assert "ssl" not in str(configuration(plain))
 
 
 def test_a_rabbitmq_that_is_there_gets_only_its_content():
-    found = dependencies(rabbitmqManaged="false", rabbitmqCluster="shared", rabbitmqNamespace="queues")
+    that(having(rabbitmqManaged="false", rabbitmqCluster="shared", rabbitmqNamespace="queues")).has("""
+        backing-rabbitmq: null
+        backing-rabbitmq-space: null
+        backing-certificates-rabbitmq: null
+        backing-certificates-clients spec secretName: shared-tls
+        backing-topology-events-queue spec rabbitmqClusterReference: {name: shared, namespace: queues}
+    """)
 
-    assert not [name for name in names(found) if name.startswith("b-rabbitmq")]
-    assert "b-certificates-rabbitmq" not in names(found)
-    assert found.inputs("b-certificates-clients")["spec"]["secretName"] == "shared-tls"
-    assert found.inputs("b-topology-events-queue")["spec"]["rabbitmqClusterReference"] == {
-        "name": "shared",
-        "namespace": "queues",
+
+@pytest.mark.parametrize(
+    ("role", "namespace", "secret", "usages"),
+    [
+        ("clients", "knative-lambda-dev", "rabbitmq-cluster-dev-tls", "client auth"),
+        ("rabbitmq", "rabbitmq-dev", "rabbitmq-cluster-dev-tls", "server auth, client auth"),
+        ("service", "knative-lambda-dev", "knative-lambda-builder-tls", "server auth"),
+    ],
+)
+def test_certificates_are_renewed_thirty_days_before_they_end(role, namespace, secret, usages):
+    that(environment()[f"backing-certificates-{role}"]).has(f"""
+        metadata namespace: {namespace}
+        spec secretName: {secret}
+        spec usages: [digital signature, {usages}]
+        spec duration: 2160h0m0s
+        spec renewBefore: 720h0m0s
+        spec issuerRef: {{group: cert-manager.io, kind: ClusterIssuer, name: knative-lambda-dev}}
+        spec privateKey rotationPolicy: Always
+    """)
+    assert len(having("namespace")[f"backing-certificates-{role}"]["spec"]["commonName"]) <= 64
+
+
+def test_an_environment_is_its_own_authority_unless_one_is_named():
+    names = environment()["backing-certificates-rabbitmq"]["spec"]["dnsNames"]
+    assert {f"{HOST}.cluster.local", "*.rabbitmq-cluster-dev-nodes.rabbitmq-dev.svc.cluster.local"} <= set(
+        names
+    )
+    that(environment()).has("""
+        backing-certificates-authority metadata namespace: cert-manager
+        backing-certificates-authority spec isCA: true
+        backing-certificates-authority spec usages: [cert sign, crl sign]
+        backing-certificates-issuer spec: {ca: {secretName: knative-lambda-dev-authority}}
+    """)
+    that(having(tlsIssuer="company")).has("""
+        backing-certificates-authority: null
+        backing-certificates-service spec issuerRef name: company
+    """)
+
+
+@pytest.mark.parametrize(
+    ("role", "exchange", "kind", "key", "queue"),
+    [
+        ("events-network", "cloud-events", "topic", "network.notifi.lambda.#", "lambda-events-dev"),
+        ("events-io", "cloud-events", "topic", "io.knative.lambda.#", "lambda-events-dev"),
+        ("dead-letters", "knative-lambda-dlq", "topic", "dlq.#", "lambda-dlq-queue-dev"),
+        ("fallback", "knative-lambda-dlx", "direct", "dlq", "lambda-dlq-queue-dev"),
+    ],
+)
+def test_bindings_lead_from_durable_exchanges_to_replicated_queues_whose_limits_are_policies(
+    role, exchange, kind, key, queue
+):
+    def named(kind, name):
+        return at(at([*environment().of_kind(kind).values()], "*", "spec"), name)
+
+    binding = environment()[f"backing-topology-{role}-binding"]["spec"]
+    that(binding).has(
+        f"{{source: {exchange}, routingKey: '{key}', destination: {queue}, destinationType: queue}}"
+    )
+    that(named("Exchange", exchange)).has(f"{{type: {kind}, durable: true}}")
+    that(named("Queue", queue)).has("{type: quorum, durable: true, vhost: /, arguments: null}")
+    that(named("Policy", queue)).has(
+        f"{{pattern: ^{queue}$, applyTo: queues, definition overflow: reject-publish}}"
+    )
+
+
+@pytest.mark.parametrize("name", ["dev", "prd"])
+def test_queues_fit_into_rabbitmqs_memory_and_on_its_volume_and_keep_dead_letters_for_a_week(name):
+    made, size = environment(name), SIZES[name]
+    memory, volume = (int(text.removesuffix("Gi")) * 1024**3 for text in (size.limits[1], size.storage))
+    lengths = at([*made.of_kind("Policy").values()], "*", "spec", "definition", "max-length-bytes")
+    # RabbitMQ is told of 80 % of the limit and stops publishers at 60 % of that, and at 2 GB of free disk.
+    assert 3 * size.log_bytes <= 0.8 * 0.6 * memory
+    assert len(lengths) == 5
+    assert sum(lengths) <= volume - 2e9
+    that(made).has(
+        f"backing-topology-dead-letters-policy spec definition message-ttl: {7 * 24 * 3600 * 1000}"
+    )
+
+
+BOTH, LETTERS = "^(knative-lambda-dlq|cloud-events)$", "^(lambda-dlq-queue-dev|lambda-dlq-queue-dev-poison)$"
+
+
+@pytest.mark.parametrize(
+    ("key", "user", "configure", "write", "read"),
+    [
+        ("secretsStore", "knative-lambda-dead-letters", "^knative-lambda-dlq[.]desk$", BOTH, LETTERS),
+        ("secretsStore", "notifi-publisher", "^$", "^(cloud-events|knative-broker)$", "^$"),
+        ("secretsStore", "knative-lambda-source", "^$", "^$", "^lambda-events-dev$"),
+        ("eventingDelivery", "knative-lambda-consumer", "^$", BOTH, "^lambda-events-dev$"),
+    ],
+)
+def test_each_user_of_rabbitmq_may_do_just_its_work(key, user, configure, write, read):
+    permission = having(key)[f"backing-topology-{user}-permission"]["spec"]
+    assert permission["permissions"] == {"configure": configure, "write": write, "read": read}
+    assert permission["userReference"] == {"name": user}
+    assert "tags" not in having(key)[f"backing-topology-{user}-user"]["spec"]
+
+
+def test_a_source_brings_others_events_to_the_broker_with_credentials_of_rabbitmqs_operator():
+    that(environment()).has(f"""
+        backing-topology-source spec rabbitmqResourcesConfig:
+            exchangeName: cloud-events
+            queueName: lambda-events-dev
+            predeclared: true
+            parallelism: 10
+            vhost: /
+        backing-topology-source spec sink ref kind: Broker
+        backing-topology-source spec sink ref name: knative-lambda-broker-dev
+        backing-topology-source spec delivery: {{retry: 5, backoffPolicy: exponential, backoffDelay: PT1S}}
+        backing-topology-source spec rabbitmqClusterReference: {REFERENCE}
+        backing-topology-notifi-publisher-user spec: {{rabbitmqClusterReference: {REFERENCE}}}
+        backing-topology-knative-lambda-source-user: null
+    """)
+
+
+def test_secrets_from_a_store_are_read_every_hour():
+    that(having(secretsStore="vault")["backing-secrets-knative-lambda-storage"]).has("""
+        metadata annotations: null
+        spec refreshInterval: 1h0m0s
+        spec secretStoreRef: {kind: ClusterSecretStore, name: vault}
+        spec data * secretKey: [access_key_id, secret_access_key]
+        spec data * remoteRef key: [knative-lambda/dev/storage, knative-lambda/dev/storage]
+        spec data * remoteRef property: [access-key-id, secret-access-key]
+        spec target template data access-key-id: "{{ .access_key_id }}"
+        spec target template data secret-access-key: "{{ .secret_access_key }}"
+        spec target template metadata labels rabbitmq.com/topology-operator: null
+    """)
+
+
+def test_the_service_takes_what_the_store_holds_and_no_secret_passes_through_the_stack():
+    made = having("secretsStore")
+    told = variables(made.pod("service")["containers"][0], lambda source: at(source, "secretKeyRef"))
+    named = [told["AWS_ACCESS_KEY_ID"]["name"], told["PULUMI_CONFIG_PASSPHRASE"]["name"]]
+    named += [told["REGISTRY_PULL_SECRET"], told["REGISTRY_PUSH_SECRET"]]
+    users = [
+        "knative-lambda-dead-letters-rabbitmq",
+        "notifi-publisher-rabbitmq",
+        "knative-lambda-source-rabbitmq",
+    ]
+    assert named == [
+        f"knative-lambda-{use}" for use in ("storage", "state", "registry-pull", "registry-push")
+    ]
+    assert made.outputs["platform-backing-secrets"]["names"] == named + users
+    assert made.of_kind("Secret") == {}
+
+
+@pytest.mark.parametrize("user", ["knative-lambda-dead-letters", "knative-lambda-source", "notifi-publisher"])
+def test_rabbitmqs_operator_finds_the_stored_secrets_of_users_and_may_read_them(user):
+    """Its webhook refuses a User whose Secret is not there, or lacks the label."""
+    that(having("secretsStore")).has(
+        f"backing-topology-{user}-user spec importCredentialsSecret name: {user}-rabbitmq"
+    )
+    that(having("secretsStore")[f"backing-secrets-{user}-rabbitmq"]).has("""
+        spec target template metadata labels rabbitmq.com/topology-operator: "true"
+        metadata annotations pulumi.com/waitFor: condition=Ready
+    """)
+
+
+def test_the_sources_stored_credentials_have_its_address_and_fail_with_a_password_that_breaks_it():
+    """As Go's net/url, by which eventing-rabbitmq reads its address, takes it or does not."""
+    made, secret = having("secretsStore"), "knative-lambda-source-rabbitmq"
+    data = made[f"backing-secrets-{secret}"]["spec"]["target"]["template"]["data"]
+    check = r'\{\{ if not \(regexMatch "(.+?)" .password\) }}\{\{ fail .*\{\{ end }}\{\{ .password }}'
+    safe = re.compile(re.fullmatch(check, data.pop("password"))[1])
+    passwords = ["s3cret-._~", "a:b@c+d=e", "a/b", "a#b", "a?b", "a%b", "a b", "a\n", "ä"]
+    assert [*filter(safe.fullmatch, passwords)] == ["s3cret-._~", "a:b@c+d=e"]
+    assert data == {
+        "username": "{{ .username }}",
+        "uri": f"https://{HOST}.cluster.local",
+        "port": "5671",
+        "caSecretName": "rabbitmq-cluster-dev-tls",
     }
-
-
-def test_the_broker_comes_after_rabbitmq():
-    declared = environment()
-
-    assert "platform-backing-rabbitmq-cluster" in declared.depends_on("platform-eventing-config")
-    assert "platform-eventing-config" in declared.depends_on("platform-eventing-broker")
-
-
-def test_queues_wait_for_rabbitmq_and_rabbitmq_for_its_certificate(dev):
-    assert "b-rabbitmq-cluster" in dev.depends_on("b-topology-events-queue")
-    assert "b-certificates-rabbitmq" in dev.depends_on("b-rabbitmq-cluster")
-
-
-def test_an_environment_with_a_namespace_of_its_own_is_named_by_it_throughout():
-    declared = environment(namespace="team-dev")
-
-    allowed = declared.inputs("platform-backing-rabbitmq-cluster")["metadata"]["annotations"]
-    assert allowed["rabbitmq.com/topology-allowed-namespaces"] == "team-dev"
-    assert declared.inputs("platform-backing-certificates-issuer")["metadata"]["name"] == "team-dev"
-    outputs = declared.outputs["platform"]
-    assert outputs["dead_letter_sink"] == "http://knative-lambda-dlq-handler.team-dev.svc.cluster.local"
-    assert ".team-dev.svc." in outputs["broker_url"]
+    that(made["backing-topology-source"]).has(f"""
+        spec rabbitmqClusterReference: {{namespace: knative-lambda-dev, connectionSecret: {{name: {secret}}}}}
+    """)

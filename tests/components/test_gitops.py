@@ -1,77 +1,189 @@
 """What Flux hears of an environment, and what it may do there."""
 
-from pathlib import Path
+import functools
+import hashlib
 
 import pytest
+import yaml
 
-from components.gitops import Gitops
-from tests.components.declaring import environment, is_secret
-from tests.components.gitops_objects import declared_with, path_of, triggers_of
+from components.gitops import Gitops, GitopsArgs
+from components.manifests import flux
+from components.settings import EVENT_TYPES
+from components.settings.gitops import ALERT_TYPES
+from tests.components.declaring import ROOT, declare, is_secret
+from tests.components.examples import ECR
+from tests.components.facts import at, that
+
+SCHEMAS = ROOT.parent / "shared" / "crds"
+ALERTS = {"alert_type": "slack", "alert_address": "https://hooks.test/secret"}
+FLUX = "namespace: flux-system"
 
 
-@pytest.fixture(scope="module")
-def declared():
-    return declared_with()
+@functools.cache
+def gitops(**given):
+    args = {
+        "environment": "dev",
+        "namespace": "knative-lambda-dev",
+        "flux_namespace": "flux-system",
+        "broker_name": "broker",
+        "token": "very-secret",
+        "lifecycle_resources": tuple(map(flux.flux_resource, ("GitRepository/config", "Kustomization/b/a"))),
+        "security_resources": (flux.flux_resource("Kustomization/policies"),),
+        "image": f"{ECR}/functions",
+    }
+    return declare(lambda: Gitops("g", GitopsArgs(**args | given)))
+
+
+def path_of(receiver):
+    """As notification-controller computes it (api/v1/receiver_types.go, GetWebhookPath)."""
+    return "/hook/" + hashlib.sha256(f"very-secret{receiver}-devflux-system".encode()).hexdigest()
+
+
+def subscribers(made):
+    specs = (each["spec"] for each in made.of_kind("Trigger").values())
+    return {spec["filter"]["attributes"]["type"]: spec["subscriber"]["uri"] for spec in specs}
 
 
 def test_types_names_and_parents_are_a_contract():
     """Each line is a resource: changed on purpose only, as those of whole environments."""
-    declared = declared_with(alert_address="https://alerts.test")
-
-    expected = (Path(__file__).parent / "golden" / "gitops.txt").read_text().splitlines()
-    assert [f"{name}  {kind}  in {parent}" for kind, name, parent in declared.identities()] == expected
+    lines = [f"{name}  {kind}  in {parent}" for kind, name, parent in gitops(**ALERTS).identities()]
+    assert lines == (ROOT / "tests/components/golden/gitops.txt").read_text().splitlines()
 
 
-def test_the_token_and_all_that_tells_it_stay_secret(declared):
-    assert is_secret(declared.raw_inputs("g-token")["stringData"])
-    assert declared.inputs("g-token")["stringData"] == {"token": "very-secret"}
-    trigger = "g-build-complete-network.notifi.lambda.build.complete-trigger"
-    assert is_secret(declared.raw_inputs(trigger)["spec"]["subscriber"]["uri"])
-    assert is_secret(declared.outputs["g"]["webhook_paths"])
-
-
-def test_outputs_are_the_declared_ones(declared):
-    assert set(declared.outputs["g"]) == set(Gitops.__annotations__)
-    assert declared.outputs["g"]["account"] == "knative-lambda-gitops-dev"
-    assert declared.outputs["g"]["webhook_paths"]["value"] == {
-        receiver: path_of(receiver) for receiver in ("lambda-lifecycle", "build-complete", "security-alert")
+def test_the_token_and_all_that_tells_it_stay_secret():
+    made, trigger = gitops(), "g-build-complete-network.notifi.lambda.build.complete-trigger"
+    paths = made.outputs["g"]["webhook_paths"]
+    assert (made.is_secret("g-token"), made["g-token"]["stringData"]) == (True, {"token": "very-secret"})
+    assert is_secret(made.raw_inputs(trigger)["spec"]["subscriber"]["uri"])
+    assert is_secret(paths)
+    assert paths["value"] == {
+        each: path_of(each) for each in ("lambda-lifecycle", "build-complete", "security-alert")
     }
 
 
-def test_environments_of_one_cluster_do_not_meet_in_fluxs_namespace():
-    names = [
-        {
-            (kind, declared.inputs(name)["metadata"]["name"])
-            for kind, name, _ in declared.identities()
-            if declared.requests[name].custom
-            and declared.inputs(name)["metadata"]["namespace"] == "flux-system"
-        }
-        for declared in (declared_with(alert_address="a", environment=env) for env in ("dev", "prd"))
-    ]
-
-    assert len(names[0]) == len(names[1]) == 10
-    assert not names[0] & names[1]
-
-
-def test_an_environment_has_nothing_of_it_unless_asked_for_and_then_room_and_a_way_for_it():
-    without = environment()
-    told = environment(gitopsEnabled="true", gitopsNamespace="flux", secrets={"gitopsToken": "very-secret"})
-
-    assert "platform-gitops" not in {name for _, name, _ in without.identities()}
-    assert "platform-space-namespace" in told.depends_on("platform-gitops-role")
-    egress = [made.inputs("platform-network-dispatchers")["spec"]["egress"] for made in (without, told)]
-    (added,) = [rule for rule in egress[1] if rule not in egress[0]]
-    assert added["ports"] == [{"protocol": "TCP", "port": 9292}]
-    assert "'flux'" in str(added["to"])
-    pods = [int(made.inputs("platform-quotas-quota")["spec"]["hard"]["pods"]) for made in (without, told)]
-    assert pods[1] - pods[0] == 7
-
-
 def test_a_token_that_only_fluxs_namespace_has_tells_the_stack_no_address():
-    declared = declared_with(token=None, token_secret="from-the-store")
+    made = gitops(token=None, token_secret="from-the-store")
+    that(made).has("{g-token: null, g-build-complete-receiver spec secretRef name: from-the-store}")
+    assert subscribers(made) == made.outputs["g"]["webhook_paths"] == {}
 
-    names = {name for _, name, _ in declared.identities()}
-    assert declared.inputs("g-build-complete-receiver")["spec"]["secretRef"] == {"name": "from-the-store"}
-    assert "g-token" not in names
-    assert triggers_of(declared) == {}
-    assert declared.outputs["g"]["webhook_paths"] == {}
+
+def test_environments_of_one_cluster_do_not_meet_in_fluxs_namespace():
+    def names(made):
+        objects = [made[name] for name, sent in made.requests.items() if sent.custom]
+        return {
+            (one["kind"], one["metadata"]["name"])
+            for one in objects
+            if one["metadata"]["namespace"] == "flux-system"
+        }
+
+    dev, prd = names(gitops(**ALERTS)), names(gitops(**ALERTS, environment="prd"))
+    assert (len(dev), len(prd), dev & prd) == (10, 10, set())
+
+
+def test_a_ready_function_refreshes_configurations_a_build_scans_images_and_a_critical_alert_remedies():
+    that(gitops()).has(f"""
+        g-lambda-lifecycle-receiver metadata name: lambda-lifecycle-dev
+        g-lambda-lifecycle-receiver spec:
+            type: generic
+            secretRef: {{name: knative-lambda-webhooks-dev}}
+            resources:
+                - {{apiVersion: source.toolkit.fluxcd.io/v1, kind: GitRepository, name: config, {FLUX}}}
+                - {{apiVersion: kustomize.toolkit.fluxcd.io/v1, kind: Kustomization, name: a, namespace: b}}
+        g-build-complete-receiver spec resources * kind: [ImageRepository]
+        g-build-complete-receiver spec resources * name: [lambda-images-dev]
+        g-images metadata name: lambda-images-dev
+        g-images spec: {{image: {ECR}/functions, interval: 10m, provider: aws}}
+        g-tags spec imageRepositoryRef: {{name: lambda-images-dev}}
+        g-security-alert-receiver spec resourceFilter: has(req.severity) && req.severity == 'critical'
+        g-security-alert-receiver spec resources * name: [policies]
+        g-provider: null
+        g-alert: null
+    """)
+    other = gitops(image="ghcr.io/team/functions", image_secret="pull")
+    that(other).has("{g-images spec provider: generic, g-images spec secretRef name: pull}")
+
+
+GENERIC = {
+    "network.notifi.lambda.build.complete.reply": "lambda-lifecycle",
+    "network.notifi.lambda.service.delete.reply": "lambda-lifecycle",
+    "io.knative.lambda.command.service.delete.reply": "lambda-lifecycle",
+    "io.knative.lambda.lifecycle.function.ready": "lambda-lifecycle",
+    "network.notifi.lambda.build.complete": "build-complete",
+    "io.knative.lambda.lifecycle.build.completed": "build-complete",
+    "io.knative.lambda.notification.alert.critical": "security-alert",
+}
+CDEVENTS = {
+    "dev.cdevents.service.deployed.0.2.0": "lambda-lifecycle",
+    "dev.cdevents.service.removed.0.2.0": "lambda-lifecycle",
+    "dev.cdevents.artifact.published.0.2.0": "build-complete",
+    "dev.cdevents.incident.detected.0.2.0": "security-alert",
+}
+
+
+@pytest.mark.parametrize(
+    ("kind", "events"), [("generic", GENERIC), ("cdevents", CDEVENTS), ("generic-hmac", {})]
+)
+def test_the_broker_brings_receivers_the_events_that_they_take_and_none_that_must_be_signed(kind, events):
+    made, service = gitops(receiver=kind), "http://webhook-receiver.flux-system.svc.cluster.local"
+    assert subscribers(made) == {event: service + path_of(receiver) for event, receiver in events.items()}
+    assert made["g-build-complete-receiver"]["spec"]["type"] == kind
+
+
+def test_receivers_of_cdevents_name_what_they_take():
+    that(gitops(receiver="cdevents")).has("""
+        g-build-complete-receiver spec events: [dev.cdevents.artifact.published.0.2.0]
+        g-security-alert-receiver spec resourceFilter:
+            has(req.customData) && has(req.customData.severity) && req.customData.severity == 'critical'
+    """)
+
+
+def test_errors_of_what_was_set_off_are_told_where_an_address_is_given():
+    assert gitops(**ALERTS).is_secret("g-address")
+    that(gitops(**ALERTS)).has("""
+        g-address stringData address: https://hooks.test/secret
+        g-provider metadata name: knative-lambda-dev
+        g-provider spec: {type: slack, secretRef: {name: knative-lambda-alerts-dev}}
+        g-alert spec providerRef name: knative-lambda-dev
+        g-alert spec eventSeverity: error
+        g-alert spec eventSources * kind: [GitRepository, ImageRepository, Kustomization, Kustomization]
+        g-alert spec eventSources * name: [config, lambda-images-dev, a, policies]
+    """)
+
+
+def test_flux_may_apply_what_a_functions_manifests_hold_and_nothing_else():
+    verbs = "verbs: [get, list, watch, create, patch, delete]"
+    assert gitops().outputs["g"]["account"] == "knative-lambda-gitops-dev"
+    that(gitops()).has(f"""
+        g-identity metadata namespace: flux-system
+        g-identity automountServiceAccountToken: false
+        g-binding metadata namespace: knative-lambda-dev
+        g-binding subjects: [{{kind: ServiceAccount, name: knative-lambda-gitops-dev, {FLUX}}}]
+        g-role metadata namespace: knative-lambda-dev
+        g-role rules:
+            - {{apiGroups: [""], resources: [configmaps, serviceaccounts], {verbs}}}
+            - {{apiGroups: [serving.knative.dev], resources: [services], {verbs}}}
+            - {{apiGroups: [eventing.knative.dev], resources: [triggers], {verbs}}}
+    """)
+
+
+def test_names_of_triggers_are_labels_and_their_own():
+    events = {*GENERIC, *CDEVENTS, *EVENT_TYPES, "io.homelab." + "x" * 60, "io.homelab." + "x" * 61}
+    names = [flux.trigger_name(receiver, event) for receiver in flux.RECEIVERS for event in events]
+    assert len(set(names)) == len(names)
+    assert all(len(name) <= 63 and name.startswith("flux-") for name in names)
+
+
+@pytest.mark.skipif(not SCHEMAS.exists(), reason="needs the operators' schemas in ../shared/crds")
+@pytest.mark.parametrize(
+    ("ours", "kinds", "field"),
+    [
+        (flux.KINDS, "receivers", "resources items properties kind"),
+        (flux.RECEIVER_TYPES, "receivers", "type"),
+        (ALERT_TYPES, "providers", "type"),
+    ],
+)
+def test_kinds_and_types_are_fluxs_own(ours, kinds, field):
+    text = (SCHEMAS / f"flux-notification-{kinds}.yaml").read_text()
+    (definition,) = filter(None, yaml.load_all(text, yaml.CSafeLoader))
+    path = f"spec versions 0 schema openAPIV3Schema properties spec properties {field} enum"
+    assert set(ours) <= set(at(definition, *path.split()))

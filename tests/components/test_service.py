@@ -1,122 +1,225 @@
-"""The Secrets of the automation service, and which changes of them replace its pods."""
+"""The automation service as it is declared, and what its program reads of that."""
 
-import asyncio
-import json
-import threading
-from collections.abc import Callable, Iterator
-from pathlib import Path
-from types import SimpleNamespace
-from typing import Any
-
-import pulumi
 import pytest
 
-from components import service
-from components.access import Access, AccessArgs
+from automation.events.configuration import RolloutPolicy
 from components.service import Service, ServiceArgs
 from components.settings.environment_defaults import CAPACITIES
-from emulator.apiserver.server import ApiServer
-from emulator.apiserver.store import Store
-from emulator.apiserver.tokens import Tokens
-from engine import Engine, FileBackend, StackRef
-from engine.kubernetes import KubernetesProviders
-from tests.components.declaring import declare, is_secret
-from tests.components.service_pods import args, container, declared
+from service.settings import read
+from tests.components.declaring import declare, environment, having
+from tests.components.examples import ECR
+from tests.components.facts import RESTRICTED, at, labels, secret_at, that, variables
 
-STACK = StackRef("platform", "dev")
+
+def given(made):
+    """Return the service's variables; those from Secrets are `secret/key`."""
+
+    def elsewhere(source):
+        return "{name}/{key}".format(**source["secretKeyRef"]) if "secretKeyRef" in source else "ns"
+
+    return variables(made.pod("service")["containers"][0], elsewhere)
+
+
+def test_a_pod_is_restricted_probed_and_has_but_a_folder_for_files_that_pass():
+    made = having("namespace", "gitopsEnabled")
+    that(made.pod("service")).has(f"""
+        serviceAccountName: knative-lambda-builder
+        securityContext:
+            {{fsGroup: 1000, runAsNonRoot: true, runAsUser: 1000, seccompProfile: {{type: RuntimeDefault}}}}
+        containers * securityContext: [{RESTRICTED}]
+        containers 0 livenessProbe httpGet path: /health
+        containers 0 livenessProbe initialDelaySeconds: 30
+        containers 0 livenessProbe periodSeconds: 10
+        containers 0 readinessProbe httpGet path: /ready
+        containers 0 readinessProbe initialDelaySeconds: 10
+        containers 0 readinessProbe periodSeconds: 5
+        containers 0 volumeMounts tmp mountPath: /tmp
+        volumes * name: [tmp, tls]
+        volumes tmp emptyDir: {{sizeLimit: 3Gi}}
+    """)
+    assert (
+        made.pod("service")["terminationGracePeriodSeconds"] > read(given(made)).http.shutdown_grace_seconds
+    )
+    assert "service-state" not in made
+    assert "secretKeyRef" not in str(made.pod("service"))
+
+
+def test_versions_are_spread_over_zones_and_nodes_and_replaced_without_a_gap():
+    assert environment("prd")["service-deployment"]["spec"]["strategy"]["rollingUpdate"] == {
+        "maxSurge": 1,
+        "maxUnavailable": 0,
+    }
+    that(environment("prd").pod("service")).has("""
+        topologySpreadConstraints * topologyKey: [topology.kubernetes.io/zone, kubernetes.io/hostname]
+        topologySpreadConstraints * whenUnsatisfiable: [ScheduleAnyway, ScheduleAnyway]
+    """)
+
+
+@pytest.mark.parametrize(
+    ("name", "requests", "limits", "replicas", "spare"),
+    [
+        ("dev", "{cpu: 250m, memory: 512Mi}", "{cpu: 500m, memory: 1024Mi}", 1, None),
+        ("stg", "{cpu: 500m, memory: 1024Mi}", "{cpu: 1000m, memory: 2048Mi}", None, 1),
+        ("prd", "{cpu: 1000m, memory: 2048Mi}", "{cpu: 2000m, memory: 4096Mi}", None, 2),
+        ("own", "{cpu: 250m, memory: 600Mi}", "{cpu: 500m, memory: 2000Mi}", 4, 3),
+    ],
+)
+def test_the_service_has_the_contracts_size_or_the_stacks(name, requests, limits, replicas, spare):
+    """With an autoscaler no number of replicas is named: each update would reset it."""
+    own = {"serviceReplicas": "4", "serviceRequestsMib": "600", "serviceLimitsMib": "2000"}
+    made = having(**own) if name == "own" else environment(name)
+    that(made.pod("service")).has(f"containers 0 resources: {{requests: {requests}, limits: {limits}}}")
+    assert made["service-deployment"]["spec"].get("replicas") == replicas
+    assert ("service-autoscaler" in made) == (not replicas)
+    assert ("service-disruption" in made) == (bool(spare))
+    if spare:
+        that(made["service-disruption"]["spec"]).has(f"""
+            minAvailable: {spare}
+            selector matchLabels: {labels("service")}
+        """)
+
+
+@pytest.mark.parametrize(("name", "fewest", "most", "cpu"), [("stg", 2, 5, 70), ("prd", 3, 10, 60)])
+def test_the_service_scales_by_cpu_and_by_memory_long_before_pods_are_killed(name, fewest, most, cpu):
+    that(environment(name)["service-autoscaler"]["spec"]).has(f"""
+        scaleTargetRef name: {environment(name)["service-deployment"]["metadata"]["name"]}
+        minReplicas: {fewest}
+        maxReplicas: {most}
+        metrics * resource name: [cpu, memory]
+        metrics * resource target averageUtilization: [{cpu}, 100]
+    """)
+
+
+def test_the_service_is_what_triggers_deliver_to_and_tls_adds_a_port_and_a_certificate():
+    plain, secure = having(tlsEnabled="false"), environment()
+    http = read(given(secure)).http
+    assert secure.outputs["platform-service"] == {"service_name": "knative-lambda-builder"}
+    that(secure).has(f"""
+        service-service metadata name: knative-lambda-builder
+        service-service spec selector: {labels("service")}
+        service-deployment spec template metadata labels: {labels("service")}
+        service-service spec ports * port: [80, 8081, 8082, 443]
+        service-service spec ports * targetPort: [http, durable, broker, https]
+        service-deployment spec template spec containers 0 ports * name: [http, durable, broker, https]
+        service-deployment spec template spec containers 0 ports * containerPort: [8080, 8081, 8082, 8443]
+    """)
+    assert (http.port, http.durable_port, http.broker_port, http.tls.port) == (8080, 8081, 8082, 8443)
+    assert secret_at(secure.pod("service"), http.tls.key)["secretName"] == "knative-lambda-builder-tls"
+    assert (http.tls.certificate.name, http.tls.key.name) == ("tls.crt", "tls.key")
+    that(plain).has("service-service spec ports * port: [80, 8081, 8082]")
+    assert read(given(plain)).http.tls is None
+
+
+@pytest.mark.parametrize(
+    ("role", "secret", "file_of"),
+    [
+        ("tokens", "knative-lambda-api-tokens", lambda told: told.http.api_tokens_file),
+        ("signature-keys", "knative-lambda-signature-keys", lambda told: told.http.signatures.keys_file),
+        (
+            "attestation-key",
+            "knative-lambda-attestation-key",
+            lambda told: told.automation.attestation_key_file,
+        ),
+        ("loki-login", "knative-lambda-loki", lambda told: told.automation.loki_login_file),
+    ],
+)
+def test_a_secret_is_a_file_where_the_service_looks_for_it_that_only_its_group_reads(role, secret, file_of):
+    made = having("serviceApiTokens", "serviceSignatureKeys", "serviceAttestationKey", "functionLokiLogin")
+    file, declared = file_of(read(given(made))), made[f"service-{role}"]
+    assert made.is_secret(f"platform-service-{role}")
+    assert secret_at(made.pod("service"), file) == {"secretName": secret, "defaultMode": 0o440}
+    assert (declared["metadata"]["name"], [*declared["stringData"]]) == (secret, [file.name])
 
 
 def test_the_passphrase_is_a_secret_that_only_a_secret_holds():
-    made = declare(lambda: Service("s", args(passphrase=pulumi.Output.secret("open sesame"))))
-
-    assert made.inputs("s-state")["stringData"] == {"passphrase": "open sesame"}
-    assert is_secret(made.raw_inputs("s-state")["stringData"])
-    assert "open sesame" not in str(made.raw_inputs("s-deployment"))
-
-
-def test_passphrase_secret_is_declared_only_for_a_passphrase():
-    made = declared()
-
-    assert "s-state" not in made.requests
-    assert not [item for item in container(made)["env"] if "secretKeyRef" in item.get("valueFrom", {})]
+    made = having(servicePassphrase="open sesame")
+    assert made["service-state"]["stringData"] == {"passphrase": "open sesame"}
+    assert made.is_secret("platform-service-state")
+    assert "open sesame" not in str(made["service-deployment"])
 
 
-@pytest.fixture
-def kubeconfig() -> Iterator[str]:
-    """Return a kubeconfig for the local platform's API server."""
-    loop, server = asyncio.new_event_loop(), ApiServer(Store(), Tokens())
-    thread = threading.Thread(target=loop.run_forever)
-    thread.start()
-    asyncio.run_coroutine_threadsafe(server.start(), loop).result()
-    yield json.dumps(server.kubeconfig())
-    asyncio.run_coroutine_threadsafe(server.stop(), loop).result()
-    loop.call_soon_threadsafe(loop.stop)
-    thread.join()
-    loop.close()
+@pytest.mark.parametrize(("name", "builds"), [("dev", 5), ("stg", 10), ("prd", 20)])
+def test_an_environments_defaults_start_the_service(name, builds):
+    automation = read(given(environment(name))).automation
+    that(environment(name).pod("service")).has(f"containers 0 image: {automation.monitor_image}")
+    that(vars(automation)).has(f"""
+        namespace: ns
+        backend_url: s3://knative-lambda-{name}-state?region=us-west-2
+        registry: {ECR}
+        repository: knative-lambdas-{name}
+        source_bucket: knative-lambda-{name}-fusion-modules-tmp
+        monitor_image: {ECR}/knative-lambda-builder-{name}:{name}-latest
+        build_limit: {builds}
+        access_key_id: ""
+    """)
+    assert automation.delivery.emits == ("lifecycle", "alerts", "audit")
 
 
-def with_secrets(passphrase: str, key: str, tokens: str) -> Callable[[], None]:
-    def declare() -> None:
-        access = Access(
-            "a",
-            AccessArgs(
-                namespace="default", access_key_id="storage", secret_access_key=pulumi.Output.secret(key)
-            ),
-        )
-        args = ServiceArgs(
-            namespace="default",
-            environment="dev",
-            capacity=CAPACITIES["dev"],
-            image="registry.test/service:1",
-            broker_name="broker",
-            registry="registry.test",
-            repository="functions",
-            cache_repository="layers",
-            source_bucket="code",
-            context_bucket="contexts",
-            state_url="s3://states?region=us-west-2",
-            region="us-west-2",
-            static_keys=True,
-            secret_versions=access.secret_versions,
-            passphrase=pulumi.Output.secret(passphrase),
-            api_tokens=pulumi.Output.secret(tokens),
-        )
-        Service("s", args)
-
-    return declare
+def test_keys_of_rollouts_images_and_identities_reach_the_service():
+    made = having("identityIssuer", "functionImageSources", functionRolloutSteps="[10, 50]")
+    automation = read(given(made)).automation
+    assert automation.rollout == RolloutPolicy(steps=(10, 50), pause_seconds=60, ready_within_seconds=120)
+    assert automation.functions.image_sources == ("ghcr.io/osscontainertools/samples",)
+    that(given(made)).has("""
+        IDENTITY_ISSUER: https://dex.auth.svc.cluster.local:5556
+        IDENTITY_AUDIENCE: console
+        IDENTITY_RIGHTS: '{"platform-team": "deploy,approve"}'
+        IDENTITY_SIGN_OUT: null
+    """)
 
 
-def pod_template(engine: Engine) -> Any:
-    """Return the template of the service's pod_template."""
-    (deployment,) = (one for one in engine.resources(STACK) if one.type.endswith(":Deployment"))
-    return deployment.inputs["spec"]["template"]
-
-
-def test_pods_are_replaced_for_what_they_read_at_their_start_alone(
-    kubeconfig: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    waits = list[float]()
-
-    async def sleep(seconds: float) -> None:
-        waits.append(seconds)
-
-    monkeypatch.setattr(service, "asyncio", SimpleNamespace(sleep=sleep))
-    providers = KubernetesProviders()
-    engine = Engine(FileBackend(str(tmp_path)), {"kubernetes": providers})
-    config = {"kubernetes:kubeconfig": kubeconfig}
-
-    def changed(act: Callable[..., Any], *values: str) -> set[str]:
-        steps = act(STACK, with_secrets(*values), config=config).steps
-        return {step.urn.rpartition("::")[2] for step in steps if step.op != "same"}
-
-    engine.up(STACK, with_secrets("p1", "k1", "t1"), config=config)
-
-    assert changed(engine.up, "p1", "k1", "t1") == set()
-    assert changed(engine.preview, "p2", "k1", "t1") == {"s-state", "s-deployment"}
-    assert changed(engine.up, "p2", "k1", "t1") == {"s-state", "s-deployment"}
-    assert changed(engine.up, "p2", "k2", "t1") == {"a-storage", "s-deployment"}
-    # The service reads the file of tokens again by itself, once its node has brought the new one.
-    template, waited = pod_template(engine), [*waits]
-    assert changed(engine.up, "p2", "k2", "t2") == {"s-tokens", "s-deployment"}
-    assert (pod_template(engine), waited, waits) == (template, [], [90])
-    providers.close()
+def test_the_service_understands_each_argument_of_its_component():
+    same = {
+        "environment": "stg",
+        "engine": "automation-api",
+        "broker_name": "broker",
+        "registry": "registry.test",
+        "repository": "functions",
+        "cache_repository": "layers",
+        "source_bucket": "code",
+        "context_bucket": "contexts",
+        "pull_secret": "pull",
+        "push_secret": "push",
+    }
+    text = "$$word $(LOG_LEVEL)"
+    args = ServiceArgs(
+        **same,
+        namespace="ns",
+        capacity=CAPACITIES["stg"],
+        image="service:1",
+        state_url="s3://states",
+        region="us-west-2",
+        log_level="warn",
+        broker_url="http://broker.test",
+        emits=("lifecycle", "cdevents"),
+        sink_uri="http://sink.test/$(LETTERS)",
+        scheduler_uri="http://scheduler.test",
+        insecure_registry=True,
+        storage_endpoint="http://minio.test",
+        static_keys=True,
+        passphrase="open sesame",
+        signature_keys="keys",
+        signed_paths=("/", "/events"),
+        variables={"KANIKO_IMAGE": "kaniko:1", "PYTHON_BASE_IMAGE": "python:3", "GO_PROXY": "", "OWN": text},
+    )
+    made = declare(lambda: Service("service", args))
+    told = read(given(made))
+    automation, delivery, storage = told.automation, told.automation.delivery, told.automation.storage
+    assert same.items() <= vars(automation).items()
+    assert told.log_level == "warn"
+    assert told.http.host == "0.0.0.0"
+    assert told.http.signatures.paths == ("/", "/events")
+    assert (delivery.broker_uri, delivery.emits) == (args.broker_url, args.emits)
+    assert (delivery.sink_uri, delivery.scheduler_uri) == (args.sink_uri, args.scheduler_uri)
+    assert storage.region == "us-west-2"
+    assert storage.endpoint == "http://minio.test"
+    assert automation.backend_url == "s3://states"
+    assert (automation.build.executor_image, automation.build.python_image) == ("kaniko:1", "python:3")
+    assert (automation.monitor_image, automation.registry_options.insecure) == ("service:1", True)
+    assert automation.passphrase == "knative-lambda-state/passphrase"
+    # The state's client reads the keys under the names of AWS.
+    assert (
+        automation.access_key_id == given(made)["AWS_ACCESS_KEY_ID"] == "knative-lambda-storage/access-key-id"
+    )
+    assert automation.secret_access_key == given(made)["AWS_SECRET_ACCESS_KEY"] != automation.access_key_id
+    assert at(made.pod("service"), "containers", "0", "env", "OWN", "value") == "$$$$word $$(LOG_LEVEL)"

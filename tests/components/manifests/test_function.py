@@ -1,147 +1,167 @@
-import dataclasses
+"""What a function is declared as, and a run of it as a Job."""
+
+import json
+import subprocess
+from dataclasses import replace
 
 import pytest
+from hypothesis import example, given
+from hypothesis import strategies as st
 
+from automation.events.configuration import MAX_PAYLOAD_BYTES
 from components.function import FunctionComponent
-from components.manifests import function as manifests
+from components.manifests import amqp_program, function, function_connections, job_run, kaniko
+from components.manifests.containers import Compute, plain_values
+from components.manifests.observability import telemetry
+from components.manifests.scan import ScanArgs
+from emulator.node.environment_variables import expand
 from tests.components.declaring import declare
-from tests.components.examples import FUNCTION, FUNCTION_LABELS
+from tests.components.examples import BUILD, FUNCTION
+from tests.components.facts import RESTRICTED, at, labels, that
+
+LABELS = labels("function") | {
+    "build.notifi.network/third-party-id": "tp1",
+    "build.notifi.network/parser-id": "p1",
+    "third-party-id": "tp1",
+    "parser-id": "p1",
+}
+OURS = "namespace: knative-lambda-dev"
+RUN = job_run.RunArgs(
+    name="run-1",
+    run_id="r",
+    function=FUNCTION,
+    event='{"specversion": "1.0", "id": "1", "data": {"payload": {}}}',
+    number=1,
+    last=3,
+    asked_at="2026-01-31T00:00:00Z",
+    timeout_seconds=7200,
+    cpu="2",
+    memory="4Gi",
+    devices=(("nvidia.com/gpu", 1),),
+    monitor_image="registry.test/monitor:1",
+)
 
 
-@pytest.fixture(scope="module")
-def declared():
-    return declare(lambda: FunctionComponent("function", FUNCTION))
+def declared(**values):
+    return declare(lambda: FunctionComponent("fn", replace(FUNCTION, **values)))
 
 
-def test_identity_of_a_function_gets_no_token(declared):
-    account = declared.inputs("function-identity")
-
-    assert account["metadata"] == {
-        "name": "lambda-tp1-p1",
-        "namespace": "knative-lambda-dev",
-        "labels": FUNCTION_LABELS,
-    }
-    assert account["automountServiceAccountToken"] is False
-
-
-def test_configuration_of_a_function_is_what_the_wrapper_reads(declared):
-    config = declared.inputs("function-config")
-
-    assert config["metadata"]["name"] == "lambda-tp1-p1-config"
-    assert config["data"] == {
-        "THIRD_PARTY_ID": "tp1",
-        "PARSER_ID": "p1",
-        "FUNCTION_NAME": "lambda-tp1-p1",
-        "FUNCTION_NAMESPACE": "knative-lambda-dev",
-        "HANDLER": "parser.handler",
-        "TIMEOUT_SECONDS": "60",
-        "LOG_LEVEL": "info",
-        "BROKER_URL": "http://broker.test",
-        "DURABLE": "",
-        "REPORT_CONTEXT": "",
-        "REPORT_REFUSED": "",
-    }
-
-
-def test_service_of_a_function_scales_to_zero_and_is_reached_inside_the_cluster_only(declared):
-    service = declared.inputs("function-service")
-    template = service["spec"]["template"]
-
-    assert service["metadata"]["labels"] == {
-        **FUNCTION_LABELS,
-        "networking.knative.dev/visibility": "cluster-local",
-    }
-    assert template["metadata"]["annotations"] == {
-        "autoscaling.knative.dev/class": "kpa.autoscaling.knative.dev",
-        "autoscaling.knative.dev/metric": "concurrency",
-        "autoscaling.knative.dev/target": "100",
-        "autoscaling.knative.dev/min-scale": "0",
-        "autoscaling.knative.dev/max-scale": "10",
-        "autoscaling.knative.dev/scale-down-delay": "30s",
-        "build.notifi.network/config-hash": template["metadata"]["annotations"][
-            "build.notifi.network/config-hash"
-        ],
-    }
-    assert template["spec"]["containerConcurrency"] == 10
-    assert template["spec"]["timeoutSeconds"] == 90
-    assert template["spec"]["enableServiceLinks"] is False
-    assert template["spec"]["automountServiceAccountToken"] is False
-    assert template["spec"]["serviceAccountName"] == "lambda-tp1-p1"
-
-
-def test_container_of_a_function_is_its_image_with_no_rights(declared):
-    pod = declared.inputs("function-service")["spec"]["template"]["spec"]
-
-    assert pod["volumes"] == [{"name": "tmp", "emptyDir": {}}]
-    assert pod["containers"] == [
-        {
-            "name": "function",
-            "image": FUNCTION.image,
-            "ports": [{"name": "http1", "containerPort": 8080}],
-            "envFrom": [{"configMapRef": {"name": "lambda-tp1-p1-config"}}],
-            "readinessProbe": {
-                "httpGet": {"path": "/health", "port": 8080},
-                "periodSeconds": 1,
-                "failureThreshold": 30,
-            },
-            "resources": {
-                "requests": {"cpu": "100m", "memory": "128Mi"},
-                "limits": {"cpu": "500m", "memory": "512Mi"},
-            },
-            "securityContext": {
-                "allowPrivilegeEscalation": False,
-                "capabilities": {"drop": ["ALL"]},
-                "readOnlyRootFilesystem": True,
-                "runAsGroup": 1000,
-                "runAsNonRoot": True,
-                "runAsUser": 1000,
-                "seccompProfile": {"type": "RuntimeDefault"},
-            },
-            "volumeMounts": [{"name": "tmp", "mountPath": "/tmp"}],
-        }
+def test_types_names_parents_and_their_order_are_a_contract():
+    made = declared()
+    assert made.identities() == [
+        ("knative-lambda:components:FunctionComponent", "fn", "knative-lambda-test"),
+        ("kubernetes:core/v1:ConfigMap", "fn-config", "fn"),
+        ("kubernetes:core/v1:ServiceAccount", "fn-identity", "fn"),
+        ("kubernetes:serving.knative.dev/v1:Service", "fn-service", "fn"),
+        ("kubernetes:eventing.knative.dev/v1:Trigger", "fn-trigger", "fn"),
     ]
+    assert made.depends_on("fn-service") == ["fn-config", "fn-identity"]
+    assert made.depends_on("fn-trigger") == ["fn-service"]
+    assert made.outputs["fn"] == dict.fromkeys(FunctionComponent.__annotations__, "lambda-tp1-p1")
+
+
+def test_two_functions_in_one_program_do_not_meet_and_one_may_do_without_knative_eventing():
+    other = replace(FUNCTION, function_name="lambda-tp1-p2", parser_id="p2", trigger=False)
+    made = declare(lambda: (FunctionComponent("one", FUNCTION), FunctionComponent("two", other)))
+    assert (len(made.identities()), [*made.of_kind("Trigger")]) == (9, ["one-trigger"])
+    assert made.outputs["two"] == {"service_name": "lambda-tp1-p2"}
+
+
+def test_a_function_has_an_account_without_token_and_the_configuration_that_its_wrapper_reads():
+    that(declared()).has(f"""
+        fn-identity metadata: {{name: lambda-tp1-p1, {OURS}, labels: {LABELS}}}
+        fn-identity automountServiceAccountToken: false
+        fn-identity imagePullSecrets: null
+        fn-config metadata name: lambda-tp1-p1-config
+        fn-config data:
+            THIRD_PARTY_ID: tp1
+            PARSER_ID: p1
+            FUNCTION_NAME: lambda-tp1-p1
+            FUNCTION_NAMESPACE: knative-lambda-dev
+            HANDLER: parser.handler
+            TIMEOUT_SECONDS: "60"
+            LOG_LEVEL: info
+            BROKER_URL: http://broker.test
+            DURABLE: ""
+            REPORT_CONTEXT: ""
+            REPORT_REFUSED: ""
+    """)
+    that(declared(pull_secret="pull")).has("fn-identity imagePullSecrets: [name: pull]")
+
+
+@pytest.mark.parametrize(
+    ("values", "told"),
+    [
+        ({"report_context": True}, {"REPORT_CONTEXT": "true"}),
+        ({"report_refused": True}, {"REPORT_REFUSED": "true"}),
+        ({"container_concurrency": 1}, {"MAX_CONCURRENCY": "1"}),
+        ({"log_level": "debug"}, {"LOG_LEVEL": "debug"}),
+    ],
+)
+def test_a_changed_configuration_is_told_and_makes_a_new_revision(values, told):
+    changed = replace(FUNCTION, **values)
+    old, same, new = (
+        function.knative_service(each)["spec"]["template"]["metadata"]
+        for each in (FUNCTION, FUNCTION, changed)
+    )
+    assert function.environment(changed) == function.environment(FUNCTION) | told
+    assert old == same != new
+
+
+def test_a_function_scales_to_zero_has_no_rights_and_is_reached_inside_the_cluster_only():
+    service = declared()["fn-service"]
+    del service["spec"]["template"]["metadata"]["annotations"]["build.notifi.network/config-hash"]
+    assert service["metadata"]["labels"] == LABELS | {"networking.knative.dev/visibility": "cluster-local"}
+    that(service["spec"]["template"]).has(f"""
+        metadata annotations:
+            autoscaling.knative.dev/class: kpa.autoscaling.knative.dev
+            autoscaling.knative.dev/metric: concurrency
+            autoscaling.knative.dev/target: "100"
+            autoscaling.knative.dev/min-scale: "0"
+            autoscaling.knative.dev/max-scale: "10"
+            autoscaling.knative.dev/scale-down-delay: 30s
+        spec containerConcurrency: 10
+        spec timeoutSeconds: 90
+        spec enableServiceLinks: false
+        spec automountServiceAccountToken: false
+        spec serviceAccountName: lambda-tp1-p1
+        spec volumes: [{{name: tmp, emptyDir: {{}}}}]
+        spec containers:
+            - name: function
+              image: {FUNCTION.image}
+              ports: [{{name: http1, containerPort: 8080}}]
+              envFrom: [configMapRef: {{name: lambda-tp1-p1-config}}]
+              readinessProbe:
+                  {{httpGet: {{path: /health, port: 8080}}, periodSeconds: 1, failureThreshold: 30}}
+              resources: {{requests: {{cpu: 100m, memory: 128Mi}}, limits: {{cpu: 500m, memory: 512Mi}}}}
+              securityContext: {RESTRICTED}
+              volumeMounts: [{{name: tmp, mountPath: /tmp}}]
+    """)
 
 
 @pytest.mark.parametrize(("seconds", "first_byte"), [(270, None), (271, 301), (300, 330)])
 def test_a_long_call_may_take_its_time_to_begin_its_answer(seconds, first_byte):
-    service = manifests.knative_service(dataclasses.replace(FUNCTION, timeout_seconds=seconds))
-    spec = service["spec"]["template"]["spec"]
-
-    assert spec["timeoutSeconds"] == seconds + 30
-    assert spec.get("responseStartTimeoutSeconds") == first_byte
+    spec = function.knative_service(replace(FUNCTION, timeout_seconds=seconds))["spec"]["template"]["spec"]
+    assert (spec["timeoutSeconds"], spec.get("responseStartTimeoutSeconds")) == (seconds + 30, first_byte)
 
 
-def test_trigger_of_a_function_takes_its_own_start_events_and_leaves_delivery_to_the_broker(declared):
-    trigger = declared.inputs("function-trigger")
-
-    assert trigger["metadata"]["name"] == "lambda-tp1-p1"
-    rabbitmq = "rabbitmq.eventing.knative.dev"
-    assert trigger["metadata"]["annotations"] == {
-        f"{rabbitmq}/parallelism": "50",
-        f"{rabbitmq}/cpu-request": "50m",
-        f"{rabbitmq}/cpu-limit": "500m",
-        f"{rabbitmq}/memory-request": "64Mi",
-        f"{rabbitmq}/memory-limit": "256Mi",
-        "pulumi.com/deletionPropagationPolicy": "background",
-    }
-    assert trigger["spec"] == {
-        "broker": "knative-lambda-broker-dev",
-        "filter": {
-            "attributes": {
-                "type": "network.notifi.lambda.parser.start",
-                "source": "network.notifi.tp1",
-                "subject": "p1",
-            }
-        },
-        "subscriber": {
-            "ref": {
-                "apiVersion": "serving.knative.dev/v1",
-                "kind": "Service",
-                "name": "lambda-tp1-p1",
-                "namespace": "knative-lambda-dev",
-            }
-        },
-    }
+def test_the_trigger_takes_the_functions_start_events_and_leaves_delivery_to_the_broker():
+    that(declared()["fn-trigger"]).has(f"""
+        metadata name: lambda-tp1-p1
+        metadata annotations:
+            pulumi.com/deletionPropagationPolicy: background
+            rabbitmq.eventing.knative.dev/parallelism: "50"
+            rabbitmq.eventing.knative.dev/cpu-request: 50m
+            rabbitmq.eventing.knative.dev/cpu-limit: 500m
+            rabbitmq.eventing.knative.dev/memory-request: 64Mi
+            rabbitmq.eventing.knative.dev/memory-limit: 256Mi
+        spec broker: knative-lambda-broker-dev
+        spec filter attributes:
+            {{type: network.notifi.lambda.parser.start, source: network.notifi.tp1, subject: p1}}
+        spec subscriber ref:
+            {{apiVersion: serving.knative.dev/v1, kind: Service, name: lambda-tp1-p1, {OURS}}}
+        spec delivery: null
+    """)
 
 
 @pytest.mark.parametrize(
@@ -157,41 +177,113 @@ def test_trigger_of_a_function_takes_its_own_start_events_and_leaves_delivery_to
     ],
 )
 def test_a_trigger_sends_no_more_at_once_than_its_subscriber_takes(scaling, at_once):
-    trigger = manifests.start_trigger(dataclasses.replace(FUNCTION, **scaling))
-
+    trigger = function.start_trigger(replace(FUNCTION, **scaling))
     assert trigger["metadata"]["annotations"]["rabbitmq.eventing.knative.dev/parallelism"] == str(at_once)
 
 
-def test_changed_configuration_makes_a_new_revision():
-    def template(args):
-        return manifests.knative_service(args)["spec"]["template"]
-
-    slower = dataclasses.replace(FUNCTION, log_level="debug")
-
-    assert template(FUNCTION) == template(dataclasses.replace(FUNCTION))
-    assert template(FUNCTION) != template(slower)
-
-
-def test_image_of_a_function_is_pulled_with_the_registrys_secret():
-    asked = dataclasses.replace(FUNCTION, pull_secret="pull")
-
-    assert manifests.service_account(asked)["imagePullSecrets"] == [{"name": "pull"}]
-    assert "imagePullSecrets" not in manifests.service_account(FUNCTION)
-
-
-def test_only_functions_whose_ends_are_told_know_of_it():
-    told = dataclasses.replace(FUNCTION, report_context=True)
-
-    assert manifests.environment(told) == {**manifests.environment(FUNCTION), "REPORT_CONTEXT": "true"}
+def test_a_schedule_is_a_ping_source_that_sends_a_call_of_the_function_to_the_broker():
+    made = declared(schedules=(("nightly", "0 3 * * *", "Europe/Berlin", '{"a":1}'),))
+    that(made["fn-schedule-nightly"]).has(f"""
+        metadata: {{name: lambda-tp1-p1.nightly, {OURS}, labels: {LABELS}}}
+        spec schedule: 0 3 * * *
+        spec timezone: Europe/Berlin
+        spec contentType: application/json
+        spec data namespace: tp1
+        spec data functionName: p1
+        spec data payload: {{a: 1}}
+        spec data metadata: {{schedule: nightly}}
+        spec ceOverrides extensions: {{knativelambda: schedule}}
+        spec sink ref: {{apiVersion: eventing.knative.dev/v1, kind: Broker, name: {FUNCTION.broker}, {OURS}}}
+    """)
 
 
-def test_a_function_with_one_call_at_a_time_knows_of_it():
-    one = dataclasses.replace(FUNCTION, container_concurrency=1)
+def test_a_run_is_the_function_beside_its_caller_with_what_the_run_asks_for_and_each_variable_once():
+    own = replace(FUNCTION, secret_variables=(("LOG_LEVEL", "function-a", "level"),))
+    job = job_run.job(replace(RUN, function=own))["spec"]
+    (container,) = job["template"]["spec"]["initContainers"]
+    assert job["activeDeadlineSeconds"] == 7200 + 600
+    assert len(set(at(container, "env", "*", "name"))) == len(container["env"])
+    that(container).has(f"""
+        image: {FUNCTION.image}
+        restartPolicy: Always
+        resources limits: {{cpu: "2", memory: 4Gi, nvidia.com/gpu: "1"}}
+        env TIMEOUT_SECONDS value: "7200"
+        env LOG_LEVEL valueFrom secretKeyRef: {{name: function-a, key: level}}
+    """)
 
-    assert manifests.environment(one) == {**manifests.environment(FUNCTION), "MAX_CONCURRENCY": "1"}
+
+def event_of(job):
+    (caller,) = job["spec"]["template"]["spec"]["containers"]
+    return job_run.event_of(caller)
 
 
-def test_only_functions_whose_broker_loses_what_they_refuse_know_of_it():
-    told = dataclasses.replace(FUNCTION, report_refused=True)
+def test_the_next_try_is_a_job_that_waits_its_turn_has_the_connections_and_tells_of_itself():
+    first = job_run.job(replace(RUN, function=replace(FUNCTION, connections=("orders-db",))))
+    again = job_run.again(first, "run-2")
+    that(again).has(
+        '{metadata name: run-2, metadata annotations build.notifi.network/try: "2", spec suspend: true}'
+    )
+    that(event_of(again)).has("data metadata: {retryCount: 1}")
+    for job in (first, again):
+        assert function_connections.named(job["spec"]["template"]["metadata"]["labels"]) == ["orders-db"]
 
-    assert manifests.environment(told) == {**manifests.environment(FUNCTION), "REPORT_REFUSED": "true"}
+
+@pytest.mark.parametrize("letter", "aéжשعกあ中한😀$")
+def test_each_try_begins_with_the_largest_event_of_each_script(letter):
+    payload = letter * (MAX_PAYLOAD_BYTES // len(letter.encode()))
+    first = job_run.job(replace(RUN, event=json.dumps({"data": {"payload": payload}}, ensure_ascii=False)))
+    for job in (first, job_run.again(first, "run-2")):
+        seen = subprocess.check_output(["/usr/bin/printenv", "CALL"], env={"CALL": event_of(job)})
+        assert json.loads(seen)["data"]["payload"] == payload
+
+
+def test_half_a_character_survives_the_next_try():
+    first = job_run.job(replace(RUN, event='{"data": {"payload": "\\ud83d"}}'))
+    assert json.loads(event_of(job_run.again(first, "run-2")).encode())["data"]["payload"] == "\ud83d"
+
+
+KNOWN = {"A": "value of A", "B": ""}
+
+
+@pytest.mark.parametrize(
+    ("text", "seen"),
+    [
+        ("$(A)$(B)$(C)", "value of A$(C)"),
+        ("$$(A)", "$(A)"),
+        ("$$$(A)", "$value of A"),
+        ("$A $(A $() $", "$A $(A $() $"),
+    ],
+)
+def test_the_local_node_expands_variables_as_kubernetes_does(text, seen):
+    """By core/v1, EnvVar.value. The next test relies on it."""
+    assert expand(text, KNOWN) == seen
+
+
+@given(st.text("$$$()({}ABaz\\ \n'\"%é😀", min_size=1))
+@example("pa$$word $$(A) $(A) $$$ $$HOME ${HOME}")
+def test_each_container_is_told_what_was_meant_whatever_kubernetes_reads_in_it(text):
+    def containers(made):
+        return made["spec"]["template"]["spec"]["containers"]
+
+    compute = Compute(cpu_requests=1, cpu_limits=1, memory_requests=1, memory_limits=1)
+    program = amqp_program.Program(
+        name="p", component="c", module="m", compute=compute, shutdown_seconds=1, variables={"OWN": text}
+    )
+    words = dict.fromkeys(("namespace", "namespace_name", "environment", "image", "amqp_host"), "x")
+    amqp = amqp_program.AmqpProgramArgs(**words, replicas=1, amqp_port=1, credentials_secret="s")
+    build = replace(BUILD, correlation_id=text, region=text, scan=ScanArgs(image="trivy", database=text))
+    executor, monitor, scanner = containers(kaniko.job(build))
+    spans = telemetry.environment(
+        service="s", environment="dev", namespace="ns", endpoint=text, trace_ratio=1
+    )
+    for container, name in [
+        (*containers(function.knative_service(replace(FUNCTION, variables=(("OWN", text),)))), "OWN"),
+        (*containers(amqp_program.deployment(program, amqp)), "OWN"),
+        (executor, "AWS_REGION"),
+        (monitor, "CORRELATION_ID"),
+        (scanner, "TRIVY_DB_REPOSITORY"),
+        ({"env": spans}, "OTEL_EXPORTER_OTLP_ENDPOINT"),
+    ]:
+        written = at(container, "env", name, "value")
+        assert expand(written, KNOWN) == plain_values(container)[name] == text
+        assert "$" in text or written == text, "nothing is rolled out anew for an escape"

@@ -5,32 +5,13 @@ import json
 import pytest
 
 from components.manifests import function_connections
-from components.manifests.mesh import ISTIO, LINKERD, MESHES
+from components.manifests.function_connections import Connection, NoPods, behind
+from components.manifests.mesh import MESHES
 from components.manifests.metadata import function_labels, platform_labels
-from components.manifests.network_policies import network_policies, rabbitmq_policy
-from components.manifests.rabbitmq_cluster import SIZES
-from components.network import NetworkArgs
-from components.rabbitmq import RabbitmqArgs
+from components.manifests.network_policies import network_policies
+from tests.components.declaring import environment, having, parse
+from tests.components.facts import that
 from tests.components.netpol import OURS, Address, Pod, allows, network_args
-from tests.components.settings.parsing import parse
-
-RABBITMQ = {"app.kubernetes.io/name": "rabbitmq-cluster-dev", "app.kubernetes.io/component": "rabbitmq"}
-RABBITMQS_PODS = {
-    "node": Pod("rabbitmq-dev", RABBITMQ),
-    "handler": Pod("knative-lambda-dev", {"app.kubernetes.io/component": "dead-letters"}),
-    "notifi": Pod("notifi", {"app": "notifi-scheduler"}),
-    "operator": Pod("rabbitmq-system", {"app.kubernetes.io/name": "messaging-topology-operator"}),
-    "prometheus": Pod("monitoring", {"app.kubernetes.io/name": "prometheus"}),
-    "stranger": Pod("default", {"app": "stranger"}),
-    "neighbour": Pod("rabbitmq-dev", {"app": "other"}),
-    "metadata": Address("169.254.169.254"),
-    "api server": Address("10.0.0.1"),
-    "internet": Address("52.94.133.131"),
-}
-
-
-def policies(**values):
-    return list(network_policies(network_args(**values)).values())
 
 
 def broker_pod(role, broker="knative-lambda-broker-dev"):
@@ -68,460 +49,331 @@ PODS = {
     "metadata": Address("169.254.169.254"),
     "metadata ipv6": Address("fd00:ec2::254"),
 }
-ALLOWED = [
-    ("function", "dns", 53),
-    ("function", "aws", 443),
-    ("function", "aws ipv6", 443),
-    ("function", "broker ingress", 8080),
-    ("function", "notifi", 4000),
-    ("build", "aws", 443),
-    ("build", "api server", 443),
-    ("build", "api server", 6443),
-    ("build", "broker ingress", 8080),
-    ("build", "dns", 53),
-    ("service", "aws", 443),
-    ("service", "api server", 6443),
-    ("service", "rabbitmq", 5672),
-    ("service", "broker ingress", 8080),
-    ("service", "notifi", 4000),
-    ("service", "notifi", 5000),
-    ("service", "dead letters", 8080),
-    ("service", "gateway", 8081),
-    ("service", "activator", 8012),
-    ("schedules", "broker ingress", 8080),
-    ("dead letters", "rabbitmq", 5672),
-    ("dead letters", "broker ingress", 8080),
-    ("broker ingress", "rabbitmq", 5672),
-    ("broker ingress", "dns", 53),
-    ("dispatcher", "rabbitmq", 5672),
-    ("dispatcher", "broker ingress", 8080),
-    ("dispatcher", "service", 8080),
-    ("dispatcher", "service", 8082),
-    ("function", "service", 8081),
-    ("dispatcher", "dead letters", 8080),
-    ("dispatcher", "gateway", 8081),
-    ("dispatcher", "activator", 8012),
-    ("dead-letter dispatcher", "rabbitmq", 5672),
-    ("dead-letter dispatcher", "dead letters", 8080),
-    ("source", "rabbitmq", 5672),
-    ("source", "broker ingress", 8080),
-    ("prometheus", "source", 9090),
-    ("activator", "function", 8012),
-    ("activator", "function", 8013),
-    ("gateway", "function", 8012),
-    ("autoscaler", "function", 9090),
-    ("gateway", "service", 8443),
-    ("build", "aws", 80),
-    ("prometheus", "function", 9091),
-    ("prometheus", "function", 8080),
-    ("prometheus", "service", 8080),
-    ("prometheus", "broker ingress", 9090),
-    ("prometheus", "dispatcher", 9090),
-]
-DENIED = [
-    ("function", "metadata", 80),
-    ("function", "metadata", 443),
-    ("function", "metadata ipv6", 443),
-    ("build", "metadata", 80),
-    ("build", "metadata", 443),
-    ("build", "metadata ipv6", 443),
-    ("service", "metadata", 443),
-    ("service", "metadata ipv6", 6443),
-    ("function", "api server", 6443),
-    ("function", "aws", 80),
-    ("function", "other function", 8080),
-    ("function", "other function", 8012),
-    ("function", "service", 8080),
-    ("function", "build", 8080),
-    ("function", "rabbitmq", 5672),
-    ("function", "foreign broker", 8080),
-    ("function", "notifi", 5000),
-    ("function", "dns", 443),
-    ("build", "function", 8080),
-    ("build", "service", 8080),
-    ("build", "rabbitmq", 5672),
-    ("build", "notifi", 4000),
-    ("build", "api server", 80),
-    ("build", "tenant", 80),
-    ("service", "function", 8080),
-    ("service", "function", 8012),
-    ("schedules", "function", 8012),
-    ("eventing", "broker ingress", 8080),
-    ("service", "rabbitmq of prd", 5672),
-    ("service", "rabbitmq", 15672),
-    ("dead letters", "api server", 6443),
-    ("dead letters", "aws", 443),
-    ("source", "aws", 443),
-    ("source", "service", 8080),
-    ("function", "source", 9090),
-    ("foreign source", "rabbitmq", 5672),
-    ("foreign source", "broker ingress", 8080),
-    ("service", "rabbitmq", 5671),
-    ("broker ingress", "aws", 443),
-    ("broker ingress", "function", 8012),
-    ("dispatcher", "aws", 443),
-    ("dispatcher", "api server", 6443),
-    ("dispatcher", "function", 8012),
-    ("autoscaler", "function", 8012),
-    ("gateway", "service", 8080),
-    ("gateway", "service", 8082),
-    ("activator", "service", 8080),
-    ("activator", "service", 8082),
-    ("function", "service", 8082),
-    ("build", "service", 8082),
-    ("prometheus", "service", 8082),
-    ("dispatcher", "service", 8081),
-    ("gateway", "service", 8081),
-    ("activator", "service", 8443),
-    ("function", "service", 8443),
-    ("gateway", "function", 8080),
-    ("grafana", "function", 9091),
-    ("prometheus", "build", 8080),
-    ("prometheus", "broker ingress", 8080),
-    ("tenant", "function", 8012),
-    ("tenant", "service", 8080),
-    ("tenant", "broker ingress", 8080),
-    ("stranger", "function", 8012),
-    ("stranger", "broker ingress", 8080),
-    ("stranger", "aws", 443),
-    ("activator", "stranger", 8012),
-]
 
 
-@pytest.mark.parametrize(("source", "target", "port"), ALLOWED)
-def test_connections_of_the_contract_are_allowed(source, target, port):
-    assert allows(policies(), PODS[source], PODS[target], port, "UDP" if port == 53 else "TCP")
+def connections(table):
+    """Return (source, target, port) of lines such as `source -> target 80 443, other target 53`."""
+    found = []
+    for source, _, targets in (line.strip().partition(" -> ") for line in table.strip().splitlines()):
+        for words in map(str.split, targets.split(", ")):
+            target = " ".join(word for word in words if not word.isdigit())
+            found += [(source, target, int(word)) for word in words if word.isdigit()]
+    return found
 
 
-@pytest.mark.parametrize(("source", "target", "port"), DENIED)
-def test_connections_outside_the_contract_are_denied(source, target, port):
-    assert not allows(policies(), PODS[source], PODS[target], port)
-
-
-def test_connections_without_a_policy_are_allowed():
-    """The evaluator itself: the denials above come from the policies."""
-    assert all(allows([], PODS[source], PODS[target], port) for source, target, port in DENIED)
-
-
-@pytest.mark.parametrize(
-    "taken_away", [key for key in network_policies(network_args()) if key != "default-deny"]
-)
-def test_each_policy_is_seen_in_the_table(taken_away):
-    """So tests/node, which tries the table in a cluster, fails without it. `dns` selects all pods as well."""
-    others = [policy for key, policy in network_policies(network_args()).items() if key != taken_away]
-
-    wrong = [row for row in ALLOWED if not allows(others, PODS[row[0]], PODS[row[1]], row[2])]
-    assert wrong or any(allows(others, PODS[source], PODS[target], port) for source, target, port in DENIED)
-
-
-def test_dns_answers_over_tcp_as_well():
-    assert allows(policies(), PODS["build"], PODS["dns"], 53, "TCP")
-
-
-@pytest.mark.parametrize("source", ["function", "build", "service", "dispatcher"])
-@pytest.mark.parametrize(
-    "server",
-    [
-        pytest.param("172.20.0.10", id="EKS Auto Mode, on the node"),
-        pytest.param("169.254.20.10", id="NodeLocal DNSCache"),
-        pytest.param("169.254.169.254", id="Cloud DNS for GKE"),
-    ],
-)
-def test_dns_that_is_no_pod_is_reached_too(source, server):
-    for protocol in ("UDP", "TCP"):
-        assert allows(policies(), PODS[source], Address(server), 53, protocol)
-
-
-def test_storage_and_registries_of_ones_own_open_their_ports_for_builds_and_the_service():
-    own = policies(
-        storage_endpoint="http://minio.test:9000",
-        allowed_registries=("registry.test:5000/team", "ghcr.io"),
-    )
-
-    for port in (443, 5000, 9000):
-        assert allows(own, PODS["build"], PODS["aws"], port)
-        assert allows(own, PODS["service"], PODS["aws"], port)
-        assert not allows(own, PODS["build"], PODS["metadata"], port)
-    assert not allows(own, PODS["function"], PODS["aws"], 9000)
-    assert not allows(policies(), PODS["build"], PODS["aws"], 9000)
-
-
-def test_the_scanners_database_of_ones_own_is_opened_for_builds_alone():
-    own = policies(scan_database="mirror.test:5443/trivy-db:2")
-
-    assert allows(own, PODS["build"], PODS["aws"], 5443)
-    assert not allows(own, PODS["build"], PODS["metadata"], 5443)
-    assert not allows(own, PODS["service"], PODS["aws"], 5443)
-    assert not allows(policies(), PODS["build"], PODS["aws"], 5443)
-
-
-def test_package_indexes_are_opened_for_builds_alone_on_the_ports_that_their_settings_name():
-    keys = {
-        "buildPythonIndexUrl": "http://pypi.data.svc.cluster.local:8080/simple/",
-        "buildNpmRegistryUrl": "http://npm.test:4873",
-        "buildGoProxy": "https://go.test:8443|http://goproxy.data.svc,direct",
-    }
-    own = policies(package_indexes=parse(**keys).builds.package_indexes)
-    inside = Pod("data", {"app": "any"})
-
-    for target, port in ((inside, 8080), (PODS["aws"], 4873), (PODS["aws"], 8443), (inside, 80)):
-        assert allows(own, PODS["build"], target, port), port
-        assert not allows(own, PODS["function"], target, port), port
-        assert port == 80 or not allows(policies(), PODS["build"], target, port), port
-    assert not allows(own, PODS["build"], PODS["aws"], 8080)
-
-
-@pytest.mark.parametrize(
-    ("values", "opened"),
-    [
-        ({}, True),
-        ({"rabbitmq_tls": True}, False),
-        ({"rabbitmq_tls": True, "subscriber_uri": "http://service.test"}, True),
-        ({"ingress_namespace": "kourier-system"}, False),
-    ],
-)
-def test_knatives_namespace_reaches_the_port_without_signatures_only_where_a_gateway_there_needs_it(
-    values, opened
-):
-    own = policies(**{"ingress_namespace": "knative-serving", **values})
-
-    assert allows(own, PODS["activator"], PODS["service"], 8080) is opened
+ALLOWED = connections("""
+    function -> dns 53, aws 443, aws ipv6 443, broker ingress 8080, notifi 4000, service 8081
+    build -> aws 443 80, api server 443 6443, broker ingress 8080, dns 53
+    service -> aws 443, api server 6443, rabbitmq 5672, broker ingress 8080, notifi 4000 5000
+    service -> dead letters 8080, gateway 8081, activator 8012
+    schedules -> broker ingress 8080
+    dead letters -> rabbitmq 5672, broker ingress 8080
+    broker ingress -> rabbitmq 5672, dns 53
+    dispatcher -> rabbitmq 5672, broker ingress 8080, service 8080 8082, dead letters 8080, gateway 8081
+    dispatcher -> activator 8012
+    dead-letter dispatcher -> rabbitmq 5672, dead letters 8080
+    source -> rabbitmq 5672, broker ingress 8080
+    prometheus -> source 9090, function 9091 8080, service 8080, broker ingress 9090, dispatcher 9090
+    activator -> function 8012 8013
+    gateway -> function 8012, service 8443
+    autoscaler -> function 9090
+""")
+DENIED = connections("""
+    function -> metadata 80 443, metadata ipv6 443, api server 6443, aws 80, other function 8080 8012
+    function -> service 8080 8082 8443, build 8080, rabbitmq 5672, foreign broker 8080, notifi 5000, dns 443
+    function -> source 9090
+    build -> metadata 80 443, metadata ipv6 443, function 8080, service 8080 8082, rabbitmq 5672
+    build -> notifi 4000, api server 80, tenant 80
+    service -> metadata 443, metadata ipv6 6443, function 8080 8012, rabbitmq of prd 5672
+    service -> rabbitmq 15672 5671
+    schedules -> function 8012
+    eventing -> broker ingress 8080
+    dead letters -> api server 6443, aws 443
+    source -> aws 443, service 8080
+    foreign source -> rabbitmq 5672, broker ingress 8080
+    broker ingress -> aws 443, function 8012
+    dispatcher -> aws 443, api server 6443, function 8012, service 8081
+    autoscaler -> function 8012
+    gateway -> service 8080 8082 8081, function 8080
+    activator -> service 8080 8082 8443, stranger 8012
+    prometheus -> service 8082, build 8080, broker ingress 8080
+    grafana -> function 9091
+    tenant -> function 8012, service 8080, broker ingress 8080
+    stranger -> function 8012, broker ingress 8080, aws 443
+""")
 
 
 def connected(*names, third_party="tp", component="function"):
     return Pod(OURS, function_labels(third_party, "p", component) | function_connections.labels(names))
 
 
-CONNECTIONS = {
-    "orders-db": "postgres.data.svc:5432",
-    "mail": "0.0.0.0/0:587",
-    "stock": {"to": "203.0.113.0/24:80", "thirdParties": ["acme"]},
-    "cache": {"to": "203.0.113.0/24:6379", "allFunctions": True},
-    "audit": {"to": "203.0.113.0/24:8080", "allFunctions": True, "thirdParties": ["acme"]},
+FURTHER = {
+    "consumer": Pod(OURS, platform_labels("consumer")),
+    "node": Pod(
+        "rabbitmq-dev", {**PODS["rabbitmq"].labels, "app.kubernetes.io/name": "rabbitmq-cluster-dev"}
+    ),
+    "neighbour": Pod("rabbitmq-dev", {"app": "other"}),
+    "operator": Pod("rabbitmq-system"),
+    "database": Pod("data", {"app": "postgres"}),
+    "data": Pod("data", {"app": "other"}),
+    "alerts": Pod("alerts"),
+    "auth": Pod("auth"),
+    "flux": Pod("flux", {"app": "notification-controller"}),
+    "linkerd": Pod("linkerd", {"linkerd.io/control-plane-component": "identity"}),
+    "beside linkerd": Pod("linkerd", {"app": "other"}),
+    "office": Address("203.0.113.9"),
+    "pod identity": Address("169.254.170.23"),
+    "pod identity ipv6": Address("fd00:ec2::23"),
+    "dns of auto mode": Address("172.20.0.10"),
+    "dns cache": Address("169.254.20.10"),
+    "of db": connected("orders-db"),
+    "build of db": connected("orders-db", component="build"),
+    "of mail and db": connected("mail", "orders-db"),
+    "of stock": connected("stock"),
+    "acme of stock": connected("stock", third_party="acme"),
+    "acme": connected(third_party="acme"),
 }
-DATABASE, OFFICE = Pod("data", {"app": "postgres"}), Address("203.0.113.9")
+"""What only the tests below know; tests/node tries PODS in a cluster."""
+
+
+def policies(**values):
+    pods = {"orders-db": {"labels": {"app": "postgres"}, "port": 15432}}
+    return [*network_policies(network_args(**values), pods).values()]
+
+
+def let_through(made, rows, protocol="TCP"):
+    ends = PODS | FURTHER
+    return [row for row in rows if allows(made, ends[row[0]], ends[row[1]], row[2], protocol)]
+
+
+def check(made, *, opens="", closes=""):
+    assert let_through(made, connections(opens) + connections(closes)) == connections(opens)
+
+
+def test_connections_of_the_contract_are_allowed_and_others_are_denied():
+    assert let_through(policies(), ALLOWED + DENIED) == ALLOWED
+    assert let_through([], DENIED) == DENIED, "the denials come from the policies, not from the evaluator"
+
+
+def test_each_policy_is_declared_and_seen_in_the_table():
+    """So tests/node, which tries the table in a cluster, fails without it. `dns` selects all pods as well."""
+    keys = "default-deny dns functions builds service dead-letters broker-ingress dispatchers source"
+    assert environment().outputs["platform-network"]["policies"] == [
+        f"knative-lambda-{key}" for key in keys.split()
+    ]
+    that(environment()).has("network-default-deny spec: {podSelector: {}, policyTypes: [Ingress, Egress]}")
+    for policy in (made := policies())[1:]:
+        assert let_through([each for each in made if each is not policy], ALLOWED + DENIED) != ALLOWED
+
+
+@pytest.mark.parametrize("protocol", ["UDP", "TCP"])
+@pytest.mark.parametrize("source", ["function", "build", "service", "dispatcher"])
+def test_dns_is_reached_wherever_it_is(source, protocol):
+    """Cloud DNS for GKE has the address of the metadata service."""
+    rows = connections(f"{source} -> dns 53, dns of auto mode 53, dns cache 53, metadata 53")
+    assert let_through(policies(), rows, protocol) == rows
+
+
+INDEXES = {
+    "buildPythonIndexUrl": "http://pypi.data.svc.cluster.local:8080/simple/",
+    "buildNpmRegistryUrl": "http://npm.test:4873",
+    "buildGoProxy": "https://go.test:8443|http://goproxy.data.svc,direct",
+}
+OPENED = [
+    ({"storage_endpoint": "http://minio.test:9000"}, "build service", "aws 9000"),
+    ({"storage_endpoint": "http://minio.test"}, "service", "aws 80"),
+    ({"storage_endpoint": "http://minio.data.svc.cluster.local:9000"}, "build service", "data 9000"),
+    ({"allowed_registries": ("registry.test:5000/team", "ghcr.io")}, "build service", "aws 5000"),
+    ({"allowed_registries": ("registry.data.svc:5000",)}, "build service", "data 5000"),
+    ({"scan_database": "mirror.test:5443/trivy-db:2"}, "build", "aws 5443"),
+    ({"package_indexes": parse(**INDEXES).builds.package_indexes}, "build", "aws 4873 8443, data 80 8080"),
+    ({"pod_identity": True}, "build service", "pod identity 80"),
+    ({"subscriber_uri": "http://service.test:8000/"}, "dispatcher", "aws 8000"),
+    ({"dead_letter_uri": "https://dead.test/letters"}, "dispatcher", "aws 443"),
+    ({"dead_letter_uri": "http://letters.data.svc"}, "dispatcher service", "data 80"),
+    ({"sink_uris": ("http://collector.data.svc:8081",)}, "service", "data 8081"),
+    ({"otlp_endpoint": "http://alloy.data.svc:4318"}, "function service", "data 4318"),
+    ({"otlp_endpoint": "https://otlp.test:4318"}, "function service", "aws 4318"),
+]
+
+
+@pytest.mark.parametrize(("values", "sources", "targets"), OPENED)
+def test_an_address_opens_just_its_port_for_just_those_who_need_it(values, sources, targets):
+    """And never at the metadata service. Builds reach port 80 of the internet anyway."""
+    places = ["aws", "data", "tenant", "metadata", "metadata ipv6", "pod identity"]
+    places = places[3:] if "pod_identity" in values else places[:-1]
+    ports = {80, 443, 4317, 4318, 4873, 5000, 5443, 8000, 8080, 8081, 8443, 9000}
+    pods = ("function", "build", "service", "dispatcher", "dead letters")
+    tried = [(source, place, port) for source in pods for place in places for port in ports]
+    new = let_through(policies(**values), tried)
+    opened = set(new) - set(let_through(policies(), new))
+    assert opened == {row for source in sources.split() for row in connections(f"{source} -> {targets}")}
+
+
+KNATIVE = {"ingress_namespace": "knative-serving"}
+TLS = {"rabbitmq_tls": True}
+
+
+def https(networks):
+    return {"functions_https": parse(functionHttps=networks).functions.https}
 
 
 @pytest.mark.parametrize(
-    ("pod", "target", "port", "opened"),
+    ("values", "source", "opens", "closes"),
     [
-        (connected("orders-db"), DATABASE, 15432, True),
-        (connected("orders-db"), DATABASE, 5432, False),  # that is the Service's
-        (connected("orders-db"), Pod("data", {"app": "other"}), 15432, False),
-        (connected("orders-db"), OFFICE, 587, False),
-        (connected("orders-db", component="build"), DATABASE, 15432, False),
-        (connected(), DATABASE, 15432, False),
-        (connected("mail", "orders-db"), OFFICE, 587, True),
-        (connected("mail"), PODS["metadata"], 587, False),
-        (connected("stock"), OFFICE, 80, False),
-        (connected("stock", third_party="acme"), OFFICE, 80, True),
-        (connected(third_party="acme"), OFFICE, 80, False),
-        (connected(), OFFICE, 6379, True),
-        (connected(), OFFICE, 8080, False),
-        (connected(third_party="acme"), OFFICE, 8080, True),
+        ({"pod_identity": True}, "build", "pod identity ipv6 80", "metadata 80"),
+        ({"otlp_endpoint": "http://a.data.svc:4317"}, "function", "data 4317 4318", "tenant 4317"),
+        ({"otlp_endpoint": "http://a.data.svc:4317"}, "service", "data 4317", "data 4318"),
+        ({"api_server_cidr": "10.0.0.0/28"}, "build", "api server 6443", "aws 6443"),
+        ({}, "function", "aws 443, aws ipv6 443, api server 443", "metadata 443"),
+        (https("internet"), "function", "aws 443, aws ipv6 443", "api server 443, metadata ipv6 443"),
+        (https("none"), "function", "", "aws 443, aws ipv6 443, api server 443"),
+        (https("10.0.0.0/8, 2600:1f14::/32"), "function", "api server 443, aws ipv6 443", "aws 443"),
+        *((TLS, each, "rabbitmq 5671", "rabbitmq 5672") for each in ("service", "dead letters", "source")),
+        *((TLS, each, "rabbitmq 5671", "rabbitmq 5672") for each in ("broker ingress", "dispatcher")),
+        # Knative's namespace reaches the port without signatures only where a gateway there needs it.
+        (KNATIVE, "activator", "service 8080", ""),
+        (KNATIVE | TLS, "activator", "", "service 8080"),
+        (KNATIVE | TLS | {"subscriber_uri": "http://service.test"}, "activator", "service 8080", ""),
+        ({"mesh": MESHES["linkerd"]}, "function", "linkerd 8080", "beside linkerd 8080"),
+        ({}, "consumer", "", "service 8080"),
     ],
 )
-def test_functions_reach_the_connections_that_they_name(pod, target, port, opened):
-    behind = {"orders-db": {"labels": {"app": "postgres"}, "port": 15432}}
-    args = network_args(connections=parse(functionConnections=json.dumps(CONNECTIONS)).functions.places)
-
-    assert allows([*network_policies(args, behind).values()], pod, target, port) is opened
+def test_a_setting_opens_and_closes_connections(values, source, opens, closes):
+    check(policies(**values), opens=f"{source} -> {opens}", closes=f"{source} -> {closes}")
 
 
-@pytest.mark.parametrize(
-    ("networks", "reached"),
-    [
-        (None, {"aws", "aws ipv6", "api server"}),
-        ("internet", {"aws", "aws ipv6"}),
-        ("none", set()),
-        ("10.0.0.0/8, 2600:1f14::/32", {"api server", "aws ipv6"}),
-    ],
-)
-def test_port_443_of_functions_can_be_narrowed(networks, reached):
-    own = policies(functions_https=parse(**{"functionHttps": networks} if networks else {}).functions.https)
-
-    assert {
-        name
-        for name, target in PODS.items()
-        if isinstance(target, Address) and allows(own, PODS["function"], target, 443)
-    } == reached
-
-
-def test_storage_and_registries_inside_the_cluster_are_opened_by_namespace():
-    own = policies(
-        storage_endpoint="http://minio.storage.svc.cluster.local:9000",
-        allowed_registries=("registry.images.svc:5000",),
-        dead_letter_uri="http://letters.mail.svc",
-    )
-    storage, images, mail = (Pod(name, {"app": "any"}) for name in ("storage", "images", "mail"))
-
-    assert allows(own, PODS["build"], storage, 9000)
-    assert allows(own, PODS["service"], images, 5000)
-    assert allows(own, PODS["dispatcher"], mail, 80)
-    assert not allows(own, PODS["build"], storage, 5000)
-    assert not allows(own, PODS["build"], PODS["aws"], 9000)
-    assert not allows(own, PODS["function"], storage, 9000)
-
-
-def test_storage_on_port_80_does_not_open_the_metadata_address():
-    own = policies(storage_endpoint="http://minio.test")
-
-    assert allows(own, PODS["build"], PODS["aws"], 80)
-    assert not allows(own, PODS["build"], PODS["metadata"], 80)
-    assert not allows(own, PODS["build"], PODS["metadata ipv6"], 80)
-
-
-@pytest.mark.parametrize("agent", [Address("169.254.170.23"), Address("fd00:ec2::23")])
-def test_credentials_for_aws_come_by_pod_identity_where_they_are_needed(agent):
-    open_, closed = policies(pod_identity=True), policies()
-
-    able = {name for name, pod in PODS.items() if isinstance(pod, Pod) and allows(open_, pod, agent, 80)}
-    assert able & {"function", "build", "service", "dead letters", "dispatcher"} == {"build", "service"}
-    assert not allows(closed, PODS["service"], agent, 80)
-    assert not allows(open_, PODS["service"], PODS["metadata"], 80)
-
-
-def test_the_api_server_can_be_narrowed_to_its_addresses():
-    own = policies(api_server_cidr="10.0.0.0/28")
-
-    assert allows(own, PODS["build"], PODS["api server"], 6443)
-    assert not allows(own, PODS["build"], PODS["aws"], 6443)
+def test_a_consumer_stands_for_brokers_dispatchers_and_sources():
+    senders = ("function", "build", "service", "dead letters", "prometheus")
+    others = ("stranger", "tenant", "dispatcher")
+    made, into = policies(consumer=True), [(source, "consumer", 8080) for source in senders + others]
+    assert let_through(made, into) == into[: len(senders)]
+    check(made, opens="consumer -> service 8080 8082, rabbitmq 5672, gateway 8081, activator 8012")
+    check(made, closes="consumer -> aws 443, api server 6443, dead letters 8080")
+    check(made, closes="dispatcher -> service 8080")
 
 
 def test_a_range_that_holds_no_metadata_address_has_no_exceptions():
     """The API server refuses exceptions outside their range."""
-    (rule,) = [
-        rule
-        for rule in network_policies(network_args(api_server_cidr="10.0.0.0/28"))["builds"]["spec"]["egress"]
-        if rule["ports"][-1]["port"] == 6443
+    rules = network_policies(network_args(api_server_cidr="10.0.0.0/28"))["builds"]["spec"]["egress"]
+    assert rules[-1]["to"] == [{"ipBlock": {"cidr": "10.0.0.0/28"}}]
+
+
+@pytest.mark.parametrize("mesh", MESHES.values(), ids=MESHES)
+def test_pods_of_a_mesh_reach_those_that_they_may_by_its_port(mesh):
+    """Pods without a mesh, such as Prometheus, come as before."""
+    pods = [
+        (one, other, mesh.port)
+        for one, other, _ in ALLOWED
+        if isinstance(PODS[other], Pod) and other != "dns"
     ]
-
-    assert rule["to"] == [{"ipBlock": {"cidr": "10.0.0.0/28"}}]
-
-
-def test_dispatchers_reach_the_addresses_that_stand_in_for_services():
-    own = policies(subscriber_uri="http://service.test:8000/", dead_letter_uri="https://dead.test/letters")
-
-    assert allows(own, PODS["dispatcher"], PODS["aws"], 8000)
-    assert allows(own, PODS["dispatcher"], PODS["aws"], 443)
-    assert not allows(own, PODS["dispatcher"], PODS["metadata"], 443)
+    strangers = [
+        (*ends, mesh.port) for ends in (("tenant", "service"), ("function", "rabbitmq"), ("build", "service"))
+    ]
+    assert let_through(policies(mesh=mesh), ALLOWED + pods + strangers) == ALLOWED + pods
+    assert let_through(policies(), pods) == []
 
 
-def test_plain_port_of_rabbitmq_is_closed_with_tls():
-    own = policies(rabbitmq_tls=True)
-
-    for source in ("service", "dead letters", "broker ingress", "dispatcher", "source"):
-        assert allows(own, PODS[source], PODS["rabbitmq"], 5671)
-        assert not allows(own, PODS[source], PODS["rabbitmq"], 5672)
+def test_probes_of_istio_are_let_through():
+    that(having(mesh="istio")).has("network-mesh spec ingress * from 0: [ipBlock: {cidr: 169.254.7.127/32}]")
 
 
-def test_the_service_reaches_the_sinks_of_its_events_and_functions_do_not():
-    made = network_policies(
-        NetworkArgs(
-            namespace="ns",
-            broker_name="b",
-            rabbitmq_namespace="rabbitmq",
-            sink_uris=("http://collector.audit.svc:8081",),
-        )
-    )
-    policies = list(made.values())
-
-    assert allows(policies, Pod("ns", platform_labels("service")), Pod("audit"), 8081)
-    assert not allows(policies, Pod("ns", platform_labels("service")), Pod("audit"), 8082)
-    assert not allows(policies, Pod("ns", platform_labels("function")), Pod("audit"), 8081)
-
-
-def test_a_consumer_stands_for_brokers_dispatchers_and_sources():
-    made = policies(consumer=True)
-    consumer = Pod(OURS, platform_labels("consumer"))
-
-    for sender in ("function", "build", "service", "dead letters", "prometheus"):
-        assert allows(made, PODS[sender], consumer, 8080), sender
-    for receiver, port in (("service", 8080), ("rabbitmq", 5672), ("gateway", 8081), ("activator", 8012)):
-        assert allows(made, consumer, PODS[receiver], port), receiver
-    for stranger in ("stranger", "tenant", "dispatcher"):
-        assert not allows(made, PODS[stranger], consumer, 8080), stranger
-    for closed, port in (("aws", 443), ("api server", 6443), ("dead letters", 8080)):
-        assert not allows(made, consumer, PODS[closed], port), closed
-    assert not allows(made, PODS["dispatcher"], PODS["service"], 8080)
-    assert not allows(policies(), consumer, PODS["service"], 8080)
-
-
-@pytest.mark.parametrize("name", MESHES)
-def test_pods_of_a_mesh_reach_those_that_they_may_by_its_port(name):
-    own, port = policies(mesh=MESHES[name]), MESHES[name].port
-    plain = policies()
-
-    for source, target, wanted in ALLOWED:
-        ends = (PODS[source], PODS[target])
-        assert allows(own, *ends, wanted), "pods without a mesh, such as Prometheus, come as before"
-        assert isinstance(ends[1], Address) or target == "dns" or allows(own, *ends, port)
-        assert not allows(plain, *ends, port)
-    for source, target in (("tenant", "service"), ("function", "rabbitmq"), ("build", "service")):
-        assert not allows(own, PODS[source], PODS[target], port)
-
-
-def test_probes_of_istio_and_the_control_plane_of_linkerd_are_let_through():
-    control = Pod("linkerd", {"linkerd.io/control-plane-component": "identity"})
-    by_linkerd = policies(mesh=MESHES[LINKERD])
-    (probes,) = network_policies(network_args(mesh=MESHES[ISTIO]))["mesh"]["spec"]["ingress"]
-
-    assert allows(by_linkerd, PODS["function"], control, 8080)
-    assert not allows(by_linkerd, PODS["function"], Pod("linkerd", {"app": "other"}), 8080)
-    assert probes["from"][0] == {"ipBlock": {"cidr": "169.254.7.127/32"}}
+def test_rabbitmq_is_reached_by_its_clients_and_its_operator_only():
+    opens = """
+        dead letters -> node 5671
+        notifi -> node 5671
+        operator -> node 15671 15672
+        prometheus -> node 15692
+        node -> node 25672 4369, api server 443
+    """
+    closes = """
+        dead letters -> node 5672 15672
+        notifi -> node 15672
+        operator -> node 5671
+        tenant -> node 5671
+        neighbour -> node 25672
+        node -> metadata 443, aws 80
+    """
+    check([environment()["backing-rabbitmq-policy"]], opens=opens, closes=closes)
 
 
 @pytest.mark.parametrize(
-    ("source", "target", "port", "allowed"),
+    ("keys", "row"),
     [
-        ("handler", "node", 5671, True),
-        ("notifi", "node", 5671, True),
-        ("operator", "node", 15671, True),
-        ("operator", "node", 15672, True),
-        ("prometheus", "node", 15692, True),
-        ("node", "node", 25672, True),
-        ("node", "node", 4369, True),
-        ("node", "api server", 443, True),
-        ("handler", "node", 5672, False),
-        ("handler", "node", 15672, False),
-        ("notifi", "node", 15672, False),
-        ("operator", "node", 5671, False),
-        ("stranger", "node", 5671, False),
-        ("neighbour", "node", 25672, False),
-        ("node", "metadata", 443, False),
-        ("node", "internet", 80, False),
+        ({"notifiNamespace": "alerts"}, "function -> alerts 4000"),
+        ({"identityIssuer": "https://dex.auth.svc.cluster.local:5556"}, "service -> auth 5556"),
+        ({"gitopsEnabled": "true", "gitopsNamespace": "flux"}, "dispatcher -> flux 9292"),
     ],
 )
-def test_rabbitmq_is_reached_by_its_clients_and_its_operator_only(source, target, port, allowed):
-    network_args = RabbitmqArgs(
-        cluster="rabbitmq-cluster-dev",
-        namespace="rabbitmq-dev",
-        namespace_name="rabbitmq-dev",
-        size=SIZES["dev"],
-        client_namespace="knative-lambda-dev",
-        tls_secret="rabbitmq-cluster-dev-tls",
-    )
+def test_keys_of_a_stack_reach_its_policies(keys, row):
+    def ours(made):
+        found = [one for name, one in made.of_kind("NetworkPolicy").items() if "-network-" in name]
+        return [{**one, "metadata": {"namespace": OURS}} for one in found]
 
-    assert (
-        allows([rabbitmq_policy(network_args)], RABBITMQS_PODS[source], RABBITMQS_PODS[target], port)
-        is allowed
-    )
+    check(ours(having(**keys)), opens=row)
+    check(ours(environment()), closes=row)
 
 
-@pytest.mark.parametrize("component", ["service", "function"])
-def test_a_collector_can_be_reached_where_it_is_and_nowhere_else(component):
-    def policies(endpoint):
-        network_args = NetworkArgs(
-            namespace="ns", broker_name="b", rabbitmq_namespace="rabbitmq", otlp_endpoint=endpoint
-        )
-        return list(network_policies(network_args).values())
+def test_functions_reach_the_connections_that_they_name():
+    said = {
+        "orders-db": "postgres.data.svc:5432",
+        "mail": "0.0.0.0/0:587",
+        "stock": {"to": "203.0.113.0/24:80", "thirdParties": ["acme"]},
+        "cache": {"to": "203.0.113.0/24:6379", "allFunctions": True},
+        "audit": {"to": "203.0.113.0/24:8080", "allFunctions": True, "thirdParties": ["acme"]},
+    }
+    opens = """
+        of db -> database 15432
+        of mail and db -> office 587
+        acme of stock -> office 80
+        acme -> office 8080
+        function -> office 6379
+    """
+    closes = """
+        of db -> database 5432, data 15432, office 587
+        build of db -> database 15432
+        of mail and db -> metadata 587
+        of stock -> office 80
+        acme -> office 80
+        function -> database 15432, office 8080
+    """
+    places = parse(functionConnections=json.dumps(said)).functions.places
+    check(policies(connections=places), opens=opens, closes=closes)
 
-    pod = Pod("ns", platform_labels(component))
-    inside, outside = policies("http://alloy.observability.svc:4317"), policies("https://otlp.test:4318")
 
-    assert allows(inside, pod, Pod("observability"), 4317)
-    assert allows(inside, pod, Pod("observability"), 4318) is (component == "function")
-    assert not allows(inside, pod, Pod("other"), 4317)
-    assert allows(outside, pod, Address("203.0.113.1"), 4318)
-    assert not allows(outside, pod, Address("169.254.169.254"), 4318)
-    assert not allows(policies(""), pod, Pod("observability"), 4317)
+def test_a_connection_leads_to_the_pods_that_its_service_has_now():
+    that(having("functionConnections")["network-connection-orders-db"]).has("""
+        spec egress * ports: [[{protocol: TCP, port: 15432}]]
+        spec egress 0 to * podSelector matchLabels: [app: data/postgres]
+    """)
+
+
+DATABASE = Connection(name="orders-db", port=5432, service=("data", "postgres"))
+SELECTOR = {"app": "postgres"}
+
+
+@pytest.mark.parametrize(
+    ("ports", "port"),
+    [
+        ([{"port": 5432}], 5432),
+        ([{"port": 80}, {"port": 5432.0, "targetPort": 15432.0}], 15432),
+        ([{"port": 5432, "targetPort": "sql"}], "sql"),
+    ],
+)
+def test_policies_get_the_port_of_the_pods(ports, port):
+    assert behind(DATABASE, {"selector": SELECTOR, "ports": ports}) == {"labels": SELECTOR, "port": port}
+
+
+@pytest.mark.parametrize(
+    ("spec", "told"),
+    [
+        ({"selector": SELECTOR, "ports": [{"port": 80}]}, "on port 5432, which has only 80"),
+        ({"externalName": "db.example.com"}, "selects no pods: give the network of its addresses"),
+        (None, "selects no pods"),
+    ],
+)
+def test_a_service_that_no_policy_can_open_is_refused(spec, told):
+    with pytest.raises(
+        NoPods, match=f"orders-db leads to the Service postgres in the namespace data.*{told}"
+    ):
+        behind(DATABASE, spec)

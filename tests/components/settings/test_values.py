@@ -1,30 +1,249 @@
-from hypothesis import example, given, settings
-from hypothesis import strategies as st
+"""What the keys of a stack come to: their defaults, and the values that are set."""
 
-from components.settings import KEYS, SettingsError
-from tests.components.settings.parsing import parse
+import dataclasses
+import json
+import re
 
-OURS = sorted(
-    name for name in KEYS if name.startswith(("aws", "registry", "storage")) and not KEYS[name].is_secret
+import pulumi
+import pytest
+import yaml
+from botocore.loaders import create_loader
+
+from components.manifests.aws_regions import is_aws, of_registry
+from components.manifests.flux import FluxResource
+from components.manifests.function_connections import Connection
+from components.settings import ENVIRONMENTS, KEYS, PlatformSettings, SettingsError
+from components.settings.scan import SCANNER_IMAGE
+from tests.components.declaring import ROOT, configured, declare, parse
+from tests.components.every_key import EVERY_KEY, TABLE
+from tests.components.examples import ACCOUNT
+from tests.components.facts import at
+
+STACKS = ROOT / "stacks"
+SECRETS = {name: object() for name, key in KEYS.items() if key.is_secret}
+MEANT = {
+    "awsAccountId": "210987654321",
+    "functionRolloutSteps": (10, 50),
+    "gitopsLifecycleResources": (
+        FluxResource(kind="Kustomization", name="one"),
+        FluxResource(kind="OCIRepository", name="two", namespace="flux"),
+    ),
+    "gitopsSecurityResources": (FluxResource(kind="HelmRelease", name="three"),),
+    "observabilityDashboardLabels": (("dashboards", "1"),),
+    "observabilityLabels": (("release", "kps"), ("a.b/c", "d")),
+    "observabilityOtlpEndpoint": "http://alloy.observability.svc:4317",
+}
+"""Texts of EVERY_KEY that are no plain word, number, flag or list of words."""
+ON_ITS_REGISTRY = {"registryAddress": "registry.test", "buildExecutorImage": "registry.test/kaniko"}
+ONLY_ITS_REGISTRY = {**ON_ITS_REGISTRY, "allowedRegistries": "registry.test"}
+
+
+def by_key(settings):
+    found = {name: getattr(settings, key.group) if key.group else settings for name, key in KEYS.items()}
+    return {name: getattr(group, KEYS[name].field) for name, group in found.items()}
+
+
+def meant(key, default, text):
+    if key in MEANT or not text:
+        return MEANT.get(key, default)
+    if isinstance(default, tuple):
+        return tuple(part.strip() for part in text.split(","))
+    return text if isinstance(default, str) else json.loads(text)
+
+
+def of_stack(config):
+    """Return the settings that a program reads of a stack's configuration."""
+    read = []
+    declare(lambda: read.append(PlatformSettings.from_config(pulumi.Config())), config)
+    return read[0]
+
+
+def test_every_key_has_its_default():
+    defaults = {key: default for key, (default, _) in TABLE.items()}
+    assert by_key(parse(environment="stg")) == defaults | dict.fromkeys(SECRETS)
+
+
+def test_every_key_reaches_its_setting():
+    given = {key: meant(key, *row) for key, row in TABLE.items()}
+    assert by_key(PlatformSettings.parse(EVERY_KEY, SECRETS)) == given | SECRETS
+
+
+@pytest.mark.parametrize(
+    ("keys", "following"),
+    [
+        ({"environment": "local"}, {"rabbitmqManaged": False, "knativeManaged": False, "tlsEnabled": False}),
+        ({"environment": "local"}, {"storageProvider": "s3-compatible", "registryProvider": "oci"}),
+        ({"environment": "local", "storageProvider": "aws"}, {"storageProvider": "aws"}),
+        ({"environment": "dev"}, {"registryRetentionDays": 0, "serviceLogLevel": "debug"}),
+        ({"environment": "prd"}, {"registryRetentionDays": 0, "serviceLogLevel": "warn"}),
+        ({"storageEndpoint": "http://m"}, {"storageProvider": "s3-compatible", "registryProvider": "ecr"}),
+        ({"registryAddress": "ghcr.io"}, {"storageProvider": "aws", "registryProvider": "oci"}),
+        ({"registryPullConfig": "{}"}, {"registryProvider": "ecr"}),
+        ({"servingNamespace": "knative"}, {"ingressNamespace": "knative"}),
+        (
+            {"environment": "local", "allowedRegistries": '["a.io", "b"]'},
+            {"allowedRegistries": ("a.io", "b")},
+        ),
+    ],
 )
+def test_keys_follow_from_others(keys, following):
+    assert following.items() <= by_key(parse(**keys)).items()
 
 
-@settings(max_examples=40)
-@given(key=st.sampled_from(OURS), text=st.text(min_size=1))
-@example(key="awsOidcIssuerUrl", text="https://[")
-@example(key="storageEndpoint", text="https://[")
-@example(key="registryAddress", text="[")
-@example(key="registryRetentionDays", text="\N{SUPERSCRIPT TWO}")
-def test_any_text_is_a_value_or_is_refused_by_the_name_of_its_key(key, text):
-    problems = problems_of(**{key: text})
+@pytest.mark.parametrize(
+    ("keys", "variable", "told"),
+    [
+        ({}, "DRIFT_CHECKS_PER_MINUTE", "30"),
+        ({"engine": "automation-api"}, "DRIFT_CHECKS_PER_MINUTE", "0"),
+        ({"engine": "automation-api", "driftChecksPerMinute": "5"}, "DRIFT_CHECKS_PER_MINUTE", "5"),
+        ({}, "DRIFT_HEAL", ""),
+        ({"driftHeal": "Trigger, Service"}, "DRIFT_HEAL", "Trigger,Service"),
+        ({}, "CONSOLE", ""),
+        ({"serviceConsole": "true"}, "CONSOLE", "true"),
+        ({}, "SOURCE_RATE", ""),
+        ({"serviceSourceRate": "3"}, "SOURCE_RATE", "3"),
+        ({}, "ECR_RETENTION_DAYS", ""),
+        ({"buildMaxFileMib": "2"}, "SOURCE_MAX_FILE_BYTES", "2097152"),
+    ],
+)
+def test_the_service_is_told_what_is_not_its_own_default(keys, variable, told):
+    assert parse(**keys).variables()[variable] == told
 
-    assert all(key in problem for problem in problems)
-    assert "Invalid" not in "".join(problems).replace(text, "")
+
+@pytest.mark.parametrize(
+    ("keys", "image", "of_builds"),
+    [
+        (ON_ITS_REGISTRY, SCANNER_IMAGE, False),
+        ({"scanImage": "none"}, "", False),
+        ({"scanSeverity": "CRITICAL"}, SCANNER_IMAGE, True),
+        ({"scanBuilds": "true"}, SCANNER_IMAGE, True),
+        (ONLY_ITS_REGISTRY, "", False),
+        ({**ONLY_ITS_REGISTRY, "scanImage": "registry.test/trivy"}, "registry.test/trivy", True),
+    ],
+)
+def test_images_are_scanned_where_trivy_is_allowed_and_builds_where_somebody_asks(keys, image, of_builds):
+    scan = parse(**keys).scan
+    assert (scan.image, scan.of_builds) == (image, of_builds)
 
 
-def problems_of(**values):
-    try:
-        parse(**values)
-    except SettingsError as refused:
-        return refused.problems
-    return ()
+@pytest.mark.parametrize(
+    ("said", "place"),
+    [
+        ("postgres.data.svc:25", {"service": ("data", "postgres")}),
+        ("postgres.data.svc.cluster.local:25", {"service": ("data", "postgres")}),
+        ("0.0.0.0/0:25", {"network": "0.0.0.0/0"}),
+        ("[2001:db8::/32]:25", {"network": "2001:db8::/32"}),
+        ("2001:db8::/32:25", {"network": "2001:db8::/32"}),
+        ({"to": "::/0:25", "thirdParties": ["acme"]}, {"network": "::/0", "third_parties": ("acme",)}),
+        ({"to": "::/0:25", "allFunctions": True}, {"network": "::/0", "all_functions": True}),
+    ],
+)
+def test_a_connection_leads_to_a_service_or_a_network(said, place):
+    places = parse(functionConnections=json.dumps({"one": said})).functions.places
+    assert places == (Connection(name="one", port=25, **place),)
+
+
+def test_keys_take_the_place_of_an_environments_numbers():
+    own = parse(environment="stg", quotaPods="70", quotaLimitsGib="64").capacity
+    fewer = parse(environment="prd", serviceMaxReplicas="2").capacity
+    assert own == dataclasses.replace(parse(environment="stg").capacity, pods=70, limits_gib=64)
+    assert (fewer.service_min_pods, fewer.service_pods) == (2, 2)
+    assert parse(environment="local", quotaPods="70").capacity is None
+
+
+def test_secrets_come_from_a_store_only_if_there_is_one_and_it_has_them():
+    held = parse(secretsStored="storage, rabbitmq", secretsStore="vault").secrets
+    assert (held.holds("storage"), held.holds("state")) == (True, False)
+    assert not parse(secretsStored="storage, rabbitmq").secrets.holds("storage")
+
+
+def test_a_token_in_fluxs_namespace_needs_no_triggers():
+    assert parse(gitopsEnabled="true", gitopsTokenSecret="from-the-store").gitops.triggers == 0
+
+
+@pytest.mark.parametrize("region", ["auto", "fr-par", "gra", "fsn1", "us-west-004", "nyc3", "RegionOne"])
+def test_regions_of_s3_compatible_storage_have_any_name(region):
+    settings = parse(storageEndpoint="https://s3.test", storageRegion=region)
+    assert (settings.storage_region, settings.aws.region) == (region, "us-west-2")
+
+
+def test_every_region_of_aws_is_known_with_its_partition():
+    load = create_loader().load_data
+    for partition in load("endpoints")["partitions"]:
+        end = at(load("partitions"), "partitions", partition["partition"], "outputs", "dnsSuffix")
+        for region in partition["regions"]:
+            cloud = (settings := parse(awsRegion=region)).aws.cloud
+            assert (cloud.partition, of_registry(cloud.registry)) == (partition["partition"], cloud)
+            assert settings.allowed_registries[0] == f"{ACCOUNT}.dkr.ecr.{region}.{end}"
+            assert is_aws(f"https://{cloud.host('s3')}")
+
+
+@pytest.mark.parametrize(("own", "region"), [("", "eu-west-1"), ("us-east-1", "us-east-1")])
+def test_the_region_is_the_providers_unless_the_stack_has_its_own(own, region):
+    ours = {"knative-lambda:environment": "local", "knative-lambda:awsRegion": own}
+    assert of_stack({**ours, "aws:region": "eu-west-1", "kubernetes:context": "other"}).aws.region == region
+
+
+def test_a_secret_is_read_and_not_shown():
+    seen = []
+
+    def program():
+        settings = PlatformSettings.from_config(pulumi.Config())
+        assert "very-secret" not in repr(settings)
+        settings.service.passphrase.apply(seen.append)
+
+    configured(program, {"environment": "local", "servicePassphrase": "very-secret"})
+    assert seen == ["very-secret"]
+
+
+@pytest.mark.parametrize("name", ["dev", "stg", "prd"])
+def test_a_stack_file_is_refused_until_it_has_the_account_that_its_comments_ask_for(name):
+    text = (STACKS / f"Pulumi.{name}.yaml").read_text()
+    completed = re.sub(r"^  # (?=[\w-]+:\w+: )", "  ", text, flags=re.MULTILINE)
+    with pytest.raises(SettingsError, match="awsAccountId is not set, and images are in ECR") as refused:
+        of_stack(yaml.safe_load(text)["config"])
+    assert len(refused.value.problems) == 1
+    assert set(re.findall(r"\d{12}", text)) == {ACCOUNT}, "nobody's account"
+    assert of_stack(yaml.safe_load(completed)["config"]) == parse(environment=name)
+
+
+def test_the_local_stack_is_one_persons():
+    config = yaml.safe_load((STACKS / "Pulumi.local.yaml").read_text())["config"]
+    assert of_stack(config) == parse(environment="local", awsAccountId="", functionSharedSources="*")
+
+
+def test_the_stack_to_try_means_the_registry_and_the_storage_that_try_yaml_makes():
+    objects = yaml.safe_load_all((STACKS / "try.yaml").read_text())
+    made = {(one["kind"], one["metadata"]["name"]): one for one in objects}
+    config = yaml.safe_load((STACKS / "Pulumi.try.yaml").read_text())["config"]
+    keys = {key.removeprefix("knative-lambda:"): text for key, text in config.items()}
+    found = by_key(PlatformSettings.parse(keys, {"storageSecretAccessKey": object()}))
+
+    def container(name):
+        return made["Deployment", name]["spec"]["template"]["spec"]["containers"][0]
+
+    def address(name):
+        meta, spec = made["Service", name]["metadata"], made["Service", name]["spec"]
+        return f"{name}.{meta['namespace']}.svc.cluster.local:{spec['ports'][0]['port']}"
+
+    buckets = " ".join(found[f"storage{use}Bucket"] for use in ("Source", "Context", "State"))
+    assert (found["storageProvider"], found["registryProvider"]) == ("s3-compatible", "oci")
+    assert found["registryPushAddress"] == address("registry")
+    assert found["registryAddress"] == f"localhost:{container('registry')['ports'][0]['hostPort']}"
+    assert found["storageEndpoint"] == f"http://{address('storage')}"
+    assert found["storageAccessKeyId"] == at(container("storage"), "env", "ROOT_ACCESS_KEY", "value")
+    assert (found["storageRegion"] or found["awsRegion"]) == at(
+        container("storage"), "env", "VGW_REGION", "value"
+    )
+    assert f"mkdir -p {buckets}\n" in container("storage")["command"][2]
+
+
+def test_the_stack_files_are_where_the_project_says():
+    project = yaml.safe_load((ROOT / "Pulumi.yaml").read_text())
+    assert (project["name"], project["stackConfigDir"]) == ("knative-lambda", "stacks")
+    assert {path.name.split(".")[1] for path in STACKS.glob("Pulumi.*.yaml")} == {*ENVIRONMENTS, "try"}
+
+
+def test_every_key_is_described_in_the_readme_and_no_other():
+    cells = re.findall(r"^\| (`[^|]+`) \|", (STACKS / "README.md").read_text(), re.MULTILINE)
+    assert {key for cell in cells for key in re.findall(r"`(\w+)`", cell)} == KEYS.keys()

@@ -1,18 +1,16 @@
-"""An environment's scope, what the running service and a running function expose, and promtool."""
+"""What the running service and a running function expose, and promtool."""
 
 import asyncio
+import contextlib
 import json
 import shutil
 import subprocess
 import uuid
-from collections.abc import Callable
-from pathlib import Path
+from collections.abc import Iterator
 from types import SimpleNamespace
-from typing import Any
 
 import httpx
 import pytest
-import yaml
 from starlette.applications import Starlette
 
 from automation.background.drift import OUTCOMES
@@ -34,31 +32,20 @@ from tests.components.manifests.observability.exposed import Series, series
 from tests.runtimes.python.wrapper_process import Function
 from tests.service.conftest import Recorder
 
-RunPromtool = Callable[[list[dict[str, Any]], dict[str, Any]], str]
-"""From rules and a unit test to promtool's complaints; `interval` is how often rules are evaluated."""
-
-
-@pytest.fixture(scope="session")
-def promtool() -> str:
-    """Where promtool is; without it the test is skipped."""
-    found = shutil.which("promtool")
-    if not found:
-        pytest.skip("promtool is not installed: apt-get install prometheus")
-    return found
-
 
 @pytest.fixture
-def run_promtool(promtool: str, tmp_path: Path) -> RunPromtool:
-    """Run one of promtool's unit tests over rules; return what it has against it."""
+def promtool(tmp_path):
+    """Run promtool's unit tests over rules, which are evaluated at their interval; it has to agree."""
+    if not shutil.which("promtool"):
+        pytest.skip("promtool is not installed: apt-get install prometheus")
 
-    def run(rules: list[dict[str, Any]], test: dict[str, Any]) -> str:
-        (tmp_path / "rules.yaml").write_text(yaml.safe_dump({"groups": [{"name": "g", "rules": rules}]}))
-        whole = {"rule_files": ["rules.yaml"], "evaluation_interval": test["interval"], "tests": [test]}
-        (tmp_path / "test.yaml").write_text(yaml.safe_dump(whole))
-        done = subprocess.run(
-            [promtool, "test", "rules", "test.yaml"], cwd=tmp_path, capture_output=True, text=True
-        )
-        return "" if done.returncode == 0 else done.stdout + done.stderr
+    def run(rules, *tests):
+        whole = {"rule_files": ["rules.yaml"], "evaluation_interval": tests[0]["interval"], "tests": tests}
+        (tmp_path / "rules.yaml").write_text(json.dumps({"groups": [{"name": "g", "rules": rules}]}))
+        (tmp_path / "test.yaml").write_text(json.dumps(whole))
+        command = ["promtool", "test", "rules", "test.yaml"]
+        done = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True)
+        assert done.returncode == 0, done.stdout + done.stderr
 
     return run
 
@@ -137,13 +124,16 @@ async def _post(client: httpx.AsyncClient, event_type: str, **data: str) -> None
 
 
 @pytest.fixture(scope="session")
-def function_series(tmp_path_factory: pytest.TempPathFactory) -> Series:
-    """What a function exposes after a call that went well and one that did not."""
+def function(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Function]:
+    """A function that fails if it is to divide by 0."""
     parser = "def handler(event):\n    return 1 / event['by']\n"
-    function = Function(tmp_path_factory.mktemp("function"), {"parser.py": parser}).started()
-    try:
-        for number in (1, 0):
-            function.send({"by": number})
-        return series(function.request("GET", "/metrics").body.decode())
-    finally:
-        function.close()
+    with contextlib.closing(Function(tmp_path_factory.mktemp("function"), {"parser.py": parser})) as made:
+        yield made.started()
+
+
+@pytest.fixture(scope="session")
+def function_series(function: Function) -> Series:
+    """What a function exposes after a call that went well and one that did not."""
+    for number in (1, 0):
+        function.send({"by": number})
+    return series(function.request("GET", "/metrics").body.decode())

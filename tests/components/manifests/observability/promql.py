@@ -72,3 +72,19 @@ def _collect(node: Any, found: list[Selector]) -> None:
 
 def _operator(operator: promql_parser.MatchOp) -> str:
     return {"Equal": "=", "NotEqual": "!=", "Re": "=~", "NotRe": "!~"}[str(operator).rpartition(".")[2]]
+
+
+def evaluated(series: dict[str, str], *asked: tuple[str, int, dict[str, float]], interval: str = "1m") -> Any:
+    """Return a test for promtool: of these series, queries give at their minute these values by labels."""
+    return {
+        "interval": interval,
+        "input_series": [{"series": name, "values": values} for name, values in series.items()],
+        "promql_expr_test": [
+            {
+                "expr": query,
+                "eval_time": f"{minute}m",
+                "exp_samples": [{"labels": labels, "value": value} for labels, value in samples.items()],
+            }
+            for query, minute, samples in asked
+        ],
+    }

@@ -1,84 +1,182 @@
+"""What is scraped and traced, and that Prometheus itself, which scrapes so, has what the queries ask for."""
+
+import asyncio
+import time
+
+import httpx
 import pytest
+import uvicorn
+import yaml
 
-from components.manifests.metadata import platform_labels
-from components.manifests.observability import monitors
-from tests.components.declaring import environment
+from components.manifests.observability import telemetry
+from components.manifests.observability.dashboards.config_maps import FOLDER
+from components.manifests.observability.dashboards.panels import LOKI
+from components.manifests.observability.monitors import monitors
+from components.manifests.observability.objectives import CALLS, PERIOD
+from components.manifests.observability.prometheus_rules import groups
+from tests.alerts.prometheus import running, scrapes
+from tests.components.declaring import ROOT, environment, having
 from tests.components.examples import SCOPE
+from tests.components.facts import at, labels, that, variables
+from tests.components.manifests.observability.conftest import Recorder, application, send_everything
+from tests.components.manifests.observability.dashboard_queries import dashboard_queries
+from tests.components.manifests.observability.promql import filled, selectors
 
 
-@pytest.mark.parametrize(
-    ("keys", "port"),
-    [
-        ({"tlsEnabled": "false"}, "prometheus"),
-        ({}, "prometheus-tls"),
-        ({"tlsOnly": "true"}, "prometheus-tls"),
-    ],
-)
-def test_metrics_are_read_from_the_port_that_rabbitmqs_service_has(keys, port):
-    """Its operator gives it one of the two: the latter wherever there is TLS."""
-    spec = environment(**keys).inputs("platform-observability-rabbitmq-monitor")["spec"]
-
-    assert {endpoint["port"] for endpoint in spec["endpoints"]} == {port}
+def test_what_watches_is_declared_where_it_is_wanted_with_the_labels_that_are_looked_for():
+    made = having(observabilityLabels="release=kps, team=a", observabilityDashboardLabels="dashboards=yes")
+    assert "observability" in having(environment="local", observabilityEnabled="true")
+    assert "observability" not in having(observabilityEnabled="false")
+    for name in (name for _, name, parent in made.identities() if parent == "platform-observability"):
+        wanted = {"dashboards": "yes"} if name.endswith("dashboard") else {"release": "kps", "team": "a"}
+        assert made[name]["metadata"]["labels"] == labels("observability") | wanted
 
 
-def test_the_consumer_is_scraped_by_prometheus(over_amqp):
-    monitor = environment(eventingDelivery="amqp", observabilityEnabled="true").inputs(
-        "platform-observability-consumer-monitor"
+def test_the_values_for_kube_prometheus_stack_keep_what_objectives_look_back_on_and_know_the_folder():
+    values = yaml.safe_load((ROOT / "stacks/monitoring.yaml").read_text())
+    assert values["prometheus"]["prometheusSpec"]["retention"] == PERIOD
+    assert values["grafana"]["sidecar"]["dashboards"]["folderAnnotation"] in FOLDER
+
+
+@pytest.mark.parametrize("program", ["service", "dead-letters", "consumer"])
+def test_programs_of_the_platform_are_scraped_every_half_minute(program):
+    that(having(eventingDelivery="amqp")[f"observability-{program}-monitor"]).has(f"""
+        spec selector matchLabels: {labels(program)}
+        spec endpoints: [{{port: http, path: /metrics, interval: 30s}}]
+    """)
+
+
+def test_a_function_is_scraped_on_its_own_port_and_cannot_pass_its_series_off_as_anothers():
+    """What it says of itself is dropped, and of its metrics only the wrapper's are taken, up to a limit."""
+    spec = environment()["observability-functions-monitor"]["spec"]
+    (endpoint,) = spec["podMetricsEndpoints"]
+    own_path = ["__meta_kubernetes_pod_annotation_build_notifi_network_metrics_path"]
+    assert (spec["selector"]["matchLabels"], spec["sampleLimit"]) == (labels("function"), 100)
+    assert {"sourceLabels": own_path, "regex": "(.+)", "targetLabel": "__metrics_path__"} in endpoint[
+        "relabelings"
+    ]
+    that(endpoint).has("""
+        port: user-port
+        path: /metrics
+        interval: 15s
+        honorLabels: null
+        relabelings 0 targetLabel: function
+        metricRelabelings:
+            - {action: keep, sourceLabels: [__name__], regex: knative_lambda_function_.+}
+            - {action: labeldrop, regex: exported_.+}
+    """)
+
+
+def test_rabbitmq_is_asked_for_its_nodes_and_queues_and_with_tls_has_to_prove_its_name():
+    """Its operator gives its Service one of two ports."""
+    secure = environment()["observability-rabbitmq-monitor"]
+    trusted = {"ca": {"secret": {"name": "rabbitmq-cluster-dev-tls", "key": "ca.crt"}}}
+    trusted["serverName"] = "rabbitmq-cluster-dev.rabbitmq-dev.svc"
+    assert at(secure, "spec", "endpoints", "*", "tlsConfig") == [trusted, trusted]
+    assert having(tlsOnly="true")["observability-rabbitmq-monitor"]["spec"] == secure["spec"]
+    that(having(tlsEnabled="false")).has(
+        "observability-rabbitmq-monitor spec endpoints * port: [prometheus, prometheus]"
+    )
+    that(secure).has("""
+        spec namespaceSelector: {matchNames: [rabbitmq-dev]}
+        spec selector matchLabels app.kubernetes.io/name: rabbitmq-cluster-dev
+        spec endpoints * path: [/metrics, /metrics/detailed]
+        spec endpoints * port: [prometheus-tls, prometheus-tls]
+        spec endpoints * scheme: [https, https]
+        spec endpoints 1 params: {family: [queue_coarse_metrics, queue_consumer_count]}
+    """)
+
+
+def test_the_service_and_functions_are_told_where_traces_go():
+    made = having(
+        observabilityOtlpEndpoint="http://alloy.observability.svc:4317", observabilityTraceRatio="0.1"
+    )
+    told = variables(made.pod("service")["containers"][0])
+    assert [*told].index("OTEL_POD_NAME") < [*told].index("OTEL_RESOURCE_ATTRIBUTES"), "which refers to it"
+    assert "OTLP" not in str(environment().pod("service"))
+    that(told).has("""
+        OTEL_POD_NAME fieldRef: {apiVersion: v1, fieldPath: metadata.name}
+        OTEL_SERVICE_NAME: knative-lambda-builder
+        OTEL_EXPORTER_OTLP_ENDPOINT: http://alloy.observability.svc:4317
+        OTEL_EXPORTER_OTLP_PROTOCOL: grpc
+        OTEL_TRACES_EXPORTER: otlp
+        OTEL_METRICS_EXPORTER: none
+        OTEL_LOGS_EXPORTER: none
+        OTEL_PROPAGATORS: tracecontext,baggage
+        OTEL_TRACES_SAMPLER: parentbased_traceidratio
+        OTEL_TRACES_SAMPLER_ARG: "0.1"
+        FUNCTION_OTLP_ENDPOINT: http://alloy.observability.svc:4318
+        FUNCTION_TRACE_RATIO: "0.1"
+    """)
+    assert at(made.pod("service"), "containers", "0", "env", "OTEL_RESOURCE_ATTRIBUTES", "value") == (
+        "service.namespace=knative-lambda,deployment.environment=dev,"
+        "k8s.namespace.name=knative-lambda-dev,k8s.pod.name=$(OTEL_POD_NAME)"
     )
 
-    assert monitor["spec"]["selector"] == {"matchLabels": platform_labels("consumer")}
+
+def test_the_collectors_port_tells_its_protocol():
+    url = "https://otlp.test:4318"
+    told = telemetry.environment(
+        service="s", environment="dev", namespace="ns", endpoint=url, trace_ratio=1.0
+    )
+    that(told).has('{OTEL_EXPORTER_OTLP_PROTOCOL value: http/protobuf, OTEL_TRACES_SAMPLER_ARG value: "1"}')
+    assert telemetry.of_functions(url, 1)["FUNCTION_OTLP_ENDPOINT"] == url
 
 
-def test_the_service_and_the_handler_of_dead_letters_are_scraped_every_half_minute(watching):
-    for role, component in (("service", "service"), ("dead-letters", "dead-letters")):
-        spec = watching.inputs(f"watching-{role}-monitor")["spec"]
-        assert spec["selector"]["matchLabels"] == platform_labels(component)
-        assert spec["endpoints"] == [{"port": "http", "path": "/metrics", "interval": "30s"}]
+POD = {"namespace": SCOPE.namespace, "pod": "p", "container": "c", "endpoint": "http"}
+OF_A_FUNCTION = {
+    "__meta_kubernetes_pod_label_serving_knative_dev_service": "lambda-a-b",
+    "__meta_kubernetes_pod_label_serving_knative_dev_revision": "lambda-a-b-00001",
+    "__meta_kubernetes_pod_label_third_party_id": "a",
+    "__meta_kubernetes_pod_label_parser_id": "b",
+}
 
 
-def test_functions_are_scraped_on_their_own_port_every_quarter_of_a_minute(watching):
-    spec = watching.inputs("watching-functions-monitor")["spec"]
-
-    (endpoint,) = spec["podMetricsEndpoints"]
-    assert (endpoint["port"], endpoint["path"], endpoint["interval"]) == ("user-port", "/metrics", "15s")
-    assert spec["selector"]["matchLabels"] == platform_labels("function")
-
-
-def test_a_function_cannot_pass_its_series_off_as_anothers(watching):
-    """What it says of itself is dropped, and of its metrics only the wrapper's are taken, up to a limit."""
-    spec = watching.inputs("watching-functions-monitor")["spec"]
-    (endpoint,) = spec["podMetricsEndpoints"]
-
-    assert "honorLabels" not in endpoint
-    assert endpoint["relabelings"][0]["targetLabel"] == "function"
-    assert {
-        "sourceLabels": ["__meta_kubernetes_pod_annotation_build_notifi_network_metrics_path"],
-        "regex": "(.+)",
-        "targetLabel": "__metrics_path__",
-    } in endpoint["relabelings"]
-    assert endpoint["metricRelabelings"] == [
-        {"action": "keep", "sourceLabels": ["__name__"], "regex": "knative_lambda_function_.+"},
-        {"action": "labeldrop", "regex": "exported_.+"},
-    ]
-    assert spec["sampleLimit"] == 100
+@pytest.fixture
+async def service():
+    """The service on loopback: a client of it, and what it hands events to."""
+    automation = Recorder()
+    server = uvicorn.Server(uvicorn.Config(application(automation), port=0, lifespan="off", log_config=None))
+    serving = asyncio.create_task(server.serve())
+    while not server.started:
+        await asyncio.sleep(0.01)
+    port = server.servers[0].sockets[0].getsockname()[1]
+    async with httpx.AsyncClient(base_url=f"http://127.0.0.1:{port}") as client:
+        yield client, automation
+    server.should_exit = server.force_exit = True
+    await serving
 
 
-def test_rabbitmq_is_asked_for_its_nodes_and_for_each_queue(watching):
-    spec = watching.inputs("watching-rabbitmq-monitor")["spec"]
+@pytest.fixture
+def prometheus(service, function, tmp_path):
+    """A Prometheus that watches both, and evaluates all rules each second."""
+    watched = monitors(SCOPE, SCOPE.namespace, {})
+    scraped = [*scrapes(watched["service"], 30), *scrapes(watched["functions"], 15)]
+    with running(
+        tmp_path / "prometheus", scraped, [{**each, "interval": "1s"} for each in groups(SCOPE)]
+    ) as made:
+        made.discover(watched["service"], {service[0].base_url.netloc.decode(): POD})
+        made.discover(watched["functions"], {f"127.0.0.1:{function.port}": POD | OF_A_FUNCTION})
+        yield made
 
-    assert spec["namespaceSelector"] == {"matchNames": ["rabbitmq-dev"]}
-    assert spec["selector"]["matchLabels"]["app.kubernetes.io/name"] == "rabbitmq-cluster-dev"
-    assert [endpoint["path"] for endpoint in spec["endpoints"]] == ["/metrics", "/metrics/detailed"]
-    assert {endpoint["port"] for endpoint in spec["endpoints"]} == {"prometheus"}
-    assert spec["endpoints"][1]["params"] == {"family": ["queue_coarse_metrics", "queue_consumer_count"]}
 
-
-def test_rabbitmq_with_tls_is_asked_over_tls_and_has_to_prove_its_name():
-    endpoints = monitors.monitors(SCOPE, "ns", {}, "rabbitmq-ca")["rabbitmq"]["spec"]["endpoints"]
-
-    for endpoint in endpoints:
-        assert (endpoint["port"], endpoint["scheme"]) == ("prometheus-tls", "https")
-        assert endpoint["tlsConfig"] == {
-            "ca": {"secret": {"name": "rabbitmq-ca", "key": "ca.crt"}},
-            "serverName": "rabbitmq-cluster-dev.rabbitmq-dev.svc",
-        }
+async def test_panels_show_what_is_scraped(prometheus, service, function, service_series, function_series):
+    """Elsewhere series are written down. Here they come by way of the monitors' limits and relabelling."""
+    scraped = {*service_series, *function_series, CALLS, "up"}
+    asked = [filled(query) for _, source, query in dashboard_queries() if source != LOKI]
+    silent = [query for query in asked if {each.metric for each in selectors(query)} <= scraped]
+    troubles, deadline = ["no rule was evaluated"], time.monotonic() + 60
+    while (silent or troubles) and time.monotonic() < deadline:
+        await send_everything(*service)
+        for number in (1, 0):
+            await asyncio.to_thread(function.send, {"by": number})
+        await asyncio.sleep(1)
+        silent = [query for query in silent if not await asyncio.to_thread(prometheus.find, query)]
+        troubles = prometheus.troubles()
+    assert (silent, troubles) == ([], [])
+    that(prometheus.find("knative_lambda_function_in_flight")).has("""
+        "* function": [lambda-a-b]
+        "* name": [a/b]
+        "* revision": [lambda-a-b-00001]
+        "* namespace": [knative-lambda-dev]
+    """)

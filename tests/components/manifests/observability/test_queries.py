@@ -1,132 +1,223 @@
+"""Queries ask for what is exposed, count each call once, and docs/operations.md says what there is."""
+
+import dataclasses
+import hashlib
 import re
-import subprocess
-from pathlib import Path
 
 import pytest
-import yaml
 
+from automation.adapters import metrics
+from components.manifests.observability import objectives
 from components.manifests.observability.dashboards.panels import LOKI
-from components.manifests.observability.prometheus_rules import groups
+from components.manifests.observability.prometheus_rules import alerts, groups
 from components.manifests.observability.promql import FUNCTIONS_JOB
+from tests.components.declaring import ROOT, environment, having
 from tests.components.examples import SCOPE
+from tests.components.facts import at
 from tests.components.manifests.observability.dashboard_queries import dashboard_queries
-from tests.components.manifests.observability.exposed import FOREIGN, TARGET_LABELS, Series, labels
-from tests.components.manifests.observability.promql import Selector, filled, selectors
+from tests.components.manifests.observability.exposed import FOREIGN, TARGET_LABELS, labels
+from tests.components.manifests.observability.promql import evaluated, filled, selectors
 
 RULES = [rule for group in groups(SCOPE) for rule in group["rules"]]
-RECORDED = {rule["record"] for rule in RULES if "record" in rule}
-"""What rules record."""
-RECORDED_LABELS = {"namespace", "slo", "function", "status"}
+QUERIES = [rule["expr"] for rule in RULES] + [
+    query for _, source, query in dashboard_queries() if source != LOKI
+]
+NOT_SCRAPED = FOREIGN | {
+    rule["record"]: {"namespace", "slo", "function", "status"} for rule in RULES if "record" in rule
+}
+OURS = 'namespace="knative-lambda-dev"'
 
 
-def promql() -> list[tuple[str, str]]:
-    rules = [
-        (rule.get("alert") or f"{rule['record']} {rule.get('labels', '')}", rule["expr"]) for rule in RULES
-    ]
-    return rules + [(where, query) for where, source, query in dashboard_queries() if source != LOKI]
-
-
-QUERIES = [pytest.param(query, id=where) for where, query in promql()]
-
-
-@pytest.mark.parametrize("query", QUERIES)
-def test_a_query_selects_what_somebody_exposes_by_labels_that_it_has(
-    query: str, service_series: Series, function_series: Series
-) -> None:
-    found = selectors(query)
-
-    assert found or query.startswith("vector(")
-    for selector in found:
-        assert problem(selector, service_series, function_series) == ""
-
-
-def problem(selector: Selector, service: Series, function: Series) -> str:
-    """Return why a selector can never select anything; empty if it can."""
-    metric = selector.metric
-    wanted = {matcher.label for matcher in selector.matchers}
-    if metric in FOREIGN or metric in RECORDED:
-        known = FOREIGN.get(metric, RECORDED_LABELS)
-        return "" if wanted <= known else f"{metric} has no label {wanted - known}"
-    ours = function if metric.startswith("knative_lambda_function_") else service
-    if metric not in ours:
-        return f"{metric} is exposed by nobody"
-    target = {"namespace": "knative-lambda-dev", "job": _job(ours is service), "pod": "p"}
-    if any(selector.takes({**given, **target}) for given in labels(ours, metric)):
-        return ""
-    return f"no series of {metric} can have {selector.matchers}"
-
-
-def _job(is_service: bool) -> str:
-    return "knative-lambda-builder" if is_service else f"knative-lambda-dev/{FUNCTIONS_JOB}"
-
-
-@pytest.mark.parametrize("query", QUERIES)
-def test_every_value_that_a_query_lists_can_be_emitted(
-    query: str, service_series: Series, function_series: Series
-) -> None:
-    """A filter for `failure` where the code says `failed` never selects anything (contract, 11.3)."""
+def problems(query, service, function):
+    """Yield why a query selects nothing, or what belongs to another environment or program."""
     for selector in selectors(query):
-        ours = function_series if selector.metric.startswith("knative_lambda_function_") else service_series
-        for matcher in selector.matchers:
-            if selector.metric not in ours or matcher.label in TARGET_LABELS:
-                continue
-            emitted = {given.get(matcher.label, "") for given in labels(ours, selector.metric)}
-            for value in (
-                alternatives(matcher.value) if "~" in matcher.operator else [re.escape(matcher.value)]
-            ):
-                assert any(re.fullmatch(value, text) for text in emitted), f"{value} is none of {emitted}"
-
-
-def alternatives(pattern: str) -> list[str]:
-    """Return the alternatives of a regular expression."""
-    return re.split(r"\|(?![^(]*\))", pattern)
-
-
-@pytest.mark.parametrize("query", QUERIES)
-def test_every_query_keeps_to_its_environment(query: str) -> None:
-    """One Prometheus may watch several: no query may add up what belongs to another."""
-    for selector in selectors(query):
-        assert selector.value("namespace") in {"knative-lambda-dev", "rabbitmq-dev"} or (
-            selector.value("environment") == "dev"
+        metric, of_function = selector.metric, selector.metric.startswith("knative_lambda_function_")
+        exposed, job = (
+            (function, f"knative-lambda-dev/{FUNCTIONS_JOB}")
+            if of_function
+            else (service, "knative-lambda-builder")
         )
+        if (
+            selector.value("namespace") not in {"knative-lambda-dev", "rabbitmq-dev"}
+            and selector.value("environment") != "dev"
+        ):
+            yield f"{selector} is of all environments"
+        if (
+            metric.startswith(("http_", "errors_", "async_", "build", "cloudevents_"))
+            and selector.value("job") != job
+        ):
+            yield f"{selector} is of all programs"
+        if metric in NOT_SCRAPED:
+            yield from (
+                f"{metric} has no label {each.label}"
+                for each in selector.matchers
+                if each.label not in NOT_SCRAPED[metric]
+            )
+            continue
+        series = [*labels(exposed, metric)] if metric in exposed else []
+        if not any(
+            selector.takes(each | {"namespace": "knative-lambda-dev", "job": job, "pod": "p"})
+            for each in series
+        ):
+            yield f"nobody exposes {selector}"
+        for matcher in (each for each in selector.matchers if each.label not in TARGET_LABELS):
+            listed = (
+                re.split(r"\|(?![^(]*\))", matcher.value)
+                if "~" in matcher.operator
+                else [re.escape(matcher.value)]
+            )
+            for value in listed:
+                if not any(re.fullmatch(value, each.get(matcher.label, "")) for each in series):
+                    yield f"{matcher.label} of {metric} is never {value}"
 
 
-@pytest.mark.parametrize("query", QUERIES)
-def test_queries_for_shared_metric_names_select_the_service(query: str) -> None:
-    for selector in selectors(query):
-        if selector.metric.startswith(("http_", "errors_", "async_", "build", "cloudevents_")):
-            assert selector.value("job") == "knative-lambda-builder"
+def test_every_query_selects_what_somebody_in_its_environment_exposes(service_series, function_series):
+    assert [found for query in QUERIES for found in problems(query, service_series, function_series)] == []
+    assert all(selectors(query) or query.startswith("vector(") for query in QUERIES)
+    assert FOREIGN.keys() <= {selector.metric for query in QUERIES for selector in selectors(query)}
 
 
 @pytest.mark.parametrize(
-    ("text", "reason"),
+    ("query", "problem"),
     [
-        pytest.param('no_such_metric{namespace="knative-lambda-dev"}', "exposed by nobody", id="metric"),
-        pytest.param('builds_total{status="failure"}', "no series", id="value"),
-        pytest.param('kube_job_status_active{job="x"}', "has no label", id="label"),
+        ("no_such_metric", "nobody exposes"),
+        ('builds_total{status=~"success|failure"}', "status of builds_total is never failure"),
+        ('kube_job_status_active{job="x"}', "has no label job"),
+        ("up", "of all environments"),
+        (f"builds_total{{{OURS}}}", "of all programs"),
     ],
 )
-def test_these_tests_find_what_they_look_for(
-    text: str, reason: str, service_series: Series, function_series: Series
-) -> None:
-    (selector,) = selectors(text)
-
-    assert reason in problem(selector, service_series, function_series)
+def test_that_test_finds_what_it_looks_for(query, problem, service_series, function_series):
+    assert problem in " ".join(problems(query, service_series, function_series))
 
 
-def test_every_foreign_metric_that_is_allowed_is_asked_for() -> None:
-    asked = {selector.metric for _, query in promql() for selector in selectors(query)}
+def test_prometheus_itself_takes_all_queries(promtool):
+    rules = [{"record": f"query:{number}", "expr": filled(query)} for number, query in enumerate(QUERIES)]
+    promtool(rules, evaluated({}, ("vector(1)", 0, {"{}": 1})))
 
-    assert set(FOREIGN) <= asked
+
+@pytest.mark.parametrize("own", [None, "a-namespace-with-a-name-that-is-cut"])
+def test_each_queue_of_an_environment_is_watched_as_what_it_is_and_none_of_others(own):
+    made, uid = having(namespace=own) if own else environment(), "3d0b1a5e-6f3c-4f0e-9d0e-2f5b7c1a9e44"
+    scope = dataclasses.replace(SCOPE, namespace=own or SCOPE.namespace)
+    # As eventing-rabbitmq names them (knative.dev/pkg, kmeta/names.go).
+    long = f"b.{scope.namespace}.knative-lambda-broker-dev.dlq."
+    undelivered = {long[:31] + hashlib.md5((long + uid).encode()).hexdigest()}
+    triggers = {
+        f"{scope.namespace}.{one['metadata']['name']}.{uid}" for one in made.of_kind("Trigger").values()
+    }
+    declared = set(at([*made.of_kind("Queue").values()], "*", "spec", "name"))
+    letters = {name for name in declared if name.startswith("lambda-dlq")}
+    every = (
+        undelivered | triggers | declared | {"knative-lambda-stg.x.1", "knative-lambda-devil.x.1", "other"}
+    )
+
+    def watched(pattern):
+        (selector,) = selectors(scope.broker("q", pattern))
+        return {name for name in every if selector.takes({"namespace": "rabbitmq-dev", "queue": name})}
+
+    assert watched(scope.trigger_queues) == triggers | (declared - letters) | undelivered
+    assert watched(scope.dead_letter_queues) | watched(scope.poison_queue) == letters | undelivered
 
 
-def test_prometheus_itself_takes_all_queries(promtool: str, tmp_path: Path) -> None:
-    asked = []
-    for number, (_, query) in enumerate(promql()):
-        asked.append({"record": f"query:{number}", "expr": filled(query)})
-    file = tmp_path / "queries.yaml"
-    file.write_text(yaml.safe_dump({"groups": [{"name": "queries", "rules": asked}]}))
+CALLS = f'{OURS},function="f",status="success"'
 
-    checked = subprocess.run([promtool, "check", "rules", str(file)], capture_output=True, text=True)
 
-    assert checked.returncode == 0, checked.stdout + checked.stderr
+def calls(*instances):
+    return {
+        f'knative_lambda_function_invocations_total{{{CALLS},pod="{pod}"}}': values
+        for pod, values in enumerate(instances)
+    }
+
+
+@pytest.mark.parametrize(
+    ("instances", "number"),
+    [
+        pytest.param(["0+1x50 50x20"], 50, id="one that stays"),
+        pytest.param(["_x7 5 stale"], 5, id="scraped once"),
+        pytest.param(["_x7 3 5 5 stale", "_x9 2 stale", "_x31 0 4x3 stale"], 11, id="come and go"),
+        pytest.param(["0x5 7x12 stale", "_x20 1+1x9 10x3 stale"], 17, id="called at last"),
+    ],
+)
+def test_an_hour_of_calls_is_recorded_in_full(promtool, instances, number):
+    asked = (f"sum(sum_over_time({objectives.CALLS}[1h:5m]))", 60, {"{}": number})
+    promtool([objectives.calls_rule(SCOPE)], evaluated(calls(*instances), asked))
+
+
+def test_an_hour_of_the_consoles_list_has_each_call_once(promtool):
+    """Two hours, one after the other: an instance that stays, and one that comes for five calls."""
+    query = metrics.day_query(SCOPE.namespace)
+    hours = [(query, minute, {f"{{{CALLS}}}": number}) for minute, number in ((60, 60), (120, 65))]
+    promtool([objectives.calls_rule(SCOPE)], evaluated(calls("0+1x120", "_x70 5 5 stale"), *hours))
+
+
+def test_one_question_of_the_console_tells_of_a_minute(promtool):
+    """The second instance is there for its calls only: two scrapes, 15 seconds apart."""
+    series = {
+        'invocations_total{pod="a",status="success"': "0x18 15x20",
+        'invocations_total{pod="a",status="error"': "0x40",
+        'invocations_total{pod="b",status="error"': "_x18 5 5 stale",
+        'duration_seconds_bucket{pod="a",status="success",le="0.5"': "0x18 0x20",
+        'duration_seconds_bucket{pod="a",status="success",le="1.0"': "0x18 15x20",
+        'duration_seconds_bucket{pod="a",status="success",le="+Inf"': "0x18 15x20",
+        'duration_seconds_bucket{pod="b",status="error",le="0.5"': "_x18 0 0 stale",
+        'duration_seconds_bucket{pod="b",status="error",le="1.0"': "_x18 5 5 stale",
+        'duration_seconds_bucket{pod="b",status="error",le="+Inf"': "_x18 5 5 stale",
+        'in_flight{pod="a"': "0x40",
+        'in_flight{pod="b"': "_x18 0 0 stale",
+    }
+    idle = {"calls": 0, "errors": 0, "instances": 1}
+    minutes = {4: idle, 5: {"calls": 20, "errors": 5, "instances": 2, "median": 0.75, "slow": 0.975}, 7: idle}
+    given = {
+        f'knative_lambda_function_{name},{OURS},function="f"}}': values for name, values in series.items()
+    }
+    query = metrics.query(SCOPE.namespace, "f")
+    asked = [
+        (query, at, {f'{{series="{name}"}}': told[name] for name in told}) for at, told in minutes.items()
+    ]
+    promtool([objectives.calls_rule(SCOPE)], evaluated(given, *asked, interval="15s"))
+
+
+PAGE = (ROOT / "docs/operations.md").read_text()
+
+
+def part(title):
+    """Return the text below a heading, up to the next one of its level or a higher one."""
+    return re.search(rf"^{title}\n(.*?)(?=^#{{1,{title.index(' ')}}} |\Z)", PAGE, re.DOTALL | re.MULTILINE)[1]
+
+
+def test_the_tables_of_metrics_are_what_the_service_and_a_function_expose(service_series, function_series):
+    def documented(title, *everywhere):
+        rows = re.findall(r"^\| `(\w+)` \| \w+ \|([^|]*)\|", part(title), re.MULTILINE)
+        return {name: {*re.findall(r"`(\w+)`", cell), *everywhere} for name, cell in rows}
+
+    def exposed(series):
+        found = {}
+        for name in (
+            name for name in series if not name.startswith("process_") and not name.endswith("_created")
+        ):
+            names = {label for given in labels(series, name) for label in given} - {"le"}
+            found.setdefault(re.sub("_(bucket|sum|count)$", "", name), set()).update(names)
+        return found
+
+    assert documented("### The automation service") == exposed(service_series)
+    assert documented("### A function", "function", "namespace") == exposed(function_series)
+
+
+def test_objectives_and_what_is_recorded_for_them_are_documented():
+    guards = (objectives.requests(urgency.guard) for urgency in objectives.URGENCIES)
+    for name in (*map(objectives.ratio, objectives.WINDOWS), *guards):
+        assert re.search(f"`({name}|{re.split('[_e]', name)[-1]})`", part("### Recorded")), name
+    for promise in objectives.objectives(SCOPE):
+        assert part("## Objectives").count(f"\n| `{promise.name}` | {promise.percent:g} %") == 1
+
+
+def test_every_alert_has_a_runbook_that_says_how_urgent_it_is_and_what_to_do():
+    headings = {title.lower().replace(" ", "-") for title in re.findall(r"^#+ (.+)$", PAGE, re.MULTILINE)}
+    runbooks = re.findall(r"^### (\w+)$", part("## Alerts"), re.MULTILINE)
+    assert set(re.findall(r"\]\(#([\w-]+)\)", PAGE)) <= headings
+    assert runbooks == [*dict.fromkeys(alert.name for alert in alerts(SCOPE))]
+    for alert in alerts(SCOPE):
+        time = "at once" if alert.lasts == "0m" else f"after {alert.lasts.removesuffix('m')} min"
+        assert f"{alert.severity}, {time}" in " ".join(part(f"### {alert.name}").split())
+        assert "\n- " in part(f"### {alert.name}")

@@ -1,0 +1,147 @@
+"""Alerts fire as alerts.yaml says, and the rules that they are in have the stack's settings."""
+
+import re
+from pathlib import Path
+from string import Template
+
+import pytest
+import yaml
+
+from components.manifests.observability.prometheus_rules import groups
+from tests.components.declaring import environment, having
+from tests.components.examples import SCOPE
+from tests.components.facts import at, that
+from tests.components.manifests.observability.promql import evaluated
+
+CASES = yaml.load(
+    Path(__file__).with_name("alerts.yaml").read_text(), yaml.CBaseLoader
+)  # `0x10` is no number
+RECORDED, WATCHED = (group["rules"] for group in groups(SCOPE))
+ALERTS = {(rule["alert"], rule["labels"]["severity"]): rule for rule in WATCHED}
+PLACES = {
+    "ours": 'namespace="knative-lambda-dev"',
+    "service": 'namespace="knative-lambda-dev",job="knative-lambda-builder"',
+    "rabbitmq": 'namespace="rabbitmq-dev"',
+    "ab": 'function="lambda-a-b",name="a/b"',
+    "dead_letters": 'namespace="knative-lambda-dev",job="knative-lambda-dlq-handler"',
+}
+"""What `$name` stands for in the cases' series."""
+
+
+def cases_of(name, severity):
+    """Yield an alert's cases, each for every one of its alternative values: only with the last it fires."""
+    for case in (
+        each for each in CASES if (each["alert"], each.get("severity", severity)) == (name, severity)
+    ):
+        last = max((values.count("|") for values in case["series"].values()), default=0)
+        for number in range(last + 1):
+            series = {
+                each: re.sub(r"\((.*?)\)", lambda found, number=number: found[1].split("|")[number], values)
+                for written, values in case["series"].items()
+                for each in expanded(Template(written).substitute(PLACES))
+            }
+            yield {**case, "series": series, "fires": case["fires"] if number == last else []}
+
+
+def expanded(series):
+    found = re.search(r"(\d+)\.\.(\d+)", series)
+    return (
+        [series.replace(found[0], str(n)) for n in range(int(found[1]), int(found[2]) + 1)]
+        if found
+        else [series]
+    )
+
+
+def for_promtool(case, severity):
+    step, begins, ends = (int(case.get(key, "1m").removesuffix("m")) for key in ("interval", "at", "ends"))
+    labels = {
+        "severity": severity,
+        "platform": "knative-lambda",
+        "environment": "dev",
+        **case.get("labels", {}),
+    }
+    texts = [text + (f" Next: {case['next']}" if "next" in case else "") for text in case["fires"]]
+    firing = [{"exp_labels": labels, "exp_annotations": {"summary": text}} for text in texts]
+    looks = {begins - step: [], begins: firing} if firing else {begins: [], 2 * begins: []}
+    looks |= {ends - step: firing, ends: []} if firing and "ends" in case else {}
+    asked = [
+        {"alertname": case["alert"], "eval_time": f"{at}m", "exp_alerts": found}
+        for at, found in looks.items()
+    ]
+    return evaluated(case["series"], interval=f"{step}m") | {"name": case["case"], "alert_rule_test": asked}
+
+
+@pytest.mark.parametrize(("name", "severity"), ALERTS)
+def test_an_alert_fires_beyond_its_limit_and_is_silent_within_it(promtool, name, severity):
+    """Each has only its own rules: promtool cannot tell alerts of one name apart, and few rules are fast."""
+    alert, cases = ALERTS[name, severity], [*cases_of(name, severity)]
+    slo = [rule for rule in RECORDED if f'slo="{rule.get("labels", {}).get("slo")}"' in alert["expr"]]
+    used = [
+        rule
+        for rule in RECORDED
+        if rule not in slo and any(rule["record"] in one["expr"] for one in [alert, *slo])
+    ]
+    whole = alert["annotations"]["summary"]
+    for has_next, summary in ((True, whole), (False, whole.partition(" Next: ")[0])):
+        if tests := [for_promtool(case, severity) for case in cases if ("next" in case) == has_next]:
+            promtool([*used, *slo, {**alert, "annotations": {"summary": summary}}], *tests)
+
+
+def test_every_alert_has_a_case_in_which_it_fires_and_one_in_which_it_is_silent():
+    assert len(ALERTS) == len(WATCHED), "alerts of one name differ in their severity"
+    assert {case["alert"] for case in CASES} == {name for name, _ in ALERTS}
+    assert [
+        alert for alert in ALERTS if {bool(case["fires"]) for case in cases_of(*alert)} != {True, False}
+    ] == []
+
+
+@pytest.mark.parametrize(
+    ("slo", "budget"),
+    [("events-availability", 0.001), ("events-latency", 0.05), ("builds", 0.05), ("functions", 0.01)],
+)
+@pytest.mark.parametrize(
+    ("severity", "speeds"),
+    [
+        ("critical", {"1h": 14.4, "5m": 14.4, "6h": 6, "30m": 6}),
+        ("warning", {"1d": 3, "2h": 3, "3d": 1, "6h": 1}),
+    ],
+)
+def test_budgets_may_be_used_up_at_the_speeds_of_googles_sre_workbook(slo, budget, severity, speeds):
+    (asked,) = (
+        rule["expr"]
+        for (_, level), rule in ALERTS.items()
+        if level == severity and f'slo="{slo}"' in rule["expr"]
+    )
+    limits = re.findall(r"slo_errors:ratio_(\w+)\{[^}]*\} > ([\d.e-]+)", asked)
+    assert {window: float(limit) / budget for window, limit in limits} == pytest.approx(speeds)
+    assert asked.endswith(">= 10"), "of fewer requests one failure would be enough"
+
+
+def test_series_are_recorded_each_minute_and_alerts_are_checked_twice_as_often_and_have_runbooks():
+    rules = environment()["observability-rules"]
+    that(rules).has("""
+        spec groups * name: [knative-lambda-dev.objectives, knative-lambda-dev.alerts]
+        spec groups * interval: [1m, 30s]
+    """)
+    for rule in rules["spec"]["groups"][1]["rules"]:
+        assert rule["annotations"]["runbook_url"] == f"docs/operations.md#{rule['alert'].lower()}"
+        assert rule["labels"]["environment"] == "dev"
+
+
+@pytest.mark.parametrize(
+    ("keys", "name", "pattern"),
+    [
+        ({"observabilityBuildSeconds": "240"}, "BuildSlow", "> 240$"),
+        ({"observabilityDeadLetters": "7"}, "DLQAboveThreshold", "> 7$"),
+        ({"observabilityAvailabilityPercent": "99.5"}, "EventsAvailabilityBudgetBurn", "> 0.072"),
+        ({"quotaBuilds": "40"}, "BuildsNearLimit", ">= 36$"),
+        ({"deadLetterReplaySeconds": "3600"}, "DeadLetterReplaysFail", r"\[360m].*\[360m]"),  # five passes
+    ],
+)
+def test_keys_of_a_stack_reach_its_alerts(keys, name, pattern):
+    rules = at(
+        having("observabilityRunbookUrl", **keys)["observability-rules"], "spec", "groups", "1", "rules"
+    )
+    rule = next(rule for rule in rules if rule["alert"] == name)
+    assert re.search(pattern, rule["expr"])
+    assert rule["annotations"]["runbook_url"] == f"https://wiki.test/runbook#{name.lower()}"

@@ -1,0 +1,179 @@
+"""Dashboards load in Grafana, every panel shows something, and a reader can tell what is what."""
+
+import copy
+import itertools
+import json
+import re
+
+import pytest
+
+from components.manifests.observability.dashboards import panels
+from components.manifests.observability.dashboards.config_maps import config_maps
+from components.manifests.observability.prometheus_rules import groups
+from tests.components.declaring import ROOT, environment
+from tests.components.examples import SCOPE
+from tests.components.facts import at
+from tests.components.manifests.observability.dashboard_queries import dashboard_queries
+from tests.components.manifests.observability.exposed import FOREIGN, labels
+from tests.components.manifests.observability.grafana_schema import mistakes
+from tests.components.manifests.observability.promql import evaluated, filled
+
+KEYS = ["overview", "builds", "functions", "dead-letters", "slo", "cost"]
+MODELS = {key: json.loads(*made["data"].values()) for key, made in config_maps(SCOPE, "ns", {}).items()}
+UNITS = {"short", "s", "percentunit", "reqps", "bytes", "currencyUSD"}
+"""grafana/grafana, packages/grafana-data/src/valueFormats/categories.ts."""
+
+
+def shown(model):
+    return [panel for panel in model["panels"] if panel["type"] != "row"]
+
+
+def are_unique(items):
+    return len(items) == len(set(items))
+
+
+def test_each_dashboard_is_a_config_map_with_one_file_named_for_its_environment():
+    made = environment()
+    assert made.outputs["platform-observability"]["dashboards"] == [
+        f"knative-lambda-dashboard-{key}" for key in KEYS
+    ]
+    for key in KEYS:
+        ((name, text),) = made[f"observability-{key}-dashboard"]["data"].items()
+        assert name == f"{at(text, 'uid')}.json" == f"knative-lambda-dev-{key}.json"
+        assert len(at(text, "uid")) <= 40
+        assert len(text) < 256 * 1024
+
+
+@pytest.mark.parametrize("key", KEYS)
+def test_a_dashboard_keeps_to_grafanas_schema_and_has_its_variables_and_no_panels_that_overlap(key):
+    model, text = MODELS[key], json.dumps(MODELS[key]["panels"])
+    variables, places = model["templating"]["list"], at(model, "panels", "*", "gridPos")
+    cells = [(one["x"] + x, one["y"] + y) for one in places for x in range(one["w"]) for y in range(one["h"])]
+    assert mistakes(model) == []
+    assert are_unique(at(model, "panels", "*", "id"))
+    assert are_unique(cells)
+    assert {x for x, _ in cells} == set(range(24))
+    for price in ("core_hour", "gib_hour"):
+        assert (f"${price}" in text) == (price in at(variables, "*", "name"))
+    sources = {one["query"] for one in variables if one["type"] == "datasource"}
+    assert {name for name, uid in panels.DATASOURCES.items() if uid in text} == sources
+
+
+@pytest.mark.parametrize(
+    ("place", "change", "mistake"),
+    [
+        ("options", {"colourMode": "value"}, ".options.colourMode is no field"),
+        ("options", {"colorMode": "valu"}, ".options.color_mode is 'valu'"),
+        ("gridPos", {"x": "1"}, ".grid_pos.x is '1'"),
+    ],
+)
+def test_grafanas_schema_finds_mistakes(place, change, mistake):
+    panel = copy.deepcopy(shown(MODELS["overview"])[1])
+    panel[place].update(change)
+    (found,) = mistakes({**MODELS["overview"], "panels": [panel]})
+    assert mistake in found
+
+
+@pytest.mark.parametrize("key", KEYS)
+def test_every_panel_says_what_it_is_where_its_data_are_and_in_which_unit(key):
+    variables = {f"${{{variable['name']}}}" for variable in MODELS[key]["templating"]["list"]}
+    assert key == "slo" or are_unique(at(shown(MODELS[key]), "*", "title"))
+    for panel in shown(MODELS[key]):
+        targets = panel["targets"]
+        assert all((panel["title"], targets, panel["datasource"]["uid"] in variables)), panel
+        assert all(target["datasource"] == panel["datasource"] for target in targets)
+        assert are_unique(at(targets, "*", "refId"))
+        assert len(targets) == 1 or "__auto" not in at(targets, "*", "legendFormat"), "series are told apart"
+        if panel["type"] != "logs":
+            # Grafana takes the first step for the base, whatever its value, and shows others as they come.
+            base, *steps = at(panel, "fieldConfig", "defaults", "thresholds", "steps", "*", "value")
+            assert (base, steps) == (None, sorted(steps))
+            assert panel["fieldConfig"]["defaults"]["unit"] in UNITS
+
+
+def test_panels_flow_into_lines_rows_begin_below_them_and_more_being_better_turns_the_colours_round():
+    def panel(width, kind="timeseries"):
+        return panels.Panel(
+            title="p", queries=(panels.Query("up"),), width=width, kind=kind, steps=(1,), good_above=True
+        )
+
+    rows = (
+        panels.Row("first", (panel(4, "stat"), panel(16), panel(8))),
+        panels.Row("second", (panel(24, "stat"),)),
+    )
+    made = panels.dashboard("dev", panels.Dashboard(key="k", title="t", rows=rows))["panels"]
+    steps = made[2]["fieldConfig"]["defaults"]["thresholds"]["steps"]
+    assert [(step["color"], step["value"]) for step in steps] == [("red", None), ("green", 1)]
+    assert [(each["type"], *(each["gridPos"][side] for side in "xywh")) for each in made] == [
+        ("row", 0, 0, 24, 1),
+        ("stat", 0, 1, 4, 4),
+        ("timeseries", 4, 1, 16, 8),
+        ("timeseries", 0, 9, 8, 8),
+        ("row", 0, 17, 24, 1),
+        ("stat", 0, 18, 24, 4),
+    ]
+
+
+def test_logs_are_asked_for_by_fields_that_are_written():
+    asked = [query for _, source, query in dashboard_queries() if source == panels.LOKI]
+    fields = {
+        name for query in asked for by in re.findall(r"by \(([^)]*)\)", query) for name in by.split(", ")
+    }
+    assert len(asked) == 2 * 4
+    assert all('{namespace="knative-lambda-dev", pod=~"(' in query and "| json |" in query for query in asked)
+    assert fields <= set(re.findall(r"`([\w.]+)`", (ROOT / "docs/operations.md").read_text()))
+
+
+EXAMPLES = {
+    "alertstate": ("firing",),
+    "container": ("service", "kaniko", "function"),
+    "environment": ("dev",),
+    "job": ("knative-lambda-builder", "knative-lambda-dlq-handler"),
+    "job_name": ("kaniko-build-a-b-1",),
+    "namespace": ("knative-lambda-dev", "rabbitmq-dev"),
+    "phase": ("Running", "Pending"),
+    "platform": ("knative-lambda",),
+    "pod": (
+        "knative-lambda-builder-1",
+        "lambda-a-b-00001-deployment-1",
+        "kaniko-build-a-b-1-x",
+        "lambda-a-b-dispatcher-1",
+    ),
+    "queue": ("knative-lambda-dev.lambda-a-b.1f", "lambda-dlq-queue-dev"),
+    "resource": ("cpu", "memory", "count/services.serving.knative.dev"),
+    "type": ("used", "hard"),
+}
+"""What labels of others' metrics may hold; all combinations are made up."""
+
+
+def written(metric, given):
+    return f"{metric}{{{','.join(f'{name}={json.dumps(value)}' for name, value in given.items())}}}"
+
+
+def test_every_panel_shows_something_when_everybody_exports_what_they_do(
+    promtool, service_series, function_series
+):
+    """What parses may still fail when it is asked, for series that match several others, or find nothing."""
+
+    def scraped(series, values, **target):
+        target["namespace"] = "knative-lambda-dev"
+        return {
+            written(metric, each | target): values for metric in series for each in labels(series, metric)
+        }
+
+    given = {
+        written(metric, dict(zip(names, values, strict=True))): "0+1x120"
+        if metric.endswith("_total")
+        else "1x120"
+        for metric, known in FOREIGN.items()
+        for names in [sorted(known & EXAMPLES.keys())]
+        for values in itertools.product(*(EXAMPLES[name] for name in names))
+    }
+    service = {"job": "knative-lambda-builder", "pod": "1"}
+    given |= scraped(service_series, "1+1x120", **service)
+    given |= scraped({"builds_total": service_series["builds_total"]}, "1+20x120", **service)  # not all fail
+    given |= scraped(function_series, "1+1x120", function="lambda-a-b", pod="old")
+    given |= scraped(function_series, "_x60 1+1x60", function="lambda-a-b", pod="young")
+    queries = [filled(query) for _, source, query in dashboard_queries() if source != panels.LOKI]
+    asked = [(f"count({query}) > bool 0", 110, {"{}": 1}) for query in queries]
+    promtool(groups(SCOPE)[0]["rules"], evaluated(given, *asked))

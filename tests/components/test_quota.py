@@ -1,0 +1,120 @@
+"""How much an environment may use, and that what the platform promises finds room in it."""
+
+from dataclasses import astuple, replace
+
+import pytest
+
+from components.manifests import function, kaniko, quota
+from components.manifests.containers import Compute
+from components.manifests.scan import ScanArgs
+from components.settings import EVENT_TYPES
+from components.settings.environment_defaults import CAPACITIES
+from tests.components.declaring import environment, having
+from tests.components.examples import BUILD, FUNCTION
+from tests.components.facts import that
+
+USES = ("requests.cpu", "requests.memory", "limits.cpu", "limits.memory")
+BIG = Compute(cpu_requests=1000, memory_requests=4096, cpu_limits=8000, memory_limits=16384)
+TRIVY = ScanArgs(image="trivy")
+
+
+def number(quantity):
+    """Return millicores, mebibytes or a count."""
+    return int(quantity.rstrip("mMi"))
+
+
+def hard(name="dev", **options):
+    found = quota.resource_quota("ns", CAPACITIES[name], len(EVENT_TYPES), **options)["spec"]["hard"]
+    return {key: number(quantity) for key, quantity in found.items()}
+
+
+def asked(job_or_service):
+    """Return what the containers of its pod ask for together, as USES."""
+    pod = job_or_service["spec"]["template"]["spec"]
+    resources = [each["resources"] for each in (*pod.get("initContainers", ()), *pod["containers"])]
+    return [
+        sum(number(each[kind][what]) for each in resources) for kind, what in (use.split(".") for use in USES)
+    ]
+
+
+@pytest.mark.parametrize(
+    ("name", "uses", "counts"),
+    [
+        ("dev", [10250, 18432, 52200, 53152], [75, 2, 20]),
+        ("stg", [21600, 39872, 102300, 109984], [145, 5, 50]),
+        ("prd", [46600, 88000, 200300, 233120], [260, 10, 100]),
+    ],
+)
+def test_the_quota_of_each_environment(name, uses, counts):
+    keys = (*USES, "pods", "persistentvolumeclaims", "count/services.serving.knative.dev")
+    closed = {"services.loadbalancers": 0, "services.nodeports": 0}
+    assert hard(name) == dict(zip(keys, uses + counts, strict=True)) | closed
+
+
+@pytest.mark.parametrize(("name", "cores", "gib"), [("dev", 4, 8), ("stg", 8, 16), ("prd", 16, 32)])
+def test_functions_have_the_contracts_share_however_busy_everything_else_is(name, cores, gib):
+    """Beside it there is what queue-proxy may use for a quick start, 300m for each pod."""
+    capacity, build = CAPACITIES[name], asked(kaniko.job(replace(BUILD, compiler="compiled-1")))
+    platform = astuple(quota.platform_compute(capacity, len(EVENT_TYPES)))
+    room = [
+        hard(name)[use] - own - one * capacity.builds
+        for use, own, one in zip(USES, platform, build, strict=True)
+    ]
+    assert room == [cores * 1000, gib * 1024, 2 * cores * 1000 + 300 * capacity.pods, 2 * gib * 1024]
+    # Ten is a function's default max-scale; a pod is its container and Knative's queue-proxy.
+    pod = map(sum, zip(asked(function.knative_service(FUNCTION)), (25, 64, 500, 128), strict=True))
+    assert all(10 * one <= left for one, left in zip(pod, room, strict=True))
+
+
+@pytest.mark.parametrize(
+    ("options", "of_build", "times", "pods"),
+    [
+        ({"executor": BIG}, {"executor": BIG}, 5, 0),
+        ({"scanned": True}, {"scan": TRIVY}, 5 + 1, 1),
+        ({"rescanned": True}, {"scan": TRIVY}, 1, 1),
+    ],
+)
+def test_the_quota_grows_by_what_five_builds_and_the_scan_of_running_images_ask_for(
+    options, of_build, times, pods
+):
+    more = zip(asked(kaniko.job(replace(BUILD, **of_build))), asked(kaniko.job(BUILD)), strict=True)
+    assert [hard(**options)[use] - hard()[use] for use in USES] == [
+        times * (big - usual) for big, usual in more
+    ]
+    assert hard(**options)["pods"] - hard()["pods"] == pods
+
+
+@pytest.mark.parametrize(
+    ("keys", "pods"),
+    [
+        ({"rabbitmqManaged": "false"}, 75 + 3),  # dispatchers of refused and of all events, and a scan
+        ({"quotaPods": "7"}, 78 - 20 + 7 - 1),  # Trivy's registry is not allowed there
+        ({"gitopsEnabled": "true"}, 78 + 7),
+        ({"eventingDelivery": "amqp"}, 20 + 5 + 2 + 2 + 2 + 1),  # service, sink and consumer; no dispatchers
+        ({"eventingDelivery": "amqp", "environment": "prd"}, 100 + 20 + 11 + 3 + 3 + 1),
+    ],
+)
+def test_the_quota_counts_the_pods_that_an_environment_has(keys, pods):
+    assert having(**keys)["quotas-quota"]["spec"]["hard"]["pods"] == str(pods)
+
+
+def test_a_mesh_with_sidecars_has_room_for_one_in_each_pod():
+    plain, linkerd = (
+        made["quotas-quota"]["spec"]["hard"] for made in (environment(), having(mesh="linkerd"))
+    )
+    assert number(linkerd["limits.memory"]) == number(plain["limits.memory"]) + int(plain["pods"]) * 128
+    istio = having(mesh="istio", eventingDelivery="amqp")["quotas-quota"]["spec"]["hard"]
+    assert number(istio["limits.memory"]) == hard(consumer=True, rescanned=True)["limits.memory"]
+
+
+def test_a_container_that_names_nothing_gets_what_the_quota_counts_and_the_executor_is_never_too_big():
+    assert environment().outputs["platform-quotas"] == {"quota_name": "knative-lambda-quota"}
+    that(quota.limit_range("ns", BIG)).has("spec limits 0 max: {cpu: 8000m, memory: 16384Mi}")
+    that(environment()["quotas-limits"]).has("""
+        metadata name: knative-lambda-limits
+        spec limits:
+            - type: Container
+              default: {cpu: 500m, memory: 128Mi}
+              defaultRequest: {cpu: 25m, memory: 64Mi}
+              max: {cpu: 4000m, memory: 4096Mi}
+    """)

@@ -1,0 +1,223 @@
+"""What exists is upgraded, and its keys are set later: what webhooks refuse is not tried.
+
+Objects are written to files, so no cluster is needed; tests/cluster has one that refuses by the same table.
+"""
+
+import asyncio
+import json
+import re
+from dataclasses import replace
+from unittest import mock
+
+import pulumi
+import pytest
+
+from components import kubernetes_objects
+from components.access import Access, AccessArgs
+from components.build import BuildComponent
+from components.immutable_fields import IMMUTABLE, changes
+from components.manifests import kaniko
+from components.manifests.rabbitmq_topology import CREDENTIALS
+from components.platform import Platform
+from components.service import Service, ServiceArgs
+from components.settings.environment_defaults import CAPACITIES
+from emulator.apiserver.server import ApiServer
+from emulator.apiserver.store import Store
+from emulator.apiserver.tokens import Tokens
+from engine import Engine, FileBackend, StackRef, UpdateFailed
+from engine.kubernetes import KubernetesProviders
+from tests.components.declaring import ROOT, environment, name_of, parse
+from tests.components.every_key import EVERY_KEY
+from tests.components.examples import BUILD, ELSEWHERE
+
+STACK = StackRef("knative-lambda", "test")
+LOSE_EVENTS = ["deadLetterUri", "rabbitmqCluster", "rabbitmqNamespace", "rabbitmqStorageClass"]
+
+
+class Stack:
+    def __init__(self, folder, **config):
+        self.providers = KubernetesProviders()
+        self.engine = Engine(FileBackend(str(folder)), {"kubernetes": self.providers})
+        config = config or {"renderYamlToDirectory": str(folder / "objects")}
+        self.config = {f"kubernetes:{key}": value for key, value in config.items()}
+
+    def run(self, command, program):
+        """Return the names of the resources that change, by what `up` or `preview` does with them."""
+        found = {}
+        for step in getattr(self.engine, command)(STACK, program, config=self.config).steps:
+            if step.op != "same":
+                found.setdefault(step.op, set()).add(name_of(step.urn))
+        return found
+
+    def objects(self):
+        return {name_of(record.urn): record.inputs for record in self.engine.resources(STACK)}
+
+
+def platform(**keys):
+    settings = parse(**ELSEWHERE | keys)
+    return lambda: Platform("platform", settings)
+
+
+def earlier(folder, name="dev", commit="45d6c23"):
+    """Return an environment whose objects of the kinds in IMMUTABLE are as a commit declared them."""
+    text = (ROOT / f"tests/components/golden/made/{commit}.json").read_text()
+    made = json.loads(re.sub(r"-dev\b(?!\Wknative)", f"-{name}", text))
+    now = kubernetes_objects.KubernetesObject
+    with mock.patch.object(
+        kubernetes_objects, "KubernetesObject", lambda name, new, opts: now(name, made.get(name, new), opts)
+    ):
+        (stack := Stack(folder)).run("up", platform(environment=name))
+    return stack
+
+
+@pytest.fixture(scope="module", autouse=True)
+def no_cluster():
+    with mock.patch.dict("os.environ", KUBECONFIG="/nowhere"):
+        yield
+
+
+@pytest.fixture(scope="module")
+def existing(tmp_path_factory):
+    """For previews, which leave it as it is."""
+    return earlier(tmp_path_factory.mktemp("dev"))
+
+
+@pytest.fixture
+def waits(monkeypatch):
+    """The seconds that hooks wait for, which pass at once."""
+    asked, sleep = [], asyncio.sleep
+    monkeypatch.setattr(
+        asyncio,
+        "sleep",
+        lambda seconds: asked.append(seconds) or sleep(0) if seconds >= 5 else sleep(seconds),
+    )
+    return asked
+
+
+LONG = [("dev", "e2de68c"), ("stg", "45d6c23"), ("stg", "e2de68c"), ("prd", "45d6c23")]
+
+
+@pytest.mark.parametrize(
+    ("name", "commit"),
+    [("dev", "45d6c23"), ("prd", "e2de68c"), *(pytest.param(*each, marks=pytest.mark.long) for each in LONG)],
+)
+def test_an_upgrade_changes_only_what_can_change(tmp_path, waits, name, commit):
+    stack = earlier(tmp_path, name, commit)
+    before = stack.objects()
+    assert (stack.run("up", platform(environment=name)).keys(), waits) == ({"update"}, [])
+    after = stack.objects()
+    kinds = {name: f"{one.get('apiVersion')}:{one.get('kind')}" for name, one in before.items()}
+    changed = {
+        name: [*changes(before[name], after[name], IMMUTABLE[kind])]
+        for name, kind in kinds.items()
+        if kind in IMMUTABLE
+    }
+    assert len(changed) > 40
+    assert {name: fields for name, fields in changed.items() if fields} == {}
+
+
+def test_fields_of_a_broker_that_no_key_sets_are_left_as_they_are():
+    kept = environment().requests["platform-eventing-broker"].ignoreChanges
+    delivery = environment()["eventing-broker"]["spec"]["delivery"]
+    assert set(kept) == {f"spec.delivery.{key}" for key in delivery if key != "deadLetterSink"}
+
+
+WHAT_WHO_AND_WHY = re.escape(
+    "spec.delivery.deadLetterSink.ref, spec.delivery.deadLetterSink.uri of Broker knative-lambda-dev/"
+    "knative-lambda-broker-dev cannot change in place (knative-extensions/eventing-rabbitmq, "
+    "pkg/apis/eventing/v1alpha1/broker_validation.go), and a new one has new queues, without the events "
+    "that wait in the old ones: undo the change"
+)
+
+
+@pytest.mark.parametrize("key", LOSE_EVENTS)
+def test_a_preview_refuses_what_would_lose_events(existing, key):
+    told = WHAT_WHO_AND_WHY if key == "deadLetterUri" else "cannot change in place"
+    with pytest.raises(UpdateFailed, match=rf"{told}.* docs/install\.md"):
+        existing.run("preview", platform(**{key: EVERY_KEY[key]}))
+
+
+def test_other_keys_replace_no_queue(existing):
+    left_out = {"namespace", "environment", "secretsStore", *ELSEWHERE, *LOSE_EVENTS}
+    others = {key: text for key, text in EVERY_KEY.items() if key not in left_out}
+    # These want something beside them: a secret, a registry that may be used.
+    allowed = "registry.test,registry.test:5000,registry.example,ghcr.io"
+    others |= {"gitopsEnabled": "false", "storageAccessKeyId": "", "allowedRegistries": allowed}
+    steps = existing.run("preview", platform(**others))
+    queues = ("platform-eventing", "platform-backing-topology", "platform-backing-rabbitmq")
+    assert "platform-eventing-broker" in steps["update"], "an annotation, as with any upgrade"
+    assert [name for name in steps["replace"] | steps["delete"] if name.startswith(queues)] == []
+
+
+def test_a_store_of_secrets_replaces_only_the_source_and_gives_rights_once_users_are_renamed(tmp_path, waits):
+    stack = earlier(tmp_path)
+    steps = stack.run("up", platform(secretsStore="vault"))
+    permissions = [one["metadata"] for one in stack.objects().values() if one.get("kind") == "Permission"]
+    assert (steps["replace"], steps.get("delete")) == ({"platform-backing-topology-source"}, None)
+    assert all(CREDENTIALS in one["annotations"] for one in permissions)
+    assert len(permissions) == len(waits) + 1, "the source's user is new"
+    assert (stack.run("up", platform(secretsStore="vault")), len(waits)) == ({}, 2)
+
+
+def test_a_build_that_has_begun_stays_as_an_earlier_version_made_it(tmp_path):
+    """Another Job in its place would build again."""
+    stack, job = Stack(tmp_path), kaniko.job(BUILD)
+    del job["spec"]["podFailurePolicy"]
+    job["spec"]["backoffLimit"] = 0
+    with mock.patch.object(kaniko, "job", return_value=job):
+        stack.run("up", lambda: BuildComponent("build", BUILD))
+    assert stack.run("up", lambda: BuildComponent("build", replace(BUILD, begun=True))) == {}
+
+
+@pytest.fixture
+async def on_a_cluster(tmp_path):
+    """A stack on the local platform's API server, which gives Secrets versions."""
+    server = ApiServer(Store(), Tokens())
+    await server.start()
+    stack = Stack(tmp_path, kubeconfig=json.dumps(server.kubeconfig()))
+    yield stack
+    stack.providers.close()
+    await server.stop()
+
+
+NAMES = "image broker_name registry repository cache_repository source_bucket context_bucket state_url region"
+
+
+def service(passphrase, key, tokens):
+    def program():
+        secret = pulumi.Output.secret
+        access = Access(
+            "a", AccessArgs(namespace="default", access_key_id="id", secret_access_key=secret(key))
+        )
+        given = {
+            "passphrase": secret(passphrase),
+            "api_tokens": secret(tokens),
+            "secret_versions": access.secret_versions,
+        }
+        Service(
+            "s",
+            ServiceArgs(
+                namespace="default",
+                environment="dev",
+                capacity=CAPACITIES["dev"],
+                **given,
+                **dict.fromkeys(NAMES.split(), "x"),
+            ),
+        )
+
+    return program
+
+
+async def test_pods_of_the_service_are_replaced_for_what_they_read_at_their_start_alone(on_a_cluster, waits):
+    async def changed(command, *secrets):
+        return set().union(*(await asyncio.to_thread(on_a_cluster.run, command, service(*secrets))).values())
+
+    await changed("up", "p1", "k1", "t1")
+    assert await changed("up", "p1", "k1", "t1") == set()
+    assert await changed("preview", "p2", "k1", "t1") == {"s-state", "s-deployment"}
+    assert await changed("up", "p2", "k1", "t1") == {"s-state", "s-deployment"}
+    assert await changed("up", "p2", "k2", "t1") == {"a-storage", "s-deployment"}
+    # The service reads the file of tokens again by itself, once its node has brought the new one.
+    pods, waited = on_a_cluster.objects()["s-deployment"]["spec"]["template"], [*waits]
+    assert await changed("up", "p2", "k2", "t2") == {"s-tokens", "s-deployment"}
+    assert (on_a_cluster.objects()["s-deployment"]["spec"]["template"], waited, waits) == (pods, [], [90])
