@@ -14,7 +14,15 @@ from typing import Any
 from automation.events.filters import Filter
 from emulator.eventing.cloudevents import decode, encode_binary
 from emulator.eventing.statuses import compile_filter
+from tests.runtimes.process import FunctionProcess, Reply
 from tests.servers import answering
+
+
+def deliver(function: FunctionProcess, message: Any) -> Reply:
+    """Hand a message of the service on to a function: structured in, binary out."""
+    (event,) = decode({"content-type": message.content_type}, message.body)
+    headers, body = encode_binary(event)
+    return function.request("POST", "/", body, headers)
 
 
 class Broker:

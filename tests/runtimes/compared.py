@@ -284,16 +284,18 @@ INVOCATIONS: list[tuple[str, Wanted]] = [
     ('{"payload": "dGVh", "isBase64Encoded": true}', Data({"bytes": b"tea".hex()})),
     ('{"payload": "%", "isBase64Encoded": true}', Refused(400, "not base64")),
     ('{"payload": 1, "metadata": 5}', Refused(400, "metadata is no JSON object")),
+    ('{"payload": 1, "metadata": [1]}', Refused(400, "metadata is no JSON object")),
 ]
 """Data of events that wrap it."""
 
-DEADLINES: list[tuple[str, Wanted]] = [
+DEADLINES: list[tuple[Any, Wanted]] = [
     *((f"2099-12-31{time}", Data(1)) for time in ("T12:00:00.123456789Z", "t12:00:00z", "T12:00:00.1+01:00")),
     *(
         (f"2099-12-31{time}", Refused(400, "RFC 3339"))
         for time in (" 12:00:00Z", "T24:00:00Z", "T12:00:00+24:00")
     ),
-    *((text, Refused(400, "RFC 3339")) for text in ("2099-02-30T12:00:00Z", "")),
+    *((text, Refused(400, "RFC 3339")) for text in ("2099-02-30T12:00:00Z", "2099-13-31T12:00:00Z")),
+    *((text, Refused(400, "RFC 3339")) for text in ("2099-01-31T12:00:00", "soon", "", 1700000000)),
     ("2020-01-01T00:00:00Z", Refused(504, "deadlineAt")),
 ]
 

@@ -22,6 +22,14 @@ EVENT = {
     "ce-source": "network.notifi.acme",
     "ce-type": "t.parser.start",
 }
+TRACEPARENT = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01"
+JSON = {"content-type": "application/json"}
+LABELS = 'function="lambda-acme-p1",namespace="knative-lambda-local"'
+"""Of all metrics."""
+
+INVALID, FOR_GOOD = (422, "VALIDATION_ERROR", False), (422, "RUNTIME_ERROR", False)
+TRANSIENT, EXHAUSTED = (500, "TRANSIENT_ERROR", True), (500, "SYSTEM_ERROR", True)
+"""Failures of handlers, as `Reply.failure` has them."""
 
 
 @dataclass(frozen=True)
@@ -36,6 +44,22 @@ class Reply:
     def data(self) -> Any:
         """The JSON body."""
         return json.loads(self.body)
+
+    @property
+    def result(self) -> Any:
+        """What the handler has returned."""
+        assert self.status == 200, self.body
+        return self.data["result"]["body"]
+
+    @property
+    def failure(self) -> tuple[int, str, bool]:
+        """The status, the error's code, and whether another try may go well."""
+        return self.status, self.data["error"]["code"], self.data["error"]["retryable"]
+
+    @property
+    def message(self) -> str:
+        """What the error says."""
+        return self.data["error"]["message"]
 
 
 class FunctionProcess:
@@ -105,6 +129,16 @@ class FunctionProcess:
         """Post a binary-mode event with this data; headers by their names with `_` for `-`."""
         return self.request("POST", "/", json.dumps(data).encode(), _head(headers))
 
+    def send_structured(self, **members: Any) -> Reply:
+        """Post an event in structured mode."""
+        event = {name.removeprefix("ce-"): value for name, value in EVENT.items()} | members
+        kind = {"content-type": "application/cloudevents+json; charset=utf-8"}
+        return self.request("POST", "/", json.dumps(event).encode(), kind)
+
+    def connect(self) -> socket.socket:
+        """Open a connection."""
+        return socket.create_connection(("127.0.0.1", self.port), timeout=PATIENCE_SECONDS)
+
     def begin(self, data: Any, **headers: str) -> http.client.HTTPConnection:
         """Post an event, and do not wait for the answer."""
         connection = http.client.HTTPConnection("127.0.0.1", self.port, timeout=PATIENCE_SECONDS)
@@ -113,7 +147,7 @@ class FunctionProcess:
 
     def raw(self, data: bytes, *, ends: bool = True) -> bytes:
         """Send bytes, end this side of the connection if `ends`, and return all that comes until its end."""
-        with socket.create_connection(("127.0.0.1", self.port), timeout=PATIENCE_SECONDS) as sock:
+        with self.connect() as sock:
             sock.sendall(data)
             if ends:
                 sock.shutdown(socket.SHUT_WR)
@@ -125,6 +159,11 @@ class FunctionProcess:
     def terminate(self) -> None:
         """Send SIGTERM."""
         self.process.send_signal(signal.SIGTERM)
+
+    def stop(self) -> int:
+        """Send SIGTERM, and return the exit status."""
+        self.terminate()
+        return self.exit_status()
 
     def exit_status(self) -> int:
         """Wait for the end of the process and of its output."""
@@ -144,7 +183,7 @@ class FunctionProcess:
 
 def _head(extra: Mapping[str, str]) -> dict[str, str]:
     named = {name.replace("_", "-"): value for name, value in extra.items()}
-    return {"content-type": "application/json", **EVENT, **named}
+    return JSON | EVENT | named
 
 
 def environment() -> dict[str, str]:

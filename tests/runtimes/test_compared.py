@@ -15,19 +15,6 @@ PASSING = frozenset({"ce-time", "connection", "content-length", "date", "keep-al
 NEW_ID = re.compile(r"[0-9a-f]{8}-[0-9a-f]{4}-4[0-9a-f]{3}-[89ab][0-9a-f]{3}-[0-9a-f]{12}")
 
 
-@pytest.fixture(scope="module")
-def functions(runtimes):
-    """The same function in each language. Its refusals hold the event, so that this is compared, too."""
-    if missing := [each.missing() for each in runtimes.values() if each.missing()]:
-        pytest.skip("; ".join(missing))
-    started = {name: runtimes[name].start("whole", {"REPORT_REFUSED": "true"}) for name in LANGUAGES}
-    try:
-        yield {name: function.started() for name, function in started.items()}
-    finally:
-        for function in started.values():
-            function.close()
-
-
 def answered(raw: bytes) -> Answer:
     """Read an answer; one that did not come has the status 0."""
     head, _, body = raw.partition(b"\r\n\r\n")
@@ -63,7 +50,9 @@ def differing(answers: dict[str, Answer]) -> str:
 
 
 @pytest.mark.parametrize("table", TABLES)
-def test_the_same_request_gets_the_same_answer(functions, table) -> None:
+def test_the_same_request_gets_the_same_answer(shared, table) -> None:
+    # Refusals hold the event, so that this is compared, too.
+    functions = {language: shared(language, "whole", REPORT_REFUSED="true") for language in LANGUAGES}
     wrong, explained, met = [], set(), set()
     for name, request, wanted, differs in TABLES[table]():
         answers = {each: answered(function.raw(request, ends=False)) for each, function in functions.items()}

@@ -1,15 +1,15 @@
 """TypeScript that Node.js does not run by itself is compiled in the build, and then runs as at home."""
 
 import json
+import re
 import shutil
 import subprocess
-from pathlib import Path
 
 import pytest
 
 from automation.source.typescript import COMPILER, TYPESCRIPT
+from tests.runtimes.conftest import npm, write
 from tests.runtimes.toolchains import ROOT
-from tests.runtimes.versions import Missing, packages
 
 PRICES = """export enum Kind { Green = 1, Black }
 export interface Tea { kind: Kind }
@@ -71,23 +71,15 @@ FILES = {
 
 
 @pytest.fixture
-def project(runtimes, tmp_path: Path):
+def compile_(functions, tmp_path):
     """Write files and compile them as the image's build does; return its messages, empty if it went well."""
-    runtime = runtimes["nodejs"]
-    if runtime.missing():
-        pytest.skip(runtime.missing())
 
-    def compiled(files: dict[str, str], *tools: str) -> str:
+    def compiled(files, *tools):
+        node = functions.runtime("nodejs").command[0]
         shutil.copytree(ROOT / "runtimes/nodejs/wrapper", tmp_path / "wrapper")
-        try:
-            (tmp_path / "compiler").symlink_to(packages(COMPILER, *tools))
-        except Missing as error:
-            pytest.skip(f"the compiler comes from npm's registry: {error}")
-        for name, text in files.items():
-            (tmp_path / "code" / name).parent.mkdir(parents=True, exist_ok=True)
-            (tmp_path / "code" / name).write_text(text)
-        command = [runtime.command[0], "../wrapper/compile_typescript.js", "src/index.ts"]
-        done = subprocess.run(command, cwd=tmp_path / "code", capture_output=True, text=True, check=False)
+        (tmp_path / "compiler").symlink_to(npm(COMPILER, *tools))
+        command = [node, "../wrapper/compile_typescript.js", "src/index.ts"]
+        done = subprocess.run(command, cwd=write(tmp_path / "code", files), capture_output=True, text=True)
         assert bool(done.returncode) == bool(done.stderr), done.stderr
         return done.stderr
 
@@ -95,18 +87,15 @@ def project(runtimes, tmp_path: Path):
 
 
 @pytest.fixture
-def start(runtimes, tmp_path: Path):
-    """Start the compiled function."""
-    functions = []
+def build(compile_, functions, tmp_path):
+    """Compile files, and start the function without waiting for it."""
 
-    def started():
+    def launched(files, *tools):
+        assert compile_(files, *tools) == ""
         env = {"HANDLER": "src/index.handler", "NODE_OPTIONS": "--enable-source-maps"}
-        functions.append(runtimes["nodejs"].start_folder(tmp_path / "code", env))
-        return functions[-1]
+        return functions.launch("nodejs", tmp_path / "code", **env)
 
-    yield started
-    for function in functions:
-        function.close()
+    return launched
 
 
 @pytest.mark.parametrize(
@@ -117,13 +106,16 @@ def start(runtimes, tmp_path: Path):
         pytest.param(MODULE, {}, [6, 4, "green", "ba", 5, "night"], id="module-by-its-syntax"),
     ],
 )
-def test_projects_run_as_at_home(project, start, source, package, answer):
-    assert project({**FILES, "src/index.ts": source, "package.json": json.dumps(package)}) == ""
+def test_projects_run_as_at_home_and_errors_name_the_lines_that_were_written(build, source, package, answer):
+    function = build({**FILES, "src/index.ts": source, "package.json": json.dumps(package)}).started()
+    assert function.send({"job": "night"}).result == answer
+    if source is COMMONJS:
+        assert function.send({"kind": 0}).status == 422
+        stack = function.wait_for_record(level="error")["stack"]
+        assert re.search(r"src/lib/prices.ts:5:.*src/index.ts:11:", stack, re.DOTALL)
 
-    assert start().started().send({"job": "night"}).data["result"]["body"] == answer
 
-
-def test_packages_of_its_workspace_are_compiled_with_it(project, start, tmp_path):
+def test_packages_of_its_workspace_are_compiled_with_it(build, tmp_path):
     def package(name: str, file: str, **manifest: object) -> dict[str, str]:
         """A package whose main file imports another as TypeScript does, without its ending."""
         sources = {
@@ -147,59 +139,46 @@ def test_packages_of_its_workspace_are_compiled_with_it(project, start, tmp_path
         "src/index.ts": f"{source}export const handler = () => [Exported.a, Main.a, Built.a];",
     }
 
-    assert project(files) == ""
-
-    assert start().started().send({}).data["result"]["body"] == [1, 1, 1]
+    assert build(files).started().send({}).result == [1, 1, 1]
     assert not (tmp_path / "code" / "node_modules").exists()
 
 
-def test_errors_name_the_line_that_was_written(project, start):
-    project({**FILES, "src/index.ts": COMMONJS})
-    function = start().started()
-
-    assert function.send({"kind": 0}).status == 422
-
-    stack = function.wait_for_record(level="error")["stack"]
-    assert "src/lib/prices.ts:5:" in stack
-    assert "src/index.ts:11:" in stack
-
-
-def test_an_error_at_the_start_names_its_line(project, start):
-    project({**FILES, "src/index.ts": "enum Tea { Green }\n\nthrow new Error('no key');"})
-    function = start()
-
-    assert function.exit_status() == 1
-    assert "Error: no key (index.ts, line 3)" in function.records()[-1]["message"]
-
-
-def test_a_type_that_is_passed_on_is_explained(project, start):
-    source = "export { Tea } from './lib/prices';\nexport const handler = () => 1;"
-    project({**FILES, "src/index.ts": source, "package.json": '\ufeff{"type": "module"}'})
-    function = start()
-
-    assert function.exit_status() == 78
-    assert function.records()[-1]["message"].endswith("write `import type` or `export type`")
-
-
 @pytest.mark.parametrize(
-    ("files", "message"),
+    ("source", "package", "status", "told"),
     [
-        ({"src/index.ts": "export const a = (;"}, 'src/index.ts:1:19: error: Unexpected ";"\n'),
+        ("enum Tea { Green }\n\nthrow new Error('no key');", "{}", 1, "Error: no key (index.ts, line 3)"),
         (
-            {"src/index.ts": "export * from './a';", "src/a.ts": "\nexport * from './b.js';"},
-            'src/a.ts:2:15: error: Could not resolve "./b.js"\n',
-        ),
-        (
-            {"src/index.ts": "import { a } from '@/none';\nexport { a };"},
-            'src/index.ts:1:19: error: Could not resolve "@/none"\n',
+            "export { Tea } from './lib/prices';",
+            '\ufeff{"type": "module"}',
+            78,
+            "`import type` or `export type`",
         ),
     ],
 )
-def test_compile_errors_have_their_place(project, files, message):
-    assert project({**FILES, **files}) == message
+def test_an_error_at_the_start_is_explained(build, source, package, status, told):
+    function = build({**FILES, "src/index.ts": source, "package.json": package})
+    assert function.exit_status() == status
+    assert told in function.records()[-1]["message"]
 
 
-def test_decorators_read_types(project, start):
+@pytest.mark.parametrize(
+    ("source", "message"),
+    [
+        ("export const a = (;", 'src/index.ts:1:19: error: Unexpected ";"'),
+        ("export * from './a';", 'src/a.ts:2:15: error: Could not resolve "./b.js"'),
+        (
+            "import { a } from '@/none';\nexport { a };",
+            'src/index.ts:1:19: error: Could not resolve "@/none"',
+        ),
+    ],
+)
+def test_compile_errors_have_their_place(compile_, source, message):
+    assert (
+        compile_({**FILES, "src/index.ts": source, "src/a.ts": "\nexport * from './b.js';"}) == f"{message}\n"
+    )
+
+
+def test_decorators_read_types(build):
     settings = {"target": "es2021", "experimentalDecorators": True, "emitDecoratorMetadata": True}
     source = """import { Shop } from './lib/prices';
 const types: string[] = [];
@@ -213,6 +192,4 @@ export const handler = () => [types, Object.keys(new Order(new Shop('a')))];
 """
     files = {**FILES, "src/index.ts": source, "tsconfig.json": json.dumps({"compilerOptions": settings})}
 
-    assert project(files, TYPESCRIPT) == ""
-
-    assert start().started().send({}).data["result"]["body"] == [["Shop"], ["shop"]]
+    assert build(files, TYPESCRIPT).started().send({}).result == [["Shop"], ["shop"]]

@@ -84,24 +84,10 @@ def test_a_project_that_is_a_package_is_used_where_it_lies(install, tmp_path) ->
 HERE = f"{sys.version_info[0]}.{sys.version_info[1]}"
 
 
-@pytest.mark.parametrize(
-    ("asked", "taken"),
-    [
-        ("~3.10", False),
-        ("^3.9,<3.11", False),
-        ("3.10.*", False),
-        ("3.10.13", False),
-        ("==3.10.*", False),
-        (">=3.8 <3.11", False),
-        ("~3.9 || ^3.10.2", True),
-        ("~=3.10", True),
-        (f"~{HERE}", True),
-        (HERE, True),
-        ("*", True),
-    ],
-)
-def test_rules_for_the_version_of_python_are_understood(asked: str, taken: bool) -> None:
-    assert accepts(asked) is taken
+def test_rules_for_the_version_of_python_are_understood() -> None:
+    others = ["~3.10", "^3.9,<3.11", "3.10.*", "3.10.13", "==3.10.*", ">=3.8 <3.11"]
+    taken = ["~3.9 || ^3.10.2", "~=3.10", f"~{HERE}", HERE, "*"]
+    assert [*filter(accepts, others + taken)] == taken
 
 
 @pytest.mark.parametrize(

@@ -1,0 +1,339 @@
+"""Which function of a Python parser is called, in which thread, what is refused at the start, and the end."""
+
+import contextlib
+
+import pytest
+
+from tests.runtimes.process import FOR_GOOD
+
+
+@pytest.fixture
+def launch(functions):
+    """Start files, or the text of parser.py, and do not wait for them."""
+    return lambda code, **env: functions.launch(
+        "python", code if isinstance(code, dict) else {"parser.py": code}, **env
+    )
+
+
+@pytest.fixture
+def run(launch):
+    return lambda code, **env: launch(code, **env).started()
+
+
+RUN, HANDLER, MAIN, PARSE = (
+    f"def {name}(event): return __name__" for name in ("run", "handler", "main", "parse")
+)
+PRICES = {"prices.py": "def tea(event): return 'prices'"}
+SHOP = {"src/shop/__init__.py": "", "src/shop/prices.py": RUN}
+
+
+@pytest.mark.parametrize(
+    ("code", "wanted", "module"),
+    [
+        (HANDLER, "", "parser"),
+        (RUN, "parser.run", "parser"),
+        (RUN, "run", "parser"),
+        (MAIN, "", "parser"),
+        ({"main.py": HANDLER}, "index.handler", "main"),
+        ({"jobs.py": RUN}, "jobs.run", "jobs"),
+        ({"pkg/__init__.py": "", "pkg/jobs.py": RUN}, "pkg.jobs.run", "pkg.jobs"),
+        ({"pkg/__init__.py": RUN}, "pkg.run", "pkg"),
+        ({"lib/jobs/go.py": RUN}, "lib.jobs.go.run", "lib.jobs.go"),
+        ({"json.py": RUN}, "json.run", "json"),
+        ({"wrapper.py": RUN}, "wrapper.run", "wrapper"),
+        ({"src/queue.py": "def go(event): return 'queue'"}, "queue.go", "queue"),
+        ({**SHOP, "src/shop/app.py": "from .prices import run"}, "shop.app.run", "shop.prices"),
+        ({"site-packages/shop/app.py": RUN}, "shop.app.run", "shop.app"),
+        ({"lambda_function.py": "def lambda_handler(e, c): return 'aws'"}, "lambda_function.handler", "aws"),
+    ],
+)
+def test_the_handler_is_found(run, code, wanted, module):
+    assert run(code, HANDLER=wanted).send({}).result == module
+
+
+@pytest.mark.parametrize(
+    ("files", "wanted"),
+    [
+        ({"parser.py": "from .prices import tea as handler"}, "parser.handler"),
+        ({"parser.py": "from . import tea", "__init__.py": "from .prices import tea"}, "parser.tea"),
+        ({"shop/app.py": "from ..prices import tea"}, "shop.app.tea"),
+    ],
+)
+def test_a_folder_whose_modules_import_each_other_by_dots_is_a_package(run, files, wanted):
+    function = run(PRICES | files, HANDLER=wanted)
+    assert (function.send({}).result, function.records()[0]["handler"]) == ("prices", wanted)
+
+
+def test_another_function_than_the_one_named_is_taken_with_a_warning(run):
+    record = (function := run(PARSE, HANDLER="parser.nope")).wait_for_record(
+        level="warning", logger="wrapper.handlers"
+    )
+    assert record["wanted"] == "parser.nope"
+    assert record["found"] == "parser.parse"
+    assert function.send({}).result == "parser"
+
+
+@pytest.mark.parametrize(
+    ("code", "result"),
+    [
+        ("def handler(event, context=None): return context.parser_id", "p1"),
+        ("def handler(event, ctx=None): return ctx.parser_id", "p1"),
+        ("def handler(event, retries=3): return retries", 3),
+        ("def handler(*args): return len(args)", 2),
+        ("def handler(event, **options): return len(options)", 0),
+        ("async def handler(event): return event", 1),
+        ("async def handler(event, context): return context.parser_id", "p1"),
+        ("async def later(event): return event\nhandler = lambda event: later(event)", 1),
+        ("class H:\n  def __call__(self, event): return event\nhandler = H()", 1),
+    ],
+)
+def test_arguments_follow_the_signature(run, code, result):
+    assert run(code).send(1).result == result
+
+
+def importing(line):
+    return {"parser.py": "import prices", "prices.py": line, "teas.py": "TEA = 3"}
+
+
+@pytest.mark.parametrize(
+    ("code", "wanted", "status", "told"),
+    [
+        ("print('done')", "", 78, "parser defines no function; it seems to be a plain script"),
+        ("import sys; sys.exit(3)", "", 78, "ended itself with sys.exit(3)"),
+        ("def work(e): pass", "", 78, "it has work"),
+        ("import nope", "", 78, "No module named 'nope' (parser.py, line 1); is it in requirements.txt?"),
+        ("def handler(:", "", 78, "SyntaxError"),
+        ("1/0", "", 1, "ZeroDivisionError: division by zero (parser.py, line 1)"),
+        ("eval('1 +')", "", 1, "SyntaxError: invalid syntax"),
+        ({"other.py": ""}, "", 78, "there is other"),
+        ("", "jobs.run", 78, "no module jobs in the code folder; there is parser"),
+        ("def handler(): pass", "", 78, "takes 0 arguments"),
+        ("def handler(a, b, c): pass", "", 78, "takes 3 arguments"),
+        ("def handler(a, *, b): pass", "", 78, "needs the keyword argument b"),
+        ("def handler(event): yield 1", "", 78, "is a generator"),
+        ("async def handler(event): yield 1", "", 78, "is a generator"),
+        ("class handler:\n  def __init__(self, e): pass", "", 78, "defines no function"),
+        (importing("from .teas import TEA"), "", 78, "line 1); leave the dots out: `from teas import TEA`"),
+        (importing("from . import teas"), "", 78, "(prices.py, line 1); leave the dots out: `import teas`"),
+    ],
+)
+def test_a_handler_that_cannot_be_called_ends_the_start_with_a_reason(launch, code, wanted, status, told):
+    """With 78 the platform waits for no restart; what ends with 1 may pass."""
+    function = launch(code, HANDLER=wanted)
+    assert (function.exit_status(), (last := function.records()[-1])["level"]) == (status, "critical")
+    assert told in last["message"]
+    assert "Traceback" not in "".join(function.lines)
+
+
+ALARM = """
+import signal, time
+
+def limited(function):
+    def call(*values):
+        heard = []
+        signal.signal(signal.SIGALRM, lambda *_: heard.append(1))
+        signal.setitimer(signal.ITIMER_REAL, 0.01)
+        while not heard:
+            time.sleep(0.01)
+        return function(*values)
+    return call
+"""
+STORE = """
+import sqlite3
+
+db = sqlite3.connect(":memory:")
+
+class Store:
+    def __init__(self): self.db = db
+    def mail(self): self.db.execute("select 1")
+"""
+LOOP = (
+    "import asyncio, functools\ndef send(): asyncio.get_event_loop().run_until_complete(asyncio.sleep(0))\n"
+)
+CHARGE = "\ncharged = []\ndef handler(order):\n  charged.append(order)\n  mail()\n  return charged"
+
+
+@pytest.mark.parametrize(
+    ("code", "files", "limit"),
+    [
+        (ALARM + "@limited\ndef mail(): pass", {}, "10"),
+        (ALARM + "@limited\ndef mail(): pass", {}, "1"),
+        ("import limits\n@limits.limited\ndef mail(): pass", {"site-packages/limits.py": ALARM}, "10"),
+        ("from app import limits\nmail = limits.limited(lambda: None)", {"app/limits.py": ALARM}, "10"),
+        (LOOP + "mail = send", {}, "10"),
+        (LOOP + "mail = functools.partial(send)", {}, "10"),
+        (LOOP + "mail = functools.cache(send)", {}, "10"),
+        (LOOP + "def mail(): {'mail': send}['mail']()", {}, "10"),
+        (STORE + "def mail(): db.execute('select 1')", {}, "10"),
+        (STORE + "cursor = db.cursor()\ndef mail(): cursor.execute('select 1')", {}, "10"),
+        (STORE + "store = Store()\ndef mail(): store.mail()", {}, "10"),
+        (STORE + "mail = Store().mail", {}, "10"),
+    ],
+    ids=lambda value: value.rpartition("\n")[2] if isinstance(value, str) else "",
+)
+def test_a_handler_that_needs_the_main_thread_begins_there(run, code, files, limit):
+    function = run(files | {"parser.py": code + CHARGE}, MAX_CONCURRENCY=limit)
+    assert (function.send(17).result, function.send(18).result) == ([17], [17, 18])
+
+
+@pytest.mark.parametrize(
+    "code",
+    [
+        "def mail():\n try: asyncio.get_event_loop()\n except RuntimeError: asyncio.new_event_loop().close()",
+        "async def send(): asyncio.get_event_loop()\ndef mail(): asyncio.run(send())",
+        "def main(): asyncio.get_event_loop()\ndef mail(): pass",
+        "def mail(): os.kill(os.getpid(), signal.SIGCONT)",
+        "db = sqlite3.connect(':memory:', check_same_thread=False)\ndef mail(): db.execute('select 1')",
+        "def mail(): sqlite3.connect(':memory:').execute('select 1')",
+    ],
+)
+def test_other_handlers_run_side_by_side(run, pool, code):
+    top = "import asyncio, os, signal, sqlite3, threading\nboth = threading.Barrier(2, timeout=10)\n"
+    function = run(f"{top}{code}\ndef handler(event): mail(), both.wait()")
+    assert [reply.status for reply in pool.map(function.send, [{}, {}])] == [200, 200]
+
+
+@pytest.mark.parametrize(
+    "code",
+    [
+        "import asyncio\ndef mail(): getattr(asyncio, 'get_event' + '_loop')().stop()",
+        "import threading\nopened = threading.local()\nopened.session = 17\ndef mail(): opened.session",
+    ],
+)
+def test_a_handler_whose_need_nothing_told_is_not_called_again_but_moves_to_the_main_thread(run, code):
+    assert (first := (function := run(code + CHARGE)).send(17)).failure == FOR_GOOD
+    assert first.message.endswith("set spec.scaling.containerConcurrency to 1")
+    assert function.send(18).result == [17, 18]
+
+
+def test_a_database_that_an_earlier_call_has_opened_says_what_helps(run):
+    top = "import functools, sqlite3\nstore = functools.cache(sqlite3.connect)\n"
+    function = run(top + "def handler(event): return store(':memory:').execute('select 1').fetchone()")
+    with contextlib.closing(function.begin({})) as first:  # keeps its thread
+        assert (first.getresponse().status, (second := function.send({})).failure) == (200, FOR_GOOD)
+    assert second.message.endswith("set spec.scaling.containerConcurrency to 1")
+
+
+SIGNALS = """
+import logging, multiprocessing, os, signal, threading, time
+
+processes = multiprocessing.get_context("fork")
+signal.signal(signal.SIGUSR1, lambda *_: print("usr1", flush=True))
+
+def double(n):
+    logging.getLogger("child").warning("doubling")
+    return 2 * n
+
+def pool():
+    with processes.Pool(2) as pool:
+        return pool.map(double, [1, 2])
+
+def terminate():
+    child = processes.Process(target=time.sleep, args=(20,))
+    child.start()
+    child.terminate()
+    child.join()
+    return child.exitcode
+
+def interrupt():
+    reader, writer = os.pipe()
+    if not (child := os.fork()):
+        try:
+            os.write(writer, b"!")
+            time.sleep(20)
+        except KeyboardInterrupt:
+            os._exit(7)
+        os._exit(8)
+    os.read(reader, 1)
+    os.kill(child, signal.SIGINT)
+    return os.waitstatus_to_exitcode(os.waitpid(child, 0)[1])
+
+def own():
+    parent = os.getpid()
+    signal.signal(signal.SIGTERM, lambda *_: print("told") if os.getpid() == parent else os._exit(9))
+    return terminate()
+
+def handler(text):
+    return eval(text)
+"""
+
+
+@pytest.mark.parametrize(
+    ("limit", "results"),
+    [
+        ("10", {"pool()": [2, 4], "terminate()": -15, "interrupt()": 7}),
+        ("1", {"pool()": [2, 4], "terminate()": -15}),
+        ("1", {"own()": 9}),
+    ],
+)
+def test_the_end_of_a_child_process_is_not_that_of_the_instance_which_ends_in_order(run, limit, results):
+    function = run(SIGNALS, MAX_CONCURRENCY=limit)
+    for _ in range(10):
+        assert {text: function.send(text).result for text in results} == results
+    assert function.stop() == 0
+    assert ("told" in function.lines) == ("own()" in results)
+    messages = [record["message"] for record in function.records()]
+    assert (messages.count("the event was handled"), messages[-1]) == (10 * len(results), "stopped")
+
+
+def test_signals_reach_the_parser_or_stop_the_server_whichever_thread_the_kernel_hands_them_to(run):
+    function = run(SIGNALS)
+    for kill in (
+        "os.kill(os.getpid(), signal.SIGUSR1)",
+        "signal.pthread_kill(threading.get_ident(), signal.SIGUSR1)",
+    ):
+        function.lines.clear()
+        assert function.send(kill).status == 200
+        function.wait_for_line("usr1")
+    assert function.send("1").status == 200
+    function.send("signal.pthread_kill(threading.get_ident(), signal.SIGTERM)")
+    assert function.exit_status() == 0
+
+
+def test_a_stuck_handler_in_the_main_thread_is_answered_and_replaced(run):
+    function = run(SIGNALS, MAX_CONCURRENCY="1", TIMEOUT_SECONDS="0.2")
+    assert (function.send("time.sleep(3600)").status, function.exit_status()) == (504, 1)
+
+
+def test_a_handler_that_ends_with_its_time_is_answered_all_the_same(run, pool):
+    """The handler's end and the time limit race for the connection."""
+    function = run(SIGNALS, TIMEOUT_SECONDS="0.2")
+    replies = pool.map(function.send, [f"time.sleep({0.19 + n / 2000})" for n in range(40)])
+    assert {reply.status for reply in replies} <= {200, 504}
+    assert function.request("GET", "/readyz").status == 200
+
+
+def test_neither_an_import_nor_threads_of_the_parser_hold_up_the_end(launch, run):
+    stuck = launch("import time\nprint('importing', flush=True)\ntime.sleep(3600)")
+    busy = run(
+        f"import threading, time\nthreading.Thread(target=time.sleep, args=(3600,)).start()\n{HANDLER}"
+    )
+    stuck.wait_for_line("importing")
+    assert (stuck.stop(), busy.stop()) == (0, 0)
+
+
+ENDING = """
+import atexit, signal, sys, time
+
+def say(text, after=0):
+    time.sleep(after)
+    print(text, flush=True)
+
+signal.signal(signal.SIGTERM, lambda number, frame: (say(signal.Signals(number).name), sys.exit(0)))
+atexit.register(say, "closed", 2.5)
+
+def handler(event):
+    say("begun"), say("answered", 0.5)
+"""
+
+
+def test_exit_handlers_run_after_the_last_call(run, pool):
+    call = pool.submit((function := run(ENDING)).send, {})
+    function.wait_for_line("begun")
+    assert (function.stop(), call.result().status) == (0, 200)
+    assert [line for line in function.lines if not line.startswith("{")] == [
+        "begun",
+        "answered",
+        "SIGTERM",
+        "closed",
+    ]

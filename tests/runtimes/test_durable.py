@@ -1,0 +1,240 @@
+"""Durable functions: the platform calls them, gets all other events back, and asks what they would do.
+
+The handlers of `parsers/*/durable` stand in for AWS's SDKs, which there are none of in Go.
+"""
+
+import contextlib
+import hashlib
+import json
+import signal
+import time
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from urllib.parse import parse_qs, unquote, urlsplit
+
+import pytest
+
+from automation.calls import messages
+from automation.events.model import EventMeta, FunctionId, Invocation, text_of
+from automation.events.parser import parse
+from emulator.eventing.cloudevents import decode
+from tests.automation.durable.processes import Processes
+from tests.automation.storage import CONTEXTS
+from tests.runtimes.broker import deliver
+from tests.runtimes.conftest import npm
+from tests.runtimes.process import EVENT, JSON, TRACEPARENT
+from tests.servers import answering
+from tests.service.otlp import Collector
+
+pytestmark = pytest.mark.parametrize("language", ["python", "nodejs"])
+
+ARN = "arn:aws:lambda:eu-west-1:000000000000:function:lambda-acme-p1:1/durable-execution/r-1/r-1"
+RUN = {"DurableExecutionArn": ARN, "CheckpointToken": "t"}
+PAID = {"ce_type": "order.paid", "ce_id": "e%201", "ce_source": "shop/n%C3%A4h", "ce_subject": "17"}
+
+
+class Confirms(BaseHTTPRequestHandler):
+    """Stands in for the service, which functions ask whether it is the one that calls them for a run."""
+
+    def do_GET(self):
+        place = urlsplit(self.path)
+        self.server.asked.append(
+            unquote(place.path.removeprefix("/2025-12-01/durable-executions/").removesuffix("/state"))
+        )
+        self.send_response(self.server.status if parse_qs(place.query)["CheckpointToken"] == ["t"] else 400)
+        self.send_header("Content-Length", "0")
+        self.end_headers()
+
+    def log_message(self, *_): ...
+
+
+@pytest.fixture(scope="module")
+def service():
+    with answering(ThreadingHTTPServer(("127.0.0.1", 0), Confirms)) as server:
+        server.env = {"DURABLE": "true", "AWS_ENDPOINT_URL_LAMBDA": f"http://127.0.0.1:{server.server_port}"}
+        yield server
+
+
+@pytest.fixture
+def function(language, shared, service):
+    """A durable function whose service knows the token `t` of any run, and has not been asked yet."""
+    service.status, service.asked = 200, []
+    return shared(language, "durable", TIMEOUT_SECONDS="20", **service.env)
+
+
+def handed_back(reply):
+    """Read an answer as the service does, to which the Broker brings it."""
+    assert reply.status == 200, reply.body
+    (event,) = decode(reply.headers, reply.body)
+    meta = event.attributes
+    return parse(
+        meta,
+        json.loads(event.data),
+        correlation_id=meta["correlationid"],
+        traceparent=meta.get("traceparent"),
+    )
+
+
+def call_for_run(function, kind="order.paid", subject=None):
+    """Call the handler for a run that an event has begun, as the service does."""
+    meta = EventMeta(id="e 1", source="shop/näh", type=kind, subject=subject, correlation_id="c-1")
+    ids = {"function": FunctionId("acme", "p1"), "invocation_id": "i-1", "correlation_id": "c-1"}
+    return deliver(
+        function,
+        messages.start(Invocation(meta=meta, waits=True, payload=text_of(RUN), **ids), subject=subject),
+    )
+
+
+def test_events_go_back_to_the_platform_as_calls_that_it_keeps(function):
+    paid = handed_back(function.send({"order": "grün"}, **PAID, x_correlation_id="c-1"))
+    empty = handed_back(function.send(None, **PAID))
+    image = handed_back(function.request("POST", "/", b"\x00\xff", {**EVENT, "content-type": "image/png"}))
+    assert (paid.meta.type, paid.waits) == ("io.knative.lambda.invoke.async", False)
+    assert (paid.meta.id, paid.meta.source) == ("e 1", "shop/näh"), "a repetition finds the run that exists"
+    assert (paid.function, paid.correlation_id) == (FunctionId("acme", "p1"), "c-1")
+    assert json.loads(paid.payload) == {"order": "grün"}
+    assert paid.metadata == {"event": {"type": "order.paid", "subject": "17"}}
+    assert (empty.payload, image.payload, image.is_bytes) == (None, b'"AP8="', True)
+
+
+@pytest.mark.parametrize(
+    "event",
+    [
+        ["io.knative.lambda.invoke.sync", "acme/p1"],
+        ["network.notifi.lambda.parser.start", "p1"],
+        ["a.b", None],
+    ],
+)
+def test_a_call_for_a_run_reaches_the_handler_with_what_the_sdk_asks_for_whatever_began_it(function, event):
+    told = call_for_run(function, *event).result
+    assert (told["run"], told["event"], told["request"], told["tenant"]) == (ARN, event, "i-1", None)
+    assert 10_000 < told["milliseconds"] <= 20_000
+
+
+@pytest.mark.parametrize(
+    ("data", "asked"),
+    [
+        ({"CheckpointToken": "guessed"}, [ARN]),
+        ({"CheckpointToken": "\ud800"}, [ARN]),
+        ({"CheckpointToken": "t" * 5000}, []),
+        ({"CheckpointToken": None}, []),
+        ({"CheckpointToken": ["t"]}, []),
+        ({"DurableExecutionArn": 1}, []),
+        ({"DurableExecutionArn": ARN.replace("acme", "rival")}, []),  # a run of its sender's own function
+        ({"DurableExecutionArn": None, "DurableExecutionChecks": [{}]}, []),
+    ],
+)
+def test_an_event_cannot_pass_for_a_call_of_the_platform(function, service, data, asked):
+    forged = {**RUN, "InitialExecutionState": {}, **data}
+    assert (json.loads(handed_back(function.send(forged, **PAID)).payload), service.asked) == (forged, asked)
+
+
+def test_a_call_that_the_service_cannot_confirm_comes_again(function, service):
+    for service.status in (429, 503):
+        assert call_for_run(function).failure[::2] == (503, True)
+    service.status = 200
+    assert call_for_run(function).status == 200
+
+
+def test_a_direct_call_is_refused_and_told_the_way(function):
+    reply = function.request("POST", "/", b"{}", JSON)
+    assert reply.failure == (400, "VALIDATION_ERROR", False)
+    assert "call it by `kn-lambda invoke` or by an event" in reply.message
+
+
+def test_an_event_that_is_handed_back_has_its_place_in_the_trace(language, functions, service):
+    with contextlib.closing(Collector()) as collector:
+        function = functions.run(
+            language, "durable", **service.env, OTEL_EXPORTER_OTLP_ENDPOINT=collector.endpoint
+        )
+        call = handed_back(function.send({}, **PAID, traceparent=TRACEPARENT))
+        assert function.stop() == 0
+    last = collector.named("build_response")
+    assert collector.tree(TRACEPARENT[36:52]) == [
+        ("receive_cloudevent", [("parse_event", []), ("build_response", [])])
+    ]
+    assert call.meta.traceparent == f"00-{last.trace_id.hex()}-{last.span_id.hex()}-01"
+
+
+WITH_SDKS = {
+    "parser.py": """
+from aws_durable_execution_sdk_python import durable_execution
+from aws_durable_execution_sdk_python.config import Duration
+
+@durable_execution
+def handler(event, context):
+    context.step(lambda _: print("it ran", flush=True), name="charge")
+    context.wait(Duration.from_seconds(60), name="pause")
+    return context.step(lambda _: print("it ran", flush=True), name="ship")
+""",
+    "parser.js": """
+const { withDurableExecution } = require('@aws/durable-execution-sdk-js');
+
+exports.handler = withDurableExecution(async (event, context) => {
+  await context.step('charge', async () => console.log('it ran'));
+  await context.wait('pause', { seconds: 60 });
+  return context.step('ship', async () => console.log('it ran'));
+});
+""",
+}
+
+
+def history(language, first, pause):
+    """Return a call for a run that other code has begun: its first step is done, and then came a pause."""
+
+    def operation(place, kind, name, status, **details):
+        id = (
+            hashlib.blake2b(place).hexdigest()[:64]
+            if language == "python"
+            else hashlib.md5(place).hexdigest()[:16]
+        )
+        return {"Id": id, "Type": kind, "SubType": kind.title(), "Name": name, "Status": status, **details}
+
+    operations = [
+        {"Id": "r-1", "Type": "EXECUTION", "Status": "STARTED", "ExecutionDetails": {"InputPayload": "{}"}},
+        operation(b"1", "STEP", first, "SUCCEEDED", StepDetails={"Attempt": 1, "Result": "null"}),
+        operation(b"2", "WAIT", "pause", pause, WaitDetails={"ScheduledEndTimestamp": 4_102_444_800_000}),
+    ]
+    state = {"Operations": [each | {"StartTimestamp": 1000} for each in operations], "NextMarker": ""}
+    return {**RUN, "InitialExecutionState": state}
+
+
+def test_a_function_tells_what_comes_next_or_which_steps_are_others_and_does_nothing(language, functions):
+    env = {"AWS_REGION": "eu-west-1", "AWS_ACCESS_KEY_ID": "durable", "AWS_SECRET_ACCESS_KEY": "durable"}
+    if language == "nodejs":
+        env["NODE_PATH"] = str(npm("@aws/durable-execution-sdk-js@2.6.0") / "node_modules")
+    function = functions.run(language, WITH_SDKS, DURABLE="replays", **env)
+    runs = [
+        history(language, first, pause) for first in ("charge", "pay") for pause in ("STARTED", "SUCCEEDED")
+    ]
+    waits, goes_on, *others = function.send({"DurableExecutionChecks": runs}).result["replays"]
+    assert waits == {"status": "PENDING", "error": None, "next": []}
+    assert goes_on == {"status": "PENDING", "error": None, "next": [{"type": "STEP", "name": "ship"}]}
+    assert [(one["status"], "charge" in one["error"]["ErrorMessage"]) for one in others] == [
+        ("FAILED", True)
+    ] * 2
+    assert function.stop() == 0
+    assert "it ran" not in function.lines
+    assert {one["level"] for one in function.records()} == {"info"}
+
+
+@pytest.mark.long
+def test_a_call_outlasts_its_replica_while_its_own_instance_ends(language, functions, tmp_path):
+    class Served(Processes):
+        def start_function(self):
+            env = {"DURABLE": "true", "AWS_ENDPOINT_URL_LAMBDA": self.balancer.url, "FUNCTION_NAME": "f"}
+            self.function = functions.run(language, "durable_long", **env)
+            self._port = self.function.port
+
+    (tmp_path / "objects" / CONTEXTS).mkdir(parents=True)
+    with contextlib.closing(Served(tmp_path, 8)) as running:  # seconds: by then a wrapper tells of a call
+        running.start("replica-0")
+        running.begin("r1", seconds=20)
+        running.function.wait_for_line("it ran")
+        running.start("replica-1")
+        time.sleep(6.5)
+        running.kill("replica-0", signal.SIGKILL)
+        running.function.terminate()
+        end = time.monotonic() + 40
+        while running.describe("r1")["Status"] == "RUNNING" and time.monotonic() < end:
+            time.sleep(0.5)
+        assert (running.describe("r1")["Result"], running.function.lines.count("it ran")) == ('"done"', 1)

@@ -1,0 +1,284 @@
+"""Replies are events of the function: of results, of failures that a trigger acts by, and of dead letters."""
+
+import base64
+import contextlib
+import http.server
+import json
+import os
+import re
+import socket
+
+import jsonschema
+import pytest
+
+from automation import schemas
+from automation.dead_letters.letters import receive
+from automation.dead_letters.local_folder import refused_event
+from components.manifests.dead_letters import refused_trigger
+from tests.rabbitmq.sinks import TOKEN, Sink
+from tests.runtimes.broker import running
+from tests.runtimes.process import EVENT, EXHAUSTED, FOR_GOOD, INVALID, JSON, TRACEPARENT, TRANSIENT
+from tests.servers import answering
+
+UUID = re.compile(r"[0-9a-f]{8}-[0-9a-f]{4}-4[0-9a-f]{3}-[89ab][0-9a-f]{3}-[0-9a-f]{12}")
+ERROR = "io.knative.lambda.response.error"
+SYNC = "io.knative.lambda.invoke.sync"
+ABOUT = {"functionName", "namespace", "invocationId", "correlationId", "metrics"}
+
+
+def test_a_reply_is_an_event_of_the_function_that_says_whose_it_is_and_what_it_took(plain):
+    reply = plain.send({})
+    data, took = reply.data, reply.data["metrics"]
+    assert (
+        reply.headers.items()
+        >= {
+            "content-type": "application/json",
+            "ce-specversion": "1.0",
+            "ce-type": "io.knative.lambda.response.success",
+            "ce-source": "io.knative.lambda/lambda-acme-p1",
+            "ce-subject": "lambda-acme-p1",
+            "ce-causationid": "e-1",
+        }.items()
+    )
+    assert all(
+        (reply.headers["date"], UUID.fullmatch(reply.headers["ce-id"]), UUID.fullmatch(data["invocationId"]))
+    )
+    assert re.fullmatch(r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\dZ", reply.headers["ce-time"])
+    assert (data.keys(), took.keys()) == ({*ABOUT, "result"}, {"durationMs", "coldStart", "memoryUsedMb"})
+    assert (data["functionName"], data["namespace"]) == ("lambda-acme-p1", "knative-lambda-local")
+    assert 0 <= took["durationMs"] < 10_000
+    assert 1 < took["memoryUsedMb"] < 200
+
+
+@pytest.mark.parametrize("body", [b"{}", b"{"])
+def test_a_reply_names_the_schema_of_its_data_and_keeps_to_it(plain, body):
+    reply = plain.request("POST", "/", body, JSON | EVENT)
+    assert reply.headers["ce-dataschema"] == schemas.uri(reply.headers["ce-type"])
+    jsonschema.Draft202012Validator(schemas.document(reply.headers["ce-type"], "v1.0")).validate(reply.data)
+
+
+@pytest.mark.parametrize(
+    ("headers", "taken"),
+    [
+        ({"x_correlation_id": "c-1", "ce_correlationid": "c-2"}, "c-1"),
+        ({"ce_correlationid": "c-2"}, "c-2"),
+        ({}, "e-1"),
+    ],
+)
+def test_the_correlation_id_and_the_trace_go_on(plain, headers, taken):
+    reply = plain.send({}, ce_traceparent=TRACEPARENT, **headers)
+    assert {
+        reply.headers["x-correlation-id"],
+        reply.headers["ce-correlationid"],
+        reply.data["correlationId"],
+    } == {taken}
+    assert reply.headers["x-trace-id"] == TRACEPARENT.split("-")[1]
+
+
+def test_an_id_that_is_unfit_for_a_header_is_replaced(plain):
+    headers = plain.send_structured(id="a\r\nSet-Cookie: x").headers
+    assert UUID.fullmatch(headers["x-correlation-id"])
+    assert (headers["ce-causationid"], headers.get("set-cookie")) == ("a%0D%0ASet-Cookie:%20x", None)
+
+
+MADE = {"specversion": "1.0", "type": "invoice.made", "data": {"total": 12}}
+
+
+@pytest.mark.parametrize(
+    ("value", "holds_events"),
+    [
+        (MADE, "true"),
+        ([MADE, MADE], "true"),
+        ([MADE, {"total": 12}], None),
+        ({"specversion": "1.0", "total": 12}, None),
+        ({"specversion": "1.0", "type": 12}, None),
+        ({"specversion": "1.0", "Type": "invoice.made"}, None),
+        ({"data": MADE}, None),
+        ("specversion", None),
+    ],
+)
+def test_an_answer_says_whether_it_is_an_event(actions, value, holds_events):
+    reply = actions.send({"do": "hold", "until": "/", "value": value})
+    assert (reply.result, reply.headers.get("ce-holdsevents")) == (value, holds_events)
+
+
+def test_a_result_that_the_broker_would_refuse_reaches_direct_callers_only(actions):
+    """The Broker takes 8 MiB; 16 KiB are left for what is told of the call."""
+    most = {"do": "repeat", "text": "é", "times": (8176 * 1024 - len('""')) // 2}
+    more = {**most, "times": most["times"] + 1}
+    assert actions.send(most).result == "é" * most["times"]
+    assert actions.request("POST", "/", json.dumps(more).encode(), JSON).result == "é" * more["times"]
+    assert (refused := actions.send(more)).failure == FOR_GOOD
+    assert "the result has 8372226 bytes, at most 8372224 are allowed" in refused.message
+
+
+@pytest.mark.parametrize(
+    ("do", "failure", "told"),
+    [
+        ("validation", INVALID, "."),
+        ("runtime", FOR_GOOD, "."),
+        ("permission", FOR_GOOD, "."),
+        ("read_only", FOR_GOOD, "; a function can write files below /tmp only$"),
+        ("read_only_database", FOR_GOOD, "; a function can write files below /tmp only$"),
+        ("permanent", FOR_GOOD, "."),
+        ("exit", FOR_GOOD, "."),
+        ("not_json", FOR_GOOD, "the handler's result is not JSON"),
+        ("retryable", TRANSIENT, "."),
+        ("network", TRANSIENT, "."),
+        ("exhausted", EXHAUSTED, "."),
+    ],
+)
+def test_an_error_is_classified_told_without_its_stack_and_logged_and_the_function_goes_on(
+    actions, do, failure, told
+):
+    reply = actions.send({"do": do}, x_correlation_id=do)
+    record = actions.wait_for_record(message="the event was not handled", correlation_id=do)
+    assert (reply.failure, reply.headers["ce-type"]) == (failure, ERROR)
+    assert reply.data.keys() == {*ABOUT, "error"}
+    assert reply.data["error"].keys() == {"code", "message", "retryable"}
+    assert re.search(told, reply.message)
+    assert (record["level"], record["error_code"], bool(record["error"])) == ("error", failure[1], True)
+    assert actions.send({"do": "echo", "value": 2}).result == {"data": 2}
+
+
+def test_the_stack_is_told_when_the_log_level_is_debug(run, runtime):
+    """Errors of Go have no stack, panics have."""
+    reply = run(LOG_LEVEL="debug").send({"do": "panic" if runtime.language == "go" else "runtime"})
+    assert reply.status == 422
+    assert "parser" in reply.data["error"]["stack"]
+
+
+class Statuses(http.server.BaseHTTPRequestHandler):
+    """Answers with the status that the path names, or hangs up."""
+
+    def do_GET(self):
+        if self.path != "/hang-up":
+            self.send_response(int(self.path[1:]) if self.path[1:].isdecimal() else 200)
+            self.end_headers()
+            self.wfile.write(b"tea")
+
+    def log_message(self, *_): ...
+
+
+@pytest.fixture(scope="module")
+def places():
+    """A server, a port that refuses connections, and one that leaves them without an answer."""
+    with contextlib.ExitStack() as stack:
+        server = stack.enter_context(answering(http.server.ThreadingHTTPServer(("127.0.0.1", 0), Statuses)))
+        refusing, silent, *waiting = (stack.enter_context(socket.socket()) for _ in range(5))
+        for each in (refusing, silent):
+            each.bind(("127.0.0.1", 0))
+        silent.listen(0)
+        for each in waiting:  # more than it lets wait
+            each.setblocking(False)
+            each.connect_ex(silent.getsockname())
+        yield {
+            "server": f"http://127.0.0.1:{server.server_port}",
+            "refused": f"http://127.0.0.1:{refusing.getsockname()[1]}",
+            "silent": silent.getsockname()[1],
+        }
+
+
+def test_what_failed_decides_about_another_try(common, places):
+    again = dict.fromkeys(("refused", "wrapped", "several", "hung_up"), (500, True))
+    for_good = "unrelated not_found no_json cut_json cut_gzip no_gzip no_url folder long_name"
+    wanted = again | dict.fromkeys(for_good.split(), (422, False))
+    assert {do: common("failures").send({"do": do, **places}).failure[::2] for do in wanted} == wanted
+
+
+def test_a_connection_that_nobody_answers_is_named_whether_the_call_or_the_client_gives_up(
+    run, common, places, pool
+):
+    of_call = pool.submit(run("failures", TIMEOUT_SECONDS="1.2").send, {"do": "silent", **places})
+    named = f"it waits for a connection to 127.0.0.1:{places['silent']}, which does not answer; "
+    for reply in (common("failures").send({"do": "silent", "seconds": 1.2, **places}), of_call.result()):
+        assert reply.failure == TRANSIENT
+        assert reply.message.endswith(named + "functions reach port 443 and their `connections`")
+
+
+@pytest.mark.parametrize(
+    ("do", "headers", "status", "end"),
+    [
+        ("nothing", {}, 200, "success"),
+        ("validation", {}, 200, "error"),  # an answer, and no failed delivery
+        ("validation", {"ce_type": SYNC}, 422, "error"),
+        ("network", {}, 500, "error"),
+    ],
+)
+def test_a_scheduler_gets_answers_with_their_context_and_no_dead_letters(common, do, headers, status, end):
+    function = common("actions", REPORT_CONTEXT="true", REPORT_REFUSED="true")
+    reply = function.send({"do": do, "contextId": "c 1"}, **headers)
+    assert (reply.status, reply.headers["ce-type"]) == (status, f"io.knative.lambda.response.{end}")
+    assert "deadLetter" not in reply.data
+    assert status != 200 or reply.data["contextId"] == "c 1"
+    assert "contextId" not in function.send({"do": "nothing"}).data
+
+
+def test_answers_have_no_context_and_no_dead_letter_unless_somebody_waits_for_them(actions):
+    reply = actions.send({"do": "validation", "contextId": "c-1"})
+    assert (reply.status, reply.data.keys()) == (422, {*ABOUT, "error"})
+
+
+BODY = b'{ "do": "validation", "amount": 12345678901234567890.10 }'
+START = "network.notifi.lambda.parser.start"
+SENT = {"specversion": "1.0", "id": "é-1", "source": "network.notifi.acme", "type": START, "subject": "p1"}
+HEAD = JSON | {f"ce-{name}": value for name, value in SENT.items()}
+
+
+@pytest.fixture
+def refusing(common):
+    return common("actions", REPORT_REFUSED="true")
+
+
+@pytest.mark.parametrize(("body", "status"), [(BODY, 422), (b"{", 400)])
+def test_a_refusal_holds_the_event_byte_by_byte_as_the_dead_letter_sink_reads_it(refusing, body, status):
+    reply = refusing.request("POST", "/", body, HEAD)
+    event = SENT | {"datacontenttype": "application/json", "data_base64": base64.b64encode(body).decode()}
+    letter = refused_event(receive(reply.headers.items(), reply.body), host="sink")
+    assert (reply.status, reply.headers["ce-deadletter"]) == (status, "true")
+    assert reply.data["deadLetter"] == {"status": status, "event": event}
+    assert (letter.body, letter.content_type) == (body, "application/json")
+    assert [letter.attributes[name] for name in ("id", "type", "knativeerrorcode")] == [
+        "é-1",
+        START,
+        str(status),
+    ]
+    assert status == 400 or reply.data.keys() == {*ABOUT, "error", "deadLetter"}
+
+
+@pytest.mark.parametrize(
+    ("body", "headers"),
+    [
+        pytest.param(b'{"do": "network"}', {}, id="it is delivered again"),
+        pytest.param(b'{"do": "nothing"}', {}, id="it was taken"),
+        pytest.param(BODY, {"ce-type": SYNC}, id="somebody waits for the answer"),
+        pytest.param(BODY + b" " * 1_572_864, {}, id="it is too long"),
+    ],
+)
+def test_an_answer_holds_no_event_unless_it_was_refused_for_good(refusing, body, headers):
+    reply = refusing.request("POST", "/", body, HEAD | headers)
+    assert not {"ce-deadletter", "deadLetter"} & {*reply.headers, *reply.data}
+
+
+def test_a_refused_event_is_listed_with_its_cause_and_replayed_to_the_function(shared, tmp_path):
+    """In one language: all refuse alike."""
+    function = shared("python", "actions", REPORT_REFUSED="true")
+    (tmp_path / "tokens").write_text(TOKEN)
+    (tmp_path / "letters").mkdir()
+    told = {"PATH": os.environ["PATH"], "ENVIRONMENT": "local", "HOST": "127.0.0.1", "PORT": "0"}
+    told |= {"DLQ_FOLDER": str(tmp_path / "letters"), "API_TOKENS_FILE": str(tmp_path / "tokens")}
+    with running() as broker, contextlib.closing(Sink(told | {"TARGET_URL": broker.url})) as sink:
+        broker.subscribe(
+            {"spec": {"filter": {"attributes": {"type": START}}}}, f"http://127.0.0.1:{function.port}"
+        )
+        broker.subscribe(refused_trigger("b", "n"), str(sink.client.base_url))
+        broker.publish(HEAD | {"ce-id": "e-1"}, BODY)
+        (letter,) = sink.ask("GET", "/api/dlq/letters").json()["letters"]
+        shown = sink.ask("GET", f"/api/dlq/letters/{letter['id']}").json()
+        replayed = sink.ask("POST", f"/api/dlq/letters/{letter['id']}/replay").json()
+        (again,) = sink.ask("GET", "/api/dlq/letters").json()["letters"]
+    names = ("event_id", "type", "error_code", "cause", "category", "replays")
+    assert [letter[name] for name in names] == ["e-1", START, "422", "validation_error", "permanent", 0]
+    assert json.loads(shown["error_data"])["error"]["code"] == "VALIDATION_ERROR"
+    assert (replayed["replayed"], again["id"], again["replays"]) == (1, letter["id"], 1)
+    assert broker.seen == [START, ERROR, START, ERROR], "others hear of it as ever"

@@ -1,0 +1,291 @@
+"""A function's server: settings, HTTP/1.1 whatever is sent, health, metrics, and AWS's function URLs."""
+
+import contextlib
+import http.client
+import json
+import re
+import resource
+from pathlib import Path
+
+import pytest
+from hypothesis import given, settings
+from hypothesis import strategies as st
+from prometheus_client.openmetrics.parser import text_string_to_metric_families
+
+from tests.runtimes.compared import STRUCTURED
+from tests.runtimes.conftest import LANGUAGES
+from tests.runtimes.process import EVENT, JSON, LABELS, PATIENCE_SECONDS, TRACEPARENT
+
+HEAD = b"POST / HTTP/1.1\r\nHost: f\r\nContent-Type: application/json\r\n"
+HEAD += b"Ce-Id: 1\r\nCe-Source: s\r\nCe-Type: t\r\nCe-Specversion: 1.0\r\n"
+BODY, CLOSE = b"Content-Length: 2\r\n\r\n{}", b"Connection: close\r\n"
+
+
+def chunked(*chunks):
+    return b"Transfer-Encoding: chunked\r\n\r\n" + b"".join(
+        b"%x\r\n%b\r\n" % (len(one), one) for one in (*chunks, b"")
+    )
+
+
+def test_settings_that_are_wrong_are_reported_all_at_once(launch):
+    wrong = {"PORT": "x", "TIMEOUT_SECONDS": "-1", "MAX_CONCURRENCY": "1.5", "DRAIN_SECONDS": "inf"}
+    wrong |= {"MAX_BODY_BYTES": "0", "LOG_LEVEL": "loud", "HANDLER_EVENT": "all"}
+    function = launch("plain", **wrong, FUNCTION_NAME="", FUNCTION_NAMESPACE="")
+    assert (function.exit_status(), (last := function.records()[-1])["level"]) == (78, "critical")
+    assert [
+        name for name in (*wrong, "FUNCTION_NAME", "FUNCTION_NAMESPACE") if name not in last["message"]
+    ] == []
+
+
+def test_a_port_that_is_taken_is_reported(plain, launch):
+    second = launch("plain", PORT=str(plain.port))
+    assert second.exit_status() == 1
+    assert "the port cannot be served" in second.records()[-1]["message"]
+
+
+def test_a_function_is_named_by_knative_too_and_refuses_bodies_over_its_limit(run):
+    function = run("plain", FUNCTION_NAME="", K_SERVICE="by-knative", MAX_BODY_BYTES="1000")
+    assert function.send("x" * 900).data["functionName"] == "by-knative"
+    assert function.send("x" * 2000).status == 413
+    # More than the system's buffers hold: who writes all before it reads gets its answer all the same.
+    assert function.send("x" * 20_000_000, connection="close").status == 413
+    assert function.raw(HEAD + CLOSE + chunked(*[b"x" * 500] * 3)).startswith(b"HTTP/1.1 413 ")
+
+
+@pytest.mark.parametrize("path", ["/health", "/healthz", "/ready", "/readyz"])
+def test_health_is_answered(plain, path):
+    reply = plain.request("GET", path)
+    assert (reply.status, reply.data, plain.request("HEAD", path).body) == (200, {"status": "healthy"}, b"")
+
+
+def test_a_connection_serves_many_requests_in_order(plain):
+    last = b"GET /health HTTP/1.1\r\nHost: f\r\n" + CLOSE + b"\r\n"
+    answers = plain.raw(HEAD + BODY + HEAD + chunked(b"{}") + HEAD + BODY + last)
+    assert (answers.count(b"HTTP/1.1 200 OK"), answers.endswith(b'{"status":"healthy"}')) == (4, True)
+
+
+def test_a_peer_that_asks_first_is_told_to_go_on(plain):
+    with plain.connect() as peer:
+        peer.sendall(HEAD + b"Expect: 100-continue\r\n" + BODY[:-2])
+        assert peer.recv(1000) == b"HTTP/1.1 100 Continue\r\n\r\n"
+        peer.sendall(b"{}")
+        assert peer.recv(1000).startswith(b"HTTP/1.1 200 OK")
+
+
+def test_a_traces_state_may_come_in_pieces_and_its_parent_may_not(plain):
+    head = HEAD + CLOSE + b"Tracestate: a=1\r\nTracestate: b=2\r\n"
+    parent = f"Traceparent: {TRACEPARENT}\r\n".encode()
+    doubled = plain.raw(head + 2 * parent + BODY)
+    assert b"ce-tracestate: a=1,%20b=2" in plain.raw(head + parent + BODY).lower()
+    assert doubled[:15] == b"HTTP/1.1 200 OK"
+    assert TRACEPARENT[3:35].encode() not in doubled
+
+
+@pytest.mark.long
+def test_a_head_that_does_not_end_is_refused_in_time(plain):
+    with plain.connect() as peer, peer.makefile("rb") as answers:
+        peer.sendall(HEAD + BODY + b"GET /health HTTP/1.1\r\nHost: f\r\n")
+        assert any(b"HTTP/1.1 408 " in line for line in answers)
+
+
+def test_a_body_in_many_small_chunks_costs_little_memory(run):
+    def mebibytes():
+        return (
+            int(Path(f"/proc/{function.process.pid}/statm").read_text().split()[1])
+            * resource.getpagesize()
+            / 2**20
+        )
+
+    function, text = run("plain"), b'"%b"' % (b"ab" * 200_000)
+    before = mebibytes()
+    assert b'"data":' + text in function.raw(HEAD + CLOSE + chunked(*re.findall(b".", text)))
+    assert mebibytes() - before < 90
+
+
+VALUES = st.recursive(
+    st.none() | st.booleans() | st.integers() | st.floats() | st.text(max_size=8),
+    lambda inner: st.lists(inner, max_size=3) | st.dictionaries(st.text(max_size=4), inner, max_size=3),
+    max_leaves=5,
+)
+MEMBERS = st.sampled_from([*STRUCTURED, "subject", "data", "data_base64", "x", "X-y"])
+DOCUMENTS = VALUES | st.dictionaries(MEMBERS, VALUES, max_size=6).map(STRUCTURED.__or__)
+BODIES = st.binary(max_size=64) | DOCUMENTS.map(lambda value: json.dumps(value).encode())
+TYPES = ["application/json", "application/cloudevents+json", "a/x+json; charset=utf-8", "text/plain", "", "/"]
+TEXTS = st.text(st.characters(min_codepoint=0x20, max_codepoint=0xFF, exclude_characters="\x7f"), max_size=12)
+HEADERS = st.dictionaries(st.sampled_from(["ce-id", "ce-type", "ce-x", "ce-X_y", "traceparent"]), TEXTS)
+
+
+@pytest.fixture(scope="module")
+def everyone(shared, runtimes):
+    """`plain` in each language that is here, with one connection: a function that answers keeps it."""
+    found = [shared(language, "plain") for language in LANGUAGES if not runtimes[language].missing()]
+    with contextlib.ExitStack() as stack:
+        made = (http.client.HTTPConnection("127.0.0.1", one.port, timeout=PATIENCE_SECONDS) for one in found)
+        yield {one: stack.enter_context(contextlib.closing(next(made))) for one in found}
+
+
+@settings(max_examples=300)
+@given(body=BODIES, kind=st.sampled_from(TYPES), headers=HEADERS, event=st.sampled_from([{}, EVENT]))
+def test_any_request_gets_a_documented_answer(everyone, body, kind, headers, event):
+    for connection in everyone.values():
+        connection.request("POST", "/", body, {"content-type": kind} | event | headers)
+        answer = json.load(response := connection.getresponse())
+        assert (response.status, "result" in answer) in {(200, True), (400, False), (422, False)}, answer
+
+
+@settings(max_examples=100)
+@given(st.binary(min_size=1, max_size=200))
+def test_any_bytes_are_refused_and_the_function_goes_on(everyone, sent):
+    for function in everyone:
+        answer = function.raw(sent + b"\r\n\r\n")
+        assert not answer or answer.split(b" ")[1] in (b"400", b"404", b"405", b"501", b"505"), answer
+        assert function.process.poll() is None
+
+
+def samples(function):
+    """Return the values by series, without what all names begin with and the labels that all have."""
+    reply = function.request("GET", "/metrics")
+    assert reply.headers["content-type"].startswith("text/plain; version=0.0.4")
+    ours = rf"knative_lambda_function_(\w+)\{{{LABELS},?(.*)}} (\S+)"
+    found = [
+        re.fullmatch(ours, line) for line in reply.body.decode().splitlines() if not line.startswith("#")
+    ]
+    return {f"{each[1]} {each[2]}".replace('"', "").strip(): float(each[3]) for each in found}
+
+
+def histogram(name, label, bounds):
+    buckets = [f"{name}_bucket {label},le={bound}" for bound in f"{bounds} +Inf".split()]
+    return [*buckets, f"{name}_sum {label}", f"{name}_count {label}"]
+
+
+def test_metrics_are_the_same_in_every_language_and_only_the_first_call_is_a_cold_start(run):
+    function, usual = run(), "0.01 0.025 0.05 0.1 0.25 0.5 1 2.5 5 10 30"
+    function.send({"do": "nothing"})
+    found = samples(function)
+    assert [*found] == [
+        "invocations_total status=success",
+        "invocations_total status=error",
+        "cold_starts_total",
+        *histogram("duration_seconds", "status=success", f"0.001 0.005 {usual}"),
+        *histogram("duration_seconds", "status=error", f"0.001 0.005 {usual}"),
+        "in_flight",
+        "cold_start_seconds",
+        *histogram("start_duration_seconds", "until=ready", f"{usual} 60"),
+        *histogram("start_duration_seconds", "until=first_call", f"{usual} 60"),
+    ]
+    assert len(found) + 9 <= 100, "with all types of errors there is a limit for an instance"
+    assert [found[name] for name in found if re.search("_total|_count|in_flight", name)] == [
+        1,
+        0,
+        1,
+        1,
+        0,
+        0,
+        1,
+        1,
+    ]
+    ready, called = (found[f"start_duration_seconds_sum until={what}"] for what in ("ready", "first_call"))
+    assert ready == pytest.approx(found["cold_start_seconds"], abs=0.001)
+    assert 0 <= ready <= called < 40
+
+
+def test_failures_are_counted_by_type_and_a_refusal_is_no_cold_start(run):
+    function = run()
+    function.request("POST", "/", b"{", JSON)
+    assert [function.send({"do": do}).data["metrics"]["coldStart"] for do in ("network", "nothing")] == [
+        True,
+        False,
+    ]
+    counted = (
+        "errors_total error_type=network",
+        "errors_total error_type=request",
+        "invocations_total status=error",
+    )
+    assert samples(function).items() >= dict.fromkeys(counted, 1).items()
+
+
+def test_open_metrics_show_the_trace_of_a_sampled_call_that_took_so_long(run):
+    def scraped():
+        accepted = "application/openmetrics-text;version=1.0.0,text/plain;version=0.0.4;q=0.5"
+        reply = function.request("GET", "/metrics", headers={"accept": accepted})
+        families = [*text_string_to_metric_families(reply.body.decode())]
+        assert reply.headers["content-type"] == "application/openmetrics-text; version=1.0.0; charset=utf-8"
+        assert re.findall(r"# TYPE (\S+)", reply.body.decode()) == [family.name for family in families]
+        return [sample for family in families for sample in family.samples]
+
+    function = run()
+    function.send({"do": "runtime"})
+    function.send({"do": "nothing"}, traceparent=TRACEPARENT.removesuffix("01") + "00")
+    assert [one.value for one in scraped() if one.name.endswith("invocations_total")] == [1, 1]
+    assert [one for one in scraped() if one.exemplar] == []
+    function.send({"do": "nothing"}, traceparent=TRACEPARENT)
+    assert [one.exemplar.labels for one in scraped() if one.exemplar] == [{"trace_id": TRACEPARENT[3:35]}]
+    assert b"trace_id" not in function.request("GET", "/metrics").body
+
+
+@pytest.fixture
+def url(common):
+    """A handler for AWS's function URLs."""
+    return common("url", HANDLER="web:parser.handler")
+
+
+def test_a_request_to_a_url_is_an_event_of_version_2_and_an_event_stays_as_it_is(url):
+    headers = {"host": "f.here", "user-agent": "me", "accept-encoding": "gzip"}
+    event = url.request("GET", "/a%20b?x=1&x=%26&y=", headers=headers | {"Cookie": "a=1; b=2"}).data
+    about = event.pop("requestContext")
+    assert event == {
+        "version": "2.0",
+        "routeKey": "$default",
+        "rawPath": "/a%20b",
+        "rawQueryString": "x=1&x=%26&y=",
+        "cookies": ["a=1", "b=2"],
+        "headers": headers,
+        "queryStringParameters": {"x": "1,&", "y": ""},
+        "isBase64Encoded": False,
+    }
+    asked = {"method": "GET", "path": "/a b", "protocol": "HTTP/1.1", "sourceIp": "127.0.0.1"}
+    assert about["http"] == asked | {"userAgent": "me"}
+    assert about["domainName"] == "f.here"
+    assert about["domainPrefix"] == "f"
+    assert re.fullmatch(r"\d\d/[A-Z][a-z]{2}/\d{4}(:\d\d){3} \+0000", about["time"])
+    assert url.send({"a": 1}).data["result"] == {"statusCode": 200, "body": {"a": 1}}
+
+
+@pytest.mark.parametrize(
+    ("kind", "body", "wanted"),
+    [
+        ("application/json", b'{"a": 1}', ('{"a": 1}', False)),
+        ("text/csv; charset=utf-8", "ü".encode(), ("ü", False)),
+        ("text/plain", b"\xff", ("/w==", True)),
+        ("application/x-www-form-urlencoded", b"a=1", ("YT0x", True)),
+    ],
+)
+def test_the_body_of_a_request_to_a_url_is_a_text_or_base64(url, kind, body, wanted):
+    event = url.request("POST", "/", body, {"content-type": kind}).data
+
+    assert (event["body"], event["isBase64Encoded"]) == wanted
+
+
+@pytest.mark.parametrize(
+    ("result", "status", "headers", "body"),
+    [
+        ({"a": 1}, 200, JSON, b'{"a":1}'),
+        ("Hello", 200, JSON, b"Hello"),
+        (None, 200, {}, b"null"),
+        ({"statusCode": 201, "headers": {"Content-Type": "a/b"}}, 201, {"content-type": "a/b"}, b""),
+        ({"statusCode": 404, "headers": {"N": 1}, "body": "ü"}, 404, {"n": "1"}, "ü".encode()),
+        ({"statusCode": 302, "cookies": ["a=1"]}, 302, {"set-cookie": "a=1"}, b""),
+        ({"statusCode": 200, "body": "/w==", "isBase64Encoded": True}, 200, {}, b"\xff"),
+        ({"statusCode": 200, "headers": {"Content-Length": "1"}, "body": [1]}, 200, {}, b"[1]"),
+        ({"statusCode": 200, "body": "?", "isBase64Encoded": True}, 500, {}, None),
+        ({"statusCode": 200, "headers": {"A": "1\r\nB: 2"}}, 500, {}, None),
+        ({"statusCode": 200, "cookies": "a=1"}, 500, {}, None),
+        ({"statusCode": "200"}, 500, {}, None),
+        ({"statusCode": 99}, 500, {}, None),
+    ],
+)
+def test_the_result_of_a_url_is_its_answer(url, result, status, headers, body):
+    reply = url.request("POST", "/return", json.dumps(result).encode(), JSON)
+
+    assert (reply.status, {name: reply.headers[name] for name in headers}) == (status, headers)
+    assert reply.body == body or (body is None and reply.data["error"].startswith("RUNTIME_ERROR;"))
