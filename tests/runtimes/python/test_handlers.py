@@ -297,8 +297,8 @@ def test_a_stuck_handler_in_the_main_thread_is_answered_and_replaced(run):
 
 def test_a_handler_that_ends_with_its_time_is_answered_all_the_same(run, pool):
     """The handler's end and the time limit race for the connection."""
-    function = run(SIGNALS, TIMEOUT_SECONDS="0.2")
-    replies = pool.map(function.send, [f"time.sleep({0.19 + n / 2000})" for n in range(40)])
+    function = run("import time\ndef handler(seconds): time.sleep(seconds)", TIMEOUT_SECONDS="0.2")
+    replies = pool.map(function.send, [0.19 + n / 2000 for n in range(40)])
     assert {reply.status for reply in replies} <= {200, 504}
     assert function.request("GET", "/readyz").status == 200
 
