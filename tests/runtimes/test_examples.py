@@ -1,111 +1,87 @@
-"""The examples answer as their expected.json says; those with dependencies are tried by `make demo`."""
+"""The examples and the manual's handlers answer as they say, and functions run on every version.
 
+Examples with dependencies are tried by `make demo`. Other tests take the versions on the PATH, or others by
+`RUNTIMES="python3.13 nodejs24 go1.27" pytest tests/runtimes`.
+"""
+
+import contextlib
 import json
 import re
-from pathlib import Path
 
 import pytest
 
 from automation.source.languages import LANGUAGES, detect
 from local.deploy import missing
-from tests.runtimes.process import EVENT
-from tests.runtimes.toolchains import ROOT
+from tests.runtimes.process import EVENT, INVALID, JSON, TRANSIENT
+from tests.runtimes.toolchains import ROOT, toolchains
+from tests.runtimes.versions import Missing
 
-EXAMPLES = sorted(path for path in (ROOT / "examples").iterdir() if path.is_dir())
-ALONE = [path for path in EXAMPLES if path.name in ("hello", "async-fanout", "hello-nodejs", "hello-go")]
-
-
-def language_of(folder: Path) -> str:
-    return detect([path.name for path in folder.iterdir()]).language.name
+EXAMPLES = {path.name: path for path in (ROOT / "examples").iterdir() if path.is_dir()}
+ALONE = ["hello", "hello-nodejs", "hello-go", "async-fanout"]
 
 
-@pytest.mark.parametrize("folder", [pytest.param(path, id=path.name) for path in ALONE])
-def test_an_example_answers_as_expected(runtimes, folder) -> None:
-    runtime = runtimes[language_of(folder)]
-    if runtime.missing():
-        pytest.skip(runtime.missing())
-    function = runtime.start_folder(folder, {})
-
-    try:
-        reply = function.started().send(json.loads((folder / "event.json").read_text()))
-    finally:
-        function.close()
-
-    assert missing(json.loads((folder / "expected.json").read_text()), reply.data) == []
+def language_of(name):
+    return detect([path.name for path in EXAMPLES[name].iterdir()]).language.name
 
 
-@pytest.mark.parametrize("name", ["hello", "hello-nodejs", "hello-go"])
-def test_a_handler_with_optional_fields_needs_no_data(runtimes, name) -> None:
-    runtime = runtimes[language_of(ROOT / "examples" / name)]
-    if runtime.missing():
-        pytest.skip(runtime.missing())
-    function = runtime.start_folder(ROOT / "examples" / name, {})
-    head = {**EVENT, "content-type": "application/json"}
-
-    try:
-        function.started()
-        replies = [function.request("POST", "/", sent, head) for sent in (None, b"null", "\ufeff".encode())]
-    finally:
-        function.close()
-
-    bodies = [reply.data["result"]["body"] for reply in replies]
-    assert bodies == [{"greeting": "Hello, world!", "received": {}}] * 3
+def read(name, file):
+    return json.loads((EXAMPLES[name] / file).read_text())
 
 
-@pytest.mark.parametrize("folder", [pytest.param(path, id=path.name) for path in EXAMPLES])
-def test_an_example_is_whole(folder) -> None:
-    names = {path.name for path in folder.iterdir()}
+def test_examples_are_whole_and_every_language_has_one_with_and_one_without_dependencies():
+    kinds = {(language_of(name), name in ALONE) for name in EXAMPLES}
+    assert kinds == {(language, alone) for language in LANGUAGES for alone in (True, False)}
+    for name, folder in EXAMPLES.items():
+        assert {path.name for path in folder.iterdir()} >= {"README.md", "event.json"}
+        assert read(name, "expected.json")["result"]
 
-    assert names >= {"README.md", "event.json", "expected.json"}
-    assert json.loads((folder / "expected.json").read_text())["result"]
+
+@pytest.mark.parametrize("name", ALONE)
+def test_an_example_answers_as_expected(shared, name):
+    reply = shared(language_of(name), EXAMPLES[name]).send(read(name, "event.json"))
+    assert missing(read(name, "expected.json"), reply.data) == []
 
 
-def test_every_language_has_an_example_with_and_one_without_dependencies() -> None:
-    found = {(language_of(folder), folder in ALONE) for folder in EXAMPLES}
+@pytest.mark.parametrize("name", ALONE[:3])
+@pytest.mark.parametrize("sent", [None, b"null", "\ufeff".encode()])
+def test_a_handler_with_optional_fields_needs_no_data(shared, name, sent):
+    reply = shared(language_of(name), EXAMPLES[name]).request("POST", "/", sent, EVENT | JSON)
+    assert reply.result == {"greeting": "Hello, world!", "received": {}}
 
-    assert found == {(language, alone) for language in LANGUAGES for alone in (True, False)}
+
+@pytest.mark.parametrize(("sources", "failure"), [([], INVALID), (["busy"], TRANSIENT)])
+def test_the_errors_that_the_fanout_example_shows(shared, sources, failure):
+    assert shared("python", EXAMPLES["async-fanout"]).send({"sources": sources}).failure == failure
 
 
 @pytest.mark.parametrize(
-    ("sources", "status", "code"), [([], 422, "VALIDATION_ERROR"), (["busy"], 500, "TRANSIENT_ERROR")]
+    ("language", "fence", "file", "beside"),
+    [
+        ("python", "python", "parser.py", {}),
+        ("nodejs", "js", "parser.js", {}),
+        ("go", "go", "parser.go", {"go.mod": "module parser\n\ngo 1.24\n"}),
+    ],
 )
-def test_the_errors_that_the_fanout_example_shows(runtimes, sources, status, code) -> None:
-    function = runtimes["python"].start_folder(ROOT / "examples" / "async-fanout", {})
-
-    try:
-        reply = function.started().send({"sources": sources})
-    finally:
-        function.close()
-
-    assert (reply.status, reply.data["error"]["code"]) == (status, code)
+def test_the_handlers_of_the_manual_do_the_same_in_every_language(functions, language, fence, file, beside):
+    blocks = re.findall(rf"(?ms)^```{fence}\n(.*?)^```", (ROOT / "docs/functions.md").read_text())
+    function = functions.run(language, {file: next(one for one in blocks if "order seen" in one), **beside})
+    assert function.send({"order": "17"}).result == {"order": "17", "sender": "network.notifi.acme"}
+    assert function.send({}).failure == INVALID
+    assert function.wait_for_record(message="order seen", order="17")["cloudevent"]["id"] == "e-1"
 
 
-PAGE = (ROOT / "docs" / "functions.md").read_text()
-
-
+@pytest.mark.long
+@pytest.mark.timeout(400)
 @pytest.mark.parametrize(
-    ("language", "fence", "file"),
-    [("python", "python", "parser.py"), ("nodejs", "js", "parser.js"), ("go", "go", "parser.go")],
+    ("language", "version"), [(name, one) for name in LANGUAGES for one in LANGUAGES[name].versions]
 )
-def test_the_handlers_of_the_manual_do_the_same_in_every_language(runtimes, tmp_path, language, fence, file):
-    runtime = runtimes[language]
-    if runtime.missing():
-        pytest.skip(runtime.missing())
-    blocks = re.findall(rf"^```{fence}\n(.*?)^```", PAGE, re.DOTALL | re.MULTILINE)
-    folder = tmp_path / f"manual-{language}"
-    folder.mkdir()
-    (folder / file).write_text(next(block for block in blocks if "order seen" in block))
-    if language == "go":
-        (folder / "go.mod").write_text("module parser\n\ngo 1.24\n")
-    function = runtime.start_folder(folder, {})
-
+def test_a_function_runs_on_every_version_that_is_built(tmp_path, language, version):
+    """It fetches what is missing, and compiles Go's standard library with each."""
     try:
-        function.started()
-        answered, refused = function.send({"order": "17"}), function.send({})
-        logged = function.wait_for_record(message="order seen")
-    finally:
-        function.close()
-
-    assert answered.data["result"]["body"] == {"order": "17", "sender": "network.notifi.acme"}
-    assert (refused.status, refused.data["error"]["code"]) == (422, "VALIDATION_ERROR")
-    assert (logged["order"], logged["cloudevent"]["id"]) == ("17", "e-1")
+        runtime = toolchains(tmp_path, [f"{language}{version}"])[language]
+    except Missing as error:
+        pytest.skip(str(error))
+    with contextlib.closing(runtime.start("actions", {})) as function:
+        assert function.started().send({"do": "echo", "value": [1, "ü"]}).result == {"data": [1, "ü"]}
+        assert function.send({"do": "validation"}).failure == INVALID
+        assert function.stop() == 0, function.lines
