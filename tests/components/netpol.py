@@ -79,8 +79,8 @@ def _in_block(block, ip):
 def _selects(selector, labels):
     exact = selector.get("matchLabels", {})
     for expression in selector.get("matchExpressions", []):
-        assert expression["operator"] == "In", "this evaluator knows no other operator"
-        if labels.get(expression["key"]) not in expression["values"]:
+        is_wanted = {"In": True, "NotIn": False}[expression["operator"]]
+        if (labels.get(expression["key"]) in expression["values"]) != is_wanted:
             return False
     return all(labels.get(key) == value for key, value in exact.items())
 

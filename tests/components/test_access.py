@@ -177,6 +177,7 @@ def test_a_build_reads_pods_the_service_changes_what_functions_are_made_of_and_n
             - {{apiGroups: [""], resources: [pods/log], verbs: [get]}}
             - {{apiGroups: [serving.knative.dev], resources: [services], verbs: [{apply}, list]}}
             - {{apiGroups: [serving.knative.dev], resources: [revisions], verbs: [list, patch]}}
+            - {{apiGroups: [serving.knative.dev], resources: [domainmappings], verbs: [{apply}]}}
             - {{apiGroups: [eventing.knative.dev], resources: [triggers], verbs: [{apply}]}}
             - {{apiGroups: [sources.knative.dev], resources: [pingsources], verbs: [{apply}]}}
             - apiGroups: [rabbitmq.com]
@@ -195,9 +196,9 @@ def test_pulumis_own_engine_may_also_list_what_it_applies():
 @pytest.mark.parametrize(
     ("key", "groups", "resources", "condition"),
     [
-        ("functions", [""], ["pods"], """/component"].orValue('') == "function\""""),
-        ("builds", [""], ["pods"], """/component"].orValue('') == "build\""""),
-        ("builds", [""], ["pods"], """/name"].orValue('') == "knative-lambda\""""),
+        ("functions", [""], ["pods"], """/component"].orValue('') in ["function", "trial"]"""),
+        ("builds", [""], ["pods"], """/component"].orValue('') in ["build"]"""),
+        ("builds", [""], ["pods"], """/name"].orValue('') in ["knative-lambda"]"""),
         ("labels", ["batch", "serving.knative.dev"], ["jobs", "services"], '-stg:knative-lambda-builder"'),
     ],
 )

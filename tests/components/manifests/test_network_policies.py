@@ -128,6 +128,7 @@ FURTHER = {
     "dns cache": Address("169.254.20.10"),
     "of db": connected("orders-db"),
     "build of db": connected("orders-db", component="build"),
+    "trial of db": connected("orders-db", component="trial"),
     "of mail and db": connected("mail", "orders-db"),
     "of stock": connected("stock"),
     "acme of stock": connected("stock", third_party="acme"),
@@ -153,6 +154,13 @@ def check(made, *, opens="", closes=""):
 def test_connections_of_the_contract_are_allowed_and_others_are_denied():
     assert let_through(policies(), ALLOWED + DENIED) == ALLOWED
     assert let_through([], DENIED) == DENIED, "the denials come from the policies, not from the evaluator"
+
+
+@pytest.mark.parametrize("values", [{}, {"mesh": MESHES["istio"]}, {"mesh": MESHES["linkerd"]}])
+def test_a_trial_reaches_nothing(values):
+    ports = (53, 80, 443, 5432, 6443, 8080, 15008, 15012)
+    rows = [("trial of db", target, port) for target in PODS | FURTHER for port in ports]
+    assert let_through(policies(**values), rows) == let_through(policies(**values), rows, "UDP") == []
 
 
 def test_each_policy_is_declared_and_seen_in_the_table():
