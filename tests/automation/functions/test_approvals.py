@@ -1,93 +1,262 @@
-"""Rules for approval, and the plans that trip them."""
+"""Plans: the rules that they trip, their ids, what they say, and who may approve them."""
 
-import pytest
+from dataclasses import replace
 
-from automation.events.configuration import JobLimits
-from automation.functions.approvals import matching_rules
-from automation.functions.plans import Demand, Plan, Step
+from automation.events.configuration import Configuration, FailureLimit, JobLimits, RolloutPolicy
+from automation.functions.approvals import matching_rules, plan_id
+from automation.functions.pending_approval import PendingApproval, are_one_person
+from automation.functions.plan_summary import summary
+from automation.functions.plans import CodeChange, Demand, FileChange, Plan, Step, demand, granted
+from automation.functions.state import Author, BuildStatus, Handled, Rollout
+from components.manifests.function_connections import labels
 from components.settings.approval_rules import parse
-
-BOUND = {
-    "kind": "ServiceAccount",
-    "metadata": {"name": "a", "annotations": {"eks.amazonaws.com/role-arn": "arn:aws:iam::1:role/r"}},
-}
+from tests.automation import worlds
+from tests.automation.tables import cases
+from tests.automation.worlds import NOW
 
 
 def step(op="replace", kind="Service", before=None, after=None):
     return Step(op=op, type=f"kubernetes:v1:{kind}", name="n", id="i", before=before or {}, after=after or {})
 
 
-def service(pods, cpu="100m", memory="512Mi"):
-    """The Knative Service of a function with so many pods at most."""
-    scale = {"annotations": {"autoscaling.knative.dev/max-scale": str(pods)}}
-    containers = [{"resources": {"requests": {"cpu": cpu, "memory": memory}}}]
-    template = {"metadata": scale, "spec": {"containers": containers}}
+def service(most=1, cpu="1", memory="1Gi", least=0, containers=1, reaches=(), **container):
+    """Return the Knative Service of a function with so many pods."""
+    scale = {"autoscaling.knative.dev/min-scale": str(least), "autoscaling.knative.dev/max-scale": str(most)}
+    spec = {
+        "containers": [{"resources": {"requests": {"cpu": cpu, "memory": memory}}, **container}] * containers
+    }
+    template = {"metadata": {"annotations": scale, "labels": labels(reaches)}, "spec": spec}
     return {"apiVersion": "serving.knative.dev/v1", "kind": "Service", "spec": {"template": template}}
 
 
-@pytest.mark.parametrize(
-    ("when", "steps", "trips"),
-    [
-        ('{"steps": ["replace"]}', [step()], True),
-        ('{"steps": ["replace"]}', [step("update")], False),
-        ('{"steps": ["replace"], "kinds": ["Service"]}', [step(kind="Job"), step("update")], False),
-        ('{"kinds": ["Service"]}', [step("create")], True),
-        ('{"kinds": ["Service"]}', [], False),
-        ('{"more_than": 1}', [step()], False),
-        ('{"more_than": 1.0}', [step()], False),
-        ('{"more_than": 1}', [step(), step("create", "Job")], True),
-        ('{"more_than": 1, "kinds": ["Job"]}', [step(), step("create", "Job")], False),
-        ('{"rights": "widened"}', [step(after=BOUND)], True),
-        ('{"rights": "widened"}', [step(before=BOUND)], False),
-        ('{"rights": "widened"}', [step(before=BOUND, after=BOUND)], False),
-        ('{"rights": "widened", "steps": ["delete"]}', [step(after=BOUND)], False),
-        ('{"cores_above": 1}', [step("create", after=service(5, "250m"))], True),
-        ('{"cores_above": 1.25}', [step("create", after=service(5, "250m"))], False),
-        ('{"cores_above": 1}', [step("update", before=service(9, "1"), after=service(9, "1"))], False),
-        ('{"cores_above": 1}', [step("delete", before=service(9, "1"))], False),
-        ('{"cores_above": 1}', [step(after=BOUND)], False),
-        ('{"gib_above": 2}', [step("update", before=service(4), after=service(5))], True),
-        ('{"gib_above": 2, "cores_above": 9}', [step("update", before=service(4), after=service(5))], False),
-        ('{"monthly_usd_above": 100}', [step("create", after=service(4, "1"))], True),
-        ('{"monthly_usd_above": 200}', [step("create", after=service(4, "1"))], False),
-    ],
-)
-def test_a_plan_trips_a_rule_that_it_meets_in_all_conditions(when, steps, trips):
-    rules = parse(f'[{{"name": "r", "when": {when}}}]')
-
-    assert matching_rules(rules, Plan(version="1", steps=tuple(steps))) == (("r",) if trips else ())
+def plan(*steps, **fields):
+    return Plan(version="1", steps=steps, **fields)
 
 
-@pytest.mark.parametrize(("runs", "trips"), [({}, False), ({2: 1}, False), ({2: 1, 3: 1}, True)])
-def test_a_plan_trips_a_rule_by_the_durable_runs_that_have_not_ended(runs, trips):
-    rules = parse('[{"name": "r", "when": {"runs_above": 1}}]')
-    assert matching_rules(rules, Plan(version="1", steps=(step(),), runs=runs)) == (("r",) if trips else ())
+def updating(before, after):
+    return plan(step("update", before=before, after=after))
 
 
+def with_jobs(before, after, *steps):
+    """Return a plan that changes the limits of ten Jobs at once, beside instances with two cores."""
+    return plan(*steps, jobs=(before, after), jobs_at_once=10, running=Demand(cores=2, gib=1))
+
+
+ROLE = {"eks.amazonaws.com/role-arn": "arn:aws:iam::1:role/r"}
+BOUND = {"kind": "ServiceAccount", "metadata": {"name": "a", "annotations": ROLE}}
 ONE, FOUR = JobLimits(), JobLimits(cpu="4", memory="8Gi", devices=(("nvidia.com/gpu", 1),))
+NOTHING, TWO_STEPS, MORE_JOBS = plan(), plan(step(), step("create", "Job")), with_jobs(ONE, FOUR)
 
 
-@pytest.mark.parametrize(
-    ("when", "jobs", "steps", "trips"),
-    [
-        pytest.param('{"cores_above": 39}', (ONE, FOUR), [], True, id="ten Jobs with four cores"),
-        pytest.param('{"cores_above": 41}', (ONE, FOUR), [], True, id="and the instances that are there"),
-        pytest.param('{"cores_above": 42}', (ONE, FOUR), [], False, id="no more than the rule has"),
-        pytest.param('{"gib_above": 80}', (None, FOUR), [], True, id="memory"),
-        pytest.param('{"monthly_usd_above": 1000}', (None, FOUR), [], True, id="cost"),
-        pytest.param('{"cores_above": 1}', (FOUR, ONE), [], False, id="less than before"),
-        pytest.param('{"cores_above": 1}', (FOUR, FOUR), [], False, id="as before"),
-        pytest.param(
-            '{"cores_above": 41}', (FOUR, FOUR), [step("update", before=service(1), after=service(20))], True,
-            id="more instances beside the Jobs",
-        ),
-        pytest.param('{"more_than": 0}', (ONE, FOUR), [], True, id="a step"),
-        pytest.param('{"kinds": ["Job"]}', (ONE, FOUR), [], False, id="of no object"),
-        pytest.param('{"steps": ["delete"]}', (ONE, FOUR), [], False, id="that deletes nothing"),
-    ],
-)  # fmt: skip
-def test_a_plan_trips_a_rule_by_the_jobs_that_it_allows(when, jobs, steps, trips):
-    rules = parse(f'[{{"name": "r", "when": {when}}}]')
-    plan = Plan(version="1", steps=tuple(steps), jobs=jobs, jobs_at_once=10, running=Demand(cores=2, gib=1))
+@cases(
+    ('"steps": ["replace"]', plan(step()), True),
+    ('"steps": ["replace"]', plan(step("update")), False),
+    ('"steps": ["replace"], "kinds": ["Service"]', plan(step(kind="Job"), step("update")), False),
+    ('"kinds": ["Service"]', plan(step("create")), True),
+    ('"kinds": ["Service"]', NOTHING, False),
+    ('"more_than": 1', plan(step()), False),
+    ('"more_than": 1.0', plan(step()), False),
+    ('"more_than": 1', TWO_STEPS, True),
+    ('"more_than": 1, "kinds": ["Job"]', TWO_STEPS, False),
+    ('"rights": "widened"', plan(step(after=BOUND)), True),
+    ('"rights": "widened"', plan(step(before=BOUND)), False),
+    ('"rights": "widened"', updating(BOUND, BOUND), False),
+    ('"rights": "widened", "steps": ["delete"]', plan(step(after=BOUND)), False),
+    ('"cores_above": 1', plan(step("create", after=service(5, "250m"))), True),
+    ('"cores_above": 1.25', plan(step("create", after=service(5, "250m"))), False),
+    ('"cores_above": 1', updating(service(9), service(9)), False),
+    ('"cores_above": 1', plan(step("delete", before=service(9))), False),
+    ('"cores_above": 1', plan(step(after=BOUND)), False),
+    ('"gib_above": 2', updating(service(2), service(3)), True),
+    ('"gib_above": 2, "cores_above": 9', updating(service(2), service(3)), False),
+    ('"monthly_usd_above": 100', plan(step("create", after=service(4))), True),
+    ('"monthly_usd_above": 200', plan(step("create", after=service(4))), False),
+    ('"runs_above": 1', plan(step()), False),
+    ('"runs_above": 1', plan(step(), runs={2: 1}), False),
+    ('"runs_above": 1', plan(step(), runs={2: 1, 3: 1}), True),
+    ('"cores_above": 41', MORE_JOBS, True),
+    ('"cores_above": 42', MORE_JOBS, False),
+    ('"gib_above": 80', with_jobs(None, FOUR), True),
+    ('"monthly_usd_above": 1000', with_jobs(None, FOUR), True),
+    ('"cores_above": 1', with_jobs(FOUR, ONE), False),
+    ('"cores_above": 1', with_jobs(FOUR, FOUR), False),
+    (
+        '"cores_above": 41',
+        with_jobs(FOUR, FOUR, *updating(service(1, "100m"), service(20, "100m")).steps),
+        True,
+    ),
+    ('"more_than": 0', MORE_JOBS, True),
+    ('"kinds": ["Job"]', MORE_JOBS, False),
+    ('"steps": ["delete"]', MORE_JOBS, False),
+)
+def test_a_plan_trips_a_rule_that_it_meets_in_all_conditions(when, planned, trips):
+    assert matching_rules(parse(f'[{{"name": "r", "when": {{{when}}}}}]'), planned) == ("r",) * trips
 
-    assert matching_rules(rules, plan) == (("r",) if trips else ())
+
+def test_demand_is_that_of_all_containers_of_a_knative_service_at_its_maximum_scale():
+    found = demand(service(4, "250m", "512Mi", least=1, containers=2))
+    assert (found.cores, found.gib, found.always) == (2, 4, 0.25)
+    assert found.as_json()["monthly_usd"] == round(found.monthly_usd, 2) > 0
+    assert demand({"apiVersion": "v1", "kind": "Service", "spec": {}}) is None
+
+
+READS = {"rules": [{"verbs": ["get", "list"], "resources": ["pods"]}]}
+ACCOUNT = {"kind": "ServiceAccount", "name": "f", "namespace": "ns"}
+BINDS = {"roleRef": {"kind": "Role", "name": "admin"}, "subjects": [ACCOUNT]}
+
+
+@cases(
+    ("Role", READS, ["Role ns/reader: get pods", "Role ns/reader: list pods"]),
+    ("RoleBinding", BINDS, ["ServiceAccount ns/f: has Role admin by RoleBinding ns/reader"]),
+    ("ConfigMap", {}, []),
+)
+def test_rights_are_listed_by_their_holder(kind, fields, rights):
+    manifest = {"kind": kind, "metadata": {"name": "reader", "namespace": "ns"}, **fields}
+    assert list(map(str, granted(manifest))) == rights
+
+
+def test_a_plan_counts_its_steps_and_names_new_connections():
+    planned = plan(
+        step("delete"), step("delete", "Job"), step("update", after=service(reaches=["orders-db"]))
+    )
+    assert (planned.counts, [one.removes for one in planned.steps]) == ({"update": 1, "delete": 2}, [1, 0, 0])
+    assert planned.as_json()["rights_gained"] == ["Service : reach orders-db"]
+
+
+def test_lines_of_code_are_limited_in_size():
+    changes = (("@@", "+" + "x" * 200_000), ("@@", "+1"), None)
+    code = CodeChange(since=3, files=tuple(FileChange(path="a", change="new", lines=one) for one in changes))
+    shown = [(one["lines"], one["added"]) for one in code.as_json()["files"]]
+    assert shown == [(None, 1), (["@@", "+1"], 1), (None, None)]
+
+
+GROWN = worlds.grown()
+REFUSED = Handled(source="s", id="e", type="t", at=NOW, status="rejected")
+
+
+def id_of(before=GROWN, after=GROWN, planned=NOTHING, code=None, canary=()):
+    return plan_id(before, after, planned, code, canary)
+
+
+def test_plan_ids_are_equal_as_long_as_their_approver_sees_the_same():
+    ids = [
+        id_of(),
+        id_of(after=replace(GROWN, configuration=Configuration(max_scale=9))),
+        id_of(after=replace(GROWN, rollout=Rollout(policy=RolloutPolicy(), percent=40, began_at=NOW))),
+        id_of(before=replace(GROWN, build=worlds.build("v2"))),
+        id_of(before=replace(GROWN, handled=(REFUSED,))),
+        id_of(planned=updating(service(), service(cpu="2"))),
+        id_of(code=["digest"]),
+        id_of(canary=(10,)),
+        id_of(canary=(10, 50)),
+    ]
+    assert len(set(ids)) == len(ids)
+    assert id_of(planned=updating(service(), service(readinessProbe={"periodSeconds": 1}))) == id_of()
+
+
+def fourth(rollout=None, **fields):
+    """Return the state with a fourth revision."""
+    rollout = Rollout(**{"policy": RolloutPolicy(), "stable": 3, "began_at": NOW, **(rollout or {})})
+    newest = replace(GROWN.deployment, number=4, **fields)
+    return replace(GROWN, deployment=newest, previous=GROWN.deployments, rollout=rollout)
+
+
+def told(after=GROWN, before=GROWN, planned=NOTHING, code=None):
+    """Return the lines of a summary; those that ask for attention end with an exclamation mark."""
+    lines = summary(before, after, after, planned, code)
+    return [f"{line.about}: {line.text}{'!' * line.attention}" for line in lines]
+
+
+POLICY = RolloutPolicy(steps=(10, 50), pause_seconds=600, failures=FailureLimit(percent=5))
+ALL, TENTH = (f"traffic: revision 4 takes {one} traffic from revision" for one in ("all", "10 % of the"))
+IN_STEPS = "then 50 %, then all, 10 minutes each; it goes back by itself if too many calls fail"
+DELETES, CANCELS = "deletes: the function, with revision 3", "its runs that wait are cancelled, others go on"
+FIRST, BUILDING = replace(GROWN, deployment=GROWN.previous[0]), replace(GROWN, build=worlds.build("v4"))
+RUNS, CONFIG = plan(runs={2: 40, 1: 1}), plan(step("update", "ConfigMap"))
+CONTINUED = "runs: durable runs end on the revision where they began: 1 on revision 1, 40 on revision 2"
+NEWER, ENDED = worlds.build("v5", job="another"), worlds.build("v4", BuildStatus.SUCCEEDED)
+
+
+@cases(
+    ({"after": fourth()}, [f"{ALL} 3"]),
+    ({"after": fourth({"percent": 10, "steps": (50,), "policy": POLICY})}, [f"{TENTH} 3, {IN_STEPS}"]),
+    ({"after": fourth({"percent": 10})}, [f"{TENTH} 3, then all, as you promote it"]),
+    ({"after": fourth({"stable": 2})}, [f"{ALL} 2", "traffic: revision 3 gets no more of it"]),
+    ({"after": FIRST, "before": worlds.absent()}, ["traffic: revision 1, the first one, takes all traffic"]),
+    ({"after": worlds.deleted()}, [DELETES]),
+    ({"after": worlds.deleted(), "before": replace(GROWN, jobs=ONE)}, [f"{DELETES}; {CANCELS} to their end"]),
+    ({"after": worlds.deleted(), "planned": RUNS}, [DELETES, "runs: 41 durable runs are stopped"]),
+    ({"planned": RUNS}, [CONTINUED]),
+    (
+        {"after": replace(GROWN, build=NEWER), "before": BUILDING},
+        ["replaces: build build-1, which is given up"],
+    ),
+    ({"after": replace(GROWN, build=ENDED), "before": BUILDING}, []),
+    ({"planned": CONFIG}, ["objects: ConfigMap i: the platform writes them anew"]),
+)
+def test_a_summary_says_what_becomes_of_traffic_builds_runs_and_objects(change, lines):
+    assert [line.rstrip("!") for line in told(**change)] == lines
+
+
+def test_a_summary_names_the_revision_of_a_rollback_and_an_image_that_was_built_elsewhere():
+    previous = (replace(GROWN.previous[0], reason="ticket 42"), GROWN.previous[1])
+    before = replace(GROWN, previous=previous, authors=(Author(revision=1, name="Ada"),))
+    back = "back to: what revision 1 was, deployed 2026-01-31 11:56 UTC by Ada (ticket 42)"
+    assert back in told(fourth(restored=1), before)
+    assert "code: that of the image x:1, which was built elsewhere" in told(
+        fourth(image="x:1", content_hash="")
+    )
+
+
+EDITED = FileChange(path="a.py", change="changed", lines=("@@", "+1", "+2", "-1"))
+BINARY = FileChange(path="b.bin", change="new", lines=None)
+
+
+@cases(
+    ({"files": (EDITED, BINARY)}, "2 files, +2 \N{MINUS SIGN}1: a.py, b.bin (new, lines not compared)"),
+    ({"files": (EDITED,) * 7}, "7 files, +14 \N{MINUS SIGN}7: a.py, a.py, a.py, a.py, a.py and 2 more"),
+    ({"unknown": "it is gone"}, "what differs is not known: it is gone"),
+    ({}, "the same"),
+)
+def test_changes_of_code_are_counted_by_file_and_line(change, line):
+    assert told(fourth(), code=CodeChange(since=3, **change))[1] == f"code: {line}"
+
+
+def reading(secret):
+    reference = {"secretKeyRef": {"name": secret, "key": "token"}}
+    return service(env=[{"name": "KEY", "valueFrom": reference}, {"name": "MODE", "value": "fast"}])
+
+
+SAME, READ = "at most $32.85 a month, as now", "the right to read Secret {} (entry token)".format
+
+
+@cases(
+    (reading("old"), reading("new"), [f"gains {READ('new')}!", f"loses {READ('old')}", SAME]),
+    (service(), service(reaches=["orders-db"]), ["gains the right to reach orders-db!", SAME]),
+    (service(), service(cpu="2"), ["at most $62.42 a month, $29.57 more than now!"]),
+    (service(), service(least=1), ["at least $32.85 a month, $32.85 more than now!", SAME]),
+    (service(least=1), service(), ["at least $0.00 a month, $32.85 less than now", SAME]),
+)
+def test_rights_and_cost_ask_for_attention_when_they_grow(before, after, lines):
+    assert [line.partition(": ")[2] for line in told(planned=updating(before, after))] == lines
+
+
+def test_a_plan_that_waits_says_how_it_is_approved_and_an_outdated_one_needs_a_new_one():
+    event = {"source": "ci", "id": "e1", "type": "t", "correlation_id": "c", "time": NOW}
+    waiting = PendingApproval(**event, at=NOW, expires_at=NOW, rules=("r",), plan_id="plan-1", changes={})
+    assert waiting.as_json()["approve"] == "send event e1 of ci again, with planid plan-1"
+    assert "approve the plan that it is answered" in replace(waiting, outdated=True).approval
+
+
+@cases(
+    case=(["Ann.Lee@example.com"], ["ann.lee@example.com"], True),
+    spaces=([" ann "], ["ann"], True),
+    an_accent_of_its_own=(["Jose\u0301"], ["jos\u00e9"], True),
+    case_with_other_letters=(["stra\u00dfe"], ["STRASSE"], True),
+    one_of_several=(["user-1", "ann@example.com"], ["ann@example.com"], True),
+    others=(["ann"], ["bob", "eve"], False),
+    a_part=(["ann"], ["ann@example.com"], False),
+    no_name=([""], ["", "ann"], False),
+)
+def test_names_of_people_are_compared_in_one_form(some, others, are_one):
+    assert (are_one_person(some, others), are_one_person(others, some)) == (are_one, are_one)

@@ -1,179 +1,276 @@
-"""Builds: early cancellations, retries, equal ids, and those that count as lost."""
+"""Builds: their turn, their results, retries, images that are reused, and further scans."""
 
-import pytest
+from collections import Counter
+from dataclasses import replace
 
-from automation.errors import InvalidEvent, SourceNotFound
+from hypothesis import given
+from hypothesis import strategies as st
+
+from automation.errors import SourceNotFound
+from automation.events.configuration import Configuration
+from automation.events.model import FunctionId
 from automation.events.parser import parse
+from automation.events.scan_policy import Finding
+from automation.functions import reused_images
+from automation.functions.build_queue import BuildJob, BuildQueue
+from automation.functions.state import BuildStatus, BuiltImage, ImageScanned, Requested
+from automation.functions.state_machine import after_build, decide
+from automation.settings import Limits
+from components.settings.scan import ScanSettings
 from tests.automation import worlds
 from tests.automation.conftest import CODE
-from tests.automation.worlds import at
+from tests.automation.functions.rollouts import OTHER, deploy, sound
+from tests.automation.functions.stories import Function, built, cancel, configure, failed, image, start
+from tests.automation.tables import cases, refused
+from tests.automation.worlds import DIGEST, NOW, REPOSITORY, at
 
-RETRY = "io.knative.lambda.command.build.retry"
-
-
-def test_a_cancellation_that_arrives_before_its_build_prevents_it():
-    platform = worlds.Platform()
-    platform.deliver(worlds.cancel(time=at(-10)))
-
-    late = platform.deliver(worlds.start("e1", at(-20)))
-    newer = platform.deliver(worlds.start("e2", at(-5)))
-
-    assert (late.status, newer.status) == ("skipped", "started")
+LIMITS, NO_LIMITS = Limits(running=5, third_party=3, waiting=10), Limits(running=0, third_party=0, waiting=0)
+PRIORITIES = ("low", "normal", "urgent", "high")
 
 
-def test_a_cancellation_by_build_id_prevents_that_build_only():
-    platform = worlds.Platform()
-    platform.deliver(worlds.cancel(time=at(-10), build_id="build-7"))
-
-    other = platform.deliver(worlds.start("e1", at(-20), build_id="build-6"))
-    meant = platform.deliver(worlds.start("e2", at(-15), build_id="build-7"))
-    again = platform.deliver(worlds.start("e3", at(-5), build_id="build-7", force=True))
-
-    assert (other.status, meant.status, again.status) == ("started", "skipped", "started")
+def job(name, since=0, priority="normal", waits=True):
+    """Return a build of the third party that the first letter of its name stands for."""
+    function = FunctionId(name[0], name)
+    return BuildJob(name=name, function=function, since=at(since), priority=priority, waits=waits)
 
 
-async def test_a_retry_reads_the_code_from_the_failed_builds_place(world):
-    world.store.objects["elsewhere", "code/parser.py"] = b"def handler(event):\n    return 7\n"
-    started = await world.send(
-        world.build_start(source_bucket="elsewhere", source_prefix="code/", priority="high")
-    )
-    await world.send(world.build_failed(started))
-
-    retried = await world.send(world.build_start(retry=True, reason="the mirror is back"))
-
-    assert retried.status == "started"
-    assert retried.fields["content_hash"] == started.fields["content_hash"]
-    assert retried.fields["job_name"] != started.fields["job_name"]
-    assert world.describe(world.function)["events"][0]["reason"] == "the mirror is back"
+def many(whose, count):
+    return [job(f"{whose}{number}", number) for number in range(count)]
 
 
-@pytest.mark.parametrize("end", ["failed", "cancelled"])
-@pytest.mark.parametrize(
-    "code",
-    [
-        {"main.py": b"def handler(event):\n    return 7\n", "lib/tool.sh": b"#!/bin/sh\n"},
-        {"index.js": b"exports.handler = () => 7\n"},
-        {"Dockerfile": b"FROM scratch\n", "code/app": b"\x7fELF"},
-    ],
-    ids=["python", "nodejs", "dockerfile"],
+def queue(running, waiting, limits=LIMITS):
+    """Return a queue; `running` has a third party's letter for each build that runs."""
+    runs = [job(f"{whose}-runs-{number}", waits=False) for number, whose in enumerate(running)]
+    return BuildQueue(jobs=(*runs, *waiting), limits=limits)
+
+
+def names(jobs):
+    return " ".join(one.name for one in jobs)
+
+
+@cases(
+    by_arrival_not_by_name=(queue("", [job("a1", 2), job("a2", 1)]), "a2 a1"),
+    up_to_the_limit=(queue("aabb", many("c", 4)), "c0"),
+    up_to_a_third_partys_limit=(queue("", many("a", 9)), "a0 a1 a2"),
+    a_crowd_delays_no_other=(queue("aacc", [*many("a", 500), job("b0", 1000)]), "b0"),
+    an_hour_beats_urgency=(queue("aa", [job("a-urgent", 3700, "urgent"), job("a-old")]), "a-old"),
+    without_limits=(queue("", many("a", 50), NO_LIMITS), names(many("a", 50))),
+    by_priority=(queue("", [job(f"a{one}", 0, one) for one in PRIORITIES]), "aurgent ahigh anormal"),
 )
-async def test_a_retry_builds_the_inline_code_of_the_first_event(world, code, end):
-    started = await world.send(world.function_deploy(code=code))
-    for _ in range(2):  # the second one repeats a retry
-        await world.send(world.build_failed(started) if end == "failed" else world.cancel())
-
-        retried = await world.send(world.build_start(retry=True))
-
-        assert (retried.status, retried.fields["content_hash"]) == ("started", started.fields["content_hash"])
-        assert retried.fields["job_name"] != started.fields["job_name"]
-        started = retried
+def test_builds_begin_in_their_order_while_there_is_room(line, begin):
+    assert names(line.admissible()) == begin
+    assert line.place(begin.split()[0])["position"] == 1
 
 
-async def test_a_repeated_cancellation_keeps_inline_code_for_a_retry(world):
-    await world.send(world.function_deploy(code={"parser.py": CODE}))
-    cancel = world.cancel()
-    await world.send(cancel)
-    await world.send(cancel)
-
-    assert (await world.send(world.build_start(retry=True))).status == "started"
+@cases(("low", -15), ("normal", 0), ("high", 15), ("urgent", 60))
+def test_a_priority_overtakes_normal_builds_that_came_up_to_so_many_minutes_earlier(priority, minutes):
+    for seconds, order in ((60 * minutes - 1, "a2 a1"), (60 * minutes + 1, "a1 a2")):
+        assert names(queue("", [job("a1"), job("a2", seconds, priority)]).order) == order
 
 
-async def test_a_retry_can_name_another_place_than_the_event_that_brought_code(world):
-    started = await world.send(
-        world.function_deploy(code={"parser.py": b"def handler(event):\n    return 7\n"})
+def test_a_build_that_is_passed_over_leaves_its_turn_to_the_next():
+    assert names(queue("aa", many("a", 2)).admissible({"a0"})) == "a1"
+
+
+@cases(
+    a_free_slot=(queue("aabb", []), "d", False, True),
+    another_waits_for_it=(queue("aabb", many("c", 1)), "d", False, False),
+    full=(queue("aaabb", many("c", 1)), "c", False, False),
+    small_ones_pass=(queue("aaabb", many("c", 1)), "c", True, True),
+    up_to_twice_their_own_limit=(queue("aaaaaabb", many("c", 1)), "a", True, False),
+    up_to_twice_the_limit=(queue("aaabbcccdd", many("c", 1)), "e", True, False),
+)
+def test_a_new_build_has_room_if_none_waits_for_it_or_if_it_is_small(line, whose, small, room):
+    assert line.has_room(whose, small=small) is room
+
+
+def test_builds_are_refused_for_a_third_party_with_half_of_the_places_and_for_all_without_places():
+    half, full = queue("aaa", many("a", 5)), queue("", [one for whose in "abcde" for one in many(whose, 2)])
+    assert half.refusal("b") is None
+    assert "5 builds of third party a wait, 5 are allowed; 3 builds run, 5 are allowed" in half.refusal("a")
+    assert "10 builds wait, 10 are allowed; 0 builds run, 5 are allowed" in full.refusal("z")
+
+
+JOB = st.tuples(st.sampled_from("abc"), st.integers(0, 5000), st.sampled_from(PRIORITIES), st.booleans())
+
+
+@given(drawn=st.lists(JOB, max_size=25), total=st.integers(0, 6), own=st.integers(0, 6))
+def test_builds_begin_up_to_all_limits_in_random_queues(drawn, total, own):
+    jobs = [job(f"{whose}{number}", *rest) for number, (whose, *rest) in enumerate(drawn)]
+    line = queue("", jobs, Limits(running=total, third_party=own, waiting=0))
+    begun, waiting = line.admissible(), [one for one in jobs if one.waits]
+    after = Counter(one.name[0] for one in jobs if not one.waits or one in begun)
+    assert not begun or not total or after.total() <= total
+    assert all(not own or after[one.name[0]] <= own for one in begun)
+    assert Counter(line.order) == Counter(waiting)
+    full = total and after.total() >= total
+    assert all(full or (own and after[one.name[0]] >= own) for one in waiting if one not in begun)
+
+
+@cases(
+    equal_ids=([start("v1", build_id="nightly"), start("v2", build_id="nightly")], False),
+    before_the_deadline=([start(), 2099, start()], True),
+    after_the_deadline=([start(), 2100, start()], False),
+    a_retry=([start(), start(retry=True)], True),
+)
+def test_a_request_joins_the_build_of_its_content_until_that_counts_as_lost(steps, joins):
+    first, second = Function().after(steps).replies
+    assert (second.status, second.fields["job_name"] == first.fields["job_name"]) == ("started", joins)
+
+
+@cases(
+    in_our_own_repository=([start(), built(image_uri="elsewhere.test/evil:1")], f"{REPOSITORY}@{DIGEST}"),
+    without_a_digest=([start(), built(image_digest=None)], worlds.build().image),
+    with_a_port_and_no_tag=([built(image_uri="r.test:5000/lambdas")], f"r.test:5000/lambdas@{DIGEST}"),
+)
+def test_an_image_is_rolled_out_by_its_digest_where_that_is_known(steps, name):
+    assert Function().after(steps).revision.image == name
+
+
+def test_a_failed_build_is_recorded_with_reason_and_the_end_of_its_log():
+    kept = Function().after(start(), failed(exit_code=137, log_tail="x" * 9000 + "the end")).state.build
+    assert (kept.reason, kept.exit_code, kept.has_job) == ("oom", 137, False)
+    assert kept.log_tail == "the end".rjust(4096, "x")
+
+
+@cases(
+    a_first_image=(worlds.absent(), image(), "skipped", OTHER),
+    a_newer_image=(sound(), image(), "skipped", OTHER),
+    other_settings=(sound(), configure(min_scale=1), "service_created", f"{REPOSITORY}@{DIGEST}"),
+)
+def test_the_success_of_a_build_that_counted_as_lost_undoes_no_newer_image(before, since, status, runs):
+    after = Function(before).after(start(), 2200, failed(reason="lost"), 2300, since, built(time=at(100)))
+    assert (after.reply.status, after.revision.image) == (status, runs)
+
+
+def test_a_failed_build_is_over_once_its_mistake_is_taken_back():
+    after = Function().after(start("v1"), built(), start("bad"), failed(), start("v1"))
+    assert (after.reply.status, after.state.build.status, after.revision.number) == (
+        "skipped",
+        "superseded",
+        1,
     )
-    await world.send(world.build_failed(started))
-
-    retried = await world.send(world.build_start(retry=True, source_prefix="global/parser/p1/"))
-
-    assert retried.fields["content_hash"] != started.fields["content_hash"]
 
 
-async def test_a_retry_of_deleted_inline_code_is_refused_with_the_remedy(world):
-    started = await world.send(world.function_deploy(code={"parser.py": CODE}))
-    await world.send(world.build_failed(started))
-    for key in world.contexts():
-        world.store.remove_context(key)
-
-    with pytest.raises(SourceNotFound, match=r"send the specification again, with the code in spec\.source"):
-        await world.send(world.build_start(retry=True))
-
-
-async def test_a_failed_build_is_over_once_its_mistake_is_taken_back(world):
-    built = await world.send(world.function_deploy(code={"parser.py": CODE}))
-    await world.send(world.build_complete(built))
-    failed = await world.send(world.function_deploy(code={"parser.py": CODE, "requirements.txt": b"nope\n"}))
-    await world.send(world.build_failed(failed))
-    assert world.describe(world.function)["build"]["status"] == "failed"
-
-    again = await world.send(world.function_deploy(code={"parser.py": CODE}))
-
-    found = world.describe(world.function)
-    assert (again.status, found["build"]["status"], found["revision"]) == ("skipped", "superseded", 1)
+@cases(worlds.absent(), worlds.running(), worlds.updating(), worlds.broken())
+def test_the_forecast_of_a_build_equals_its_end_but_for_image_time_and_scan(before):
+    request = worlds.ready(deploy(configuration=Configuration(max_scale=50), canary=(10, 50)), "v2")
+    state, _ = decide(before, request, NOW)
+    refusing = ScanSettings(severity="critical", missing="refuse")
+    foreseen = after_build(state, replace(request, scan_policy=refusing), NOW)
+    real, then = Function(state).after(60, built()).state, foreseen.deployment
+    assert replace(real.deployment, image=state.build.image, deployed_at=NOW, cause=then.cause) == then
+    assert replace(real.rollout, began_at=NOW) == foreseen.rollout
+    assert (foreseen.configuration.max_scale, foreseen.build.status) == (50, BuildStatus.SUCCEEDED)
+    for other in (worlds.delete(), worlds.cancel(), worlds.rollback()):
+        assert after_build(state, Requested(event=other), NOW) is state
 
 
-async def test_a_retry_of_running_code_is_skipped_unless_forced(world):
-    await world.deploy()
+# Retries.
 
-    assert (await world.send(world.build_start(retry=True))).status == "skipped"
-    assert (await world.send(world.build_start(retry=True, force=True))).status == "started"
-
-
-async def test_a_retry_of_a_build_under_way_joins_it(world):
-    started = await world.send(world.build_start())
-
-    retried = await world.send(world.build_start(retry=True))
-
-    assert retried.fields["job_name"] == started.fields["job_name"]
+RETRY = start(retry=True)
+CANCELLED_TOO_LATE = [start(build_id="b7"), 10, failed(), cancel(build_id="b7"), 4000]
 
 
-@pytest.mark.parametrize("state", [worlds.absent, worlds.deleted], ids=["absent", "deleted"])
-def test_a_retry_without_a_build_is_refused(state):
-    with pytest.raises(InvalidEvent, match=r"no build that could be tried again; send build.start"):
-        worlds.Platform(state()).deliver(worlds.start(retry=True))
+@cases(
+    what_runs=([start(), built(), RETRY], "skipped"),
+    what_runs_by_force=([start(), built(), start(retry=True, force=True)], "started"),
+    cancelled_after_its_failure=([CANCELLED_TOO_LATE, start(retry=True, build_id="b7")], "started"),
+)
+def test_a_retry_builds_what_does_not_run(steps, status):
+    assert Function().after(steps).reply.status == status
 
 
-def test_a_retry_of_an_earlier_build_is_refused_with_the_latest_id():
-    with pytest.raises(InvalidEvent, match="'build-1'; only that one"):
-        worlds.Platform(worlds.broken()).deliver(worlds.start(retry=True, build_id="build-0"))
+@cases(
+    (worlds.absent(), RETRY, "no build that could be tried again; send build.start"),
+    (worlds.deleted(), RETRY, "no build that could be tried again; send build.start"),
+    (worlds.broken(), start(retry=True, build_id="build-0"), "'build-1'; only that one"),
+)
+def test_a_retry_of_another_than_the_latest_build_is_refused(before, retry, problem):
+    with refused(problem):
+        Function(before).after(retry)
 
 
-def test_the_event_type_build_retry_is_parsed_as_a_retry():
-    attributes = {"id": "1", "source": "s", "type": RETRY}
+def test_the_event_type_build_retry_is_a_retry():
+    attributes = {"id": "1", "source": "s", "type": "io.knative.lambda.command.build.retry"}
     data = {"name": "greeter", "namespace": "acme", "forceRebuild": True, "reason": "again"}
-
     event = parse(attributes, data, correlation_id="c", traceparent=None)
-
     assert (event.retry, event.force, event.reason) == (True, True, "again")
 
 
-def test_a_retry_is_possible_after_a_cancellation_that_came_too_late():
-    platform = worlds.Platform()
-    platform.deliver(worlds.start("b1", at(0), build_id="b-7"))
-    platform.now = at(10)
-    platform.deliver(worlds.failed("f1", platform.state.build))
-    platform.deliver(worlds.cancel("x1", build_id="b-7"))
-    platform.now = at(4000)
+@cases(
+    elsewhere={"source_bucket": "elsewhere", "source_prefix": "code/", "priority": "high"},
+    python={"code": {"main.py": CODE, "requirements.txt": b"six\n", "lib/tool.sh": b"#!/bin/sh\n"}},
+    nodejs={"code": {"index.js": b"exports.handler = () => 7\n"}},
+    dockerfile={"code": {"Dockerfile": b"FROM scratch\n", "code/app": b"\x7fELF"}},
+)
+async def test_a_retry_builds_the_code_of_the_first_event_unless_it_names_a_place(source, world):
+    world.store.objects["elsewhere", "code/parser.py"] = CODE + b"# elsewhere"
+    first = await world.send(world.function_deploy(**source))
+    await world.send(world.build_failed(first))
+    second = await world.send(world.build_start(retry=True, reason="the mirror is back"))
+    assert world.describe()["events"][0]["reason"] == "the mirror is back"
+    for _ in range(2):
+        await world.send(world.cancel("repeated"))
+    third = await world.send(world.build_start(retry=True))
+    assert len({one.fields["content_hash"] for one in (first, second, third)}) == 1
+    assert len({one.fields["job_name"] for one in (first, second, third)}) == 3
+    await world.send(world.build_failed(third))
+    world.store.objects["elsewhere", "mended/Dockerfile"] = b"FROM scratch\n"
+    other = await world.send(
+        world.build_start(retry=True, source_bucket="elsewhere", source_prefix="mended/")
+    )
+    assert other.fields["content_hash"] != first.fields["content_hash"]
 
-    assert platform.deliver(worlds.start("r1", build_id="b-7", retry=True)).status == "started"
+
+async def test_a_retry_of_deleted_inline_code_is_refused_with_the_remedy(world):
+    await world.send(world.build_failed(await world.send(world.function_deploy(code={"parser.py": CODE}))))
+    world.store.remove_contexts("")
+    with refused("send the specification again, with the code in spec.source", SourceNotFound):
+        await world.send(world.build_start(retry=True))
 
 
-def test_two_builds_with_one_build_id_have_two_jobs():
-    platform = worlds.Platform(content={"b": "v2"})
-    first = platform.deliver(worlds.start("a", build_id="nightly"))
-    second = platform.deliver(worlds.start("b", build_id="nightly"))
+# Changed code in an earlier image.
 
-    assert first.fields["build_id"] == second.fields["build_id"] == "nightly"
-    assert first.fields["job_name"] != second.fields["job_name"]
+BUILT = BuiltImage(below_code="packages", began_at=NOW, image=f"{REPOSITORY}@{DIGEST}")
 
 
-@pytest.mark.parametrize(("seconds", "joined"), [(2099, True), (2100, False)], ids=["in-time", "too-late"])
-def test_a_stalled_build_is_given_up_after_its_deadline(seconds, joined):
-    platform = worlds.Platform()
-    first = platform.deliver(worlds.start("a"))
-    platform.now = at(seconds)
+def begun(earlier=BUILT, seconds=0, **prepared):
+    """Return the state after a build of other code has begun."""
+    build = replace(worlds.prepared(start()), **{"below_code": "packages", **prepared})
+    return reused_images.begun(replace(worlds.updating(), built=earlier), build, at(seconds))
 
-    second = platform.deliver(worlds.start("b"))
 
-    assert second.status == "started"
-    assert (second.fields["job_name"] == first.fields["job_name"]) is joined
+@cases(
+    equal_packages=({}, True),
+    another_functions=({"earlier": None, "alike": BUILT}, True),
+    other_packages=({"below_code": "others"}, False),
+    unknown_packages=({"below_code": ""}, False),
+    forced=({"event": start(force=True)}, False),
+    retry=({"event": RETRY}, False),
+    refused_before=({"in_full": True}, False),
+    old=({"seconds": 2 * 24 * 3600}, False),
+    not_built_yet=({"earlier": replace(BUILT, image="")}, False),
+)
+def test_an_image_gets_the_new_code_unless_there_is_a_doubt(difference, is_reused):
+    reuse = begun(**difference).reuse
+    assert (reuse and reuse.image) == (BUILT.image if is_reused else None)
+
+
+def test_a_build_in_place_of_a_reuse_has_a_tag_of_its_own():
+    state = begun()
+    after = reused_images.in_full(state, state.build, NOW, unfit=True)
+    assert after.build.image.startswith(f"{state.build.image}-")
+    assert (after.build.job_name, after.reuse, after.built.unfit) == (state.build.job_name, None, True)
+
+
+def test_findings_in_the_image_that_runs_are_recorded_with_their_first_time():
+    def scan(count, name=BUILT.image):
+        found = (Finding(id=f"CVE-{number}", package="openssl", severity="HIGH") for number in range(count))
+        return ImageScanned(image=name, findings=tuple(found))
+
+    exposed = Function(worlds.running()).after(scan(1))
+    more = exposed.after(60, scan(2)).state.exposure
+    assert exposed.after(60, scan(1), scan(2, "another")).state == exposed.state
+    assert (more.found_at, len(more.findings)) == (NOW, 2)
+    assert exposed.after(90, scan(0)).state.exposure is None

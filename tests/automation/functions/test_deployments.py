@@ -1,42 +1,379 @@
-"""Deployments of an image or of settings, beside a build that is under way."""
+"""Deployments: what is allowed, which settings they have, who made them, and the way back."""
 
-import pytest
+from dataclasses import replace
 
-from automation.errors import InvalidEvent
-from automation.events.configuration import Configuration
-from automation.functions.state import Requested
-from automation.functions.state_machine import decide
+from automation.events.configuration import Configuration, Durable, FailureLimit, Schedule, SecretVariable
+from automation.events.model import Commit, FunctionId, Sender
+from automation.events.parser import parse
+from automation.functions import layers, replies
+from automation.functions.build_results import problems_of_image
+from automation.functions.deployments import admit
+from automation.functions.state import BuildStatus
+from components.settings.builds import BuildSettings
+from components.settings.functions import FunctionSettings
+from components.settings.scan import ALLOW, ScanSettings
+from state_storage.stack_files import Storage
+from state_storage.stack_names import StackRef
 from tests.automation import worlds
-from tests.automation.functions.rollouts import OTHER, deploy, image, send, sound
-from tests.automation.worlds import NOW
+from tests.automation.conftest import CODE
+from tests.automation.environments import settings
+from tests.automation.functions.rollouts import OTHER, deploy, sound
+from tests.automation.functions.stories import (
+    Function,
+    breaks,
+    built,
+    code,
+    configure,
+    crashing,
+    delete,
+    failed,
+    image,
+    ready,
+    rollback,
+    runs,
+    start,
+)
+from tests.automation.tables import cases, refused
+from tests.automation.worlds import DIGEST, FUNCTION
+
+NEW, SOUND, GROWN, RUNNING = (Function(one()) for one in (worlds.absent, sound, worlds.grown, worlds.running))
+OURS = "registry.test/knative-lambdas"
 
 
-def test_a_configuration_waits_for_the_build_that_is_under_way():
-    configuration = Configuration(min_scale=1)
-    state, reply = send(worlds.building(), deploy(has_source=False, configuration=configuration))
-    assert reply.fields["build_id"] == "build-1"
-
-    state, _ = send(state, worlds.complete(build=worlds.build()))
-
-    assert state.deployment.configuration == configuration
-
-
-def test_an_update_of_settings_without_a_function_is_refused():
-    with pytest.raises(InvalidEvent, match=r"tp1/parser1 is absent: there is nothing to configure; send"):
-        send(worlds.absent(), deploy(has_source=False))
-
-
-def test_a_deployed_image_supersedes_the_build_under_way():
-    state, _ = send(worlds.updating(), deploy(image=OTHER))
-    after, commands = decide(state, Requested(event=worlds.complete(build=worlds.build())), NOW)
-
-    assert state.deployment.image == OTHER
-    assert (after, commands[-1].reply.status) == (state, "skipped")
+@cases(
+    ("registry.test/team/a:1", True, True),
+    ("registry.test.evil/a:1", False, False),
+    ("ghcr.io/us/a@sha256:1", True, True),
+    ("ghcr.io/others/a", False, False),
+    ("", True, True),
+    (f"{OURS}:tp1-parser1-0123abcd", True, True),
+    (f"{OURS}:tp1-parser1-0123abcd-4567cdef", True, True),
+    (f"{OURS}:tp1-parser1-deadbeef-0123abcd-4567cdef", True, False),
+    (f"{OURS}:bank-risk-0123abcd", True, False),
+    (OURS, True, False),
+    (f"{OURS}@{DIGEST}", True, False),
+    (f"{OURS}:tp1-parser1-0123abcd@{DIGEST}", True, False),
+)
+def test_images_come_from_allowed_registries_and_not_of_others_code(name, usually, where_code_is_apart):
+    functions = FunctionSettings(image_sources=("ghcr.io/us/",))
+    for place, allowed in (("own-first", usually), ("own", where_code_is_apart)):
+        environment = settings(functions=functions, build=BuildSettings(source_place=place))
+        assert (problems_of_image(name, FUNCTION, environment) == []) is allowed
 
 
-def test_an_image_that_runs_already_makes_no_new_revision():
-    state, _ = image(sound())
+def secret(name):
+    return {"secrets": (SecretVariable(name="TOKEN", secret=name, key="token"),)}
 
-    again, reply = image(state, "p2")
 
-    assert (reply.status, again.deployment) == ("skipped", state.deployment)
+PLACES = '{"orders-db": "postgres.data.svc:5432", "stock": {"to": "10.0.0.0/8:80", "thirdParties": ["acme"]}}'
+STRICT = settings(functions=FunctionSettings(own_secrets=True, connections=PLACES))
+ALLOWED = "is not allowed; allowed: Secrets of third party acme, whose names begin with function-acme-"
+
+
+@cases(
+    ("acme", secret("function-other-token"), settings(), ""),
+    ("acme", secret("function-acme-token"), STRICT, ""),
+    ("acme", secret("function-other-x"), STRICT, f"spec.env.TOKEN: the Secret 'function-other-x' {ALLOWED}"),
+    ("acme", secret("function-acmeeu.12345678-x"), STRICT, ALLOWED),
+    ("acme", secret("function-acme"), STRICT, ALLOWED),
+    ("acme", {"connections": ("orders-db", "stock", "functions")}, STRICT, ""),
+    ("other", {"connections": ("stock",)}, STRICT, "stock is not known here; known: functions, orders-db;"),
+    (
+        "acme",
+        {"connections": ("a", "b")},
+        STRICT,
+        "a, b is not known here; known: functions, orders-db, stock;",
+    ),
+    ("acme", {"connections": ("mail",)}, replace(STRICT, environment="local"), ""),
+)
+def test_secrets_and_connections_are_those_that_the_environment_allows(whose, wanted, environment, problem):
+    with refused(problem):
+        admit(replace(configure(**wanted), function=FunctionId(whose, "p1")), environment)
+
+
+@cases((99, "spec.rollout.failures: calls are not counted here"), (100, ""))
+async def test_a_failure_limit_needs_a_source_of_call_counts(percent, problem, world):
+    limited = Configuration(failures=FailureLimit(percent=percent))
+    with refused(problem):
+        await world.send(world.function_deploy(image="registry.test/i:1", configuration=limited))
+
+
+DURABLE, NO_ROOM = RUNNING.after(configure(durable=Durable())), {"not_durable": "no room"}
+AWS = configure(env=(("AWS_ENDPOINT_URL_LAMBDA", "https://vpce.test"),))
+
+
+@cases(
+    (NEW, image(), {"scan_policy": ScanSettings(severity="HIGH")}, "scanMissing"),
+    (NEW, image(), {"scan_policy": ScanSettings(severity="HIGH", missing=ALLOW)}, ""),
+    (NEW, configure(), {}, "tp1/parser1 is absent: there is nothing to configure; send"),
+    (RUNNING, [AWS, configure(durable=Durable())], {}, ""),
+    (DURABLE, AWS, {}, "spec.env: AWS_ENDPOINT_URL_LAMBDA is the platform's own"),
+    (RUNNING, configure(durable=Durable()), NO_ROOM, "spec.durable: no room"),
+    (DURABLE, configure(durable=Durable(retention_days=3)), NO_ROOM, ""),
+    (DURABLE, configure(durable=None), NO_ROOM, ""),
+    (RUNNING, configure(min_scale=1), NO_ROOM, ""),
+)
+def test_a_deployment_is_refused_for_what_function_or_environment_lack(before, steps, environment, problem):
+    with refused(problem):
+        assert before.after(steps, **environment).revision != before.revision
+
+
+ONE, NIGHTLY = configure(min_scale=1), {"schedules": (Schedule(name="nightly", cron="@daily"),)}
+PLAIN, LIMIT = image(configuration=Configuration()), {"failures": FailureLimit(percent=40)}
+
+
+@cases(
+    settings_need_no_build=([ONE], "updated", 4, {"min_scale": 1}),
+    the_same_settings=([ONE, ONE], "skipped", 4, {"min_scale": 1}),
+    the_same_image=([image(), image()], "skipped", 4, {}),
+    others_stay=([ONE, configure(max_scale=2)], "updated", 5, {"min_scale": 1, "max_scale": 2}),
+    a_build_keeps_them=([ONE, start("v9"), built()], "service_created", 5, {"min_scale": 1}),
+    also_one_under_way=([start("v9"), ONE, built()], "service_created", 5, {"min_scale": 1}),
+    a_specification_replaces_them=([configure(**NIGHTLY), PLAIN], "service_created", 4, {}),
+    schedules_make_no_revision=([configure(**NIGHTLY)], "updated", 3, NIGHTLY),
+    nor_does_a_failure_limit=([configure(**LIMIT)], "updated", 3, LIMIT),
+    schedules_come_back=([configure(**NIGHTLY), PLAIN, rollback()], "rolled_back", 5, NIGHTLY),
+    settings_come_back=([image(configuration=ONE.configuration), rollback("3")], "rolled_back", 5, {}),
+)
+def test_a_revision_has_the_settings_that_events_have_named(steps, status, number, expected):
+    after = SOUND.after(steps)
+    assert (after.reply.status, after.revision.number) == (status, number)
+    assert after.revision.configuration == after.state.configuration == Configuration(**expected)
+
+
+def test_settings_keep_the_image_and_are_answered_with_their_revision_or_the_build_under_way():
+    updated = SOUND.after(ONE)
+    assert (updated.reply.fields["revision"], updated.revision.image) == (4, SOUND.revision.image)
+    waiting = Function(worlds.building()).after(ONE)
+    assert waiting.reply.fields["build_id"] == "build-1"
+    assert waiting.after(built()).revision.configuration == ONE.configuration
+
+
+@cases((image(), BuildStatus.RUNNING), (rollback(), BuildStatus.RUNNING), (rollback(), BuildStatus.QUEUED))
+def test_an_image_or_a_rollback_gives_up_the_build_under_way(event, status):
+    after = Function(replace(worlds.grown(), build=worlds.build(status=status))).after(event)
+    assert (after.state.phase, after.state.build.status, after.revision.number) == ("ready", "superseded", 4)
+    assert after.after(built()).state == after.state
+
+
+def test_code_that_runs_is_skipped_with_its_failure_if_it_does_not_work():
+    assert "runs this content already" in RUNNING.after(start("v0")).reply.message
+    reply = NEW.after(start(), built(), crashing(60), start()).reply
+    assert "it does not work: exit code 1; mend it, or `force`" in reply.message
+    assert "it does not work; mend it, or `force`" in replies.public(reply).message
+
+
+def env(**variables):
+    return configure(env=tuple(variables.items()))
+
+
+DATA, MIXED = {"HANDLER_EVENT": "data"}, {"HANDLER_EVENT": "mixed"}
+DOORS = (start(), deploy(code={"parser.py": b""}), deploy(image=OTHER))
+EARLIER = (worlds.running, worlds.building, worlds.broken, worlds.cancelled)
+
+
+@cases(
+    *((NEW, [door], DATA) for door in (*DOORS, built())),
+    *((Function(make()), [door], {}) for make in EARLIER for door in DOORS),
+    made_anew=(RUNNING, [delete(), start()], DATA),
+    others_change=(RUNNING, [env(A="1")], {"A": "1"}),
+    others_change_around_it=(RUNNING, [env(**MIXED), env(A="1", Z="2")], {"A": "1", **MIXED, "Z": "2"}),
+    a_specification=(RUNNING, [env(A="1", **DATA), PLAIN], DATA),
+    rolled_back=(RUNNING, [env(**DATA), env(**MIXED), rollback("1")], DATA),
+    rolled_back_to_none=(RUNNING, [env(**DATA), rollback("0"), env(A="1")], {"A": "1"}),
+)
+def test_handler_event_is_data_for_new_functions_and_stays_until_it_is_named(before, steps, variables):
+    """In this order: another one would be another revision."""
+    assert before.after(steps).state.configuration.env == tuple(variables.items())
+
+
+@cases(
+    (Durable(), "a", (), True),
+    (Durable(), "a", ("b",), True),
+    (Durable(), "a", ("b", "a"), False),
+    built_elsewhere=(Durable(), "", (), False),
+    not_durable=(None, "a", (), False),
+)
+def test_a_durable_function_is_deceivable_until_its_wrapper_is_wary(durable, content, wary, deceivable):
+    one = replace(worlds.deployment(), content_hash=content, configuration=Configuration(durable=durable))
+    assert replace(worlds.running(), deployment=one, wary=wary).is_deceivable is deceivable
+
+
+# function.yaml and flags.
+
+
+def deployed(state, file=None, flags=None, unset=()):
+    """Return a function after `kn-lambda deploy`, and what that has said."""
+    told = {"flags": flags or {}, "unset": list(unset), **({} if file is None else {"file": file})}
+    data = {"metadata": {"name": "p1", "namespace": "tp1"}, "spec": {}, "layers": told}
+    attributes = {"id": "1", "source": "s", "type": "io.knative.lambda.command.service.update"}
+    event = parse(attributes, data, correlation_id="c", traceparent=None)
+    found = layers.applied(state, state.configuration, event.layers)
+    return replace(layers.without(state, found), configuration=found.configuration), found.notes
+
+
+A1, A2, B2 = ({"env": one} for one in ({"A": "1"}, {"A": "2"}, {"B": "2"}))
+
+
+@cases(
+    left_the_file=([(A1,), ({},)], {}),
+    a_flag_stays=([({},), ({}, A1), (B2,)], {"A": "1", "B": "2"}),
+    a_flag_is_unset=([({}, A1), ({}, {}, ["env.A"])], {}),
+    a_flag_wins=([({},), ({}, A1), (A2,)], {"A": "1"}),
+    until_it_is_unset=([({},), ({}, A1), (A2, {}, ["env.A"])], {"A": "2"}),
+    an_image_without_file=([(A1,), (None, B2)], {"A": "1", "B": "2"}),
+    flags_one_by_one=([({}, A1), ({}, B2)], {"A": "1", "B": "2"}),
+)
+def test_variables_follow_file_and_flags(deployments, variables):
+    state = worlds.absent()
+    for each in deployments:
+        state, _ = deployed(state, *each)
+    assert dict(state.configuration.env) == variables
+
+
+@cases(
+    ({"schedules": [{"name": "daily", "schedule": "@daily"}]}, {}, "schedules"),
+    ({"timeoutSeconds": 20}, {}, "timeoutSeconds"),
+    ({"on": [{"type": "order.paid"}]}, {}, "on"),
+    ({"scaling": {"minReplicas": 2}}, {}, "scaling.minReplicas"),
+    ({"resources": {"limits": {"memory": "64Mi"}}}, {}, "resources.limits.memory"),
+    ({"durable": {"retentionDays": 3}}, {}, "durable"),
+    ({"jobs": {"tries": 1}}, {"jobs": object()}, "jobs"),
+    (
+        {"runtime": {"language": "python", "handler": "app.start"}},
+        {"handler": "app.start"},
+        "runtime.handler",
+    ),
+)
+def test_a_section_that_left_the_file_goes_with_a_line(file, set_by_the_event, gone):
+    after, told = deployed(replace(deployed(worlds.absent(), file)[0], **set_by_the_event), {})
+    assert (after.configuration, after.jobs, after.handler or "") == (Configuration(), None, "")
+    assert f"{gone} is no longer in function.yaml, and goes" in told
+
+
+def test_the_first_file_of_a_function_that_exists_only_says_what_would_go():
+    first, told = deployed(RUNNING.after(configure(env=(("A", "1"),), timeout_seconds=9)).state, B2)
+    assert [note.partition(" is set")[0] for note in told] == ["env.A", "timeoutSeconds"]
+    assert first.configuration == Configuration(env=(("A", "1"), ("B", "2")), timeout_seconds=9)
+    assert deployed(first, B2)[0].configuration == Configuration(env=(("B", "2"),))
+
+
+def test_a_flag_that_wins_has_a_line_with_the_way_back():
+    two, three = ({"scaling": {"minReplicas": number}} for number in (2, 3))
+    after, (told,) = deployed(deployed(worlds.absent(), {}, three)[0], two)
+    assert after.configuration.min_scale == 3
+    assert told.startswith("scaling.minReplicas stays as it was set outside of function.yaml, which says ")
+    assert told.endswith("something else; --min auto has the file count")
+    assert deployed(after, two, {}, ["scaling.minReplicas"])[0].configuration.min_scale == 2
+
+
+# Authors and reasons.
+
+
+def by(name, event):
+    return worlds.with_meta(event, sender=Sender(name=name))
+
+
+ADAS = by("ada", code("v1", commit=Commit(id="a1b2c3d", author="Ada", subject="fix rounding", files=2)))
+BUILT, NOBODY = lambda function: by("monitor", built()(function)), (None, None, None)
+BENS_RETRY, MIAS_NAME = by("ben", start(retry=True)), by("mia", worlds.name("parser.other"))
+
+
+@cases(
+    not_built_yet=(NEW.after(ADAS), []),
+    the_builds_event=(NEW.after(ADAS, BUILT), [("ada", None, "a1b2c3d")]),
+    retried=(NEW.after(ADAS, failed(), BENS_RETRY, BUILT), [("ben", None, "a1b2c3d")]),
+    replaced=(NEW.after(ADAS, start("v2"), BUILT), [NOBODY]),
+    approved=(NEW.after(by("mia", ADAS), parked_by="ada").after(BUILT), [("ada", "mia", "a1b2c3d")]),
+    rollback=(GROWN.after(by("ben", rollback("1"))), [("ben", None, None), NOBODY]),
+    settings=(GROWN.after(MIAS_NAME), [("mia", None, None), NOBODY]),
+)
+def test_a_revision_has_the_author_approver_and_commit_of_its_event(function, told):
+    newest = function.described["revisions"][:2]
+    assert [(one["by"], one["approved_by"], (one["commit"] or {}).get("id")) for one in newest] == told
+
+
+def test_a_revision_has_the_reason_of_its_event():
+    steps = [code("v9", reason="1"), built(), image(reason="2"), configure("3", min_scale=1)]
+    shown = SOUND.after(steps, configure(min_scale=2)).described["revisions"]
+    assert [one["reason"] for one in shown[:5]] == [None, "3", "2", "1", None]
+
+
+async def test_a_rollback_finds_a_revision_by_its_build_start_and_reasons_are_shown(world):
+    """The event that made the revision is the monitor's; senders of a rollback know the build.start."""
+    for id, text in (("wanted", b""), ("newer", b"# 2"), ("skipped", b"# 2"), ("newest", b"# 3")):
+        world.put(CODE + text)
+        if (started := await world.send(world.build_start(id))).status == "started":
+            world.clock.forward(seconds=10)
+            await world.send(world.build_complete(started, image_digest=f"sha256:{worlds.content_hash(id)}"))
+    assert (await world.send(world.rollback("wanted"))).fields["restored"] == 1
+    assert (await world.send(replace(world.rollback("skipped"), reason="too\nslow"))).fields["restored"] == 2
+    await world.send(world.build_start())
+    await world.send(replace(world.cancel(), reason="a typo"))
+    told = world.describe()
+    assert (told["revisions"][0]["reason"], told["build"]["message"]) == ("too slow", "a typo")
+    assert [one["reason"] for one in told["events"][:3]] == ["a typo", None, "too slow"]
+    history = Storage(world.open_state()).history.entries(StackRef(world.settings.project, "fn-tp1-p1"))
+    assert any(one["message"].endswith("cancelled (a typo)") for one in history)
+
+
+# Rollbacks.
+
+TWO = NEW.after(runs("v1"), runs("v2"))
+BACK = [rollback(), ready()]
+FIRST, SECOND, THIRD = worlds.grown().deployments
+# Versions until 72505c2 recorded the number of the copy that was restored.
+COPY, COPY_OF_COPY = replace(SECOND, number=4, restored=2), replace(SECOND, number=5, restored=4)
+COPIES = Function(replace(worlds.grown(), previous=(FIRST, SECOND, THIRD, COPY), deployment=COPY_OF_COPY))
+
+
+@cases(
+    the_one_before=(GROWN, None, 2),
+    by_number=(GROWN, "1", 1),
+    by_build=(GROWN, "build-2", 2),
+    by_event=(GROWN, "e1", 1),
+    by_content=(GROWN, worlds.content_hash("v1"), 1),
+    by_digest_the_latest=(GROWN.after(image()), DIGEST, 3),
+    a_number_before_an_event=(Function(replace(GROWN.state, deployment=replace(THIRD, cause="1"))), "1", 1),
+    further_back_than_one_by_itself=(TWO.after(breaks("v3")), None, 1),
+    forward_again=(TWO.after(breaks("v3"), BACK), "2", 2),
+    past_equal_ones=(TWO.after(runs("v1"), runs("v1", force=True)), None, 2),
+    the_original_not_its_copy=(TWO.after(BACK, runs("v3")), None, 1),
+    other_settings_of_one_image=(NEW.after(runs("v1"), ONE, ready()), None, 1),
+    past_copies_of_earlier_versions=(COPIES, None, 1),
+)
+def test_a_rollback_runs_the_revision_that_is_meant_as_a_new_one(before, named, meant):
+    after, number = before.after(rollback(named)), before.revision.number + 1
+    assert (after.revision.number, after.revision.restored) == (number, meant)
+    assert (after.reply.fields["restored"], after.revision.cause) == (meant, after.reply.fields["event_id"])
+    assert after.revision.runs_as(before.state.numbered(meant))
+    assert after.state.previous == before.state.deployments
+    assert f"is being rolled out as revision {meant} was; that is revision {number}" in after.reply.message
+
+
+def test_a_copy_is_described_by_its_original_and_a_rollback_to_that_is_skipped():
+    assert COPIES.described["revisions"][0]["restored"] == 2
+    assert "already runs what revision 1 was" in TWO.after(BACK, rollback("1")).reply.message
+
+
+@cases(
+    (NEW, None, "is absent: there is no revision to roll back to"),
+    (NEW.after(start()), "1", "is building: there is no revision"),
+    (RUNNING, None, "there is nothing to go back to"),
+    (NEW.after(image(), crashing(60), runs("v2")), None, "there is nothing to go back to"),
+    (TWO.after(breaks("v3"), BACK), None, "runs what revision 1 was, … by its number: 2, 3 (failed)"),
+    (GROWN, "9", "'9' is not known of tp1/parser1; allowed: 1 (event e1), 2"),
+)
+def test_a_rollback_without_a_target_is_refused_with_the_known_revisions(before, named, problem):
+    with refused(problem):
+        before.after(rollback(named))
+
+
+def test_ten_revisions_are_remembered_and_those_that_durable_runs_need():
+    twelve = [rollback(str(number)) for number in range(2, 14)]
+    needed = GROWN.after(twelve, awaited=frozenset({2, 3}))
+    later = needed.after(rollback("14"), awaited=frozenset({3}))
+    remembered = [
+        [one.number for one in each.state.previous] for each in (GROWN.after(twelve), needed, later)
+    ]
+    assert remembered == [[*range(5, 15)], [2, 3, *range(5, 15)], [3, *range(6, 16)]]

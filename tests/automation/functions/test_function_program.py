@@ -1,117 +1,116 @@
-"""The service's settings in the Job of a build and the objects of a function."""
+"""The service's settings in a build's Job and a function's objects, and what Jobs and pods tell."""
 
-import dataclasses
-import datetime
-
-import pytest
+import itertools
+from dataclasses import replace
 
 from automation.events.configuration import Configuration, Durable, SecretVariable
+from automation.functions.pods import is_over, job_end, refused, waits, without_node
 from automation.functions.program import build_args, function_args
-from automation.functions.state import Build, Deployment, FunctionId, FunctionState
+from automation.functions.state import Deployment, FunctionId, FunctionState
 from components.manifests import function_connections
 from components.manifests.function import container, environment, pod_labels
+from tests.automation import worlds
 from tests.automation.environments import settings
+from tests.automation.tables import cases
+from tests.automation.worlds import NOW, at
 
-NOW = datetime.datetime(2026, 1, 1, tzinfo=datetime.UTC)
 STATE = FunctionState(function=FunctionId("t1", "p1"))
-BUILD = Build(
-    build_id="b1",
-    job_name="job",
-    content_hash="a" * 64,
-    context_key="key",
-    image="registry.test/functions:1",
-    handler="parser.handler",
-    correlation_id="c1",
-    requested_at=NOW,
-    lost_at=NOW,
-)
+BUILD = worlds.build(job="job")
 DEPLOYMENT = Deployment(image="registry.test/functions@sha256:1", handler="parser.handler", deployed_at=NOW)
-SETTINGS = settings(repository="functions", cache_repository="layers", pull_secret="pull", push_secret="push")
-
-
-def test_builds_get_push_secret_and_cache_repository():
-    args = build_args(STATE, BUILD, SETTINGS)
-
-    assert args.push_secret == "push"
-    assert args.cache_repository == "registry.test/layers"
-
-
-def test_functions_get_the_pull_secret():
-    assert function_args(STATE, DEPLOYMENT, SETTINGS).pull_secret == "pull"
-
-
-def test_functions_get_the_environments_collector():
-    def variables(**changes):
-        found = environment(function_args(STATE, DEPLOYMENT, dataclasses.replace(SETTINGS, **changes)))
-        return {name: value for name, value in found.items() if name.startswith("OTEL_")}
-
-    told = variables(function_otlp_endpoint="http://collector.test:4318", function_trace_ratio=0.1)
-
-    assert variables() == {}
-    assert told["OTEL_EXPORTER_OTLP_ENDPOINT"] == "http://collector.test:4318"
-    assert told["OTEL_SERVICE_NAME"] == "lambda-t1-p1"
-    assert (told["OTEL_TRACES_SAMPLER"], told["OTEL_TRACES_SAMPLER_ARG"]) == (
-        "parentbased_traceidratio",
-        "0.1",
-    )
-    assert "deployment.environment=dev" in told["OTEL_RESOURCE_ATTRIBUTES"]
-
-
-@pytest.mark.parametrize(
-    ("name", "set_by_platform", "in_durable"),
-    [
-        ("PARSER_ID", "p1", "p1"),
-        ("TIMEOUT_SECONDS", "60", "60"),
-        ("HANDLER", "parser.handler", "parser.handler"),
-        ("REPORT_CONTEXT", "", ""),
-        ("REPORT_REFUSED", "true", "true"),
-        ("DURABLE", "", "true"),
-        ("AWS_ENDPOINT_URL_LAMBDA", "theirs", "http://service.test"),
-        ("AWS_REGION", "theirs", "theirs"),
-        ("AWS_ACCESS_KEY_ID", "theirs", "theirs"),
-        ("LOG_LEVEL", "theirs", "theirs"),
-        ("OTEL_SERVICE_NAME", "theirs", "theirs"),
-        ("HANDLER_EVENT", "theirs", "theirs"),
-        ("durable", "theirs", "theirs"),
-    ],
+SETTINGS = settings(
+    cache_repository="layers", pull_secret="pull", push_secret="push", durable_url="http://own"
 )
-@pytest.mark.parametrize("is_durable", [False, True])
-@pytest.mark.parametrize("is_secret", [False, True])
-def test_the_platforms_own_variables_win_over_recorded_ones(
-    name, set_by_platform, in_durable, is_durable, is_secret
-):
+TRACED = replace(SETTINGS, function_otlp_endpoint="http://collector.test:4318", function_trace_ratio=0.1)
+
+
+def args(told=SETTINGS, **configuration):
+    return function_args(STATE, replace(DEPLOYMENT, configuration=Configuration(**configuration)), told)
+
+
+def test_builds_and_functions_get_the_environments_secrets_cache_and_collector():
+    build, traced = build_args(STATE, BUILD, SETTINGS), environment(args(TRACED))
+    assert (build.push_secret, build.cache_repository) == ("push", "registry.test/layers")
+    assert args().pull_secret == "pull"
+    assert not [name for name in environment(args()) if name.startswith("OTEL_")]
+    assert traced["OTEL_EXPORTER_OTLP_ENDPOINT"] == "http://collector.test:4318"
+    assert traced["OTEL_SERVICE_NAME"] == "lambda-t1-p1"
+    assert traced["OTEL_TRACES_SAMPLER"] == "parentbased_traceidratio"
+    assert traced["OTEL_TRACES_SAMPLER_ARG"] == "0.1"
+    assert "deployment.environment=dev" in traced["OTEL_RESOURCE_ATTRIBUTES"]
+
+
+FREE = ("AWS_REGION", "AWS_ACCESS_KEY_ID", "LOG_LEVEL", "OTEL_SERVICE_NAME", "HANDLER_EVENT", "durable")
+
+
+@cases(
+    ("PARSER_ID", "p1", "p1"),
+    ("TIMEOUT_SECONDS", "60", "60"),
+    ("HANDLER", "parser.handler", "parser.handler"),
+    ("REPORT_CONTEXT", "", ""),
+    ("REPORT_REFUSED", "true", "true"),
+    ("DURABLE", "", "true"),
+    ("AWS_ENDPOINT_URL_LAMBDA", "theirs", "http://own"),
+    *((name, "theirs", "theirs") for name in FREE),
+)
+def test_the_platforms_own_variables_win_over_recorded_ones(name, usually, in_durable):
     """An earlier platform has let specifications set some of them."""
-    secrets = (SecretVariable(name=name, secret="theirs", key="k"),) if is_secret else ()
-    configuration = Configuration(
-        env=() if is_secret else ((name, "theirs"),),
-        secrets=secrets,
-        durable=Durable() if is_durable else None,
-    )
-    told = dataclasses.replace(
-        SETTINGS,
-        function_report_refused=True,
-        function_otlp_endpoint="http://collector.test:4318",
-        durable_url="http://service.test",
-    )
-    args = function_args(STATE, dataclasses.replace(DEPLOYMENT, configuration=configuration), told)
-    own = container(args)["env"]
-
-    found = {**environment(args), **{each["name"]: each.get("value", "theirs") for each in own}}
-    assert found[name] == (in_durable if is_durable else set_by_platform)
-    assert len({each["name"] for each in own}) == len(own)
+    ways = ({"env": ((name, "theirs"),)}, {"secrets": (SecretVariable(name=name, secret="s", key="k"),)})
+    for way, durable in itertools.product(ways, (None, Durable())):
+        made = args(replace(TRACED, function_report_refused=True), durable=durable, **way)
+        own = container(made)["env"]
+        found = {**environment(made), **{each["name"]: each.get("value", "theirs") for each in own}}
+        assert found[name] == (in_durable if durable else usually)
+        assert len({each["name"] for each in own}) == len(own)
 
 
-@pytest.mark.parametrize(
-    ("configuration", "address"),
-    [
-        (Configuration(connections=("orders-db",)), None),
-        (Configuration(connections=("functions",)), "http://service.test:8081/functions/t1"),
-        (Configuration(connections=("functions",), env=(("FUNCTIONS_URL", "theirs"),)), "theirs"),
-    ],
+@cases(
+    ("orders-db", (), None),
+    ("functions", (), "http://own/functions/t1"),
+    ("functions", (("FUNCTIONS_URL", "theirs"),), "theirs"),
 )
-def test_functions_that_call_others_are_told_where(configuration, address):
-    told = dataclasses.replace(SETTINGS, durable_url="http://service.test:8081")
-    args = function_args(STATE, dataclasses.replace(DEPLOYMENT, configuration=configuration), told)
+def test_functions_that_call_others_are_told_where(connection, env, address):
+    made = args(connections=(connection,), env=env)
+    assert dict(made.variables).get("FUNCTIONS_URL") == address
+    assert function_connections.named(pod_labels(made)) == [connection]
 
-    assert dict(args.variables).get("FUNCTIONS_URL") == address
-    assert function_connections.named(pod_labels(args)) == list(configuration.connections)
+
+def pod(status, **more):
+    return {"status": {"conditions": [{"type": "PodScheduled", "status": status, **more}]}}
+
+
+LACKS = "0/2 nodes are available: 1 Insufficient cpu, 1 Insufficient memory"
+NOISE = "no new claims to deallocate, preemption: 0/2 nodes are available: 2 No preemption victims found."
+FULL = 'Error creating: pods "run-1-x" is forbidden: exceeded quota: all, requested: pods=1'
+EARLY = {"lastTimestamp": "2026-01-31T12:00:01Z", "message": "Error creating: no webhook answers"}
+LATE = {"lastTimestamp": "2026-01-31T12:00:05Z", "message": FULL}
+
+
+@cases(
+    (without_node, pod("False", reason="Unschedulable", message=f"{LACKS}. {NOISE}"), LACKS),
+    (without_node, pod("False", reason="SchedulingGated", message="waits for a gate"), ""),
+    (without_node, pod("True"), ""),
+    (without_node, {}, ""),
+    (waits, pod("True"), ""),
+    (refused, [LATE, EARLY], "the cluster refuses its pod: exceeded quota: all, requested: pods=1"),
+    (refused, [EARLY], "the cluster refuses its pod: no webhook answers"),
+    (refused, [], ""),
+)
+def test_a_pod_without_a_node_and_a_job_without_a_pod_have_a_reason(reason_of, found, reason):
+    assert reason_of(found) == reason
+
+
+@cases(
+    ({}, None, False),
+    ({"Suspended": 0}, None, False),
+    ({"Complete": 100}, "Complete", True),
+    ({"SuccessCriteriaMet": 100}, None, False),
+    ({"FailureTarget": 100, "Failed": 100}, "Failed", True),
+    ({"FailureTarget": 100}, "FailureTarget", False),
+    nobody_can_end_its_pod=({"FailureTarget": -21}, "FailureTarget", True),
+)
+def test_a_job_has_ended_by_its_conditions(since, end, over):
+    true = [
+        {"type": one, "status": "True", "lastTransitionTime": at(since[one]).isoformat()} for one in since
+    ]
+    job = {"status": {"conditions": [{"type": "Failed", "status": "False"}, *true]}}
+    assert ((job_end(job) or {}).get("type"), is_over(job, at(100))) == (end, over)

@@ -1,258 +1,310 @@
-"""How a new revision comes to its traffic, and how it is taken back."""
+"""How a new revision comes to its traffic, when it is given up, and how it begins again after a loss."""
 
 from dataclasses import replace
 
-import pytest
-from hypothesis import given
+from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from automation.errors import InvalidEvent
-from automation.events.configuration import Configuration, RolloutPolicy
-from automation.functions import record, rollouts
-from automation.functions.state import Phase
+from automation.events.configuration import Configuration, FailureLimit, RolloutPolicy
+from automation.functions.drift import CHANGED, GONE, Drifted
+from automation.functions.rollouts import AGAIN
+from automation.functions.state import DriftHeal, DriftSeen, Phase, RolloutObserved
 from tests.automation import worlds
-from tests.automation.functions.rollouts import (
-    CANARY,
-    OTHER,
-    deploy,
+from tests.automation.functions.rollouts import CANARY, sound
+from tests.automation.functions.stories import (
+    Function,
+    built,
+    code,
+    configure,
+    crashing,
+    failed,
     image,
-    look,
     promote,
-    send,
-    share,
-    sound,
+    ready,
+    rollback,
+    start,
+    starting,
 )
-from tests.automation.worlds import NOW, at
+from tests.automation.tables import cases
+from tests.automation.worlds import at
+from tests.searching import examples
 
-
-def test_a_rollout_ends_when_its_revision_is_ready():
-    state, reply = image(sound())
-    assert reply.status == "service_created"
-    assert state.rollout.percent == 100
-
-    state = look(state, 5)
-
-    assert state.rollout is None
-    assert (state.deployment.revision, state.deployment.ready_at) == ("fn-00004", at(5))
-    assert look(state, 10) == state
-
-
-def test_a_canary_gets_its_shares_step_by_step():
-    state, _ = image(sound(CANARY))
-    shares = [share(state)]
-
-    for seconds in (5, 30, 66, 100, 127):
-        state = look(state, seconds)
-        shares.append(share(state))
-
-    stable = "fn-00003"
-    assert shares == [(10, stable), (10, stable), (10, stable), (50, stable), (50, stable), None]
-
-
-def test_a_canary_without_pauses_waits_to_be_promoted():
-    state, _ = image(sound(RolloutPolicy(steps=(20,))))
-    state = look(state, 5)
-
-    assert share(look(state, 100_000)) == (20, "fn-00003")
-    state, reply = send(state, promote(), at(100_000))
-
-    assert (reply.status, reply.fields["percent"]) == ("promoted", 100)
-    assert state.rollout is None
-
-
-def test_a_canary_goes_on_from_the_share_of_a_promotion():
-    state, _ = image(sound(CANARY))
-    state = look(state, 5)
-
-    state, _ = send(state, promote(30), at(6))
-    assert share(state) == (30, "fn-00003")
-
-    assert share(look(state, 66)) == (50, "fn-00003")
-
-
-def test_a_canary_of_one_deployment_does_not_apply_to_the_next():
-    state, _ = image(sound(), canary=(10, 50))
-    assert (share(state), state.rollout.steps) == ((10, "fn-00003"), (50,))
-    assert state.configuration == sound().configuration
-    state, _ = send(look(state, 5), promote(), at(10))
-
-    state, _ = send(state, deploy("p2", has_source=False, configuration=Configuration(min_scale=1)), at(20))
-
-    assert share(state) == (100, "fn-00004")
-
-
-def test_a_canary_of_one_deployment_has_the_functions_pause():
-    state, _ = image(sound(CANARY), canary=(30,))
-    state = look(state, 5)
-
-    assert share(look(state, 64)) == (30, "fn-00003")
-    assert look(state, 65).rollout is None
-
-
-def built(platform, id, **fields):
-    """Build other code, and return the new revision's first share of the traffic."""
-    platform.content[id] = id
-    event = platform_event(id, platform.now, **fields)
-    assert platform.deliver(event).status == "started"
-    platform.deliver(worlds.complete(f"{id}-done", platform.state.build))
-    platform.state = look(platform.state, (platform.now - NOW).total_seconds())
-    return share(platform.state)
-
-
-def platform_event(id, time, **fields):
-    """Return an update with code, as `kn-lambda deploy` sends it."""
-    return deploy(id, time, said=frozenset(), language="python", **fields)
-
-
-def test_a_canary_of_a_build_begins_at_its_end_and_is_kept_by_a_retry():
-    platform = worlds.Platform(sound(), {"b1": "b1", "b2": "b1"})
-    platform.deliver(platform_event("b1", NOW, canary=(20,)))
-    platform.deliver(platform_event("b2", NOW))
-    platform.deliver(worlds.failed("f1", platform.state.build))
-    platform.deliver(worlds.start("b3", retry=True))
-    assert record.loads(record.dumps(platform.state)) == platform.state
-
-    platform.deliver(worlds.complete("c1", platform.state.build))
-
-    assert share(platform.state) == (20, "fn-00003")
-
-
-def test_a_canary_of_a_build_does_not_apply_to_a_newer_build():
-    platform = worlds.Platform(sound())
-    assert built(platform, "b1", canary=(20,)) == (20, "fn-00003")
-    platform.deliver(promote())
-
-    assert built(platform, "b2") is None
-
-    platform.content["b3"] = "b3"
-    platform.deliver(platform_event("b3", NOW, canary=(20,)))
-    assert built(platform, "b4") is None
-
-
-def test_a_promotion_before_readiness_gives_all_traffic_to_the_ready_revision():
-    state, _ = send(image(sound(CANARY))[0], promote())
-
-    assert state.rollout.percent == 100
-    assert look(state, 5).rollout is None
-
-
-@pytest.mark.parametrize(
-    "world", [worlds.absent, worlds.building, worlds.broken, worlds.deleted, worlds.running, sound]
+LIMIT = FailureLimit(percent=5, min_calls=20, watch_seconds=300)
+WATCHING, IN_STEPS = (
+    RolloutPolicy(failures=LIMIT),
+    RolloutPolicy(steps=(10,), pause_seconds=60, failures=LIMIT),
 )
-def test_a_promotion_without_a_canary_is_skipped(world):
-    state, reply = send(world(), promote())
-
-    assert (state, reply.status) == (world(), "skipped")
-
-
-def test_the_first_revision_gets_all_traffic_without_canary_steps():
-    """There is nothing that the rest could go to."""
-    state, _ = send(worlds.absent(), deploy(image=OTHER, configuration=Configuration(rollout=CANARY)))
-
-    assert share(state) == (100, "")
+THIRD, FOURTH = "fn-00003", "fn-00004"
+NEW, SOUND = Function(), Function(sound())
+PLAIN = SOUND.after(image())
+STEPS = Function(sound(CANARY)).after(image())
+"""Revision 4 gets 10 %, 50 % and all, a minute each, and has to be ready within 300 s."""
+WAITS = Function(sound(RolloutPolicy(steps=(20,)))).after(image(), ready(5))
+WATCHED, WATCHED_CANARY = (SOUND.after(image(), ready(5), policy=one) for one in (WATCHING, IN_STEPS))
+ANOTHER, RETRY = image("registry.test/another:1"), start(retry=True)
+ONCE = code("v8", canary=(20,))
 
 
-def test_the_rollout_policy_of_the_environment_is_the_functions_default():
-    state, _ = send(sound(), deploy(image=OTHER), policy=CANARY)
-
-    assert share(state) == (10, "fn-00003")
-
-
-def test_a_first_revision_that_fails_may_still_become_ready():
-    state, _ = send(worlds.absent(), deploy(image=OTHER))
-    failed = {"ready": False, "failed_since": at(0), "message": "exit code 1"}
-
-    state = look(state, 60, **failed)
-    assert (state.rollout.failure, state.phase, state.standing) == ("exit code 1", Phase.READY, Phase.FAILED)
-    assert look(state, 90, **failed) == state
-
-    assert look(state, 120).rollout is None
+def own_limit(percent, **more):
+    limited = Configuration(failures=FailureLimit(percent=percent, **more))
+    return SOUND.after(image(configuration=limited), ready(5), policy=IN_STEPS)
 
 
-def test_a_function_is_ready_while_an_earlier_revision_serves_its_traffic():
-    state, _ = send(worlds.absent(), deploy(image=OTHER))
-    state, _ = image(state, id="p2")
-
-    state = look(state, 60, ready=False, failed_since=at(0), message="exit code 1", serving="fn-00001")
-
-    assert (state.rollout.failure, state.standing) == ("exit code 1", Phase.READY)
-    assert share(state) == (100, "fn-00001")
+def calls(count, failures):
+    return ready(20, calls=count, failed_calls=failures)
 
 
-def test_a_restored_revision_that_fails_is_not_restored_again():
-    state, _ = image(sound())
-    state = look(state, 600, ready=False)
-    assert state.deployment.number == 5
+@cases(
+    at_once=(PLAIN, [], (100, THIRD)),
+    ready=(PLAIN, [ready(5)], None),
+    first_step=(STEPS, [ready(5), ready(64)], (10, THIRD)),
+    second_step=(STEPS, [ready(5), ready(65), ready(124)], (50, THIRD)),
+    last_step=(STEPS, [ready(5), ready(65), ready(125)], None),
+    a_late_look_counts_at_its_time=(STEPS, [ready(50), ready(120, at=at(100))], (10, THIRD)),
+    without_pauses=(WAITS, [ready(100_000)], (20, THIRD)),
+    promoted=(WAITS, [promote()], None),
+    promoted_to_a_share=(STEPS, [ready(5), promote(30)], (30, THIRD)),
+    on_from_that_share=(STEPS, [ready(5), 6, promote(30), ready(66)], (50, THIRD)),
+    promoted_before_it_is_ready=(STEPS, [promote()], (100, THIRD)),
+    promoted_and_then_ready=(STEPS, [promote(), ready(5)], None),
+    replaced_by_another_canary=(STEPS, [ready(5), ANOTHER], (10, THIRD)),
+    the_first_has_nobody_to_share_with=(NEW, [image(configuration=Configuration(rollout=CANARY))], (100, "")),
+    steps_of_one_deployment=(SOUND, [image(canary=(10, 50)), ready(5)], (10, THIRD)),
+    not_of_the_next=(
+        SOUND,
+        [image(canary=(10,)), ready(5), promote(), configure(min_scale=1)],
+        (100, FOURTH),
+    ),
+    with_the_functions_pause=(
+        Function(sound(CANARY)),
+        [image(canary=(30,)), ready(5), ready(64)],
+        (30, THIRD),
+    ),
+    and_none_of_its_steps=(Function(sound(CANARY)), [image(canary=(30,)), ready(5), ready(65)], None),
+    steps_of_a_build_joined_and_retried=(SOUND, [ONCE, code("v8"), failed(), RETRY, built()], (20, THIRD)),
+    not_of_the_next_build=(SOUND, [ONCE, built(), ready(), promote(), code("v9"), built()], (100, FOURTH)),
+    nor_of_one_that_supersedes_it=(SOUND, [ONCE, code("v9"), built()], (100, THIRD)),
+    steps_of_the_environment=(WATCHED_CANARY, [], (10, THIRD)),
+    also_with_a_limit_of_its_own=(own_limit(40), [], (10, THIRD)),
+    watched=(WATCHED, [ready(304)], (100, THIRD)),
+    watched_long_enough=(WATCHED, [ready(305), ready(310, calls=100, failed_calls=100)], None),
+    not_watched_with_a_limit_of_all_calls=(own_limit(100), [ready(65)], None),
+    the_first_is_not_watched=(NEW.after(image(), policy=WATCHING), [ready(5)], None),
+    a_watched_one_is_stable_for_the_next=(WATCHED, [ANOTHER], (100, FOURTH)),
+    a_watched_canary_is_not=(WATCHED_CANARY, [ANOTHER], (100, THIRD)),
+)
+def test_a_revision_gets_its_share_of_the_traffic(before, steps, share):
+    after = before.after(steps)
+    assert (after.share, after.state.given_up) == (share, None)
 
-    state = look(state, 1200, ready=False)
 
-    assert state.deployment.number == 5
-    assert state.rollout.failure
-    assert look(state, 1800, ready=False) == state
+def test_a_revision_that_is_ready_has_knatives_name_and_the_time():
+    revision = PLAIN.after(ready(5), ready(10)).revision
+    assert (revision.revision, revision.ready_at) == (FOURTH, at(5))
 
 
-def test_a_canary_replaced_by_another_keeps_the_stable_revision():
-    state, _ = image(sound(CANARY))
-    state = look(state, 5)
+def test_only_a_canary_is_promoted():
+    promoted = WAITS.after(promote()).reply
+    assert (promoted.status, promoted.fields["percent"]) == ("promoted", 100)
+    assert WATCHED.after(promote(50)).reply.status == "skipped"
 
-    state, _ = send(
-        state, deploy("p2", image=OTHER, configuration=Configuration(min_scale=1, rollout=CANARY))
+
+def test_a_function_with_its_own_steps_has_the_environments_failure_limit():
+    rollout = Function(sound(replace(CANARY, steps=(30,)))).after(image(), policy=WATCHING).state.rollout
+    assert (rollout.percent, rollout.policy.failures) == (30, LIMIT)
+
+
+@cases(
+    few_calls=(WATCHED, calls(19, 19)),
+    at_the_limit=(WATCHED, calls(20, 1)),
+    many_at_the_limit=(WATCHED, calls(1000, 50)),
+    no_calls=(WATCHED, calls(0, 0)),
+    few_for_its_own_limit=(own_limit(40, min_calls=50), calls(49, 49)),
+    at_its_own_limit=(own_limit(40, min_calls=50), calls(100, 40)),
+    few_by_default=(own_limit(5), calls(19, 19)),
+    a_limit_of_all_calls=(own_limit(100), calls(1000, 1000)),
+    still_in_time=(STEPS, starting(299)),
+    not_failing_for_long=(PLAIN, crashing(39, since=10)),
+    not_for_long_when_it_was_seen=(STEPS, crashing(300, since=10, at=at(39))),
+    seen_ready_since=(STEPS.after(ready(50)), crashing(60, since=10, at=at(45))),
+    of_another_revision=(STEPS, ready(900, number=3)),
+    known_to_fail=(NEW.after(image(), crashing(60)), crashing(90)),
+)
+def test_an_observation_that_decides_nothing_changes_nothing(before, seen):
+    assert before.after(seen).state == before.state
+
+
+@cases(
+    (WATCHED, calls(20, 2), "2 of 20 calls failed, more than 5 %"),
+    (WATCHED_CANARY, calls(20, 2), "2 of 20 calls failed, more than 5 %"),
+    (own_limit(5), calls(20, 2), "2 of 20 calls failed, more than 5 %"),
+    (own_limit(40, min_calls=50), calls(100, 41), "41 of 100 calls failed, more than 40 %"),
+    (STEPS, starting(300, message="no image"), "it was not ready within 300 s: no image"),
+    (STEPS.after(ready(5), configure(min_scale=3)), crashing(60), "exit code 1"),
+    (PLAIN, crashing(40, since=10), "exit code 1"),
+)
+def test_a_revision_that_fails_is_given_up_for_the_stable_one(before, seen, why):
+    after, stable = before.after(seen), before.state.numbered(3)
+    assert (after.state.given_up.number, after.state.given_up.failure) == (before.revision.number, why)
+    assert (after.revision.restored, after.revision.image) == (3, stable.image)
+    assert after.state.configuration == after.revision.configuration == stable.configuration
+    assert after.share == (0, THIRD), "the old one has the traffic until it runs again"
+    assert after.after(ready(calls=20, failed_calls=20)).share is None, "what is restored is not judged"
+
+
+@cases(
+    the_first=(NEW.after(image(), crashing(60)), Phase.FAILED, 1),
+    while_another_serves=(NEW.after(image(), ANOTHER, crashing(60, serving="fn-00001")), Phase.READY, 2),
+    a_restored_one=(PLAIN.after(starting(600), crashing(1200, since=700)), Phase.READY, 5),
+)
+def test_a_revision_that_fails_without_a_way_back_stays_and_may_become_ready(function, standing, number):
+    state = function.state
+    assert (state.rollout.failure, state.standing, state.deployment.number) == (
+        "exit code 1",
+        standing,
+        number,
+    )
+    assert function.after(ready()).share is None
+
+
+# Its Knative Service is lost, and made again.
+
+
+def healed(kind="Service", change=GONE):
+    return [
+        DriftSeen(resources=(Drifted(kind=kind, name="ns/lambda-tp1-parser1", change=change),)),
+        DriftHeal(),
+    ]
+
+
+def test_a_service_that_is_made_again_has_other_names_for_its_revisions():
+    before = PLAIN.after(ready(5))
+    after = before.after(10, healed())
+    assert {one.revision for one in after.state.deployments} == {""}
+    assert (after.share, after.state.rollout.began_at) == ((100, ""), at(10))
+    again = after.after(ready(20, revision="fn-00001"))
+    assert (again.revision.revision, again.revision.ready_at, again.share) == ("fn-00001", at(20), None)
+    assert before.after(healed("Trigger", CHANGED)).revision == before.revision
+
+
+HASTY = Function(sound(CANARY)).after(image(reason="faster"), ready(5))
+
+
+@cases(
+    a_canary_needs_the_other_one=(WAITS, 20, 3, AGAIN),
+    the_senders_reason_stays=(HASTY, 10, 3, f"faster; {AGAIN}"),
+    lost_twice=(HASTY.after(healed(), 7200), 10, 3, f"faster; {AGAIN}"),
+    a_canary_that_failed=(WAITS.after(healed(), crashing(60), 7200), 20, 3, AGAIN),
+    not_ready_and_without_steps=(PLAIN, 100, 4, AGAIN),
+    a_rollback_that_is_not_ready=(PLAIN.after(crashing(60)), 100, 5, AGAIN),
+    watched_with_all_of_the_traffic=(WATCHED, 100, 4, ""),
+)
+def test_a_rollout_begins_again_with_its_service(before, percent, applied, reason):
+    state = before.after(healed()).state
+    assert (state.deployment.number, state.deployment.reason) == (before.revision.number, reason)
+    assert (state.rollout.percent, state.rollout.is_starting, state.applied.number) == (
+        percent,
+        True,
+        applied,
     )
 
-    assert (state.deployment.number, share(state)) == (5, (10, "fn-00003"))
-    assert look(state, 900, ready=False).deployment.restored == 3
 
-
-def test_an_observation_of_another_deployment_changes_nothing():
-    state, _ = image(sound(CANARY))
-
-    assert look(state, 900, number=3) == state
-
-
-@given(
-    st.lists(
-        st.tuples(
-            st.sampled_from(["image", "ready", "late", "failed", "promote", "rollback", "configure"]),
-            st.integers(1, 100),
-        ),
-        max_size=25,
+def test_a_canary_gets_its_share_again_once_the_revision_beside_it_has_started():
+    lost = HASTY.after(healed())
+    assert lost.after(starting(10)).state == lost.state
+    broken = lost.after(crashing(60, since=10))
+    assert (broken.state.standing, broken.state.rollout.failure) == (Phase.FAILED, "exit code 1")
+    for before in (lost, broken):
+        beside = before.after(ready(90, revision="fn-00001"))
+        assert (beside.state.applied.number, beside.state.numbered(3).revision) == (4, "fn-00001")
+        assert (beside.share, beside.state.rollout.is_starting) == ((10, "fn-00001"), True)
+    state = beside.after(ready(95, revision="fn-00002")).state
+    assert (state.deployment.revision, state.rollout.step_at, state.rollout.steps) == (
+        "fn-00002",
+        at(95),
+        (50,),
     )
+
+
+def test_a_newest_revision_that_does_not_start_again_gives_way_to_the_one_before():
+    after = PLAIN.after(healed(), crashing(60, since=10))
+    assert (after.revision.restored, after.share[0], after.state.given_up.failure) == (3, 100, "exit code 1")
+
+
+# Observations in any order.
+
+SOUND_FATES, BAD_FATES = ("works", "recovers"), ("breaks", "hangs", "errs")
+"""After some seconds a revision is ready; has failed for 20 s and is ready then; fails for good; is never
+ready; is ready, and fails its calls. The tag of its image has the fate and the seconds."""
+STRICT = FailureLimit(percent=20, min_calls=10, watch_seconds=100)
+POLICIES = (
+    RolloutPolicy(ready_within_seconds=120),
+    RolloutPolicy(steps=(10, 50), pause_seconds=30, ready_within_seconds=120, failures=STRICT),
+    RolloutPolicy(steps=(25,), ready_within_seconds=120),
 )
-def test_working_revisions_have_the_traffic_through_random_rollouts(happenings):
-    state = sound(CANARY)
-    clock = 0
-    for index, (what, value) in enumerate(happenings):
-        clock += value * 10
-        now = at(clock)
-        configuration = replace(state.configuration, max_scale=value)
+HAPPENINGS = ("deploy", "configure", "promote", "rollback", *("look", "late look", "time") * 2)
+
+
+def fate_of(revision):
+    fate, _, seconds = revision.image.rpartition(":")[2].partition("-")
+    return (fate, int(seconds)) if seconds else ("works", 0)
+
+
+def look(function):
+    """Return how the newest revision stands now."""
+    revision, now = function.revision, at(function.seconds)
+    fate, seconds = fate_of(revision)
+    since = int((now - revision.deployed_at).total_seconds()) - seconds
+    fails = since >= 0 and (fate == "breaks" or (fate == "recovers" and since < 20))
+    is_ready = since >= 0 and fate != "hangs" and not fails
+    return RolloutObserved(
+        number=revision.number,
+        ready=is_ready,
+        revision=f"fn-{revision.number:05}" if is_ready else THIRD,
+        failed_since=at(function.seconds - since) if fails else None,
+        calls=since * is_ready,
+        failed_calls=since * (is_ready and fate == "errs"),
+        at=now,
+    )
+
+
+HAPPENING = st.tuples(
+    st.sampled_from(HAPPENINGS), st.sampled_from(SOUND_FATES + BAD_FATES), st.integers(1, 60)
+)
+
+
+@settings(max_examples=examples(40))
+@given(st.lists(HAPPENING, min_size=8, max_size=30), st.sampled_from(POLICIES))
+def test_working_revisions_keep_their_traffic_with_late_repeated_or_lost_observations(happenings, policy):
+    function, looks = SOUND, []
+    for index, (what, fate, number) in enumerate(happenings):
+        looks += [look(function)] * (what == "look")
+        step = {
+            "deploy": image(f"registry.test/i{index}:{fate}-{number}"),
+            "configure": configure(max_scale=number),
+            "promote": promote(number),
+            "rollback": rollback(),
+            "look": looks[-1:] if number > 15 else [],  # else nobody tells of it yet, or ever
+            "late look": looks and looks[number % len(looks)],
+            "time": function.seconds + number,
+        }[what]
+        twice = [worlds.with_meta(step, id=f"e-{index}")] * 2 if hasattr(step, "meta") else [step, []]
         try:
-            if what == "image":
-                event = deploy(f"p{index}", image=f"r.test/i:{value}", configuration=configuration)
-                state, _ = send(state, event, now)
-            elif what == "configure":
-                event = deploy(f"p{index}", has_source=False, configuration=configuration)
-                state, _ = send(state, event, now)
-            elif what == "promote":
-                state, _ = send(state, promote(value), now)
-            elif what == "rollback":
-                state, _ = send(state, worlds.rollback(f"r{index}"), now)
-            else:
-                failed_since = at(clock - 60) if what == "failed" else None
-                state = look(state, clock, ready=what == "ready", failed_since=failed_since)
+            function = function.after(twice[0], policy=policy)
         except InvalidEvent:
             assert what == "rollback"
-        if state.rollout is not None and state.rollout.percent < 100:
-            known = {one.number: one.revision for one in state.previous}
-            assert known[state.rollout.stable] == state.rollout.stable_revision != ""
-        assert len(state.previous) <= rollouts.KEPT
-        assert state.rollout is not None or state.deployment.revision
-
-
-def test_a_late_observation_counts_at_its_own_time():
-    state, _ = image(sound(CANARY))
-    failed = {"ready": False, "failed_since": at(10), "message": "exit code 1"}
-
-    assert look(state, 300, at=at(39), **failed) == state, "it had not failed for long then"
-    state = look(state, 50)
-    assert look(state, 60, at=at(45), **failed) == state, "it was seen ready since"
-    assert share(look(state, 120, at=at(100))) == (10, "fn-00003"), "its pause was not over then"
+            continue
+        state = function.state
+        assert not twice[1] or function.after(twice[1], policy=policy).state == state
+        if state.rollout and state.rollout.percent < 100:
+            stable = state.numbered(state.rollout.stable)
+            assert (stable.revision or None, stable.failure) == (state.rollout.stable_revision, "")
+            assert fate_of(stable)[0] != "breaks"
+    state = function.after([lambda now: now.seconds + 40, look] * 20).state
+    assert all(fate_of(one)[0] in BAD_FATES for one in state.previous if one.failure)
+    assert fate_of(state.deployment)[0] in (*SOUND_FATES, "errs")
+    waits = (
+        state.rollout and not state.rollout.steps and state.rollout.percent < 100 and not policy.pause_seconds
+    )
+    assert not state.rollout or waits or state.rollout.failure, "it comes to an end, or waits for somebody"

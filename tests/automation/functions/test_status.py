@@ -1,27 +1,25 @@
-"""The one judgement: how a function, one deployment of it, and an environment are."""
+"""The one judgement of a function, a deployment and an environment, and the words that people read of it."""
 
-# ruff: noqa: E501 - one line a case
-
-import datetime
 from dataclasses import replace
 
-import pytest
-
 from automation.events.scan_policy import Exposure, Finding
+from automation.functions import texts
 from automation.functions.description import describe
 from automation.functions.environment_status import Surroundings, conditions_of
-from automation.functions.state import BuildStatus
+from automation.functions.failures import grouped
+from automation.functions.settings_texts import settings_of
 from automation.functions.status import Observed, outcome, status_of
 from tests.automation import worlds
-from tests.automation.functions import rollouts
-from tests.automation.functions.rollouts import CANARY, image, look, sound
-
-NOW = datetime.datetime(2026, 1, 31, 12, tzinfo=datetime.UTC)
+from tests.automation.functions import stories
+from tests.automation.functions.rollouts import CANARY, sound
+from tests.automation.functions.stories import Function, image, ready, rollback, start
+from tests.automation.tables import cases
+from tests.automation.worlds import NOW, at
 
 
 def run(number=1, message="KeyError: 'vat'", revision=3, minutes=5, place=("prices.py", 14), **fields):
     """Return a run as the REST API has it."""
-    ended = (NOW - datetime.timedelta(minutes=minutes)).isoformat()
+    frames = [{"file": place[0], "line": place[1], "function": "total"}] if place else []
     return {
         "id": f"run-{number}",
         "third_party_id": "tp1",
@@ -32,182 +30,287 @@ def run(number=1, message="KeyError: 'vat'", revision=3, minutes=5, place=("pric
         "next_try_at": None,
         "attempts": 1,
         "more": 0,
-        "began_at": ended,
-        "ended_at": ended,
+        "began_at": at(-60 * minutes).isoformat(),
+        "ended_at": at(-60 * minutes).isoformat(),
         "event": {"type": "order.created", "subject": None},
-        "error": {
-            "code": "RUNTIME_ERROR",
-            "message": message,
-            "frames": [{"file": place[0], "line": place[1], "function": "total"}] if place else [],
-        },
+        "error": {"code": "RUNTIME_ERROR", "message": message, "frames": frames},
         **fields,
     }
 
 
-REFUSED = run(error={"code": "VALIDATION_ERROR", "message": "the body is no JSON", "frames": []})
+def after(*steps, policy=None):
+    """Return the description of a function with three revisions after these steps."""
+    return Function(sound(policy)).after(*steps).described
 
 
-F = "tp1/parser1"
-SOUND = describe(sound())
-STARTS = describe(image(sound())[0])
-WAITS = describe(look(image(sound(replace(CANARY, pause_seconds=0)))[0], 5))
-MOVES_ON = describe(look(image(sound(CANARY))[0], 5))
-BUILDS = describe(replace(sound(), build=worlds.build("v4")))
-UNBUILT = describe(replace(sound(), build=replace(worlds.build(status=BuildStatus.FAILED), message="no PIL")))
-GIVEN_UP = describe(rollouts.run(rollouts.run(worlds.absent(), "v1", 0), "v2", 100, works=False))
-DELETED = describe(rollouts.send(sound(), worlds.delete())[0])
-CVE = Finding(id="CVE-1", package="openssl", severity="CRITICAL", fixed="3.0.2")
-EXPOSED = describe(
-    replace(sound(), exposure=Exposure(image=sound().deployment.image, found_at=NOW, findings=(CVE, CVE)))
-)
-PARKED = {"plan_id": "p1", "type": "x", "parked_by": "Ben", "parked_at": "", "summary": ["gains a Secret"]}
-QUESTION = "abcdef012345", {"id": "1", "name": "the boss", "question": "May Bob?", "began_at": ""}
-SYNTAX = (
-    'parser cannot be imported: File "/app/code/a/b.py", line 3\n  def f()\n     ^\nSyntaxError: no colon'
-)
-VAT = "KeyError: 'vat' in prices.py, line 14"
-BACK, SHOW = f"rollback {F} 2", "runs show run-1"
-
-
-def with_rollout(found, **fields):
-    return {**found, "rollout": {**found["rollout"], **fields}}
-
-
-def with_build(found, **fields):
-    return {**found, "build": {**found["build"], **fields}}
+def changed(found, part, **fields):
+    return {**found, part: {**found[part], **fields}}
 
 
 def failed(*runs, **seen):
     return Observed(now=NOW, failed=runs, **seen)
 
 
-@pytest.mark.parametrize(("found", "seen", "state", "line", "command"), [
-    (SOUND, None, "ready", "", ""),
-    (MOVES_ON, None, "ready", "", ""),
-    (SOUND, failed(run()), "failing", f"1 call failed since revision 3: {VAT}", BACK),
-    (SOUND, failed(run(attempts=4)), "failing", f"1 call failed since revision 3: {VAT}", BACK),
-    (SOUND, failed(run(more=1199), has_more=True), "failing", f"at least 1,200 calls failed since revision 3: {VAT}", BACK),
-    (SOUND, failed(run(2, "KeyError: 'x'"), run(1), run(3)), "failing", f"3 calls failed since revision 3: {VAT}", BACK),
-    (SOUND, failed(run(2, "Late", place=None), run(1), run(3)), "failing", f"3 calls failed since revision 3: {VAT}", BACK),
-    (SOUND, failed(run(first_revision=1)), "failing", f"1 call failed since revision 1: {VAT}", SHOW),
-    (SOUND, failed(run(), run(2, revision=2, state="succeeded")), "failing", f"1 call failed since revision 2: {VAT}", SHOW),
-    (SOUND, failed(run(revision=None)), "failing", f"1 call failed: {VAT}", SHOW),
-    (SOUND, failed(run(revision=2)), "ready", "", ""),
-    (SOUND, failed(run(minutes=25 * 60)), "ready", "", ""),
-    (SOUND, failed(run(state="succeeded")), "ready", "", ""),
-    (SOUND, failed(run(next_try_at=NOW)), "ready", f"1 call failed since revision 3, and will be tried again: {VAT}", SHOW),
-    (SOUND, failed(run(2, next_try_at=NOW), run()), "failing", f"1 call failed since revision 3: {VAT}", BACK),
-    (SOUND, failed(run(next_try_at=NOW), has_more=True), "failing", f"at least 1 call failed since revision 3: {VAT}", BACK),
-    (SOUND, failed(REFUSED), "ready", "", ""),
-    (SOUND, Observed(undelivered="no Trigger"), "failing", "it runs, but no events reach it: no Trigger", "doctor"),
-    (SOUND, Observed(asking=[QUESTION]), "ready", "a run waits for an answer: May Bob?", "runs callback abcdef01 'the boss' DATA"),
-    (MOVES_ON, failed(run()), "failing", f"1 call failed since revision 3: {VAT}", SHOW),
-    (with_rollout(WAITS, percent=100), None, "ready", "", ""),
-    (with_rollout(WAITS, ready_at=None), None, "ready", "revision 4 is not ready yet", ""),
-    (STARTS, failed(run()), "updating", "revision 4 is not ready yet", ""),
-    (with_rollout(STARTS, waits="no node"), None, "updating", "revision 4 is not ready yet: no node", ""),
-    (with_rollout(STARTS, failure="exit code 1"), None, "updating", "revision 4 does not work: exit code 1", f"rollback {F} 3"),
-    (with_rollout(STARTS, failure=SYNTAX), None, "updating", "revision 4 does not work: SyntaxError: no colon in a/b.py, line 3", f"rollback {F} 3"),
-    (WAITS, None, "ready", "revision 4 has 10 % of the traffic and waits to be promoted", f"promote {F}"),
-    (with_build(BUILDS, build_id="b", waits="no node"), None, "updating", "a build is under way: no node", "build logs b"),
-    (with_build(BUILDS, build_id="b", status="queued", queue={"position": 2, "waiting": 5}), None, "updating", "a build waits for its turn: it is 2 of 5 in the queue", "build logs b"),
-    (with_build(UNBUILT, build_id="b"), None, "ready", "the last build failed: no PIL", "build logs b"),
-    (GIVEN_UP, None, "ready", "revision 2 was given up, revision 1 runs again: exit code 1", f"logs {F}"),
-    ({**SOUND, "parked": PARKED}, None, "ready", "a change by Ben waits for approval: gains a Secret", "approve p1"),
-    (EXPOSED, None, "ready", "its image has new vulnerabilities: CVE-1 in openssl, fixed in 3.0.2, and 1 more", f"deploy FOLDER --name {F} --force"),
-    ({**SOUND, "drift": {"found_at": ""}}, None, "ready", "others have changed its objects", f"diff {F} --drift"),
-    (DELETED, failed(run()), "deleted", "it can be brought back", f"rollback {F} 3"),
-    (describe(worlds.deleted()), None, "deleted", "", ""),
-])  # fmt: skip
-def test_a_function_has_a_state_its_worst_condition_and_a_next_command(found, seen, state, line, command):
+def judged(found, seen=None):
+    """Return the state, the worst condition, and the command that comes next."""
     status = status_of(found, seen)
     worst = status.conditions[:1]
+    return (
+        status.state,
+        *(one.line for one in worst),
+        *(to.command for one in worst for to in one.remedies[:1]),
+    )
 
-    assert (status.state, [one.line for one in worst]) == (state, [line] * bool(line))
-    assert next((each.command for one in worst for each in one.remedies), "") == command
+
+F, BY_HAND = "tp1/parser1", replace(CANARY, pause_seconds=0)
+SOUND, STARTS, DELETED = after(), after(image()), after(stories.delete())
+WAITS, MOVES_ON = (after(image(), ready(5), policy=one) for one in (BY_HAND, CANARY))
+BUILDS = after(start("v4", build_id="b"))
+UNBUILT = after(start("v4", build_id="b"), stories.failed(message="no PIL"))
+GAVE_UP = Function().after(stories.runs("v1"), stories.breaks("v2"))
+GIVEN_UP = GAVE_UP.described
+CVE = Finding(id="CVE-1", package="openssl", severity="CRITICAL", fixed="3.0.2")
+EXPOSURE = Exposure(image=sound().deployment.image, found_at=NOW, findings=(CVE, CVE))
+PLAN = {"plan_id": "p1", "type": "x", "parked_by": "Ben", "parked_at": "", "summary": ["gains a Secret"]}
+PARKED, DRIFT = {"parked": PLAN}, {"drift": {"found_at": ""}}
+QUESTION = "abcdef012345", {"id": "1", "name": "the boss", "question": "May Bob?", "began_at": ""}
+SYNTAX = (
+    'parser cannot be imported: File "/app/code/a/b.py", line 3\n  def f()\n     ^\nSyntaxError: no colon'
+)
+BACK, SHOW, AGAIN = f"rollback {F} 2", "runs show run-1", {"next_try_at": NOW}
+
+
+@cases(
+    (failed(run()), "failing", "1 call failed since revision 3", BACK),
+    (failed(run(attempts=4)), "failing", "1 call failed since revision 3", BACK),
+    (failed(run(more=1199), has_more=True), "failing", "at least 1,200 calls failed since revision 3", BACK),
+    (failed(run(2, "KeyError: 'x'"), run(1), run(3)), "failing", "3 calls failed since revision 3", BACK),
+    (failed(run(2, "Late", place=None), run(1), run(3)), "failing", "3 calls failed since revision 3", BACK),
+    (failed(run(first_revision=1)), "failing", "1 call failed since revision 1", SHOW),
+    (failed(run(), run(2, revision=2, state="succeeded")), "failing", "1 call failed since revision 2", SHOW),
+    (failed(run(revision=None)), "failing", "1 call failed", SHOW),
+    (failed(run(**AGAIN)), "ready", "1 call failed since revision 3, and will be tried again", SHOW),
+    (failed(run(2, **AGAIN), run()), "failing", "1 call failed since revision 3", BACK),
+    (failed(run(**AGAIN), has_more=True), "failing", "at least 1 call failed since revision 3", BACK),
+)
+def test_failed_calls_are_counted_and_told_by_their_most_frequent_error(seen, state, line, command):
+    assert judged(SOUND, seen) == (state, f"{line}: KeyError: 'vat' in prices.py, line 14", command)
+
+
+@cases(
+    sound=(SOUND, None),
+    a_canary_that_moves_on=(MOVES_ON, None),
+    watched=(changed(WAITS, "rollout", percent=100), None),
+    an_earlier_revision_failed=(SOUND, failed(run(revision=2))),
+    failed_yesterday=(SOUND, failed(run(minutes=25 * 60))),
+    succeeded_at_last=(SOUND, failed(run(state="succeeded"))),
+    the_callers_fault=(SOUND, failed(run(error={"code": "VALIDATION_ERROR", "message": "x", "frames": []}))),
+)
+def test_a_function_is_ready_and_nothing_else(found, seen):
+    assert judged(found, seen) == ("ready",)
+
+
+NO_NODE, NOT_YET = changed(STARTS, "rollout", waits="no node"), "revision 4 is not ready yet"
+CRASHES, MISSPELT = (changed(STARTS, "rollout", failure=one) for one in ("exit code 1", SYNTAX))
+QUEUED = changed(BUILDS, "build", status="queued", queue={"position": 2, "waiting": 5})
+EXPOSED = describe(replace(sound(), exposure=EXPOSURE))
+
+
+@cases(
+    (changed(WAITS, "rollout", ready_at=None), "ready", NOT_YET, ""),
+    (NO_NODE, "updating", f"{NOT_YET}: no node", ""),
+    (CRASHES, "updating", "revision 4 does not work: exit code 1", f"rollback {F} 3"),
+    (
+        MISSPELT,
+        "updating",
+        "revision 4 does not work: SyntaxError: no colon in a/b.py, line 3",
+        f"rollback {F} 3",
+    ),
+    (WAITS, "ready", "revision 4 has 10 % of the traffic and waits to be promoted", f"promote {F}"),
+    (changed(BUILDS, "build", waits="no node"), "updating", "a build is under way: no node", "build logs b"),
+    (QUEUED, "updating", "a build waits for its turn: it is 2 of 5 in the queue", "build logs b"),
+    (UNBUILT, "ready", "the last build failed: no PIL", "build logs b"),
+    (GIVEN_UP, "ready", "revision 2 was given up, revision 1 runs again: exit code 1", f"logs {F}"),
+    (SOUND | PARKED, "ready", "a change by Ben waits for approval: gains a Secret", "approve p1"),
+    (SOUND | DRIFT, "ready", "others have changed its objects", f"diff {F} --drift"),
+    (describe(worlds.deleted()), "deleted", "", ""),
+)
+def test_a_function_has_a_state_its_worst_condition_and_a_next_command(found, state, line, command):
+    assert judged(found) == tuple(filter(None, (state, line, command)))
+
+
+def test_what_is_seen_beside_its_record_counts_by_the_state_of_a_function():
+    undelivered, asking = Observed(undelivered="no Trigger"), Observed(asking=[QUESTION])
+    assert judged(SOUND, undelivered) == ("failing", "it runs, but no events reach it: no Trigger", "doctor")
+    answer = "runs callback abcdef01 'the boss' DATA"
+    assert judged(SOUND, asking) == ("ready", "a run waits for an answer: May Bob?", answer)
+    assert judged(MOVES_ON, failed(run()))[::2] == ("failing", SHOW)
+    assert judged(STARTS, failed(run())) == ("updating", NOT_YET)
+    assert judged(DELETED, failed(run())) == ("deleted", "it can be brought back", f"rollback {F} 3")
+    found = "its image has new vulnerabilities: CVE-1 in openssl, fixed in 3.0.2, and 1 more"
+    assert judged(EXPOSED) == ("ready", found, f"deploy FOLDER --name {F} --force")
 
 
 def test_all_conditions_are_told_the_worst_first():
-    found = {**UNBUILT, "parked": PARKED, "drift": {"found_at": ""}}
-
-    status = status_of(found, failed(run(), asking=[QUESTION]))
-
-    assert [(one.reason, one.level) for one in status.conditions] == [
-        ("CallsFailed", "failed"),
-        ("BuildFailed", "failed"),
-        ("ApprovalNeeded", "asks"),
-        ("AnswerNeeded", "asks"),
-        ("Drifted", "asks"),
-    ]
+    status = status_of(UNBUILT | PARKED | DRIFT, failed(run(), asking=[QUESTION]))
+    reasons = ["CallsFailed", "BuildFailed", "ApprovalNeeded", "AnswerNeeded", "Drifted"]
+    assert [one.reason for one in status.conditions] == reasons
+    assert [one.level for one in status.conditions] == ["failed", "failed", "asks", "asks", "asks"]
     assert status.why == "no PIL"
 
 
-@pytest.mark.parametrize(
-    ("failure", "place", "has_log"),
-    [
-        (SYNTAX, ("a/b.py", 3), True),
-        (
-            "the code cannot be loaded: TypeError: x is not a function (parser.js, line 7)",
-            ("parser.js", 7),
-            True,
-        ),
-        ("the image i cannot be pulled", None, False),
-    ],
+@cases(
+    (SYNTAX, ("a/b.py", 3), True),
+    ("the code cannot be loaded: TypeError: x is not a function (parser.js, line 7)", ("parser.js", 7), True),
+    ("the image i cannot be pulled", None, False),
 )
 def test_a_revision_that_does_not_start_names_its_line_and_a_log_that_there_is(failure, place, has_log):
-    (one,) = status_of(with_rollout(STARTS, failure=failure)).conditions
-
+    (one,) = status_of(changed(STARTS, "rollout", failure=failure)).conditions
     assert (one.place and (one.place["file"], one.place["line"])) == place
     assert (f"logs {F}" in [each.command for each in one.remedies]) == has_log
 
 
 def test_a_canary_offers_its_next_step_all_calls_and_the_way_back():
-    (one,) = status_of(WAITS).conditions
-
-    assert [(each.label, each.command, each.data) for each in one.remedies] == [
+    assert [(each.label, each.command, each.data) for each in status_of(WAITS).conditions[0].remedies] == [
         ("Give revision 4 50 % of the calls", f"promote {F}", {"percent": 50}),
         ("Give revision 4 all calls", f"promote {F} --all", {"percent": 100}),
         ("Go back to revision 3", f"rollback {F} 3", {"revision": 3}),
     ]
 
 
-@pytest.mark.parametrize(
-    ("found", "revision", "build", "reason"),
-    [
-        (SOUND, 3, "", None),
-        (SOUND, None, "", None),
-        (WAITS, 4, "", None),
-        (UNBUILT, 3, "", None),
-        (GIVEN_UP, 3, "", None),
-        (STARTS, 4, "", "Starting"),
-        (BUILDS, None, BUILDS["build"]["build_id"], "Building"),
-        (with_build(UNBUILT, build_id="mine"), None, "mine", "BuildFailed"),
-        (with_build(BUILDS, build_id="mine", status="cancelled"), None, "mine", "BuildFailed"),
-        (with_rollout(STARTS, failure="exit code 1"), 4, "", "RevisionFailed"),
-        (GIVEN_UP, 2, "", "RevisionGivenUp"),
-        (SOUND, 2, "", "Overtaken"),
-        (BUILDS, None, "mine", "Overtaken"),
-        (DELETED, 3, "", "Overtaken"),
-    ],
+def test_a_failed_deployment_is_the_reason_until_the_next_one_and_is_cut_for_lists():
+    assert GIVEN_UP["given_up"] == {"revision": 2, "restored": 1, "failure": "exit code 1"}
+    assert status_of(GIVEN_UP).why == "revision 2 was given up, revision 1 runs again: exit code 1"
+    for steps, why in (([start(), stories.failed()], "oom"), (stories.runs("v3"), ""), (rollback("2"), "")):
+        assert status_of(GAVE_UP.after(steps, ready()).described).why == why
+    long = changed(GIVEN_UP, "given_up", failure="x" * 300 + "\nmore")
+    assert status_of(long).why.endswith(": " + "x" * 200 + "…")
+
+
+@cases(
+    (SOUND, 3, "", None),
+    (SOUND, None, "", None),
+    (WAITS, 4, "", None),
+    (UNBUILT, 3, "", None),
+    (GIVEN_UP, 3, "", None),
+    (STARTS, 4, "", "Starting"),
+    (BUILDS, None, "b", "Building"),
+    (UNBUILT, None, "b", "BuildFailed"),
+    (changed(BUILDS, "build", status="cancelled"), None, "b", "BuildFailed"),
+    (CRASHES, 4, "", "RevisionFailed"),
+    (GIVEN_UP, 2, "", "RevisionGivenUp"),
+    (SOUND, 2, "", "Overtaken"),
+    (BUILDS, None, "another", "Overtaken"),
+    (DELETED, 3, "", "Overtaken"),
 )
 def test_a_deployment_is_judged_by_itself_not_by_the_newest(found, revision, build, reason):
     stands = outcome(found, revision, build)
-
     assert (stands and stands.reason) == reason
 
 
-@pytest.mark.parametrize(("seen", "line", "command"), [
-    ({"away": {"state": "no answer"}}, "the storage of functions' states does not answer: no answer", "doctor"),
-    ({"away": {"rabbitmq": "refused"}, "broker": "500"}, "the server of RabbitMQ does not answer: refused", "doctor"),
+@cases(
+    ({"away": {"state": "silent"}}, "the storage of functions' states does not answer: silent", "doctor"),
+    ({"away": {"rabbitmq": "no"}, "broker": "500"}, "the server of RabbitMQ does not answer: no", "doctor"),
     ({"broker": "it answers 500", "dead_letters": 1}, "the Broker takes no events: it answers 500", "doctor"),
     ({"unknown": ["a/f", "a/g"], "poison": 1}, "the state has lost 2 functions: a/f, a/g", "doctor"),
     ({"backlog": {"a/quick": 101, "a/slow": 1400}}, "1,400 events wait for a/slow", "get a/slow"),
     ({"backlog": {"build-start": 200}}, "200 events wait for build-start", "doctor"),
     ({"dead_letters": 1, "poison": 2}, "1 event could not be delivered", "dead ls"),
     ({"poison": 2}, "2 events came back too often", "dead ls --poison"),
-])  # fmt: skip
+)
 def test_an_environment_tells_causes_before_what_follows_from_them(seen, line, command):
     first = conditions_of(Surroundings(**seen))[0]
-
     assert (first.line, first.remedies[0].command) == (line, command)
     assert conditions_of(Surroundings()) == ()
+
+
+def test_calls_that_failed_at_one_place_with_one_class_of_error_are_together():
+    others = run(3, "ValueError: 7", attempts=3, more=2), run(4, place=("b.py", 1)), run(5, state="succeeded")
+    first, second, third = grouped([run(1, revision=4), run(2, "KeyError: 'country'"), *others])
+    assert [one["id"] for one in first.runs] == ["run-1", "run-2"]
+    assert (first.has("run-2"), first.has("run-3")) == (True, False)
+    assert (first.message, first.place, first.began_with) == ("KeyError: 'vat'", "prices.py, line 14", 3)
+    assert (second.count, third.place) == (3, "b.py, line 1")
+
+
+def test_a_function_is_described_with_its_revisions_newest_first_and_null_for_what_it_lacks():
+    assert (BUILDS["phase"], BUILDS["build"]["status"]) == ("updating", "running")
+    assert [one["revision"] for one in BUILDS["revisions"]] == [3, 2, 1]
+    assert [Function().described[name] for name in ("build", "rollout", "revisions")] == [None, None, []]
+
+
+ALL = "has all of the traffic"
+
+
+@cases(
+    (SOUND, ALL, "was replaced", 2),
+    (after(image(), policy=BY_HAND), "gets 10 % of the traffic once it is ready", ALL, 3),
+    (STARTS, "gets all of the traffic once it is ready", ALL, 3),
+    (WAITS, "has 10 % of the traffic and waits to be promoted", "has 90 % of the traffic", 3),
+    (after(rollback("1"), ready()), ALL, "was replaced", None),
+)
+def test_revisions_are_told_by_their_traffic_with_the_one_to_go_back_to(found, newest, before, earlier):
+    assert [texts.standing(found, one) for one in found["revisions"][:2]] == [newest, before]
+    assert (texts.earlier(found), texts.earlier(Function().described)) == (earlier, None)
+
+
+def test_a_revision_is_told_by_author_and_deed():
+    revisions = after(image(reason="ticket 42"), worlds.name("parser.other"), rollback("1"))["revisions"]
+    assert [" ".join(texts.deed(revisions, at)).strip() for at in range(4)] == [
+        "Somebody went back to revision 1, as revision 6",
+        "Settings changed, as revision 5",
+        "Revision 4 was deployed",
+        "Revision 3 was deployed",
+    ]
+    assert texts.deed([{**revisions[0], "by": "Ada"}], 0) == ("Ada", "went back to revision 1, as revision 6")
+    assert texts.change(revisions[2]) == "ticket 42"
+
+
+@cases(
+    ({}, {}),
+    ({"min_scale": 1, "max_scale": 5}, {"Instances": "at least 1, at most 5"}),
+    ({"cpu_limit": "0.5", "memory_limit": "256Mi"}, {"Each instance": "0.5 cores, 256Mi of memory"}),
+    ({"timeout_seconds": 30}, {"A call may take": "30 s"}),
+    ({"connections": ["mail", "orders-db"]}, {"Connections": "mail, orders-db"}),
+    ({"schedules": [{"name": "a", "schedule": "@daily", "time_zone": None}]}, {"Schedule a": "@daily (UTC)"}),
+    ({"env": {"CURRENCY": "CHF", "HANDLER_EVENT": "1"}}, {"CURRENCY": "CHF"}),
+    ({"secrets": [{"name": "K", "secret": "shop", "key": "api"}]}, {"K": "from the Secret shop, entry api"}),
+    (
+        {"rollout": {"steps": [5], "pause_seconds": 9}},
+        {"New revisions get": "5 %, 100 % of the calls, every 9 s"},
+    ),
+)
+def test_settings_are_told_in_words_and_defaults_are_left_out(configuration, said):
+    assert dict(settings_of(configuration)) == said
+
+
+MINUTE, HOUR, DAY = 60, 3600, 86_400
+
+
+@cases(
+    (texts.when, -59, "just now"),
+    (texts.when, 5, "just now"),
+    (texts.when, -26 * MINUTE, "26 min ago"),
+    (texts.when, -61 * MINUTE, "1 hour ago"),
+    (texts.when, -11 * HOUR, "11 hours ago"),
+    (texts.when, -13 * HOUR, "yesterday, 23:00 UTC"),
+    (texts.when, -3 * DAY, "Wednesday, 12:00 UTC"),
+    (texts.when, -12 * DAY, "19 January"),
+    (texts.when, -60 * DAY, "2 December 2025"),
+    (texts.ahead, 90, "in 90 s"),
+    (texts.ahead, 26 * MINUTE, "in 26 min"),
+    (texts.ahead, 3 * HOUR, "in 3 hours"),
+    (texts.ahead, 4 * DAY, "on Wednesday, 12:00 UTC"),
+    (texts.ahead, 20 * DAY, "on 20 February"),
+    (texts.age, -119, "119s"),
+    (texts.age, -2 * MINUTE, "2m"),
+    (texts.age, -2 * HOUR, "2h"),
+    (texts.age, -3 * DAY, "3d"),
+)
+def test_times_are_relative_to_now(say, seconds, text):
+    assert say(at(seconds).isoformat(), NOW) == text
+
+
+@cases((0, "0 ms"), (0.0004, "0.4 ms"), (0.0123, "12 ms"), (1, "1.0 s"), (59.96, "60.0 s"), (300, "300 s"))
+def test_durations_are_written_as_people_read_them(seconds, text):
+    assert texts.seconds(seconds) == text

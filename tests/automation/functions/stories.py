@@ -1,0 +1,164 @@
+"""A function under the decision core, and the steps of its story.
+
+    Function(sound(CANARY)).after(image(), ready(5), promote(30)).share == (30, "fn-00003")
+
+A step is an event, another stimulus, the seconds to set the clock to, a list of steps, or a function that
+makes a step of the story so far. An event without an id gets a new one.
+"""
+
+from dataclasses import dataclass, field, replace
+from functools import reduce
+
+from automation.events.configuration import Configuration
+from automation.functions import record
+from automation.functions.description import describe
+from automation.functions.state import ApplyStack, FunctionState, Requested, RolloutObserved
+from automation.functions.state_machine import code_request, decide
+from tests.automation import worlds
+from tests.automation.functions import rollouts
+from tests.automation.worlds import at
+
+
+@dataclass(frozen=True)
+class Function:
+    state: FunctionState = field(default_factory=worlds.absent)
+    seconds: int = 0
+    replies: tuple = ()
+    commands: tuple = ()
+
+    def after(self, *steps, **environment):
+        """Return the function after these steps; `environment` is what a request has beside its event."""
+        after = self._take(list(steps), environment)
+        assert record.loads(record.dumps(after.state)) == after.state
+        return after
+
+    @property
+    def reply(self):
+        return self.replies[-1]
+
+    @property
+    def statuses(self):
+        return " ".join(reply.status for reply in self.replies)
+
+    @property
+    def revision(self):
+        return self.state.deployment
+
+    @property
+    def share(self):
+        """The newest revision's share of the traffic, and who has the rest; None after the rollout."""
+        return self.state.rollout and (self.state.rollout.percent, self.state.rollout.stable_revision)
+
+    @property
+    def described(self):
+        return describe(self.state)
+
+    def _take(self, step, environment):
+        if callable(step):
+            return self._take(step(self), environment)
+        if isinstance(step, int):
+            return replace(self, seconds=step)
+        if isinstance(step, list):
+            return reduce(lambda function, one: function._take(one, environment), step, self)
+        is_event = hasattr(step, "meta")
+        stimulus = self._request(step, environment) if is_event else step
+        state, commands = decide(self.state, stimulus, at(self.seconds))
+        assert worlds.impossible(state) == [] or environment.get("awaited"), "only runs keep more revisions"
+        if is_event:
+            assert state == self.state or ApplyStack in map(type, commands), "what changes is applied"
+            assert commands[-1].reply.fields["event_id"] == stimulus.event.meta.id
+            return Function(state, self.seconds, (*self.replies, commands[-1].reply), commands)
+        assert len(commands) == (state != self.state)
+        return Function(state, self.seconds, self.replies, commands)
+
+    def _request(self, event, environment):
+        event = worlds.with_meta(event, id=event.meta.id or f"step-{len(self.replies)}")
+        request = Requested(event=event, **environment)
+        code = code_request(self.state, request, at(self.seconds))
+        if code is None:
+            return request
+        made = worlds.prepared(code.event, code.event.source_prefix or "v1")
+        return replace(
+            request, build=replace(made, named=code.handler or "", handler=code.handler or made.handler)
+        )
+
+
+def _time(seconds):
+    return None if seconds is None else at(seconds)
+
+
+def start(content=None, id="", sent=None, **fields):
+    """A build.start. The place of its code stands for the content."""
+    return worlds.start(id, _time(sent), source_prefix=content, **fields)
+
+
+def code(content, **fields):
+    """What `kn-lambda deploy` sends."""
+    return rollouts.deploy("", source_prefix=content, **{"said": frozenset(), **fields})
+
+
+def image(name=rollouts.OTHER, **fields):
+    """An image that was built elsewhere; the settings stay, unless others are given."""
+    return rollouts.deploy("", image=name, **fields, **({} if "configuration" in fields else {"said": set()}))
+
+
+def configure(reason="", **settings):
+    """An update of these settings alone."""
+    said = frozenset({*settings, *(["secrets"] if "env" in settings else [])})
+    configuration = Configuration(**settings)
+    return rollouts.deploy("", has_source=False, configuration=configuration, said=said, reason=reason)
+
+
+def promote(percent=100):
+    return worlds.with_meta(rollouts.promote(percent), id="")
+
+
+def rollback(revision=None, sent=None):
+    return worlds.rollback("", revision, _time(sent))
+
+
+def cancel(sent=None, **fields):
+    return worlds.cancel("", _time(sent), **fields)
+
+
+def delete(sent=None):
+    return worlds.delete("", _time(sent))
+
+
+def built(**fields):
+    """The latest build succeeds."""
+    return lambda function: worlds.complete("", function.state.build, **fields)
+
+
+def failed(**fields):
+    """The latest build fails."""
+    return lambda function: worlds.failed("", function.state.build, **fields)
+
+
+def ready(seconds=None, **fields):
+    """Knative reports the revision that was applied as ready: now, or at this time."""
+
+    def seen(function):
+        number = function.state.applied.number
+        status = {"number": number, "ready": True, "revision": f"fn-{number:05}", **fields}
+        return [function.seconds if seconds is None else seconds, RolloutObserved(**status)]
+
+    return seen
+
+
+def starting(seconds, serving="", **fields):
+    return ready(seconds, ready=False, revision=serving, **fields)
+
+
+def crashing(seconds, since=0, **fields):
+    return starting(seconds, failed_since=at(since), message="exit code 1", **fields)
+
+
+def runs(content, **fields):
+    """An image of this content is deployed, and works."""
+    return [image(f"registry.test/i@sha256:{worlds.content_hash(content)}", **fields), ready()]
+
+
+def breaks(content):
+    """An image of this content is deployed, crashes for a minute, and is given up."""
+    return [runs(content)[0], lambda now: crashing(now.seconds + 60, since=now.seconds), ready()]

@@ -1,0 +1,309 @@
+"""What each event does in each phase, and that any order and any repetition end in the same place."""
+
+import contextlib
+from dataclasses import replace
+
+import pytest
+from hypothesis import given, settings
+from hypothesis import strategies as st
+
+from automation.errors import InvalidEvent
+from automation.events.configuration import JobLimits
+from automation.events.parser import SERVED, foreign, parse
+from automation.events.types import LEGACY, NEWER, PING
+from automation.functions import replies
+from automation.functions.state import GIVEN_UP, BuildStatus, Phase, RemoveStack, TombstoneExpired
+from automation.functions.state_machine import TRANSITIONS, InvalidTransition
+from service.event_authorization import needed
+from tests.automation import worlds
+from tests.automation.functions.rollouts import sound
+from tests.automation.functions.stories import Function, cancel, delete, image, promote, rollback, start
+from tests.automation.tables import cases, refused
+from tests.automation.worlds import absent, at, broken, building, cancelled, deleted, grown, running, updating
+from tests.searching import examples
+
+DAY = 24 * 3600
+LATEST, EARLIER = worlds.build(), worlds.build(job="kaniko-build-tp1-parser1-ffffffff")
+SUCCESS, FAILURE = worlds.complete(build=LATEST), worlds.failed(build=LATEST)
+FOREIGN, BY_IMAGE_ALONE = worlds.complete(), worlds.complete(image_uri=LATEST.image)
+COMMANDS = {"StoreContext": "store", "ApplyStack": "apply", "RemoveContexts": "remove", "SendReply": "reply"}
+
+
+def given_up(status):
+    return lambda: replace(running(), build=worlds.build(status=status))
+
+
+@cases(
+    first_build=(absent, start(), "building", "started", "store apply"),
+    same_content_is_joined=(building, start(), "building", "started", "apply"),
+    other_content_supersedes=(building, start("v2"), "building", "started", "store apply remove"),
+    update=(running, start(), "updating", "started", "store apply"),
+    same_content_runs=(running, start("v0"), "ready", "skipped", "apply"),
+    back_to_what_runs=(updating, start("v0"), "ready", "skipped", "apply remove"),
+    forced=(running, start("v0", force=True), "updating", "started", "store apply"),
+    after_failure=(broken, start(), "building", "started", "store apply"),
+    after_cancellation=(cancelled, start(), "building", "started", "store apply"),
+    after_deletion=(deleted, start(), "building", "started", "store apply"),
+    success=(building, SUCCESS, "ready", "service_created", "apply"),
+    success_of_an_update=(updating, SUCCESS, "ready", "service_created", "apply"),
+    success_after_failure=(broken, SUCCESS, "ready", "service_created", "apply"),
+    success_by_image_alone=(building, BY_IMAGE_ALONE, "ready", "service_created", "apply"),
+    foreign_image=(absent, FOREIGN, "ready", "service_created", "apply"),
+    newer_foreign_image=(running, FOREIGN, "ready", "service_created", "apply"),
+    failure=(building, FAILURE, "failed", "build_failed", "apply"),
+    failure_of_an_update=(updating, FAILURE, "ready", "build_failed", "apply"),
+    failure_without_names=(building, worlds.failed(), "failed", "build_failed", "apply"),
+    cancel=(building, cancel(), "failed", "cancelled", "apply remove"),
+    cancel_an_update=(updating, cancel(), "ready", "cancelled", "apply remove"),
+    cancel_by_id=(building, cancel(build_id="build-1"), "failed", "cancelled", "apply remove"),
+    cancel_another=(building, cancel(build_id="build-9"), "building", "skipped", "apply"),
+    cancel_nothing=(absent, cancel(), "absent", "skipped", "apply"),
+    cancel_what_is_done=(running, cancel(), "ready", "skipped", "apply"),
+    cancel_after_deletion=(deleted, cancel(), "deleted", "skipped", "apply"),
+    rollback=(grown, rollback(), "ready", "rolled_back", "apply"),
+    rollback_to_the_present=(grown, rollback("3"), "ready", "skipped", "apply"),
+    delete_nothing=(absent, delete(), "deleted", "deleted", "apply"),
+    delete_a_build=(building, delete(), "deleted", "deleted", "apply remove"),
+    delete=(running, delete(), "deleted", "deleted", "apply remove"),
+    delete_twice=(deleted, delete(), "deleted", "deleted", "apply"),
+)
+def test_an_event_leads_to_its_phase_reply_and_commands(before, event, phase, status, commands):
+    after = Function(before()).after(event)
+    assert (after.state.phase, after.reply.status) == (phase, status)
+    assert [COMMANDS[type(one).__name__] for one in after.commands] == [*commands.split(), "reply"]
+
+
+@cases(
+    success_of_an_earlier_build=(building, worlds.complete(build=EARLIER)),
+    success_of_an_unknown_build=(absent, worlds.complete(build=EARLIER)),
+    success_after_deletion=(deleted, SUCCESS),
+    success_after_cancellation=(cancelled, SUCCESS),
+    image_of_a_cancelled_build=(given_up(BuildStatus.CANCELLED), BY_IMAGE_ALONE),
+    image_of_a_superseded_build=(given_up(BuildStatus.SUPERSEDED), BY_IMAGE_ALONE),
+    foreign_image_after_deletion=(deleted, FOREIGN),
+    foreign_image_during_a_build=(building, FOREIGN),
+    failure_of_an_earlier_build=(building, worlds.failed(build=EARLIER)),
+    failure_of_nothing=(running, FAILURE),
+    failure_after_deletion=(deleted, FAILURE),
+    failure_after_cancellation=(cancelled, FAILURE),
+    outdated_cancellation=(building, cancel(sent=-101)),
+    outdated_rollback=(grown, rollback(sent=-101)),
+    rollback_before_deletion=(deleted, rollback(sent=-101)),
+    outdated_deletion=(running, delete(sent=-101)),
+    outdated_start=(running, start(sent=-101)),
+    start_before_deletion=(deleted, start(sent=-101)),
+    **{
+        f"promotion_of_{one.__name__}": (one, promote()) for one in (absent, building, broken, deleted, sound)
+    },
+)
+def test_an_event_that_comes_too_late_or_means_nothing_changes_nothing(before, event):
+    after = Function(before()).after(event)
+    assert (after.state, after.reply.status, len(after.commands)) == (before(), "skipped", 1)
+
+
+def test_each_stimulus_has_a_transition_in_each_phase():
+    kinds = {kind for _, kind in TRANSITIONS} - {TombstoneExpired}
+    assert {(phase, kind) for phase in Phase for kind in kinds} <= set(TRANSITIONS)
+
+
+FIRST = start(id="first")
+EARLY = [start(sent=-20, build_id="b6"), start(sent=-15, build_id="b7")]
+
+
+@cases(
+    cancelled_early=([cancel(sent=-10), start(sent=-20), start(sent=-5)], "skipped skipped started"),
+    cancelled_early_by_id=([cancel(sent=-10, build_id="b7"), *EARLY], "skipped started skipped"),
+    the_id_used_again=([cancel(sent=-10, build_id="b7"), start(sent=-5, build_id="b7")], "skipped started"),
+    a_senders_clock_ahead=([start(sent=3600), 60, start("v2", sent=30)], "started started"),
+    a_replicas_clock_ahead=([60, start(), 58, delete()], "started deleted"),
+    repeated_after_deletion=([FIRST, delete(), DAY - 3600, FIRST], "started deleted skipped"),
+    new_after_deletion=([start(), delete(), start()], "started deleted started"),
+)
+def test_events_count_by_their_time_and_without_one_by_their_arrival(steps, statuses):
+    assert Function().after(steps).statuses == statuses
+
+
+def test_a_repeated_event_gets_the_first_reply_and_applies_the_stack_again():
+    after = Function().after(FIRST, FIRST)
+    assert (after.statuses, after.reply.fields) == ("started skipped", after.replies[0].fields)
+    assert [COMMANDS[type(one).__name__] for one in after.commands] == ["apply", "reply"]
+
+
+def test_requests_that_were_superseded_in_the_queue_count_as_handled():
+    assert Function().after(start(), superseded=(FIRST.meta,)).after(FIRST).reply.status == "skipped"
+
+
+def test_replies_are_kept_of_32_events_and_events_are_known_for_a_day():
+    busy = Function().after(FIRST, *[delete()] * 500)
+    assert [seen.id for seen in busy.state.handled] == [f"step-{number}" for number in range(469, 501)]
+    assert busy.after(DAY - 3600, FIRST).state.phase is Phase.DELETED
+    assert [seen.id for seen in busy.after(DAY + 3600, delete()).state.handled] == ["step-501"]
+
+
+def test_a_deleted_function_is_forgotten_after_a_day_and_no_other():
+    gone = Function(running()).after(delete())
+    forgotten = gone.after(DAY, TombstoneExpired())
+    assert (forgotten.state, type(*forgotten.commands)) == (absent(), RemoveStack)
+    for state in (gone.state, replace(gone.state, deleted_at=None)):
+        with pytest.raises(InvalidTransition) as error:
+            Function(state).after(DAY - 1, TombstoneExpired())
+        assert error.value.state is state
+        assert error.value.recent_events[-1].endswith("network.notifi.lambda.service.delete -> deleted")
+
+
+async def test_a_function_with_only_a_cancellation_is_forgotten_after_a_day(world):
+    await world.send(world.cancel())
+    world.clock.forward(hours=25)
+    assert (world.cleanup.round(), list(world.engine.listed())) == (1, [])
+
+
+def test_only_a_rollback_that_names_its_revision_brings_a_deleted_function_back():
+    ran = replace(sound(), jobs=JobLimits(), from_file=("jobs",))
+    gone = Function(ran).after(delete(), delete())
+    back, anew = gone.after(rollback("3")).state, gone.after(image()).state
+    assert back.deployment.runs_as(ran.deployment)
+    assert (back.jobs, back.from_file, back.removed, back.deleted_at) == (ran.jobs, ("jobs",), None, None)
+    assert (anew.jobs, anew.from_file, anew.removed) == (None, (), None)
+    for revision in (None, "2"):
+        with refused("a rollback to revision 3 brings it back"):
+            gone.after(rollback(revision))
+
+
+@cases(
+    deleted_and_running=replace(deleted(), deployment=worlds.deployment()),
+    undecided=replace(running(), desired_at=None),
+    built_and_not_running=replace(building(), build=worlds.build("v1", BuildStatus.SUCCEEDED)),
+    a_reason_without_failure=replace(building(), build=replace(LATEST, reason="oom")),
+)
+def test_the_checker_of_all_stories_finds_states_that_cannot_be(state):
+    assert worlds.impossible(state)
+
+
+# Any order.
+
+BAD = worlds.content_hash("bad")
+
+
+def command(number, what):
+    """Return the event with this place in a history; `what` is a content, or the name of another command."""
+    id, time = f"e{number}", at(number - 100)
+    return {
+        "delete": worlds.delete(id, time),
+        "cancel": worlds.cancel(id, time),
+        "rollback": worlds.rollback(id, time=time),
+        "name": worlds.name(f"app.orders{number}", id, time),
+    }.get(what) or start(what, id, number - 100)
+
+
+def result(build):
+    """Return what the monitor of a build sends: its outcome depends on the content alone."""
+    return (worlds.failed if build.content_hash == BAD else worlds.complete)("", build)
+
+
+@settings(max_examples=examples(50))
+@given(st.lists(st.sampled_from(["v1", "v2", "v3", "bad", "delete"]), min_size=1, max_size=8), st.data())
+def test_events_in_any_order_and_repetition_end_with_the_latest_one(history, data):
+    events = [command(*each) for each in enumerate(history)]
+    order = data.draw(st.permutations(events + data.draw(st.lists(st.sampled_from(events), max_size=8))))
+    function, builds = Function(), {}
+    for event in order:
+        before, function = function.state, function.after(event)
+        assert before.desired_at is None or function.state.desired_at >= before.desired_at
+        if build := function.state.build:
+            builds[build.job_name] = build
+        if builds and data.draw(st.booleans()):
+            function = function.after(result(builds[data.draw(st.sampled_from(sorted(builds)))]))
+    function = function.after(*map(result, builds.values()))
+    state = function.state
+    if history[-1] == "delete":
+        assert state.phase is Phase.DELETED
+    elif history[-1] == "bad":
+        assert (state.build.content_hash, state.build.status) == (BAD, BuildStatus.FAILED)
+    else:
+        assert (state.phase, state.deployment.content_hash) == (Phase.READY, worlds.content_hash(history[-1]))
+    assert function.after(*order).state == state, "all of them once more change nothing"
+
+
+@settings(max_examples=examples(50))
+@given(
+    st.lists(st.sampled_from(["v1", "v2", "bad", "delete", "cancel", "rollback", "name"]), max_size=10),
+    st.lists(st.sampled_from(["v1", "v2", "bad", "cancel"]), max_size=4),
+    st.data(),
+)
+def test_builds_that_were_given_up_change_nothing_and_a_handlers_name_stays(first, then, data):
+    function, builds = Function(), {}
+    for number, what in enumerate([*first, "v4", "name", *then, "v3"]):
+        over = [one for one in builds.values() if one != function.state.build or one.status in GIVEN_UP]
+        with contextlib.suppress(InvalidEvent):  # a rollback, or a name, where nothing runs
+            function = function.after(command(number, what))
+        assert function.after(*map(result, over)).state == function.state
+        if function.state.build and (what in ("v3", "v4") or data.draw(st.booleans())):
+            function = function.after(result(function.state.build))
+        if build := function.state.build:
+            builds[build.job_name] = build
+    assert function.revision.handler == f"app.orders{len(first) + 1}"
+
+
+# Who may send what, and what they are told.
+
+RETRY, JOB, DELETE = NEWER + "command.build.retry", LEGACY + "job.start", NEWER + "command.service.delete"
+OPERATORS_SEND = {RETRY, NEWER + "command.build.cancel"}
+OPERATORS_SEND_AGAIN = {
+    *(LEGACY + name for name in ("build.failed", "job.start", "parser.start", "parser.complete")),
+    *(NEWER + f"lifecycle.build.{name}" for name in ("failed", "timeout")),
+    *(NEWER + f"invoke.{name}" for name in ("sync", "async", "scheduled", "retry")),
+    *(NEWER + f"response.{name}" for name in ("success", "error", "timeout")),
+    *OPERATORS_SEND,
+    PING,
+}
+
+
+def event(kind, data, read=parse, **attributes):
+    named = {"id": "1", "source": "ann", "type": kind, "subject": "acme/hello", **attributes}
+    data = {"third_party_id": "acme", "parser_id": "hello", **data}
+    return read(named, data, correlation_id="c", traceparent=None)
+
+
+@cases(*SERVED)
+def test_each_type_needs_the_right_to_deploy_unless_operators_may_send_it(kind):
+    status = "failed" if kind.endswith(("build.failed", "timeout")) else "success"
+    spec = {"source": {"type": "image", "image": {"repository": "registry.test/functions", "tag": "a"}}}
+    found = event(kind, {"image_uri": "registry.test/functions:a", "status": status, "spec": spec})
+    assert needed(found) == ("operate" if kind in OPERATORS_SEND else "deploy")
+    assert needed(found, again=True) == ("operate" if kind in OPERATORS_SEND_AGAIN else "deploy")
+
+
+def test_an_event_of_others_needs_the_rights_of_a_call():
+    found = event("order.paid", {}, foreign)
+    assert (needed(found), needed(found, again=True)) == ("deploy", "operate")
+
+
+@cases(
+    (
+        RETRY,
+        {"reason": "the index was down", "force": True, "build_id": "b", "context_id": "c"},
+        {},
+        "operate",
+    ),
+    (RETRY, {"s3_bucket": "others"}, {}, "deploy"),
+    (RETRY, {"s3_prefix": "global/parser/draft/"}, {}, "deploy"),
+    (RETRY, {"s3Prefix": "global/parser/draft/"}, {}, "deploy"),
+    (RETRY, {"runtime": "python3.12"}, {}, "deploy"),
+    (RETRY, {"language": "go"}, {}, "deploy"),
+    (RETRY, {"priority": "urgent"}, {}, "deploy"),
+    (JOB, {"payload": {}}, {}, "operate"),
+    (JOB, {"payload": {}, "job": {"resources": {"cpu": "8"}}}, {}, "deploy"),
+    (JOB, {"payload": {}, "job": {"devices": {"nvidia.com/gpu": 1}}}, {}, "deploy"),
+    (DELETE, {}, {"dryrun": "true"}, "read"),
+    (DELETE, {}, {"planid": "plan-" + "0" * 32}, "approve"),
+)
+def test_what_is_sent_again_needs_the_right_for_what_it_chooses(kind, data, attributes, right):
+    assert needed(event(kind, data, **attributes), again=True) == right
+
+
+@cases((["a/b"], "a/b"), (["a/b", "a/c", "a/d"], "a/b, a/c and a/d"), ([], "functions"))
+def test_an_event_is_answered_with_the_functions_that_it_starts(takers, named):
+    meta = worlds.meta(type="order.paid")
+    assert replies.taken(meta, takers).message == f"order.paid starts {named}"
+    assert replies.public(replies.taken(meta, takers)).message == "order.paid starts functions"
+    assert replies.taken(replace(meta, dry_run=True), takers).message == f"order.paid would start {named}"

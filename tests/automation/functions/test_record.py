@@ -1,0 +1,154 @@
+"""The record of a function's state: whole, readable, and safe with older and newer versions."""
+
+import contextlib
+import datetime
+import enum
+import json
+from dataclasses import is_dataclass, replace
+from types import NoneType
+from typing import get_args, get_origin, get_type_hints
+
+import pytest
+from hypothesis import given, settings
+from hypothesis import strategies as st
+
+from automation.errors import InvalidEvent
+from automation.events.configuration import EVERYTHING, Configuration
+from automation.functions import record
+from automation.functions.drift import CHANGED, Drifted
+from automation.functions.state import DriftSeen, FunctionState
+from tests.automation import worlds
+from tests.automation.functions import stories
+from tests.automation.functions.stories import Function
+from tests.automation.tables import cases
+from tests.searching import examples
+
+
+def filled(kind):
+    """Return a value of this type with a value in each of its fields, at any depth."""
+    inner = [one for one in get_args(kind) if one not in (NoneType, ...)]
+    if get_origin(kind) is tuple:
+        return tuple(map(filled, inner))
+    if NoneType in get_args(kind):
+        return filled(inner[0])
+    if is_dataclass(kind):
+        return kind(**{name: filled(hint) for name, hint in get_type_hints(kind).items()})
+    if isinstance(kind, type) and issubclass(kind, enum.Enum):
+        return next(iter(kind))
+    return {str: "tëxt\n", int: 7, bool: True, datetime.datetime: worlds.NOW}.get(kind, {"key": [1, None]})
+
+
+FULL = filled(FunctionState)
+FAILED = Function(worlds.running()).after(stories.start(), stories.failed(exit_code=0)).state
+
+
+def read(data):
+    return record.loads(json.dumps(data))
+
+
+def written(state):
+    return json.loads(record.dumps(state))
+
+
+@cases(FULL, FAILED, replace(worlds.running(), handler=""))
+def test_a_state_survives_its_record_which_is_one_line_without_spaces(state):
+    text = record.dumps(state)
+    assert record.loads(text) == state
+    assert ("\n" in text, '", "' in text) == (False, False)
+    assert (json.loads(text)["version"], json.loads(text)["function"]) == (1, str(state.function).split("/"))
+
+
+@cases(
+    "",
+    "[]",
+    '{"version":2,"function":["a","b"]}',
+    '{"version":1}',
+    '{"version":1,"function":["a","b"],"build":{"status":"?"}}',
+    '{"version":1,"function":["a","b"],"desired_at":"yesterday"}',
+)
+def test_malformed_records_are_refused(text):
+    with pytest.raises(record.UnreadableRecord):
+        record.loads(text)
+
+
+def test_what_older_replicas_do_not_know_is_in_fields_of_its_own_which_they_ignore():
+    fields = written(FULL)
+    assert (fields.pop("canary"), bool(fields.pop("authors"))) == ([7], True)
+    assert fields == written(replace(FULL, canary=(), authors=()))
+    assert not {"by", "senders", "summary"} & fields["parked"].keys()
+
+
+FREE = {"fields", "data", "counts", "fixable", "changes"}
+"""Fields with names of their own in them, which are kept as they are."""
+
+
+def marked(data, mark):
+    """Return a record as a newer version may write it: with a further field in each of its objects."""
+    if isinstance(data, list):
+        return [marked(one, mark) for one in data]
+    if not isinstance(data, dict):
+        return data
+    return {name: one if name in FREE else marked(one, mark) for name, one in data.items()} | {"added": mark}
+
+
+def unmarked(data):
+    return json.loads(
+        json.dumps(data), object_hook=lambda one: {k: v for k, v in one.items() if k != "added"}
+    )
+
+
+def marks(state):
+    """Return which objects of a record are marked, by what identifies them however they are changed."""
+    data = written(state)
+    deployments = [*data.get("previous", ()), *filter(None, [data.get("deployment")])]
+    things = {
+        "record": data,
+        **{("deployment", one.get("number")): one for one in deployments},
+        **{("origin", one.get("number")): one["origin"] for one in deployments if "origin" in one},
+        **{("event", one["id"]): one for one in data.get("handled", ())},
+        **{("build", one["job_name"]): one for one in [data.get("build")] if one},
+        **{("drift", one["found_at"]): one for one in [data.get("drift")] if one},
+    }
+    return {key: "added" in one for key, one in things.items()}
+
+
+@cases(None, False, 0, "", "text", [], {}, [1, [None]], {"added": {"": True}})
+def test_what_a_newer_version_has_added_anywhere_is_written_back_unchanged(mark):
+    newer = marked(written(FULL), mark)
+    assert written(read(newer)) == newer
+
+
+STARTS = (worlds.absent(), worlds.building(), worlds.updating(), worlds.deleted(), worlds.grown(), FAILED)
+UPDATES = (
+    stories.start(),
+    stories.start(retry=True),
+    stories.built(),
+    stories.cancel(),
+    stories.rollback(),
+    stories.promote(50),
+    lambda now: stories.image(f"registry.test/i:{now.seconds}"),
+    lambda now: stories.configure(max_scale=now.seconds),
+    lambda now: stories.ready() if now.revision else [],
+    lambda now: stories.crashing(now.seconds, since=-3600) if now.revision else [],
+    lambda now: DriftSeen(resources=(Drifted(kind="Trigger", name=f"ns/{now.seconds}", change=CHANGED),)),
+)
+
+
+@settings(max_examples=examples(40))
+@given(st.sampled_from(STARTS), st.lists(st.sampled_from(UPDATES), min_size=3, max_size=8))
+def test_it_survives_any_update_of_what_it_belongs_to_and_changes_no_decision(state, updates):
+    plain, newer = Function(state), Function(read(marked(written(state), "x")))
+    for seconds, update in enumerate(updates, 1):
+        before = marks(newer.state)
+        with contextlib.suppress(InvalidEvent):
+            plain, newer = plain.after(seconds, update), newer.after(seconds, update)
+        assert unmarked(written(newer.state)) == written(plain.state)
+        assert all(before.get(key, is_marked) == is_marked for key, is_marked in marks(newer.state).items())
+
+
+def test_only_a_whole_specification_replaces_what_is_not_known_of_the_configuration():
+    state = read(marked(written(replace(worlds.running(), configuration=Configuration(max_scale=3))), "x"))
+    other = Configuration(max_scale=4)
+    changed = replace(state, configuration=state.configuration.changed(other, frozenset({"max_scale"})))
+    assert written(changed)["configuration"] == {"max_scale": 4, "added": "x"}
+    assert state.configuration.changed(other, EVERYTHING) == other
