@@ -29,6 +29,10 @@ class Proxy:
         """Let requests of a method whose path contains a text fail, so many times."""
         self._faults.append((method, part, times, how))
 
+    def mend(self) -> None:
+        """Let no more requests fail."""
+        self._faults.clear()
+
     def refuse(self, status: int, code: str) -> Callable[..., None]:
         """Answer with an error of S3."""
         return self.say(status, ANSWER.format(code=code).encode())

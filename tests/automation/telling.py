@@ -4,8 +4,12 @@ import json
 import random
 import threading
 
+import jsonschema
+
+from automation import schemas
 from automation.errors import DependencyUnavailable
 from automation.events.model import Kind
+from automation.events.types import TYPES
 from automation.outbox.outbox import Outbox
 from automation.outbox.sent_events import OutboxConfig
 from automation.outbox.sinks import Breaker, BreakerPolicy, EventRefused, GuardedSink, Sinks
@@ -78,3 +82,10 @@ class TellingWorld(World):
         self.outbox.close(30)
         self.restart()
         return self.broker.types
+
+
+def valid(event):
+    """Return the data of an event that the platform has sent, once it is known to fit its schema."""
+    schema = schemas.document(event["type"], TYPES[event["type"]].latest)
+    jsonschema.Draft202012Validator(schema).validate(event["data"])
+    return event["data"]
