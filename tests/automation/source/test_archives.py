@@ -1,4 +1,4 @@
-"""Code in one archive: its files, and members that are refused."""
+"""One folder, uploaded as people do: whichever way it comes it is the same function, or it is refused."""
 
 import bz2
 import contextlib
@@ -6,213 +6,210 @@ import gzip
 import io
 import lzma
 import tarfile
+import unicodedata
 import zipfile
+from tarfile import CHRTYPE, DIRTYPE, FIFOTYPE, LNKTYPE, SYMTYPE
 
-import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
 from automation.errors import InvalidEvent
 from automation.source import archives
 from automation.source.code import Limits, held
+from tests.automation.conftest import CODE
+from tests.automation.source.projects import PY, code, context
+from tests.automation.tables import cases, refused
 
-FILES = {"parser.py": b"def handler(event): ...\n", "lib/data.bin": bytes(range(256)) * 9000}
+SCRIPT, PLAIN_SCRIPT = PROGRAMS = b"#!/bin/sh\necho hello\n", b"echo its first line does not say by what\n"
+"""What can be executed on the disk that it comes from."""
+USUAL, SMALL = Limits(), Limits(files=3, file_bytes=100, total_bytes=150)
 
 
-def tar(*members, mode="w"):
-    """Pack (name, content) and TarInfo members."""
-    raw = io.BytesIO()
-    with tarfile.open(fileobj=raw, mode=mode) as archive:
-        for member in members:
-            if isinstance(member, tarfile.TarInfo):
-                archive.addfile(member)
-                continue
-            info = tarfile.TarInfo(member[0])
-            info.size = len(member[1])
-            archive.addfile(info, io.BytesIO(member[1]))
+def tar(files, mode=0o644, kind="w:gz"):
+    """Pack contents by name; a pair is a member of another type, with the name that it leads to."""
+    with tarfile.open(fileobj=(raw := io.BytesIO()), mode=kind) as archive:
+        for name, data in files.items():
+            member = tarfile.TarInfo(name)
+            if isinstance(data, tuple):
+                (member.type, member.linkname), data = data, b""
+            member.size, member.mode = len(data), 0o755 if data in PROGRAMS else mode
+            archive.addfile(member, io.BytesIO(data))
     return raw.getvalue()
 
 
-def special(name, kind, target=""):
-    info = tarfile.TarInfo(name)
-    info.type, info.linkname = kind, target
-    return info
+class Unsaid(zipfile.ZipInfo):
+    """An entry whose name is in UTF-8 without the flag that says so."""
+
+    def _encodeFilenameFlags(self):
+        return self.filename.encode(), self.flag_bits
 
 
-def zipped(*members, method=zipfile.ZIP_DEFLATED):
-    raw = io.BytesIO()
-    with zipfile.ZipFile(raw, "w", method) as archive:
-        for name, data in members:
-            archive.writestr(name, data)
+def zipped(files, windows=False, separator="/", entry=zipfile.ZipInfo):
+    with zipfile.ZipFile(raw := io.BytesIO(), "w") as archive:
+        for name, data in files.items():
+            made, mode = entry(name.replace("/", separator)), 0o100755 if data in PROGRAMS else 0o100644
+            made.create_system, made.external_attr = (0, 0x20) if windows else (3, mode << 16)
+            archive.writestr(made, data, zipfile.ZIP_DEFLATED)
     return raw.getvalue()
 
 
-def unpacked(data, limits=Limits()):  # noqa: B008 - frozen
-    with archives.opened(held({"parser": data}), limits) as code:
-        return {path: b"".join(pieces) for path, pieces in zip(sorted(code), code.stream(), strict=True)}
+def below(folder, files):
+    return {f"{folder}/{name}": data for name, data in files.items()}
 
 
-@pytest.mark.parametrize(
-    "data",
-    [
-        pytest.param(tar(*FILES.items()), id="tar"),
-        pytest.param(tar(*FILES.items(), mode="w:gz"), id="tar.gz"),
-        pytest.param(zipped(*FILES.items()), id="zip"),
-        pytest.param(tar(*((f"./{name}", data) for name, data in FILES.items()), mode="w:gz"), id="dot"),
-        pytest.param(tar(*((f"my-parser/{name}", data) for name, data in FILES.items())), id="folder"),
-        pytest.param(zipped(("top/", b""), *((f"top/{n}", d) for n, d in FILES.items())), id="zip-folder"),
-    ],
+def decomposed(files):
+    return {unicodedata.normalize("NFD", name): data for name, data in files.items()}
+
+
+def opened(data, limits=USUAL, handler=""):
+    return archives.opened(held({"parser": data}), limits, handler)
+
+
+def unpacked(*archive):
+    with opened(*archive) as found:
+        return {path: b"".join(pieces) for path, pieces in zip(sorted(found), found.stream(), strict=True)}
+
+
+ODD = ("texts/Grüße.txt", "Q&A #1 - don't delete!.txt", "prices~2024.csv", "vendor/modules.txt")
+HIDDEN = (".env", ".npmrc", ".python-version", ".yarn/releases/yarn.cjs")
+PARSER = {"parser.py": CODE, "bin/hello": SCRIPT, "lib/data.bin": bytes(range(256)) * 9000}
+PARSER |= dict.fromkeys((*ODD, *HIDDEN), b"1")
+LEFTOVERS = """.DS_Store lib/.DS_Store Thumbs.db lib/Desktop.ini .parser.py.swp parser.py~ ~$prices.xlsx
+    .git/config .idea/workspace.xml .vscode/settings.json lib/__pycache__/prices.cpython-312.pyc
+    .ruff_cache/CACHEDIR.TAG tsconfig.tsbuildinfo dist/.tsbuildinfo .venv/pyvenv.cfg .venv/bin/activate
+    tools/env/pyvenv.cfg tools/env/lib/six.py"""
+WHOLE = PARSER | dict.fromkeys(LEFTOVERS.split(), b"1")
+SHOP, MAC = below("shop", WHOLE), {"__MACOSX/shop/._parser.py": b"1", "__MACOSX/._shop": b"1"}
+
+
+@cases(
+    macos_finder=lambda: zipped(decomposed(SHOP) | MAC, entry=Unsaid),
+    macos_tar=lambda: tar({"./._shop": b"1", **decomposed(below(".", SHOP))}),
+    windows_explorer=lambda: zipped(SHOP, windows=True),
+    powershell=lambda: zipped(WHOLE, windows=True, separator="\\"),
+    a_disk_without_modes=lambda: tar(SHOP, mode=0o777),
+    tar_of_dot=lambda: tar(below(".", WHOLE)),
+    linux_zip=lambda: zipped({"shop/": b"", **SHOP}),
+    beside_a_leftover=lambda: tar(SHOP | {".DS_Store": b"1"}, kind="w"),
+    a_link_among_leftovers=lambda: tar(SHOP | {"shop/.venv/bin/python": (SYMTYPE, "/usr/bin/python3")}),
 )
-def test_an_archive_is_the_folder_that_was_packed(data):
-    assert unpacked(data) == FILES
+def test_an_archive_is_the_same_function_as_the_folder_in_a_bucket(pack):
+    folder = archives.parser_of(held(WHOLE))
+    with opened(pack()) as found:
+        assert dict(found) == folder == PARSER
+        assert context(found).content_hash == context(folder).content_hash
 
 
-HANDLER = b"def handler(event): ...\n"
+@cases(tar, zipped)
+def test_an_archive_keeps_executable_files(pack):
+    files = {"parser.py": b"x", "tool": PLAIN_SCRIPT}
+    with opened(pack(files)) as found:
+        assert {path for path, member in found.members.items() if member.executable} == {"tool"}
+        assert context(found).content_hash != context(files).content_hash
 
 
-@pytest.mark.parametrize(
-    ("files", "handler", "stays"),
-    [
-        pytest.param({"main.py": b"from shop.prices import tea\n" + HANDLER}, "", True, id="by-name"),
-        pytest.param({"main.py": b"import shop.prices\n" + HANDLER}, "", True, id="import"),
-        pytest.param({"main.py": b"from .prices import tea\n" + HANDLER}, "", True, id="by-dot"),
-        pytest.param({"main.py": b"from prices import tea\n" + HANDLER}, "", False, id="without-name"),
-        pytest.param({"shop.py": b"import shop\n" + HANDLER}, "", False, id="module-of-this-name"),
-        pytest.param({"main.py": b'"""\nimport shop\n"""\n' + HANDLER}, "", False, id="in-a-text"),
-        pytest.param(
-            {"main.py": b"try:\n    from .prices import tea\nexcept ImportError: ...\n" + HANDLER},
-            "",
-            False,
-            id="either-way",
-        ),
-        pytest.param({"main.py": HANDLER}, "shop.main.handler", True, id="named-with-it"),
-        pytest.param({"main.py": HANDLER}, "main.handler", False, id="named-without-it"),
-        pytest.param({"index.js": b"exports.handler = 1"}, "shop/index.handler", True, id="javascript"),
-    ],
+ONE = {"parser.py": b"x"}
+LINKS = {"a/s": (SYMTYPE, "../parser.py"), "hard": (LNKTYPE, "parser.py"), "twice": (SYMTYPE, "a/s")}
+
+
+@cases(
+    a_source_file=({"parser": CODE}, {"parser": CODE}),
+    among_several=(ONE | {"data.zip": zipped(ONE)}, ONE | {"data.zip": zipped(ONE)}),
+    beside_a_leftover=({"parser.tar.gz": tar(ONE), ".DS_Store": b"1"}, ONE),
+    links=({"parser": tar(ONE | LINKS)}, ONE | dict.fromkeys(LINKS, b"x")),
 )
-def test_the_only_folder_of_an_archive_is_kept_where_the_code_needs_it(files, handler, stays):
-    files = {"__init__.py": b"", "prices.py": b"tea = 3\n", **files}
-    packed = tar(*((f"shop/{name}", data) for name, data in files.items()))
-
-    with archives.opened(held({"parser": packed}), Limits(), handler) as code:
-        assert code.members.keys() == {f"shop/{name}" if stays else name for name in files}
+def test_the_only_file_is_unpacked_if_it_is_an_archive(files, expected):
+    with archives.opened(archives.parser_of(held(files)), USUAL) as found:
+        assert dict(found) == expected
 
 
-def test_a_source_file_is_no_archive():
-    assert unpacked(b"def handler(event): ...\n") == {"parser": b"def handler(event): ...\n"}
-
-
-@pytest.mark.parametrize("pack", [bz2.compress, lzma.compress])
-def test_an_archive_of_an_unsupported_format_is_refused(pack):
-    with pytest.raises(InvalidEvent, match="use a zip, or a tar by `tar czf`"):
-        unpacked(pack(tar(("parser.py", b"x"))))
-
-
-def test_an_archive_among_several_files_is_not_unpacked():
-    files = {"parser.py": b"x", "data.zip": zipped(("a", b"b"))}
-
-    with archives.opened(held(files), Limits()) as code:
-        assert code == files
-
-
-def test_a_link_within_the_folder_is_the_file_that_it_leads_to():
-    data = tar(
-        ("parser.py", b"x"),
-        special("lib/sym.py", tarfile.SYMTYPE, "../parser.py"),
-        special("hard.py", tarfile.LNKTYPE, "parser.py"),
-        special("twice.py", tarfile.SYMTYPE, "lib/sym.py"),
-    )
-
-    assert unpacked(data) == dict.fromkeys(["parser.py", "lib/sym.py", "hard.py", "twice.py"], b"x")
-
-
-@pytest.mark.parametrize(
-    ("member", "problem"),
-    [
-        pytest.param(special("a", tarfile.SYMTYPE, "/etc/passwd"), "link out of the folder", id="absolute"),
-        pytest.param(special("a/b", tarfile.SYMTYPE, "../../x"), "link out of the folder", id="upwards"),
-        pytest.param(special("a", tarfile.LNKTYPE, "../x"), "link out of the folder", id="hard"),
-        pytest.param(special("a", tarfile.SYMTYPE, "none"), "which is no file of the archive", id="dangling"),
-        pytest.param(special("a", tarfile.SYMTYPE, "a"), "leads in circles", id="circle"),
-        pytest.param(special("a", tarfile.CHRTYPE), "a device or a pipe", id="device"),
-        pytest.param(special("a", tarfile.FIFOTYPE), "a device or a pipe", id="pipe"),
-    ],
+@cases(
+    ("main.py", "from shop.prices import tea", "", True),
+    ("main.py", "import shop.prices", "", True),
+    ("main.py", "from .prices import tea", "", True),
+    ("main.py", "from prices import tea", "", False),
+    ("shop.py", "import shop", "", False),
+    ("main.py", '"""\nimport shop\n"""', "", False),
+    ("main.py", "try:\n    from .prices import tea\nexcept ImportError: ...", "", False),
+    ("main.py", "", "shop.main.handler", True),
+    ("main.py", "", "main.handler", False),
+    ("index.js", "exports.handler = 1", "shop/index.handler", True),
 )
-def test_a_member_other_than_a_file_of_the_folder_is_refused(member, problem):
-    with pytest.raises(InvalidEvent, match=problem):
-        unpacked(tar(("parser.py", b""), member))
+def test_the_only_folder_of_an_archive_is_kept_where_the_code_needs_it(file, text, handler, stays):
+    files = {"__init__.py": b"", "prices.py": b"tea = 3\n", file: f"{text}\n{PY}".encode()}
+    assert unpacked(tar(below("shop", files)), USUAL, handler) == (below("shop", files) if stays else files)
 
 
-@pytest.mark.parametrize("name", ["../evil.py", "/etc/evil.py", "a/../../evil.py"])
-@pytest.mark.parametrize("pack", [tar, zipped])
-async def test_a_path_out_of_the_folder_is_refused(world, pack, name):
-    world.store.objects.clear()
-    world.put(pack(("parser.py", b"x"), (name, b"")), name="all")
-
-    with pytest.raises(InvalidEvent, match="is not allowed"):
-        await world.send(world.build_start())
-
-    assert world.contexts() == []
-
-
-@pytest.mark.parametrize(
-    ("data", "problem"),
-    [
-        pytest.param(tar(("a", bytes(101))), "a has 101 bytes", id="file"),
-        pytest.param(zipped(("a", bytes(101))), "a has 101 bytes", id="zip-file"),
-        pytest.param(tar(*((f"f{n}", bytes(60)) for n in range(3))), "180 bytes in all", id="total"),
-        pytest.param(tar(*((f"f{n}", b"") for n in range(4))), "4 files; at most 3", id="files"),
-        pytest.param(tar(*((f"f{n}", b"") for n in range(16))), "more than 15 members", id="members"),
-        pytest.param(gzip.compress(tar(("a", bytes(1_000_000)))), "unpacks to more than", id="bomb"),
-        pytest.param(zipped(*((f"f{n:0200}", b"") for n in range(30))), "directory is too big", id="list"),
-        pytest.param(tar(special("a", tarfile.DIRTYPE)), "holds no files", id="empty"),
-    ],
+@cases(
+    ('{"dependencies": {"ms": "2.1.3"}}', "", False),
+    ('{"devDependencies": {"prettier": "3"}}', "", False),
+    ('{"type": "commonjs"}', "", True),
+    ("{", "", True),
+    (None, "", True),
+    ('{"workspaces": ["lib"]}', "lib/", False),
+    ('{"dependencies": {"ms": "2"}}', "lib/", True),
 )
-def test_an_oversized_or_empty_archive_is_refused(data, problem):
-    with pytest.raises(InvalidEvent, match=problem):
-        unpacked(data, Limits(files=3, file_bytes=100, total_bytes=150))
+def test_packages_are_kept_if_no_build_installs_them(package, folder, stay):
+    module = f"{folder}node_modules/ms/index.js"
+    files = {"parser.js": "1", "package.json": package, "lib/package.json": "{}", module: "1"}
+    assert (module in archives.parser_of(code(files))) is stay
 
 
-def test_links_count_towards_the_limits():
-    data = tar(("a", bytes(60)), *(special(f"l{n}", tarfile.LNKTYPE, "a") for n in range(3)))
-
-    with pytest.raises(InvalidEvent, match="240 bytes in all"):
-        unpacked(data, Limits(files=9, file_bytes=100, total_bytes=150))
+def many(count, content=b""):
+    return {f"f{number}": content for number in range(count)}
 
 
-def test_a_zip_whose_directory_lies_about_a_size_is_refused():
-    data = zipped(("a", b"x" * 1000))
-    lying = data.replace((1000).to_bytes(4, "little"), (10).to_bytes(4, "little"))
-
-    with pytest.raises(InvalidEvent, match="cannot be read"):
-        unpacked(lying)
+def encrypted(data):
+    flags = data.index(b"PK\x01\x02") + 8
+    return data[:flags] + b"\x01" + data[flags + 1 :]
 
 
-def test_an_encrypted_zip_is_refused():
-    data = bytearray(zipped(("a", b"x")))
-    data[data.index(b"PK\x01\x02") + 8] |= 1
+@cases(
+    bzip2=(bz2.compress(tar(ONE, kind="w")), "use a zip, or a tar by `tar czf`"),
+    xz=(lzma.compress(tar(ONE, kind="w")), "use a zip, or a tar by `tar czf`"),
+    absolute_link=(tar(ONE | {"a": (SYMTYPE, "/etc/passwd")}), "link out of the folder"),
+    link_upwards=(tar(ONE | {"a/b": (SYMTYPE, "../../x")}), "link out of the folder"),
+    hard_link=(tar(ONE | {"a": (LNKTYPE, "../x")}), "link out of the folder"),
+    dangling_link=(tar(ONE | {"a": (SYMTYPE, "none")}), "which is no file of the archive"),
+    circle=(tar(ONE | {"a": (SYMTYPE, "a")}), "leads in circles"),
+    device=(tar(ONE | {"a": (CHRTYPE, "")}), "a device or a pipe"),
+    pipe=(tar(ONE | {"a": (FIFOTYPE, "")}), "a device or a pipe"),
+    big_file=(tar(many(1, bytes(101))), "f0 has 101 bytes"),
+    big_file_of_a_zip=(zipped(many(1, bytes(101))), "f0 has 101 bytes"),
+    big_in_all=(tar(many(3, bytes(60))), "180 bytes in all"),
+    big_by_links=(tar({"a": bytes(60), **many(2, (LNKTYPE, "a"))}), "180 bytes in all"),
+    many_files=(tar(many(4)), "4 files; at most 3"),
+    many_members=(tar(many(16)), "more than 15 members"),
+    bomb=(gzip.compress(tar(many(1, bytes(1_000_000)), kind="w")), "unpacks to more than"),
+    big_directory=(zipped(below("d" * 200, many(30))), "directory is too big"),
+    empty=(tar({"a": (DIRTYPE, "")}), "holds no files"),
+    wrong_size=(zipped({"a": b"x" * 1000}).replace(b"\xe8\x03\0\0", b"\x0a\0\0\0"), "cannot be read"),
+    encrypted=(encrypted(zipped(ONE)), "encrypted"),
+    two_unicode_forms=(tar({"ü": b"1", "u\u0308": b"2"}), "'ü' is there twice, … delete one"),
+)
+def test_an_archive_that_is_more_than_a_small_folder_of_files_is_refused(data, problem):
+    with refused(problem):
+        unpacked(data, SMALL)
 
-    with pytest.raises(InvalidEvent, match="encrypted"):
-        unpacked(bytes(data))
 
-
-@given(st.sampled_from([tar(*FILES.items(), mode="w:gz"), zipped(*FILES.items())]), st.data())
-def test_a_damaged_archive_is_read_or_refused(data, draw):
-    damaged = bytearray(data)
-    for _ in range(draw.draw(st.integers(1, 4))):
-        damaged[draw.draw(st.integers(4, len(data) - 1))] = draw.draw(st.integers(0, 255))
-
+@given(st.sampled_from([pack(ONE | {"b": bytes(range(256)) * 99}) for pack in (tar, zipped)]), st.data())
+def test_a_damaged_archive_is_read_or_refused(data, draws):
+    damaged, places = bytearray(data), st.integers(4, len(data) - 1)
+    for place, value in draws.draw(
+        st.dictionaries(places, st.integers(0, 255), min_size=1, max_size=4)
+    ).items():
+        damaged[place] = value
     with contextlib.suppress(InvalidEvent):
-        unpacked(bytes(damaged[: draw.draw(st.integers(4, len(data)))]))
+        unpacked(bytes(damaged[: draws.draw(st.none() | places)]))
 
 
-async def test_an_archive_at_the_default_key_is_built(world):
-    folder = await world.send(world.build_start())
-    world.store.objects.clear()
-    world.store.objects[world.settings.source_bucket, "global/parser/p1"] = tar(
-        ("parser.py", b"def handler(event):\n    return event\n"), mode="w:gz"
-    )
-
-    archive = await world.send(world.build_start())
-
-    assert archive.fields["content_hash"] == folder.fields["content_hash"]
+async def test_an_archive_in_the_place_of_the_folder_is_built_unless_a_path_leads_out_of_it(world):
+    folder, place = await world.send(world.build_start()), (world.settings.source_bucket, "global/parser/p1")
+    for pack in (tar, zipped):
+        for path in ("../evil.py", "/etc/evil.py", "a/../../evil.py"):
+            world.store.objects = {place: pack(ONE | {path: b""})}
+            with refused("is not allowed"):
+                await world.send(world.build_start())
+            assert world.contexts() == []
+    world.store.objects = {place: tar({"parser.py": CODE})}
+    assert (await world.send(world.build_start())).fields["content_hash"] == folder.fields["content_hash"]

@@ -1,206 +1,101 @@
 """Functions of monorepos: their folder, which `.funcfolder` names, and packages that lie outside of it."""
 
-import pytest
+import json
+import re
 
-from automation.errors import InvalidEvent
-from automation.source import build_context, monorepos
-from automation.source.base_images import Toolchain
-from automation.source.code import held
-from automation.source.handler_files import InvalidManifest
+from automation.source import monorepos
+from automation.source.handler_files import InvalidManifest, within
 from automation.source.languages import NODEJS, PYTHON
+from tests.automation.source.projects import PY, code, context
+from tests.automation.tables import cases, refused
 
+MS, SIX, LOCK = '{"dependencies": {"ms": "2"}}', "six==1.17.0", {"/package-lock.json": "{}"}
 UV = '[project]\nname = "a"\ndependencies = ["Tea-Prices>=1"]\n[tool.uv.sources]\n'
-JS = "const { tea } = require('@shop/prices/tea')"
+MEMBER = {"main.py": PY, "pyproject.toml": f"{UV}tea-prices = {{ workspace = true }}"}
+UVS = {"/libs/prices/main.py": PY, "/pyproject.toml": "[tool.uv.workspace]", "/uv.lock": ""}
+NPMS = {"/apps/web/package.json": MS, "/package.json": '{"workspaces": ["apps/*"]}', **LOCK}
+LINKS = {
+    "index.js": "require('prices')",
+    "package.json": '{"dependencies": {"prices": "file:../../prices"}}',
+    "/prices/package.json": MS,
+}
+JS, HERE, PIP = {"index.js": ""}, "WORKDIR /app/code/apps/orders", "wrapper/install_packages.py"
 
 
-def refuse(files):
-    language = NODEJS if "package.json" in files else PYTHON
-    monorepos.refuse(held({name: text.encode() for name, text in files.items()}), language)
-
-
-def package(said, code=JS, file="index.js", group="dependencies"):
-    return {"package.json": f'{{"{group}": {{"@shop/prices": "{said}"}}}}', file: code}
-
-
-TOOLS = Toolchain(base_image="base:1", run_image="run:1")
-ORDERS = """
-[project]
-name = "orders"
-dependencies = ["prices"]
-[tool.uv.sources]
-prices = { workspace = true }
-"""
-
-
-def dockerfile(files):
-    """Return the handler and the Dockerfile."""
-    code = held({path: text.encode() for path, text in files.items()})
-    folder = monorepos.folder_of(code)
-    detected = build_context.detect(monorepos.inside(code, folder))
-    handler, own = build_context._own_files(code, TOOLS, detected, folder)
-    return handler, own["Dockerfile"].decode()
-
-
-def test_a_member_of_a_workspace_is_installed_from_its_own_folder_by_the_lock_of_all():
-    handler, text = dockerfile(
-        {
-            ".funcfolder": "apps/orders\n",
-            "apps/orders/main.py": "def handler(event): ...",
-            "apps/orders/pyproject.toml": ORDERS,
-            "libs/prices/main.py": "def handler(event): ...",
-            "pyproject.toml": "[tool.uv.workspace]",
-            "uv.lock": "",
-        }
-    )
-
-    assert handler == "main.handler"
-    assert (
-        "\nRUN cd code/apps/orders && python ../../../wrapper/install_packages.py uv.lock pip install "
-        in text
-    )
-
-
-def test_npm_installs_the_packages_of_one_member_of_a_workspace():
-    _, text = dockerfile(
-        {
-            ".funcfolder": "apps/orders",
-            "apps/orders/index.js": "exports.handler = require('ms')",
-            "apps/orders/package.json": '{"dependencies": {"ms": "2"}}',
-            "apps/web/package.json": '{"dependencies": {"react": "19"}}',
-            "package.json": '{"workspaces": ["apps/*"]}',
-            "package-lock.json": "{}",
-        }
-    )
-
-    [install] = [line for line in text.splitlines() if "npm ci" in line]
-    assert "--workspace=apps/orders --include-workspace-root" in install
-
-
-def test_a_package_that_links_to_others_has_theirs_installed_too():
-    handler, text = dockerfile(
-        {
-            ".funcfolder": "apps/orders",
-            "apps/orders/index.js": "exports.handler = require('prices')",
-            "apps/orders/package.json": '{"dependencies": {"prices": "file:../../prices"}}',
-            "prices/package.json": '{"dependencies": {"ms": "2"}}',
-            "prices/package-lock.json": "{}",
-        }
-    )
-
-    assert handler == "index.handler"
-    lines = [line for line in text.splitlines() if line.startswith(("RUN", "WORKDIR"))]
-    assert [line[:30] for line in lines] == [
-        "WORKDIR /app/code",
-        "RUN cd prices && npm ci --omit",
-        "WORKDIR /app/code/apps/orders",
-        "RUN npm install --no-package-l",
-        "WORKDIR /app",
-        "WORKDIR /app/code/apps/orders",
-    ]
-
-
-MS = '{"dependencies": {"ms": "2"}}'
-SIX = "six==1.17.0"
-
-
-@pytest.mark.parametrize(
-    ("files", "steps"),
-    [
-        ({"index.js": "", "/package.json": MS, "/package-lock.json": "{}"}, ["RUN npm ci"]),
-        (
-            {"index.js": "", "/apps/package.json": MS, "/lib/a.js": ""},
-            ["WORKDIR /app/code/apps", "RUN npm install"],
-        ),
-        (
-            {"index.js": "", "package.json": MS, "/package.json": MS, "/package-lock.json": "{}"},
-            ["RUN cd . && npm ci", "WORKDIR /app/code/apps/orders", "RUN npm install"],
-        ),
-        (
-            {"index.js": "", "/lib/package.json": MS, "/lib/a.js": ""},
-            ["WORKDIR /app/code/lib", "RUN npm install"],
-        ),
-        ({"index.js": "", "package.json": "{}", "/package.json": "{}"}, []),
-        ({"main.py": "", "/requirements.txt": SIX}, ["RUN cd code && python ../wrapper/install_packages.py"]),
-        (
-            {"main.py": "", "/apps/requirements.txt": SIX, "/requirements.txt": ""},
-            ["RUN cd code/apps && python ../../wrapper/install_packages.py"],
-        ),
-        ({"main.py": "", "requirements.txt": "", "/requirements.txt": SIX}, []),
-        ({"main.py": "", "/common/a.py": ""}, []),
-    ],
-    ids=[
-        *("npm", "npm-between", "npm-both", "npm-beside", "npm-nothing"),
-        *("pip", "pip-between", "pip-its-own", "pip-nothing"),
-    ],
+@cases(
+    (JS | LOCK | {"/package.json": MS}, ["RUN npm ci"]),
+    (JS | {"/apps/package.json": MS, "/lib/a.js": ""}, ["WORKDIR /app/code/apps", "RUN npm install"]),
+    (JS | LOCK | {"package.json": MS, "/package.json": MS}, ["RUN cd . && npm ci", HERE, "RUN npm install"]),
+    (JS | {"/lib/package.json": MS, "/lib/a.js": ""}, ["WORKDIR /app/code/lib", "RUN npm install"]),
+    (JS | {"package.json": "{}", "/package.json": "{}"}, []),
+    (JS | NPMS | {"package.json": MS}, ["RUN npm ci .*--workspace=apps/orders --include-workspace-root"]),
+    (JS | LINKS | {"/prices/package-lock.json": "{}"}, ["RUN cd prices && npm ci", HERE, "RUN npm install"]),
+    ({"main.py": "", "/requirements.txt": SIX}, [f"RUN cd code && python ../{PIP}"]),
+    (
+        {"main.py": "", "/apps/requirements.txt": SIX, "/requirements.txt": ""},
+        [f"RUN cd code/apps && .*{PIP}"],
+    ),
+    ({"main.py": "", "requirements.txt": "", "/requirements.txt": SIX}, []),
+    ({"main.py": "", "/common/a.py": ""}, []),
+    (MEMBER | UVS, [f"RUN cd code/apps/orders && python ../../../{PIP} uv.lock pip install "]),
 )
-def test_packages_are_those_of_the_nearest_manifest(files, steps):
+def test_packages_are_those_of_the_nearest_manifest_or_of_the_workspace(files, steps):
+    """Paths are in the function's folder, or begin at the top."""
     named = {path[1:] if path[0] == "/" else f"apps/orders/{path}": text for path, text in files.items()}
-
-    _, text = dockerfile({".funcfolder": "apps/orders", **named})
-
-    found = [line for line in text.splitlines() if line.startswith(("RUN", "WORKDIR /app/code/"))]
-    found = [line for line in found if "compileall" not in line and "grep -q hasInstallScript" not in line]
-    assert len(found) == len(steps) + 1, found
-    assert all(line.startswith(step) for line, step in zip(found, steps, strict=False)), found
-    assert found[-1] == "WORKDIR /app/code/apps/orders", "paths in variables begin there"
+    made = context({".funcfolder": "apps/orders\n", **named})
+    found = [line for line in made.dockerfile.splitlines() if line.startswith(("RUN", "WORKDIR /app/code/"))]
+    *found, last = [line for line in found if "compileall" not in line and "hasInstallScript" not in line]
+    assert all(re.match(step, line) for line, step in zip(found, steps, strict=True)), found
+    assert (last, made.handler) == (HERE, "index.handler" if "index.js" in files else "main.handler")
 
 
-@pytest.mark.parametrize("said", ["", ".", "..", "../orders", "/orders", "orders/", "prices", "a b", "$(ls)"])
+@cases("", ".", "..", "../orders", "/orders", "orders/", "prices", "a b", "$(ls)")
 def test_funcfolder_has_to_be_a_folder_of_the_code(said):
-    code = held(
-        {".funcfolder": said.encode(), "orders/main.py": b"", "a b/main.py": b"", "$(ls)/main.py": b""}
-    )
-
-    with pytest.raises(InvalidEvent, match="has to be a folder here"):
-        monorepos.folder_of(code)
+    with refused("has to be a folder here"):
+        context({".funcfolder": said, "orders/main.py": "", "a b/main.py": "", "$(ls)/main.py": ""})
 
 
-def test_a_member_without_its_workspace_is_refused_before_the_build():
-    with pytest.raises(InvalidManifest, match="has prices from its workspace, whose top folder is not among"):
-        dockerfile({"main.py": "def handler(event): ...", "pyproject.toml": ORDERS})
+def package(said, text="require('@shop/prices/tea')", file="index.js", group="dependencies"):
+    return {"package.json": json.dumps({group: {"@shop/prices": said}}), file: text}
 
 
-@pytest.mark.parametrize(
-    "files",
-    [
-        {"requirements.txt": "idna\n-e ../libs/prices  # ours"},
-        {"requirements.txt": "../libs/prices[fast]"},
-        {"requirements.txt": "prices @ file:../libs/prices"},
-        {"requirements.txt": "-r ../libs/prices"},
-        {"pyproject.toml": f'{UV}tea_prices = {{ path = "../libs/prices", editable = true }}\n'},
-        {"pyproject.toml": '[tool.poetry.dependencies]\nprices = { path = "../libs/prices" }\n'},
-        {"Pipfile": '[packages]\nprices = { path = "../libs/prices" }\n'},
-        package("file:../libs/prices"),
-        package("../libs/prices"),
-        package("link:../libs/prices", "export { tea } from '@shop/prices'", "src/a.ts"),
-    ],
+OUTSIDE, PATH = (
+    "points to ../libs/prices…, which is not among the files; put it into",
+    '{ path = "../libs/prices" }',
 )
-def test_a_package_outside_of_the_folder_is_refused_with_its_path(files):
-    told = rf"{next(iter(files))} points to \.\./libs/prices.*, which is not among the files; put it into"
-    with pytest.raises(InvalidManifest, match=told):
-        refuse(files)
 
 
-def test_a_member_of_a_workspace_is_deployed_from_the_top():
-    with pytest.raises(InvalidManifest, match="deploy that, and name the handler"):
-        refuse(package("workspace:*"))
-    refuse({**package("workspace:*"), "pnpm-workspace.yaml": "packages: [libs/*]"})
-
-
-@pytest.mark.parametrize(
-    "files",
-    [
-        {"requirements.txt": "-e ./libs/prices\n--find-links ../wheels\n/opt/wheels/a.whl"},
-        {"requirements.txt": "../libs/prices; sys_platform == 'win32'"},
-        {"pyproject.toml": f'{UV}linter = {{ path = "../libs/prices" }}\n'},
-        {"pyproject.toml": '[tool.poetry.group.dev.dependencies]\nprices = { path = "../libs/prices" }\n'},
-        {"requirements.txt": "idna", "pyproject.toml": f'{UV}tea-prices = {{ path = "../libs/prices" }}\n'},
-        package("file:./libs/prices"),
-        package("file:../libs/prices", group="devDependencies"),
-        package("file:../libs/prices", "exports.handler = 1"),
-        package("file:../libs/prices", "import type { Tea } from '@shop/prices'", "index.ts"),
-        package("file:../libs/prices", file="index.test.js"),
-    ],
+@cases(
+    ({"requirements.txt": "idna\n-e ../libs/prices  # ours"}, f"requirements.txt {OUTSIDE}"),
+    ({"requirements.txt": "../libs/prices[fast]"}, OUTSIDE),
+    ({"requirements.txt": "prices @ file:../libs/prices"}, OUTSIDE),
+    ({"requirements.txt": "-r ../libs/prices"}, OUTSIDE),
+    ({"pyproject.toml": f"{UV}tea_prices = {PATH}"}, f"pyproject.toml {OUTSIDE}"),
+    ({"pyproject.toml": f"[tool.poetry.dependencies]\nprices = {PATH}"}, OUTSIDE),
+    ({"Pipfile": f"[packages]\nprices = {PATH}"}, f"Pipfile {OUTSIDE}"),
+    (package("file:../libs/prices"), f"package.json {OUTSIDE}"),
+    (package("../libs/prices"), OUTSIDE),
+    (package("link:../libs/prices", "export { tea } from '@shop/prices'", "src/a.ts"), OUTSIDE),
+    (package("workspace:*"), "deploy that, and name the handler"),
+    (package("workspace:*") | {"pnpm-workspace.yaml": "packages: [libs/*]"}, ""),
+    ({"requirements.txt": "-e ./libs/prices\n--find-links ../wheels\n/opt/wheels/a.whl"}, ""),
+    ({"requirements.txt": "../libs/prices; sys_platform == 'win32'"}, ""),
+    ({"pyproject.toml": f"{UV}linter = {PATH}"}, ""),
+    ({"pyproject.toml": f"[tool.poetry.group.dev.dependencies]\nprices = {PATH}"}, ""),
+    ({"requirements.txt": "idna", "pyproject.toml": f"{UV}tea-prices = {PATH}"}, ""),
+    (package("file:./libs/prices"), ""),
+    (package("file:./libs/prices") | {"libs/prices/package.json": "{}"}, ""),
+    (package("file:../libs/prices", group="devDependencies"), ""),
+    (package("file:../libs/prices", "exports.handler = 1"), ""),
+    (package("file:../libs/prices", "import type { Tea } from '@shop/prices'", "index.ts"), ""),
+    (package("file:../libs/prices", file="index.test.js"), ""),
 )
-def test_packages_in_the_folder_or_not_installed_are_not_refused(files):
-    refuse(files)
+def test_a_package_outside_of_the_folder_is_refused_if_it_is_needed(files, problem):
+    with refused(problem, InvalidManifest):
+        monorepos.refuse(code(files), NODEJS if "package.json" in files else PYTHON)
+
+
+def test_a_member_needs_its_workspace_and_paths_are_relative_to_the_file_that_names_them():
+    with refused("has tea-prices from its workspace, whose top folder is not among"):
+        context(MEMBER)
+    assert within("libs/a/package.json", "../b") == "libs/b"

@@ -1,34 +1,335 @@
-"""JavaScript projects: the handler's name, and steps of the Dockerfile that are theirs alone."""
+"""JavaScript and TypeScript projects: their packages, their own builds, and what has to be compiled."""
 
 import json
+import re
+from dataclasses import replace
 
-import pytest
+from automation.source import nodejs, typescript
+from automation.source.base_images import Toolchain
+from automation.source.languages import detect
+from tests.automation.source.projects import JS, code, context, in_order
+from tests.automation.tables import cases, refused
 
-from automation.source import nodejs
-from tests.automation.source.test_nodejs_packages import SCRIPTED, SLIM, project
+SLIM = Toolchain(base_image="node:24-slim", mirror="http://npm.local/")
+NPM, PNPM = {"package-lock.json": '{"packages": {}}'}, {"pnpm-lock.yaml": "lockfileVersion: '9.0'\n"}
+SCRIPTED = {"package-lock.json": '{"packages": {"node_modules/a": {"hasInstallScript": true}}}'}
+YARN, STRICT = {"yarn.lock": "# yarn lockfile v1\n"}, {".npmrc": "engine-strict=true"}
+
+
+def berry(version=8):
+    return {"yarn.lock": f"__metadata:\n  version: {version}\n"}
+
+
+def project(files=None, **package):
+    """Return the files of a project that needs a package."""
+    manifest = json.dumps({"dependencies": {"ms": "^2.1.0"}, **package})
+    return {"parser.js": JS, "package.json": manifest, **(files or {})}
+
+
+def dockerfile(files, entry="parser.js", tools=SLIM):
+    return nodejs.files(code(files), tools, entry)[1]["Dockerfile"].decode()
+
+
+@cases(
+    (project(), "npm install --no-package-lock "),
+    (project(NPM), "npm ci "),
+    (project({"npm-shrinkwrap.json": "{}"}), "npm ci "),
+    (project(STRICT), " --engine-strict=false"),
+    (project(YARN), "=yarn@1 -- yarn install --production --non-interactive --frozen-lockfile"),
+    (project(YARN), " --ignore-engines "),
+    (project(resolutions={"ms": "2.1.1"}), "=yarn@1 -- "),
+    (project(berry(6)), 'cli-dist@3" -- yarn install --immu'),
+    (project(berry(99)), '@yarnpkg/cli-dist@4"'),
+    (project(berry(), packageManager="yarn@4.1.0+sha224.953c8"), '@yarnpkg/cli-dist@~4.1.0"'),
+    (project({"pnpm-lock.yaml": "lockfileVersion: '6.0'\n"}), "=pnpm@8 -- pnpm install --prod --frozen-lock"),
+    (project(PNPM), "=pnpm@10 -- "),
+    (project(PNPM | STRICT), " --config.engine-strict=false"),
+    (project(NPM | {"pnpm-lock.yaml": ""}, packageManager="pnpm@9.1.0"), "=pnpm@9.1.0 -- "),
+    (project({".npmrc": "//a.b/:_authToken=${NPM_TOKEN}\n"}), "npm install"),
+    (project(dependencies={"a": f"owner/name#{'1f' * 20}"}), "npm install"),
+)
+def test_the_tool_that_wrote_the_lock_installs_it(files, command):
+    assert command in dockerfile(files)
+
+
+@cases(
+    project(NPM),
+    project(devDependencies={"a": "npm:@b/c@1.x || >=2 <3"}),
+    project(scripts={"test": "jest", "prepare": "husky"}),
+    project({".npmrc": "; a\nlegacy-peer-deps=true\n@a:registry=https://a.b/\n"}),
+    project(YARN),
+    project(berry() | {".yarnrc.yml": "nodeLinker: node-modules\n"}),
+    project(PNPM),
+)
+def test_packages_that_depend_on_manifests_alone_are_a_layer_before_the_code(files):
+    before = dockerfile(files).partition("\nCOPY code ./\n")[0]
+    copied = re.search(r"COPY (.*) \S+\nRUN .*(--ignore-scripts|SCRIPTS=false)", before)[1]
+    assert {*copied.split()} == {f"code/{name}" for name in files if name != "parser.js"}
+
+
+@cases(
+    project(scripts={"postinstall": "patch-package"}),
+    project(SCRIPTED),
+    project(dependencies={"a": "./a"}),
+    project(dependencies={"a": "a-1.0.0.tgz"}),
+    project(devDependencies={"a": "link:../a"}),
+    project(overrides={"a": "file:a"}),
+    project({"packages/a/package.json": "{}"}, workspaces=["packages/*"]),
+    project({".npmrc": "cafile=./ca.pem"}),
+    project({"binding.gyp": "{}"}),
+    project({"node_modules/ms/index.js": "1"}),
+    project(YARN, resolutions={"a": "file:a"}),
+    project(berry() | {".yarnrc.yml": "yarnPath: .yarn/releases/yarn.cjs\n"}),
+    project({"pnpm-lock.yaml": "", ".pnpmfile.cjs": ""}),
+    project({"pnpm-lock.yaml": "lockfileVersion: 5.4\n  requiresBuild: true\n"}),
+)
+def test_packages_that_need_more_than_manifests_are_installed_after_the_code(files):
+    assert in_order(dockerfile(files), "\nCOPY code ./\n", "\nRUN ")
+
+
+def test_uploaded_packages_are_replaced_and_nothing_is_installed_without_dependencies():
+    uploaded = {
+        "node_modules/ms/index.js": "1",
+        "packages/a/package.json": "{}",
+        "packages/a/node_modules/b/c.js": "1",
+    }
+    files = project(uploaded, workspaces=["packages/*"])
+    assert 'RUN rm -rf "node_modules" && rm -rf "packages/a/node_modules" && npm install' in dockerfile(files)
+    assert "rm" not in dockerfile(files | {"package.json": None}), "without a manifest they are all there is"
+    assert "npm" not in dockerfile(project({"package.json": '{"type": "module"}'}))
 
 
 def test_prepare_runs_after_the_installation_and_may_fail():
-    code = project({"package-lock.json": SCRIPTED}, scripts={"prepare": "husky", "postinstall": "node a.js"})
+    made = context(project(SCRIPTED, scripts={"prepare": "husky", "postinstall": "node a.js"}), SLIM)
+    assert json.loads(made.files["manifests/unprepared/package.json"])["scripts"] == {
+        "postinstall": "node a.js"
+    }
+    assert made.files["manifests/own/package.json"] == made.files["code/package.json"]
+    steps = [line.split()[1] for line in made.dockerfile.splitlines() if line.startswith(("COPY m", "RUN"))]
+    assert steps == ["manifests/unprepared", "npm", "manifests/own", "cp"]
 
-    own = nodejs.files(code, SLIM, "parser.js")[1]
 
-    assert json.loads(own["manifests/unprepared/package.json"])["scripts"] == {"postinstall": "node a.js"}
-    assert own["manifests/own/package.json"] == code["package.json"]
-    steps = [line for line in own["Dockerfile"].decode().splitlines() if line.startswith(("COPY m", "RUN"))]
-    assert [line.split()[1] for line in steps] == ["manifests/unprepared", "npm", "manifests/own", "cp"]
-
-
-@pytest.mark.parametrize(
-    ("entry", "beside", "named", "handler"),
-    [
-        ("dist/index.js", "dist/index.d.ts", "", "dist/index.handler"),
-        ("src/app.ts", "src/app.js", "", "src/app.ts.handler"),
-        ("app.js", "b.js", "app.orders", "app.orders"),
-    ],
+@cases(
+    ("dist/index.js dist/index.d.ts", "", "dist/index.handler"),
+    ("src/app.ts src/app.js", "", "src/app.ts.handler"),
+    ("app.js b.js", "app.orders", "app.orders"),
 )
-def test_handlers_have_the_path_of_their_file(entry, beside, named, handler):
-    found, own = nodejs.files({entry: b"", beside: b""}, SLIM, entry, named)
-
+def test_handlers_have_the_path_of_their_file(paths, named, handler):
+    found, own = nodejs.files(code(paths), SLIM, paths.split()[0], named)
     assert found == handler
     assert f'ENV HANDLER="{handler}"' in own["Dockerfile"].decode()
+
+
+PLAIN = "export const handler = (event: { n: number }): number => event.n;"
+ENUM, SOURCE = f"enum A {{}}\n{PLAIN}", {"src/index.ts": PLAIN}
+TSC = {"main": "./dist/index.js", "scripts": {"build": "tsc"}, "devDependencies": {"typescript": "^5"}}
+
+
+def compiled(files=SOURCE, **package):
+    """Return a project whose script `build` writes dist/index.js."""
+    return {"package.json": json.dumps(TSC | package), **files}
+
+
+NO_COMPILER, TOKEN = "npm install --save-dev typescript", "//a.b/:_authToken=abc"
+
+
+@cases(
+    (project(YARN | NPM), "keep one"),
+    (project({"bun.lock": ""}), "bun.lock asks for bun"),
+    (project(YARN | {"package.json": None}), "yarn.lock is there without its package.json"),
+    (project(NPM | {"package.json": None}), "without its package.json"),
+    (project({"package.json": "{"}), "package.json is not JSON"),
+    (project({"package.json": "[" * 100_000}), "package.json is not JSON"),
+    (project({"package.json": b"\xff"}), "save it as UTF-8"),
+    (project({"package.json": "[]"}), "package.json is no object"),
+    (project(dependencies=["a"]), "package.json is no object"),
+    (project({".npmrc": TOKEN}), ".npmrc holds a token"),
+    (project({".npmrc": TOKEN.encode("utf-16")}), ".npmrc holds a token"),
+    (project({".yarnrc.yml": 'npmAuthToken: "abc"'}), ".yarnrc.yml holds a token"),
+    (project(dependencies={"a": "git+https://a.b/c.git"}), "a fetched by git"),
+    (project(dependencies={"a": "owner/name#main"}), "a fetched by git"),
+    (compiled(devDependencies={}), NO_COMPILER),
+    (compiled(devDependencies={}, scripts={"build": "rm -rf dist && tsc -p ."}), NO_COMPILER),
+    (compiled(devDependencies={}, scripts={"build": "node build.js"}), ""),
+    (compiled(devDependencies={"@nestjs/cli": "^11"}), ""),
+    (compiled({"src/a.ts": "", "src/b.ts": ""}, scripts={}), "which is not there; add a script `build`"),
+    (
+        compiled({"src/index.ts": "", "tsconfig.json": "{}"}, scripts={}),
+        "main is dist/index.js, which is not",
+    ),
+)
+def test_a_project_that_cannot_be_built_is_refused_with_the_remedy(files, problem):
+    with refused(problem):
+        context(files, SLIM)
+
+
+def test_repositories_are_cloned_where_the_image_has_git():
+    files = project(dependencies={"a": "git+ssh://git@a.b/c.git"})
+    assert "npm install" in dockerfile(files, tools=replace(SLIM, base_image="node:22"))
+
+
+@cases(
+    ({}, "npm install --no-package-lock --include=dev", "RUN cd code && npm run build && "),
+    ({"packageManager": "pnpm@10.1.0"}, "pnpm install --prod=false", "-- pnpm run build"),
+    ({"packageManager": "yarn@1.22.22"}, "yarn install --production=false", "-- yarn run build"),
+    ({"packageManager": "yarn@4.9.1"}, "yarn install --no-immutable", "-- yarn run build"),
+)
+def test_a_projects_own_build_writes_its_main_file_in_a_stage_of_its_own(package, install, run):
+    made = context(compiled(SOURCE | {"jest.config.js": "", "tsconfig.json": "{}"}, **package), SLIM)
+    before, _, function = made.dockerfile.partition("\nFROM ")
+    assert (made.handler, in_order(before, install, run)) == ("dist/index.handler", True)
+    assert before.endswith('rm -rf "node_modules"')
+    assert "npm" not in function, "nothing but developers' packages"
+
+
+def test_developers_packages_of_a_workspace_stay_in_the_build_stage():
+    files = {f"apps/a/{path}": text for path, text in compiled().items()}
+    made = context(files | {".funcfolder": "apps/a", "package.json": '{"workspaces": ["apps/*"]}'}, SLIM)
+    assert "RUN cd code/apps/a && npm run build" in made.dockerfile
+    assert '&& rm -rf "node_modules" && rm -rf "../../node_modules"\nFROM ' in made.dockerfile
+
+
+BESIDE_A_LIBRARY = {
+    "src/index.ts": "export * from './a'",
+    "handler.ts": f"import {{ a }} from './src'\n{PLAIN}",
+}
+OF_THE_BUILD = "rm -rf dist && node --no-warnings ./build.js --minify"
+
+
+@cases(
+    built_at_home=(compiled({"dist/index.js": PLAIN}), "", "dist/index.js"),
+    a_handler_elsewhere=(compiled({"index.js": PLAIN}), "", "index.js"),
+    the_build_itself=(compiled({"build.js": "require('esbuild')"}), "", "dist/index.js"),
+    its_script=(compiled({"build.js": JS}, scripts={"build": "node build.js"}), "", "dist/index.js"),
+    with_options=(compiled({"build.js": JS}, scripts={"build": OF_THE_BUILD}), "", "dist/index.js"),
+    typescript_that_runs=(compiled({"index.ts": PLAIN}), "", "index.ts"),
+    typescript_that_does_not=(compiled({"index.ts": ENUM}), "", "dist/index.js"),
+    beside_a_library=(compiled(BESIDE_A_LIBRARY), "", "handler.ts"),
+    passed_on=(
+        compiled({"src/index.ts": "export * from '../handler'", "handler.ts": ENUM}),
+        "",
+        "dist/index.js",
+    ),
+    another_language=(compiled({"main.py": "def handler(event): ..."}), "", "main.py"),
+    named=(compiled({"src/a.ts": PLAIN}), "dist/a.sell", "dist/a.js"),
+    function_named=(compiled({"src/a.ts": PLAIN}), "sell", "dist/index.js"),
+    its_own_dockerfile=(compiled({"Dockerfile": "FROM node", "src/a.ts": ""}), "", "Dockerfile"),
+    written_beside=(compiled({"index.ts": ENUM, "tsconfig.json": "{}"}, main="index.js"), "", "index.js"),
+    not_to_main=(
+        compiled({"src/index.ts": ENUM, "tsconfig.json": "{}"}, main="index.js"),
+        "",
+        "src/index.ts",
+    ),
+)
+def test_the_build_is_run_only_without_a_handler_in_the_sources(files, named, entry):
+    assert detect(code(files), None, named).entry == entry
+
+
+@cases("src/indx.handler", "indx.handler")
+def test_a_misspelt_handler_is_refused_without_a_build(named):
+    with refused("its file is not there"):
+        context(compiled(), named=named)
+
+
+@cases(
+    *((path, True) for path in (".", "./dist", "./dist/tea.js")),
+    *((path, False) for path in ("./src/tea", "./src/mine", "./settings", "../dist/index.js", "tea")),
+)
+def test_the_build_runs_for_a_handler_that_imports_what_it_writes(imported, builds):
+    made = context(compiled({"handler.js": f"require('{imported}');\n{JS}", "src/tea.js": ""}), SLIM)
+    assert (made.handler, "run build" in made.dockerfile) == ("handler.handler", builds)
+
+
+@cases(
+    ("index", {"test": 'echo "no test specified" && exit 1'}, ""),
+    ("index", {"prepare": "husky", "lint": "tsc --noEmit"}, ""),
+    ("index", {"build": "tsc"}, ""),
+    ("index", {"build": "node build.js"}, "build"),
+    ("index", {"browserify": "browserify src/index.ts --outfile index.js --bare"}, "browserify"),
+    ("index", {"minify": "uglifyjs a.js -o index.js.min", "start": "esbuild a --outfile=index.js"}, ""),
+    ("dist/index", {}, ""),
+    ("dist/index", {"build:watch": "tsc -w", "start": "tsc && node .", "compile": "tsc"}, "compile"),
+    ("dist/index", {"prepare": "rimraf dist && tsc"}, "prepare"),
+    ("./dist/index", {"bundle": "esbuild src/index.ts > dist/index.js"}, "bundle"),
+)
+def test_a_handler_in_src_is_compiled_where_no_script_writes_main(main, scripts, runs):
+    files = {"src/index.ts": ENUM, "tsconfig.json": '{"compilerOptions": {"outDir": "dist"}}'}
+    made = context(compiled(files, main=f"{main}.js", scripts=scripts), SLIM)
+    assert made.handler == f"{main.removeprefix('./') if runs else 'src/index'}.handler"
+    assert (f"run {runs} " if runs else "compile_typescript") in made.dockerfile
+
+
+PATHS = '{"baseUrl": ".", "paths": {"*": ["types/*"], "@/*": ["src/*"], "lib": ["./lib.ts"]}}'
+ALIASES = {"tsconfig.json": f'{{ // of its author\n"compilerOptions": {PATHS}}}'}
+MODULE, COMMONJS = '{"type": "module"}', '{"type": "commonjs"}'
+SCHEMA = "export const Tea = z.object();\nexport type Tea = z.infer<typeof Tea>;"
+
+
+def with_handler(line, others):
+    return {"src/index.ts": f"{line}\n{PLAIN}", "src/prices.ts": "export const tea = 1;", **others}
+
+
+@cases(
+    ("import { tea } from './prices.ts';", {}),
+    ("import type { Tea } from './types';", {}),
+    ("import { type Tea } from './types.ts';", {"src/types.ts": "export type Tea = 1;"}),
+    ("import { Tea } from './types.ts';", {"src/types.ts": SCHEMA}),
+    ("import ms from 'ms'; import fs from 'node:fs';", {}),
+    ("import ms from 'ms';", ALIASES),
+    ("import a from './a.json' with { type: 'json' };", {"src/a.json": "1"}),
+    ("import { createRequire } from 'node:module';\nconst require = createRequire('/');", {}),
+    ("declare enum Kind { Green }", {}),
+    ("/**\n * @param event what was sold\n */", {}),
+    ("", {"src/index.ts": "exports.handler = require('./old') as any;", "src/old.js": ""}),
+    ("", {"test/a.test.ts": "import { a } from '../src'; enum A {}"}),
+    ("", {"index.js": "import './src'"}),
+    ("", {"package.json": MODULE}),
+    ("", {"package.json": COMMONJS, "src/package.json": MODULE}),
+    ("", {"package.json": COMMONJS, "src/index.ts": "exports.handler = require('node:fs').read"}),
+)
+def test_typescript_that_node_runs_has_no_build_stage(line, others):
+    entry = "index.js" if "index.js" in others else "src/index.ts"
+    assert "AS build" not in dockerfile(with_handler(line, others), entry)
+
+
+@cases(
+    ("import { tea } from './prices';", {}),
+    ("import { tea } from './prices.js';", {}),
+    ("import { tea } from './prices.ts';", {"src/prices.ts": "enum A { B }"}),
+    ("import { tea, Tea } from './types.ts';", {"src/types.ts": "export interface Tea {}"}),
+    ("import a from './a.json';", {"src/a.json": "1"}),
+    ("import { a } from '@/prices';", ALIASES),
+    ("import a from 'src/prices';", ALIASES),
+    ("import a from './a.cts';", {"src/a.cts": "export = 1"}),
+    ("import a from './a.cts';", {"src/a.cts": "export const a = 1"}),
+    ("import ms = require('ms');", {}),
+    ("import fs from 'fs';\nfs.readFileSync(__dirname + '/a')", {}),
+    ("export * from '.';", {}),
+    ("export type Tea = string;\nimport { tea } from './prices';", {}),
+    ("export const enum Kind { Green }", {}),
+    ("const { tea } = require('./prices');", {}),
+    ("namespace Teas { export const green = 1; }", {}),
+    ("class A { constructor(\n  private readonly a: B,\n) {} }", {}),
+    ("class A { @log() sell() {} }", {}),
+    ("", {"package.json": COMMONJS}),
+    ("", {"package.json": MODULE, "src/package.json": COMMONJS}),
+)
+def test_typescript_that_node_cannot_run_is_compiled_in_a_build_stage(line, others):
+    before, _, function = dockerfile(with_handler(line, others), "src/index.ts").partition("\nFROM ")
+    assert " --registry=http://npm.local/ esbuild@" in before
+    assert before.endswith("RUN cd code && node ../wrapper/compile_typescript.js src/index.ts")
+    assert in_order(function, "\nCOPY --from=build /app/code ./\n", '"--enable-source-maps"')
+    assert "COPY code ./" not in function
+
+
+@cases(("node:20-slim", False), ("node:22.17", False), ("node:22.18", True), ("node:22", True), ("own", True))
+def test_typescript_is_always_compiled_for_older_versions_of_node(image, plain):
+    assert typescript.is_plain(code(SOURCE), "src/index.ts", image) is plain
+
+
+@cases(True, False)
+def test_typescripts_own_compiler_is_installed_for_decorator_metadata(wanted):
+    settings = {"tsconfig.json": json.dumps({"compilerOptions": {"emitDecoratorMetadata": wanted}})}
+    assert (
+        " typescript@" in dockerfile(with_handler("@Injectable()\nclass A {}", settings), "src/index.ts")
+    ) is wanted

@@ -1,28 +1,133 @@
-"""Python projects: the handler's name, and the image that packages are installed on."""
+"""Python projects: the file that names their packages, the layer of those before the code, and refusals."""
 
-import pytest
+import re
 
 from automation.source import python
 from automation.source.base_images import Toolchain
-from tests.automation.source.test_python_packages import installs
+from automation.source.handler_files import InvalidManifest
+from tests.automation.source.projects import TOOLS, code
+from tests.automation.tables import cases, refused
+
+PACKAGES = '[project]\nname = "orders"\nversion = "1"\ndependencies = ["idna==3.10"]\n'
+BUILT = '[build-system]\nrequires = ["hatchling"]\n'
+UV = '[[package]]\nname = "idna"\nsource = { registry = "https://packages.test" }\nwheels = [{ url = "x" }]\n'
+POETRY, PIPFILE = '[tool.poetry.dependencies]\npython = "^3.11"\nidna = "*"\n', '[packages]\nidna = "*"\n'
+POETRYS_GROUPS = """[tool.poetry]
+dependencies.python = "^3.11"
+group.web.dependencies.idna = "*"
+group.test.dependencies.a = "*"
+group.extra = { optional = true, dependencies = { b = "*" } }
+"""
+UVS_GROUPS = '[dependency-groups]\nweb = ["a"]\ndev = ["b"]\n[tool.uv]\ndefault-groups = "all"\n'
+PROJECT, LIST, GIT = "pyproject.toml", "requirements.txt", "a @ git+https://x.test/a"
+
+
+def installs(files, image="python:3.11-slim"):
+    """Return the files that packages are installed from before the code is copied, a bar, and those after."""
+    text = python.files(code(files), Toolchain(base_image=image), "parser.py")[1]["Dockerfile"].decode()
+    steps = re.findall(r"^RUN .*install_packages\.py (\S+)|^COPY code \./code$", text, re.MULTILINE)
+    return " ".join(file or "|" for file in steps)
+
+
+@cases(
+    "idna==3.10  # why",
+    "idna>=2,<4 ; python_version > '3.0'",
+    "requests[socks, use_chardet]~=2.0",
+    "idna==3.10 \\\r\n  --hash=sha256:aa \\\r\n  --hash=sha256:bb",
+    "--extra-index-url https://packages.test/simple\nidna",
+    "--only-binary :all:\nidna",
+    "idna @ https://packages.test/idna-3.10-py3-none-any.whl",
+    *("idna==3.10\n".encode(encoding) for encoding in ("utf-8-sig", "utf-16", "utf-32")),
+    long_enough_to_stop_a_search_across_lines="one==1.0 \\\n    --hash=sha256:0\n" * 4000
+    + "\n" * 20_000
+    + "a",
+)
+def test_requirements_from_an_index_alone_are_a_layer_before_the_code(text):
+    assert installs({LIST: text}) == "requirements.txt |"
+
+
+@cases(
+    *("-r more.txt", "-cmore.txt", "--constraint=more.txt", "--no-index\n--find-links wheels"),
+    *("-e ./libs/shop", "-e .", "libs/shop", ".", ".[all]", "idna.whl", "  ./wheels/a.whl"),
+    *(
+        "wheels/idna-3.10-py3-none-any.whl",
+        "idna @ file:///app/idna.whl",
+        "--what-comes-next a",
+        "${PACKAGE}",
+    ),
+)
+def test_requirements_that_could_name_a_file_on_any_line_are_installed_with_the_whole_project(line):
+    assert installs({LIST: f"one==1.0\n\n{line}\r\ntwo==1.0\n", "idna.whl": ""}) == "| requirements.txt"
+    assert installs({LIST: f"one==1.0\n# {line.splitlines()[-1]}\r\n"}) == "requirements.txt |"
+
+
+LOCKED = {PROJECT: PACKAGES, "uv.lock": UV}
+
+
+@cases(
+    ({PROJECT: PACKAGES}, "pyproject.toml |"),
+    ({PROJECT: PACKAGES + BUILT}, "pyproject.toml | ."),
+    ({PROJECT: f'{BUILT}[project]\nname = "a"\n'}, "| ."),
+    ({PROJECT: f'{BUILT}[project]\ndynamic = ["dependencies"]\n'}, "| pyproject.toml"),
+    ({PROJECT: "[tool.ruff]\nline-length = 99\n"}, "|"),
+    (LOCKED, "uv.lock |"),
+    (LOCKED | {PROJECT: PACKAGES + UVS_GROUPS}, "uv.lock+web |"),
+    (LOCKED | {"uv.toml": ""}, "| uv.lock"),
+    (LOCKED | {"uv.lock": UV.replace("registry", "directory")}, "| uv.lock"),
+    ({PROJECT: f'{PACKAGES}[tool.uv.sources]\nidna = {{ path = "x" }}\n'}, "| uv.lock"),
+    ({PROJECT: POETRY, "poetry.lock": ""}, "poetry.lock |"),
+    ({PROJECT: POETRY}, "| poetry.lock"),
+    ({PROJECT: POETRYS_GROUPS}, "| poetry.lock+web"),
+    ({PROJECT: '[tool.poetry.group.main.dependencies]\nidna = "*"\n'}, "| poetry.lock"),
+    ({PROJECT: PACKAGES, "pdm.lock": ""}, "pdm.lock |"),
+    ({"Pipfile": PIPFILE}, "Pipfile |"),
+    ({"Pipfile": PIPFILE, "Pipfile.lock": '{"default": {"idna": {"version": "==3.10"}}}'}, "Pipfile.lock |"),
+    ({"pylock.toml": '[[packages]]\nname = "idna"\n'}, "pylock.toml |"),
+    ({"setup.py": "setup(install_requires=['idna'])"}, "| setup.py"),
+    ({LIST: "# none\n \n", PROJECT: PACKAGES}, "pyproject.toml |"),
+    (LOCKED | {LIST: "idna", "Pipfile": PIPFILE}, "requirements.txt,uv.lock,Pipfile,pyproject.toml |"),
+)
+def test_the_first_file_that_names_packages_counts(files, expected):
+    assert installs(files) == expected
+
+
+@cases(
+    ({LIST: GIT}, "requirements.txt names a package in a repository"),
+    ({LIST: "-r more/a.txt", "more/a.txt": "-r b.txt", "more/b.txt": "git+ssh://x"}, "has no git"),
+    ({PROJECT: PACKAGES.replace("idna==3.10", GIT)}, "pyproject.toml names"),
+    ({PROJECT: f'{PACKAGES}[tool.uv.sources]\nidna = {{ git = "x" }}\n'}, "pyproject.toml names"),
+    ({PROJECT: '[tool.poetry.dependencies]\na = { git = "x" }\n'}, "name its archive"),
+    ({"Pipfile": '[packages]\na = { git = "x" }\n'}, "Pipfile names"),
+    ({"pylock.toml": '[[packages]]\nname = "a"\nvcs = { type = "git" }\n'}, "pylock.toml names"),
+    ({LIST: b"# f\xfcr\nidna"}, "requirements.txt is not UTF-8…save it as UTF-8"),
+    ({"uv.lock": UV}, "uv.lock is there without its pyproject.toml"),
+    ({PROJECT: "[project"}, "pyproject.toml is not TOML"),
+    ({"environment.yml": "dependencies:\n  - python=3.11\n  - numpy\n"}, "write requirements.txt beside it"),
+)
+def test_packages_that_cannot_be_installed_are_refused_with_the_remedy(files, problem):
+    with refused(problem, InvalidManifest):
+        installs(files)
 
 
 def test_repositories_are_cloned_where_the_image_has_git():
-    files = {"requirements.txt": "a @ git+https://x.test/a"}
-
-    assert installs(files, base_image="python:3.12") == ["requirements.txt"]
+    assert installs({LIST: GIT}, "python:3.12") == "| requirements.txt"
 
 
-@pytest.mark.parametrize(
-    ("paths", "entry", "handler"),
-    [
-        (["src/shop/app.py"], "src/shop/app.py", "shop.app.handler"),
-        (["src/__init__.py", "src/app.py"], "src/app.py", "src.app.handler"),
-        (["jobs/run.py"], "jobs/run.py", "jobs.run.handler"),
-    ],
+@cases(
+    ("requirements/dev.txt requirements/production.txt", "requirements/production.txt"),
+    ("requirements-dev.txt requirements/base.txt", "requirements/base.txt"),
+    ("requirements.in", "requirements.in"),
+    ("requirements-dev.txt requirements/tests.txt", ""),
+    ("requirements.txt requirements/production.txt", ""),
+    ("pyproject.toml requirements-dev.txt", ""),
+    ("requirements.md data/requirements.txt", ""),
 )
-def test_a_module_in_a_folder_is_named_as_the_project_imports_it(paths, entry, handler):
-    code = dict.fromkeys(paths, b"")
+def test_lists_that_no_tool_reads_by_itself_are_found(paths, unread):
+    assert python.unread(code(paths)) == unread
 
-    assert python.files(code, Toolchain(base_image="b"), entry)[0] == handler
-    assert python.files(code, Toolchain(base_image="b"), entry, "shop.app.orders")[0] == "shop.app.orders"
+
+@cases(
+    ("src/shop/app.py", "shop.app"), ("src/app.py src/__init__.py", "src.app"), ("jobs/run.py", "jobs.run")
+)
+def test_a_module_in_a_folder_is_named_as_the_project_imports_it(paths, module):
+    assert python.files(code(paths), TOOLS, paths.split()[0])[0] == f"{module}.handler"

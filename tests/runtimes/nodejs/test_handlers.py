@@ -1,6 +1,6 @@
 """Which function of a JavaScript parser is called; and what is refused at the start, with a text that helps.
 
-What Go calls is decided before it is compiled (tests/automation/source/test_dockerfiles.py).
+What Go calls is decided before it is compiled (tests/automation/source/test_go.py).
 """
 
 import json

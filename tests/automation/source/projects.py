@@ -1,0 +1,47 @@
+"""Projects as texts by path, and the build contexts that are made of them."""
+
+import tarfile
+from typing import NamedTuple
+
+from automation.source import build_context, monorepos
+from automation.source.base_images import Toolchain
+from automation.source.code import held
+
+TOOLS = Toolchain(base_image="base:1", run_image="run:1")
+PY, JS = "def handler(event): ...\n", "exports.handler = () => 1;\n"
+
+
+def code(files):
+    """Return the code of texts or bytes by path, where None is no file; or of paths, as empty files."""
+    files = dict.fromkeys(files.split(), "") if isinstance(files, str) else files
+    there = {path: text for path, text in files.items() if text is not None}
+    return held({path: text.encode() if isinstance(text, str) else text for path, text in there.items()})
+
+
+class Context(NamedTuple):
+    handler: str
+    content_hash: str
+    archive: bytes
+    files: dict
+
+    @property
+    def dockerfile(self):
+        return self.files["Dockerfile"].decode()
+
+
+def context(files, tools=TOOLS, named="", wrapper=None):
+    """Return the build context of a project, or of its code."""
+    whole = code(files) if isinstance(files, dict | str) else files
+    folder, runtime = monorepos.folder_of(whole), build_context.Runtime(wrapper=wrapper or {}, tools=tools)
+    found = build_context.detect(monorepos.inside(whole, folder), named=named)
+    made = build_context.assemble(whole, runtime, found, folder=folder)
+    with made.archive, tarfile.open(fileobj=made.archive) as tar:
+        packed = {member.name: tar.extractfile(member).read() for member in tar}
+        made.archive.seek(0)
+        return Context(made.handler, made.content_hash, made.archive.read(), packed)
+
+
+def in_order(text, *parts):
+    """Return whether a text has these parts, one after the other."""
+    places = [text.index(part) for part in parts]
+    return places == sorted(places)

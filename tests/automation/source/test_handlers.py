@@ -1,0 +1,350 @@
+"""Which language a folder is in, where its handler or web application is, and whether that can be called."""
+
+import contextlib
+import json
+from pathlib import Path
+
+from hypothesis import given
+from hypothesis import strategies as st
+
+from automation.builds import preparation
+from automation.source import handler_arguments, handler_files, languages
+from automation.source.languages import LANGUAGES, UnknownLanguage, detect
+from runtimes.python.wrapper.handlers import FALLBACK_FUNCTIONS
+from tests.automation.source.projects import JS, PY, code, context
+from tests.automation.tables import cases, refused
+
+CLI = "def main(argv=None): ...\n"
+GO = "package orders\n\nfunc Handle(event any) (any, error) { return event, nil }\n"
+
+
+@cases(
+    ("parser.py requirements.txt", "python"),
+    ("main.py util.py", "python"),
+    ("handler.py index.py", "python"),
+    ("anything.py data.json", "python"),
+    ("parser.py main.py", "python"),
+    ("parser.py build.js", "python"),
+    ("tasks.py", "python"),
+    ("parser.js package.json", "nodejs"),
+    ("index.js", "nodejs"),
+    ("index.mjs package.json", "nodejs"),
+    ("whatever.cjs data.json", "nodejs"),
+    ("parser.go go.mod go.sum", "go"),
+    ("main.go go.mod main_test.go", "go"),
+    ("only.go only_test.go", "go"),
+    ("parser.go tools/gen.py index.js", "go"),
+)
+def test_the_first_of_these_files_has_the_handler_and_says_the_language(paths, language):
+    found = detect(paths.split()[::-1])
+    assert (found.entry, found.language.name) == (paths.split()[0], language)
+
+
+def test_the_language_that_is_named_wins_over_other_files_and_a_dockerfile():
+    assert detect(["parser.py", "index.js"], "nodejs").entry == "index.js"
+    assert detect(["Dockerfile", "main.py"], "python").entry == "main.py"
+
+
+@cases(
+    "test_app.py conftest.py app_test.py setup.py noxfile.py tasks.py",
+    "tests.py manage.py __init__.py gunicorn.conf.py",
+    "eslint.config.js .eslintrc.js jest.config.ts types.d.ts app.test.js app.spec.ts",
+    "Gruntfile.js vite.config.mts app_test.go",
+)
+def test_files_of_tests_and_tools_are_no_handlers(beside):
+    entries = ["app.py", "app.js", "app.ts", "app.go"]
+    assert [detect([entry, *beside.split()]).entry for entry in entries] == entries
+
+
+@cases(
+    ("", None, "there are no files"),
+    ("index.js main.py", None, "set `language` to one of python, nodejs"),
+    ("parser.js parser.py", None, "parser.py, parser.js are of different"),
+    ("a.py b.py", None, "name the file with the handler parser.py or parser.js"),
+    ("go.mod lib/a.go", None, "go.mod says go, but none of parser.go, main.go"),
+    ("parser.py", "go", "name the file with the handler parser.go"),
+    ("parser.py", "ruby", "allowed: python, nodejs, go"),
+)
+def test_a_folder_without_a_clear_language_is_refused_with_the_remedy(paths, language, problem):
+    with refused(problem, UnknownLanguage):
+        detect(paths.split(), language)
+
+
+NAMES = [name for one in LANGUAGES.values() for name in (*one.entries, one.manifest, one.lock)]
+
+
+@given(
+    st.lists(st.sampled_from(NAMES) | st.text(max_size=8), max_size=6), st.sampled_from([None, *LANGUAGES])
+)
+def test_random_folders_have_a_language_or_are_refused(paths, language):
+    with contextlib.suppress(UnknownLanguage):
+        found = detect(paths, language)
+        assert found.entry in paths
+        assert found.entry.endswith(found.language.suffixes)
+        assert language in (None, found.language.name)
+
+
+@cases(
+    ("global/parser/p1", None, "parser.py"),
+    ("global/parser/p1", "nodejs", "parser.js"),
+    ("global/parser/p1/", "go", "parser.go"),
+    ("any/main.go", None, "main.go"),
+    ("any/job.mjs", "python", "job.mjs"),
+    ("jobs/night.ts", None, "night.ts"),
+)
+def test_a_single_object_is_a_file_of_its_language(key, language, path):
+    assert preparation.with_names(code({languages.object_name(key): "1"}), language) == {path: b"1"}
+
+
+@cases(
+    ("dist/index.js", "dist/index.js src/index.ts"),
+    ("./dist/index", "dist/index.js dist/util.js index.ts"),
+    ("dist/", "dist/index.js dist/util.js"),
+    ("lib", "lib/index.mjs"),
+    (".", "index.cjs other.js"),
+    ("app.js", "app.js prices.js eslint.config.js"),
+    ("src/index.ts", "src/index.ts"),
+    ("index.js", "parser.js"),
+    ("index.js", "index.ts util.ts"),
+    ("eslint.config.js", "app.js eslint.config.js"),
+)
+def test_the_main_file_of_a_package_leads_to_the_first_of_these_files(main, files):
+    assert detect(code({**code(files), "package.json": json.dumps({"main": main})})).entry == files.split()[0]
+
+
+PROJECT, POETRY = ({"pyproject.toml": f'[{one}]\nname = "web-shop"\n'} for one in ("project", "tool.poetry"))
+SOURCES = {"src/web_shop/app.py": PY, "src/web_shop/prices.py": "", "src/tools/app.py": PY, "setup.py": ""}
+PACKAGE = {"shop/__init__.py": "", "shop/main.py": f"from shop.prices import tea\n{PY}", "tools/main.py": PY}
+WORKSPACE = {"go.work": "go 1.24\nuse (\n./app\n./b\n)\n", "app/go.mod": "module a", "b/go.mod": "module b"}
+
+
+@cases(
+    ({"src/shop/__init__.py": "", "src/shop/app.py": PY}, "shop.app.handler"),
+    (
+        {"src/shop/__init__.py": "", "src/shop/main.py": CLI, "src/shop/handler.py": PY},
+        "shop.handler.handler",
+    ),
+    (PROJECT | SOURCES, "web_shop.app.handler"),
+    (POETRY | {"web_shop/main.py": PY, "web_shop/a.py": ""}, "web_shop.main.handler"),
+    (PACKAGE | {"tests/test_it.py": f"from shop.main import handler\n{PY}"}, "shop.main.handler"),
+    ({"src/main.py": PY, "src/prices.py": ""}, "main.handler"),
+    ({"app.py": PY, "prices.py": "PRICES = {}\n"}, "app.handler"),
+    ({"main.py": CLI, "handler.py": PY}, "handler.handler"),
+    ({"main.py": PY, "handler.py": PY}, "main.handler"),
+    ({"main.py": CLI, "index.py": "A = 1\n"}, "main.handler"),
+    ({"parser.py": CLI, "handler.py": PY}, "parser.handler"),
+    ({"app.js": JS, "prices.js": "exports.tea = 3"}, "app.handler"),
+    ({"index.js": "", "handler.js": JS}, "handler.handler"),
+    ({"src/index.ts": "export const handler = 1"}, "src/index.handler"),
+    ({"orders.go": GO, "go.mod": "module a", "b.go": "package orders"}, "orders.Handle"),
+    ({"parser.go": GO}, "parser.Handle"),
+    (WORKSPACE | {"app/b.go": GO, "b/money.go": "package money\n"}, "app/b.Handle"),
+)
+def test_a_handler_is_found_by_the_projects_own_files(files, called):
+    assert context(files).handler == called
+
+
+@cases(
+    ("app.orders", "app.py parser.py", "app.orders"),
+    ("lambda_function.lambda_handler", "lambda_function.py util.py", "lambda_function.lambda_handler"),
+    ("shop.app.orders", "shop/app.py main.py", "shop.app.orders"),
+    ("shop.app.orders", "src/shop/app.py setup.py", "shop.app.orders"),
+    ("src/shop/app.handler", "src/shop/app.py", "shop.app.handler"),
+    ("src.shop.app.handler", "src/shop/app.py", "shop.app.handler"),
+    ("src.app.handler", "src/app.py src/__init__.py", "src.app.handler"),
+    ("shop.orders", "shop/__init__.py main.py", "shop.orders"),
+    ("orders", "app.py test_app.py", "app.orders"),
+    ("test_app.handler", "app.py test_app.py", "test_app.handler"),
+    ("dist/index.handler", "dist/index.js index.js", "dist/index.handler"),
+    ("dist.index.handler", "dist/index.js index.js", "dist/index.handler"),
+    ("dist.orders", "dist/index.mjs index.js", "dist/index.orders"),
+    ("src/jobs/night-run.start", "src/jobs/night-run.ts parser.js", "src/jobs/night-run.start"),
+)
+def test_a_handler_that_the_event_names_is_used(named, files, called):
+    assert context(dict.fromkeys(files.split(), called.rpartition(".")[2]), named=named).handler == called
+
+
+@cases(
+    ("Handle", "orders.go"),
+    ("orders.Handle", "orders.go"),
+    ("shop/orders.Handle", "shop/orders/http.go"),
+    ("stock.Count", "stock/count.go"),
+)
+def test_handlers_in_go_are_in_a_file_or_a_package(named, entry):
+    files = {
+        "go.mod": "module a",
+        "orders.go": GO,
+        "shop/orders/http.go": GO,
+        "shop/orders/a.go": "package orders",
+    }
+    counts = dict.fromkeys(["stock/a_test.go", "stock/count.go"], "package stock\n\nfunc Count(e any) {}\n")
+    found = detect(code(files | counts), "go", named)
+    assert (found.entry, found.named) == (entry, named)
+
+
+@cases(
+    ("main.py shop/orders.py test_main.py", "app.orders is named … there is main.py, shop/orders.py; set"),
+    ({"app.py": PY}, "app.orders is named as the handler, and app.py has no orders"),
+    ({"app.py": "from shop import *\n"}, ""),
+)
+def test_a_named_handler_is_refused_if_it_cannot_be_there(files, problem):
+    with refused(problem):
+        context(files, named="app.orders")
+
+
+@cases(
+    ("app.orders", "app.py", "app.orders"),
+    ("app.handler", "app.py", ""),
+    ("jobs.handler", "parser.py jobs.py", "jobs.handler"),
+    ("main.handler", "parser.py", ""),
+    ("index.handler", "index.js dist/index.js", ""),
+    ("orders", "app.py", "orders"),
+    ("a.handler", "a.py b.py", "a.handler"),
+    ("parser.Handle", "parser.go go.mod", ""),
+    ("Dockerfile", "parser.py", ""),
+    ("", "parser.py", ""),
+)
+def test_a_running_handler_without_a_record_counts_as_named_unless_it_is_found(running, files, named):
+    assert languages.named_before(code(dict.fromkeys(files.split(), "orders")), None, running) == named
+
+
+LISTENS = "from http.server import HTTPServer\nHTTPServer(('', 8080), None).serve_forever()\n"
+
+
+@cases(
+    ({"server.py": LISTENS}, "dockerfile"),
+    ({"main.py": LISTENS, "requirements.txt": "flask\n"}, "dockerfile"),
+    ({"index.js": "require('http').createServer().listen(8080)"}, "dockerfile"),
+    ({"main.go": "package main\n\nfunc main() {}\n", "go.mod": "module a\n"}, "dockerfile"),
+    ({"src/lib.rs": "", "Cargo.toml": ""}, "dockerfile"),
+    ({"index.js": "", "main.py": ""}, "dockerfile"),
+    ({"parser.py": "from shop import *\n"}, "python"),
+    ({"main.py": PY}, "python"),
+    ({"index.js": "module.exports = async (event) => event"}, "nodejs"),
+    ({"index.mjs": "export default function (event) {}"}, "nodejs"),
+    ({"orders.go": GO, "go.mod": "module a\n"}, "go"),
+)
+def test_a_dockerfile_is_used_for_folders_without_a_handler(files, language):
+    assert detect(code({**files, "Dockerfile": "FROM scratch\n"})).language.name == language
+
+
+@cases(("a.js", "exports = {,export "), ("a.py", "from a import "), ("a.go", "func "))
+def test_long_lines_are_searched_for_a_handler_in_linear_time(path, text):
+    assert not handler_files.defines(code({path: text * 40_000}), path, "handler")
+
+
+FLASK = "from flask import Flask\napp = Flask(__name__)\n"
+EXPRESS = "const express = require('express')\nconst app = express()\n"
+HONO = "import { Hono } from 'hono'\nconst app = new Hono()\n"
+SERVER = 'package main\nfunc main() {\n\thttp.ListenAndServe(":80", nil)\n}\n'
+DJANGO = {"manage.py": "def main(): ...", "shop/asgi.py": "application = get_asgi_application()"}
+
+
+@cases(
+    ({"main.py": "api = fastapi.FastAPI()\ndef main(): ..."}, "api"),
+    ({"hello.py": f"{FLASK}handler = logging.StreamHandler()"}, "app"),
+    ({"app.py": FLASK, "models.py": "", "tailwind.js": ""}, "app"),
+    ({"wsgi.py": "app = create_app()", "views.py": ""}, "app"),
+    ({"parser.py": "def site(environ, start_response): ..."}, "site"),
+    ({"app/main.py": "async def app(scope, receive, send): ..."}, "app"),
+    ({"shop/wsgi.py": "application = get_wsgi_application()", **DJANGO}, "application"),
+    ({"shop.py": FLASK, "Procfile": "web: gunicorn -w 2 shop:app", "app.py": FLASK}, "app"),
+    ({"app.js": f"{EXPRESS}app.listen(3000)"}, "app"),
+    ({"app.js": f"{EXPRESS}module.exports = app;", "db.js": ""}, "default"),
+    ({"a/b.js": "x.listen(1)", "package.json": '{"scripts": {"start": "node a/b.js"}}'}, "app"),
+    ({"src/index.ts": f"{HONO}export default app"}, "default"),
+    ({"index.js": "export default {\n  async fetch(request) {}\n}"}, "fetch"),
+    ({"route.js": "export async function POST(request) {}"}, "POST"),
+    ({"main.go": SERVER}, "main"),
+    ({"cmd/shop/main.go": SERVER, "go.mod": "module a"}, "main"),
+    ({"a.go": "func Handler(w http.ResponseWriter, r *http.Request) {}"}, "Handler"),
+    ({"a.go": "var Handler = http.NewServeMux()"}, "Handler"),
+    ({"a.go": "func Handler() http.Handler {}"}, "Handler"),
+    ({"main.py": f"{FLASK}def lambda_handler(event, context): ..."}, ""),
+    ({"main.py": f"{FLASK}if LAMBDA:\n    handler = Mangum(app)"}, ""),
+    ({"main.py": f"{FLASK}from shop import (\n    a,\n    handler,\n)"}, ""),
+    ({"parser.py": "from shop import *", "app.py": FLASK}, ""),
+    ({"parser.py": "def parse(event): ...", "app.py": FLASK}, ""),
+    ({"index.js": f"{EXPRESS}exports.handler = serverless(app)"}, ""),
+    ({"index.js": f"{EXPRESS}module.exports = serverless(app)"}, ""),
+    ({"index.js": f"{HONO}export {{ app, made as handler }}"}, ""),
+    ({"index.js": "module.exports = require('./a')", "server.js": "app.listen(1)"}, ""),
+    ({"a.go": "func Handler(event any) {}", "cmd/try/main.go": SERVER}, ""),
+    ({"Dockerfile": "", "app.py": FLASK}, ""),
+)
+def test_the_first_of_these_files_has_a_web_application_where_no_handler_may_be(files, name):
+    found = detect(code(dict(sorted(files.items()))))
+    assert (found.entry, found.application) == (next(iter(files)), name)
+
+
+@cases(("main.app", "app"), ("main.work", ""))
+def test_a_named_handler_is_an_application_if_its_code_says_so(named, name):
+    assert detect(code({"main.py": f"{FLASK}def work(event): ..."}), None, named).application == name
+
+
+@cases(
+    ("a.py", "def handler(event, context, callback): ...", "handler with 3 arguments"),
+    ("a.py", "async def handler(a: dict[str, int], b, /, c, d=(1, 2)): ...", "with 3 arguments"),
+    ("a.py", "def handler(): ...", "handler with 0 arguments"),
+    ("a.py", "# the handler\nprint('main')\n", "none of the functions handler, main, parse"),
+    ("a.js", "exports.handler = async (event, context, callback) => {}", "with 3 arguments"),
+    ("a.js", "module.exports.handler = function (a, { b, c }, d) {}", "with 3 arguments"),
+    ("a.mjs", "export async function handler(req, res, next) {}", "with 3 arguments"),
+    ("a.ts", "export const handler = (a: A, b: B, c?: C) => 1", "with 3 arguments"),
+    ("a.js", "exports.hello = (req, res) => res.send('x')", "exports only hello"),
+    ("a.js", "require('express')().listen(80)", "exports nothing"),
+    ("a.go", "package a\nfunc handler(a, b string, c []int) error {}", "with 3 arguments"),
+    ("a.py", "def handler(event, context=None, sep=', '): ...", ""),
+    ("a.py", "def handler(event, *rest, key=1, **more): ...", ""),
+    ("a.py", "def handler(*_): ...", ""),
+    ("a.py", "def handler(event,  # one, two, three\n    context): ...", ""),
+    ("a.py", "@with_database\ndef handler(event, context, database): ...", ""),
+    ("a.py", "def handler(a, b, c): ...\nhandler = partial(handler, 1)", ""),
+    ("a.py", '"""\ndef handler(a, b, c): ...\n"""\ndef main(event): ...', ""),
+    ("a.py", "from shop import *", ""),
+    ("a.py", "def lambda_handler(event, context): ...", ""),
+    ("a.js", "exports.handler = (event, context, extra = ',') => {}", ""),
+    ("a.js", "exports.handler = (event, /* a, b, */ context) => {}", ""),
+    ("a.js", "exports.handler = (a, b, c) => {}\nexports.handler = wrap(exports.handler)", ""),
+    ("a.js", "exports.handler = (first, second, wrapped)(1)", ""),
+    ("a.js", "module.exports = require('./app')", ""),
+    ("a.js", "this.handler = () => 1", ""),
+    ("a.ts", "export const handler = (a: Map<string, number>, b: B) => 1", ""),
+    ("a.ts", "export function handler(this: void, a: A, b: B) {}", ""),
+    ("a.go", "package a\n/*\nfunc handler(a, b, c int) {}\n*/\nvar handler = other", ""),
+    ("a.go", "package a\nfunc handler(ctx context.Context, event map[string]any) {}", ""),
+)
+def test_a_handler_is_refused_where_there_is_no_doubt_that_it_cannot_be_called(entry, text, problem):
+    with refused(problem and f"{entry} …{problem}… `"):
+        handler_arguments.refuse_arguments(code({entry: text}), entry, "a.handler")
+
+
+def test_the_wrappers_look_for_the_same_functions():
+    """A handler that only a wrapper knows would be refused."""
+    script = (Path(__file__).parents[3] / "runtimes/nodejs/wrapper/handlers.js").read_text()
+    assert handler_arguments.PYTHON == FALLBACK_FUNCTIONS
+    assert f"const FALLBACKS = {list(handler_arguments.NODEJS)};" in script
+
+
+@cases(
+    ("a.py", "def handler(event, context):\n    return event.source", True),
+    ("a.py", "async def handler(e: dict[str, str]):\n    return e.envelope.id == e.id", True),
+    ("a.py", "def handler(event):\n    return event['source']", True),
+    ("a.py", "def handler(event):\n    return event.get('source')", True),
+    ("a.py", "def handler(event, context):\n    return context.event.source", False),
+    ("a.py", "def handler(event):\n    return event['type'], event['id'], event['data']", False),
+    ("a.py", "def handler(event: Order):\n    return event.id", False),
+    ("a.py", "def handler(event):\n    event = Order(**event)\n    return event.id", False),
+    ("a.py", "def handler(event):\n    return 1  # not event.source", False),
+    ("a.js", "exports.handler = async (event, context) => event.source", True),
+    ("a.js", "module.exports = { handler: async function (e) { return e?.envelope.type } }", True),
+    ("a.mjs", "export default event => event.source", True),
+    ("a.ts", "export async function handler(event: any) { return event['source']; }", True),
+    ("a.ts", "export const handler = async (event: Order) => event.source", False),
+    ("a.js", "exports.handler = async (event, context) => context.event.source", False),
+    ("a.js", "exports.handler = async (event) => [event.id, event.type, event.data]", False),
+    ("a.js", "exports.handler = async (event) => 1 // not event.source", False),
+    ("a.go", "package a\n\nfunc handler(event Event) string { return event.source }", False),
+)
+def test_a_handler_that_reads_the_events_attributes_is_told_from_one_that_reads_data(entry, text, reads):
+    assert handler_arguments.reads_envelope(code({entry: text}), entry, "a.handler") is reads
