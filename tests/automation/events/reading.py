@@ -21,3 +21,9 @@ def problems(event_type, data, **attributes):
     with pytest.raises(InvalidEvent) as refused:
         read(event_type, data, **attributes)
     return refused.value.details
+
+
+def problem(event_type, data, **attributes):
+    """Return the one problem of an event."""
+    (found,) = problems(event_type, data, **attributes)
+    return found

@@ -1,0 +1,335 @@
+"""Specifications of functions: what each section sets, its mistakes, and its changes in people's words."""
+
+import json
+from dataclasses import replace
+
+from automation.events.configuration import (
+    EVERYTHING,
+    Configuration,
+    Durable,
+    FailureLimit,
+    JobLimits,
+    RolloutPolicy,
+    Schedule,
+    SecretVariable,
+    cores,
+    octets,
+)
+from automation.functions.plan_summary import summary
+from automation.functions.plans import Plan
+from tests.automation import worlds
+from tests.automation.events import reading
+from tests.automation.events.reading import DIGEST
+from tests.automation.tables import cases
+
+DEPLOY, UPDATE = "io.knative.lambda.command.function.deploy", "io.knative.lambda.command.service.update"
+BUCKET, PYTHON = {"bucket": "code", "key": "acme/greeter/"}, {"language": "python", "version": "3.12"}
+SPEC = {"source": {"type": "s3", "s3": BUCKET}, "runtime": PYTHON}
+
+
+def data(spec):
+    return {"metadata": {"name": "greeter", "namespace": "acme"}, "spec": spec, "reason": "ticket 42"}
+
+
+def read(sections):
+    return reading.read(DEPLOY, data(SPEC | sections))
+
+
+def problems(sections):
+    return reading.problems(DEPLOY, data(SPEC | sections))
+
+
+def source(kind, **block):
+    return {"source": {"type": kind, kind: block}}
+
+
+def inline(language):
+    return source("inline", code="code", dependencies=["a==1"]) | {"runtime": {"language": language}}
+
+
+def secret(name, secret="function-a"):
+    return {"name": name, "valueFrom": {"secretKeyRef": {"name": secret, "key": "k"}}}
+
+
+def schedule(cron="@daily", name="a", **fields):
+    return {"name": name, "schedule": cron, **fields}
+
+
+def handler(name):
+    return {"runtime": {"language": "python", "handler": name}}
+
+
+HANDLERS = (
+    "orders Handle app.orders shop.app.orders a_b.c_d dist/index.handler src/shop/app.handler a/b.Handle"
+)
+JOBS = {"timeoutSeconds": 60, "resources": {"memory": "2Gi"}, "gpu": 1, "schedules": ["b", "a"]}
+LIMITS = JobLimits(timeout_seconds=60, memory="2Gi", devices=(("nvidia.com/gpu", 1),), schedules=("a", "b"))
+
+
+@cases(
+    (
+        {},
+        {"source_bucket": "code", "source_prefix": "acme/greeter/", "code": None, "image": "", "jobs": None},
+    ),
+    ({}, {"language": "python", "runtime": "python3.12", "said": EVERYTHING, "reason": "ticket 42"}),
+    ({"runtime": {}}, {"language": None, "handler": ""}),
+    *((handler(name), {"handler": name, "runtime": None}) for name in HANDLERS.split()),
+    (
+        source("minio", endpoint="minio:9000", **BUCKET),
+        {"source_bucket": "code", "source_endpoint": "minio:9000"},
+    ),
+    (inline("python"), {"code": {"parser.py": b"code", "requirements.txt": b"a==1\n"}}),
+    (inline("nodejs"), {"code": {"parser.js": b"code", "package.json": b"a==1\n"}}),
+    (inline("go"), {"code": {"parser.go": b"code", "go.mod": b"a==1\n"}}),
+    (source("image", repository="r.test/a", tag="v1"), {"image": "r.test/a:v1"}),
+    (source("image", repository="r.test/a", tag="v1", digest=DIGEST), {"image": f"r.test/a@{DIGEST}"}),
+    (source("image", repository="r.test/a:v2"), {"image": "r.test/a:v2"}),
+    ({"jobs": {}}, {"jobs": JobLimits()}),
+    ({"jobs": JOBS}, {"jobs": LIMITS}),
+)
+def test_a_specification_says_what_runs(sections, expected):
+    event = read(sections)
+    assert {name: getattr(event, name) for name in expected} == expected
+    assert str(event.function) == "acme/greeter"
+
+
+def resources(kind, **quantities):
+    return {"resources": {kind: quantities}}
+
+
+def rollout(**fields):
+    return {"rollout": fields}
+
+
+FREE = ("LOG_LEVEL", "OTEL_SERVICE_NAME", "MAX_CONCURRENCY", "durable", "DURABLE_", "HOST")
+NIGHTLY = schedule("0 3 * * mon-fri", timeZone="UTC", payload={"a": 1})
+NIGHTS = Schedule(name="a", cron="0 3 * * mon-fri", time_zone="UTC", payload='{"a":1}')
+FAILURES, IN_STEPS = FailureLimit(percent=40, min_calls=50), RolloutPolicy(steps=(10, 50), pause_seconds=60)
+
+
+@cases(
+    ({}, {}),
+    ({"scaling": {"minReplicas": 1, "maxScale": 5}}, {"min_scale": 1, "max_scale": 5}),
+    ({"scaling": {"maxReplicas": 5.0, "max_replicas": 5}}, {"max_scale": 5}),
+    ({"scaling": {"targetConcurrency": 7}}, {"target_concurrency": 7}),
+    ({"scaling": {"containerConcurrency": 0}}, {"container_concurrency": 0}),
+    (resources("requests", cpu="250m", memory="64Mi"), {"cpu_request": "250m", "memory_request": "64Mi"}),
+    (resources("requests", cpu=0.25, memory=1e6), {"cpu_request": "0.25", "memory_request": "1000000"}),
+    (resources("limits", cpu="1", memory="1Gi"), {"cpu_limit": "1", "memory_limit": "1Gi"}),
+    (resources("limits", cpu=1, memory=134217728), {"cpu_limit": "1", "memory_limit": "134217728"}),
+    (resources("requests", memory="1.5Gi"), {"memory_request": "1536Mi"}),
+    (resources("requests", memory="0.25Mi"), {"memory_request": "256Ki"}),
+    (resources("requests", memory="1.1G"), {"memory_request": "1100M"}),
+    (resources("requests", memory="0.1Gi"), {"memory_request": "103Mi"}),
+    ({"timeoutSeconds": 30.0}, {"timeout_seconds": 30}),
+    ({"env": [{"name": "MODE", "value": "fast"}]}, {"env": (("MODE", "fast"),)}),
+    ({"env": [secret("KEY")]}, {"secrets": (SecretVariable(name="KEY", secret="function-a", key="k"),)}),
+    ({"env": dict.fromkeys(FREE, "x")}, {"env": tuple((name, "x") for name in sorted(FREE))}),
+    (
+        {"schedules": [schedule(name="b"), NIGHTLY]},
+        {"schedules": (NIGHTS, Schedule(name="b", cron="@daily"))},
+    ),
+    (rollout(steps=[10.0, 50], pauseSeconds=60.0), {"rollout": IN_STEPS}),
+    (rollout(percent=10), {"rollout": RolloutPolicy(steps=(10,))}),
+    (rollout(failures={"percent": 40, "minCalls": 50}), {"failures": FAILURES}),
+    ({"connections": ["mail", "db", "mail"]}, {"connections": ("db", "mail")}),
+    ({"connections": [], "durable": False, "http": False}, {}),
+    ({"durable": {}}, {"durable": Durable()}),
+    (
+        {"durable": {"timeoutSeconds": 60, "retentionDays": 1}},
+        {"durable": Durable(timeout_seconds=60, retention_days=1)},
+    ),
+    *(({"http": said}, {"http": True}) for said in ({}, True, {"public": False})),
+)
+def test_a_specification_sets_what_it_names_and_nothing_else(sections, settings):
+    """Compared as texts: 5.0 has to become 5."""
+    assert repr(read(sections).configuration) == repr(Configuration(**settings))
+
+
+def test_a_limit_for_failing_calls_may_stand_beside_shares():
+    beside = read(rollout(percent=10, failures={"percent": 100})).configuration
+    assert (beside.rollout, beside.failures) == (RolloutPolicy(steps=(10,)), FailureLimit(percent=100))
+
+
+SIZES = ("min_scale", "max_scale", "cpu_limit")
+TRIGGER = {"filter": {"attributes": {"type": "order.paid", "source": ""}}}
+
+
+@cases(
+    ({"on": "order.paid"}, [{"type": "order.paid"}]),
+    ({"on": ["order.*", {"source": "shop"}]}, [{"type": "order.*"}, {"source": "shop"}]),
+    ({"eventing": {"triggers": [TRIGGER]}}, [{"filters": [{"exact": {"type": "order.paid"}}]}]),
+)
+def test_events_are_named_as_texts_objects_or_triggers(sections, entries):
+    assert json.loads(read(sections).configuration.on) == entries
+
+
+@cases(
+    ({"durable": False}, {"durable"}),
+    ({"http": False}, {"http"}),
+    ({"env": []}, {"env", "secrets"}),
+    ({"scaling": {"maxReplicas": 3}}, {"min_scale", "max_scale"}),
+)
+def test_an_update_decides_only_the_sections_that_it_has(sections, said):
+    event = reading.read(UPDATE, data(sections))
+    assert (event.has_source, event.said & {"durable", "http", "env", "secrets", *SIZES}) == (False, said)
+
+
+OWN = ("DURABLE", "REPORT_CONTEXT", "REPORT_REFUSED", "PARSER_ID", "K_REVISION", "PORT")
+NO_HANDLERS = ("", "/app.run", "../app.run", "a b.run", "dist/index", "app.", 'a".run')
+BAD, NO_NAMES = "is not allowed; allowed:", "is not allowed; allowed: a list of names, such as [orders-db]"
+
+
+@cases(
+    ({"secret": {}}, "spec.secret: is not known"),
+    ({"source": {"type": "s3"}}, "spec.source.s3: missing; type s3 needs its block"),
+    ({"source": {"type": "ftp"}}, f'spec.source.type: "ftp" {BAD} s3, minio, inline'),
+    ({"source": {**SPEC["source"], "inline": {}}}, "spec.source.inline: is not known; allowed: type, s3"),
+    (source("git", url="x"), "spec.source.type: git is not served here; "),
+    (source("gcs", url="x"), "spec.source.type: gcs is not served here; "),
+    (source("image", repository="r.test/a", tag="-v1"), f'tag: "-v1" {BAD} 1 to 128 letters'),
+    ({"runtime": {"version": "3.13"}}, "spec.runtime.language: missing; send one of python, nodejs, go"),
+    ({"runtime": {"language": "cobol", "version": "1"}}, 'language: "cobol" is not allowed'),
+    ({"runtime": {"language": "go", "version": "9"}}, 'spec.runtime.version: "9" is not allowed'),
+    ({"runtime": PYTHON | {"version": 3.1}}, "3.15; write it in quotes, as a number loses its last zero"),
+    *((handler(name), "spec.runtime.handler: ") for name in NO_HANDLERS),
+    ({"scaling": 3}, f"scaling: 3 {BAD} an object"),
+    ({"scaling": {"minReplicas": 11}}, "spec.scaling.minReplicas: 11 is more than maxReplicas 10"),
+    ({"scaling": {"maxReplica": 11}}, "spec.scaling.maxReplica: is not known; allowed: minReplicas"),
+    (
+        {"resources": {"requests": {"memory": "2Gi"}, "limits": {"memory": "1G"}}},
+        "2Gi is more than the limit 1G",
+    ),
+    (resources("limits", cpu="0m"), 'cpu: "0m" is not allowed'),
+    (resources("limits", cpu=0), f"cpu: 0 {BAD} a quantity of cpu"),
+    (resources("limits", cpu=True), "cpu: true is not allowed"),
+    (resources("limits", memory=0.5), "memory: 0.5 is not allowed"),
+    *(
+        (resources("limits", memory=one), " bytes; give a unit, such as 512Mi")
+        for one in (512, "512", "512k")
+    ),
+    ({"env": "A=1"}, 'spec.env: "A=1" is not allowed'),
+    ({"env": {"A": 5}}, f'A: 5 {BAD} text without NUL; write it in quotes, "5"'),
+    *(({"env": {name: "1"}}, f"spec.env: {name} is the platform's own; choose another name") for name in OWN),
+    ({"env": [secret("DURABLE")]}, "spec.env: DURABLE is the platform's own; choose another name"),
+    ({"env": [{"name": "A"}, {"name": "A"}]}, "spec.env: A is there twice"),
+    ({"env": {"HANDLER_EVENT": "all"}}, f'HANDLER_EVENT: "all" {BAD} data, mixed'),
+    ({"env": [{"name": "HANDLER_EVENT"}]}, "spec.env.HANDLER_EVENT: null is not allowed"),
+    (
+        {"env": {f"A{number}": "" for number in range(101)}},
+        "spec.env: 101 variables are too many; allowed: 100",
+    ),
+    ({"env": [secret("A", "pulumi")]}, f'"pulumi" {BAD} the name of a Secret that begins with function-'),
+    ({"env": [{"name": "A", "valueFrom": {"fieldRef": {}}}]}, "spec.env.A.valueFrom.fieldRef: is not known"),
+    ({"schedules": {}}, f"spec.schedules: an object {BAD} a list of objects"),
+    ({"schedules": [1]}, f"spec.schedules: 1 {BAD} an object"),
+    ({"schedules": [{"name": "a"}]}, "schedule: missing; send schedule: a cron schedule such as"),
+    ({"schedules": [schedule("60 * * * *")]}, f'schedule: "60 * * * *" {BAD} a cron'),
+    ({"schedules": [schedule(timeZone="Europe/Nowhere")]}, "allowed: the name of a time zone"),
+    ({"schedules": [schedule(timezone="UTC")]}, "spec.schedules.timezone: is not known; allowed: name,"),
+    ({"schedules": [schedule(), schedule()]}, "spec.schedules: a is there twice"),
+    ({"schedules": [schedule(payload="x" * 20_000)]}, "spec.schedules: too much; at most 20 schedules"),
+    *(
+        (rollout(steps=one), "spec.rollout.steps: a list is not allowed")
+        for one in ([50, 10], [True], [0, 10])
+    ),
+    (rollout(steps=10), "spec.rollout.steps: 10 is not allowed"),
+    (rollout(steps=[10], percent=10), "spec.rollout: percent and steps are both there; send one of them"),
+    (rollout(maxFailedPercent=5), "spec.rollout.maxFailedPercent: is not known"),
+    (
+        rollout(failures={"minCalls": 5}),
+        "failures.percent: missing; send how many of a revision's calls may fail",
+    ),
+    (rollout(failures={"percent": 0}), f"percent: 0 {BAD} an integer from 1"),
+    (rollout(failures={"percent": 5, "calls": 1}), "spec.rollout.failures.calls: is not known"),
+    ({"canary": [50, 10]}, f"spec.canary: a list {BAD} percents from 1 to 99, rising"),
+    ({"connections": "mail"}, f'spec.connections: "mail" {NO_NAMES}'),
+    ({"connections": ["db", "Mail"]}, f'spec.connections: "Mail" {NO_NAMES}'),
+    ({"connections": [1]}, f"spec.connections: 1 {NO_NAMES}"),
+    ({"connections": {"mail": True}}, f"spec.connections: an object {NO_NAMES}"),
+    ({"connections": False}, f"spec.connections: false {NO_NAMES}"),
+    ({"durable": True}, f"durable: true {BAD} an object"),
+    ({"durable": {"timeoutSeconds": 0}}, "spec.durable.timeoutSeconds: 0 is not allowed"),
+    ({"durable": {"retentionDays": 91}}, "spec.durable.retentionDays: 91 is not allowed"),
+    ({"http": {"public": True}}, f"spec.http.public: true {BAD} false"),
+    ({"http": {"token": "a"}}, "spec.http.token: is not known; write `http: {}`"),
+    ({"http": "on"}, f'spec.http: "on" {BAD} an object'),
+    ({"jobs": {"timeoutSeconds": 8 * 24 * 3600}}, "spec.jobs.timeoutSeconds: 691200 is not allowed"),
+    ({"jobs": {"tries": 11}}, "spec.jobs.tries: 11 is not allowed"),
+    (
+        {"jobs": {"devices": {"gpu": 1}}},
+        "allowed: the name of a node's extended resource, such as amd.com/gpu",
+    ),
+    ({"jobs": {"nodeSelector": {"a b": "c"}}}, "spec.jobs.nodeSelector: an object is not allowed"),
+    ({"jobs": {"schedules": "a"}}, f'spec.jobs.schedules: "a" {BAD} names of schedules'),
+    ({"on": 5}, f"spec.on: 5 {BAD} a list of types"),
+    ({"on": [{}]}, "spec.on[0]: names no events; send type, source, subject or filters"),
+    ({"on": ["*.paid"]}, "'*' stands at the end, for any rest; filters can do more"),
+    ({"on": [{"filters": [{"like": {}}]}]}, "like is no filter; allowed: exact, prefix, suffix"),
+    ({"on": ["a"] * 21}, "spec.on: too much; at most 20 entries"),
+    ({"answers": {"mayCircle": True}}, "spec.answers.types: missing"),
+)
+def test_a_mistake_is_reported_with_what_is_allowed(sections, told):
+    assert told in "\n".join(problems(sections))
+
+
+def test_mistakes_are_reported_together_and_each_once():
+    wrong = {"scaling": {"minReplicas": -1}, "timeoutSeconds": 0, "env": {"1A": ""}}
+    assert len(reading.problems(DEPLOY, data(wrong))) == 4
+    assert [len(problems(one)) for one in (source("git"), handler(""), {"connections": 1})] == [1, 1, 1]
+    assert reading.problem(UPDATE, data({"runtime": {"version": "3.12"}})).startswith("spec.runtime.language")
+    half = data(SPEC) | {"metadata": {"organizationId": "acme"}}
+    assert reading.problem(DEPLOY, half).startswith("metadata.parserId: missing")
+
+
+@cases("a", "\u00e4", "\U0001f600")
+def test_variables_are_measured_in_bytes(character):
+    """Linux starts no program with one of over 128 KiB, and counts its bytes."""
+    size = len(character.encode())
+    most = character * (65536 // size)
+    assert read({"env": {"A": most}}).configuration.env == (("A", most),)
+    for env in ({"A": most + character}, {"A": most, "B": character}):
+        (found,) = problems({"env": env})
+        assert found.startswith(f"spec.env: the values have {65536 + size} bytes in UTF-8; allowed: 65536")
+
+
+def test_quantities_are_numbers_of_cores_and_of_bytes():
+    assert [*map(cores, ["250m", "1.5", "2"])] == [0.25, 1.5, 2]
+    assert [*map(octets, ["512", "64Ki", "1G", "1Gi"])] == [512, 65_536, 10**9, 2**30]
+
+
+def test_an_update_replaces_the_named_fields_and_keeps_what_handlers_get():
+    old, mixed = (
+        Configuration(env=(("A", "1"), ("HANDLER_EVENT", "data")), max_scale=3),
+        ("HANDLER_EVENT", "mixed"),
+    )
+    for env, after in (((("B", "2"),), (("B", "2"), old.env[1])), ((mixed,), (mixed,))):
+        assert old.changed(Configuration(env=env), frozenset({"env"})) == replace(old, env=after)
+
+
+SHOP = {"type": ["a", "b"], "source": "shop", "filters": [{"cesql": "EXISTS vip"}]}
+
+
+@cases(
+    ({"env": {"GONE": "1", "SAME": "1"}}, {"env": {"SAME": "1"}}, "variables: GONE goes"),
+    ({"env": {"MODE": "slow"}}, {"env": {"MODE": "fast"}}, "variables: MODE is fast instead of slow"),
+    ({}, {"env": [secret("KEY")]}, "variables: KEY is new: entry k of Secret function-a"),
+    ({}, {"scaling": {"maxReplicas": 50}}, "settings: instances at most: 50 instead of 10"),
+    ({}, resources("limits", memory="1Gi"), "settings: memory of an instance at most: 1Gi instead of 512Mi"),
+    ({}, {"timeoutSeconds": 9}, "settings: seconds for a call at most: 9 instead of the platform's default"),
+    ({}, rollout(percent=10), "settings: later revisions get 10 %, then all traffic"),
+    ({}, {"schedules": [schedule(timeZone="Europe/Berlin")]}, "schedules: a is new: @daily in Europe/Berlin"),
+    ({"schedules": [schedule()]}, {}, "schedules: a ends"),
+    (
+        {"schedules": [schedule()]},
+        {"schedules": [schedule(payload=1)]},
+        "schedules: a calls with 1 instead of null",
+    ),
+    ({}, {"on": [SHOP]}, 'events: a or b from shop with {"cesql": "EXISTS vip"} starts it'),
+    ({"on": ["order.sent", "same"]}, {"on": ["same"]}, "events: order.sent does not start it any more"),
+)
+def test_a_plan_lists_what_changes_of_a_specification_and_nothing_else(old, new, line):
+    deployments = (replace(worlds.deployment(), configuration=read(one).configuration) for one in (old, new))
+    before, after = (replace(worlds.running(), deployment=one) for one in deployments)
+    lines = summary(before, after, after, Plan(version="", steps=()), None)
+    assert [f"{one.about}: {one.text}" for one in lines] == [line]

@@ -1,0 +1,142 @@
+"""What starts functions: filters of events, CloudEvents SQL, and cron schedules."""
+
+import contextlib
+import datetime
+import itertools
+import re
+from pathlib import Path
+
+import pytest
+import yaml
+from hypothesis import given
+from hypothesis import strategies as st
+
+from automation.events import cron
+from automation.events.cesql import Failure, InvalidExpression, compiled, holds
+from automation.events.filters import InvalidFilter, dialect
+from automation.events.triggers import is_schedule, matcher, types_of
+from tests.automation.tables import cases, refused
+from textfiles.yaml import loader
+
+EVENT = {"specversion": "1.0", "id": "1", "source": "localhost", "type": "test"}
+
+
+@cases(
+    ({}, "a filter is an object with one of exact, prefix, suffix, all, any, not, cesql, sql"),
+    ({"regex": {}}, "regex is no filter"),
+    ({"all": []}, "all takes a list of filters"),
+    ({"exact": {"Type": "a"}}, "'Type' is no attribute"),
+    ({"prefix": {"type": ""}}, "prefix.type takes a text that is not empty"),
+    ({"cesql": "type = 'a' AND"}, "cesql: …the end at character 15, where a value is expected"),
+    ({"cesql": "type == 'a'"}, "'=' at character 7, where a value is expected"),
+    ({"cesql": "type 'a'"}, "\"'a'\" at character 6, where an operator is expected"),
+    ({"cesql": "type = `a`"}, "at character 8 is not understood"),
+    ({"cesql": "lenght(type) = 1"}, "there is no function LENGHT"),
+    ({"cesql": "(" * 200 + "1" + ")" * 200}, "nested too deeply"),
+    ({"cesql": "order_id = 1"}, "an attribute's name is expected"),
+    ({"cesql": "ttl < 4294967296"}, "integers have 32 bits"),
+)
+def test_a_filter_that_is_none_is_refused_with_the_place_and_what_is_allowed(given, problem):
+    with refused(problem, InvalidFilter):
+        dialect(given)
+
+
+def test_filters_accept_by_true_only_and_never_by_an_attribute_that_an_event_lacks():
+    assert holds(compiled("type = 'test'"), EVENT)
+    assert not holds(compiled("type"), {**EVENT, "type": "true"})
+    assert not holds(compiled("missing != 'a'"), EVENT)
+    assert not matcher({"subject": "*"})(EVENT)
+    assert not dialect({"prefix": {"total": "1"}})(EVENT)
+
+
+@cases(
+    ({"type": ["a", "b"]}, ("a", "b")),
+    ({"filters": [{"all": [{"exact": {"type": "a"}}]}]}, ("a",)),
+    ({"filters": [{"prefix": {"type": "a."}}]}, ("a.*",)),
+    ({"source": "shop"}, ()),
+)
+def test_the_types_of_an_entry_are_found_in_its_filters_too(entry, named):
+    assert types_of(entry) == named
+
+
+@cases(**{path.stem: path for path in sorted((Path(__file__).parent / "cesql_tck").glob("*.yaml"))})
+def test_expressions_have_the_results_of_the_specifications_cases(path):
+    for case in yaml.load(path.read_text(), loader())["tests"]:
+        expression = str(case["expression"])  # YAML makes other values of some, such as TRUE and 0
+        if case.get("error") in ("parse", "missingFunction"):
+            with pytest.raises(InvalidExpression):
+                compiled(expression)
+            continue
+        event = {**EVENT, **(case.get("event") or {}), **(case.get("eventOverrides") or {})}
+        try:
+            value, error = compiled(expression)(event), None
+        except Failure as failure:
+            value, error = failure.value, failure.kind
+        assert (value, type(value), error) == (case["result"], type(case["result"]), case.get("error")), case
+
+
+@given(st.text(max_size=60))
+def test_random_texts_are_compiled_or_refused(text):
+    with contextlib.suppress(InvalidExpression):
+        holds(compiled(text), EVENT)
+
+
+def test_like_agrees_with_a_regular_expression_and_takes_linear_time():
+    def words(letters, most):
+        return ["".join(one) for size in range(most + 1) for one in itertools.product(letters, repeat=size)]
+
+    for pattern in (*words("ab%_", 3), "%a_%b%", "a%ab%_b"):
+        like, plain = compiled(f"subject LIKE '{pattern}'"), pattern.replace("_", ".").replace("%", ".*")
+        for text in words("ab", 5):
+            assert holds(like, {"subject": text}) is bool(re.fullmatch(plain, text)), (pattern, text)
+    assert not holds(compiled(f"subject LIKE '{'%a' * 50}b'"), {"subject": "a" * 1000})
+
+
+@cases(
+    ("* * * * *", "", "01-31 23:59:30", ["02-01 00:00:00", "02-01 00:01:00"]),
+    ("*/15 * * * *", "", "01-01 00:15", ["01-01 00:30:00", "01-01 00:45:00"]),
+    ("*/20 * * * * *", "", "01-01 00:00:00.5", ["01-01 00:00:20", "01-01 00:00:40"]),
+    ("5/30 8-9 * * mon-fri", "", "01-02 09:35", ["01-05 08:05:00", "01-05 08:35:00"]),
+    ("0 0 13 * fri", "", "01-01 00:00", ["01-02 00:00:00", "01-09 00:00:00"]),
+    ("0 0 */13 * fri", "", "01-01 00:00", ["01-02 00:00:00", "01-09 00:00:00"]),
+    ("0 0 29 feb *", "", "01-01 00:00", ["02-29 00:00:00"]),
+    ("0 0 30 feb *", "", "01-01 00:00", [None]),
+    ("@weekly", "", "01-01 00:00", ["01-04 00:00:00", "01-11 00:00:00"]),
+    winter_and_summer=("0 3 * * *", "Europe/Berlin", "03-28 00:00", ["03-28 02:00:00", "03-29 01:00:00"]),
+    a_skipped_hour=("30 2 * * *", "Europe/Berlin", "03-28 12:00", ["03-30 00:30:00"]),
+    a_repeated_hour=("30 2 * * *", "Europe/Berlin", "10-24 12:00", ["10-25 00:30:00", "10-25 01:30:00"]),
+)
+def test_moments_follow_one_another_as_robfig_cron_v3_finds_them(text, zone, after, moments):
+    moment = datetime.datetime.fromisoformat(f"2026-{after}Z")
+    for expected in moments:
+        moment = cron.parse(text, zone).after(moment)
+        assert (moment and f"{moment:%m-%d %H:%M:%S}") == expected
+
+
+@cases(
+    *((text, "", "expected 5 to 6 fields") for text in ("", "* * * *", "@every 1h")),
+    ("60 * * * *", "", "not within 0 to 59"),
+    ("x * * * *", "", "not within 0 to 59"),
+    ("* * * * 7", "", "not within 0 to 6"),
+    ("5-1 * * * *", "", "not within"),
+    ("*/0 * * * *", "", "no number, name or range"),
+    ("* * * * *", "Europe/Nowhere", "unknown time zone Europe/Nowhere"),
+)
+def test_schedules_that_cannot_be_read_are_refused_with_the_reason(text, zone, why):
+    with refused(why, cron.CronError):
+        cron.parse(text, zone)
+
+
+@cases(
+    (" 0\t3 * *  mon-fri ", "0 3 * * mon-fri"),
+    (" @daily", "@daily"),
+    ("0 3 * * 7", "0 3 * * 0"),
+    ("0 0 3 * * 1,07", "0 0 3 * * 1,0"),
+    ("0 3 * * 6-7", "0 3 * * 6,0"),
+    ("0 3 * * 1-7/2", "0 3 * * 1,3,5,0"),
+    ("0 3 * * fri-sun", "0 3 * * 5,6,0"),
+    ("0 3 7 7 *", "0 3 7 7 *"),
+    *((text, False) for text in ("0 3 * * 8", "0 3 * * 17", "0 3 * * tea-sun", "0 3 * * 8-7", "")),
+)
+def test_schedules_of_crontabs_become_those_of_ping_sources_or_are_none(written, taken):
+    assert (is_schedule(written) and cron.plain(written)) == taken
