@@ -1,0 +1,330 @@
+"""What is kept of builds: entries, lists, logs without their Jobs, spans, images, and revisions' code."""
+
+import io
+import json
+import tarfile
+from dataclasses import replace
+from types import SimpleNamespace
+
+import pytest
+
+from automation.builds import archive, recorder
+from automation.builds.kept_code import CodeArchive
+from automation.builds.queries import BuildQueries, Query
+from automation.errors import DependencyUnavailable, RevisionNotFound
+from automation.events.configuration import Configuration
+from automation.events.model import FunctionId
+from automation.functions.state import BuildStatus, BuiltImage
+from automation.outbox import cloudevents
+from components.settings.storage import StorageSettings
+from tests.automation import worlds
+from tests.automation.conftest import CODE, DIGEST, World
+from tests.automation.environments import settings
+from tests.automation.memory import MemoryObjects
+from tests.automation.tables import cases, refused
+from tests.automation.worlds import NOW, at, dry
+
+IMAGE, LOG = f"registry.test/knative-lambdas@{DIGEST}", b"INFO[0000] one\nERROR two\n"
+
+
+def away(*_):
+    raise DependencyUnavailable("it is away")
+
+
+def listed(world, **query):
+    return [
+        f"{one.third_party_id}/{one.parser_id} {one.status}" for one in world.catalogue.builds(Query(**query))
+    ]
+
+
+def superseding(world, _):
+    world.put(CODE + b"# newer")
+    return world.build_start()
+
+
+@cases(
+    (World.build_complete, {}, {"status": "succeeded", "duration": 42, "reason": None, "image_uri": IMAGE}),
+    (World.build_complete, {}, {"third_party_id": "tp1", "parser_id": "p1", "cache_hits": None}),
+    (World.build_complete, {"duration_seconds": 7.5, "cache_hits": 0}, {"duration": 7.5, "cache_hits": 0}),
+    (World.build_failed, {}, {"status": "failed", "reason": "oom"}),
+    (World.build_failed, {"message": "killed", "exit_code": 137}, {"message": "killed", "exit_code": 137}),
+    (lambda world, _: world.cancel(), {}, {"status": "failed", "reason": "cancelled", "duration": 42}),
+    (lambda world, _: world.delete(), {}, {"status": "failed", "reason": "deleted", "duration": 42}),
+    (superseding, {}, {"status": "failed", "reason": "superseded", "duration": 42}),
+)
+async def test_a_build_is_found_from_its_start_and_with_its_end_and_log_without_its_job(
+    end, said, kept, world
+):
+    started = await world.send(world.build_start())
+    running = world.catalogue.build(started.fields["build_id"])
+    assert (running.status, running.ended_at, running.duration) == ("running", None, None)
+    world.logs.logs[running.job_name] = LOG
+    world.clock.forward(seconds=42)
+    await world.send(end(world, started, **said))
+    world.logs.logs.clear()
+    found = world.catalogue.with_preview(running.build_id)
+    assert {name: getattr(found, name) for name in kept} == kept
+    assert (found.logs_preview, world.archive.open_log(found).read()) == (LOG.decode(), LOG)
+    assert listed(world)[-1] == f"tp1/p1 {found.status}"
+
+
+@cases(({"pod_name": "pod-1"}, ["Failed: no image"]), ({"pod_name": "another"}, []), ({}, []))
+async def test_a_failed_build_is_recorded_and_emitted_with_its_pods_events_if_they_are_known(
+    pod, lines, world
+):
+    world.observer.pod_events = lambda name: ("Failed: no image",) if name == "pod-1" else away()
+    await world.send(world.build_failed(await world.send(world.build_start()), **pod))
+    assert (archive.entry_of(world.function, world.recorded.build).pod_events or []) == lines
+    assert (
+        cloudevents.of_build(world.recorded, world.recorded.build, "failed", NOW).get("podEvents", [])
+        == lines
+    )
+
+
+async def test_a_build_that_ends_before_its_node_has_its_log_says_what_it_reuses(make_world):
+    world = make_world(environment="dev")
+    await world.deploy()
+    world.put(CODE + b"# changed\n")
+    started, _ = await world.deploy()
+    log = world.catalogue.with_preview(started.fields["build_id"]).logs_preview
+    assert log == f"Nothing is built: the image is {IMAGE} with other code\n"
+
+
+@cases((World.build_complete, "succeeded"), (World.build_failed, "failed"))
+async def test_a_build_whose_end_is_not_stored_has_its_functions_and_is_stored_by_a_repetition(
+    end, status, world
+):
+    started = await world.send(world.build_start())
+    world.objects.put, id, event = away, started.fields["build_id"], end(world, started)
+    await world.send(event)
+    assert (world.catalogue.build(id).status, listed(world)) == (status, [f"tp1/p1 {status}"])
+    assert (world.catalogue.build(id).image_uri == IMAGE) == (status == "succeeded")
+    del world.objects.put
+    assert ((await world.send(event)).status, world.archive.find(id).status) == ("skipped", status)
+
+
+async def test_lists_are_newest_first_are_filtered_and_read_the_stacks_of_builds_under_way_only(world):
+    await world.send(dry(world.build_start()))
+    assert (world.objects.objects, world.catalogue.with_preview("nobody")) == ({}, None)
+    await world.send(world.build_failed(await world.send(world.build_start(build_id="b1"))))
+    for function in (FunctionId("tp1", "p2"), FunctionId("tp2", "p3")):
+        world.put(parser=function.parser_id)
+        world.clock.forward(seconds=1)
+        await world.send(world.build_start(function=function, build_id="b1"))
+    asked, (third, second, first) = [], ("tp2/p3 running", "tp1/p2 running", "tp1/p1 failed")
+    world.catalogue = BuildQueries(
+        world.archive, world.logs, lambda one: asked.append(one) or world.automation.state(one)
+    )
+    assert (listed(world), len(asked)) == ([third, second, first], 2)
+    assert (listed(world, third_party_id="tp1"), listed(world, parser_id="p2")) == ([second, first], [second])
+    assert listed(world, status="running") == listed(world, limit=2) == [third, second]
+    assert [listed(world, status=one) for one in ("failed", "succeeded", "pending")] == [[first], [], []]
+    assert world.catalogue.build("b1").parser_id == "p3", "of builds with one id the latest"
+
+
+def entry(seconds, **fields):
+    build = replace(worlds.build(job=f"job-{seconds}"), requested_at=at(seconds))
+    return replace(archive.entry_of(worlds.FUNCTION, build), **fields)
+
+
+async def test_entries_are_found_by_their_requests_time_whenever_they_are_stored(world):
+    ended = entry(1, status="succeeded", ended_at=at(60).isoformat())
+    world.archive.put(entry(1), entry(3), entry(2), ended)
+    assert (world.archive.find("build-1"), world.archive.find("another")) == (entry(3), None)
+    assert [(one.job_name, one.status) for one in world.archive.index()][1:] == [
+        ("job-2", None),
+        ("job-1", "succeeded"),
+    ]
+    assert (world.archive.correlated("c-1"), world.archive.correlated("c-2")) == (
+        [entry(3), entry(2), ended],
+        [],
+    )
+    (once,) = archive.listed_entries(sorted([entry(1).index_key, ended.index_key]))
+    assert once.status == "succeeded"
+
+
+def test_entries_of_a_newer_release_are_read_and_other_texts_are_refused():
+    newer = json.dumps({**json.loads(archive.dump_entry(entry(1, reason="oom"))), "weight": 1})
+    assert archive.load_entry(newer.encode()) == entry(1, reason="oom")
+    with refused("this is no entry of a build", ValueError):
+        archive.load_entry(b'{"build_id": "b1"}')
+
+
+def test_an_image_is_found_for_its_own_third_party_alone_and_while_the_bucket_answers():
+    objects, built = MemoryObjects(), BuiltImage(image=IMAGE, began_at=NOW, below_code="hash")
+    images = archive.BuiltImages(objects)
+    images.after(worlds.running(), replace(worlds.running(), built=built), None)
+    assert images.find("tp1", "hash").image == IMAGE
+    assert (images.find("other", "hash"), images.find("tp1", "another")) == (None, None)
+    objects.get = away
+    assert images.find("tp1", "hash") is None
+
+
+# Spans.
+
+PARENT = "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01"
+RUNNING = replace(worlds.build(), started_at=at(-60), traceparent=PARENT)
+WAITED, DONE = replace(RUNNING, queued_at=at(-90)), replace(RUNNING, status=BuildStatus.SUCCEEDED)
+SUCCESS = worlds.complete(time=at(-2), duration_seconds=40.0)
+CLOCK_AHEAD = worlds.complete(time=at(1), duration_seconds=62.0)
+STEPS = {"wait for pod": (-60, -42), "run kaniko": (-42, -2), "report": (-2, 0)}
+
+
+@cases(
+    success=(RUNNING, SUCCESS, STEPS),
+    waited=(WAITED, SUCCESS, {"wait for turn": (-90, -60), **STEPS}),
+    in_an_older_ones_place=(
+        replace(WAITED, queued_at=at(-500)),
+        SUCCESS,
+        {"wait for turn": (-100, -60), **STEPS},
+    ),
+    a_nodes_clock=(
+        RUNNING,
+        CLOCK_AHEAD,
+        {"wait for pod": (-60, -60), "run kaniko": (-60, 0), "report": (0, 0)},
+    ),
+    no_times_told=(RUNNING, worlds.complete(), {}),
+    cancelled=(WAITED, worlds.cancel(), {"wait for turn": (-90, -60)}),
+    never_ran=(RUNNING, worlds.failed(duration_seconds=5.0, reason="image_pull"), {}),
+)
+def test_spans_exist_for_steps_with_known_times(build, event, steps):
+    found = [(one.name, one.began, one.ended) for one in recorder.build_steps(build, event, NOW)]
+    assert found == [(name, *map(at, times)) for name, times in steps.items()]
+
+
+def spans(before, after, event=None):
+    def past(name, *, parent, began, ended, attributes=None, failure=""):
+        found.append((name, parent, attributes, failure))
+        return f"below {name}"
+
+    found, states = [], (replace(worlds.building(), build=one) for one in (before, after))
+    recorder.record_spans(SimpleNamespace(past=past), *states, event, NOW)
+    return found
+
+
+@cases(
+    (replace(RUNNING, status=BuildStatus.FAILED, reason="oom", message="no memory"), "failed", "no memory"),
+    (replace(RUNNING, job_name="another"), "superseded", ""),
+    (None, "deleted", ""),
+)
+def test_a_build_has_a_span_below_its_event_at_any_end(after, status, failure):
+    attributes = {
+        "lambda.function": "tp1/parser1",
+        "build.job_name": RUNNING.job_name,
+        "build.status": status,
+    }
+    assert spans(RUNNING, after) == [
+        ("build", PARENT, attributes | ({"error.type": "oom"} if failure else {}), failure)
+    ]
+
+
+def test_steps_lie_below_their_build_and_nothing_has_a_span_but_the_end_of_a_traced_build():
+    assert [parent for _, parent, *_ in spans(RUNNING, DONE, SUCCESS)] == [PARENT, *["below build"] * 3]
+    for builds in (
+        (RUNNING, RUNNING),
+        (None, RUNNING),
+        (DONE, None),
+        (replace(RUNNING, traceparent=""), None),
+    ):
+        assert spans(*builds) == []
+
+
+# The code of revisions.
+
+
+@pytest.fixture
+def archives(world):
+    archives = CodeArchive(world.store, world.automation.state, world.settings)
+    yield archives
+    archives.close()
+
+
+async def deploy(world, *numbers):
+    for number in numbers:
+        world.put(CODE + b"#" * number)
+        await world.deploy(digest=f"sha256:{number:064}")
+
+
+async def test_an_upload_is_found_by_its_digest(world, archives):
+    place, other = (archives.place(world.function, digit * 64) for digit in "ab")
+    await archives.put(place, io.BytesIO(b"archive"))
+    assert (await archives.has(place), await archives.has(other)) == (True, False)
+
+
+async def test_code_is_kept_once_beyond_its_context_while_a_revision_can_run_it(world, archives):
+    await deploy(world, *range(1, 13))
+    await world.send(world.build_complete(await world.send(world.build_start(force=True))))
+    await world.send(world.build_failed(await world.send(superseding(world, None))))
+    world.store.remove_contexts("build-context/")
+    assert (world.kept_code(), len(world.kept_code())) == (world.recorded.content_hashes, 10)
+    with await archives.of_revision(world.function, 3) as made, tarfile.open(fileobj=made) as files:
+        assert files.extractfile("parser.py").read() == CODE + b"###"
+    await world.send(world.function_deploy(image="registry.test/mine:1"))
+    for number, problem in ((14, "runs an image that others built"), (2, "remembers no revision 2")):
+        with refused(problem, RevisionNotFound):
+            await archives.of_revision(world.function, number)
+
+
+async def test_code_of_a_deleted_function_stays_for_a_day(world):
+    await world.deploy()
+    await world.send(world.delete())
+    for hours, left in ((23, 1), (2, 0)):
+        world.clock.forward(hours=hours)
+        world.cleanup.round()
+        assert (len(world.kept_code()), len(list(world.engine.listed()))) == (left, left)
+
+
+async def test_code_that_could_not_be_kept_stops_no_rollout_and_is_kept_by_a_sweep_while_it_exists(
+    world, archives
+):
+    world.store.copy = away
+    assert ((await world.deploy())[1].status, world.kept_code()) == ("service_created", set())
+    del world.store.copy
+    assert (world.cleanup.round(), world.kept_code()) == (0, world.recorded.content_hashes)
+    world.store.remove_contexts("")
+    world.replica().cleanup.round()
+    with refused("the code of revision 1 of tp1/p1 is kept no more", RevisionNotFound):
+        await archives.of_revision(world.function, 1)
+
+
+async def test_code_that_was_kept_since_the_state_was_read_is_not_removed(world):
+    await deploy(world, 1)
+    before, listed = world.recorded, world.parts.kept_code.hashes("fn-tp1-p1")
+    await deploy(world, 2)
+    world.parts.kept_code.settle(before, listed, forgotten=False)
+    assert world.kept_code() == world.recorded.content_hashes
+
+
+@cases(
+    ("s3://states?region=eu-west-1", "", ("states", "")),
+    ("s3://states/team/a/?region=eu-west-1", "", ("states", "team/a/")),
+    (
+        "s3://states?endpoint=http%3A%2F%2Fminio%3A9000&s3ForcePathStyle=true",
+        "http://minio:9000/",
+        ("states", ""),
+    ),
+    ("s3://states?endpoint=minio:9000&disableSSL=true", "http://minio:9000", ("states", "")),
+    ("s3://states?region=eu-west-1", "http://minio:9000", ("contexts", "")),
+    ("file:///states", "", ("contexts", "")),
+    ("/states", "http://minio:9000", ("contexts", "")),
+)
+def test_code_is_kept_beside_the_stacks_if_that_is_in_the_same_storage(backend, storage, place):
+    made = settings(backend_url=backend, storage=StorageSettings(endpoint=storage), context_bucket="contexts")
+    assert made.protected_place == place
+
+
+async def test_a_rollback_to_a_revision_without_its_image_builds_it_again(world):
+    await deploy(world, 1)
+    world.ready()
+    await world.send(world.function_deploy(has_source=False, configuration=Configuration(min_scale=1)))
+    await deploy(world, 2)
+    first = world.recorded.numbered(1)
+    world.store.remove_contexts("build-context/")
+    world.destination.gone.add(first.image)
+    planned = await world.send(dry(world.rollback("1")))
+    started, repeated = [await world.send(world.rollback("1", id="back")) for _ in range(2)]
+    done = await world.send(world.build_complete(started))
+    assert planned.fields["steps"][0]["type"].endswith(":Job")
+    assert (started.status, repeated.status, done.status) == ("started", "skipped", "service_created")
+    now = world.recorded.deployment
+    assert (now.number, now.content_hash, now.configuration) == (4, first.content_hash, first.configuration)

@@ -1,0 +1,145 @@
+"""A build's log: the same numbered lines however it is read, what is kept, and a reader's way through it."""
+
+from dataclasses import replace
+from itertools import pairwise
+
+from hypothesis import given
+from hypothesis import strategies as st
+
+from automation.builds.archive import Archive, entry_of
+from automation.builds.logs import LOOKS, MAX_FAILURES, MAX_LINE_BYTES, Lines, LogFollower, Tail
+from automation.errors import DependencyUnavailable
+from automation.ports import LiveLog
+from tests.automation import worlds
+from tests.automation.memory import MemoryLogs, MemoryObjects, MemoryStream
+from tests.automation.tables import cases, refused
+
+TEXT = st.binary(max_size=200) | st.lists(st.sampled_from([b"a", b"\r", b"\n", b"\r\n", b"step"])).map(
+    b"".join
+)
+KEY = b"a\n-----BEGIN RSA PRIVATE KEY-----\nMIIE\nabcd\n-----END RSA PRIVATE KEY-----\nb"
+FULL = b"x" * MAX_LINE_BYTES
+
+
+def read(*pieces):
+    lines = Lines()
+    return [line for piece in pieces for line in lines.feed(piece)] + list(lines.end())
+
+
+def kept(log, limit):
+    (tail := Tail(limit=limit)).add(read(log))
+    return tail.body()
+
+
+@given(TEXT, st.sets(st.integers(1, 200)), st.integers(1, 50))
+def test_lines_are_counted_from_one_and_are_the_same_in_any_pieces_and_in_the_kept_log(log, cuts, limit):
+    whole, end = read(log), read(kept(log, limit))
+    assert [line.number for line in whole] == list(range(1, len(whole) + 1))
+    assert read(*(log[start:stop] for start, stop in pairwise([0, *sorted(cuts), None]))) == whole
+    end = end[1:] if whole and end[0] != whole[0] else end
+    assert end == whole[len(whole) - len(end) :]
+
+
+@cases(
+    a_progress_bar=([b"10 %\r20 %\r", b"\ndone"], ["10 %", "20 %", "done"]),
+    secrets=(
+        [b"\x1b[31mred\x1b[0m https://user:pw@host/ AKIAABCDEFGHIJKLMNOP"],
+        ["red https://***@host/ ***"],
+    ),
+    a_key=([KEY], ["a", "***", "***", "***", "***", "b"]),
+    the_longest_line=([b"x", FULL[1:], b"\n"], [FULL.decode()]),
+    a_longer_one=([b"x", FULL, b"\n"], [FULL.decode(), "x"]),
+    one_without_an_end=([FULL * 3], [FULL.decode()] * 3),
+)
+def test_a_log_is_shown_as_short_lines_without_secrets_and_control_characters(pieces, texts):
+    assert [line.text for line in read(*pieces)] == [line.text for line in read(b"".join(pieces))] == texts
+
+
+def test_a_long_log_is_kept_by_its_end_with_the_number_of_left_out_lines():
+    log = b"".join(b"line %d\n" % number for number in range(1, 101))
+    assert kept(log, 20) == b"[98 earlier lines are left out]\nline 99\nline 100\n"
+
+
+RUNNING = entry_of(worlds.FUNCTION, worlds.build())
+FAILED, AGAIN = (
+    replace(RUNNING, status="failed", reason="oom"),
+    replace(RUNNING, image_uri="registry.test/x:2"),
+)
+LOG, LINES = b"one\ntwo\nthree\n", ["1 one", "2 two", "3 three"]
+
+
+class Breaking(MemoryStream):
+    def read(self):
+        if piece := super().read():
+            return piece
+        raise DependencyUnavailable("the connection broke")
+
+
+def live(*pieces, ended=False, stream=MemoryStream):
+    return LiveLog(stream(pieces), ended=ended)
+
+
+def follower(logs, looks, stored=None, after=0, obstacle=""):
+    """Return a reader that opens these logs, and sees the build like this, one after the other."""
+    pods, archive, looks = MemoryLogs(), Archive(MemoryObjects()), list(looks)
+    pods.open = lambda job_name, follow: logs.pop(0) if logs else None
+    pods.obstacles[RUNNING.job_name] = obstacle
+    if stored:
+        archive.put_log(looks[-1], stored)
+    archive.close()
+    look = lambda: looks.pop(0) if looks[1:] else looks[0]  # noqa: E731
+    return LogFollower(RUNNING, archive, pods, look, after=after, sleep=lambda seconds: None)
+
+
+def told(reader):
+    while True:
+        piece = reader.read()
+        yield from filter(None, [piece.waits, *(f"{line.number} {line.text}" for line in piece.lines)])
+        if piece.ended:
+            yield piece.ended.status
+            return
+
+
+def whole():
+    return live(LOG, ended=True)
+
+
+@cases(
+    *(([], [FAILED], {"stored": LOG, "after": line}, LINES[line:]) for line in (0, 1, 3, 9)),
+    no_log=([], [FAILED], {}, []),
+    followed=([None, live(b"one\ntw", b"o\n"), whole()], [*[RUNNING] * 6, FAILED], {}, LINES),
+    its_pod_deleted=([live(b"one\nhalf of tw", stream=Breaking)], [RUNNING, FAILED], {"stored": LOG}, LINES),
+    a_broken_connection=(
+        [live(b"one\ntwo\nthr", stream=Breaking), whole()],
+        [RUNNING, RUNNING, FAILED],
+        {},
+        LINES,
+    ),
+    no_node=(
+        [*[None] * 2 * LOOKS, whole()],
+        [*[RUNNING] * (2 * LOOKS + 1), FAILED],
+        {"obstacle": "full"},
+        ["full", *LINES],
+    ),
+    built_after_a_failed_reuse=(
+        [live(b"nothing is built\n", ended=True), whole()],
+        [RUNNING, AGAIN, replace(AGAIN, status="failed")],
+        {"stored": LOG},
+        ["1 nothing is built", *LINES],
+    ),
+)
+def test_a_reader_gets_each_line_once_and_then_the_outcome(logs, looks, more, lines):
+    assert list(told(follower(logs, looks, **more))) == [*lines, "failed"]
+
+
+def test_a_log_that_cannot_be_read_for_long_is_an_unavailable_dependency():
+    with refused("the connection broke", DependencyUnavailable):
+        list(told(follower([live(stream=Breaking)] * MAX_FAILURES, [RUNNING])))
+
+
+def test_a_log_that_is_closed_ends_its_stream():
+    stream = MemoryStream([b"one\n", b"two\n"])
+    reader = follower([LiveLog(stream, ended=False)], [RUNNING])
+    assert next(told(reader)) == "1 one"
+    reader.close()
+    assert (stream.closed, reader.read().lines) == (True, ())

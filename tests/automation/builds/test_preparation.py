@@ -1,0 +1,287 @@
+"""From an event to what is built: the code's place, its version, its handler, its kind and its nodes."""
+
+import asyncio
+import itertools
+import threading
+from dataclasses import replace
+from pathlib import Path
+
+import runtimes
+from automation.builds.preparation import places_of, prepare, read_wrappers
+from automation.errors import ReplicaOutdated, SourceNotFound
+from automation.events.configuration import Configuration, Durable
+from automation.functions.state import CodeRequest
+from components.manifests.function import METRICS_PATH
+from components.settings.builds import BuildSettings
+from components.settings.functions import FunctionSettings
+from tests.automation import worlds
+from tests.automation.conftest import CODE, WRAPPERS
+from tests.automation.environments import settings
+from tests.automation.memory import MemoryStore
+from tests.automation.tables import cases, refused
+
+SHARED, OWN = "global/parser/parser1/", "third-party/tp1/parser/parser1/"
+
+
+def environment(**build):
+    return settings(source_bucket="code", context_bucket="contexts", build=BuildSettings(**build))
+
+
+def prepared(files, event=None, **build):
+    """Return the build of an event, with these objects in the bucket."""
+    store = MemoryStore()
+    store.objects = {("code", key): data for key, data in files.items()}
+    made = prepare(CodeRequest(event=worlds.start(**event or {})), store, environment(**build), WRAPPERS)
+    made.close()
+    return made.build
+
+
+@cases(
+    ("", [SHARED, OWN], SHARED),
+    ("shared", [SHARED, OWN], SHARED),
+    ("own-first", [SHARED, OWN], OWN),
+    ("own-first", [SHARED], SHARED),
+    ("own", [SHARED, OWN], OWN),
+    ("own", [SHARED], None),
+)
+def test_the_place_of_code_follows_from_the_environments_setting(place, folders, chosen):
+    with refused("" if chosen else OWN, SourceNotFound):
+        files = {f"{folder}parser.py": CODE for folder in folders}
+        assert prepared(files, source_place=place).location == f"s3://code/{chosen}"
+
+
+@cases(
+    *((None, key, False) for key in (SHARED, OWN.replace("tp1", "other"), f"{OWN[:-1]}0")),
+    (None, f"{OWN}v2/", True),
+    (None, OWN.rstrip("/"), True),
+    ("contexts", "build-context/parser1/tp1/code/0123", True),
+)
+def test_an_event_may_name_only_its_own_code_and_uploads_where_places_are_apart(bucket, key, is_own):
+    event = worlds.start(source_bucket=bucket, source_prefix=key)
+    assert places_of(event, environment(source_place="shared"))[0].key == key
+    with refused("" if is_own else f"allowed: {OWN}"):
+        assert places_of(event, environment(source_place="own"))[0].key == key
+
+
+def test_equal_content_has_one_hash_as_a_file_or_in_a_folder():
+    assert prepared({f"{SHARED}parser.py": CODE}).content_hash == prepared({SHARED[:-1]: CODE}).content_hash
+
+
+def project(files):
+    return {SHARED + name: data for name, data in {"parser.py": CODE, **files}.items()}
+
+
+def pinned(version):
+    return {".python-version": version.encode()}
+
+
+POETRY = {"pyproject.toml": b'[tool.poetry.dependencies]\npython = "~3.10"'}
+
+
+@cases(
+    (pinned("3.10.13\n"), None, "3.10.13 of .python-version"),
+    (POETRY, None, "~3.10 of pyproject.toml"),
+    ({}, "python3.10", "python3.10"),
+    (pinned("3.11"), None, ""),
+    ({}, "python3.11", ""),
+)
+def test_the_oldest_newer_version_takes_the_place_of_one_without_support(files, named, asked):
+    build = prepared(project(files), {"runtime": named})
+    said = f"python3.11 takes the place of {asked}, which is not supported any more"
+    assert (build.event.runtime, build.notes) == ("python3.11", (said,) * bool(asked))
+
+
+@cases(
+    ("m.test/python:3.12-slim", {}, None),
+    ("m.test/python:3.12.4-slim", pinned("3.12"), None),
+    ("m.test/python:3.12-slim", pinned("3.13"), "python3.13"),
+    ("m.test/our-base:7", pinned("3.13"), None),
+)
+def test_the_base_image_of_the_stack_counts_unless_the_project_names_a_version(image, files, runtime):
+    assert prepared(project(files), python_image=image).event.runtime == runtime
+
+
+@cases(
+    ("parser.py", b"", "parser.py … is empty"),
+    (".python-version", b"2.7\n", ".python-version asks for python 2.7; … 3.15: …python3.14"),
+)
+async def test_code_that_cannot_be_built_is_refused_before_anything_is_made(name, data, problem, world):
+    world.put(data, name)
+    with refused(problem):
+        await world.send(world.build_start())
+    assert (world.contexts(), world.cluster.kinds()) == ([], [])
+
+
+async def test_a_function_keeps_its_version_until_an_event_or_its_files_name_another(world):
+    async def built(**fields):
+        return (await world.send(world.build_start(force=True, **fields))).fields["runtime"]
+
+    def as_by_releases_that_recorded_no_default():
+        world.record(build=replace(world.recorded.build, runtime=""))
+
+    assert await built() == "python3.14"
+    as_by_releases_that_recorded_no_default()
+    assert [await built(), await built(runtime="python3.13"), await built()] == [
+        "python3.11",
+        *["python3.13"] * 2,
+    ]
+    world.put(b"3.12\n", ".python-version")
+    assert await built() == "python3.12"
+    as_by_releases_that_recorded_no_default()
+    assert await built() == "python3.11", "it was built against its file, which says the same"
+    world.put(b"3.10\n", ".python-version")
+    for _ in range(2):
+        reply = await world.send(world.build_start(force=True))
+        assert "; python3.11 takes the place of 3.10 of .python-version, which is not" in reply.message
+
+
+async def test_equal_content_sent_to_two_replicas_at_once_makes_one_job(world):
+    def reading(source):
+        if next(reads) < 2:
+            both_read.wait(10)
+        return read(source)
+
+    both_read, reads, read = threading.Barrier(2), itertools.count(), world.store.read
+    world.store.read, other = reading, world.replica()
+    replies = await asyncio.gather(*(replica.send(replica.build_start()) for replica in (world, other)))
+    (job,) = [name for verb, kind, name in world.cluster.calls if (verb, kind) == ("create", "Job")]
+    assert {(reply.status, reply.fields["job_name"]) for reply in replies} == {("started", job)}
+    assert len(world.contexts()) == 1
+    await other.automation.close(5)
+
+
+@cases(
+    ("event.source", (), "mixed"),
+    ("event.source", (("HANDLER_EVENT", "data"),), "data"),
+    ("event['a']", (), "data"),
+)
+async def test_a_new_function_whose_code_reads_the_events_attributes_gets_them(body, env, gets, world):
+    code = {"parser.py": f"def handler(event):\n    return {body}\n".encode()}
+    reply = await world.send(world.function_deploy(code=code, configuration=Configuration(env=env)))
+    assert world.recorded.configuration.env == (("HANDLER_EVENT", gets),)
+    assert ("so HANDLER_EVENT is mixed" in reply.message) is (gets == "mixed")
+
+
+APP = b"def handler(event): ...\n\ndef orders(event): ...\n"
+
+
+def template(world, kind="Service"):
+    return world.cluster.the(kind)["spec"]["template"]
+
+
+async def called(world, event, **files):
+    """Send an event, with these files in place of the bucket's if any; return the handler that then runs."""
+    for key in [key for key in world.store.objects if files and key[0] == world.settings.source_bucket]:
+        del world.store.objects[key]
+    for name, data in files.items():
+        world.put(data, name.replace("_", "."))
+    if (reply := await world.send(event)).status == "started":
+        await world.send(world.build_complete(reply))
+    return next((each["value"] for each in world.container()["env"] if each["name"] == "HANDLER"), None)
+
+
+async def test_a_named_handler_stays_with_builds_retries_and_updates_and_returns_with_a_rollback(world):
+    deploy, start = world.function_deploy, world.build_start
+    assert await called(world, deploy(handler="app.orders", language="python"), app_py=APP) == "app.orders"
+    update = deploy(handler=None, has_source=False, configuration=Configuration(min_scale=1))
+    for event in (start(), start(retry=True, force=True), update, start(force=True)):
+        assert await called(world, event, app_py=APP + b"# edited") == "app.orders"
+    world.ready()
+    with refused("app.orders is named as the handler… there is shop.py"):
+        await called(world, start(), shop_py=APP)
+    assert await called(world, deploy(handler="")) == "shop.handler"
+    assert await called(world, start(), shop_py=APP, parser_py=APP) == "parser.handler", "it follows its file"
+    assert await called(world, world.rollback()) == "app.orders"
+    assert await called(world, start(), app_py=APP + b"# again") == "app.orders"
+
+
+async def test_a_handler_named_by_an_update_during_a_build_is_used_after_it(world):
+    world.put(APP)
+    started = await world.send(world.build_start())
+    await world.send(world.function_deploy(handler="parser.orders", has_source=False))
+    for event in (world.build_complete(started), world.build_start(force=True)):
+        assert await called(world, event) == "parser.orders"
+
+
+@cases(("app.orders", {"app_py": APP}, "app.orders"), ("", {}, "parser.handler"))
+async def test_records_of_earlier_versions_have_a_named_handler_by_the_running_one(named, stays, kept, world):
+    await called(world, world.function_deploy(handler=named), app_py=APP)
+    world.record(handler=None)
+    assert await called(world, world.build_start(), parser_py=APP, **stays) == kept
+
+
+async def test_a_folder_with_a_dockerfile_is_built_by_it_and_has_no_handler(world):
+    own = {"Dockerfile": b"FROM scratch\n"}
+    assert await called(world, world.build_start(), **own, server_py=b"serve()\n") is None
+    assert world.container()["readinessProbe"]["tcpSocket"] == {"port": 8080}
+    assert world.container()["securityContext"]["runAsNonRoot"]
+    assert "HANDLER" not in world.cluster.the("ConfigMap")["data"]
+    for event in (world.build_start(), world.rollback("1"), world.build_start(retry=True, force=True)):
+        assert await called(world, event, **own, server_py=b"serve(2)\n") is None
+    assert await called(world, world.build_start(), **own, parser_py=CODE) == "parser.handler"
+    code = {**own, "go.mod": b"module shop\n", "orders/a.go": b"package orders\nfunc Handler(event any) {}\n"}
+    by_itself, named = [
+        await world.send(world.function_deploy(code=code, handler=one)) for one in (None, "orders.Handler")
+    ]
+    assert ("own Dockerfile: no handler is named" in by_itself.message, "Dockerfile" in named.message) == (
+        True,
+        False,
+    )
+
+
+async def test_the_kind_and_the_platforms_paths_follow_each_revisions_code_and_specification(world):
+    async def kind(event, **files):
+        handler, notes = await called(world, event, **files), template(world)["metadata"]["annotations"]
+        return handler, world.container()["readinessProbe"]["httpGet"]["path"], notes.get(METRICS_PATH)
+
+    events, web = ("parser.handler", "/health", None), ("/_knative-lambda/health", "/_knative-lambda/metrics")
+    assert await kind(world.build_start()) == events
+    world.ready()
+    assert await kind(world.build_start(), parser_py=b"app = Flask(__name__)\n") == ("web:parser.app", *web)
+    assert await kind(world.function_deploy(has_source=False, handler="parser.app")) == (
+        "web:parser.app",
+        *web,
+    )
+    assert await kind(world.rollback()) == events
+    answering = Configuration(http=True)
+    assert await kind(world.function_deploy(has_source=False, configuration=answering)) == (
+        "web:parser.handler",
+        *web,
+    )
+    with refused("a durable function answers no requests"):
+        await world.send(world.function_deploy(configuration=replace(answering, durable=Durable())))
+
+
+async def test_a_web_application_waits_for_the_end_of_an_upgrade(world):
+    world.services.earlier = "knative-lambda-builder-1"
+    with refused("a web application: the service's pod", ReplicaOutdated):
+        await called(world, world.build_start(), parser_py=b"app = Flask(__name__)\n")
+
+
+async def test_a_function_runs_on_nodes_of_the_architecture_of_its_build_or_for_an_image_the_present_one(
+    world,
+):
+    def nodes(*kinds):
+        return [
+            template(world, one)["spec"].get("nodeSelector", {}).get("kubernetes.io/arch") for one in kinds
+        ]
+
+    await world.deploy()
+    world.reconfigure(functions=FunctionSettings(architecture="arm64"))
+    await world.send(world.function_deploy(has_source=False, configuration=Configuration(min_scale=1)))
+    assert nodes("Job", "Service") == [None, None]
+    await world.send(world.function_deploy(image="registry.test/knative-lambdas:1"))
+    assert nodes("Service") == ["arm64"]
+    await called(world, world.build_start(force=True))
+    assert nodes("Job", "Service") == ["arm64", "arm64"]
+
+
+def test_every_language_has_its_wrapper_without_leftovers_and_a_missing_folder_is_named(tmp_path):
+    found = read_wrappers(Path(runtimes.__file__).parent)
+    assert all(WRAPPERS[language].keys() <= files.keys() for language, files in found.items())
+    assert (found.keys(), [path for files in found.values() for path in files if path.endswith(".pyc")]) == (
+        WRAPPERS.keys(),
+        [],
+    )
+    with refused("set RUNTIMES_FOLDER", FileNotFoundError):
+        read_wrappers(tmp_path)

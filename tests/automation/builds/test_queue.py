@@ -1,0 +1,282 @@
+"""Builds that wait: recorded, released in turn by any replica, given up, refused; nothing is left behind."""
+
+import contextlib
+
+import pytest
+from hypothesis import given, settings
+from hypothesis import strategies as st
+
+from automation.builds.queue import FRESH, RESERVED_FOR, build_queue
+from automation.errors import DeployFailed, InvalidEvent, Saturated, StackBusy
+from automation.events.model import FunctionId
+from automation.functions.state import GIVEN_UP, BuildAdmitted
+from automation.ports import Admissions, Reservation
+from components.settings.builds import BuildSettings
+from tests.automation.conftest import CODE, World
+from tests.automation.tables import cases, refused
+from tests.automation.worlds import dry
+from tests.searching import examples
+
+OTHER = FunctionId("tp2", "p1")
+
+
+@pytest.fixture
+def world(make_world):
+    """Every build waits at first. Two may run, one of a third party."""
+    return make_world(build_limit=2, third_party_build_limit=1, waiting_build_limit=4)
+
+
+class WithSlots(World):
+    slots = True
+
+
+@pytest.fixture
+def one_slot(make_world):
+    """One build may run, and does so at once."""
+    return make_world(WithSlots, build_limit=1)
+
+
+async def start(world, *functions, id=None):
+    """Request builds of functions, ten seconds apart; return the last reply."""
+    for function in (FunctionId(*name.split("/")) for name in functions):
+        world.put(parser=function.parser_id)
+        world.clock.forward(seconds=10)
+        reply = await world.send(world.build_start(id, function=function))
+    return reply
+
+
+def running(world):
+    """Return the functions whose Jobs may run."""
+    return sorted(
+        str(FunctionId.labelled(job)) for job in world.observer.jobs() if not job["spec"]["suspend"]
+    )
+
+
+def done_to_jobs(world):
+    return [verb for verb, kind, _ in world.cluster.calls if kind == "Job"]
+
+
+async def test_a_build_waits_for_days_keeps_its_settings_and_has_its_deadline_from_its_turn(world):
+    await start(world, "tp1/p1")
+    world.clock.forward(days=3)
+    assert world.cleanup.round() == 0
+    build = world.latest_build()
+    assert (build.status, build.lost_at, build.started_at, running(world)) == ("queued", None, None, [])
+    newer = world.replica(build=BuildSettings(executor_image="registry.test/kaniko:newer"))
+    assert (newer.build_starter.round(), newer.build_starter.round()) == (1, 0)
+    build, pod = world.latest_build(), world.cluster.the("Job")["spec"]["template"]["spec"]
+    assert (build.status, build.started_at, running(world)) == ("running", world.clock.now, ["tp1/p1"])
+    assert (build.lost_at - build.started_at).total_seconds() == 1800 + 300
+    assert (done_to_jobs(world), pod["containers"][0]["image"]) == (
+        ["create", "update"],
+        "registry.test/kaniko:1",
+    )
+
+
+async def test_builds_wait_at_a_visible_place_or_are_refused_until_the_end_of_one_makes_room(world):
+    first = await start(world, "tp1/p1")
+    world.build_starter.round()
+    third = await start(world, "tp1/p2", "tp1/p3")
+    world.clock.forward(seconds=10)
+    told = (await world.automation.describe(FunctionId("tp1", "p3")))["build"]
+    assert (first.status, third.status, told["status"]) == ("started", "queued", "queued")
+    assert told["job_name"] == third.fields["job_name"]
+    assert told["queue"] == {"position": 2, "waiting": 2, "running": 1, "limit": 2}
+    with refused("2 are allowed", Saturated) as error:
+        await start(world, "tp1/p9", id="again")
+    assert error.value.retry_after
+    assert not world.describe(FunctionId("tp1", "p9"))
+    await world.send(world.build_failed(first))
+    assert (world.build_starter.round(), running(world)) == (1, ["tp1/p2"])
+    assert (await start(world, "tp1/p9", id="again")).status == "queued"
+
+
+async def test_no_build_starts_before_those_that_wait_for_a_node(world):
+    await start(world, "tp1/p1")
+    world.build_starter.round()
+    await start(world, "tp2/p1")
+    world.observer.full = True
+    assert (world.build_starter.round(), bool(world.build_starter.pace())) == (0, True)
+    world.observer.full = False
+    assert world.build_starter.round() == 1
+
+
+async def test_newer_code_takes_the_place_of_its_functions_waiting_build(world):
+    await start(world, "tp1/p1", "tp1/p2")
+    since = world.latest_build().queued_at
+    world.clock.forward(seconds=60)
+    world.put(CODE + b"# newer")
+    await world.send(world.build_start())
+    assert (world.latest_build().queued_at, len(world.observer.jobs()), len(world.contexts())) == (
+        since,
+        2,
+        2,
+    )
+
+
+@cases(World.cancel, World.delete)
+async def test_a_waiting_build_that_is_given_up_leaves_no_job_and_no_context(event, world):
+    await start(world, "tp1/p1")
+    await world.send(event(world))
+    assert (world.observer.jobs(), world.contexts(), world.build_starter.round()) == ([], [], 0)
+
+
+async def test_a_waiting_build_whose_job_is_gone_is_reported_as_lost(world):
+    await start(world, "tp1/p1")
+    world.cluster.objects.clear()
+    world.clock.forward(minutes=16)
+    assert (world.cleanup.round(), len(world.observer.reports)) == (1, 1)
+    assert (world.latest_build().status, world.latest_build().reason) == ("failed", "lost")
+
+
+async def test_turns_that_a_killed_replica_gave_count_and_without_limits_all_builds_begin(world):
+    last = await start(world, "tp1/p1", "tp2/p1", "tp3/p1")
+    world.observer.record_admissions(Admissions(frozenset({last.fields["job_name"]})))
+    assert (world.build_starter.round(), running(world)) == (2, ["tp1/p1", "tp3/p1"])
+    assert world.replica(build_limit=0, third_party_build_limit=0).build_starter.round() == 1
+
+
+async def test_a_replica_begins_nothing_if_another_gave_the_turns_since_its_look(world):
+    await start(world, "tp1/p1", "tp2/p1", "tp3/p1")
+    look, others = world.observer.jobs, [world.starter()]
+    world.observer.jobs = lambda: (look(), others and others.pop().round())[0]
+    world.build_starter.round()
+    assert len(running(world)) == 2
+
+
+async def test_a_job_without_a_record_does_not_delay_other_builds(world):
+    """A process that died between making a Job and recording it leaves such a Job."""
+    await start(world, "tp1/p1")
+    job, old = world.cluster.the("Job"), {"build.notifi.network/queued-at": "2020-01-01T00:00:00+00:00"}
+    stray = job | {"metadata": job["metadata"] | {"name": "stray", "annotations": old}}
+    world.cluster.objects["Job", "knative-lambda-local/stray"] = stray
+    assert (world.build_starter.round(), stray["spec"]["suspend"]) == (1, True)
+
+
+async def test_a_build_whose_function_is_busy_keeps_its_turn(world):
+    def begin(function, job_name):
+        if busy and busy.pop():
+            raise StackBusy("another process is at it")
+        return world.automation.admit_build(function, job_name)
+
+    await start(world, "tp1/p1", "tp2/p1")
+    busy, starter = [True], world.starter(admit=begin)
+    assert (starter.round(), len(world.observer.given.jobs), starter.round()) == (1, 2, 1)
+
+
+async def test_the_queue_has_jobs_that_have_not_ended_and_counts_turns_and_reservations_as_running(world):
+    await start(world, "tp1/p1")
+    job, limits = world.cluster.the("Job"), world.settings.build_limits
+    name, ended = (
+        job["metadata"]["name"],
+        job | {"status": {"conditions": [{"type": "Failed", "status": "True"}]}},
+    )
+    deleted = job | {"metadata": job["metadata"] | {"deletionTimestamp": "2026-01-31T12:00:00Z"}}
+    assert build_queue([ended, deleted], limits).jobs == ()
+    reserved = [Reservation(one, "tp1", world.clock.now) for one in (name, "b")]
+    queue = build_queue([job], limits, admitted=frozenset({name}), reserved=reserved)
+    assert [(one.name, one.waits) for one in queue.jobs] == [(name, False), ("b", False)]
+
+
+async def test_the_queue_is_read_again_after_some_seconds_and_reservations_end(world):
+    counts = [len(world.parts.build_queue.read().jobs)]
+    world.observer.given = Admissions(reserved=(Reservation("a", "tp1", world.clock.now),))
+    for time in (0 * FRESH, FRESH, RESERVED_FOR - FRESH):
+        world.clock.now += time
+        counts.append(len(world.parts.build_queue.read().jobs))
+    assert counts == [0, 0, 1, 0]
+
+
+async def test_a_build_with_a_free_slot_runs_by_one_update_and_the_next_one_waits(one_slot):
+    event = one_slot.build_start()
+    assert ((await one_slot.send(dry(event))).status, one_slot.observer.given) == ("planned", Admissions())
+    reply, build, taken = await one_slot.send(event), one_slot.latest_build(), one_slot.observer.given
+    assert (reply.status, build.status) == ("started", "running")
+    assert (build.queued_at, build.started_at, done_to_jobs(one_slot)) == (
+        None,
+        one_slot.clock.now,
+        ["create"],
+    )
+    for again in (event, one_slot.build_start()):
+        await one_slot.send(again)
+        assert one_slot.observer.given == taken, "only new builds take slots"
+    assert (await start(one_slot, "tp2/p1")).status == "queued"
+    assert (one_slot.build_starter.round(), running(one_slot)) == (0, ["tp1/p1"])
+
+
+async def test_a_slot_counts_for_all_replicas_while_its_job_is_created(one_slot):
+    one_slot.parts.build_queue.read()
+    other = one_slot.replica()
+    with other.parts.build_slots.reserved(OTHER, "job-of-another") as queue:
+        assert (queue, (await one_slot.send(one_slot.build_start())).status) == (None, "queued")
+        assert (one_slot.build_starter.round(), other.build_starter.round()) == (0, 0)
+        assert one_slot.parts.build_queue.read().running == {"tp2": 1}
+    assert other.build_starter.round() == 1, "its own replica knows at once that no Job came of it"
+
+
+async def test_the_slot_of_a_replica_that_ended_is_free_after_some_seconds(one_slot):
+    (_never_left := one_slot.replica().parts.build_slots.reserved(OTHER, "job-of-another")).__enter__()
+    assert (await start(one_slot, "tp1/p1")).status == "queued"
+    assert one_slot.build_starter.round() == 0
+    one_slot.clock.forward(seconds=5)
+    assert one_slot.build_starter.round() == 1
+
+
+async def test_a_slot_is_free_again_when_the_cluster_refuses_its_job(one_slot):
+    one_slot.cluster.refuse("create", "Job")
+    with pytest.raises(DeployFailed):
+        await one_slot.send(one_slot.build_start())
+    one_slot.cluster.refusals.clear()
+    assert (await one_slot.send(one_slot.build_start(function=OTHER))).status == "started"
+
+
+def everything(world):
+    return world.recorded, sorted(world.cluster.objects), sorted(world.contexts())
+
+
+def deliver(world, event, started):
+    """Deliver an event twice; a result of a build that is not the latest, or given up, changes nothing."""
+    before, latest = everything(world), world.latest_build()
+    with contextlib.suppress(InvalidEvent, Saturated):
+        reply, after = world.automation.carry_out(event), everything(world)
+        started += [reply] * (reply.status in ("started", "queued") and "job_name" in reply.fields)
+        if job := getattr(event, "job_name", None):
+            assert after == before or (job == latest.job_name and latest.status not in GIVEN_UP)
+        world.automation.carry_out(event)
+        assert everything(world) == after
+
+
+STEP = st.sampled_from(["start", "retry", "force", "cancel", "delete", "complete", "failed", "turn", "round"])
+
+
+@settings(max_examples=examples(8))
+@given(steps=st.lists(st.tuples(STEP, st.integers(0, 3), st.integers(0, 40)), min_size=4, max_size=14))
+def test_events_in_any_order_leave_one_job_at_most_and_no_old_contexts(tmp_path_factory, steps):
+    world = World(tmp_path_factory.mktemp("state"), build_limit=2, waiting_build_limit=0)
+    sent, started = [], []
+    for what, content, chance in [("start", 0, 0), *steps]:
+        world.clock.forward(seconds=10)
+        world.put(CODE + b"#" * content)
+        some = started and started[content % len(started)]
+        if what == "round":
+            world.build_starter.round()
+        elif what == "turn":  # of a build that may be long gone
+            world.automation.apply(
+                world.function, BuildAdmitted(job_name=some.fields["job_name"], deadline_seconds=60)
+            )
+        else:
+            results = {"complete": world.build_complete, "failed": world.build_failed}
+            start = world.build_start(time=world.clock.now, retry=what == "retry", force=what == "force")
+            commands = {"cancel": world.cancel(), "delete": world.delete(time=world.clock.now)}
+            sent.append(results[what](some) if what in results else commands.get(what, start))
+            if chance % 4 != 3:  # else it is lost
+                deliver(world, sent[-1], started)
+        if chance > 20:
+            deliver(world, sent[chance % len(sent)], started)
+        latest, jobs = world.latest_build(), [job["metadata"]["name"] for job in world.observer.jobs()]
+        assert jobs == ([latest.job_name] if latest and latest.has_job else [])
+        if latest and latest.is_live:
+            assert (latest.context_key in world.contexts(), bool(running(world))) == (True, latest.is_running)
+        if world.recorded.phase == "deleted":
+            assert (world.cluster.kinds(), world.contexts()) == ([], [])
+    assert everything(world.replica()) == everything(world)
