@@ -1,7 +1,4 @@
-"""Stacks of functions are kept where the settings say."""
-
-from collections.abc import Iterator
-from pathlib import Path
+"""Stacks of functions are kept where the settings say, by the engine that they name."""
 
 import pytest
 
@@ -12,52 +9,39 @@ from components.declarations import Program
 from components.engines import AUTOMATION_API, EMBEDDED
 from tests import emulated_aws, s3server
 from tests.automation.environments import settings
+from tests.automation.tables import cases, refused
 from tests.on_the_path import needs
 
 
-@pytest.fixture(params=["folder", "bucket"])
-def backend_url(
-    request: pytest.FixtureRequest, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> Iterator[str]:
-    if request.param == "folder":
-        yield f"file://{tmp_path}/state"
-        return
-    monkeypatch.setenv("AWS_ACCESS_KEY_ID", "test")
-    monkeypatch.setenv("AWS_SECRET_ACCESS_KEY", "test")
-    with emulated_aws.running() as address:
-        yield s3server.fresh(address, "functions")
-
-
 @pytest.mark.parametrize("name", [EMBEDDED, pytest.param(AUTOMATION_API, marks=needs("pulumi"))])
-def test_stacks_are_kept_where_the_settings_say(backend_url: str, name: str) -> None:
-    """And either engine finds what the other has written."""
-    engine = function_stacks.create(settings(backend_url=backend_url, engine=name))
-    engine.check()
-
-    first = engine.up("fn-a", Program(outputs={"name": "a"}), expect="", message="one")
-
-    other = function_stacks.create(settings(backend_url=backend_url))
-    assert other.outputs("fn-a") == first
-    assert [one.name for one in other.listed()] == ["fn-a"]
-    with pytest.raises(StackMoved):
-        engine.up("fn-a", Program(outputs={"name": "b"}), expect="", message="late")
-    second = engine.record("fn-a", {"name": "c"}, expect=first.version, message="two")
-    assert other.outputs("fn-a") == second
-    other.remove("fn-a", expect=second.version)
-    assert not list(engine.listed())
-    engine.close(0)
-
-
-def test_a_missing_bucket_is_an_unavailable_dependency(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_either_engine_finds_what_the_other_has_written_in_a_folder_or_a_bucket(name, tmp_path, monkeypatch):
     monkeypatch.setenv("AWS_ACCESS_KEY_ID", "test")
     monkeypatch.setenv("AWS_SECRET_ACCESS_KEY", "test")
     with emulated_aws.running() as address:
-        engine = function_stacks.create(settings(backend_url=s3server.url(address, "nowhere")))
-        with pytest.raises(DependencyUnavailable):
+        for url in (f"file://{tmp_path}/state", s3server.fresh(address, "functions")):
+            engine, other = (
+                function_stacks.create(settings(backend_url=url, engine=one)) for one in (name, EMBEDDED)
+            )
             engine.check()
+            first = engine.up("fn-a", Program(outputs={"name": "a"}), expect="", message="one")
+            assert (other.outputs("fn-a"), [one.name for one in other.listed()]) == (first, ["fn-a"])
+            with pytest.raises(StackMoved):
+                engine.up("fn-a", Program(outputs={"name": "b"}), expect="", message="late")
+            second = engine.record("fn-a", {"name": "c"}, expect=first.version, message="two")
+            assert other.outputs("fn-a") == second
+            other.remove("fn-a", expect=second.version)
+            assert not list(engine.listed())
+            engine.close(0)
+        with pytest.raises(DependencyUnavailable):
+            function_stacks.create(settings(backend_url=s3server.url(address, "nowhere"))).check()
 
 
-@pytest.mark.parametrize("url", ["gs://bucket", "s3://", "s3://bucket?nonsense=1"])
-def test_an_invalid_backend_url_ends_the_start(url: str) -> None:
-    with pytest.raises(ValueError, match="backend_url: "):
-        function_stacks.create(settings(backend_url=url))
+@cases(
+    *(({"backend_url": url}, "backend_url: ") for url in ("gs://bucket", "s3://", "s3://bucket?nonsense=1")),
+    ({"engine": "terraform"}, "engine is 'terraform'; set it to one of embedded, automation-api"),
+    ({"engine": AUTOMATION_API}, "no `pulumi` on the PATH…PulumiCommand.install…embedded"),
+)
+def test_settings_that_lead_to_no_engine_end_the_start_with_the_remedy(wrong, problem, monkeypatch, tmp_path):
+    monkeypatch.setenv("PATH", str(tmp_path))
+    with refused(problem, ValueError):
+        function_stacks.create(settings(**wrong))

@@ -1,0 +1,142 @@
+"""Pulumi's own engine for functions: its CLI's texts and events, programs sent to it, and stopping."""
+
+import subprocess
+import sys
+import threading
+from concurrent.futures import ThreadPoolExecutor
+
+import pulumi
+import pytest
+from pulumi.automation import CommandResult
+from pulumi.automation.errors import CommandError
+
+from automation.adapters.automation_api import cli, engine
+from automation.adapters.automation_api.worker import pack, unpack
+from engine import Engine, FileBackend, StackMoved, StackRef, errors
+from engine.cancellation import Cancellation
+from engine.values.signatures import SECRET, SIGNATURE
+from state_storage.stack_files import Storage
+from tests.automation.tables import cases, refused
+
+
+def said(stderr):
+    return CommandError(CommandResult(stdout="", stderr=f"error: {stderr}", code=255))
+
+
+@cases(
+    ("the stack is currently locked by 1 lock(s)", errors.ConcurrentUpdateError),
+    ("getting secrets manager: incorrect passphrase", errors.IncorrectPassphrase),
+    ("could not deserialize deployment: unexpected end", errors.CheckpointRefused),
+    ("something else", errors.EngineError),
+)
+def test_the_kind_of_an_error_follows_from_its_text(stderr, kind):
+    assert type(cli.translated(said(stderr), "the import", "fn-a")) is kind
+
+
+def test_an_update_fails_with_its_first_diagnostic_unless_it_was_canceled():
+    told = said("update failed"), "update", "fn-a", ("no such image", "another")
+    failed, canceled = (cli.failed(*told, canceled=one, terminated=False) for one in (False, True))
+    assert (type(failed), type(canceled)) == (errors.UpdateFailed, errors.UpdateCanceled)
+    assert str(failed).startswith("update of fn-a failed: no such image")
+
+
+def test_events_add_up_to_errors_without_colours_and_the_changes_of_the_summary():
+    texts = {
+        "<{%fg 1%}>no such image<{%reset%}>\n": "error",
+        "it takes long": "info",
+        "update failed": "error",
+    }
+    tally = cli.Tally((passed_on := []).append)
+    for text, severity in texts.items():
+        tally.take({"diagnosticEvent": {"severity": severity, "message": text}})
+    (alone := cli.Tally(None)).take({"summaryEvent": {"resourceChanges": {"create": 2}}})
+    assert (tally.diagnostics, len(passed_on)) == (("no such image",), 3)
+    assert (alone.changes, alone.steps) == ({"create": 2}, ())
+
+
+def step(op="update", kind="kubernetes:core/v1:ConfigMap", logical=True, **inputs):
+    """Return what the engine tells of a step that changes the inputs of an object."""
+    old, new = ({"custom": True, "id": "ns/settings", "inputs": each} for each in ({}, inputs))
+    return {
+        "op": op,
+        "type": kind,
+        "urn": f"urn:pulumi:a::b::{kind}::settings",
+        "old": old,
+        "new": new,
+        "logical": logical,
+    }
+
+
+def test_a_plan_has_the_objects_that_change_once_each_without_secrets():
+    others = (
+        step("same"),
+        step("create", "pulumi:providers:kubernetes"),
+        step("create-replacement", logical=False),
+    )
+    assert [engine.counts(one) for one in (step("create"), *others)] == [True, False, False, False]
+    told = engine.step(step(data={"mode": "new", "key": {SIGNATURE: SECRET, "ciphertext": "x"}}))
+    assert (told.name, told.id, told.before) == ("settings", "ns/settings", {})
+    assert told.after == {"data": {"mode": "new", "key": "[secret]"}}
+
+
+def test_a_stack_that_has_moved_is_found_in_the_clis_diagnostics(tmp_path):
+    backend, stack = FileBackend(tmp_path), StackRef("functions", "fn-a")
+    version = Engine(backend, {}).up(stack, lambda: pulumi.export("a", 1)).version
+    cli.check(Storage(backend), stack, version)
+    with pytest.raises(StackMoved) as moved:
+        cli.check(Storage(backend), stack, "")
+    assert cli.moved([f"Traceback\nStackMoved: {moved.value}"]).present == version
+    assert cli.moved(["no such image"]) is None
+
+
+def test_closures_are_packed_with_their_variables_or_refused_with_the_remedy():
+    values, generator = {"a": [1, 2]}, (number for number in range(3))
+    assert unpack(pack(lambda: values["a"][1]))() == 2
+    with refused("cannot be sent to the worker process…plain values", errors.EngineError):
+        pack(lambda: next(generator))
+
+
+PROGRAM = """
+import sys
+from automation.adapters import function_stacks
+from tests.automation.environments import settings
+
+function_stacks.create(settings(engine="embedded", backend_url=sys.argv[1])).check()
+assert not [name for name in sys.modules if name.startswith("automation.adapters.automation_api")]
+
+from automation.adapters.automation_api.worker import pack
+from pulumi_kubernetes.core.v1 import ConfigMap
+
+def program():
+    from pulumi import _types
+    return ConfigMap.__module__, sorted(_types.resource_types(ConfigMap))
+
+sys.stdout.buffer.write(pack(program))
+"""
+
+
+def test_it_is_loaded_only_when_it_is_chosen_and_packs_classes_of_an_sdk_by_their_modules(tmp_path):
+    """Their packages have them under the names of their modules, where dill does not find them."""
+    packed = subprocess.check_output([sys.executable, "-c", PROGRAM, f"file://{tmp_path}"])
+    module, properties = unpack(packed)()
+    assert (module, "metadata" in properties) == ("pulumi_kubernetes.core.v1.ConfigMap", True)
+    assert len(packed) < 10_000
+
+
+def test_an_engine_that_closes_stops_its_operations_and_neither_it_nor_a_canceled_one_begins():
+    def operate(cancellation=None):
+        with running.stoppable(cancellation) as stop, stop.heard_by(stopped.set):
+            begun.set()
+            return stopped.wait(10)
+
+    running, begun, stopped = cli.Running(), threading.Event(), threading.Event()
+    (canceled := Cancellation()).cancel()
+    with pytest.raises(errors.UpdateCanceled):
+        operate(canceled)
+    with ThreadPoolExecutor() as threads:
+        was_stopped = threads.submit(operate)
+        begun.wait(10)
+        running.close(grace_seconds=5)
+    assert was_stopped.result()
+    with refused("the engine is closed", errors.EngineError):
+        operate()

@@ -1,0 +1,226 @@
+"""What is read from a cluster and kept there, with the local platform's API server."""
+
+import asyncio
+import json
+import threading
+from dataclasses import replace
+
+import pytest
+
+from automation.adapters import kubernetes
+from automation.adapters.kubernetes import (
+    KubernetesBuildLogs,
+    KubernetesFunctionLogs,
+    KubernetesJobRuns,
+    KubernetesRollouts,
+    KubernetesSubscriptions,
+    KubernetesTaskTurns,
+)
+from automation.adapters.metrics import PodMetrics
+from automation.calls.subscribers import Said
+from automation.errors import DependencyUnavailable
+from automation.events.model import FunctionId
+from automation.periodic_tasks import Place
+from components.manifests import job_run
+from components.manifests.function import ANSWERS, MIN_SCALE, ON, PENDING, ROLLOUT
+from components.manifests.metadata import function_labels, platform_labels
+from components.settings.delivery import DeliverySettings
+from emulator.apiserver.kinds import NAMESPACE
+from emulator.apiserver.server import ApiServer
+from emulator.apiserver.store import Store
+from emulator.apiserver.tokens import Tokens
+from kubernetes_client.kubeconfig import Source, connect
+from kubernetes_client.rest import Client
+from monitor.events import Message
+from tests.automation.environments import settings
+from tests.automation.tables import cases, refused
+from tests.automation.worlds import NOW
+from tests.tinyserver import Answer
+
+POD = {"restartPolicy": "Never", "containers": [{"name": "kaniko", "image": "registry.test/x"}]}
+KINDS = {
+    "Pod": ("api/v1", {"spec": POD}),
+    "Event": ("api/v1", {}),
+    "Job": ("apis/batch/v1", {"spec": {"suspend": True, "template": {"spec": POD}}}),
+    "Service": ("apis/serving.knative.dev/v1", {"spec": {"template": {"spec": POD}}}),
+    "Revision": ("apis/serving.knative.dev/v1", {"spec": POD}),
+}
+
+
+def manifest(kind, name, labels, notes=None, **fields):
+    (api, usual), metadata = KINDS[kind], {"name": name, "labels": labels, "annotations": notes or {}}
+    return {"apiVersion": api.partition("/")[2], "kind": kind, "metadata": metadata, **usual, **fields}
+
+
+class Cluster:
+    """The namespace of functions in an API server."""
+
+    def __init__(self, server, closed):
+        self.settings = settings(environment="local", kubeconfig=json.dumps(server.kubeconfig()))
+        self.client = closed(Client(lambda: connect(Source(kubeconfig=self.settings.kubeconfig))))
+        self.adapter = lambda kind, *arguments: closed(kind(self.settings, *arguments))
+        server.store.create(NAMESPACE, {"metadata": {"name": self.settings.namespace}})
+
+    def path(self, kind):
+        return f"/{KINDS[kind][0]}/namespaces/{self.settings.namespace}/{kind.lower()}s"
+
+    def put(self, kind, name, labels, notes=None, status=None, **fields):
+        made = self.client.create(self.path(kind), manifest(kind, name, labels, notes, **fields))
+        if status:
+            self.client.replace(f"{self.path(kind)}/{name}/status", made | {"status": status})
+
+
+@pytest.fixture
+def api_server():
+    loop, server = asyncio.new_event_loop(), ApiServer(Store(), Tokens())
+    (thread := threading.Thread(target=loop.run_forever)).start()
+    asyncio.run_coroutine_threadsafe(server.start(), loop).result()
+    yield server
+    asyncio.run_coroutine_threadsafe(server.stop(), loop).result()
+    loop.call_soon_threadsafe(loop.stop)
+    thread.join()
+    loop.close()
+
+
+@pytest.fixture
+def cluster(api_server, closed):
+    return Cluster(api_server, closed)
+
+
+def of(parser, component="function"):
+    return function_labels("acme", parser, component)
+
+
+def test_a_build_has_no_log_before_it_begins_and_the_clusters_refusal_of_its_pod_is_its_obstacle(cluster):
+    logs, message = (
+        cluster.adapter(KubernetesBuildLogs),
+        'Error creating: pods "b-x" is forbidden: exceeded quota',
+    )
+    cluster.put("Pod", "a-x", {"batch.kubernetes.io/job-name": "a"})
+    assert (logs.open("a", follow=False), logs.open("b", follow=True), logs.obstacle("b")) == (None, None, "")
+    cluster.put(
+        "Event", "e", {}, involvedObject={"kind": "Job", "name": "b"}, reason="FailedCreate", message=message
+    )
+    assert "exceeded quota" in logs.obstacle("b")
+
+
+def test_jobs_of_runs_are_created_once_and_listed_until_their_end_is_recorded(cluster):
+    jobs, labels = cluster.adapter(KubernetesJobRuns), of("sum", job_run.COMPONENT) | {job_run.RUN: "a"}
+    made = [jobs.create(manifest("Job", name, labels, {job_run.ASKED_AT: NOW.isoformat()})) for name in "aab"]
+    jobs.begin("a")
+    jobs.settle("b")
+    for act in (jobs.begin, jobs.settle, jobs.delete):
+        act("gone")
+    assert (made, jobs.pod("gone"), jobs.refusal("gone")) == ([True, False, True], None, "")
+    assert [(one["metadata"]["name"], one["spec"]["suspend"]) for one in jobs.jobs()] == [("a", False)]
+
+
+def test_services_are_found_by_their_function_and_by_a_pending_rollout(cluster):
+    cluster.put("Service", "lambda-acme-new", of("new") | {ROLLOUT: PENDING})
+    cluster.put("Service", "lambda-acme-old", of("old"))
+    functions = cluster.adapter(KubernetesRollouts)
+    assert [one["metadata"]["name"] for one in functions.pending()] == ["lambda-acme-new"]
+    assert functions.service(FunctionId("acme", "old"))["metadata"]["name"] == "lambda-acme-old"
+    assert functions.service(FunctionId("acme", "nobody")) is None
+
+
+@cases(
+    ("http", "Running", {"durable", "broker"}),
+    ("http", "Failed", set()),
+    ("http durable", "Running", {"broker"}),
+    ("http durable broker", "Running", set()),
+)
+def test_replicas_that_cannot_read_newer_records_are_told_by_their_ports(names, phase, lacks, cluster):
+    ports = [{"name": name, "containerPort": port} for port, name in enumerate(names.split(), 8080)]
+    spec = {"containers": [{"name": "service", "image": "registry.test/x", "ports": ports}]}
+    cluster.put("Pod", "replica", platform_labels("service"), spec=spec, status={"phase": phase})
+    functions = cluster.adapter(KubernetesRollouts)
+    assert {port for port in ("durable", "broker") if functions.earlier_replica(port) == "replica"} == lacks
+
+
+def test_revisions_at_rest_keep_no_pods(cluster):
+    for name, least in (("a", "2"), ("b", "2"), ("c", "0")):
+        cluster.put("Revision", name, of("sum"), {MIN_SCALE: least})
+    cluster.adapter(KubernetesRollouts).rest(FunctionId("acme", "sum"), {"a", "c"})
+    found = [one["metadata"] for one in cluster.client.list(cluster.path("Revision"))["items"]]
+    assert {one["name"]: one["annotations"][MIN_SCALE] for one in found} == {"a": "0", "b": "2", "c": "0"}
+
+
+def test_functions_that_take_events_are_listed_with_what_they_say_and_followed(cluster):
+    subscriptions, said = cluster.adapter(KubernetesSubscriptions), Said('[{"type": "order.created"}]', "{}")
+    takes = {ON: '[{"type": "order.created"}]', ANSWERS: "{}"}
+    cluster.put("Service", "lambda-acme-first", of("first") | {ON: "true"}, takes)
+    cluster.put("Service", "lambda-acme-silent", of("silent"))
+    found, version = subscriptions.all()
+    cluster.put("Service", "lambda-acme-later", of("later") | {ON: "true"}, takes)
+    assert found == {FunctionId("acme", "first"): said}
+    assert next(subscriptions.changes(version, 10)) == (FunctionId("acme", "later"), said)
+
+
+def test_each_task_has_a_position_that_all_replicas_know_and_the_slower_of_two_is_refused(cluster):
+    one, other = (cluster.adapter(KubernetesTaskTurns, "logs") for _ in range(2))
+    assert (one.place(), one.move(Place(last="fn-a", at=NOW))) == (Place(), True)
+    known = other.place()
+    assert (known.last, known.at, cluster.adapter(KubernetesTaskTurns).place()) == ("fn-a", NOW, Place())
+    assert (other.move(replace(known, last="fn-b")), one.move(replace(known, last="fn-c"))) == (True, False)
+    assert one.place().last == "fn-b"
+
+
+def test_objects_with_our_labels_and_without_ids_as_people_make_them_for_a_try_are_nobodys(cluster):
+    run = {"app.kubernetes.io/component": job_run.COMPONENT, job_run.RUN: "1"}
+    cluster.put("Pod", "odd", {"app.kubernetes.io/component": "function"})
+    cluster.put("Job", "odd", run)
+    cluster.put("Job", "never-asked-for", of("sum") | run)
+    cluster.put("Service", "odd", {ROLLOUT: PENDING, ON: "true"})
+    assert (
+        cluster.adapter(KubernetesFunctionLogs).pods(None) == list(cluster.adapter(PodMetrics).look()) == []
+    )
+    assert cluster.adapter(KubernetesJobRuns).jobs() == cluster.adapter(KubernetesRollouts).pending() == []
+    assert cluster.adapter(KubernetesSubscriptions).all()[0] == {}
+
+
+def test_a_cluster_that_cannot_be_reached_or_breaks_off_is_an_unavailable_dependency(
+    server, faults, closed, tmp_path
+):
+    with pytest.raises(DependencyUnavailable):
+        closed(KubernetesRollouts(settings(kubeconfig=str(tmp_path / "absent")))).pending()
+    faults.fail("GET", "/log", faults.break_off)
+    logs = closed(
+        KubernetesFunctionLogs(settings(kubeconfig=server.kubeconfig().replace(server.url, faults.url)))
+    )
+    with refused("the function's log cannot be read", DependencyUnavailable):
+        logs.read("pod", since=0, tail=0, limit=1000, previous=False)
+
+
+def test_what_rabbitmqs_operator_could_not_declare_is_tried_again(server, closed):
+    ready = {
+        "good": [{"type": "Ready", "status": "True"}],
+        "bad": [{"type": "Ready", "status": "False"}],
+        "new": [],
+    }
+    bindings = [{"metadata": {"name": name}, "status": {"conditions": ready[name]}} for name in ready]
+    server.handler = lambda it: Answer(
+        200, {"metadata": {}, "items": bindings * it.path.endswith("/bindings")}
+    )
+    topology = closed(
+        kubernetes.KubernetesTopology(settings(namespace="own", kubeconfig=server.kubeconfig()))
+    )
+    topology.declare(*topology.undeclared(ours=True))
+    change = server.requests[-1]
+    assert (change.method, change.path) == ("PATCH", "/apis/rabbitmq.com/v1beta1/namespaces/own/bindings/bad")
+    assert [*change.body["metadata"]["annotations"]] == ["build.notifi.network/tried-again-at"]
+
+
+@cases(
+    silent=(lambda it: it.drop, False),
+    away=(lambda it: it.say(503, b""), False),
+    refusing=(lambda it: it.say(400, b""), True),
+)
+def test_reports_of_builds_pause_after_one_that_the_broker_did_not_answer(how, goes_on, faults, closed):
+    faults.fail("POST", "/", how(faults), times=1)
+    faults.fail("POST", "/", faults.say(202, b""))
+    builds = closed(kubernetes.KubernetesBuilds(settings(delivery=DeliverySettings(broker_uri=faults.url))))
+    for problem in ("did not take it", "" if goes_on else "did not take the report before this one"):
+        with refused(problem, DependencyUnavailable):
+            builds.report(Message(headers={}, body=b""))
+    assert len(faults.requests) == 1 + goes_on

@@ -1,0 +1,165 @@
+"""Functions' lines as Loki answers them, and their calls as Prometheus does."""
+
+import contextlib
+import math
+import re
+import shutil
+import socket
+import subprocess
+import time
+
+import pytest
+
+from automation.adapters import loki, metrics
+from automation.adapters.metrics import PrometheusCalls, PrometheusHistory
+from automation.errors import DependencyUnavailable
+from automation.logs.kept import HOUR, MINUTE
+from automation.rollouts import Calls
+from components.manifests.function import METRICS_PATH
+from components.settings.functions import FunctionSettings
+from tests.automation.environments import settings
+from tests.automation.tables import cases, refused
+from tests.automation.worlds import FUNCTION
+from tests.tinyserver import Answer
+from tests.waiting import wait_for
+
+POD = "lambda-tp1-parser1-00002-deployment-6c9f-x"
+
+
+def result(*series):
+    return Answer(200, {"status": "success", "data": {"result": series}})
+
+
+@pytest.fixture
+def loki_with(server, closed, monkeypatch):
+    """Makes a reader of a server that answers queries for these lines as Loki documents them."""
+
+    def make(lines, pod_is_a_label=True, login=None, **options):
+        def answer(request):
+            asked, query = request.query, request.query["query"]
+            (label, pods), text = re.findall('pod=~"([^"]*)"', query), re.search('[|]= "([^"]*)"|$', query)[1]
+            found = [one for one in lines if int(asked["start"]) <= one[0] < int(asked["end"])]
+            found = [one for one in found if re.fullmatch(label, one[1] * pod_is_a_label)]
+            found = [one for one in found if re.fullmatch(pods, one[1]) and (text or "") in one[2]]
+            found = sorted(found, reverse=asked["direction"] == "backward")[: int(asked["limit"])]
+            values = {pod: [[str(at), line] for at, own, line in found if own == pod] for _, pod, _ in found}
+            return result(*({"stream": {"pod": pod}, "values": values[pod]} for pod in values))
+
+        server.handler, functions = answer, FunctionSettings(loki_uri=server.url, **options)
+        return closed(loki.Loki(settings(functions=functions, loki_login_file=login)))
+
+    monkeypatch.setattr(time, "time_ns", lambda: HOUR)
+    return make
+
+
+@cases(True, False)
+def test_lines_of_all_pods_are_in_order_over_all_pages_wherever_loki_has_the_pod(
+    is_label, loki_with, server, monkeypatch
+):
+    monkeypatch.setattr(loki, "PAGE", 4)
+    lines = [(1 + number // 3, f"{POD}{number % 2}", f"line {number:02}") for number in range(20)]
+    other = (5, "lambda-tp1-parser1-more-00001-deployment-a", "of another function")
+    found = list(loki_with([*lines, other], is_label).lines(FUNCTION, 2, 0))
+    assert sorted(line.text for line in found) == [text for *_, text in lines[6:]]
+    assert [line.at for line in found] == sorted(line.at for line in found)
+    assert server.requests[0].path == "/loki/api/v1/query_range"
+
+
+def test_the_last_lines_are_found_and_with_a_text_those_of_the_minute_before(loki_with):
+    minutes = {10: "a", 19: "b", 20.5: "c", 21: "d order-42", 21.1: "e order-42", 40: "f"}
+    source = loki_with([(int(at * MINUTE), POD, text) for at, text in minutes.items()])
+    assert [line.text for line in source.lines(FUNCTION, 0, 2)] == ["e order-42", "f"]
+    pieces = source.holding(FUNCTION, "order-42", 0, HOUR)
+    assert [[line.text for line in piece] for piece in pieces] == [["c", "d order-42", "e order-42"]]
+
+
+@cases(("ops:pass:word\n", "Basic b3BzOnBhc3M6d29yZA=="), ("glsa_1\n", "Bearer glsa_1"))
+def test_loki_gets_a_tenant_and_a_login_and_its_errors_are_in_the_message(
+    login, sent, loki_with, server, tmp_path
+):
+    (tmp_path / "login").write_text(login)
+    server.answers = [Answer(400, "too many")]
+    with refused("too many", DependencyUnavailable):
+        list(loki_with([], login=tmp_path / "login", loki_tenant="ops").lines(FUNCTION, 0, 0))
+    assert {"X-Scope-OrgID": "ops", "Authorization": sent}.items() <= server.requests[0].headers.items()
+
+
+@cases(
+    (None, "8080/metrics"),
+    ({"node.local/ports": '{"8080": 41}'}, "41/metrics"),
+    ({METRICS_PATH: "/a"}, "8080/a"),
+)
+def test_metrics_are_read_at_the_port_and_path_in_a_pods_annotations(annotations, place):
+    pod = {"metadata": {"annotations": annotations}, "status": {"podIP": "127.1.2.3"}}
+    assert metrics.address(pod) == f"http://127.1.2.3:{place}"
+
+
+def test_the_calls_of_a_revision_are_counted_with_the_failed_ones_or_the_error_is_told(
+    server, nobody, closed
+):
+    counts = [
+        {"metric": {"status": status}, "value": [0, count]}
+        for status, count in (("success", "7"), ("error", "3"))
+    ]
+    server.answers = [result(*counts), Answer(200, {"status": "error", "error": "too many samples"})]
+    assert closed(PrometheusCalls(server.url, "ns")).calls("fn-00001") == Calls(total=10, failed=3)
+    for url, problem in ((server.url, "too many samples"), (nobody, "does not tell of fn-00001's calls")):
+        with refused(problem, DependencyUnavailable):
+            closed(PrometheusCalls(url, "ns")).calls("fn-00001")
+
+
+def test_the_history_of_a_function_has_a_value_for_each_minute(server, closed, monkeypatch):
+    now = 1_700_000_040.0
+    monkeypatch.setattr(time, "time", lambda: now)
+    server.answers = [result({"metric": {"series": "calls"}, "values": [[now - 60, "4"], [now, "5"]]})]
+    found = closed(PrometheusHistory(server.url, "ns")).history(FUNCTION)
+    assert (found.calls[-3:], sum(found.errors), math.isnan(found.median[-1])) == ([0, 4, 5], 0, True)
+
+
+EXPOSED = b"""# TYPE knative_lambda_function_invocations_total counter
+knative_lambda_function_invocations_total{status="success"} 17
+knative_lambda_function_invocations_total{status="error"} 3
+rabbitmq_detailed_queue_messages{queue="ns.lambda-a-slow.uid"} 1400
+rabbitmq_detailed_queue_messages{queue="ns.lambda-a-quick.uid"} 3
+rabbitmq_detailed_queue_messages{queue="ns-2.lambda-b.uid"} 900
+"""
+SCRAPES = """global: {scrape_interval: 1s}
+scrape_configs:
+- job_name: functions
+  static_configs: [{targets: ['%s'], labels: {namespace: ns, revision: fn-00002}}]
+"""
+
+
+@pytest.fixture
+def prometheus(faults, tmp_path):
+    """The URL of a Prometheus that scrapes an instance of `fn-00002`, and RabbitMQ."""
+    if not shutil.which("prometheus"):
+        pytest.skip("prometheus is not installed: apt-get install prometheus")
+    faults.fail("GET", "/metrics", faults.say(200, EXPOSED, Content_Type="text/plain; version=0.0.4"))
+    (tmp_path / "prometheus.yml").write_text(SCRAPES % faults.address)
+    with socket.create_server(("127.0.0.1", 0)) as probe:
+        address = f"127.0.0.1:{probe.getsockname()[1]}"
+    command = [
+        "prometheus",
+        "--config.file=prometheus.yml",
+        "--storage.tsdb.path=data",
+        f"--web.listen-address={address}",
+    ]
+    with subprocess.Popen(command, cwd=tmp_path) as process:
+        yield f"http://{address}"
+        process.terminate()
+
+
+def test_a_real_prometheus_tells_of_a_revisions_calls_and_of_triggers_with_many_events(prometheus, closed):
+    def has_scraped():
+        with contextlib.suppress(DependencyUnavailable):
+            return ours.calls("fn-00002") == Calls(total=20, failed=3)
+
+    ours, other, wrong = (
+        closed(PrometheusCalls(prometheus, namespace)) for namespace in ("ns", "other", 'ns"')
+    )
+    wait_for(has_scraped)
+    assert ours.calls("fn-00001") == other.calls("fn-00002") == Calls(total=0, failed=0)
+    assert ours.backlog() == {"lambda-a-slow": 1400}
+    with refused("parse error", DependencyUnavailable):
+        wrong.calls("fn-00002")

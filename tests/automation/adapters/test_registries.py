@@ -1,0 +1,201 @@
+"""Registries other than ECR: logins, what they tell of images, pushes, and the compilers that they keep.
+
+tests/emulator/builder/test_reused_images.py compiles with such a compiler, and compares the images.
+"""
+
+import datetime
+import io
+import json
+import tarfile
+import threading
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+import urllib3
+
+from automation.adapters import code_layer, compiler_cache
+from automation.adapters.registries import OciRegistry
+from automation.adapters.registry_client import Repository, login_in, repository_of
+from automation.errors import DependencyUnavailable
+from automation.source.go import COMPILER_FOLDERS, PACKED, WHOLE
+from automation.source.image_layers import NotCompiled, NotReplaceable, Pushed, digest_of
+from components.settings.registry import RegistrySettings
+from tests import image_registry
+from tests.automation.environments import settings
+from tests.automation.source.projects import context
+from tests.automation.tables import cases, refused
+from tests.waiting import wait_for
+
+MANIFEST = json.dumps({"config": {"size": 100}, "layers": [{"size": 2000}, {"size": 30000}]}).encode()
+IMAGE, INDEX = Pushed(digest=digest_of(MANIFEST), image_bytes=32100), b'{"manifests": []}'
+ANN, INSECURE = "YW5uOnBhc3M=", {"INSECURE_REGISTRY": "true"}
+
+
+def oci(faults, **values):
+    """Return the registry that images of r.test are pushed to."""
+    options = RegistrySettings(push_address=faults.address, insecure=True)
+    return OciRegistry(settings(**{"registry": "r.test", "registry_options": options, **values}))
+
+
+@cases(
+    (":t", 200, MANIFEST, IMAGE),
+    (f":t@{IMAGE.digest}", 200, MANIFEST, IMAGE),
+    (":t", 200, INDEX, Pushed(digest=digest_of(INDEX), image_bytes=None)),
+    (":t", 404, b"{}", Pushed(digest="", image_bytes=None)),
+    (":t", 401, b"", None),
+    (":t", 403, b"", None),
+)
+def test_a_registry_says_what_a_tag_or_a_digest_stands_for(name, status, said, found, faults):
+    faults.fail("GET", f"/v2/functions/manifests/{name.partition('@')[2] or 't'}", faults.say(status, said))
+    assert oci(faults).find(f"r.test/functions{name}") == found
+    assert oci(faults).has(f"r.test/functions{name}") is (found and bool(found.digest))
+
+
+def test_only_the_environments_own_registry_is_queried_and_none_on_the_local_platform(faults):
+    assert oci(faults).find("other.test/functions:t") is None
+    assert (oci(faults, environment="local").find("r.test/functions:t"), faults.requests) == (None, [])
+
+
+@cases((lambda it: it.say(429, b"", Retry_After="60"), "429"), (lambda it: it.drop, "did not answer"))
+def test_a_registry_that_fails_delays_no_event(how, problem, faults):
+    faults.fail("GET", "/manifests/t", how(faults))
+    with refused(problem, DependencyUnavailable):
+        oci(faults).find("r.test/functions:t")
+    assert len(faults.requests) <= 2
+
+
+def logins(folder, **entries):
+    (folder / "config.json").write_text(
+        json.dumps({"auths": {"other.test": {"auth": "b3RoZXI="}, **entries}})
+    )
+    return folder / "config.json"
+
+
+def test_a_registry_is_queried_with_a_token_for_the_pull_secret(faults, tmp_path):
+    file, plain = (
+        logins(tmp_path, **{f"https://{faults.address}/v1/": {"auth": ANN}}),
+        RegistrySettings(insecure=True),
+    )
+    challenge = f'Bearer realm="{faults.url}/token",service="images",scope="pull"'
+    faults.fail("GET", "/manifests/t", faults.say(401, b"", WWW_Authenticate=challenge), times=1)
+    faults.fail("GET", "/token?service=images&scope=pull", faults.say(200, b'{"token": "t0k3n"}'))
+    faults.fail("GET", "/manifests/t", faults.say(200, MANIFEST))
+    registry = oci(faults, registry=faults.address, registry_options=plain, registry_login_file=file)
+    assert registry.find(f"{faults.address}/functions:t") == IMAGE
+    assert faults.credentials == [None, f"Basic {ANN}", "Bearer t0k3n"]
+
+
+@cases(
+    ("registry.test", {"auth": ANN}, "registry.test"),
+    ("registry.test:5000", {"username": "ann", "password": "pass"}, "registry.test:5000"),
+    ("https://index.docker.io/v1/", {"auth": ANN}, "docker.io"),
+)
+def test_a_login_is_found_by_the_registrys_host_in_a_file_that_has_to_be_there(place, entry, host, tmp_path):
+    file = logins(tmp_path, **{place: entry})
+    assert login_in(file, "unknown.test", host) == {"Authorization": f"Basic {ANN}"}
+    assert login_in(file, "unknown.test") == login_in(None, host) == {}
+    with refused("the registry's login cannot be read", DependencyUnavailable):
+        login_in(tmp_path / "absent.json", host)
+
+
+@pytest.fixture
+def registry():
+    with image_registry.serving() as made:
+        yield made
+
+
+@cases(
+    as_specified=(202, "", io.BytesIO(b"layer"), ""),
+    as_ecr_answers=(201, "", io.BytesIO(b"layer"), ""),
+    again_with_a_login=(202, "Basic eA==", b"layer", ""),
+    other_content=(202, "", b"other", "the registry answered 400"),
+)
+def test_a_blob_is_pushed_or_the_status_is_told(status, login, content, problem, registry):
+    registry.written, registry.login = status, login or registry.login
+    repository = Repository(
+        urllib3.PoolManager(), registry.address, "functions", lambda: {"Authorization": login}, insecure=True
+    )
+    with refused(problem, DependencyUnavailable):
+        repository.push_blob(digest_of(b"layer"), 5, content)
+        assert registry.blobs == {digest_of(b"layer"): b"layer"}
+
+
+@cases(
+    (["COPY code ./", "COPY --from=build /build/program ./program"], "sparc", DependencyUnavailable),
+    (["COPY code ./code"], "amd64", NotReplaceable),
+)
+def test_a_program_replaces_only_one_of_its_kind(steps, architecture, error, registry, tmp_path):
+    (tmp_path / "program").write_bytes(b"new")
+    config = {"history": [{"created_by": step} for step in steps], "rootfs": {"diff_ids": steps}}
+    digest = registry.add([step.encode() for step in steps], {**config, "architecture": architecture}, "old")
+    old, new = (f"{registry.address}/functions{name}" for name in (f"@{digest}", ":new"))
+    with pytest.raises(error):
+        code_layer.push(repository_of(old, INSECURE), old, new, io.BytesIO(), tmp_path / "program")
+    assert "new" not in registry.manifests
+
+
+NEEDED = """GOROOT/bin/go GOROOT/pkg/tool/linux_amd64/compile GOROOT/src/fmt/print.go GOCACHE/0a/0a1b-d
+    GOMODCACHE/example.com/tea@v1.0.0/tea.go GOMODCACHE/cache/download/example.com/tea/@v/v1.0.0.mod"""
+NEEDLESS = """GOROOT/bin/gofmt GOROOT/pkg/tool/linux_amd64/vet GOROOT/src/fmt/fmt_test.go
+    GOROOT/src/cmd/go/main.go GOMODCACHE/cache/download/example.com/tea/@v/v1.0.0.zip"""
+
+
+def test_a_compiler_is_kept_with_what_compiling_needs_anew_after_half_a_day_and_used_for_a_day(
+    registry, tmp_path
+):
+    def keep(output, ended):
+        (tmp_path / output).mkdir()
+        compiler_cache.main(image, {**INSECURE, "BUILDER_OUTPUT": str(tmp_path / output)}, ended)
+        return (tmp_path / output / PACKED).exists()
+
+    image, packed, folder = (
+        f"{registry.address}/functions:compiler",
+        tmp_path / "first" / PACKED,
+        tmp_path / "used",
+    )
+    for file in (tmp_path / path for path in f"{NEEDED} {NEEDLESS}".split()):
+        file.parent.mkdir(parents=True, exist_ok=True)
+        file.write_text("content")
+    with ThreadPoolExecutor() as threads:
+        keeping = threads.submit(keep, "first", ended := threading.Event())
+        wait_for(packed.is_dir)
+        for name in COMPILER_FOLDERS:  # as the last command of a build does
+            with tarfile.open(packed / name, "w") as archive:
+                archive.add(tmp_path / name, arcname=".")
+        (packed / WHOLE).touch()
+        keeping.result()
+    folder.mkdir()
+    assert compiler_cache.unpacked(image, folder, INSECURE) == {
+        name: str(folder / name) for name in COMPILER_FOLDERS
+    }
+    assert {str(path.relative_to(folder)) for path in folder.rglob("*") if path.is_file()} == {
+        *NEEDED.split()
+    }
+    ended.set()  # further builds fail before they pack anything
+    layers, config = registry.image("compiler")
+    for hours, is_wanted in ((11, False), (13, True), (25, True)):
+        created = datetime.datetime.now(datetime.UTC) - datetime.timedelta(hours=hours)
+        registry.add(layers, {**config, "created": created.isoformat()}, "compiler")
+        assert keep(f"after-{hours}", ended) == is_wanted
+    with refused("no compiler of the last day", DependencyUnavailable):
+        compiler_cache.unpacked(image, folder, INSECURE)
+
+
+@cases(
+    ("# parser\n./parser.go:3:47: undefined: x", NotCompiled),
+    ("fatal error: out of memory", DependencyUnavailable),
+    ("parser.go:4:2: module lookup disabled by GOPROXY=off", DependencyUnavailable),
+)
+def test_an_error_in_the_code_needs_no_build_and_any_other_leads_to_one(said, error, tmp_path, capfd):
+    (go := tmp_path / "go/bin/go").parent.mkdir(parents=True)
+    go.write_text(f"#!/bin/sh\ncat <<'END'\n{said}\nEND\nexit 1\n")
+    go.chmod(0o755)
+    made = context({"parser.go": "package parser\nfunc Handler(event any) {}\n"}, wrapper={"go.mod": b""})
+    (tmp_path / "context.tar.gz").write_bytes(made.archive)
+    with pytest.raises(error) as failure:
+        compiler_cache.compiled(tmp_path / "context.tar.gz", tmp_path, {"GOROOT": str(tmp_path / "go")})
+    assert (
+        said in capfd.readouterr().out
+        if error is NotCompiled
+        else "compiler ended with 1" in str(failure.value)
+    )

@@ -1,0 +1,202 @@
+"""Code, contexts and objects in the local object store, by the S3 API; the stores in memory do the same."""
+
+import io
+import itertools
+import os
+import shutil
+import subprocess
+import sys
+
+import pytest
+
+from automation.adapters import context_download
+from automation.adapters.s3 import FIRST_KEYS, S3Objects, S3Store, StorageConditions
+from automation.errors import DependencyUnavailable, InvalidEvent, SourceNotFound
+from automation.ports import Source
+from automation.source import build_context
+from components.settings.builds import BuildSettings
+from emulator.objectstore import ObjectStore
+from monitor.failures import Exit, Reason, classify
+from tests.automation.failing_proxy import proxy
+from tests.automation.memory import MemoryObjects, MemoryStore
+from tests.automation.storage import CONTEXTS, over_s3
+from tests.automation.tables import cases, refused
+from tests.emulator.objectstore.conftest import serving
+
+
+@pytest.fixture(scope="module")
+def running(tmp_path_factory):
+    with serving(ObjectStore(root := tmp_path_factory.mktemp("buckets"))) as server:
+        yield server.url, root
+
+
+@pytest.fixture
+def buckets(running):
+    """The folder of the object store, with three empty buckets."""
+    for bucket in ("code", "states", CONTEXTS):
+        shutil.rmtree(running[1] / bucket, ignore_errors=True)
+        (running[1] / bucket).mkdir()
+    return running[1]
+
+
+@pytest.fixture
+def url(running, buckets):
+    return running[0]
+
+
+@pytest.fixture(params=["memory", "s3"])
+def store_with(request, url, buckets, closed):
+    """Makes a store of some settings, and puts objects into the bucket `code`."""
+    objects = {}
+
+    def make(files, **settings):
+        for key, data in files.items():
+            (buckets / "code" / key).parent.mkdir(parents=True, exist_ok=True)
+            (buckets / "code" / key).write_bytes(data)
+            objects["code", key] = data
+        if request.param == "s3":
+            return closed(S3Store(over_s3(url, **settings)))
+        store = MemoryStore(CONTEXTS, over_s3(url, **settings).source_limits)
+        store.objects = objects
+        return store
+
+    return make
+
+
+def source(key, bucket="code"):
+    return Source(bucket=bucket, key=key)
+
+
+def whole(code):
+    return {path: b"".join(pieces) for path, pieces in zip(sorted(code), code.stream(), strict=True)}
+
+
+def test_a_folder_is_read_as_files_without_leftovers_and_a_single_object_as_one(store_with):
+    folder, leftovers = (
+        {"parser.py": b"code", "lib/a.py": b""},
+        (".DS_Store", "__pycache__/a.pyc", ".venv/pyvenv.cfg"),
+    )
+    files = {f"p1/{name}": data for name, data in (folder | dict.fromkeys(leftovers, b"x")).items()}
+    store = store_with(files | {"p12/main.py": b"main", "p2": b"one"}, build=BuildSettings(max_files=2))
+    store.check()
+    assert store.read(source("p1/")) == store.read(source("p1")) == folder
+    assert store.read(source("p2/")) == store.read(source("p2")) == {"parser": b"one"}
+    assert store.read(source("p12/main.py")) == {"main.py": b"main"}
+    for missing in (source("none/"), source("none/", "no-such-bucket")):
+        with refused("none", SourceNotFound):
+            store.read(missing)
+
+
+@cases({"build": BuildSettings(max_files=2)}, {"source_max_total_bytes": 25}, {"source_max_file_bytes": 9})
+def test_code_beyond_the_limits_is_refused(limit, store_with):
+    with pytest.raises(InvalidEvent):
+        store_with({f"p1/{name}.py": bytes(10) for name in "abc"}, **limit).read(source("p1/"))
+
+
+def test_files_of_any_size_and_number_are_read_only_when_they_are_streamed(store_with):
+    files = {f"f{number:03}": b"%d" % number * (number % 2) for number in range(120)} | {
+        "g": bytes(range(256)) * 12_000
+    }
+    store = store_with({f"p1/{name}": data for name, data in files.items()})
+    code = store.read(source("p1/"))
+    assert (code.sizes, whole(code), code.held) == ({name: len(files[name]) for name in files}, files, {})
+    assert whole(store.read(source("p1/g"))) == {"parser": files["g"]}
+
+
+@cases(10, 3_000_000)
+def test_a_file_that_is_replaced_while_it_is_read_is_a_retryable_error(size, store_with):
+    code = store_with({"p1/parser.py": bytes(size), "p1/other.py": b"x"}).read(source("p1/"))
+    store_with({"p1/parser.py": b"\x01" * (size + 1)})
+    with refused("read", DependencyUnavailable):
+        build_context.pack(
+            (at, code.sizes[at], pieces) for at, pieces in zip(sorted(code), code.stream(), strict=True)
+        )
+
+
+def test_contexts_are_stored_copied_and_removed_alone_or_by_folder_however_often(store_with):
+    store = store_with({"a": b"code"})
+    for key in ("c/p1/a", "c/p1/b", "c/p12/a", "c/p12/a2", "c/p12/a2"):
+        store.put_context(key, io.BytesIO(b"archive"))
+    assert [store.copy(source(name), source(f"c/a b/{to}", CONTEXTS)) for name, to in ("a1", "a2", "b3")] == [
+        1,
+        1,
+        0,
+    ]
+    for _ in range(2):
+        store.remove_contexts("c/p1/")
+        store.remove_context("c/p12/a")
+        store.remove(source("c/a b/1", CONTEXTS))
+    assert store.keys(source("c/a b/", CONTEXTS)) == ["c/a b/2"]
+    assert store.read(source("c/", CONTEXTS)) == {"a b/2": b"code", "p12/a2": b"archive"}
+
+
+def test_storage_that_does_not_answer_or_lacks_its_bucket_is_a_retryable_error(nobody, url, closed):
+    store, objects = closed(S3Store(over_s3(nobody))), closed(S3Objects(over_s3(nobody)))
+    calls = {store.read: [source("x/")], store.put_context: ["k", io.BytesIO()], store.check: []}
+    for call, arguments in (calls | {store.remove_contexts: ["k"], store.remove_context: ["k"]}).items():
+        with pytest.raises(DependencyUnavailable):
+            call(*arguments)
+    with refused("storage failed at key", DependencyUnavailable):
+        objects.get("key")
+    with refused("missing", DependencyUnavailable):
+        closed(S3Store(over_s3(url, context_bucket="missing"))).put_context("k", io.BytesIO())
+
+
+@cases("memory", "s3", "minio")
+def test_a_key_has_its_last_body_and_keys_are_in_order_over_several_pages(kind, url, closed, request):
+    endpoint = request.getfixturevalue("minio_server") if kind == "minio" else url
+    objects = (
+        MemoryObjects() if kind == "memory" else closed(S3Objects(over_s3(endpoint, context_bucket="states")))
+    )
+    names = [f"index/{number:04}" for number in range(FIRST_KEYS + 5)]
+    for key, body in (("a/b c", b"first"), ("a/b c", b"second"), *zip(names[::-1], itertools.repeat(b""))):
+        objects.put(key, body, "text/plain")
+    assert objects.get("a/b c") == b"".join(iter(objects.stream("a/b c").read, b"")) == b"second"
+    assert (objects.get(names[0]), objects.get("missing"), objects.stream("missing")) == (b"", None, None)
+    assert ([*objects.keys("index/")], [*objects.keys("nothing/")]) == (names, [])
+    assert [*objects.keys("index/", after=names[2])] == names[3:]
+
+
+def test_durable_runs_are_stored_beside_the_stacks(url, buckets, closed):
+    objects = closed(
+        S3Objects(over_s3(url, backend_url=f"s3://states/dev?endpoint={url}&s3ForcePathStyle=true"))
+    )
+    for key in ("runs/r1", "durable/r2"):
+        objects.put(key, b"other", "text/plain")
+    assert [objects.create("durable/r1", body) for body in (b"first", b"second")] == [True, False]
+    assert (objects.get("durable/r1"), b"".join(iter(objects.stream("durable/r2").read, b""))) == (
+        b"first",
+        b"other",
+    )
+    assert [*objects.keys("durable/")] == ["durable/r1", *objects.keys("durable/", after="durable/r1")]
+    objects.delete("durable/r2")
+    assert [objects.get("durable/r2"), (buckets / "states/dev/durable/r1").read_bytes()] == [None, b"first"]
+    assert (buckets / CONTEXTS / "runs/r1").read_bytes() == b"other"
+
+
+def test_functions_may_be_durable_once_the_storage_is_known_to_create_an_object_once(url, buckets):
+    with proxy(url) as (between, address):
+        between.fail("PUT", "durable", between.drop)
+        conditions = StorageConditions(over_s3(address))
+        with pytest.raises(DependencyUnavailable):
+            conditions.refusal()
+        between.mend()
+        assert conditions.refusal() == ""
+        between.fail("PUT", "durable", between.say(200, b""))
+        assert "lets several writers create the same object" in StorageConditions(over_s3(address)).refusal()
+    assert not [path for path in buckets.glob("[!.]*/**/*") if path.is_file()]
+
+
+def test_the_context_is_downloaded_as_in_its_container_or_the_monitor_is_told_why_not(url, buckets, tmp_path):
+    def download(key):
+        keys = {"AWS_ACCESS_KEY_ID": "local", "AWS_SECRET_ACCESS_KEY": "local-secret", "AWS_REGION": "auto"}
+        environ = {**os.environ, **keys, "S3_ENDPOINT": url, "S3_FORCE_PATH_STYLE": "true"}
+        command = [sys.executable, "-m", context_download.__name__, f"s3://contexts/{key}", tmp_path / "file"]
+        ended = subprocess.run(command, env=environ, capture_output=True, text=True, check=False)
+        return ended.returncode, *ended.stderr.splitlines()
+
+    (buckets / CONTEXTS / "a b.tar.gz").write_bytes(b"content")
+    assert (download("a b.tar.gz"), (tmp_path / "file").read_bytes()) == ((0,), b"content")
+    status, line = download("none.tar.gz")
+    assert line.startswith("getting the build context s3://contexts/none.tar.gz failed: ")
+    assert (status, classify("", Exit(1, "Error", line)).reason) == (1, Reason.S3_ACCESS)
