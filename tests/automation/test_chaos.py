@@ -77,7 +77,6 @@ class ChaoticWorld(TellingWorld):
         super().__init__(folder, frozenset({Kind.LIFECYCLE}), **settings)
         self.outbox.close(1)
         writes = ("read", "put_context", "remove_contexts")
-        self.memory = self.store
         self.store = Failing(self.store, self.chance, writes, DependencyUnavailable("503 from the storage"))
         self.restart()
 
@@ -149,7 +148,7 @@ def lives(world, parser):
         built(second, "sha256:" + "e" * 64)
 
 
-@pytest.mark.parametrize("seed", range(3))
+@pytest.mark.parametrize("seed", [0, *(pytest.param(seed, marks=pytest.mark.long) for seed in (1, 2))])
 def test_events_take_effect_once_while_three_of_ten_calls_fail(tmp_path, seed):
     world = ChaoticWorld(tmp_path / "state", seed)
     mixed = random.Random(seed)

@@ -1,440 +1,209 @@
-"""Queues: order within a function, parallel functions, superseding, limits, shutdown."""
+"""Queues: order within a function, parallel functions, superseding, repetitions, limits, shutdown."""
 
 import asyncio
-import contextlib
 import threading
 from dataclasses import replace
 
 import pytest
 
-from automation.errors import DependencyUnavailable, DeployFailed, OutOfTurn, Saturated, SourceNotFound
+from automation.errors import DependencyUnavailable, Saturated, SourceNotFound
 from automation.event_queues import RETRY_SECONDS, EventQueues
 from automation.events.model import Batch, FunctionId, Reply, Sender
-from tests.automation import worlds
-from tests.automation.worlds import at
+from tests.automation.tables import cases, refused
+from tests.automation.worlds import at, delete, dry, start, with_meta
 
-DONE = Reply(status="done", message="")
+ERRORS = {"wrong": SourceNotFound, "away": DependencyUnavailable, "defect": KeyError}
 
 
-class Handler:
-    """Handles events when the test lets it, and keeps a list of them."""
+class Queues(EventQueues):
+    """Handles events once its gate is open. An event's id says how that ends."""
 
-    def __init__(self):
-        self.handled = []
-        self.superseded = {}
-        self.started = threading.Semaphore(0)
-        self.gate = threading.Event()
-        self.errors = {}
-        self.undecided = set()
-        self.repeated = set()
-        self.events = {}
+    def __init__(self, threads=4):
+        super().__init__(self.handle, threads=threads, limit=10)
+        self.gate, self.started, self.handled, self.contexts = (
+            threading.Event(),
+            threading.Semaphore(0),
+            [],
+            {},
+        )
 
-    def __call__(self, event, superseded):
+    def handle(self, event, superseded):
         self.started.release()
         assert self.gate.wait(10)
-        self.handled.append(event.meta.id)
-        self.events[event.meta.id] = event
-        self.superseded[event.meta.id] = [meta.id for meta in superseded]
-        if event.meta.id in self.errors:
-            raise self.errors[event.meta.id]
         id = event.meta.id
-        return replace(DONE, message=id, decided=id not in self.undecided, repeated=id in self.repeated)
+        self.handled.append("<".join([id, *(meta.id for meta in superseded)]))
+        self.contexts[id] = getattr(event, "contexts", ())
+        if id in ERRORS:
+            raise ERRORS[id]("as its id says")
+        return Reply(status="done", message=id, decided=id != "known", repeated=id == "recorded")
 
-    async def has_started(self, count=1):
-        for _ in range(count):
+    async def put(self, *events, running=0):
+        """Submit events in this order, and wait until so many have begun; return the answers to come."""
+        answers = []
+        for event in events:
+            answers.append(asyncio.create_task(self.submit(event)))
+            await asyncio.sleep(0)
+        for _ in range(running):
             assert await asyncio.to_thread(self.started.acquire, timeout=10)
+        return answers
+
+    async def told(self, answers):
+        """Open the gate, and return each answer in a word."""
+        self.gate.set()
+        ends = await asyncio.wait_for(asyncio.gather(*answers, return_exceptions=True), 20)
+        words = (
+            ("again" if end.repeated else end.status) if isinstance(end, Reply) else type(end).__name__
+            for end in ends
+        )
+        return " ".join(words)
 
 
 @pytest.fixture
-def handler():
-    return Handler()
+async def queues():
+    queues = Queues()
+    yield queues
+    queues.gate.set()
+    await queues.close(5)
 
 
-@pytest.fixture
-async def worker(handler):
-    worker = EventQueues(handler, threads=4, limit=10)
-    yield worker
-    handler.gate.set()
-    await worker.close(5)
+def of(parser, event, third_party="tp1"):
+    return replace(event, function=FunctionId(third_party, parser))
 
 
-def of(parser, event):
-    return replace(event, function=FunctionId("tp1", parser))
-
-
-async def queued(worker, *events):
-    """Submit events in this order without waiting for their answers."""
-    tasks = []
-    for event in events:
-        tasks.append(asyncio.create_task(worker.submit(event)))
-        await asyncio.sleep(0)
-    return tasks
-
-
-async def test_events_of_one_function_are_handled_in_order(worker, handler):
-    events = [worlds.delete(f"d{number}") for number in range(5)]
-    tasks = await queued(worker, *events)
-    handler.gate.set()
-
-    replies = await asyncio.gather(*tasks)
-
-    assert handler.handled == [reply.message for reply in replies] == [f"d{number}" for number in range(5)]
-
-
-async def test_functions_are_handled_at_the_same_time_up_to_the_number_of_threads(worker, handler):
-    tasks = await queued(worker, *(of(f"p{number}", worlds.delete(f"d{number}")) for number in range(6)))
-    await handler.has_started(4)
-
-    assert worker.stats.active == 4
-    assert worker.stats.queue_depth == 2
-    handler.gate.set()
-    await asyncio.gather(*tasks)
-    assert (worker.stats.active, worker.stats.queue_depth) == (0, 0)
-
-
-async def test_a_queued_build_start_is_superseded_by_a_newer_one(worker, handler):
-    tasks = await queued(worker, worlds.delete("d"), *(worlds.start(id) for id in ("a", "b", "c")))
-    await handler.has_started()
-    handler.gate.set()
-
-    replies = await asyncio.gather(*tasks)
-
-    assert handler.handled == ["d", "c"]
-    assert handler.superseded["c"] == ["a", "b"]
-    assert [reply.status for reply in replies] == ["done", "superseded", "superseded", "done"]
-    assert replies[1].fields == {"event_id": "a", "superseded_by": "c"}
-
-
-async def test_an_older_build_start_does_not_supersede_a_newer_one(worker, handler):
-    newer, older = worlds.start("new", time=at(2)), worlds.start("old", time=at(1))
-    tasks = await queued(worker, worlds.delete("d"), newer, older)
-    handler.gate.set()
-    await asyncio.gather(*tasks)
-
-    assert handler.handled == ["d", "new", "old"]
-
-
-async def test_a_build_start_does_not_supersede_one_with_its_id(worker, handler):
-    tasks = await queued(worker, worlds.delete("d"), worlds.start("a"), worlds.start("a", force=True))
-    handler.gate.set()
-    await asyncio.gather(*tasks)
-
-    assert handler.handled == ["d", "a", "a"]
-
-
-async def test_a_dry_run_neither_supersedes_nor_is_superseded(worker, handler):
-    dry = worlds.dry(worlds.start("dry"))
-    tasks = await queued(worker, worlds.delete("d"), worlds.start("a"), dry, worlds.start("b"))
-    handler.gate.set()
-    await asyncio.gather(*tasks)
-
-    assert handler.handled == ["d", "dry", "b"]
-    assert handler.superseded["b"] == ["a"]
-
-
-async def test_a_superseded_build_start_is_handled_when_the_newer_one_fails(worker, handler):
-    handler.errors["b"] = SourceNotFound("no code")
-    tasks = await queued(worker, worlds.delete("d"), worlds.start("a"), worlds.start("b"))
-    handler.gate.set()
-
-    replies = await asyncio.gather(*tasks, return_exceptions=True)
-
-    assert handler.handled == ["d", "b", "a"]
-    assert isinstance(replies[2], SourceNotFound)
-    assert replies[1].status == "done"
-
-
-async def test_superseded_build_starts_are_superseded_anew_when_the_newest_fails(worker, handler):
-    handler.errors["c"] = SourceNotFound("no code")
-    tasks = await queued(worker, worlds.delete("d"), *(worlds.start(id) for id in ("a", "b", "c")))
-    handler.gate.set()
-    await asyncio.gather(*tasks, return_exceptions=True)
-
-    assert handler.handled == ["d", "c", "b"]
-    assert handler.superseded["b"] == ["a"]
-
-
-async def test_a_repeated_build_start_supersedes_no_newer_one(worker, handler):
-    handler.undecided.add("a")  # it was carried out before, and comes again behind newer code
-    tasks = await queued(worker, worlds.delete("d"), worlds.start("new"), worlds.start("a"))
-    handler.gate.set()
-
-    replies = await asyncio.gather(*tasks)
-
-    assert handler.handled == ["d", "a", "new"]
-    assert [reply.status for reply in replies] == ["done"] * 3
-
-
-@pytest.mark.parametrize(
-    ("older", "newer"),
-    [
-        pytest.param({}, {"retry": True}, id="a retry builds what was built before"),
-        pytest.param({"force": True}, {}, id="only the older one builds equal code again"),
-    ],
-)
-async def test_a_build_start_does_not_supersede_one_that_it_does_not_cover(worker, handler, older, newer):
-    starts = worlds.start("a", **older), worlds.start("b", **newer)
-    tasks = await queued(worker, worlds.delete("d"), *starts)
-    handler.gate.set()
-    await asyncio.gather(*tasks)
-
-    assert handler.handled == ["d", "a", "b"]
-
-
-async def test_a_build_start_reports_to_the_context_ids_of_those_it_supersedes(worker, handler):
-    starts = [worlds.start(id, context_id=f"ctx-{id}") for id in ("a", "b", "c")]
-    tasks = await queued(worker, worlds.delete("d"), *starts)
-    handler.gate.set()
-    await asyncio.gather(*tasks)
-
-    assert sorted(handler.events["c"].contexts) == ["ctx-a", "ctx-b", "ctx-c"]
-
-
-async def test_later_events_of_a_batch_wait_for_one_that_has_to_be_sent_again(worker, handler):
-    batch = Batch()
-    events = [worlds.delete(id) for id in ("wrong", "fails", "next", "other", "alone")]
-    sent = [worlds.with_meta(event, batch=batch) for event in events[:4]]
-    handler.errors = {"wrong": SourceNotFound("no code"), "fails": DependencyUnavailable("away")}
-    tasks = await queued(worker, *sent[:3], of("another", sent[3]), events[4])
-    handler.gate.set()
-    answers = await asyncio.gather(*tasks, return_exceptions=True)
-
-    assert [type(answer) for answer in answers] == [
-        SourceNotFound,
-        DependencyUnavailable,
-        OutOfTurn,
-        Reply,
-        Reply,
-    ]
-
-
-async def test_a_superseded_build_start_is_handled_when_the_newer_one_is_out_of_turn(worker, handler):
-    batch = Batch()
-    fails, newer = (
-        worlds.with_meta(event, batch=batch) for event in (worlds.delete("fails"), worlds.start("newer"))
-    )
-    handler.errors["fails"] = DependencyUnavailable("away")
-    tasks = await queued(worker, fails, worlds.start("older"), newer)
-    handler.gate.set()
-
-    async with asyncio.timeout(10):
-        answers = await asyncio.gather(*tasks, return_exceptions=True)
-
-    assert [type(answer) for answer in answers] == [DependencyUnavailable, Reply, OutOfTurn]
-
-
-async def test_events_beyond_the_limit_are_refused(worker, handler):
-    tasks = await queued(worker, *(worlds.delete(f"d{number}") for number in range(10)))
-
-    with pytest.raises(Saturated, match="10 events of tp1 are waiting") as refused:
-        await worker.submit(worlds.delete("one-more"))
-    assert refused.value.retry_after == RETRY_SECONDS
-
-    handler.gate.set()
-    await asyncio.gather(*tasks)
-    assert (await worker.submit(worlds.delete("later"))).status == "done"
-
-
-async def test_a_third_party_with_all_its_events_holds_up_nobody_else(worker, handler):
-    loud = await queued(worker, *(of(f"p{number}", worlds.delete(f"d{number}")) for number in range(10)))
-    await handler.has_started(4)
-
-    quiet = replace(worlds.delete("quiet"), function=FunctionId("tp2", "p"))
-    others = await queued(worker, quiet)
-    await handler.has_started()
-
-    assert (worker.stats.active, worker.stats.queue_depth) == (5, 6)
-    handler.gate.set()
-    await asyncio.gather(*loud, *others)
+def functions(count):
+    return [of(f"p{number}", delete(f"d{number}")) for number in range(count)]
 
 
 def again(event, **attributes):
-    """Return the event as it is delivered once more, with other attributes."""
-    anew = {"traceparent": f"00-{'1' * 32}-{'2' * 16}-01", "correlation_id": "another"}
-    return worlds.with_meta(event, **{**anew, **attributes})
+    """Return the event as it is delivered once more."""
+    return with_meta(
+        event, traceparent=f"00-{'1' * 32}-{'2' * 16}-01", correlation_id="another", **attributes
+    )
 
 
-@pytest.mark.parametrize("started", [False, True], ids=["waits", "is at work"])
-async def test_repeated_events_get_the_first_ones_reply_and_take_no_place(worker, handler, started):
-    event = worlds.delete("a")
-    before = [] if started else [worlds.delete("before")]
-    tasks = await queued(worker, *before, event)
-    await handler.has_started()
-    copies = await queued(worker, *[again(event)] * 50)
-    others = await queued(worker, *(of(f"p{number}", worlds.delete(f"d{number}")) for number in range(8)))
-    handler.gate.set()
-
-    replies = await asyncio.gather(*tasks[-1:], *copies)
-    assert {(reply.status, reply.message) for reply in replies} == {("done", "a")}
-    assert [reply.repeated for reply in replies] == [False] + [True] * 50
-    assert len(await asyncio.gather(*others)) == 8
-    assert handler.handled.count("a") == 1
+def batch(*events):
+    together = Batch()
+    return [again(event, batch=together) for event in events]
 
 
-async def test_repeated_events_after_the_reply_are_handled_again(worker, handler):
-    """Whether it is a repetition is known from the record."""
-    handler.gate.set()
-    handler.errors["a"] = DependencyUnavailable("away")
-    with pytest.raises(DependencyUnavailable):
-        await worker.submit(worlds.delete("a"))
-    del handler.errors["a"]
-
-    assert (await worker.submit(worlds.delete("a"))).repeated is False
-    assert handler.handled == ["a", "a"]
-
-
-@pytest.mark.parametrize(
-    "other",
-    [
-        pytest.param(again(worlds.start("a"), dry_run=True), id="a dry run"),
-        pytest.param(again(worlds.start("a"), plan_id="plan-1"), id="an approval"),
-        pytest.param(again(worlds.start("a"), source="elsewhere"), id="of another source"),
-        pytest.param(again(worlds.start("a"), sender=Sender(name="ann")), id="with another token"),
-        pytest.param(worlds.start("a", language="go"), id="with other data"),
-        pytest.param(of("other", worlds.start("a")), id="of another function"),
-        pytest.param(again(worlds.delete("a")), id="of another type"),
-    ],
+A, B, C, AWAY = start("a"), start("b"), start("c"), delete("away")
+DOWN, OTHERS = (
+    "DependencyUnavailable",
+    ({"dry_run": True}, {"plan_id": "p"}, {"source": "x"}, {"sender": Sender(name="ann")}),
 )
-async def test_events_of_one_id_and_other_content_are_no_repetition(worker, handler, other):
-    tasks = await queued(worker, worlds.start("a"))
-    await handler.has_started()
-    tasks += await queued(worker, other, other)
-    handler.gate.set()
-
-    replies = await asyncio.gather(*tasks)
-
-    assert [reply.repeated for reply in replies] == [False, False, True]
-    assert handler.handled == ["a", "a"]
 
 
-async def test_repeated_events_fail_with_the_first_one(worker, handler):
-    handler.errors["a"] = DependencyUnavailable("away")
-    tasks = await queued(worker, *[worlds.delete("a")] * 3)
-    handler.gate.set()
-
-    answers = await asyncio.gather(*tasks, return_exceptions=True)
-
-    assert [type(answer) for answer in answers] == [DependencyUnavailable] * 3
-    assert handler.handled == ["a"]
-
-
-async def test_repeated_events_get_their_reply_when_the_first_sender_is_gone(worker, handler):
-    tasks = await queued(worker, *[worlds.delete("a")] * 4)
-    await handler.has_started()
-    for gone in (tasks.pop(0), tasks.pop(1)):  # the first one, too
-        gone.cancel()
-        with contextlib.suppress(asyncio.CancelledError):
-            await gone
-    handler.gate.set()
-
-    assert [reply.message for reply in await asyncio.gather(*tasks)] == ["a", "a"]
-    assert handler.handled == ["a"]
-
-
-async def test_later_events_of_a_batch_wait_for_a_repeated_one(worker, handler):
-    """The first one was sent alone, and has to be sent again."""
-    batch = Batch()
-    handler.errors["a"] = DependencyUnavailable("away")
-    copy, later = (again(event, batch=batch) for event in (worlds.delete("a"), worlds.delete("b")))
-    tasks = await queued(worker, worlds.delete("a"), copy, later)
-    handler.gate.set()
-
-    answers = await asyncio.gather(*tasks, return_exceptions=True)
-
-    assert [type(answer) for answer in answers] == [DependencyUnavailable, DependencyUnavailable, OutOfTurn]
-    assert handler.handled == ["a"]
+@cases(
+    in_order=([delete("a"), delete("b"), delete("c")], "a b c", "done done done"),
+    newer_builds_supersede=([A, B, C], "c<a<b", "superseded superseded done"),
+    older_ones_do_not=([start("a", at(2)), start("b", at(1))], "a b", "done done"),
+    nor_one_of_the_same_id=([A, start("a", force=True)], "a a", "done done"),
+    nor_a_retry=([A, start("b", retry=True)], "a b", "done done"),
+    nor_one_without_force=([start("a", force=True), B], "a b", "done done"),
+    nor_one_that_is_known=([A, start("known")], "known<a a", "done done"),
+    dry_runs_stand_apart=([A, dry(C), B], "c b<a", "superseded done done"),
+    the_newest_fails=([A, B, start("wrong")], "wrong<a<b b<a", "superseded done SourceNotFound"),
+    a_defect_ends_one_event=([delete("defect"), A], "defect a", "DeployFailed done"),
+    a_batch_goes_on_after_a_mistake=(batch(delete("wrong"), A), "wrong a", "SourceNotFound done"),
+    a_batch_waits_for_a_retry=([*batch(AWAY, delete("a")), B], "away b", f"{DOWN} OutOfTurn done"),
+    also_that_of_a_repetition=([AWAY, *batch(AWAY, delete("a"))], "away", f"{DOWN} {DOWN} OutOfTurn"),
+    repetitions_share_the_reply=([A, again(A), again(A)], "a", "done again again"),
+    and_the_error=([AWAY] * 3, "away", f"{DOWN} {DOWN} {DOWN}"),
+)
+async def test_events_that_wait_are_handled_and_answered_like_this(events, handled, answers, queues):
+    """`c<a` is c in the place of a."""
+    assert await queues.told(await queues.put(delete("first"), *events)) == f"done {answers}"
+    assert " ".join(queues.handled) == f"first {handled}"
 
 
-async def test_repeated_events_are_answered_from_memory_for_a_while(worker, handler, monkeypatch):
-    """Also where the queue is full, as long as senders repeat whole batches because of that."""
-    expired = []
-    monkeypatch.setattr(asyncio.get_running_loop(), "call_later", lambda _, *call: expired.append(call))
-    handler.repeated.add("a")
-    handler.gate.set()
-    first = await worker.submit(worlds.delete("a"))
-    handler.gate.clear()
-    tasks = await queued(worker, *(worlds.delete(f"d{number}") for number in range(10)))
-
-    assert await worker.submit(again(worlds.delete("a"))) == first
-    handler.gate.set()
-    await asyncio.gather(*tasks)
-    assert handler.handled.count("a") == 1
-
-    ((forget, *given),) = expired
-    forget(*given)
-    await worker.submit(worlds.delete("a"))
-    assert handler.handled.count("a") == 2
+async def test_a_batch_holds_up_one_function_and_what_its_event_had_superseded_is_handled(queues):
+    fails, newer, other = batch(AWAY, B, of("another", C))
+    assert await queues.told(await queues.put(fails, A, newer, other)) == f"{DOWN} done OutOfTurn done"
 
 
-async def test_repeated_events_beyond_their_limit_are_refused_and_no_others(worker, handler):
-    tasks = await queued(worker, *[worlds.delete("a")] * 101)
-
-    with pytest.raises(Saturated, match="100 repeated events of tp1 are waiting"):
-        await worker.submit(worlds.delete("a"))
-
-    tasks += await queued(worker, worlds.delete("b"))
-    handler.gate.set()
-    await asyncio.gather(*tasks)
-    assert handler.handled == ["a", "b"]
+async def test_a_build_start_names_its_successor_which_reports_to_its_context(queues):
+    answers = await queues.put(delete("first"), *(start(id, context_id=f"ctx-{id}") for id in "abc"))
+    await queues.told(answers)
+    assert answers[1].result().fields == {"event_id": "a", "superseded_by": "c"}
+    assert sorted(queues.contexts["c"]) == ["ctx-a", "ctx-b", "ctx-c"]
 
 
-async def test_a_defect_in_one_event_does_not_end_its_function(worker, handler, caplog):
-    handler.errors["a"] = KeyError("defect")
-    handler.gate.set()
-
-    with pytest.raises(DeployFailed, match="internal error"):
-        await worker.submit(worlds.delete("a"))
-
-    assert (await worker.submit(worlds.delete("b"))).status == "done"
-    assert "event failed" in caplog.text
+@cases(*(again(A, **one) for one in OTHERS), start("a", language="go"), of("other", A), delete("a"))
+async def test_events_of_one_id_and_other_content_are_no_repetition(other, queues):
+    answers = await queues.put(A, running=1) + await queues.put(other, other)
+    assert (await queues.told(answers), queues.handled) == ("done done again", ["a", "a"])
 
 
-async def test_events_are_handled_though_their_sender_is_gone(worker, handler):
-    (task,) = await queued(worker, worlds.delete("a"))
-    await handler.has_started()
-    task.cancel()
-    with contextlib.suppress(asyncio.CancelledError):
-        await task
-    assert (worker.stats.active, worker.stats.queue_depth) == (1, 0)
-    handler.gate.set()
-
-    await worker.submit(worlds.delete("b"))
-
-    assert handler.handled == ["a", "b"]
+async def test_a_third_party_with_all_its_threads_and_places_is_refused_and_holds_up_nobody_else(queues):
+    loud = await queues.put(*functions(10), running=4)
+    assert (queues.stats.active, queues.stats.queue_depth) == (4, 6)
+    with refused("10 events of tp1 are waiting", Saturated) as error:
+        await queues.submit(A)
+    quiet = await queues.put(of("p", A, "tp2"), running=1)
+    assert (error.value.retry_after, queues.stats.active, queues.stats.queue_depth) == (RETRY_SECONDS, 5, 6)
+    assert await queues.told(loud + quiet) == " ".join(["done"] * 11)
+    assert (queues.stats.active, queues.stats.queue_depth, (await queues.submit(A)).status) == (0, 0, "done")
 
 
-async def test_functions_without_events_take_no_memory(worker, handler):
-    handler.gate.set()
-    for number in range(50):
-        await worker.submit(of(f"p{number}", worlds.delete(f"d{number}")))
+async def test_repetitions_take_no_place_and_have_a_limit_of_their_own(queues):
+    answers = await queues.put(A, running=1) + await queues.put(*[again(A)] * 100)
+    with refused("100 repeated events of tp1 are waiting", Saturated):
+        await queues.submit(A)
+    answers += await queues.put(*functions(9))
+    assert (await queues.told(answers)).split() == ["done", *["again"] * 100, *["done"] * 9]
+
+
+async def test_after_the_reply_only_what_the_record_called_a_repetition_is_answered_from_memory(
+    queues, monkeypatch
+):
+    """For a while, and also where the queue is full: senders repeat whole batches because of that."""
+    for event in (AWAY, AWAY, A, A):
+        await queues.told(await queues.put(event))
+    later, recorded = [], delete("recorded")
+    with monkeypatch.context() as time:
+        time.setattr(asyncio.get_running_loop(), "call_later", lambda _, *call: later.append(call))
+        first = await queues.submit(recorded)
+    assert queues.handled == ["away", "away", "a", "a", "recorded"]
+    queues.gate.clear()
+    full = await queues.put(*functions(10))
+    assert await queues.submit(again(recorded)) == first
+    await queues.told(full)
+    ((forget, *arguments),) = later
+    forget(*arguments)
+    await queues.submit(recorded)
+    assert queues.handled.count("recorded") == 2
+
+
+@cases(([0], "CancelledError"), ([0, 2], "CancelledError again CancelledError"))
+async def test_an_event_is_handled_and_its_repetitions_answered_though_senders_are_gone(gone, told, queues):
+    answers = await queues.put(*[A] * (gone[-1] + 1), running=1)
+    for index in gone:
+        answers[index].cancel()
+    await asyncio.wait([answers[index] for index in gone])
+    assert (queues.stats.active, queues.stats.queue_depth) == (1, 0)
+    assert await queues.told(answers + await queues.put(delete("b"))) == f"{told} done"
+    assert queues.handled == ["a", "b"]
+
+
+async def test_functions_without_events_take_no_memory(queues):
+    def sizes():
+        return [
+            len(one)
+            for one in vars(queues).values()
+            if isinstance(one, dict | set) and one is not queues.contexts
+        ]
+
+    await queues.told(await queues.put(*functions(5), A, B))
     await asyncio.sleep(0)
-
-    assert worker._queues == {}
-    assert worker._open == set()
-    assert worker._latest == {}
+    assert set(sizes()) == {0}
 
 
-async def test_a_shutdown_finishes_accepted_events(handler):
-    worker = EventQueues(handler, threads=2, limit=10)
-    tasks = await queued(worker, worlds.delete("a"), worlds.delete("b"))
-    closing = asyncio.create_task(worker.close(10))
-    await asyncio.sleep(0)
-
-    with pytest.raises(DependencyUnavailable, match="shutting down"):
-        await worker.submit(worlds.delete("c"))
-    handler.gate.set()
+@cases((10, "done superseded done"), (0.01, f"{DOWN} {DOWN} {DOWN}"))
+async def test_a_shutdown_takes_no_new_events_and_finishes_the_others_within_its_grace(grace, told):
+    answers = await (queues := Queues(threads=1)).put(delete("first"), A, B, running=1)
+    closing = asyncio.create_task(queues.close(grace))
+    await (closing if grace < 1 else asyncio.sleep(0))
+    with refused("shutting down", DependencyUnavailable):
+        await queues.submit(C)
+    assert await queues.told(answers) == told
     await closing
-
-    assert [reply.message for reply in await asyncio.gather(*tasks)] == ["a", "b"]
-
-
-async def test_a_shutdown_refuses_the_remaining_events_after_its_grace(handler):
-    worker = EventQueues(handler, threads=1, limit=10)
-    tasks = await queued(worker, worlds.delete("a"), worlds.start("b"), worlds.start("c"))
-    await handler.has_started()
-
-    await worker.close(0.01)
-
-    replies = await asyncio.gather(*tasks, return_exceptions=True)
-    assert [type(reply) for reply in replies] == [DependencyUnavailable] * 3
-    handler.gate.set()

@@ -178,8 +178,6 @@ FLOWS = [
 ]
 """Flows, and their beginnings, in which no process is killed."""
 
-EVERY = 1
-"""Moments from one death to the next. Flows begin with the same steps: what one leaves out, others die at."""
 
 SETTINGS = {
     waiting_for_a_turn: {"build_limit": 1},
@@ -202,7 +200,7 @@ class Place:
         flow(world)
         world.outbox.close(30)
 
-    def deaths(self, flow, first, every):
+    def deaths(self, flow):
         """Return copies of this place, each as the death of the process at one of the moments leaves it."""
         copies = []
 
@@ -210,7 +208,7 @@ class Place:
             copies.append(self.folder.with_name(f"{self.folder.name}-{len(copies)}"))
             shutil.copytree(self.folder, copies[-1])
 
-        assert in_a_process(lambda: self.live(flow, Pauses(first, every)), copy) == 0
+        assert in_a_process(lambda: self.live(flow, Pauses(0, 1)), copy) == 0
         return [Place(folder, flow) for folder in copies]
 
     def live_on(self, flow):
@@ -278,7 +276,7 @@ def test_flows_cut_off_at_any_write_end_like_undisturbed_ones(tmp_path, before, 
     whole.live_on(flow)
     place.live(before)
 
-    deaths = place.deaths(flow, FLOWS.index((before, flow)) % EVERY, EVERY)
+    deaths = place.deaths(flow)
 
     for moment, left in enumerate(deaths):
         carried_on(left, flow, whole, moment)

@@ -1,0 +1,197 @@
+"""Work beside the event loop: fair places, threads for questions, processes for long input, and rounds."""
+
+import asyncio
+import datetime
+import os
+import random
+import signal
+import subprocess
+import sys
+import threading
+import time
+from concurrent.futures import Future, ThreadPoolExecutor
+from types import SimpleNamespace
+
+import pytest
+
+from automation import long_messages
+from automation.errors import DependencyUnavailable, InvalidEvent, Saturated, StackBusy
+from automation.functions.record import UnreadableRecord
+from automation.periodic_tasks import Isolated, PeriodicTask, PeriodicTasks, ReplicaTurn
+from automation.threads import BoundedExecutor, FairSemaphore
+from state_storage.locks import birth
+from tests.automation.conftest import Clock
+from tests.automation.memory import MemoryScanCursor
+from tests.automation.tables import cases, refused
+from tests.waiting import wait_for
+
+MIDDLING, LONG = long_messages.SHORT_BYTES + 1, long_messages.LONG_BYTES + 1
+
+
+@cases((1, "aab", "a"), (2, "aab", "ab"), (8, "aaaaaabbbbcc", "aaaabbc"), (8, "abcdefghi", "abcdefgh"))
+def test_a_third_party_gets_at_most_half_of_what_is_free(places, third_parties, got):
+    assert "".join(filter(FairSemaphore(places).acquire, third_parties)) == got
+
+
+def test_a_place_goes_to_the_third_party_with_the_fewest_and_there_to_who_came_first():
+    room = FairSemaphore(4)
+    waiting = [number for number, each in enumerate("aaaabbb") if not room.acquire_or_wait(each, number)]
+    assert [room.release(each) for each in "aaabb"] == [[("a", 2)], [("a", 3)], [("b", 5)], [("b", 6)], []]
+    assert (waiting, any(number in room for number in waiting)) == ([2, 3, 5, 6], False)
+
+
+def test_whoever_waits_gets_a_place_in_the_end():
+    for places in range(1, 9):
+        choose, room, inside, served = random.Random(places), FairSemaphore(places), [], 0
+        comers = list(enumerate(choose.choices("aaaabc", k=50)))
+        while comers or inside:
+            if comers and (not inside or choose.random() < 0.7):
+                number, third_party = comers.pop()
+                inside += [third_party] * room.acquire_or_wait(third_party, number)
+            else:
+                inside += [owner for owner, _ in room.release(inside.pop(choose.randrange(len(inside))))]
+                served += 1
+            assert len(inside) <= places
+        assert served == 50
+
+
+@cases((1, 2, ()), (8, 4, ("acme",)))
+async def test_questions_beyond_the_limit_are_refused_for_a_while_and_hold_up_no_others(
+    threads, limit, whose
+):
+    readers, end = BoundedExecutor(threads=threads, limit=limit), threading.Event()
+    waiting = [asyncio.create_task(readers.run(end.wait, *whose)) for _ in range(limit)]
+    await asyncio.sleep(0)
+    with refused(f"{limit} questions are being answered, which is the limit", Saturated):
+        await readers.run(int, *whose)
+    assert not whose or await readers.run(int, "other") == 0
+    end.set()
+    await asyncio.gather(*waiting)
+    assert await readers.run(int, *whose) == 0
+    readers.close()
+
+
+async def test_questions_come_again_that_wait_at_the_end_come_later_or_lose_their_own_threads():
+    def read():
+        begun.set()
+        end.wait(5)
+        return own.submit(int).result()
+
+    readers, own, begun, end = (
+        BoundedExecutor(threads=1),
+        ThreadPoolExecutor(1),
+        threading.Event(),
+        threading.Event(),
+    )
+    answers = [asyncio.create_task(readers.run(one)) for one in (read, int, int)]
+    await asyncio.to_thread(begun.wait)
+    answers[-1].cancel()
+    readers.close()
+    own.shutdown()
+    end.set()
+    ends = await asyncio.gather(readers.run(int), *answers, return_exceptions=True)
+    assert [type(one) for one in ends] == [*[DependencyUnavailable] * 3, asyncio.CancelledError]
+
+
+def refuse():
+    raise InvalidEvent("no", details=("a", "b"))
+
+
+async def test_long_input_runs_in_processes_by_length_which_tell_details_and_are_replaced():
+    pids = [await long_messages.run(size, os.getpid) for size in (MIDDLING - 1, MIDDLING, LONG)]
+    assert (pids[0], len(set(pids)), long_messages.wait_for(LONG, os.getpid)) == (os.getpid(), 3, pids[2])
+    with refused("no") as error:
+        await long_messages.run(LONG, refuse)
+    with refused("send the message again", DependencyUnavailable):
+        await long_messages.run(LONG, signal.raise_signal, signal.SIGKILL)
+    assert (error.value.details, await long_messages.run(LONG, abs, -1)) == (("a", "b"), 1)
+
+
+def test_work_may_fail_while_other_work_is_taken(monkeypatch):
+    """From Python 3.12 on, a pool holds its lock while it fails what a dead process had before it."""
+
+    def submit(function, *_):
+        if function is not abs:
+            (
+                failing := threading.Thread(target=first.set_exception, args=(ValueError(),), daemon=True)
+            ).start()
+            failing.join(5)
+            assert not failing.is_alive()
+        return first if function is abs else Future()
+
+    monkeypatch.setattr(long_messages, "_started", lambda: SimpleNamespace(submit=submit))
+    first, process = Future(), long_messages._Process()
+    process.submit(1, abs, -1)
+    process.submit(2, len, "a")
+    assert process.waiting_bytes == 2
+
+
+async def test_work_beyond_the_memory_limit_is_refused_unless_it_is_alone():
+    long_messages.admit(long_messages.MAX_WAITING_BYTES + 1)
+    working = asyncio.create_task(long_messages.run(long_messages.MAX_WAITING_BYTES, time.sleep, 0.2))
+    await asyncio.sleep(0)
+    with pytest.raises(Saturated):
+        long_messages.admit(LONG)
+    long_messages.admit(MIDDLING)
+    await working
+    long_messages.admit(LONG)
+
+
+def test_processes_end_with_a_parent_that_was_killed():
+    program = f"import os, automation.long_messages as it; print(it.wait_for({LONG}, os.getpid), flush=True)"
+    done = subprocess.run(
+        [sys.executable, "-c", f"{program}; os.kill(os.getpid(), 9)"], capture_output=True, check=False
+    )
+    assert done.returncode == -signal.SIGKILL
+    wait_for(lambda: birth(int(done.stdout)) is None)
+
+
+async def test_a_periodic_task_goes_on_after_a_defect_and_tasks_that_wait_hold_up_no_others(caplog):
+    """More of them wait than asyncio's own pool has threads."""
+
+    def quick(ended):
+        if not rounds:
+            rounds.append(1)
+            raise KeyError("uid")
+        loop.call_soon_threadsafe(second.set)
+        return 0
+
+    gate, second, rounds, loop = threading.Event(), asyncio.Event(), [], asyncio.get_running_loop()
+    waiting = [PeriodicTask(f"slow {number}", lambda ended: gate.wait(20) and 0, 60) for number in range(40)]
+    (tasks := PeriodicTasks([*waiting, PeriodicTask("quick", quick, 0.001)])).begin()
+    try:
+        await asyncio.wait_for(second.wait(), 10)
+        assert await asyncio.wait_for(asyncio.to_thread(str, "ready"), 10) == "ready"
+    finally:
+        gate.set()
+        await tasks.close()
+    assert "KeyError" in caplog.text
+
+
+@cases((StackBusy, "WARNING"), (UnreadableRecord, "WARNING"), (KeyError, "ERROR"))
+def test_an_error_with_one_object_of_a_round_is_logged_and_the_end_of_the_process_is_none(
+    error, level, caplog
+):
+    with Isolated("not swept", kl_stack="fn-1"):
+        raise error("it is busy")
+    with pytest.raises(KeyboardInterrupt), Isolated("not swept"):
+        raise KeyboardInterrupt
+    (line,) = caplog.records
+    assert (line.levelname, line.getMessage(), line.kl_stack) == (level, "not swept", "fn-1")
+    assert ("it is busy" in line.kl_error, bool(line.exc_info)) == (True, level == "ERROR")
+
+
+def test_another_replica_goes_on_for_one_that_is_silent():
+    cursor, clock = MemoryScanCursor(), Clock()
+    one, other = (ReplicaTurn(cursor, clock, datetime.timedelta(seconds=40)) for _ in range(2))
+    turns = [
+        (0, one, True),
+        (0, other, False),
+        (20, one, True),
+        (20, other, False),
+        (40, other, True),
+        (0, one, False),
+    ]
+    for seconds, replica, is_ours in turns:
+        clock.forward(seconds=seconds)
+        assert replica.is_ours() is is_ours
