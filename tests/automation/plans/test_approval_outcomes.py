@@ -1,504 +1,330 @@
-"""Gates: rules and the plans that trip them, and events whose plans wait for approval."""
+"""Gates: events whose plans wait for approval, who approves them, and how else they end."""
 
-import asyncio
-import dataclasses
+import contextlib
+import datetime
+from dataclasses import replace
 
 import pytest
+from hypothesis import given, settings
+from hypothesis import strategies as st
 
 from automation.durable.journal import OpenRun
-from automation.errors import ApprovalDenied, PlanOutdated
+from automation.errors import ApprovalDenied, DependencyUnavailable, InvalidEvent, PlanOutdated
 from automation.events.configuration import Configuration, Durable
-from automation.events.model import Kind, Reply, Sender
-from automation.functions import approvals, record
+from automation.events.model import Kind, Sender
 from automation.functions.approvals import Ending
-from automation.functions.plans import Plan
-from automation.functions.program import function_program
-from automation.functions.state import RolloutObserved
 from automation.outbox.sent_events import OutboxConfig, StateChange, outbox_events
+from automation.pending_plans import Query
 from automation.planning import reject
-from automation.stack_cleanup import StackCleanup
-from components import naming
 from components.settings.approval_rules import GateSettings, InvalidRules, parse
-from tests.automation import worlds
 from tests.automation.conftest import CODE, WRAPPERS, World
-from tests.automation.functions.test_approvals import step
+from tests.automation.tables import cases, refused
 from tests.automation.worlds import approving, dry, with_meta
+from tests.searching import examples
 
 DELETING = '[{"name": "no-deleting", "when": {"steps": ["replace", "delete"], "kinds": ["Service"]}}]'
-BUILDING = '[{"name": "building", "when": {"kinds": ["Job"]}}]'
-HOUR = 3600
+BUILDING = GateSettings(rules='[{"name": "building", "when": {"kinds": ["Job"]}}]')
+HOUR, EARLIER_ID = 3600, "plan-" + "0" * 32
 
 
 @pytest.fixture
-async def gated(tmp_path):
-    world = World(tmp_path, gates=GateSettings(rules=DELETING, expiry_seconds=HOUR))
-    world.put()
-    yield world
-    await world.automation.close(5)
+async def gated(make_world):
+    """A function runs, and its deletion waits for an hour. Other settings would change its objects."""
+    await (world := make_world(gates=GateSettings(rules=DELETING, expiry_seconds=HOUR))).deploy()
+    world.reconfigure(function_log_level="debug")
+    world.clock.forward(minutes=5)
+    world.before, world.deletion = dict(world.cluster.objects), world.delete("d1", world.clock.now)
+    world.parked = await world.send(by("ann", world.deletion))
+    world.approval = approving(world.deletion, world.parked)
+    return world
 
 
-async def parked_deletion(world, id="d1"):
-    """Roll a function out, and have its deletion parked."""
-    await world.deploy()
-    return await world.send(world.delete(id))
+def by(name, event, **rights):
+    return with_meta(event, sender=Sender(name=name, **rights))
 
 
-async def test_the_deletion_of_a_function_waits_for_approval_if_runs_would_be_stopped(tmp_path):
-    rule = '{"name": "runs", "when": {"runs_above": 0, "steps": ["delete"], "kinds": ["Service"]}}'
-    world = World(tmp_path, gates=GateSettings(rules=f"[{rule}]"))
-    durable = Configuration(durable=Durable())
-    await world.send(world.function_deploy(image="registry.test/other:1", configuration=durable))
-    world.parts.open_runs.add(world.function, OpenRun(1, "a"))
-
-    parked = await world.send(world.delete())
-    assert (parked.status, parked.fields["gates"]) == ("parked", ["runs"])
-    assert parked.fields["summary"][-1] == {
-        "about": "runs",
-        "text": "1 durable run is stopped",
-        "attention": True,
-    }
-
-    world.parts.open_runs.remove(world.function, OpenRun(1, "a"))
-    assert (await world.send(world.delete())).status == "deleted"
-    await world.automation.close(5)
+def ends(world, id="d1"):
+    return [(one["status"], one["reason"]) for one in world.describe()["events"] if one["id"] == id]
 
 
-@pytest.mark.parametrize(
-    ("text", "problems"),
-    [
-        ("{", ["it is not valid JSON"]),
-        ("[]", ["1 to 32 rules"]),
-        ("[1]", ["rule 1: give an object"]),
-        ('[{"name": "A b", "when": {}}]', ["name is 'A b'", "when is {}"]),
-        (
-            '[{"name": "a", "when": {"steps": ["remove"], "kind": "Job", "more_than": true}}, {"x": 1}]',
-            [
-                "'kind' means nothing",
-                "steps is ['remove']",
-                "more_than is True",
-                "rule 2: 'x'",
-                "rule 2: name",
-            ],
-        ),
-        ('[{"name": "a", "when": {"rights": "lost", "kinds": []}}]', ["kinds is []", "rights is 'lost'"]),
-        (
-            '[{"name": "a", "when": {"cores_above": -1, "gib_above": "2"}}]',
-            ["cores_above is -1", "gib_above is"],
-        ),
-        (
-            '[{"name": "a", "when": {"more_than": 1}}, {"name": "a", "when": {"more_than": 2}}]',
-            ["'a' is the name of several rules"],
-        ),
-    ],
+@cases(
+    ("{", ["it is not valid JSON"]),
+    ("[]", ["1 to 32 rules"]),
+    ('[1, {"x": 1}]', ["rule 1: give an object", "rule 2: 'x'", "rule 2: name"]),
+    ('[{"name": "A b", "when": {}}]', ["name is 'A b'", "when is {}"]),
+    (
+        '[{"name": "a", "when": {"steps": ["remove"], "kind": "Job"}}]',
+        ["'kind' means nothing", "steps is ['remove']"],
+    ),
+    ('[{"name": "a", "when": {"rights": "lost", "kinds": []}}]', ["kinds is []", "rights is 'lost'"]),
+    ('[{"name": "a", "when": {"cores_above": -1, "gib_above": "2"}}]', ["cores_above is -1", "gib_above is"]),
+    ('[{"name": "a", "when": {"more_than": true}}]', ["more_than is True"]),
+    (f"{DELETING[:-1]}, {DELETING[1:]}", ["'no-deleting' is the name of several rules"]),
 )
 def test_mistakes_in_rules_are_reported_together(text, problems):
-    with pytest.raises(InvalidRules) as refused:
+    with pytest.raises(InvalidRules) as error:
         parse(text)
-
-    found = "\n".join(refused.value.problems)
-    assert [problem for problem in problems if problem not in found] == []
+    assert [one for one in problems if one not in "\n".join(error.value.problems)] == []
 
 
-async def test_an_event_whose_plan_trips_a_gate_is_parked_with_its_plan_and_changes_no_object(gated):
-    await gated.deploy()
-    before = dict(gated.cluster.objects)
-
-    parked = await gated.send(gated.delete("d1"))
-
+async def test_an_event_that_trips_a_gate_is_parked_once_with_its_plan_and_changes_no_object(gated):
+    parked, shown = gated.parked, gated.describe()["parked"]
     assert (parked.status, parked.kind, parked.fields["gates"]) == ("parked", "plan", ["no-deleting"])
-    assert parked.fields["changes"] == {"delete": 5}
-    assert parked.fields["plan_id"] in parked.message
-    assert gated.cluster.objects == before
-    shown = gated.describe(gated.function)
-    assert (shown["phase"], shown["parked"]["event_id"]) == ("updating", "d1")
-    assert shown["parked"]["plan_id"] == parked.fields["plan_id"]
-    assert gated.parts.gates.counts == {"parked": 1, "approved": 0, "expired": 0, "rejected": 0}
-
-
-@pytest.mark.parametrize("id", ["d1", "d2"])
-async def test_a_parked_event_is_carried_out_after_its_approval_also_by_a_new_replica(gated, id):
-    parked = await parked_deletion(gated)
-    await gated.automation.close(5)
-    gated.restart()
-
-    reply = await gated.send(approving(gated.delete(id), parked))
-
-    assert reply.status == "deleted"
-    assert gated.cluster.objects == {}
-    assert gated.describe(gated.function)["parked"] is None
-    assert gated.parts.gates.counts["approved"] == 1
-
-
-def parked_earlier(world, **fields):
-    """Have the plan that waits recorded as releases did whose ids stood for objects; return its id."""
-    stack, state = naming.stack_name("tp1", "p1"), world.automation.state(world.function)
-    known = dataclasses.replace(state.parked, base_version="7", plan_id=f"plan-{'0' * 32}", **fields)
-    program = function_program(dataclasses.replace(state, parked=known), world.settings)
-    world.engine.up(stack, program, expect=world.engine.outputs(stack).version, message="")
-    return Reply(status="parked", message="", fields={"plan_id": known.plan_id})
-
-
-async def test_a_plan_that_an_earlier_release_parked_can_be_approved(gated):
-    await parked_deletion(gated)
-
-    assert (await gated.send(approving(gated.delete("d1"), parked_earlier(gated)))).status == "deleted"
-
-
-@pytest.mark.parametrize(
-    ("event", "fields"),
-    [("d2", {}), ("d1", {"outdated": True}), ("d1", {"changes": {"delete": 4}}), ("d1", {"steps": ()})],
-)
-async def test_a_plan_of_an_earlier_release_does_not_approve_another_event_or_plan(gated, event, fields):
-    await parked_deletion(gated)
-
-    with pytest.raises(PlanOutdated):
-        await gated.send(approving(gated.delete(event), parked_earlier(gated, **fields)))
-
-    assert "Service" in gated.cluster.kinds()
-
-
-async def test_a_plan_stays_valid_when_the_revision_becomes_ready(gated):
-    parked = await parked_deletion(gated)
-    seen = RolloutObserved(number=1, ready=True, revision="p1-00001")
-
-    assert gated.automation.apply(gated.function, seen)
-
-    assert not gated.describe(gated.function)["parked"]["outdated"]
-    assert (await gated.send(approving(gated.delete("d1"), parked))).status == "deleted"
-
-
-async def test_a_plan_stays_valid_when_the_service_is_upgraded(tmp_path, monkeypatch):
-    """Another release writes other objects, and builds with other files of its own."""
-    world = World(tmp_path, gates=GateSettings(rules=BUILDING))
-    world.put()
-    parked = await world.send(world.build_start("e1"))
-    await world.automation.close(5)
-    monkeypatch.setitem(WRAPPERS["python"], "__main__.py", b"print('newer')\n")
-    world.settings = dataclasses.replace(world.settings, function_log_level="debug")
-    world.restart()
-
-    assert not world.describe(world.function)["parked"]["outdated"]
-    assert (await world.send(approving(world.build_start("e1"), parked))).status == "started"
-    await world.automation.close(5)
-
-
-async def test_a_repeated_parked_event_gets_the_same_reply_and_is_parked_once(gated):
-    parked = await parked_deletion(gated)
+    assert (parked.fields["changes"], shown["event_id"], shown["parked_by"]) == ({"delete": 5}, "d1", "ann")
+    assert (shown["plan_id"], shown["expires_at"]) == (parked.fields["plan_id"], parked.fields["expires_at"])
     gated.clock.forward(minutes=5)
-
-    again = await gated.send(gated.delete("d1"))
-
-    same = {key: value for key, value in parked.fields.items() if key != "steps"}
-    assert (again.status, again.message) == (parked.status, parked.message)
-    assert {key: value for key, value in again.fields.items() if key != "steps"} == same
+    again = await gated.send(gated.deletion)
+    assert (again.message, again.fields | {"steps": 0}) == (parked.message, parked.fields | {"steps": 0})
     assert sorted(map(str, again.fields["steps"])) == sorted(map(str, parked.fields["steps"]))
-    assert gated.parts.gates.counts["parked"] == 1
-    assert (await gated.send(dry(gated.delete("d1")))).fields["plan_id"] == parked.fields["plan_id"]
+    assert (await gated.send(dry(gated.deletion))).fields["plan_id"] == shown["plan_id"] in parked.message
+    assert gated.parts.gates.counts == {"parked": 1, "approved": 0, "expired": 0, "rejected": 0}
+    assert gated.cluster.objects == gated.before
 
 
-async def test_an_approval_of_an_outdated_plan_is_refused_and_the_event_planned_anew(gated):
-    parked = await parked_deletion(gated)
-    gated.put(CODE + b"# newer\n")
-    await gated.send(gated.build_start("e7"))
-    before = dict(gated.cluster.objects)
-
-    with pytest.raises(PlanOutdated):
-        await gated.send(approving(gated.delete("d1"), parked))
-
-    assert gated.cluster.objects == before
-    anew = await gated.send(gated.delete("d1"))
-    assert anew.status == "parked"
-    assert (await gated.send(approving(gated.delete("d1"), anew))).status == "deleted"
-
-
-async def test_a_later_event_supersedes_a_parked_one(gated):
-    await parked_deletion(gated)
-    gated.clock.forward(minutes=1)
-    gated.put(CODE + b"# newer\n")
-
-    reply = await gated.send(gated.build_start("e7"))
-
-    told = gated.describe(gated.function)
-    assert told["parked"] is None
-    (ended,) = [one for one in told["events"] if one["id"] == "d1"]
-    assert (ended["status"], ended["reason"].partition(" ")[2]) == ("superseded", "e7 took its place")
-    assert "that waited for approval (plan-" in reply.fields["notes"][0]
-
-
-async def test_an_event_that_no_rule_holds_any_more_is_carried_out_and_replaces_nothing(gated):
-    await parked_deletion(gated)
-    gated.parts.gates.rules = ()
-
-    reply = await gated.send(gated.delete("d1"))
-
-    assert (reply.status, "notes" in reply.fields) == ("deleted", False)
-    assert [one["status"] for one in gated.describe(gated.function)["events"] if one["id"] == "d1"] == [
-        "deleted"
+async def test_a_parked_plan_is_emitted_as_one_alert(gated):
+    config, after = (
+        OutboxConfig(kinds=frozenset(Kind) - {Kind.CDEVENTS}, environment="dev", url_of=str),
+        gated.recorded,
+    )
+    changes = (
+        StateChange(before=one, after=after, event=gated.deletion, now=gated.clock.now)
+        for one in (replace(after, parked=None), after)
+    )
+    told = [
+        [(one.type, one.data["annotations"]["planId"]) for one in outbox_events(each, config)]
+        for each in changes
     ]
+    assert told == [[("io.knative.lambda.notification.alert.warning", after.parked.plan_id)], []]
 
 
-async def test_an_event_that_waits_takes_the_place_of_the_one_before(tmp_path):
-    world = World(tmp_path, gates=GateSettings(rules=BUILDING))
-    world.put()
-    await world.send(world.build_start("e1"))
-    world.put(CODE + b"# newer\n")
+@cases("d1", "d2")
+async def test_a_plan_is_approved_without_a_token_also_by_a_new_replica_once_the_revision_is_ready(id, gated):
+    gated.ready()
+    gated.restart()
+    assert not gated.describe()["parked"]["outdated"]
+    assert (await gated.send(with_meta(gated.approval, id=id))).status == "deleted"
+    assert (gated.cluster.objects, gated.describe()["parked"], gated.parts.gates.counts["approved"]) == (
+        {},
+        None,
+        1,
+    )
 
-    reply = await world.send(world.build_start("e2"))
 
-    told = world.describe(world.function)
-    assert (reply.status, told["parked"]["event_id"]) == ("parked", "e2")
-    assert ("e1", "superseded") in {(one["id"], one["status"]) for one in told["events"]}
+@cases(("d1", {}), ("d2", {}), ("d1", {"reason": "again"}))
+async def test_a_plan_is_approved_by_somebody_with_the_right_who_has_not_sent_it_too(id, others, gated):
+    event = replace(with_meta(gated.deletion, id=id), **others)
+    approval = approving(event, await gated.send(by("user-1", event, also=("Eve@example.com",))))
+    for name in ("ANN", "eve@example.com", "user-1"):
+        with refused("needs approval by another sender", ApprovalDenied):
+            await gated.send(by(name, approval, approves=True))
+    with refused("no right to approve", ApprovalDenied):
+        await gated.send(by("bob", approval))
+    assert (await gated.send(by("bob", approval, deploys=False, approves=True))).status == "deleted"
+
+
+async def test_a_dry_run_opens_no_gate_and_lets_no_approver_deploy(make_world):
+    world = make_world(gates=GateSettings(rules=DELETING))
+    start = approving(world.build_start(), await world.send(dry(world.build_start())))
+    with refused("no right to deploy", ApprovalDenied):
+        await world.send(by("bob", start, deploys=False, approves=True))
+    await world.send(world.build_complete(await world.send(by("ann", start))))
+    deletion = approving(world.delete(), await world.send(dry(world.delete())))
+    with refused("trips no-deleting", ApprovalDenied):
+        await world.send(by("ann", deletion, approves=True))
+
+
+@cases(
+    ("d1", {}),
+    ("d2", {}),
+    ("d1", {"outdated": True}),
+    ("d1", {"changes": {"delete": 4}}),
+    ("d1", {"steps": ()}),
+)
+async def test_a_plan_of_a_release_whose_ids_stood_for_objects_approves_its_own_event_and_steps(
+    id, other, gated
+):
+    gated.record(parked=replace(gated.recorded.parked, base_version="7", plan_id=EARLIER_ID, **other))
+    with refused("…" if other or id != "d1" else "", PlanOutdated):
+        assert (await gated.send(with_meta(gated.deletion, id=id, plan_id=EARLIER_ID))).status == "deleted"
+
+
+async def test_a_later_event_supersedes_a_parked_one_and_an_older_one_does_not(gated):
+    assert (await gated.send(gated.delete("older", gated.clock.ago(minutes=1)))).status == "skipped"
+    assert gated.describe()["parked"]["event_id"] == "d1"
+    gated.clock.forward(minutes=1)
+    reply = await gated.send(gated.build_start("e7", force=True))
+    ((status, reason),) = ends(gated)
+    assert (gated.describe()["parked"], status, reason.endswith(" e7 took its place")) == (
+        None,
+        "superseded",
+        True,
+    )
     assert "that waited for approval (plan-" in reply.fields["notes"][0]
-    await world.automation.close(5)
 
 
-async def test_the_result_of_a_build_outdates_a_parked_plan_and_leaves_it_parked(gated):
-    await gated.deploy()
-    gated.put(CODE + b"# newer\n")
-    started = await gated.send(gated.build_start())
-    parked = await gated.send(gated.delete("d1"))
-
+async def test_the_result_of_a_build_outdates_a_plan_whose_event_is_then_planned_anew(gated):
+    started = await gated.send(gated.build_start(force=True))
+    parked = await gated.send(gated.delete("d2"))
     await gated.send(gated.build_complete(started, image_digest="sha256:" + "e" * 64))
-
-    shown = gated.describe(gated.function)["parked"]
-    assert (shown["event_id"], shown["outdated"]) == ("d1", True)
-    with pytest.raises(PlanOutdated):
-        await gated.send(approving(gated.delete("d1"), parked))
-
-
-async def test_an_older_event_does_not_supersede_a_parked_one(gated):
-    await gated.deploy()
-    early = gated.clock.now
-    gated.clock.forward(minutes=5)
-    await gated.send(gated.delete("d2", gated.clock.now))
-
-    late = await gated.send(gated.delete("d1", early))
-
-    assert late.status == "skipped"
-    assert gated.describe(gated.function)["parked"]["event_id"] == "d2"
-
-
-@pytest.mark.parametrize("swept", [True, False], ids=["swept", "seen-by-the-next-event"])
-async def test_a_plan_that_nobody_approves_expires(gated, swept):
-    parked = await parked_deletion(gated)
-    gated.clock.forward(seconds=HOUR)
-    if swept:
-        rounds = [await asyncio.to_thread(gated.cleanup.round) for _ in range(2)]
-        assert rounds == [1, 0]
-        assert gated.parts.gates.counts["expired"] == 1
-
-    late = await gated.send(approving(gated.delete("d1"), parked))
-
-    assert late.status == "skipped"
-    assert "expired" in late.message
+    assert (gated.describe()["parked"]["event_id"], gated.describe()["parked"]["outdated"]) == ("d2", True)
     with pytest.raises(PlanOutdated):
         await gated.send(approving(gated.delete("d2"), parked))
-    assert "Service" in gated.cluster.kinds()
-    shown = gated.describe(gated.function)
-    assert shown["parked"] is None
-    assert [event["status"] for event in shown["events"] if event["id"] == "d1"] == ["expired"]
+    anew = await gated.send(gated.delete("d2"))
+    assert (await gated.send(approving(gated.delete("d2"), anew))).status == "deleted"
 
 
-async def test_a_plan_that_nobody_approves_expires_after_a_day_by_default(tmp_path):
-    world = World(tmp_path, gates=GateSettings(rules=DELETING))
-    world.put()
-    await parked_deletion(world)
-
-    world.clock.forward(seconds=24 * HOUR - 1)
-    assert await asyncio.to_thread(world.cleanup.expire) == 0
-    world.clock.forward(seconds=2)
-    assert await asyncio.to_thread(world.cleanup.expire) == 1
-    await world.automation.close(5)
+async def test_an_approval_after_another_event_is_refused_and_the_event_can_wait_again(gated):
+    await gated.send(gated.build_start(force=True))
+    with pytest.raises(PlanOutdated):
+        await gated.send(gated.approval)
+    assert (await gated.send(gated.deletion)).status == "parked"
 
 
-async def test_an_expiry_is_counted_once_by_several_replicas(gated):
-    await parked_deletion(gated)
-    replica = StackCleanup(gated.parts, gated.automation.apply, gated.automation.expire)
-    rounds = (gated.cleanup.expire, replica.expire, gated.cleanup.expire)
+async def test_an_event_that_no_rule_holds_any_more_is_carried_out_unplanned_and_replaces_nothing(gated):
+    gated.reconfigure(gates=GateSettings())
+    gated.engine.preview = None
+    reply = await gated.send(gated.deletion)
+    assert (reply.status, "notes" in reply.fields, ends(gated)) == ("deleted", False, [("deleted", None)])
+
+
+async def test_a_first_build_waits_in_the_place_of_the_one_before_over_sweeps_and_upgrades(
+    make_world, monkeypatch
+):
+    """Another release writes other objects, and builds with other files of its own."""
+    await (world := make_world(gates=BUILDING)).send(world.build_start("e1"))
+    world.put(CODE + b"# newer\n")
+    parked = await world.send(world.build_start("e2"))
+    assert (parked.status, ends(world, "e1")[0][0], world.cleanup.round()) == ("parked", "superseded", 0)
+    assert "that waited for approval (plan-" in parked.fields["notes"][0]
+    monkeypatch.setitem(WRAPPERS["python"], "__main__.py", b"print('newer')\n")
+    world.reconfigure(function_log_level="debug")
+    assert (await world.send(approving(world.build_start("e2"), parked))).status == "started"
+
+
+async def test_the_deletion_of_a_function_waits_if_runs_would_be_stopped(make_world):
+    rule = '{"name": "runs", "when": {"runs_above": 0, "steps": ["delete"], "kinds": ["Service"]}}'
+    world = make_world(gates=GateSettings(rules=f"[{rule}]"))
+    await world.send(
+        world.function_deploy(image="registry.test/a:1", configuration=Configuration(durable=Durable()))
+    )
+    world.parts.open_runs.add(world.function, OpenRun(1, "a"))
+    told = (await world.send(world.delete())).fields
+    assert told["summary"][-1] == {"about": "runs", "text": "1 durable run is stopped", "attention": True}
+    assert datetime.datetime.fromisoformat(told["expires_at"]) == world.clock.ago(days=-1), "by default"
+    world.parts.open_runs.remove(world.function, OpenRun(1, "a"))
+    assert (told["gates"], (await world.send(world.delete())).status) == (["runs"], "deleted")
+
+
+async def test_a_plan_that_is_rejected_changes_no_object(gated):
+    assert reject(gated.function, gated.parked.fields["plan_id"], Ending(), gated.parts)
+    assert (ends(gated)[0][0], gated.cluster.objects) == ("rejected", gated.before)
+
+
+@cases("round", "expire", "next event", "approval")
+async def test_a_plan_that_nobody_approves_expires_once_whoever_finds_that(finder, gated):
+    rounds = [getattr(one.cleanup, finder, int) for one in (gated, gated.replica(), gated)]
     gated.clock.forward(seconds=HOUR - 1)
-    assert [await asyncio.to_thread(one) for one in rounds] == [0, 0, 0]
-    gated.clock.forward(seconds=2)
-
-    assert [await asyncio.to_thread(one) for one in rounds] == [1, 0, 0]
-
-    assert gated.parts.gates.counts["expired"] == 1
-
-
-async def test_an_expiry_recorded_by_another_event_is_counted(gated):
-    await parked_deletion(gated)
-    gated.clock.forward(seconds=HOUR)
-
-    assert (await gated.send(dry(gated.build_start()))).status == "planned"
+    assert [one() for one in rounds] == [0, 0, 0]
+    gated.clock.forward(seconds=1 + (finder == "expire"))
+    await gated.send(dry(gated.build_start()))
     assert gated.parts.gates.counts["expired"] == 0, "a dry run records nothing"
-    await gated.send(gated.build_start())
+    assert [one() for one in rounds] == [rounds[0] is not int, 0, 0]
+    assert gated.cluster.objects == gated.before
+    if finder == "next event":
+        await gated.send(gated.build_start())
+    late = await gated.send(gated.approval)
+    assert (late.status, "expired" in late.message) == ("skipped", True)
+    with pytest.raises(PlanOutdated):
+        await gated.send(with_meta(gated.approval, id="d2"))
+    assert (gated.describe()["parked"], ends(gated)[0][0]) == (None, "expired")
+    assert finder == "approval" or (gated.cleanup.expire(), gated.parts.gates.counts["expired"]) == (0, 1)
 
-    assert gated.parts.gates.counts["expired"] == 1
-    assert await asyncio.to_thread(gated.cleanup.expire) == 0
 
-
-async def test_a_plan_of_a_forgotten_function_is_not_counted_as_expired(tmp_path):
-    """Its name is listed until it would have expired."""
-    two_days = 48 * HOUR
-    world = World(tmp_path, gates=GateSettings(rules=DELETING, expiry_seconds=two_days))
-    world.put()
-    parked = await parked_deletion(world)
+async def test_a_plan_is_listed_until_it_would_expire_and_that_of_a_forgotten_function_is_not_counted(
+    make_world,
+):
+    await (world := make_world(gates=GateSettings(rules=DELETING, expiry_seconds=48 * HOUR))).deploy()
+    parked, plans = await world.send(world.delete("d1")), world.parts.plans
     await world.send(approving(world.delete("d1"), parked))
     world.clock.forward(hours=25)
-    assert await asyncio.to_thread(world.cleanup.round) == 1
-    plan_id = parked.fields["plan_id"]
-
-    assert world.parts.plans.function_of(plan_id) == world.function
-    assert await asyncio.to_thread(reject, world.function, plan_id, Ending(), world.parts) is None
-    world.clock.forward(seconds=two_days - 25 * HOUR - 1)
-    assert await asyncio.to_thread(world.cleanup.expire) == 0
-    world.clock.forward(seconds=2)
-    assert await asyncio.to_thread(world.cleanup.expire) == 0
-    await world.automation.close(5)
-
-
-async def test_a_function_with_a_parked_first_build_is_not_forgotten(tmp_path):
-    world = World(tmp_path, gates=GateSettings(rules=BUILDING, expiry_seconds=HOUR))
-    world.put()
-
-    parked = await world.send(world.build_start("e1"))
-
-    assert parked.status == "parked"
-    assert world.cleanup.round() == 0
-    assert (await world.send(approving(world.build_start("e1"), parked))).status == "started"
-    await world.automation.close(5)
-
-
-@pytest.fixture
-async def upgraded(gated):
-    """A world whose settings have changed since its function has: each update would change its objects."""
-    await gated.deploy()
-    await gated.automation.close(5)
-    gated.settings = dataclasses.replace(gated.settings, function_log_level="debug")
-    gated.restart()
-    return gated
-
-
-@pytest.mark.parametrize("end", ["rejected", "expired"])
-async def test_a_plan_waits_and_ends_without_a_change_of_objects_after_other_settings(upgraded, end):
-    before = dict(upgraded.cluster.objects)
-
-    parked = await upgraded.send(upgraded.delete("d1"))
-    shown = upgraded.describe(upgraded.function)["parked"]
-    assert (shown["plan_id"], shown["expires_at"]) == (parked.fields["plan_id"], parked.fields["expires_at"])
-    if end == "rejected":
-        assert reject(upgraded.function, shown["plan_id"], Ending(), upgraded.parts)
-    else:
-        upgraded.clock.forward(seconds=HOUR)
-        assert upgraded.automation.expire(upgraded.function)
-
-    assert upgraded.automation.state(upgraded.function).handled[-1].status == end
-    assert upgraded.cluster.objects == before
-
-
-async def test_the_sender_of_an_event_does_not_approve_it_after_other_settings(upgraded):
-    event = upgraded.delete("d1")
-    approval = approving(event, await upgraded.send(sent_by(event, "eve", approves=True)))
-
-    with pytest.raises(ApprovalDenied, match="needs approval by another sender"):
-        await upgraded.send(sent_by(approval, "eve", approves=True))
-
-    assert (await upgraded.send(sent_by(approval, "bob", approves=True))).status == "deleted"
-
-
-async def test_an_event_is_not_planned_without_gates(world, monkeypatch):
-    monkeypatch.setattr(world.engine, "preview", None)
-
-    assert (await world.send(world.build_start())).status == "started"
-
-
-async def test_an_event_that_trips_no_gate_is_carried_out(gated):
-    assert (await gated.send(gated.build_start())).status == "started"
-
-
-def test_a_parked_plan_is_emitted_as_one_alert():
-    event, before = worlds.delete(), worlds.running()
-    parked = approvals.park(
-        event.meta, Plan(version="1", steps=(step(),)), "plan-1", ("r",), worlds.NOW, HOUR
+    id = parked.fields["plan_id"]
+    assert (world.cleanup.round(), plans.function_of(id), plans.function_of("another")) == (
+        1,
+        world.function,
+        None,
     )
-    after = dataclasses.replace(before, parked=parked)
-    telling = OutboxConfig(kinds=frozenset(Kind) - {Kind.CDEVENTS}, environment="dev", url_of=str)
-
-    def told(before, after):
-        change = StateChange(before=before, after=after, event=event, now=worlds.NOW)
-        return [(one.type, one.data["annotations"]["planId"]) for one in outbox_events(change, telling)]
-
-    assert told(before, after) == [("io.knative.lambda.notification.alert.warning", "plan-1")]
-    assert told(after, after) == []
-    assert record.loads(record.dumps(after)) == after
+    assert reject(world.function, id, Ending(), world.parts) is None
+    for seconds, expired in ((23 * HOUR - 1, []), (2, [world.function])):
+        world.clock.forward(seconds=seconds)
+        assert (plans.expired(world.clock.ago(days=3), world.clock.now), world.cleanup.expire()) == (
+            expired,
+            0,
+        )
+    assert plans.function_of(id) is None
 
 
-def sent_by(event, name, **fields):
-    return with_meta(event, sender=Sender(name=name, **fields))
+async def test_the_event_of_a_plan_is_kept_until_its_end_and_a_bucket_that_is_away_stops_nothing(
+    gated, caplog
+):
+    def away(*_):
+        raise DependencyUnavailable("storage is away")
+
+    (plans := gated.parts.plans).keep_event("plan-a", b"{}")
+    assert (plans.event_of("plan-a"), plans.forget_event("plan-a"), plans.event_of("plan-a")) == (
+        b"{}",
+        None,
+        None,
+    )
+    gated.objects.put = away
+    plans.note(gated.function, gated.recorded.parked)
+    assert "a plan that waits is not listed yet" in caplog.text
 
 
-async def test_an_approval_by_the_sender_of_the_event_is_refused(gated):
-    await gated.deploy()
-    event = gated.delete("d1")
-    parked = await gated.send(sent_by(event, "ann"))
-    approval = approving(event, parked)
-
-    for sender, why in [
-        ({"name": "ann", "approves": True}, "needs approval by another sender"),
-        ({"name": "eve"}, "no right to approve"),
-    ]:
-        with pytest.raises(ApprovalDenied, match=why):
-            await gated.send(sent_by(approval, **sender))
-    assert gated.automation.state(gated.function).parked.by == "ann"
-    assert gated.describe(gated.function)["parked"]["parked_by"] == "ann"
-
-    approved = await gated.send(sent_by(approval, "bob", deploys=False, approves=True))
-
-    assert approved.status == "deleted"
-
-
-@pytest.mark.parametrize(
-    ("second", "others"),
-    [
-        pytest.param("d1", {}, id="the same event"),
-        pytest.param("d2", {}, id="an equal event"),
-        pytest.param("d1", {"reason": "again"}, id="the same event with other content"),
-    ],
+TOUCHING = '[{"name": "touching", "when": {"steps": ["update", "replace", "delete"], "kinds": ["Service"]}}]'
+HAPPENINGS = st.sampled_from(
+    ["build", "delete", "complete", "approve", "approve", "again", "lost", "time", "rounds", "restart"]
 )
-async def test_nobody_approves_what_they_have_sent_too(gated, second, others):
-    await gated.deploy()
-    await gated.send(sent_by(gated.delete("d1"), "ann"))
-    event = dataclasses.replace(gated.delete(second), **others)
-    approval = approving(event, await gated.send(sent_by(event, "user-1", also=("Eve@example.com",))))
-
-    for name in ("ANN", "eve@example.com", "user-1"):
-        with pytest.raises(ApprovalDenied, match="needs approval by another sender"):
-            await gated.send(sent_by(approval, name, approves=True))
-
-    assert (await gated.send(sent_by(approval, "bob", approves=True))).status == "deleted"
 
 
-async def test_a_dry_run_opens_no_gate_to_the_holder_of_a_token(gated):
-    await gated.deploy()
-    event = gated.delete("d1")
-    planned = await gated.send(sent_by(dry(event), "ann", approves=True))
+@settings(max_examples=examples(8))
+@given(steps=st.lists(st.tuples(HAPPENINGS, st.integers(0, 90)), min_size=6, max_size=14))
+def test_events_in_any_order_pass_no_gate_without_approval(tmp_path_factory, steps):
+    def image():
+        return world.container()["image"] if "Service" in world.cluster.kinds() else None
 
-    with pytest.raises(ApprovalDenied, match="trips no-deleting"):
-        await gated.send(sent_by(approving(event, planned), "ann", approves=True))
-
-
-async def test_an_approver_without_the_right_to_deploy_starts_no_event_that_is_not_parked(gated):
-    event = gated.build_start("b1")
-    planned = await gated.send(dry(event))
-
-    with pytest.raises(ApprovalDenied, match="no right to deploy"):
-        await gated.send(sent_by(approving(event, planned), "bob", deploys=False, approves=True))
-
-    assert (await gated.send(sent_by(approving(event, planned), "ann"))).status == "started"
-
-
-async def test_an_approval_without_a_token_is_accepted(gated):
-    await gated.deploy()
-    event = gated.delete("d1")
-    parked = await gated.send(sent_by(event, "ann"))
-
-    assert (await gated.send(approving(event, parked))).status == "deleted"
+    world = World(tmp_path_factory.mktemp("state"), gates=GateSettings(rules=TOUCHING, expiry_seconds=HOUR))
+    sent, approvals, agreed, started = [], [], set(), None
+    for what, number in [("build", 0), ("complete", 0), ("build", 1), *steps]:
+        world.clock.forward(seconds=1, minutes=number * (what == "time"))
+        if what in ("build", "lost"):
+            world.put(CODE + b"#" * number)
+        if what == "restart":
+            world.restart()
+        if what == "rounds":
+            world.cleanup.expire()
+            world.cleanup.round()
+        events = {"approve": approvals, "again": sent, "build": [world.build_start(time=world.clock.now)]}
+        events["delete"] = [world.delete(time=world.clock.now)]
+        events["complete"] = what == "complete" and [
+            world.build_complete(started, image_digest=f"sha256:{number % 7:064}")
+        ]
+        before, objects, waited = image(), dict(world.cluster.objects), (world.describe() or {}).get("parked")
+        if choice := events.get(what):
+            event, reply = choice[number % len(choice)], None
+            with contextlib.suppress(PlanOutdated, InvalidEvent):
+                reply = world.automation.carry_out(event)
+                sent.append(event)
+            if reply is None or reply.status == "parked":
+                assert world.cluster.objects == objects
+                approvals += [approving(event, reply)] if reply else []
+            elif reply.status == "started":
+                started = reply
+                agreed |= {reply.fields["content_hash"]} if event.meta.plan_id else set()
+            if before and image() != before and getattr(event, "content_hash", None) not in agreed:
+                assert event in approvals
+                assert not (waited and waited["plan_id"] == event.meta.plan_id and waited["outdated"])
+        shown = [one for one in [world.describe()["parked"]] if one]
+        assert all(datetime.datetime.fromisoformat(one["expires_at"]) > world.clock.now for one in shown)
+        assert [one["plan_id"] for one in world.parts.plans.page(Query()).plans] == [
+            one["plan_id"] for one in shown
+        ]
