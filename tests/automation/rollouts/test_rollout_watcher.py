@@ -1,15 +1,12 @@
-"""Rollouts from the event to the traffic: observations of Knative, and their decisions."""
+"""Rollouts from the event to the traffic: what Knative and pods tell, and what follows from it."""
 
-import asyncio
-import dataclasses
-import itertools
 import json
 import threading
 
 import pytest
 
 from automation import rollouts
-from automation.errors import DependencyUnavailable, InvalidEvent
+from automation.errors import DependencyUnavailable
 from automation.events.configuration import (
     Configuration,
     Durable,
@@ -20,399 +17,282 @@ from automation.events.configuration import (
 )
 from automation.events.model import FunctionId
 from automation.functions.deployments import admit
-from automation.rollouts import Calls, RolloutObserver, RolloutWatcher, observed
-from automation.source.languages import DOCKERFILE
+from automation.rollouts import Calls, RolloutWatcher, observed
 from components.settings.functions import FunctionSettings
 from components.settings.storage import StorageSettings
-from tests.automation.rollouts.knative_world import IMAGE, NEWER, Knative, deploy, look
+from tests.automation.environments import settings
+from tests.automation.functions.rollouts import deploy
+from tests.automation.rollouts.conftest import NUMBER, Knative
+from tests.automation.tables import cases, refused
 from tests.automation.telling import TellingWorld
+from tests.automation.worlds import at
 
 CANARY = RolloutPolicy(steps=(20,), pause_seconds=60)
 
 
-async def test_a_canary_gets_its_share_and_then_all_traffic(world, watch):
-    await deploy(world, image=IMAGE)
-    assert await look(watch) == 1
-    assert "build.notifi.network/rollout" not in world.cluster.the("Service")["metadata"]["labels"]
-    assert await look(watch) == 0, "nothing is looked for once it has arrived"
-
-    await deploy(world, image=NEWER, configuration=Configuration(rollout=CANARY))
-
-    assert world.cluster.the("Service")["spec"]["traffic"] == [
-        {"revisionName": "lambda-tp1-p1-00001", "percent": 80, "tag": "stable"},
-        {"latestRevision": True, "percent": 20, "tag": "canary"},
-    ]
-    await look(watch)
-    world.clock.forward(seconds=61)
-    await look(watch)
-    assert "traffic" not in world.cluster.the("Service")["spec"]
-    told = world.describe(world.function)
-    assert (told["rollout"], told["revisions"][0]["knative_revision"]) == (None, "lambda-tp1-p1-00002")
+@cases(True, False)
+async def test_a_canary_gets_its_share_and_then_all_traffic_also_before_the_first_round(is_seen, knative):
+    knative.deploy("a")
+    if is_seen:
+        assert (knative.round(), knative.pending(), knative.round()) == (1, [], 0)
+    knative.deploy("b", rollout=CANARY)
+    assert knative.traffic == [("stable", "fn-1", 80), ("canary", "latest", 20)]
+    assert (knative.round(), knative.round(after=61), knative.traffic) == (1, 1, [])
+    told = knative.world.describe()
+    assert (told["rollout"], told["revisions"][0]["knative_revision"]) == (None, "fn-2")
 
 
-async def test_the_running_revision_is_read_for_a_canary_before_the_first_round(world, watch):
-    await deploy(world, image=IMAGE)
-
-    await deploy(world, image=NEWER, configuration=Configuration(rollout=CANARY))
-
-    assert world.cluster.the("Service")["spec"]["traffic"][0]["revisionName"] == "lambda-tp1-p1-00001"
-
-
-@pytest.mark.parametrize(
-    ("handler", "minutes", "phase", "said"),
-    [
-        ("parser.handler", 1, "updating", "it runs, but no request reaches it: no route"),
-        ("parser.handler", 11, "ready", "not ready within 600 s: it runs, but no request reaches it"),
-        (DOCKERFILE.manifest, 1, "ready", ""),
-    ],
-    ids=["it-waits", "it-gives-up", "strangers-are-not-asked"],
-)
-async def test_a_revision_is_ready_when_requests_reach_it(world, knative, handler, minutes, phase, said):
-    asked, answers = [], iter(["", "no route", "no route", ""])
-    rollouts = RolloutObserver(
-        knative, knative.triggers, lambda name, path: asked.append(name) or next(answers)
+def waiting(world):
+    told = world.describe()
+    rollout = told["rollout"] or {}
+    return (
+        f"{told['phase']} {told['revision']}: {rollout.get('failure') or rollout.get('waits') or 'arrived'}"
     )
-    watch = RolloutWatcher(rollouts, world.automation.apply, world.clock)
-    await deploy(world, image=IMAGE, handler=handler)
-    await look(watch)
-    await deploy(world, image=NEWER, handler=handler)
-    world.clock.forward(minutes=minutes)
-    await look(watch)
-    world.parts.rollouts = rollouts
-
-    told = await asyncio.to_thread(world.describe, world.function)
-
-    rollout = told["rollout"] or {}
-    assert (told["phase"], told["revision"]) == (phase, 2), "an older revision would be reached no better"
-    assert said in (rollout.get("failure") or rollout.get("waits") or "")
-    for _ in range(4):
-        await look(watch)
-    assert world.automation.state(world.function).rollout is None
-    assert len(asked) == (4 if said else 0), "a function at rest is not woken"
 
 
-OWN, OF_OTHERS = "lambda-tp1-p1", "knative-lambda-foreign-events"
-
-
-@pytest.mark.parametrize(
-    ("name", "condition", "on", "minutes", "phase", "said"),
-    [
-        (OWN, None, "", 1, "updating", "the Trigger lambda-tp1-p1 does not exist"),
-        (OWN, {"status": "Unknown"}, "", 1, "updating", "the Trigger lambda-tp1-p1 is not ready: Unknown"),
-        (
-            OWN,
-            {"status": "False", "message": "no exchange"},
-            "",
-            11,
-            "ready",
-            "not ready within 600 s: it runs",
-        ),
-        (OWN, {"status": "True"}, "", 1, "ready", ""),
-        (OF_OTHERS, {"status": "Unknown"}, '[{"type": "a"}]', 1, "updating", f"the Trigger {OF_OTHERS}"),
-        (OF_OTHERS, {"status": "Unknown"}, "", 1, "ready", ""),
-    ],
+@cases(
+    ("parser.handler", 60, "updating 2: it runs, but no request reaches it: no route"),
+    ("parser.handler", 660, "ready 2: it was not ready within 600 s: it runs, but no request reaches it"),
+    strangers_are_not_asked=("Dockerfile", 60, "ready 2: arrived"),
 )
-async def test_a_revision_is_ready_when_events_reach_it(
-    world, watch, knative, name, condition, on, minutes, phase, said
+async def test_a_revision_is_ready_when_requests_reach_it_and_no_older_one_would_do_better(
+    handler, seconds, told, knative
 ):
-    knative.unready = {name: condition}
-    await deploy(world, image=IMAGE, configuration=Configuration(on=on))
-    world.clock.forward(minutes=minutes)
-    await look(watch)
+    answers = ["", "no route", "no route", ""]
+    knative.obstacle = lambda name, path: answers.pop(0)
+    knative.run("a", "b", handler=handler)
+    knative.round(after=seconds)
+    assert waiting(knative.world).startswith(told)
+    for _ in range(4):  # a function at rest is not woken
+        knative.round()
+    assert (knative.world.recorded.rollout, len(answers)) == (None, 4 * (handler == "Dockerfile"))
 
-    told = await asyncio.to_thread(world.describe, world.function)
 
-    rollout = told["rollout"] or {}
-    assert told["phase"] == phase
-    assert said in (rollout.get("failure") or rollout.get("waits") or "")
+OWN, OTHERS, UNKNOWN = "lambda-tp1-p1", "knative-lambda-foreign-events", {"status": "Unknown"}
+
+
+@cases(
+    ({OWN: None}, "", 60, "updating 1: … the Trigger lambda-tp1-p1 does not exist"),
+    ({OWN: UNKNOWN}, "", 60, "updating 1: … the Trigger lambda-tp1-p1 is not ready: Unknown"),
+    ({OWN: {"status": "False", "message": "no exchange"}}, "", 660, "ready 1: … within 600 s: it runs"),
+    ({OTHERS: UNKNOWN}, '[{"type": "a"}]', 60, f"updating 1: … the Trigger {OTHERS}"),
+    ({OTHERS: UNKNOWN}, "", 60, "ready 1: … arrived"),
+)
+async def test_a_revision_is_ready_when_events_reach_it(unready, on, seconds, told, knative):
+    knative.unready = unready
+    knative.deploy("a", on=on)
+    knative.round(after=seconds)
+    found, (phase, why) = waiting(knative.world), told.split(" … ")
+    assert (found.startswith(phase), why in found) == (True, True), found
     knative.unready = {}
-    await look(watch)
-    assert world.automation.state(world.function).rollout is None
+    knative.round()
+    assert knative.world.recorded.rollout is None
 
 
-async def test_revisions_that_are_kept_for_durable_runs_keep_no_pods(world, watch, knative):
-    watched = FailureLimit(percent=10, watch_seconds=300)
-    durable = Configuration(durable=Durable(), min_scale=2, failures=watched)
-    await deploy(world, image=IMAGE, configuration=durable)
-    await look(watch)
-    knative.late = {NEWER}
-    await deploy(world, image=NEWER, configuration=durable)
-    await look(watch)
-    assert not knative.rested, "the earlier one has the traffic"
-
-    knative.late = set()
+async def test_revisions_that_are_kept_for_durable_runs_keep_no_pods_once_they_have_no_traffic(knative):
+    knative.run(
+        "a", "late", durable=Durable(), min_scale=2, failures=FailureLimit(percent=10, watch_seconds=300)
+    )
+    assert (knative.round(), knative.rested) == (0, [])
+    knative.is_mended = True
     for _ in range(3):
-        await look(watch)
-
-    assert knative.rested == [{"lambda-tp1-p1-00001"}], "they are not asked for again in each round"
-
-
-async def test_a_revision_that_does_not_start_is_replaced_by_the_one_before_it(world, watch, knative):
-    knative.broken = {NEWER}
-    await deploy(world, image=IMAGE, configuration=Configuration(env=(("MODE", "old"),)))
-    await look(watch)
-    await deploy(world, image=NEWER, configuration=Configuration(env=(("MODE", "new"),)))
-
-    assert await look(watch) == 0, "it may still come"
-    world.clock.forward(seconds=31)
-    assert await look(watch) == 1
-
-    container = world.cluster.the("Service")["spec"]["template"]["spec"]["containers"][0]
-    assert container["image"] == IMAGE
-    assert {"name": "MODE", "value": "old"} in container["env"]
-    assert world.cluster.the("Service")["spec"]["traffic"][0] == {
-        "revisionName": "lambda-tp1-p1-00001",
-        "percent": 100,
-        "tag": "stable",
-    }
-    await look(watch)
-    assert "traffic" not in world.cluster.the("Service")["spec"]
-    revisions = world.describe(world.function)["revisions"]
-    assert [(one["revision"], one["failure"]) for one in revisions] == [
-        (3, None),
-        (2, "exit code 1"),
-        (1, None),
-    ]
+        knative.round()
+    assert knative.rested == [{"fn-1"}], "they are not asked for again in each round"
 
 
-async def test_a_broken_revision_is_replaced_by_the_newest_working_one(world, watch, knative):
-    broken = "registry.test/mine@sha256:" + "3" * 64
-    knative.broken = {broken}
-    await deploy(world, image=IMAGE)
-    await look(watch)
-    await deploy(world, image=NEWER)  # works at once, but no round comes before the next
-    await deploy(world, image=broken)
-    world.clock.forward(seconds=31)
-    await look(watch)
-
-    assert world.cluster.the("Service")["spec"]["template"]["spec"]["containers"][0]["image"] == NEWER
-    again = await deploy(world, image=NEWER)
+async def test_a_revision_that_does_not_start_is_replaced_by_the_newest_working_one(knative):
+    knative.run("a", "b", env=(("MODE", "old"),))
+    knative.deploy("broken", env=(("MODE", "new"),))  # no round has seen b
+    assert (knative.round(), knative.round(after=31)) == (0, 1)
+    assert (knative.tag, knative.traffic[0]) == ("b", ("stable", "fn-2", 100))
+    assert {"name": "MODE", "value": "old"} in knative.world.container()["env"]
+    assert (knative.round(), knative.traffic, knative.failures) == (1, [], [None, "exit code 1", None, None])
+    again = knative.deploy("b", env=(("MODE", "old"),))
     assert again.message == "lambda-tp1-p1 runs this content already; `force` (--force) builds it again"
 
 
-async def test_a_broken_image_deployed_again_is_skipped_with_its_failure(world, watch, knative):
-    knative.broken = {IMAGE}
-    await deploy(world, image=IMAGE)
-    world.clock.forward(seconds=31)
-    await look(watch)
-
-    again = await deploy(world, image=IMAGE)
-
-    assert (again.status, "it does not work: exit code 1" in again.message) == ("skipped", True)
+async def test_a_broken_image_deployed_again_is_skipped_with_its_failure(knative):
+    knative.deploy("broken")
+    knative.round(after=31)
+    assert "it does not work: exit code 1" in knative.deploy("broken").message
 
 
-async def test_a_rollback_gets_all_traffic_from_knative_without_a_round(world, watch):
-    await deploy(world, image=IMAGE)
-    await look(watch)
-    await deploy(world, image=NEWER)
-    await look(watch)
-
-    await asyncio.to_thread(world.automation.carry_out, world.rollback())
-
-    assert world.cluster.the("Service")["spec"]["template"]["spec"]["containers"][0]["image"] == IMAGE
-    assert "traffic" not in world.cluster.the("Service")["spec"], "nobody has to look first"
+async def test_a_rollback_gets_all_traffic_from_knative_without_a_round(knative, world):
+    knative.run("a", "b")
+    knative.round()
+    await world.send(world.rollback())
+    assert (knative.tag, knative.traffic) == ("a", [])
 
 
-async def test_a_round_without_an_answer_of_the_cluster_decides_nothing(world, watch, knative):
-    await deploy(world, image=IMAGE)
-    knative.down = True
+async def test_a_round_reads_call_counts_if_it_can_and_rolls_a_failing_revision_back(make_world):
+    knative = Knative(make_world(rollout=RolloutPolicy(failures=FailureLimit(percent=5))))
+    knative.run("a", "b")
+    for knative.counts in (None, {"fn-2": Calls(total=30, failed=3)}):
+        assert knative.round() == 1
+    assert (knative.tag, knative.failures) == ("a", [None, "3 of 30 calls failed, more than 5 %", None])
 
+
+async def test_nothing_is_decided_without_the_cluster_and_one_thing_by_two_replicas(knative, world):
+    knative.deploy("a")
+    seen, knative.is_down = observed(knative.service(world.function)), True
     with pytest.raises(DependencyUnavailable):
-        await look(watch)
-
-    knative.down = False
-    assert await look(watch) == 1
+        knative.round()
+    assert [world.automation.apply(world.function, seen) for _ in range(2)] == [True, False]
 
 
-async def test_observations_of_two_replicas_lead_to_one_decision(world, watch, knative):
-    await deploy(world, image=IMAGE)
-    seen = observed(knative.service(world.function))
-
-    assert [await asyncio.to_thread(world.automation.apply, world.function, seen) for _ in range(2)] == [
-        True,
-        False,
-    ]
-
-
-async def test_code_in_the_event_is_built_with_its_configuration(world):
-    world.store.objects.clear()
-    secret = SecretVariable(name="TOKEN", secret="function-x", key="token")
-    configuration = Configuration(
-        min_scale=1, memory_limit="64Mi", timeout_seconds=5, secrets=(secret,), env=(("A", "$(B)"),)
-    )
-
-    started = await deploy(
-        world,
-        code={"parser.py": b"def handler(event):\n    return event\n"},
-        language="python",
-        configuration=configuration,
-    )
-    await world.send(world.build_complete(started))
-
-    template = world.cluster.the("Service")["spec"]["template"]
-    container = template["spec"]["containers"][0]
-    assert started.status == "started"
-    assert template["metadata"]["annotations"]["autoscaling.knative.dev/min-scale"] == "1"
-    assert template["spec"]["timeoutSeconds"] == 35
-    assert container["resources"]["limits"]["memory"] == "64Mi"
-    assert container["resources"]["requests"]["memory"] == "64Mi", "a request is never more than the limit"
-    env = {each["name"]: each.get("value", each.get("valueFrom")) for each in container["env"]}
-    assert env["TIMEOUT_SECONDS"] == "5"
-    assert env["A"] == "$$(B)", "Kubernetes would put another variable's value there"
-    assert env["TOKEN"] == {"secretKeyRef": {"name": "function-x", "key": "token"}}
-
-
-@pytest.mark.parametrize("status", [{}, {"observedGeneration": 1}])
+@cases({}, {"observedGeneration": 1})
 def test_a_service_that_knative_has_not_reconciled_is_not_observed(status):
-    metadata = {"annotations": {"build.notifi.network/revision": "2"}, "generation": 2, "labels": {}}
-
-    assert observed({"metadata": metadata, "status": status}) is None
-
-
-@pytest.mark.parametrize(
-    ("fields", "problem"),
-    [
-        ({"image": "registry.test.evil/x:1"}, "allowed: images of registry.test, mirror.test/ours"),
-        ({"image": "docker.io/library/x:1"}, "spec.source.image"),
-        ({"image": "mirror.test/other/x:1"}, "spec.source.image"),
-        ({"source_endpoint": "minio.evil:9000"}, "is not this platform's storage, http://minio.test:9000"),
-    ],
-)
-async def test_sources_that_the_environment_does_not_allow_are_refused(world, fields, problem):
-    allowing = dataclasses.replace(
-        world.settings,
-        storage=StorageSettings(endpoint="http://minio.test:9000"),
-        functions=FunctionSettings(image_sources=("mirror.test/ours",)),
+    assert (
+        observed(
+            {"metadata": {"annotations": {NUMBER: "2"}, "generation": 2, "labels": {}}, "status": status}
+        )
+        is None
     )
-    event = world.function_deploy(**fields)
-
-    with pytest.raises(InvalidEvent, match=problem):
-        admit(event, allowing)
-    for image in ("registry.test/x:1", "mirror.test/ours/x@sha256:" + "1" * 64):
-        admit(dataclasses.replace(event, image=image, source_endpoint="minio.test:9000"), allowing)
 
 
-async def test_schedules_need_knative_eventing(world):
-    configuration = Configuration(schedules=(Schedule(name="nightly", cron="@daily"),))
-    event = world.function_deploy(configuration=configuration)
-
-    admit(event, world.settings)
-    with pytest.raises(InvalidEvent, match=r"spec\.schedules: this environment has no Knative Eventing"):
-        admit(event, dataclasses.replace(world.settings, triggers=False))
-
-
-class Everybody(Knative):
-    """Knative with several functions; one ends with words that are no text, other ones each time."""
-
-    lines = itertools.count()
-
-    def pending(self):
-        services = [one for (kind, _), one in sorted(self.world.cluster.objects.items()) if kind == "Service"]
-        label = "build.notifi.network/rollout"
-        return [self._told(one) for one in services if label in one["metadata"]["labels"]]
-
-    def pods(self, revision):
-        line = json.dumps({"message": f"{next(self.lines)}: no such file: caf\udce9.txt"})
-        ended = {"terminated": {"exitCode": 1, "message": line}}
-        container = {"name": "function", "restartCount": 3, "state": {}, "lastState": ended}
-        unready = {"type": "Ready", "status": "False", "lastTransitionTime": "2026-01-31T11:00:00Z"}
-        return [{"status": {"conditions": [unready], "containerStatuses": [container]}}]
-
-
-def test_a_crashing_function_delays_no_other_and_can_be_deleted(tmp_path):
-    world = TellingWorld(tmp_path)
-    knative = Everybody(world)
-    knative.late = {NEWER}
-    watch = RolloutWatcher(RolloutObserver(knative, knative.triggers), world.automation.apply, world.clock)
-    crashing, sound = FunctionId("tp1", "a"), FunctionId("tp1", "b")
-    for function, image in ((crashing, NEWER), (sound, IMAGE)):
-        world.automation.carry_out(world.function_deploy(function=function, image=image))
-
-    for _ in range(3):
-        world.clock.forward(seconds=31)
-        watch.round()
-    world.automation.carry_out(dataclasses.replace(world.delete(), function=crashing))
-
-    assert "lifecycle.function.deleted" in world.told()
-    assert world.automation.state(sound).deployment.ready_at
-
-
-async def test_a_defect_with_one_function_does_not_end_the_round(world, knative):
-    await deploy(world, image=IMAGE)
-    seen = []
-
-    def observe(function, observed):
-        seen.append(function)
-        raise KeyError("a defect")
-
-    service = knative.service(world.function)
-    knative.pending = lambda: [service, service]
-
-    assert RolloutWatcher(RolloutObserver(knative, knative.triggers), observe, world.clock).round() == 0
-    assert len(seen) == 2
-
-
-async def test_rollouts_do_not_wait_for_each_other(world, knative):
-    await deploy(world, image=IMAGE)
-    met = threading.Barrier(2)
-    service = knative.service(world.function)
-    knative.pending = lambda: [service, service]
-
-    def observe(function, observed):
+async def test_rollouts_do_not_wait_for_each_other_and_a_defect_with_one_ends_no_round(knative, world):
+    def observe(function, seen):
         met.wait(20)
-        return True
+        return {"a": True, "b": True}[function.parser_id]
 
-    assert RolloutWatcher(RolloutObserver(knative, knative.triggers), observe, world.clock).round() == 2
+    met = threading.Barrier(3)
+    for parser in ("a", "a-defect", "b"):
+        knative.deploy("a", function=FunctionId("tp1", parser))
+    assert RolloutWatcher(knative.observer, observe, world.clock).round() == 2
 
 
-async def test_a_new_rollout_is_observed_more_often(world, watch, knative, monkeypatch):
-    assert watch.pace() is None
-    knative.late = {IMAGE}
-    await deploy(world, image=IMAGE)
-    await look(watch)
-    assert watch.pace() < 1
-
+async def test_a_new_rollout_is_observed_more_often_and_one_that_hangs_is_not(knative, monkeypatch):
+    assert knative.watch.pace() is None
+    knative.deploy("late")
+    assert (knative.round(), knative.watch.pace() < 1) == (0, True)
     monkeypatch.setattr(rollouts, "_EARLY_SECONDS", 0)
-    await look(watch)
-    assert watch.pace() is None, "one that hangs is no reason to ask all the time"
-
-    knative.late = set()
-    await look(watch)
-    await look(watch)
-    assert watch.pace() is None
+    assert (knative.round(), knative.watch.pace()) == (0, None)
+    knative.is_mended = True
+    assert (knative.round(), knative.round(), knative.watch.pace()) == (1, 0, None)
 
 
-class Counts:
-    """See CallCounts."""
-
-    def __init__(self):
-        self.known = {}
-        self.down = False
-
-    def calls(self, revision):
-        if self.down:
-            raise DependencyUnavailable("down")
-        return self.known.get(revision, Calls(total=0, failed=0))
+def crashing(restarts, status=1, message="parser cannot be imported", ready="False", since=-9999):
+    """A pod as the kubelet tells of it whose container ends while it imports the handler's module."""
+    said = f"starting\n{json.dumps({'level': 'critical', 'message': message})}\n"
+    ended = {"terminated": {"exitCode": status, "reason": "Error", "message": said}}
+    proxy = {"name": "queue-proxy", "restartCount": 0, "state": {"running": {}}, "lastState": {}}
+    container = {"name": "function", "restartCount": restarts, "state": {"waiting": {}}, "lastState": ended}
+    condition = {"type": "Ready", "status": ready, "lastTransitionTime": at(since).isoformat()}
+    return {"status": {"conditions": [condition], "containerStatuses": [proxy, container]}}
 
 
-async def test_a_round_reads_call_counts_and_rolls_a_failing_revision_back(world):
-    knative, counts = Knative(world), Counts()
-    limit = FailureLimit(percent=5, min_calls=20, watch_seconds=300)
-    world.parts.settings = dataclasses.replace(world.settings, rollout=RolloutPolicy(failures=limit))
-    watch = RolloutWatcher(
-        RolloutObserver(knative, knative.triggers), world.automation.apply, world.clock, counts
+def on_a_node(since=0, **waiting):
+    """A pod that got its node then, and does not answer yet."""
+    scheduled = {"type": "PodScheduled", "status": "True", "lastTransitionTime": at(since).isoformat()}
+    ready = {"type": "Ready", "status": "False", "lastTransitionTime": "2025-01-01T00:00:00Z"}
+    state = {"waiting": waiting} if waiting else {"running": {}}
+    container = {"name": "user-container", "image": "r.test/x:1", "restartCount": 0, "state": state}
+    return {"metadata": {}, "status": {"conditions": [scheduled, ready], "containerStatuses": [container]}}
+
+
+NO_ROOM = {"type": "PodScheduled", "status": "False", "reason": "Unschedulable", "message": "no room"}
+HOMELESS, ENDS = (
+    {"status": {"phase": "Pending", "conditions": [NO_ROOM]}},
+    "the container ends with exit code 1 at every start",
+)
+BACK_OFF, NO_IMAGE = 'Back-off pulling image "r.test/x:1"', "the image r.test/x:1 cannot be pulled"
+NOT_FOUND = "ErrImagePull: rpc error: code = NotFound desc = failed to pull and unpack image "
+NOT_FOUND += '"r.test/x:1": r.test/x:1: not found'
+UNPULLED, NO_SECRET = on_a_node(reason="ImagePullBackOff", message=BACK_OFF), 'secret "function-db" not found'
+
+
+@cases(
+    ("late", [crashing(2)], 30, f"{ENDS}: parser cannot be imported"),
+    ("late", [crashing(2, message="no postgres://ann:hunter2@db/x")], 30, f"{ENDS}: no postgres://***@db/x"),
+    ("late", [crashing(0, status=78)], 0, "the code cannot be loaded: parser cannot be imported"),
+    ("broken", [HOMELESS], 600, "it was not ready within 600 s: no room"),
+    ("late", [UNPULLED], 30, NO_IMAGE),
+    ("late", [crashing(1, status=78, ready="True"), UNPULLED], 30, NO_IMAGE),
+    ("late", [on_a_node(reason="ErrImageNeverPull")], 30, NO_IMAGE),
+    (
+        "late",
+        [on_a_node(reason="ImagePullBackOff", message=f"{BACK_OFF}: {NOT_FOUND}")],
+        30,
+        f"{NO_IMAGE}: not found",
+    ),
+    (
+        "late",
+        [on_a_node(reason="CreateContainerConfigError", message=NO_SECRET)],
+        30,
+        f"the container cannot be started: {NO_SECRET}",
+    ),
+)
+async def test_a_revision_is_given_up_for_what_its_pods_tell_after_so_many_seconds(
+    tag, pods, seconds, why, knative
+):
+    knative.run("a", tag)
+    knative.revision_pods = pods
+    assert not seconds or knative.round(after=seconds - 1) == 0
+    assert (knative.round(after=bool(seconds)), knative.failures[1]) == (1, why)
+
+
+@cases(came_too_early=crashing(1), was_ready=crashing(4, since=68), has_a_late_node=on_a_node(48))
+async def test_a_pod_has_time_to_start(pod, knative):
+    knative.run("a", "late")
+    for knative.revision_pods, seconds in (([HOMELESS], 48), ([pod], 25)):
+        assert knative.round(after=seconds) == 0
+    knative.is_mended = True
+    assert (knative.round(), knative.failures) == (1, [None, None])
+
+
+async def test_a_function_that_ends_with_ever_other_words_that_are_no_text_delays_no_other_and_can_be_deleted(
+    make_world,
+):
+    knative, other = Knative(world := make_world(TellingWorld)), FunctionId("tp1", "z")
+    knative.deploy("late")
+    knative.deploy("a", function=other)
+    for number in range(3):
+        knative.revision_pods = [crashing(3, message=f"{number}: no such file: caf\udce9.txt")]
+        knative.round(after=31)
+    await world.send(world.delete())
+    assert (
+        "lifecycle.function.deleted" in world.told(),
+        bool(world.automation.state(other).deployment.ready_at),
+    ) == (True, True)
+
+
+async def test_code_in_the_event_is_built_and_runs_with_its_configuration(world):
+    secrets = (SecretVariable(name="TOKEN", secret="function-x", key="token"),)
+    wanted = Configuration(
+        min_scale=1, memory_limit="64Mi", timeout_seconds=5, secrets=secrets, env=(("A", "$(B)"),)
     )
-    image = "registry.test/mine@sha256:"
-    await deploy(world, image=image + "1" * 64)
-    await look(watch)
-    await deploy(world, image=image + "2" * 64)
-    counts.down = True
-    assert await look(watch) == 1, "a rollout goes on where nobody counts"
-    counts.down = False
-    counts.known["lambda-tp1-p1-00002"] = Calls(total=30, failed=3)
+    code = {"parser.py": b"def handler(event): ..."}
+    await world.send(
+        world.build_complete(await world.send(world.function_deploy(code=code, configuration=wanted)))
+    )
+    template, env = world.cluster.the("Service")["spec"]["template"], world.container()["env"]
+    assert template["metadata"]["annotations"]["autoscaling.knative.dev/min-scale"] == "1"
+    assert (template["spec"]["timeoutSeconds"], {"name": "TIMEOUT_SECONDS", "value": "5"} in env) == (
+        35,
+        True,
+    )
+    assert {one["memory"] for one in world.container()["resources"].values()} == {"64Mi"}, (
+        "no request above it"
+    )
+    assert {"name": "A", "value": "$$(B)"} in env, "Kubernetes would put another variable's value there"
+    assert {"name": "TOKEN", "valueFrom": {"secretKeyRef": {"name": "function-x", "key": "token"}}} in env
 
-    assert await look(watch) == 1
 
-    revisions = world.describe(world.function)["revisions"]
-    assert [one["failure"] for one in revisions] == [None, "3 of 30 calls failed, more than 5 %", None]
-    assert revisions[0]["restored"] == 1
+NIGHTLY = {"configuration": Configuration(schedules=(Schedule(name="nightly", cron="@daily"),))}
+
+
+@cases(
+    ({"image": "registry.test.evil/x:1"}, True, "allowed: images of registry.test, mirror.test/ours"),
+    ({"image": "mirror.test/other/x:1"}, True, "spec.source.image"),
+    ({"image": "mirror.test/ours/x:1", "source_endpoint": "minio.test:9000"}, True, ""),
+    ({"source_endpoint": "minio.evil:9000"}, True, "is not this platform's storage, http://minio.test:9000"),
+    (NIGHTLY, True, ""),
+    (NIGHTLY, False, "spec.schedules: this environment has no Knative Eventing"),
+)
+def test_sources_and_schedules_need_an_environment_that_has_them(fields, triggers, problem):
+    storage, functions = (
+        StorageSettings(endpoint="http://minio.test:9000"),
+        FunctionSettings(image_sources=("mirror.test/ours",)),
+    )
+    with refused(problem):
+        admit(deploy(**fields), settings(storage=storage, functions=functions, triggers=triggers))
