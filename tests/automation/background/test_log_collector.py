@@ -1,0 +1,130 @@
+"""Lines of pods are kept by one replica at a time, each once, also after the end of pods and replicas."""
+
+import time
+
+import pytest
+
+from automation.background import log_collector
+from automation.background.log_collector import TURN, FunctionLogCollector
+from automation.errors import DependencyUnavailable
+from automation.logs import lines
+from automation.logs.kept import KeptLogs
+from automation.runs.list import Query, RunStore
+from tests.automation.conftest import Clock
+from tests.automation.fakes import BEGAN, Pods, stamp
+from tests.automation.logs.test_function_logs import state
+from tests.automation.memory import MemoryObjects, MemoryScanCursor
+from tests.automation.runs.test_failed_calls import failed
+from tests.automation.tables import cases
+from tests.automation.worlds import FUNCTION
+
+
+class World(Pods):
+    """Pods, a bucket, and a replica that collects; there may be more."""
+
+    def __init__(self):
+        super().__init__()
+        self.objects, self.cursor, self.clock = MemoryObjects(), MemoryScanCursor(), Clock()
+        self.kept, self.runs = KeptLogs(self.objects), RunStore(self.objects, self.clock)
+        self.metadata, self.fields, self.collector = {"creationTimestamp": stamp(0)}, {}, self.replica()
+
+    def pods(self, function):
+        return [
+            pod | self.fields | {"metadata": pod["metadata"] | self.metadata}
+            for pod in super().pods(function)
+        ]
+
+    def replica(self):
+        return FunctionLogCollector(self, self.kept, self.runs.add, state, self.cursor, self.clock)
+
+    def lines(self):
+        return [line.text for line in self.kept.lines(FUNCTION, 0, 0)]
+
+    def stored(self, prefix):
+        return len(list(self.objects.keys(prefix)))
+
+
+@pytest.fixture
+def world():
+    yield (world := World())
+    world.runs.close()
+
+
+@cases(
+    its_pod_is_deleted=(lambda world: world.metadata.update(deletionTimestamp=stamp(3)), False),
+    its_container_ends=(lambda world: world.restart("a"), False),
+    the_replica_ends=(lambda world: None, True),
+)
+def test_lines_wait_to_be_stored_together_until_an_end(end, closes, world, monkeypatch):
+    monkeypatch.setattr(log_collector, "FLUSH_SECONDS", 10**9)
+    world.write("a", 1, "one")
+    world.collector.round()
+    world.write("a", 2, "last words")
+    assert world.lines() == []
+    end(world)
+    world.collector.round()
+    if closes:
+        world.collector.close()
+    assert world.lines() == ["one", "last words"]
+
+
+def test_lines_of_a_running_pod_are_stored_together_once_the_first_is_old_enough(world, monkeypatch):
+    for second, old, kept in ((60, time.time() - BEGAN - 50, []), (61, 0, ["at 60", "at 61"])):
+        monkeypatch.setattr(log_collector, "FLUSH_SECONDS", old)
+        world.write("a", second, f"at {second}")
+        world.collector.round()
+        assert (world.lines(), world.stored("logs/")) == (kept, bool(kept))
+
+
+def test_lines_of_a_burst_are_all_stored_in_one_round(world, monkeypatch):
+    monkeypatch.setattr(lines, "PIECE_BYTES", 200)
+    monkeypatch.setattr(log_collector, "ROUND_CHARACTERS", 300)
+    for number in range(200):
+        world.write("a", 1 + number / 100, f"line {number}")
+    world.collector.round()
+    assert world.lines() == [f"line {number}" for number in range(200)]
+
+
+def test_lines_are_read_by_one_replica_until_it_is_silent_then_by_another(world):
+    replicas = [world.collector, world.replica()]
+    for second, text in enumerate(["one", "two"], 1):
+        world.write("a", second, text)
+        assert [one.round() for one in replicas] == [1, 0]
+        world.clock.now += 2 * TURN
+        replicas.reverse()
+    assert world.lines() == ["one", "two"]
+
+
+@cases(False, True)
+def test_lines_and_failed_calls_outlive_their_pod_and_a_storage_that_was_away(is_away, world):
+    def away(*_):
+        raise DependencyUnavailable("the storage is away")
+
+    world.write("a", 4.5, "printed by it")
+    world.write("a", 5, failed(5).text)
+    if is_away:
+        world.objects.put = away
+        with pytest.raises(DependencyUnavailable):
+            world.collector.round()
+        del world.objects.put
+    else:
+        world.collector.round()
+    world.written.clear()
+    world.collector.round()
+    (run,) = world.runs.page(Query()).runs
+    assert (run.function, run.entry.message, run.entry.revision, run.attempts) == (
+        FUNCTION,
+        "KeyError: 'vat'",
+        6,
+        1,
+    )
+    assert run.as_json(whole=True)["lines"][0]["text"] == world.lines()[0] == "printed by it"
+
+
+def test_failed_calls_of_durable_functions_are_left_to_their_runs(world):
+    world.fields["spec"] = {
+        "containers": [{"name": "function", "env": [{"name": "DURABLE", "value": "true"}]}]
+    }
+    world.write("a", 5, failed(5).text)
+    world.collector.round()
+    assert (world.runs.failures(), world.stored("runs/entries/")) == ({}, 1)
