@@ -1,13 +1,12 @@
 """What functions' stacks promise, on the local API server and on a real one, beside Pulumi's programs."""
 
-import dataclasses
+import contextlib
 import json
 import threading
 import uuid
-from collections.abc import Iterator
+from dataclasses import replace
 from functools import partial
-from pathlib import Path
-from typing import Any
+from unittest.mock import patch
 
 import pytest
 
@@ -15,279 +14,204 @@ from automation.adapters import function_stacks
 from automation.errors import DeployFailed
 from automation.events.configuration import Configuration, Schedule
 from automation.functions.program import function_program
-from automation.functions.state import BuildStatus, FunctionState
-from automation.settings import AutomationSettings
+from automation.functions.state import BuildStatus
 from components.kubernetes_objects import declare
 from engine import Engine, FileBackend, StackRef, UpdateFailed
 from engine.kubernetes import KubernetesProviders
 from kubernetes_client.rest import Client, Unreachable
 from tests.automation.environments import settings
 from tests.automation.functions.test_function_program import BUILD, DEPLOYMENT, STATE
+from tests.automation.tables import cases
 from tests.cluster.server import Server, declared_objects
 from tests.emulator.apiserver.running import local_server
 
-STACK = "fn-t1-p1"
-QUEUED = dataclasses.replace(BUILD, status=BuildStatus.QUEUED)
-DIGEST = "registry.test/functions@sha256:" + "1" * 64
+STACK, CONFIG, BUILDING = "fn-t1-p1", "lambda-t1-p1-config", replace(STATE, build=BUILD)
+KNATIVE = {"services": "serving", "triggers": "eventing", "pingsources": "sources"}
+GROUPS = {
+    "configmaps": "api",
+    "jobs": "apis/batch",
+    **{kind: f"apis/{KNATIVE[kind]}.knative.dev" for kind in KNATIVE},
+}
 
 
-def running(**configuration: Any) -> FunctionState:
-    deployment = dataclasses.replace(DEPLOYMENT, image=DIGEST, configuration=Configuration(**configuration))
-    return dataclasses.replace(STATE, deployment=deployment)
+def running(variable="A", **configuration):
+    configuration = Configuration(env=((variable, "1"),), **configuration)
+    return replace(
+        STATE, deployment=replace(DEPLOYMENT, image=f"r.test/f@sha256:{1:064}", configuration=configuration)
+    )
+
+
+class Site:
+    """One function's stack in a namespace of its own, which the service updates, or the engine."""
+
+    def __init__(self, kubeconfig, folder):
+        name, self.server, self.folder = f"stacks-{uuid.uuid4().hex[:8]}", Server(kubeconfig), folder
+        self.server.call("/api/v1/namespaces", {"metadata": {"name": name}})
+        self.place = settings(namespace=name, kubeconfig=kubeconfig, backend_url=f"file://{folder}")
+        self.stacks, self.providers, self.before = (
+            function_stacks.create(self.place),
+            KubernetesProviders(),
+            None,
+        )
+        self.engine, self.ref = (
+            Engine(FileBackend(str(folder)), {"kubernetes": self.providers}),
+            StackRef(self.place.project, STACK),
+        )
+        config = {"kubeconfig": kubeconfig, "enableConfigMapMutable": "true", "clusterIdentifier": "dev"}
+        self.config = {f"kubernetes:{key}": value for key, value in config.items()}
+
+    def up(self, state, **other_settings):
+        program = function_program(state, replace(self.place, **other_settings), self.before)
+        self.stacks.up(STACK, program, expect=self.stacks.outputs(STACK).version, message="")
+        self.before = state
+        assert self.stacks.preview(STACK, program) == ()
+
+    def by_engine(self, state):
+        """Run the same program with Pulumi's SDK."""
+        done = self.engine.up(
+            self.ref, partial(declare, function_program(state, self.place, self.before)), config=self.config
+        )
+        self.before = state
+        return set(done.changes)
+
+    def path(self, kind, name="lambda-t1-p1"):
+        return f"/{GROUPS[kind]}/v1/namespaces/{self.place.namespace}/{kind}/{name}"
+
+    def get(self, *what):
+        return self.server.call(self.path(*what))
+
+    def uid(self, *what):
+        return self.get(*what)["metadata"]["uid"]
+
+    @property
+    def variables(self):
+        env = self.get("services")["spec"]["template"]["spec"]["containers"][0]["env"]
+        return [one["name"] for one in env if one["name"] in "ABC"]
 
 
 @pytest.fixture(scope="module")
-def local_kubeconfig(tmp_path_factory: pytest.TempPathFactory) -> Iterator[str]:
-    with local_server() as running:
-        file = tmp_path_factory.mktemp("local") / "kubeconfig"
-        file.write_text(json.dumps(running.server.kubeconfig()))
+def local_kubeconfig(tmp_path_factory):
+    with local_server() as started:
+        (file := tmp_path_factory.mktemp("local") / "kubeconfig").write_text(
+            json.dumps(started.server.kubeconfig())
+        )
         yield str(file)
 
 
 @pytest.fixture(params=["local", pytest.param("real", marks=pytest.mark.cluster)])
-def place(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[AutomationSettings]:
-    """Settings with a namespace of their own."""
+def site(request, tmp_path):
     if request.param == "real":
         request.getfixturevalue("crds")
-    kubeconfig = request.getfixturevalue(f"{request.param}_kubeconfig")
-    name, server = f"stacks-{uuid.uuid4().hex[:8]}", Server(kubeconfig)
-    server.call("/api/v1/namespaces", {"metadata": {"name": name}})
-    yield settings(namespace=name, kubeconfig=kubeconfig, backend_url=f"file://{tmp_path}/state")
-    server.delete(f"/api/v1/namespaces/{name}")
+    yield (site := Site(request.getfixturevalue(f"{request.param}_kubeconfig"), tmp_path))
+    site.stacks.close(0)
+    site.providers.close()
+    site.server.delete(f"/api/v1/namespaces/{site.place.namespace}")
 
 
-class Site:
-    """Updates of one function's stack."""
+@contextlib.contextmanager
+def unanswered(verb, part, takes_effect=True):
+    """Expect an update to fail, as calls of a verb with a part in their path get no answer."""
 
-    def __init__(self, place: AutomationSettings) -> None:
-        self.place, self.server = place, Server(place.kubeconfig or "")
-        self.stacks = function_stacks.create(place)
-        self.before: FunctionState | None = None
-
-    def up(self, state: FunctionState, *, restore: bool = False) -> None:
-        program = function_program(state, self.place, self.before)
-        version = self.stacks.outputs(STACK).version
-        self.stacks.up(STACK, program, expect=version, message="", restore=restore)
-        self.before = state
-        assert self.stacks.preview(STACK, program) == ()
-
-    def path(self, kind: str, name: str = "lambda-t1-p1") -> str:
-        group = {
-            "configmaps": "/api/v1",
-            "services": "/apis/serving.knative.dev/v1",
-            "triggers": "/apis/eventing.knative.dev/v1",
-            "pingsources": "/apis/sources.knative.dev/v1",
-            "jobs": "/apis/batch/v1",
-        }[kind]
-        return f"{group}/namespaces/{self.place.namespace}/{kind}/{name}"
-
-    def get(self, kind: str, name: str = "lambda-t1-p1") -> dict[str, Any]:
-        return self.server.call(self.path(kind, name))
-
-
-@pytest.fixture
-def site(place: AutomationSettings) -> Iterator[Site]:
-    made = Site(place)
-    yield made
-    made.stacks.close(0)
-
-
-@pytest.fixture
-def providers() -> Iterator[KubernetesProviders]:
-    made = KubernetesProviders()
-    yield made
-    made.close()
-
-
-def lose_the_answer(monkeypatch: pytest.MonkeyPatch, verb: str, part: str) -> None:
-    """Let the next call of a verb take effect without an answer."""
-    real = getattr(Client, verb)
-
-    def call(self: Client, path: str, *rest: Any, **query: Any) -> Any:
-        answer = real(self, path, *rest, **query)
+    def call(self, path, *rest, **query):
+        answer = real(self, path, *rest, **query) if takes_effect else None
         if part in path:
-            monkeypatch.setattr(Client, verb, real)
             raise Unreachable("the connection broke off")
         return answer
 
-    monkeypatch.setattr(Client, verb, call)
+    real = getattr(Client, verb)
+    with patch.object(Client, verb, call), pytest.raises((DeployFailed, UpdateFailed)):
+        yield
 
 
-def test_an_unanswered_creation_is_undone_and_made_anew(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
-    building = dataclasses.replace(STATE, build=BUILD)
-    lose_the_answer(monkeypatch, "create", "/jobs")
-    with pytest.raises(DeployFailed):
-        site.up(building)
-    left = site.get("jobs", "job")["metadata"]["uid"]
+@cases(Site.up, Site.by_engine)
+def test_a_creation_that_the_service_or_the_engine_left_unanswered_is_undone_and_made_anew(first, site):
+    with unanswered("create", "/jobs"):
+        first(site, BUILDING)
+    left = site.uid("jobs", "job")
     assert not site.stacks.outputs(STACK).outputs
-
-    site.up(building)
-
-    assert site.get("jobs", "job")["metadata"]["uid"] != left
+    site.up(BUILDING)
+    assert site.uid("jobs", "job") != left
 
 
-def test_an_unanswered_update_is_repeated_even_if_the_old_values_are_wanted_again(
-    site: Site, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    calm, wild = running(env=(("MODE", "calm"),)), running(env=(("MODE", "wild"),))
-    site.up(calm)
+def test_an_unanswered_update_is_repeated_and_an_object_deleted_by_hand_comes_back_with_its_change(site):
+    site.up(running("A"))
     old = site.stacks.outputs(STACK).outputs
-    lose_the_answer(monkeypatch, "patch", "/services")
-    with pytest.raises(DeployFailed):
-        site.up(wild)
-    assert site.stacks.outputs(STACK).outputs == old
-    assert "wild" in str(site.get("services")["spec"])
+    with unanswered("patch", "/services"):
+        site.up(running("B"))
+    assert (site.stacks.outputs(STACK).outputs, site.variables) == (old, ["B"])
+    site.up(running("A"))
+    assert site.variables == ["A"]
+    site.server.delete(site.path("services"))
+    site.up(running("C"))
+    assert site.variables == ["C"]
 
-    site.up(calm)
 
-    assert "wild" not in str(site.get("services")["spec"])
-
-
-def test_an_object_of_somebody_else_is_not_taken_over(site: Site) -> None:
-    foreign = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "lambda-t1-p1-config"}}
-    site.server.call(site.path("configmaps", ""), {**foreign, "data": {"theirs": "1"}})
-
+def test_an_object_of_somebody_else_is_not_taken_over(site):
+    theirs = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": CONFIG}, "data": {"theirs": "1"}}
+    site.server.call(site.path("configmaps", ""), theirs)
     for _ in range(2):
-        with pytest.raises(DeployFailed) as caught:
+        with pytest.raises(DeployFailed) as error:
             site.up(running())
-        assert "already exists" in caught.value.details[0]
+        assert "already exists" in error.value.details[0]
+    assert site.get("configmaps", CONFIG)["data"] == {"theirs": "1"}
 
-    assert site.get("configmaps", "lambda-t1-p1-config")["data"] == {"theirs": "1"}
 
-
-def test_fields_that_another_manager_owns_are_changed_and_removed(site: Site) -> None:
-    name, there = "lambda-t1-p1-config", site.place
-    site.place = dataclasses.replace(there, function_report_refused=True)
-    site.up(running())
-    live = site.get("configmaps", name)
+def test_fields_that_another_manager_owns_are_changed_and_removed(site):
+    site.up(running(), function_report_refused=True)
+    ours, path = site.get("configmaps", CONFIG)["data"], site.path("configmaps", CONFIG)
     theirs = {
         "apiVersion": "v1",
         "kind": "ConfigMap",
-        "metadata": {"name": name, "namespace": there.namespace},
-        "data": {**live["data"], "HANDLER": "theirs", "MORE": "theirs"},
+        "metadata": {"name": CONFIG},
+        "data": ours | {"HANDLER": "x", "MORE": "x"},
     }
-    path = f"{site.path('configmaps', name)}?fieldManager=gitops&force=true"
-    site.server._send("PATCH", path, theirs, kind="application/apply-patch+yaml")
-
-    site.place = there
+    site.server._send(
+        "PATCH", f"{path}?fieldManager=gitops&force=true", theirs, kind="application/apply-patch+yaml"
+    )
     site.up(running())
+    assert site.get("configmaps", CONFIG)["data"] == ours | {"REPORT_REFUSED": "", "MORE": "x"}
 
-    assert site.get("configmaps", name)["data"] == {**live["data"], "REPORT_REFUSED": "", "MORE": "theirs"}
 
-
-def test_an_object_that_is_still_being_deleted_is_waited_for(site: Site) -> None:
+def test_an_object_that_is_still_being_deleted_is_waited_for(site):
     site.up(running())
-    path = site.path("triggers")
-    site.server.merge(path, {"metadata": {"finalizers": ["test.test/slow"]}})
+    site.server.merge(path := site.path("triggers"), {"metadata": {"finalizers": ["test.test/slow"]}})
     site.stacks.remove(STACK, expect=site.stacks.outputs(STACK).version)
-    old = site.get("triggers")["metadata"]
-    assert old["deletionTimestamp"]
-    release = threading.Timer(1.5, lambda: site.server.merge(path, {"metadata": {"finalizers": None}}))
-    release.start()
-
+    old = site.uid("triggers")
+    (release := threading.Timer(1, site.server.merge, (path, {"metadata": {"finalizers": None}}))).start()
     site.up(running())
-
-    assert site.get("triggers")["metadata"]["uid"] != old["uid"]
     release.join()
+    assert site.uid("triggers") != old
 
 
-def test_an_object_that_was_deleted_by_hand_comes_back_with_the_event_that_changes_it(site: Site) -> None:
-    site.up(running(env=(("MODE", "calm"),)))
-    site.server.delete(site.path("services"))
-
-    site.up(running(env=(("MODE", "wild"),), min_scale=2))
-
-    assert site.get("services")["spec"]["template"]
-
-
-def test_a_failed_deletion_leaves_the_new_record_and_is_finished_by_the_next_update(
-    site: Site, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    nightly = Schedule(name="nightly", cron="0 3 * * *", time_zone="", payload="{}")
-    site.up(running(schedules=(nightly,)))
+def test_a_failed_deletion_leaves_the_new_record_and_is_finished_by_the_next_update(site):
+    site.up(running(schedules=(Schedule(name="nightly", cron="0 3 * * *"),)))
     old = site.stacks.outputs(STACK).outputs
-
-    def refused(*_: object) -> None:
-        raise Unreachable("no connection")
-
-    with monkeypatch.context() as patch:
-        patch.setattr(Client, "delete", refused)
-        with pytest.raises(DeployFailed):
-            site.up(running())
-    assert site.stacks.outputs(STACK).outputs != old
-    listed = site.path("pingsources", "")
-    assert len(site.server.call(listed)["items"]) == 1
-
+    with unanswered("delete", "", takes_effect=False):
+        site.up(running())
+    assert (site.stacks.outputs(STACK).outputs != old, len(site.get("pingsources", "")["items"])) == (True, 1)
     site.up(running())
+    assert site.get("pingsources", "")["items"] == []
 
-    assert site.server.call(listed)["items"] == []
 
-
-def test_a_jobs_turn_changes_it_in_place(site: Site) -> None:
-    site.up(dataclasses.replace(STATE, build=QUEUED))
+def test_a_jobs_turn_changes_it_in_place(site):
+    site.up(replace(STATE, build=replace(BUILD, status=BuildStatus.QUEUED)))
     waiting = site.get("jobs", "job")
-    assert waiting["spec"]["suspend"] is True
-
-    site.up(dataclasses.replace(STATE, build=BUILD))
-
-    begun = site.get("jobs", "job")
-    assert (begun["metadata"]["uid"], begun["spec"].get("suspend")) == (waiting["metadata"]["uid"], False)
+    site.up(BUILDING)
+    assert (waiting["spec"]["suspend"], site.get("jobs", "job")["spec"]["suspend"]) == (True, False)
+    assert site.uid("jobs", "job") == waiting["metadata"]["uid"]
 
 
-def test_a_creation_that_the_engine_left_unanswered_is_undone(
-    site: Site, providers: KubernetesProviders, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    engine = Engine(FileBackend(str(tmp_path / "state")), {"kubernetes": providers})
-    building = dataclasses.replace(STATE, build=BUILD)
-    lose_the_answer(monkeypatch, "create", "/jobs")
-    config = {"kubernetes:kubeconfig": site.place.kubeconfig or ""}
-    with pytest.raises(UpdateFailed):
-        engine.up(
-            StackRef(site.place.project, STACK),
-            partial(declare, function_program(building, site.place, None)),
-            config=config,
-        )
-    left = site.get("jobs", "job")["metadata"]["uid"]
-
-    site.up(building)
-
-    assert site.get("jobs", "job")["metadata"]["uid"] != left
-
-
-@pytest.mark.parametrize("first", ["engine", "service"])
-def test_the_engine_and_the_service_go_on_with_each_others_stacks(
-    site: Site, providers: KubernetesProviders, tmp_path: Path, first: str
-) -> None:
-    """The engine runs the same program with Pulumi's SDK."""
-    engine = Engine(FileBackend(str(tmp_path / "state")), {"kubernetes": providers})
-    ref = StackRef(site.place.project, STACK)
-    config = {
-        "kubernetes:kubeconfig": site.place.kubeconfig or "",
-        "kubernetes:enableConfigMapMutable": "true",
-        "kubernetes:clusterIdentifier": site.place.environment,
-    }
-
-    def by_engine(state: FunctionState) -> set[str]:
-        program = partial(declare, function_program(state, site.place, site.before))
-        done = engine.up(ref, program, config=config)
-        site.before = state
-        return set(done.changes)
-
-    with_a, with_b, with_c = (running(env=((name, "1"),)) for name in "ABC")
-    if first == "engine":
-        by_engine(with_a)
-    else:
-        site.up(with_a)
-        assert by_engine(with_a) == {"same"}
-    uid = site.get("services")["metadata"]["uid"]
-
-    site.up(with_b)
-    env = site.get("services")["spec"]["template"]["spec"]["containers"][0]["env"]
-    assert [one["name"] for one in env if one["name"] in "ABC"] == ["B"]
-
-    assert by_engine(with_c) == {"same", "update"}
-    assert by_engine(with_c) == {"same"}
-    assert site.get("services")["metadata"]["uid"] == uid
-    assert site.stacks.drift(STACK) == ()
-    assert len(declared_objects(tmp_path / "state", ref)) == 4
-    engine.destroy(ref, config=config)
+@cases(Site.up, Site.by_engine)
+def test_the_engine_and_the_service_go_on_with_each_others_stacks(first, site):
+    first(site, running("A"))
+    uid = site.uid("services")
+    assert first is Site.by_engine or site.by_engine(running("A")) == {"same"}
+    site.up(running("B"))
+    assert site.variables == ["B"]
+    assert (site.by_engine(running("C")), site.by_engine(running("C"))) == ({"same", "update"}, {"same"})
+    assert (site.uid("services"), site.stacks.drift(STACK), len(declared_objects(site.folder, site.ref))) == (
+        uid,
+        (),
+        4,
+    )
+    site.engine.destroy(site.ref, config=site.config)

@@ -2,419 +2,301 @@
 
 import json
 import os
-import shutil
 import subprocess
 import sys
-import threading
 import time
-from collections.abc import Callable
 from pathlib import Path
-from typing import Any
 
 import pytest
 
 from automation.errors import DependencyUnavailable, DeployFailed, StackBusy
-from automation.function_stacks import stacks as function_stacks
 from automation.function_stacks.objects import Objects
 from automation.function_stacks.stacks import FunctionStacks
-from automation.ports import Snapshot, StackMoved
+from automation.ports import StackMoved
 from components.declarations import Component, Program, kubernetes_resource
 from kubernetes_client.rest import Unreachable
 from state_storage.folder import FileBackend
 from state_storage.stack_files import Storage, StorageOptions
 from state_storage.stack_names import StackRef
 from tests.automation.clusters import Cluster
+from tests.automation.tables import cases, refused
+from tests.on_the_path import needs
 
-ROOT = Path(__file__).parents[3]
 REF = StackRef("functions", "fn-a")
-NEEDS_PULUMI = pytest.mark.skipif(
-    shutil.which("pulumi") is None, reason="needs Pulumi's CLI: there is no `pulumi` on the PATH"
-)
-Json = dict[str, Any]
 
 
-def config_map(name: str, value: str) -> Json:
+class Killed(BaseException):
+    """The process ends."""
+
+
+def config_map(name, value):
     metadata = {"name": name, "namespace": "n", "labels": {"of": name}}
     return {"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata, "data": {"value": value}}
 
 
-def maps(**data: str) -> Program:
+def program(*resources, **outputs):
+    return Program(components=(Component(type="t:t:T", name="t", resources=resources),), outputs=outputs)
+
+
+def maps(**data):
     """Declare a ConfigMap with each name and value, and an output for each."""
-    made = tuple(kubernetes_resource(name, config_map(name, value)) for name, value in data.items())
-    return Program(components=(Component(type="t:t:T", name="t", resources=made),), outputs=data)
+    return program(*(kubernetes_resource(name, config_map(name, data[name])) for name in data), **data)
 
 
 class Site:
     """A stack in a folder, and the cluster with its objects."""
 
-    def __init__(self, folder: Path, cluster: Cluster, *, is_ordered: bool = True, **options: Any) -> None:
-        self.folder, self.cluster = folder, cluster
+    def __init__(self, folder, is_ordered=True, **options):
+        self.folder, self.cluster = folder, Cluster()
         self.storage = Storage(FileBackend(folder), StorageOptions(**options))
-        self.stacks = FunctionStacks(self.storage, Objects(cluster), "functions", {}, lambda: is_ordered)
+        self.stacks = FunctionStacks(self.storage, Objects(self.cluster), "functions", {}, lambda: is_ordered)
 
-    def up(self, restore: bool = False, **data: str) -> Snapshot:
-        expect = self.stacks.outputs(REF.name).version
-        return self.stacks.up(REF.name, maps(**data), expect=expect, message="said", restore=restore)
-
-    @property
-    def outputs(self) -> Json:
-        return dict(self.stacks.outputs(REF.name).outputs)
+    def up(self, declared=None, restore=False, **data):
+        return self.stacks.up(
+            REF.name, declared or maps(**data), expect=self.now.version, message="said", restore=restore
+        )
 
     @property
-    def live(self) -> Json:
-        return {one["metadata"]["name"]: one["data"]["value"] for one in self.cluster.objects.values()}
+    def now(self):
+        return self.stacks.outputs(REF.name)
 
-    def ages(self, seconds: float) -> None:
-        """Have the state be written so long ago."""
-        os.utime(self.folder / REF.checkpoint_key, (time.time() - seconds,) * 2)
+    @property
+    def live(self):
+        return {
+            one["metadata"]["name"]: one.get("data", {}).get("value") for one in self.cluster.objects.values()
+        }
 
-    def lock(self, seconds: float, **others: Any) -> None:
+    def once(self, verb, before=lambda: None, after=lambda: None):
+        """Have something happen around the next call of a verb."""
+
+        def call(*arguments, **query):
+            delattr(self.cluster, verb)
+            before()
+            return (getattr(self.cluster, verb)(*arguments, **query), after())[0]
+
+        setattr(self.cluster, verb, call)
+
+    def die_before(self, verb, declared):
+        self.once(verb, before=raising(Killed()))
+        with pytest.raises(Killed):
+            self.up(declared)
+
+    def age(self, seconds, key=REF.checkpoint_key):
+        os.utime(self.folder / key, (time.time() - seconds,) * 2)
+
+    def lock(self, seconds=0, **more):
         """Leave a lock of another program."""
-        file = self.folder / REF.locks_folder / "1.json"
-        file.parent.mkdir(parents=True, exist_ok=True)
-        owner = {"pid": 1, "username": "ann", "hostname": "vm", "timestamp": "2026-01-01T00:00:00.5Z"}
-        file.write_text(json.dumps({**owner, **others}))
-        os.utime(file, (time.time() - seconds,) * 2)
+        owner = {"pid": 1, "username": "ann", "hostname": "vm", "timestamp": "2026-01-01T00:00:00.5Z", **more}
+        self.storage.backend.write(
+            key := f"{REF.locks_folder.rstrip('/')}/1.json", json.dumps(owner).encode()
+        )
+        self.age(seconds, key)
+
+
+def raising(error):
+    def fail():
+        raise error
+
+    return fail
 
 
 @pytest.fixture(params=[True, False], ids=["conditions", "locks"])
-def site(request: pytest.FixtureRequest, tmp_path: Path) -> Site:
-    return Site(tmp_path, Cluster(), is_ordered=request.param)
+def site(request, tmp_path):
+    """A stack with one object, in a storage that orders writes by conditions, or needs locks."""
+    (site := Site(tmp_path, request.param)).up(a="1")
+    return site
 
 
-class Cut(BaseException):
-    """The process ends."""
+WRITES = {
+    "up": lambda site: site.up(a="3"),
+    "record": lambda site: site.stacks.record(REF.name, {"a": "3"}, expect=site.now.version, message=""),
+    "remove": lambda site: site.stacks.remove(REF.name, expect=site.now.version),
+}
 
 
-def once(
-    verb: str, cluster: Cluster, *, before: type[BaseException] | None = None, after: Any = None
-) -> None:
-    """Let the next call of a verb fail before or after it has its effect."""
-    real = getattr(cluster, verb)
-
-    def call(*arguments: Any, **query: Any) -> Any:
-        setattr(cluster, verb, real)
-        if before:
-            raise before
-        real(*arguments, **query)
-        raise after or Unreachable("the connection broke off")
-
-    setattr(cluster, verb, call)
-
-
-@pytest.mark.parametrize(
-    ("verb", "wanted"),
-    [
-        pytest.param("create", {"a": "1", "b": "1"}, id="a creation is undone and made anew"),
-        pytest.param("patch", {"a": "2"}, id="a change is made again"),
-        pytest.param("patch", {"a": "1"}, id="though the old value is wanted again"),
-        pytest.param("delete", {}, id="a deletion is finished"),
-    ],
+@cases(
+    a_creation_is_made_anew=("create", {"a": "1", "b": "0"}, {"a": "1", "b": "1"}),
+    a_change_is_made_again=("patch", {"a": "2"}, {"a": "2"}),
+    though_the_old_value_is_wanted=("patch", {"a": "2"}, {"a": "1"}),
+    a_deletion_is_finished=("delete", {}, {}),
 )
-@pytest.mark.parametrize("error", [None, Cut()], ids=["unanswered", "killed"])
-def test_a_call_without_an_answer_is_settled_by_the_next_update(
-    site: Site, verb: str, wanted: dict[str, str], error: BaseException | None
-) -> None:
-    site.up(a="1")
-    first = {"create": {"a": "1", "b": "0"}, "patch": {"a": "2"}, "delete": {}}[verb]
-    once(verb, site.cluster, after=error)
-    with pytest.raises(DeployFailed if error is None else Cut):
+@pytest.mark.parametrize(("error", "told"), [(Unreachable("it broke off"), DeployFailed), (Killed(), Killed)])
+def test_a_call_without_an_answer_is_settled_by_the_next_update(verb, first, then, error, told, site):
+    site.once(verb, after=raising(error))
+    with pytest.raises(told):
         site.up(**first)
-    assert site.outputs == ({} if verb == "delete" else {"a": "1"}), "deletions come after the record"
-
-    site.up(**wanted)
-
-    assert (site.outputs, site.live) == (wanted, wanted)
+    assert site.now.outputs == ({} if verb == "delete" else {"a": "1"}), "deletions come after the record"
+    assert (site.up(**then).outputs, site.live) == (then, then)
 
 
-def test_an_object_of_somebody_else_is_left_alone(site: Site) -> None:
-    theirs = site.cluster.create("", config_map("a", "theirs"), fieldManager="kubectl")
-    for _ in range(2):
-        with pytest.raises(DeployFailed) as refused:
-            site.up(a="1")
-        assert (
-            "ConfigMap n/a: it already exists, and this function has not created it"
-            in refused.value.details[0]
-        )
-
-    assert site.live == {"a": "theirs"}
+def test_an_object_of_somebody_else_is_left_alone_also_in_the_place_of_one_of_ours(site):
     del site.cluster.objects["ConfigMap", "n/a"]
-    site.up(a="1")
-    site.cluster.objects["ConfigMap", "n/a"] = theirs  # deleted, and made anew by a person
+    for name in "ab":
+        site.cluster.create("", config_map(name, "theirs"), fieldManager="kubectl")
+    for _ in range(2):
+        with pytest.raises(DeployFailed) as error:
+            site.up(a="1", b="1")
+        assert (
+            "ConfigMap n/b: it already exists, and this function has not created it" in error.value.details[0]
+        )
     with pytest.raises(DeployFailed):
         site.up(a="2")
     site.up()
-    assert site.live == {"a": "theirs"}
+    assert site.live == {"a": "theirs", "b": "theirs"}
 
 
-@pytest.mark.parametrize(
-    ("restore", "left"),
-    [
-        pytest.param(False, {"a": "theirs"}, id="an update"),
-        pytest.param(True, {"a": "1", "b": "1"}, id="healing"),
-    ],
-)
-def test_what_others_have_changed_is_seen_and_undone_when_asked(
-    site: Site, restore: bool, left: dict[str, str]
-) -> None:
+def test_what_others_have_changed_is_seen_and_undone_when_asked(site):
     site.up(a="1", b="1")
     assert site.stacks.drift(REF.name) == ()
-    changed = site.cluster.objects["ConfigMap", "n/a"]
-    changed["data"] = {"value": "theirs", "more": "stays"}
+    site.cluster.objects["ConfigMap", "n/a"]["data"] = {"value": "theirs", "more": "stays"}
     del site.cluster.objects["ConfigMap", "n/b"]
-
     found = {
-        one.name: (one.op, [each.path for each in one.differences]) for one in site.stacks.drift(REF.name)
+        one.name: (one.op, *(each.path for each in one.differences)) for one in site.stacks.drift(REF.name)
     }
-    site.up(restore=restore, a="1", b="1")
-
-    assert found == {"a": ("update", ["data.value"]), "b": ("delete", [])}
-    assert site.live == left
-    assert site.cluster.objects["ConfigMap", "n/a"]["data"]["more"] == "stays"
-
-
-def test_what_is_as_declared_costs_no_call_and_no_write(site: Site) -> None:
-    first = site.up(a="1")
-    site.cluster.calls.clear()
-
-    assert site.up(a="1") == first
-    assert site.cluster.calls == []
-    assert site.stacks.preview(REF.name, maps(a="1")) == ()
-    recorded = site.stacks.record(REF.name, {"a": "said"}, expect=first.version, message="")
-    assert (site.outputs, site.stacks.outputs(REF.name), site.live) == ({"a": "said"}, recorded, {"a": "1"})
+    assert found == {"a": ("update", "data.value"), "b": ("delete",)}
+    for restore, left in ((False, {"a": "theirs"}), (True, {"a": "1", "b": "1"})):
+        site.up(restore=restore, a="1", b="1")
+        assert (site.live, site.cluster.objects["ConfigMap", "n/a"]["data"]["more"]) == (left, "stays")
 
 
-OPERATIONS = [
-    pytest.param(lambda site, version: site.up(a="3"), id="up"),
-    pytest.param(
-        lambda site, version: site.stacks.record(REF.name, {"a": "3"}, expect=version, message=""),
-        id="record",
-    ),
-    pytest.param(lambda site, version: site.stacks.remove(REF.name, expect=version), id="remove"),
-]
-Operation = Callable[[Site, str], object]
+def test_what_is_as_declared_costs_no_call_and_no_write_and_a_record_changes_no_object(site):
+    first, calls = site.now, list(site.cluster.calls)
+    assert (site.up(a="1"), site.stacks.preview(REF.name, maps(a="1"))) == (first, ())
+    assert (WRITES["record"](site), site.now.outputs, site.cluster.calls) == (site.now, {"a": "3"}, calls)
 
 
-@pytest.mark.parametrize("operation", OPERATIONS)
-def test_a_process_that_died_elsewhere_at_work_has_its_stack_for_two_minutes(
-    site: Site, operation: Operation, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    site.up(a="1")
-    once("patch", site.cluster, before=Cut)
-    with pytest.raises(Cut):
-        site.up(a="2")
+@cases(**WRITES)
+def test_a_process_that_died_elsewhere_at_work_has_its_stack_for_two_minutes(write, site, monkeypatch):
+    site.die_before("patch", maps(a="2"))
     monkeypatch.setattr("socket.gethostname", lambda: "another")
-    version = site.stacks.outputs(REF.name).version
-    site.ages(110)
+    site.age(110)
     with pytest.raises(StackBusy):
-        operation(site, version)
-
-    site.ages(130)
-    operation(site, version)
-
-
-@pytest.mark.parametrize(
-    ("seconds", "others", "is_held"),
-    [
-        pytest.param(20, {"leaseSeconds": 60}, True, id="the engine's"),
-        pytest.param(70, {"leaseSeconds": 60}, False, id="the engine's, left behind"),
-        pytest.param(14 * 60, {}, True, id="Pulumi's"),
-        pytest.param(16 * 60, {}, False, id="Pulumi's, left behind"),
-    ],
-)
-@pytest.mark.parametrize("operation", OPERATIONS)
-def test_locks_of_other_programs_are_respected(
-    site: Site, operation: Operation, seconds: float, others: Json, is_held: bool
-) -> None:
-    version = site.up(a="1").version
-    site.lock(seconds, **others)
-
-    if is_held:
-        with pytest.raises(StackBusy):
-            operation(site, version)
-        assert (site.outputs, site.live) == ({"a": "1"}, {"a": "1"})
-    else:
-        operation(site, version)
+        write(site)
+    site.age(130)
+    write(site)
 
 
-def test_a_lock_that_is_taken_during_an_update_has_the_event_decided_again(tmp_path: Path) -> None:
+@cases(the_engines=({"leaseSeconds": 60}, 20, 70), pulumis=({}, 14 * 60, 16 * 60))
+@pytest.mark.parametrize("write", WRITES.values(), ids=WRITES)
+def test_locks_of_other_programs_are_respected_until_they_are_left_behind(lease, held, left, write, site):
+    site.lock(held, **lease)
+    with pytest.raises(StackBusy):
+        write(site)
+    assert site.now.outputs == site.live == {"a": "1"}
+    site.lock(left, **lease)
+    write(site)
+
+
+def test_a_lock_that_is_taken_during_an_update_has_the_event_decided_again(tmp_path):
     """Its holder may have read the state before this one, and may overwrite it."""
-    site = Site(tmp_path, Cluster())
-    site.up(a="1")
-    real = site.cluster.patch
-
-    def beside(*arguments: Any, **query: Any) -> Any:
-        site.lock(0)
-        return real(*arguments, **query)
-
-    site.cluster.patch = beside
+    (site := Site(tmp_path)).once("create", before=site.lock)
     with pytest.raises(StackBusy):
-        site.up(a="2")
+        site.up(a="1")
 
 
-@pytest.mark.parametrize("operation", OPERATIONS)
-def test_a_process_that_was_cut_off_overwrites_nothing_and_puts_its_late_call_right(
-    tmp_path: Path, operation: Operation, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    cluster = Cluster()
-    late, other = Site(tmp_path, cluster), Site(tmp_path, cluster)
+@cases(**WRITES)
+def test_a_process_that_was_cut_off_overwrites_nothing_and_puts_its_late_call_right(write, tmp_path):
+    late, other = Site(tmp_path), Site(tmp_path)
     late.up(a="1")
-    reached, goes_on, ended = threading.Event(), threading.Event(), []
-    real = cluster.patch
-
-    def slow(*arguments: Any, **query: Any) -> Any:
-        cluster.patch = real
-        reached.set()
-        goes_on.wait(10)
-        return real(*arguments, **query)
-
-    def hang() -> None:
-        with pytest.raises(StackMoved):
-            late.up(a="late")
-        ended.append(True)
-
-    cluster.patch = slow
-    thread = threading.Thread(target=hang)
-    thread.start()
-    assert reached.wait(10)
-    monkeypatch.setattr(function_stacks, "ABANDONED_SECONDS", -1.0)
-    operation(other, other.stacks.outputs(REF.name).version)
-    newer = other.outputs
-    goes_on.set()
-    thread.join()
-
-    assert (ended, late.outputs) == ([True], newer)
-    if newer:
-        late.up(**newer)
-        assert late.live == newer
+    other.cluster.objects, newer = late.cluster.objects, []
+    late.once("patch", before=lambda: (late.age(130), write(other), newer.append(other.now.outputs)))
+    with pytest.raises(StackMoved):
+        late.up(a="late")
+    assert [late.now.outputs] == newer
+    assert not newer[0] or late.up(**newer[0]).outputs == late.live
 
 
 class Overtaken(FileBackend):
     """A folder in which another process is always faster."""
 
-    def replace(self, key: str, data: bytes, known: bytes | None, *, forced: bool = True) -> None:
+    def replace(self, key, data, known, *, forced=True):
         self.write(key, b"theirs")
         super().replace(key, data, known, forced=forced)
 
 
-@pytest.mark.parametrize("operation", OPERATIONS)
-def test_what_others_have_recorded_meanwhile_has_the_event_decided_anew(
-    site: Site, operation: Operation
-) -> None:
-    version = site.up(a="1").version
+@cases(**WRITES)
+def test_what_others_have_recorded_meanwhile_has_the_event_decided_anew(write, site):
     site.storage.backend = Overtaken(site.folder)
-
     with pytest.raises(StackMoved):
-        operation(site, version)
+        write(site)
+    assert site.storage.backend.read(REF.checkpoint_key) == b"theirs"
 
-    assert FileBackend(site.folder).read(REF.checkpoint_key) == b"theirs"
 
-
-@pytest.mark.parametrize("versions", [False, True], ids=["kept here", "kept by the storage"])
-def test_earlier_states_are_kept_unless_the_storage_does(tmp_path: Path, versions: bool) -> None:
-    site = Site(tmp_path, Cluster(), history_limit=2, keeps_versions=lambda: versions)
+@cases((False, [("said", "succeeded", {"update": 1})] * 2, 9), (True, [], 2))
+def test_earlier_states_are_kept_unless_the_storage_does(versions, history, files, tmp_path):
+    site = Site(tmp_path, history_limit=2, keeps_versions=lambda: versions)
     for value in "123":
         site.up(a=value)
-
-    entries = site.storage.history.entries(REF)
-    files = sorted(one.name for one in tmp_path.rglob("*") if one.is_file())
-
-    assert [(one["message"], one["result"], one["resourceChanges"]) for one in entries] == (
-        [] if versions else [("said", "succeeded", {"update": 1})] * 2
-    )
-    assert len(files) == (2 if versions else 9)
+    assert [
+        (one["message"], one["result"], one["resourceChanges"]) for one in site.storage.history.entries(REF)
+    ] == history
+    assert sum(one.is_file() for one in tmp_path.rglob("*")) == files
 
 
-@pytest.mark.parametrize(
-    ("state", "why"),
-    [
-        pytest.param(b'{"version": 5, "checkpoint": {"latest": {"resources": []}}}', "version 5", id="newer"),
-        pytest.param(b'{"version": 3, "check', "is no checkpoint", id="cut off"),
-        pytest.param(b"[]", "is no checkpoint", id="of something else"),
-    ],
+@cases(
+    (b'{"version": 5, "checkpoint": {"latest": {"resources": []}}}', "version 5"),
+    (b'{"version": 3, "check', "is no checkpoint"),
+    (b"[]", "is no checkpoint"),
 )
-def test_a_state_that_is_not_understood_is_left_as_it_is(site: Site, state: bytes, why: str) -> None:
-    FileBackend(site.folder).write(REF.checkpoint_key, state)
-
-    with pytest.raises(DeployFailed, match=f"{why}.* beside it as .bak"):
+def test_a_state_that_is_not_understood_is_left_as_it_is(state, why, site):
+    site.storage.backend.write(REF.checkpoint_key, state)
+    with refused(f"{why}… beside it as .bak", DeployFailed):
         site.up(a="1")
-
-    assert FileBackend(site.folder).read(REF.checkpoint_key) == state
-
-
-def job(name: str, *, is_finished: bool = False) -> Program:
-    """Declare a build's Job."""
-    metadata = {"name": name, "namespace": "n"}
-    manifest = {"apiVersion": "batch/v1", "kind": "Job", "metadata": metadata, "spec": {"template": name}}
-    kept = ("metadata", "spec") if is_finished else ()
-    made = kubernetes_resource("build-job", manifest, ignore_changes=kept)
-    return Program(components=(Component(type="t:t:T", name="t", resources=(made,)),), outputs={"of": name})
+    assert site.storage.backend.read(REF.checkpoint_key) == state
 
 
-@pytest.mark.parametrize(
-    ("verb", "goes_on", "left"),
-    [
-        pytest.param("delete", job("first", is_finished=True), ["first"], id="before the first one went"),
-        pytest.param("create", job("first", is_finished=True), [], id="between both, the first has ended"),
-        pytest.param("create", job("second"), ["second"], id="between both, and tried again"),
-    ],
+def job(name, is_finished=False):
+    manifest = {
+        "apiVersion": "batch/v1",
+        "kind": "Job",
+        "metadata": {"name": name, "namespace": "n"},
+        "spec": {"of": name},
+    }
+    return program(
+        kubernetes_resource("job", manifest, ignore_changes=("metadata", "spec") * is_finished), of=name
+    )
+
+
+@cases(
+    ("delete", job("first", True), ["first"]),
+    ("create", job("first", True), []),
+    ("create", job("second"), ["second"]),
 )
-def test_a_build_whose_replacement_is_interrupted_never_builds_again(
-    site: Site, verb: str, goes_on: Program, left: list[str]
-) -> None:
-    def up(program: Program) -> None:
-        version = site.stacks.outputs(REF.name).version
-        site.stacks.up(REF.name, program, expect=version, message="")
-
-    up(job("first"))
-    once(verb, site.cluster, before=Cut)
-    with pytest.raises(Cut):
-        up(job("second"))
-
-    up(goes_on)
-
-    assert [one["metadata"]["name"] for one in site.cluster.objects.values()] == left
+def test_a_build_whose_replacement_is_interrupted_never_builds_again(verb, goes_on, left, site):
+    site.up(job("first"))
+    site.die_before(verb, job("second"))
+    site.up(goes_on)
+    assert list(site.live) == left
 
 
-def test_a_storage_that_is_away_is_an_unavailable_dependency(site: Site) -> None:
-    (site.folder / ".pulumi").write_text("no folder")
-
+@cases(True, False)
+def test_a_storage_that_is_away_is_an_unavailable_dependency(is_ordered, tmp_path):
+    (tmp_path / ".pulumi").write_text("no folder")
     with pytest.raises(DependencyUnavailable):
-        site.up(a="1")
+        Site(tmp_path, is_ordered).up(a="1")
 
 
 @pytest.mark.parametrize(
-    "program",
-    [
-        pytest.param([sys.executable, "-m", "engine"], id="engine"),
-        pytest.param(["pulumi"], id="pulumi", marks=NEEDS_PULUMI),
-    ],
+    "command", [[sys.executable, "-m", "engine"], pytest.param(["pulumi"], marks=needs("pulumi"))]
 )
-def test_other_programs_read_a_stack_in_the_middle_of_an_update(tmp_path: Path, program: list[str]) -> None:
-    site = Site(tmp_path / "state", Cluster())
-    site.up(a="1")
-    once("patch", site.cluster, before=Cut)
-    with pytest.raises(Cut):
-        site.up(a="2")
+def test_other_programs_read_a_stack_in_the_middle_of_an_update(command, tmp_path):
+    (site := Site(tmp_path / "state")).up(a="1")
+    site.die_before("patch", maps(a="2"))
     (tmp_path / "Pulumi.yaml").write_text(f"name: {REF.project}\nruntime: python\n")
-
-    told = subprocess.run(
-        [*program, "stack", "export", "--stack", REF.name],
-        cwd=tmp_path,
-        env={
-            **os.environ,
-            "PYTHONPATH": str(ROOT),
-            "PULUMI_BACKEND_URL": f"file://{tmp_path}/state",
-            "PULUMI_CONFIG_PASSPHRASE": "",
-            "PULUMI_HOME": str(tmp_path / "home"),
-            "PULUMI_SKIP_UPDATE_CHECK": "true",
-        },
-        capture_output=True,
-        text=True,
-        timeout=100,
+    env = {
+        "BACKEND_URL": f"file://{site.folder}",
+        "HOME": f"{tmp_path}/home",
+        "CONFIG_PASSPHRASE": "",
+        "SKIP_UPDATE_CHECK": "true",
+    }
+    env = {
+        **os.environ,
+        "PYTHONPATH": str(Path(__file__).parents[3]),
+        **{f"PULUMI_{name}": env[name] for name in env},
+    }
+    told = subprocess.check_output([*command, "stack", "export", "--stack", REF.name], cwd=tmp_path, env=env)
+    found = json.loads(told)["deployment"]
+    assert ([one["type"] for one in found["pending_operations"]], found["resources"][0]["outputs"]) == (
+        ["updating"],
+        {"a": "1"},
     )
-
-    assert told.returncode == 0, told.stderr
-    found = json.loads(told.stdout)["deployment"]
-    assert [one["type"] for one in found["pending_operations"]] == ["updating"]
-    assert found["resources"][0]["outputs"] == {"a": "1"}

@@ -1,69 +1,100 @@
-"""What leads from recorded objects to declared ones."""
+"""What leads from recorded objects to declared ones, what is tried again, and the list of all functions."""
 
-from typing import Any
+import random
 
-import pytest
-
+from automation.errors import DependencyUnavailable, DeployFailed, InvalidEvent, StackBusy
+from automation.events.model import FunctionId
+from automation.function_stacks.function_list import FunctionList, Query
 from automation.function_stacks.objects import differences, merge_patch, planned
+from automation.function_stacks.records import outcome_after
+from automation.ports import StackMoved
 from components.declarations import Component, kubernetes_resource
+from tests.automation.tables import cases
 
 KINDS = {"Job": "batch/v1", "Trigger": "eventing.knative.dev/v1", "ConfigMap": "v1"}
 
 
-@pytest.mark.parametrize(
-    ("before", "after", "only", "found"),
-    [
-        ({"a": {"b": 1}}, {"a": {"b": 2}}, None, {"a.b": (1, 2)}),
-        ({"a": [{"b": 1}]}, {"a": [{"b": 1, "c": 2}]}, None, {"a[0].c": (None, 2)}),
-        ({"a": [1]}, {"a": [1, 2]}, None, {"a": ([1], [1, 2])}),
-        ({"a": {"x.y/z": 1}}, {"a": {}}, None, {'a["x.y/z"]': (1, None)}),
-        ({"a": 1}, {"a": 1, "theirs": 2}, {"a": 1}, {}),
-        ({"a": [{"b": 1}]}, {"a": [{"b": 1, "theirs": 2}]}, {"a": [{"b": 1}]}, {}),
-        ({"a": {"b": 1}}, {"a": "theirs"}, {"a": {"b": 1}}, {"a": ({"b": 1}, "theirs")}),
-    ],
+@cases(
+    ({"a": {"b": 1}}, {"a": {"b": 2}}, None, {"a.b": (1, 2)}),
+    ({"a": [{"b": 1}]}, {"a": [{"b": 1, "c": 2}]}, None, {"a[0].c": (None, 2)}),
+    ({"a": [1]}, {"a": [1, 2]}, None, {"a": ([1], [1, 2])}),
+    ({"a": {"x.y/z": 1}}, {"a": {}}, None, {'a["x.y/z"]': (1, None)}),
+    ({"a": 1}, {"a": 1, "theirs": 2}, {"a": 1}, {}),
+    ({"a": [{"b": 1}]}, {"a": [{"b": 1, "theirs": 2}]}, {"a": [{"b": 1}]}, {}),
+    ({"a": {"b": 1}}, {"a": "theirs"}, {"a": {"b": 1}}, {"a": ({"b": 1}, "theirs")}),
 )
-def test_differences_have_paths_as_pulumi_writes_them(before: Any, after: Any, only: Any, found: Any) -> None:
+def test_differences_have_paths_as_pulumi_writes_them(before, after, only, found):
     assert {one.path: (one.before, one.after) for one in differences(before, after, only)} == found
 
 
-@pytest.mark.parametrize(
-    ("before", "after", "whole", "changed"),
-    [
-        ({"a": 1, "b": 1}, {"a": 1}, {"a": 1, "b": None}, {"b": None}),
-        ({"a": {"b": 1, "c": 1}}, {"a": {"c": 2}}, {"a": {"b": None, "c": 2}}, {"a": {"b": None, "c": 2}}),
-        ({"a": {"b": 1}, "c": [1]}, {"a": {"b": 1}, "c": [2]}, {"a": {"b": 1}, "c": [2]}, {"c": [2]}),
-    ],
+@cases(
+    ({"a": 1, "b": 1}, {"a": 1}, {"a": 1, "b": None}, {"b": None}),
+    ({"a": {"b": 1, "c": 1}}, {"a": {"c": 2}}, {"a": {"b": None, "c": 2}}, {"a": {"b": None, "c": 2}}),
+    ({"a": {"b": 1}, "c": [1]}, {"a": {"b": 1}, "c": [2]}, {"a": {"b": 1}, "c": [2]}, {"c": [2]}),
 )
-def test_a_merge_patch_removes_what_is_declared_no_more(
-    before: Any, after: Any, whole: Any, changed: Any
-) -> None:
-    assert merge_patch(before, after, whole=True) == whole
-    assert merge_patch(before, after, whole=False) == changed
-
-
-@pytest.mark.parametrize(
-    ("kind", "changes", "op", "why"),
-    [
-        pytest.param("ConfigMap", {}, None, "", id="equal"),
-        pytest.param("ConfigMap", {"spec": {"x": 2}}, "update", "", id="an ordinary field"),
-        pytest.param("ConfigMap", {"name": "b"}, "replace", "metadata.name", id="another name"),
-        pytest.param("Job", {"spec": {"x": 1, "suspend": False}}, "update", "", id="a Job's turn"),
-        pytest.param("Job", {"spec": {"x": 2}}, "replace", "spec", id="another Job"),
-        pytest.param("Trigger", {"spec": {"x": 2}}, "update", "", id="a Trigger's delivery"),
-        pytest.param("Trigger", {"spec": {"x": 1, "filter": [1]}}, "replace", "spec.filter", id="its filter"),
-    ],
-)
-def test_a_change_is_made_in_place_where_the_cluster_allows_it(
-    kind: str, changes: dict[str, Any], op: str | None, why: str
-) -> None:
-    def manifest(name: str = "a", spec: Any = None) -> dict[str, Any]:
-        metadata = {"name": name, "namespace": "n"}
-        return {"apiVersion": KINDS[kind], "kind": kind, "metadata": metadata, "spec": spec or {"x": 1}}
-
-    new = kubernetes_resource("it", manifest(**changes))
-    old = {"urn": "urn:pulumi:s::p::t::it", "type": new.type, "id": "n/a", "inputs": manifest()}
-    steps = [one.step for one in planned({"it": old}, [Component(type="t", name="t", resources=(new,))])]
-
-    assert [(step.op, step.reason) for step in steps] == (
-        [(op, f"{why} cannot be changed in place" if why else "")] if op else []
+def test_a_merge_patch_removes_what_is_declared_no_more(before, after, whole, changed):
+    assert (merge_patch(before, after, whole=True), merge_patch(before, after, whole=False)) == (
+        whole,
+        changed,
     )
+
+
+def manifest(kind, name="a", **spec):
+    return {
+        "apiVersion": KINDS[kind],
+        "kind": kind,
+        "metadata": {"name": name, "namespace": "n"},
+        "spec": {"x": 1, **spec},
+    }
+
+
+@cases(
+    ("ConfigMap", {}, []),
+    ("ConfigMap", {"x": 2}, [("update", "")]),
+    ("ConfigMap", {"name": "b"}, [("replace", "metadata.name cannot be changed in place")]),
+    ("Job", {"suspend": False}, [("update", "")]),
+    ("Job", {"x": 2}, [("replace", "spec cannot be changed in place")]),
+    ("Trigger", {"x": 2}, [("update", "")]),
+    ("Trigger", {"filter": [1]}, [("replace", "spec.filter cannot be changed in place")]),
+)
+def test_a_change_is_made_in_place_where_the_cluster_allows_it(kind, change, steps):
+    new = kubernetes_resource("it", manifest(kind, **change))
+    old = {"urn": "urn:pulumi:s::p::t::it", "type": new.type, "id": "n/a", "inputs": manifest(kind)}
+    found = planned({"it": old}, [Component(type="t", name="t", resources=(new,))])
+    assert [(one.step.op, one.step.reason) for one in found] == steps
+
+
+@cases((StackMoved, 8), (StackBusy, 4), (DependencyUnavailable, 1), (DeployFailed, 1), (InvalidEvent, 1))
+def test_errors_of_contention_alone_have_several_tries(kind, tries):
+    error = kind("x")
+    outcomes = [outcome_after(error, number + 1, random.Random(1)) for number in range(tries)]
+    assert [(one.error, one.final) for one in outcomes] == [*[(error, False)] * (tries - 1), (error, True)]
+
+
+@cases((1, 0.1), (2, 0.2), (3, 0.4))
+def test_waits_double_with_up_to_half_added_by_chance(tries, base):
+    waits = [outcome_after(StackBusy("x"), tries, random.Random(seed)).delay_seconds for seed in range(50)]
+    assert base <= min(waits) < max(waits) <= 1.5 * base
+
+
+async def test_functions_are_listed_by_page_and_filter_and_only_changed_stacks_are_read_again(world):
+    def found(**query):
+        page = functions.page(Query(**query))
+        return " ".join(one["parser_id"] for one in page.functions), page.after
+
+    for parser in ("greeter", "mailer", "orders"):
+        world.put(parser=parser)
+        await world.send(world.build_start(function=FunctionId("tp1", parser)))
+    functions = FunctionList(world.engine, world.clock)
+    first, after = found(limit=2)
+    assert (first, found(limit=2, after=after)) == ("greeter mailer", ("orders", ""))
+    queries = ({"text": "TP1/Mail"}, {"phase": "building"}, {"phase": "deployed"}, {"third_party_id": "tp2"})
+    assert [found(**query)[0] for query in queries] == ["mailer", "greeter mailer orders", "", ""]
+    assert [functions.named(f"lambda-tp1-{name}") for name in ("greeter", "nobody")] == [
+        FunctionId("tp1", "greeter"),
+        None,
+    ]
+    await world.send(world.build_start(function=FunctionId("tp1", "mailer"), force=True))
+    read, outputs = [], world.engine.outputs
+    world.engine.outputs = lambda stack: read.append(stack) or outputs(stack)
+    assert (found() == found(), read) == (True, ["fn-tp1-mailer"])
