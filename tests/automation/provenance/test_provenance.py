@@ -1,0 +1,238 @@
+"""From every revision to the event that asked for it and back; attestations of images, and their SBOMs."""
+
+import base64
+import json
+from dataclasses import replace
+
+import pytest
+from cryptography.exceptions import InvalidSignature
+from cryptography.hazmat.primitives.asymmetric import ec, ed25519
+from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat
+
+from automation.errors import DependencyUnavailable
+from automation.events.scan_policy import Finding, Scan
+from automation.functions import record
+from automation.functions.state import Reuse
+from automation.provenance import attestations, chains, recorder
+from components.settings.scan import ScanSettings
+from tests.automation import worlds
+from tests.automation.conftest import CODE, DIGEST
+from tests.automation.memory import MemoryStream
+from tests.automation.tables import cases, refused
+
+OTHER, ASKED = "sha256:" + "e" * 64, {"id": "asked", "source": "network.notifi.tp1"}
+NOT_KEPT = "something of a function's provenance is not kept"
+
+
+async def built(world, id="asked", log=b"", **result):
+    """Have a build take 30 seconds, and return it; `log` is what its scanner prints."""
+    started = await world.send(world.build_start(id))
+    world.logs.scans[started.fields["job_name"]] = log
+    world.clock.forward(seconds=30)
+    await world.send(world.build_complete(started, id=f"end-of-{id}", **result))
+    world.logs.scans.clear()
+    return world.catalogue.build(started.fields["build_id"])
+
+
+async def test_a_chain_has_event_code_job_and_image_and_is_found_by_each_without_reading_stacks(world):
+    build, evidence = await built(world), world.evidence
+    first, place = (
+        await evidence.of_revision(world.function, 1),
+        f"s3://{world.settings.source_bucket}/global/parser/p1/",
+    )
+    assert (first["event"], first["job"]) == (ASKED, {"name": build.job_name, "build_id": build.build_id})
+    assert first["source"] == {"digest": f"sha256:{build.content_hash}", "location": place}
+    assert (first["image"]["uri"], first["image"]["digest"]) == (
+        f"registry.test/knative-lambdas@{DIGEST}",
+        DIGEST,
+    )
+    assert [first["update"][key] for key in ("event_id", "at", "stack")] == [
+        "end-of-asked",
+        world.clock.now.isoformat(),
+        "fn-tp1-p1",
+    ]
+    world.put(CODE + b"# newer")
+    await built(world, "again", image_digest=OTHER)
+    world.engine.outputs = None
+    assert await evidence.by_digest(DIGEST) == await evidence.by_digest(build.content_hash) == [first]
+    assert await evidence.by_event("asked") == await evidence.by_event("end-of-asked") == [first]
+    assert [[one["revision"] for one in await evidence.by_event(id)] for id in ("again", "nobody's")] == [
+        [2],
+        [],
+    ]
+    for digest in ("", "sha256:", "md5:0", "sha256:" + "g" * 64, "f" * 63):
+        with refused("no SHA-256 digest", ValueError):
+            await evidence.by_digest(digest)
+
+
+async def test_chains_of_a_rollback_and_of_an_image_built_elsewhere_outlive_their_function(world):
+    assert await world.evidence.of_revision(world.function, 1) is None
+    await built(world)
+    for event in (
+        world.function_deploy("theirs", image=f"registry.test/x@{OTHER}"),
+        world.rollback("1", "back"),
+        world.delete(),
+    ):
+        world.clock.forward(seconds=1)
+        await world.send(event)
+    ours, (theirs,) = [await world.evidence.by_digest(digest) for digest in (DIGEST, OTHER)]
+    assert [(one["revision"], one["update"]["restored"], one["event"]) for one in ours] == [
+        (3, 1, ASKED),
+        (1, None, ASKED),
+    ]
+    assert (ours[0]["update"]["event_id"], await world.evidence.of_revision(world.function, 1)) == (
+        "back",
+        None,
+    )
+    assert (theirs["event"]["id"], theirs["source"], theirs["job"]) == ("theirs", None, None)
+
+
+async def test_a_chain_of_an_earlier_version_has_gaps_and_a_search_finds_a_limited_number(world):
+    state, store = record.loads(record.dumps(worlds.grown())), recorder.ProvenanceStore(world.archive)
+    found = chains.of_revision(state, 3)
+    assert (found["event"], found["source"]["location"], found["image"]["uri"]) == (
+        None,
+        None,
+        state.deployment.image,
+    )
+    for one in (replace(state.deployment, number=number) for number in range(recorder.MAX_FOUND + 1)):
+        store.put_chain(chains.of(state, one), one)
+    assert len(store.by_digest(DIGEST)) == recorder.MAX_FOUND
+
+
+async def test_what_could_not_be_stored_is_stored_with_the_repeated_event(world):
+    def away(*_):
+        raise DependencyUnavailable("storage is away")
+
+    event, world.objects.put = world.build_complete(await world.send(world.build_start())), away
+    await world.send(event)
+    del world.objects.put
+    assert (await world.evidence.by_digest(DIGEST), (await world.send(event)).status) == ([], "skipped")
+    assert [found["revision"] for found in await world.evidence.by_digest(DIGEST)] == [1]
+    assert await world.evidence.attestation(world.catalogue.build(world.latest_build().build_id))
+
+
+async def test_a_statement_has_event_code_and_job_of_the_image(world):
+    build = await built(world)
+    statement = json.loads(await world.evidence.attestation(build))
+    definition, details = statement["predicate"]["buildDefinition"], statement["predicate"]["runDetails"]
+    assert (statement["_type"], statement["predicateType"]) == (
+        "https://in-toto.io/Statement/v1",
+        "https://slsa.dev/provenance/v1",
+    )
+    assert statement["subject"] == [{"name": world.latest_build().image, "digest": {"sha256": "d" * 64}}]
+    assert definition["externalParameters"]["event"] == ASKED
+    assert {"job": build.job_name, "executor_image": "registry.test/kaniko:1"}.items() <= definition[
+        "internalParameters"
+    ].items()
+    assert [one["digest"] for one in definition["resolvedDependencies"]] == [
+        {"contextHash": build.content_hash}
+    ]
+    times = {"startedOn": "2026-01-31T12:00:00Z", "finishedOn": "2026-01-31T12:00:30Z"}
+    assert details["metadata"] == {"invocationId": build.job_name, **times}
+    assert details["builder"]["id"].endswith("/local/knative-lambda-local")
+
+
+def test_an_image_with_replaced_code_is_attested_as_derived_from_its_base():
+    builder = attestations.Builder(
+        environment="dev", namespace="ns", executor_image="k:1", context_bucket="c"
+    )
+    build, reuse = replace(worlds.build(), digest=DIGEST), Reuse(image=f"r.test/f@{OTHER}", by_service=True)
+    told = attestations.of(worlds.FUNCTION, build, builder, reuse)["predicate"]["buildDefinition"]
+    assert told["buildType"] == "https://build.notifi.network/code-layer/v1"
+    assert told["internalParameters"].keys() == {"namespace", "build_id", "handler"}
+    assert told["resolvedDependencies"][1] == {
+        "name": "image",
+        "uri": f"oci://{reuse.image}",
+        "digest": {"sha256": "e" * 64},
+    }
+
+
+async def test_a_build_that_failed_or_has_no_digest_is_not_attested(world):
+    await world.send(world.build_failed(await world.send(world.build_start(build_id="failed"))))
+    for build in (world.catalogue.build("failed"), await built(world, image_digest=None)):
+        assert await world.evidence.attestation(build) is None
+
+
+def pem(key):
+    return key.private_bytes(Encoding.PEM, PrivateFormat.PKCS8, NoEncryption())
+
+
+async def test_a_statement_is_signed_as_dsse_says_and_its_changes_are_detected(make_world, tmp_path):
+    """The example is that of secure-systems-lab/dsse, protocol.md, "Test Vectors"."""
+    covered = attestations.pre_authentication
+    assert (
+        covered("http://example.com/HelloWorld", b"hello world")
+        == b"DSSEv1 29 http://example.com/HelloWorld 11 hello world"
+    )
+    (tmp_path / "key.pem").write_bytes(pem(key := ed25519.Ed25519PrivateKey.generate()))
+    world = make_world(attestation_key_file=tmp_path / "key.pem")
+    sealed = json.loads(await world.evidence.attestation(await built(world)))
+    kind, (payload, signature) = (
+        sealed["payloadType"],
+        map(base64.b64decode, (sealed["payload"], sealed["signatures"][0]["sig"])),
+    )
+    key.public_key().verify(signature, covered(kind, payload))
+    for changed in (covered(kind, payload.replace(b"d" * 64, b"e" * 64)), covered("text/plain", payload)):
+        with pytest.raises(InvalidSignature):
+            key.public_key().verify(signature, changed)
+
+
+@cases(None, b"", b"no key", another_kind=pem(ec.generate_private_key(ec.SECP256R1())))
+async def test_a_key_that_cannot_be_used_stops_no_rollout_and_is_told_with_the_remedy(
+    text, make_world, tmp_path, caplog
+):
+    if text is not None:
+        (tmp_path / "key.pem").write_bytes(text)
+    build = await built(world := make_world(attestation_key_file=tmp_path / "key.pem"))
+    assert (build.status, await world.evidence.attestation(build), NOT_KEPT in caplog.text) == (
+        "succeeded",
+        None,
+        True,
+    )
+    with refused(
+        "openssl genpkey -algorithm ed25519" if text and b"KEY" in text else "…", DependencyUnavailable
+    ):
+        attestations.FileSigner(tmp_path / "key.pem").sign(b"")
+
+
+SBOM = json.dumps({"bomFormat": "CycloneDX", "specVersion": "1.6", "components": []}, indent=2).encode()
+CLEAN = Scan(status="complete", scanner="trivy", counts={"LOW": 1})
+BAD = Scan(
+    status="complete",
+    counts={"CRITICAL": 1},
+    findings=(Finding(id="CVE-1", package="a", severity="CRITICAL"),),
+)
+
+
+@cases((CLEAN, None, []), (BAD, "vulnerabilities", ["CVE-1"]))
+async def test_sbom_and_attestation_outlive_the_pod_also_of_an_image_that_is_refused(
+    scan, reason, found, make_world
+):
+    build = await built(world := make_world(scans=ScanSettings(severity="HIGH")), log=SBOM, scan=scan)
+    assert (build.reason, build.scan["counts"], [one["id"] for one in build.scan["findings"]]) == (
+        reason,
+        scan.counts,
+        found,
+    )
+    assert (await world.evidence.sbom(build), bool(await world.evidence.attestation(build))) == (SBOM, True)
+
+
+@cases(
+    (None, SBOM), *((CLEAN, log) for log in (b"", b"FATAL no such image", b"[]", b'{"bomFormat": "SPDX"}'))
+)
+async def test_a_build_without_a_scan_or_a_valid_sbom_has_none_and_the_function_runs(
+    scan, log, world, caplog
+):
+    build = await built(world, log=log, scan=scan)
+    assert (build.status, await world.evidence.sbom(build), NOT_KEPT in caplog.text) == (
+        "succeeded",
+        None,
+        bool(scan),
+    )
+
+
+def test_an_sbom_is_limited_in_size():
+    with refused("longer than", ValueError):
+        recorder.read_sbom(endless := MemoryStream(b" " * 2**20 for _ in range(1000)))
+    assert endless.closed
