@@ -5,7 +5,6 @@ import json
 import re
 
 import jsonschema
-import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
@@ -15,6 +14,7 @@ from automation.events.field_readers import spellings
 from automation.events.parser import RULES as CALLS
 from automation.events.parser import SERVED, parse
 from automation.events.types import TYPES
+from tests.automation.tables import cases
 from tests.searching import examples
 
 NOTICES = {name for name in SERVED if ".response." in name or ".parser." in name} | set(CALLS)
@@ -22,11 +22,9 @@ NOTICES = {name for name in SERVED if ".response." in name or ".parser." in name
 
 READ = [(name, version) for name in SERVED if name not in NOTICES for version in TYPES[name].versions]
 
-NOT_READ = {
-    "startedAt", "completedAt", "started_at", "completed_at", "duration", "phase", "logsUrl", "correlationId",
-    "correlation_id", "type", "code", "retryable", "labels", "annotations", "region", "pullPolicy",
-    "eventing",
-}  # fmt: skip
+NOT_READ = {"startedAt", "completedAt", "started_at", "completed_at", "duration", "phase", "logsUrl", "type"}
+NOT_READ |= {"correlationId", "correlation_id", "code", "retryable", "labels", "annotations", "region"}
+NOT_READ |= {"pullPolicy", "eventing"}
 """Fields that a schema describes and the service does not read: any value is accepted."""
 
 NOT_READ_OF_FAILURES = {"imageUri", "imageDigest", "digest"}
@@ -50,9 +48,6 @@ anything = st.recursive(
     st.none() | st.booleans() | st.integers() | st.floats(allow_nan=False, allow_infinity=False) | st.text(),
     lambda inner: st.lists(inner, max_size=2) | st.dictionaries(st.text(), inner, max_size=2),
     max_leaves=4,
-)
-patient = settings(
-    max_examples=examples(12), suppress_health_check=[HealthCheck.too_slow, HealthCheck.filter_too_much]
 )
 
 
@@ -192,53 +187,34 @@ def refused(event_type, version, content):
     return ()
 
 
-def sayable(content):
+def sayable(content, name=None):
     """Say whether nothing is in the data that a JSON Schema has no words for."""
-    return all(
-        leaf is not None
-        and not isinstance(leaf, float)
-        and not (isinstance(leaf, str) and surrogate(leaf))
-        and not (name in KEYS and isinstance(leaf, str) and len(leaf.encode()) > 1024)
-        for name, leaf in leaves(content)
-    )
+    if name is None and "job" in content and "payload" not in content:
+        return False  # a job.start without a payload is a notice, whose limits nobody reads
+    if isinstance(content, dict):
+        return all(sayable(each, key) for key, each in content.items())
+    if isinstance(content, list):
+        return all(sayable(each, name) for each in content)
+    if isinstance(content, str):
+        return not re.search("[\ud800-\udfff]", content) and (
+            name not in KEYS or len(content.encode()) <= 1024
+        )
+    return isinstance(content, int)
 
 
-def leaves(content, name=None):
-    """Yield every value at the ends of a document, and what the nearest field around it is called."""
-    inner = content.items() if isinstance(content, dict) else ()
-    inner = [(name, each) for each in content] if isinstance(content, list) else inner
-    if not isinstance(content, dict | list):
-        yield name, content
-    for called, each in inner:
-        yield from leaves(each, called)
-
-
-def surrogate(text):
-    return any("\ud800" <= letter <= "\udfff" for letter in text)
-
-
-@pytest.mark.parametrize(("event_type", "version"), READ)
-@patient
-@given(st.data())
-def test_schema_and_parser_accept_the_same_data(event_type, version, data_):
-    content = data_.draw(data(event_type, version).filter(sayable))
+@cases(*READ)
+@settings(
+    max_examples=examples(12), suppress_health_check=[HealthCheck.too_slow, HealthCheck.filter_too_much]
+)
+@given(draws=st.data())
+def test_schema_and_parser_accept_the_same_data_in_any_spelling_and_with_nulls(event_type, version, draws):
+    content, document = draws.draw(data(event_type, version)), schemas.document(event_type, version)
     problems = refused(event_type, version, content)
-
-    if problems and all(any(words in problem for words in BEYOND_SCHEMAS) for problem in problems):
-        return
-    wrong = [error.message for error in Validator(schemas.document(event_type, version)).iter_errors(content)]
-    assert bool(problems) == bool(wrong), (problems, wrong)
-
-
-@pytest.mark.parametrize(("event_type", "version"), READ)
-@patient
-@given(st.data())
-def test_spelling_of_names_and_null_values_do_not_change_the_verdict(event_type, version, data_):
-    content = data_.draw(data(event_type, version))
     snakes = {snake(name): item for name, item in content.items()}
     camels = {spellings(name)[-1]: item for name, item in snakes.items()}
-    absent = {name: None for name in properties(schemas.document(event_type, version)) if name not in content}
-
-    verdict = bool(refused(event_type, version, content))
-    for spelled in (snakes, camels, {**content, **absent}):
-        assert bool(refused(event_type, version, spelled)) == verdict
+    for spelled in (snakes, camels, {**dict.fromkeys(properties(document)), **content}):
+        assert bool(refused(event_type, version, spelled)) == bool(problems)
+    is_beyond = problems and all(any(words in problem for words in BEYOND_SCHEMAS) for problem in problems)
+    if sayable(content) and not is_beyond:
+        wrong = [error.message for error in Validator(document).iter_errors(content)]
+        assert bool(problems) == bool(wrong), (problems, wrong)

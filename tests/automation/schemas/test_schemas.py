@@ -1,80 +1,86 @@
-"""The schemas: one for every type and version, sound, standing alone, and in one mind with the code."""
+"""The schemas: one for every type and version, sound, and in one mind with code, monitor and document."""
 
 import json
+import re
+from pathlib import Path
 
-import jsonschema
 import pytest
+from jsonschema import Draft202012Validator as Validator
 
 from automation import schemas
 from automation.events.types import TYPES
 from automation.source.languages import LANGUAGES, RUNTIMES
 from components.manifests.function_variables import RESERVED
+from monitor.events import message
+from monitor.failures import Diagnosis, Reason
+from monitor.pod_status import Verdict
+from monitor.settings import Build
+from tests.automation.tables import cases
+from tests.automation.worlds import DIGEST, NOW
 
-ALL = [(name, version) for name, kind in TYPES.items() for version in kind.versions]
+ALL = {(name, version) for name, kind in TYPES.items() for version in kind.versions}
 DEFINITIONS = json.loads((schemas.FOLDER / "definitions.json").read_text())["$defs"]
 
 
-def references(node):
-    """Return the targets of all `$ref`s in a document."""
-    if isinstance(node, list):
-        return {found for item in node for found in references(item)}
-    if not isinstance(node, dict):
-        return set()
-    own = {node["$ref"]} if "$ref" in node else set()
-    return own | {found for value in node.values() for found in references(value)}
-
-
-def test_schemas_exist_for_exactly_the_types_and_versions():
-    files = {
-        (path.parent.name, path.stem) for path in schemas.FOLDER.glob("*/*.json") if path.parent.name in TYPES
-    }
-    folders = {path.name for path in schemas.FOLDER.iterdir() if path.is_dir()} - {"__pycache__"}
-
-    assert files == set(ALL)
-    assert folders == set(TYPES)
-
-
-@pytest.mark.parametrize(("event_type", "version"), ALL)
-def test_schemas_are_valid_without_references(event_type, version):
-    document = schemas.document(event_type, version)
-
-    jsonschema.Draft202012Validator.check_schema(document)
-    assert document["$id"] == f"/schemas/{event_type}/{version}"
-    assert document["title"]
-    assert references(document) == set()
-
-
-def test_definitions_are_all_used():
-    raw = [json.loads((schemas.FOLDER / name / f"{version}.json").read_text()) for name, version in ALL]
-    used = {found.rpartition("/")[2] for found in references([*raw, DEFINITIONS])}
-
-    assert used == set(DEFINITIONS)
-
-
-@pytest.mark.parametrize("name", [name for name, each in DEFINITIONS.items() if "examples" in each])
-def test_examples_of_definitions_are_valid(name):
-    validator = jsonschema.Draft202012Validator(DEFINITIONS[name])
-    assert [example for example in DEFINITIONS[name]["examples"] if not validator.is_valid(example)] == []
-
-
-def test_schemas_name_the_languages_and_runtimes_that_are_built():
-    assert DEFINITIONS["language"]["enum"] == list(LANGUAGES)
-    assert DEFINITIONS["runtime"]["enum"] == [each for runtimes in RUNTIMES.values() for each in runtimes]
-
-
-def test_schemas_name_the_versions_that_specifications_may_ask_for():
-    said = [each["enum"] for each in DEFINITIONS["functionRuntime"]["properties"]["version"]["anyOf"]]
-    texts = [[version for version in enum if isinstance(version, str)] for enum in said]
-
-    assert texts == [[*each.outdated, *each.versions, *each.runtimes] for each in LANGUAGES.values()]
-
-
-def test_schemas_refuse_exactly_the_platforms_own_variables():
-    assert DEFINITIONS["variableName"]["pattern"] == (
-        f"^(?!(?:{'|'.join(sorted(RESERVED))})$)[A-Za-z_][A-Za-z0-9_]{{0,252}}$"
-    )
-
-
-def test_an_unknown_version_has_no_schema():
+def test_each_type_and_version_has_a_valid_schema_without_references_and_no_other_has_one():
+    assert {(path.parent.name, path.stem) for path in schemas.FOLDER.glob("*/*.json")} == ALL
+    documents = {f"/schemas/{name}/{version}": schemas.document(name, version) for name, version in ALL}
+    for id, document in documents.items():
+        Validator.check_schema(document)
+        assert (document["$id"], bool(document["title"]), '"$ref"' in json.dumps(document)) == (
+            id,
+            True,
+            False,
+        )
     with pytest.raises(KeyError):
         schemas.document("network.notifi.lambda.job.start", "v2.0")
+
+
+def test_definitions_are_all_used_and_their_examples_are_valid():
+    texts = "".join(path.read_text() for path in schemas.FOLDER.rglob("*.json"))
+    assert set(re.findall(r'"\$ref": "[^"]*/(\w+)"', texts)) == set(DEFINITIONS)
+    for definition in DEFINITIONS.values():
+        assert [
+            one for one in definition.get("examples", ()) if not Validator(definition).is_valid(one)
+        ] == []
+
+
+def test_schemas_name_the_languages_versions_and_variables_of_the_code():
+    assert DEFINITIONS["language"]["enum"] == list(LANGUAGES)
+    assert DEFINITIONS["runtime"]["enum"] == [each for runtimes in RUNTIMES.values() for each in runtimes]
+    said = [each["enum"] for each in DEFINITIONS["functionRuntime"]["properties"]["version"]["anyOf"]]
+    texts = [[version for version in enum if isinstance(version, str)] for enum in said]
+    assert texts == [[*each.outdated, *each.versions, *each.runtimes] for each in LANGUAGES.values()]
+    own = "|".join(sorted(RESERVED))
+    assert DEFINITIONS["variableName"]["pattern"] == f"^(?!(?:{own})$)[A-Za-z_][A-Za-z0-9_]{{0,252}}$"
+
+
+def report(diagnosis=None, digest=None):
+    ids = {
+        "third_party_id": "demo",
+        "parser_id": "hello",
+        "build_id": "build-1",
+        "correlation_id": "order-42",
+    }
+    build = Build(
+        **ids, job_name="kaniko-build-demo", image_uri="registry.example/f:d", content_hash="0" * 64
+    )
+    times = {"started_at": NOW, "completed_at": NOW}
+    verdict = Verdict(diagnosis=diagnosis, image_digest=digest, exit_code=137 if diagnosis else 0, **times)
+    sent = message(build, verdict, pod_uid="u", log="line\n" * 200)
+    return {"type": dict(sent.headers)["ce-type"], "data": json.loads(sent.body)}
+
+
+DOCUMENT = (Path(__file__).parents[3] / "docs" / "events.md").read_text()
+BLOCKS = re.findall(r"^```json\n(.*?)^```", DOCUMENT, re.DOTALL | re.MULTILINE)
+
+
+@cases(
+    *(json.loads(text) for text in BLOCKS if "specversion" in text),
+    **{reason.value: report(Diagnosis(reason, "text")) for reason in Reason},
+    success=report(digest=DIGEST),
+    success_without_a_digest=report(),
+)
+def test_examples_of_the_document_and_reports_of_the_monitor_match_their_schemas(event):
+    schema = schemas.document(event["type"], TYPES[event["type"]].latest)
+    Validator(schema, format_checker=Validator.FORMAT_CHECKER).validate(event["data"])
