@@ -24,7 +24,8 @@ def data(kind, **fields):
 
 
 @cases(
-    (START, {}, {**dict.fromkeys(NOT_NAMED), "force": False}),
+    (START, {}, {**dict.fromkeys(NOT_NAMED), "force": False, "priority": "normal"}),
+    (START, {"priority": "high"}, {"priority": "high"}),
     (
         START,
         {"s3_bucket": "my-bucket", "s3Prefix": "a/"},

@@ -59,7 +59,7 @@ def names(jobs):
 )
 def test_builds_begin_in_their_order_while_there_is_room(line, begin):
     assert names(line.admissible()) == begin
-    assert line.place(begin.split()[0])["position"] == 1
+    assert (line.place(begin.split()[0])["position"], line.place("a-runs-0")) == (1, None)
 
 
 @cases(("low", -15), ("normal", 0), ("high", 15), ("urgent", 60))

@@ -173,11 +173,13 @@ async def test_the_result_of_a_build_outdates_a_plan_whose_event_is_then_planned
     assert (await gated.send(approving(gated.delete("d2"), anew))).status == "deleted"
 
 
-async def test_an_approval_after_another_event_is_refused_and_the_event_can_wait_again(gated):
-    await gated.send(gated.build_start(force=True))
+async def test_an_approval_after_another_event_is_refused_and_the_event_can_wait_again(make_world):
+    await (world := make_world(gates=GateSettings(rules=DELETING))).deploy()
+    approval = approving(world.delete("d1"), await world.send(world.delete("d1")))
+    await world.send(world.build_start(force=True))
     with pytest.raises(PlanOutdated):
-        await gated.send(gated.approval)
-    assert (await gated.send(gated.deletion)).status == "parked"
+        await world.send(approval)
+    assert (await world.send(world.delete("d1"))).status == "parked"
 
 
 async def test_an_event_that_no_rule_holds_any_more_is_carried_out_unplanned_and_replaces_nothing(gated):

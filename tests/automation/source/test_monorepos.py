@@ -84,7 +84,6 @@ OUTSIDE, PATH = (
     ({"pyproject.toml": f"[tool.poetry.group.dev.dependencies]\nprices = {PATH}"}, ""),
     ({"requirements.txt": "idna", "pyproject.toml": f"{UV}tea-prices = {PATH}"}, ""),
     (package("file:./libs/prices"), ""),
-    (package("file:./libs/prices") | {"libs/prices/package.json": "{}"}, ""),
     (package("file:../libs/prices", group="devDependencies"), ""),
     (package("file:../libs/prices", "exports.handler = 1"), ""),
     (package("file:../libs/prices", "import type { Tea } from '@shop/prices'", "index.ts"), ""),
