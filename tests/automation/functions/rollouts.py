@@ -56,10 +56,6 @@ def look(state, seconds=0, *, number=None, ready=True, serving="", **fields):
     return after
 
 
-def share(state):
-    return None if state.rollout is None else (state.rollout.percent, state.rollout.stable_revision)
-
-
 def run(state, content, seconds, *, works=True, **fields):
     """Deploy an image of this content, and let Knative report on it."""
     digest = worlds.content_hash(content)
@@ -68,14 +64,3 @@ def run(state, content, seconds, *, works=True, **fields):
     failed = {} if works else {"ready": False, "failed_since": at(seconds), "message": "exit code 1"}
     state = look(state, seconds + 60, **failed)
     return state if works else look(state, seconds + 70)
-
-
-def back(state, seconds, revision=None):
-    """Roll back, and return the state with the number of the revision that runs again."""
-    state, reply = send(state, worlds.rollback(f"back-{seconds}", revision), at(seconds))
-    number = reply.fields["restored"]
-    assert (
-        f"is being rolled out as revision {number} was; that is revision {state.deployment.number}"
-        in reply.message
-    )
-    return look(state, seconds + 5), number
