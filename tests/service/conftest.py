@@ -1,34 +1,24 @@
-"""The application around a recording stand-in for automation: the only double, and only at the port."""
+"""The application: around a recorder of events for what HTTP alone decides, and over whole worlds."""
 
 import asyncio
 import io
 import json
 import logging
+from types import SimpleNamespace
 
-import httpx
 import pytest
 
 from automation.calls.calls import ProcessEnds
 from automation.events.model import Reply
 from automation.functions.status import Status
 from service import logs
-from service.app import AppSettings, create_app
-from service.event_signatures import SignatureSettings
-from service.rate_limits import Rate
+from service.app import create_app
+from tests.service.clients import Client, settings_of_app
 from tests.service.console_world import browser_of, signed_in
 from tests.service.durable_world import begin, refunding, until
 from tests.service.issuer import running
-from tests.service.rest_world import BEARER, LINES, TOKEN, RestWorld
-
-START = "network.notifi.lambda.build.start"
-DATA = {"third_party_id": "acme", "parser_id": "greeter"}
-
-
-class Stats:
-    queue_depth = 3
-    active = 2
-    workers = 8
-    limit = 100
+from tests.service.rest_world import LINES, TOKEN, RestWorld, client_of
+from tests.tinyserver import TinyServer
 
 
 class Recorder:
@@ -40,7 +30,7 @@ class Recorder:
             status="started", message="the build was started", fields={"job_name": "kaniko-build-x"}
         )
         self.dependencies = {"storage": "ok", "cluster": "ok", "state": "ok"}
-        self.stats = Stats()
+        self.stats = SimpleNamespace(queue_depth=3, active=2, workers=8, limit=100)
         self.gate = asyncio.Event()
         self.gate.set()
         self.functions = {}
@@ -75,165 +65,68 @@ class Recorder:
 
 
 @pytest.fixture
-async def automation():
+def automation():
     return Recorder()
 
 
 @pytest.fixture
 def app_settings():
-    def make(**changes):
-        values = {
-            "source": "io.knative.lambda/builder/knative-lambda-local",
-            "max_body_bytes": 4096,
-            "body_timeout_seconds": 5.0,
-            "request_timeout_seconds": 5.0,
-            "shutdown_grace_seconds": 5.0,
-            "api_tokens_file": None,
-            "build_rate": Rate(0, 1),
-            "third_party_build_rate": Rate(0, 1),
-            "read_rate": Rate(0, 1),
-        }
-        return AppSettings(**{**values, **changes})
-
-    return make
+    return settings_of_app
 
 
 @pytest.fixture
-def app(automation, app_settings):
-    return create_app(automation, app_settings())
+def serve(automation):
+    """Return a client of the application around the recorder, with these settings."""
+    return lambda **settings: Client(create_app(automation, settings_of_app(**settings)))
 
 
 @pytest.fixture
-def open_client():
-    def make(app):
-        return httpx.AsyncClient(transport=httpx.ASGITransport(app), base_url="http://service")
-
-    return make
+def client(serve):
+    return serve()
 
 
 @pytest.fixture
-async def client(app, open_client):
-    async with open_client(app) as client:
-        yield client
+async def make(tmp_path):
+    """Return a world with these settings, which ends with the test."""
+    worlds = []
+
+    def make(kind=RestWorld, **settings):
+        worlds.append(kind(tmp_path, **settings))
+        return worlds[-1]
+
+    yield make
+    for world in worlds:
+        await world.close()
 
 
 @pytest.fixture
-def binary():
-    """Headers and body of an event in binary mode; `None` takes a header away."""
-
-    def make(event_type=START, data=DATA, body=None, **changes):
-        headers = {
-            "ce-specversion": "1.0",
-            "ce-id": "event-1",
-            "ce-source": "network.notifi.acme",
-            "ce-type": event_type,
-            "content-type": "application/json",
-        }
-        headers.update({name.replace("_", "-"): value for name, value in changes.items()})
-        headers = {name: value for name, value in headers.items() if value is not None}
-        return {"headers": headers, "content": json.dumps(data).encode() if body is None else body}
-
-    return make
+def tokens(tmp_path):
+    """The file of tokens, which worlds have too."""
+    (tmp_path / "tokens").write_text("# tokens and their rights\n" + "\n".join(LINES.values()))
+    return tmp_path / "tokens"
 
 
 @pytest.fixture
-def structured():
-    """Headers and body of the same event in structured mode; `None` takes an attribute away."""
-
-    def make(event_type=START, data=DATA, **changes):
-        attributes = {
-            "specversion": "1.0",
-            "id": "event-1",
-            "source": "network.notifi.acme",
-            "type": event_type,
-            "datacontenttype": "application/json",
-            "data": data,
-        }
-        attributes.update(changes)
-        attributes = {name: value for name, value in attributes.items() if value is not None}
-        return {
-            "headers": {"content-type": "application/cloudevents+json"},
-            "content": json.dumps(attributes).encode(),
-        }
-
-    return make
-
-
-@pytest.fixture
-def log_lines():
-    """A function that returns the JSON log lines so far; logging is as the service configures it."""
-    root = logging.getLogger()
+def logged():
+    """Return the JSON log lines so far, all or those with a message; logging is as the service has it."""
+    root, stream = logging.getLogger(), io.StringIO()
     before = root.handlers[:], root.level
-    stream = io.StringIO()
     logs.configure("debug", stream)
 
-    def lines():
-        everything = [json.loads(line) for line in stream.getvalue().splitlines()]
-        return [
-            line for line in everything if not line["caller"].startswith(("httpx:", "httpcore", "asyncio:"))
-        ]
+    def logged(message=None):
+        lines = [json.loads(line) for line in stream.getvalue().splitlines()]
+        ours = [line for line in lines if not line["caller"].startswith(("httpx:", "httpcore", "asyncio:"))]
+        return [line for line in ours if message in (None, line["msg"])]
 
-    yield lines
-    root.handlers[:], root.level = before[0], before[1]
-
-
-def error_body_problems(response, status):
-    """Return the differences from the contract's error body."""
-    body = response.json()
-    expected = {"error", "error_type", "details", "correlation_id", "trace_id", "timestamp", "retry_after"}
-    found = []
-    if response.status_code != status:
-        found.append(f"status {response.status_code}: {body}")
-    if set(body) != expected:
-        found.append(f"keys {set(body) ^ expected}")
-    if body["correlation_id"] != response.headers["x-correlation-id"]:
-        found.append("correlation id differs")
-    if (body["retry_after"] is None) == ("retry-after" in response.headers):
-        found.append("retry-after header and body differ")
-    if not body["error"] or not isinstance(body["details"], list):
-        found.append("error text or details")
-    if "ce-type" in response.headers or "Traceback" in response.text:
-        found.append("ce headers or a trace")
-    return found
+    yield logged
+    root.handlers[:], root.level = before
 
 
 @pytest.fixture
-def refusal_problems():
-    return error_body_problems
-
-
-@pytest.fixture
-async def empty(tmp_path):
-    """A world without functions, which is there at once."""
-    world = RestWorld(tmp_path, console=True)
-    yield world
-    await world.close()
-
-
-@pytest.fixture
-async def stranger(empty):
-    async with browser_of(empty) as client:
-        yield client
-
-
-@pytest.fixture
-async def reader(empty):
-    async with signed_in(empty) as client:
-        yield client
-
-
-@pytest.fixture
-def token_file(tmp_path):
-    path = tmp_path / "tokens"
-    path.write_text(f"{TOKEN}\nshort\n\n")
-    return path
-
-
-@pytest.fixture
-async def rest(automation, app_settings, open_client, token_file):
-    """A client of the REST API, which sends no token by itself."""
-    async with open_client(create_app(automation, app_settings(api_tokens_file=token_file))) as client:
-        yield client
+def other_program():
+    """A server that answers as the test says."""
+    with TinyServer() as server:
+        yield server
 
 
 @pytest.fixture
@@ -244,13 +137,20 @@ def issuer():
 
 
 @pytest.fixture
-async def behind_proxy(tmp_path, issuer):
-    """A browser behind the provider's proxy."""
-    settings = issuer.settings(sign_out="/oauth2/sign_out")
-    world = RestWorld(tmp_path, console=True, identity=settings)
-    async with browser_of(world) as client:
+def empty(make):
+    """A world without functions, which is there at once."""
+    return make(console=True)
+
+
+@pytest.fixture
+def stranger(empty):
+    return browser_of(empty)
+
+
+@pytest.fixture
+async def reader(empty):
+    async with signed_in(empty) as client:
         yield client
-    await world.close()
 
 
 @pytest.fixture
@@ -263,10 +163,8 @@ async def refunds(tmp_path):
 
 
 @pytest.fixture
-async def caller(refunds):
-    transport = httpx.ASGITransport(app=refunds.app)
-    async with httpx.AsyncClient(transport=transport, base_url="http://service", headers=BEARER) as caller:
-        yield caller
+def caller(refunds):
+    return client_of(refunds)
 
 
 @pytest.fixture
@@ -275,21 +173,3 @@ async def run(caller):
     run = await begin(caller)
     await until(caller, run, "waiting")
     return run
-
-
-@pytest.fixture
-def holders(tmp_path):
-    """A file of tokens with several rights."""
-    path = tmp_path / "tokens"
-    path.write_text("# tokens and their rights\n" + "\n".join(LINES.values()))
-    return path
-
-
-@pytest.fixture
-async def guarded(automation, app_settings, open_client, holders, tmp_path):
-    """A client of a service that knows these tokens, and has events signed."""
-    (tmp_path / "keys").write_text("whsec_" + "a2tr" * 8)
-    signatures = SignatureSettings(keys_file=tmp_path / "keys", paths=("/events",))
-    settings = app_settings(api_tokens_file=holders, signatures=signatures, environment="stg")
-    async with open_client(create_app(automation, settings)) as client:
-        yield client

@@ -1,12 +1,12 @@
 """A world whose console is on: functions in several phases, a plan that waits, and hostile texts."""
 
 import contextlib
+import html
 import re
-
-import httpx
 
 from automation.events.model import FunctionId
 from components.settings.approval_rules import GateSettings
+from tests.service.clients import Client
 from tests.service.rest_world import TOKEN, RestWorld
 
 OWN = {"sec-fetch-site": "same-origin"}
@@ -60,15 +60,12 @@ async def populated(folder, **changes):
 
 async def _sent(world, event):
     """Send an event over HTTP, so that it is kept with its plan until somebody approves it."""
-    transport = httpx.ASGITransport(world.app)
-    async with httpx.AsyncClient(transport=transport, base_url="http://service") as client:
-        return (await client.post("/events", json=event, headers=STRUCTURED)).json()
+    return (await Client(world.app).post("/events", json=event, headers=STRUCTURED)).json()
 
 
 def browser_of(world, **settings):
     """Return a browser at an address that it trusts; it sends what forms of our own pages do."""
-    transport = httpx.ASGITransport(world.app)
-    return httpx.AsyncClient(transport=transport, base_url="https://service", headers=OWN, **settings)
+    return Client(world.app, OWN, "https://service", **settings)
 
 
 async def sign_in(client, token=TOKEN, **fields):
@@ -106,3 +103,15 @@ async def press(client, page, **changes):
 async def phase(world, name):
     """Return the phase of a function, such as `deleted`."""
     return (await world.automation.describe(FunctionId(*name.split("/"))))["phase"]
+
+
+def shows(page, *texts, status=200):
+    """Check that a page says these texts, in its words or its markup, and that HOSTILE is no markup."""
+    assert (page.status_code, HOSTILE in page.text) == (status, False), words(page)
+    said = html.unescape(f"{words(page)}\n{page.text}")
+    assert not [text for text in texts if text not in said], words(page)
+
+
+async def confirm(client, page):
+    """Send the first form of a page that changes something."""
+    return await client.post("/console/changes", data=form_of(page.text, "/console/changes"))

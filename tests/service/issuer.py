@@ -10,6 +10,7 @@ from joserfc import jwt
 from joserfc.jwk import ECKey, KeySet, RSAKey
 
 from service.identity_settings import IdentitySettings
+from tests.servers import answering
 
 AUDIENCE = "console"
 RIGHTS = {
@@ -84,12 +85,8 @@ class _Handler(BaseHTTPRequestHandler):
 def running():
     """Serve a provider for as long as the block runs."""
     issuer = Issuer()
-    thread = threading.Thread(target=issuer.server.serve_forever, kwargs={"poll_interval": 0.05})
-    thread.start()
-    try:
-        yield issuer
-    finally:
-        issuer.gate.set()
-        issuer.server.shutdown()
-        issuer.server.server_close()
-        thread.join()
+    with answering(issuer.server):
+        try:
+            yield issuer
+        finally:
+            issuer.gate.set()

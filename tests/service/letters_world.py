@@ -56,13 +56,13 @@ class Program(uvicorn.Server):
             rules=Rules(gap_seconds=0),
             replay_seconds=0,
         )
-        self._app = create_app(FolderLetters(folder), FolderSessions(folder), settings)
+        self.app = create_app(FolderLetters(folder), FolderSessions(folder), settings)
         return task
 
     async def _take(self, scope, receive, send):
         if scope["path"] != "/broker":
             self.asked.append(f"{scope['method']} {scope['path']}")
-            return await self._app(scope, receive, send)
+            return await self.app(scope, receive, send)
         event = json.loads(await Request(scope, receive).body())
         if not self.refusing:
             self.sent.append(event)

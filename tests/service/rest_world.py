@@ -3,16 +3,15 @@
 import asyncio
 import contextlib
 
-import httpx
 import uvicorn
 
 from automation.adapters.metrics import PrometheusHistory
 from automation.builds.queries import Builds
 from components.settings.approval_rules import GateSettings
 from components.settings.functions import FunctionSettings
-from service.app import AppSettings, create_app
-from service.rate_limits import Rate
+from service.app import create_app
 from tests.automation.conftest import World
+from tests.service.clients import Client, settings_of_app
 
 TOKEN, OTHER = "0123456789abcdef", "fedcba9876543210"
 LINES = {
@@ -47,18 +46,8 @@ class RestWorld(World):
         super().__init__(folder / "state", gates=gates, **limits)
         self.put()
         (folder / "tokens").write_text(f"{TOKEN}\n")
-        values = {
-            "source": "io.knative.lambda/builder/knative-lambda-local",
-            "max_body_bytes": 65536,
-            "body_timeout_seconds": 5.0,
-            "request_timeout_seconds": 30.0,
-            "shutdown_grace_seconds": 5.0,
-            "api_tokens_file": folder / "tokens",
-            "build_rate": Rate(0, 1),
-            "third_party_build_rate": Rate(0, 1),
-            "read_rate": Rate(0, 1),
-        }
-        self.app = create_app(self.automation, AppSettings(**{**values, **changes}))
+        usual = {"max_body_bytes": 65536, "request_timeout_seconds": 30, "api_tokens_file": folder / "tokens"}
+        self.app = create_app(self.automation, settings_of_app(**usual | changes))
 
     def restart(self):
         super().restart()
@@ -73,13 +62,18 @@ class RestWorld(World):
         calls = PrometheusHistory(url, name, seconds=2) if url else None
         return super().connect(**{"calls": calls, **others})
 
+    def stacks_read(self):
+        """Return the list of the stacks that are read from now on."""
+        read, outputs = [], self.engine.outputs
+        self.engine.outputs = lambda stack: read.append(stack) or outputs(stack)
+        return read
+
     async def close(self):
         await self.automation.close(5)
 
 
 def client_of(world, headers=BEARER):
-    transport = httpx.ASGITransport(world.app)
-    return httpx.AsyncClient(transport=transport, base_url="http://service", headers=headers)
+    return Client(world.app, headers)
 
 
 def bearer(who):

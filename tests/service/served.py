@@ -6,13 +6,29 @@ import multiprocessing
 import os
 import sys
 import types
+from pathlib import Path
 
 from automation.events.model import Reply
 from service import logs, request_body, server
-from service.app import AppSettings, create_app
-from service.http_settings import HttpSettings
-from service.rate_limits import Rate
+from service.app import create_app
+from service.http_settings import read_http
+from service.variables import Variables
+from tests.service.clients import settings_of_app
 
+ROOT = Path(__file__).parents[2]
+LEAST = {
+    "PULUMI_BACKEND_URL": "file:///state",
+    "ECR_REGISTRY": "registry.test",
+    "KANIKO_IMAGE": "registry.test/kaniko:1",
+    "MONITOR_IMAGE": "registry.test/monitor:1",
+}
+"""The variables without which the service does not start."""
+RABBITMQ = {
+    "RABBITMQ_URL": "amqps://rabbitmq.test",
+    "RABBITMQ_USERNAME_FILE": "/run/username",
+    "RABBITMQ_PASSWORD_FILE": "/run/password",
+    "DLQ_EXCHANGE": "dead",
+}
 FORKING = multiprocessing.get_context("forkserver")
 FORKING.set_forkserver_preload(["pytest", __name__])
 
@@ -42,20 +58,12 @@ def serve(outputs, port, drain_delay, grace, linger, kept):
         output.close()
     request_body.LINGER_IDLE_SECONDS = linger or request_body.LINGER_IDLE_SECONDS
     server._KEPT_SECONDS = kept or server._KEPT_SECONDS
-    none = Rate(0, 1)
-    limits = {
-        "max_body_bytes": 100_000,
-        "body_timeout_seconds": 0.3,
-        "request_timeout_seconds": 20,
-        "shutdown_grace_seconds": grace,
-        "api_tokens_file": None,
-        "build_rate": none,
-        "third_party_build_rate": none,
-        "read_rate": none,
-    }
-    settings = HttpSettings(host="127.0.0.1", port=port, drain_delay_seconds=drain_delay, **limits)
+    given = {"PORT": port, "DRAIN_DELAY_SECONDS": drain_delay, "SHUTDOWN_GRACE_SECONDS": grace}
+    http = read_http(Variables({name: str(value) for name, value in given.items()}), local=True)
+    limits = {"max_body_bytes": 100_000, "body_timeout_seconds": 0.3, "request_timeout_seconds": 20}
+    app = create_app(Automation(), settings_of_app(shutdown_grace_seconds=grace, **limits))
     logs.configure("info")
-    server.Server(create_app(Automation(), AppSettings(source="s", **limits)), settings, "local").run()
+    server.Server(app, http, "local").run()
 
 
 class Process:

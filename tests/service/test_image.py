@@ -5,9 +5,9 @@ import re
 import subprocess
 import sys
 from importlib.metadata import packages_distributions
-from pathlib import Path
 
-ROOT = Path(__file__).parents[2]
+from tests.service.served import LEAST, ROOT
+
 ROOMS = {
     "automation",
     "components",
@@ -64,13 +64,24 @@ def test_imported_packages_are_in_the_image():
     assert packages - pinned("service").keys() == set()
 
 
-def test_service_and_monitor_start_without_the_packages_that_the_image_lacks():
+def test_service_and_monitor_start_without_what_the_image_lacks_and_without_unused_exporters():
     """Whatever they need of themselves: what only some environments ask for may be missed later."""
-    program = f"import sys; sys.modules.update(dict.fromkeys({list(LEFT_OUT)})); import {STARTED}"
+    disabled = {"OTEL_EXPORTER_OTLP_ENDPOINT": "http://collector.test", "OTEL_SDK_DISABLED": "true"}
+    program = f"""if True:
+        import runpy, sys
+        sys.modules.update(dict.fromkeys({list(LEFT_OUT)}))
+        import {STARTED}
+        for more in ({{}}, {disabled}):
+            service.__main__.tracer_of(service.settings.read({LEAST} | more).tracing)
+        assert not any(one.startswith(("service.tracing", "opentelemetry.exporter")) for one in sys.modules)
+        del sys.modules["service.__main__"]
+        runpy.run_module("service", run_name="__main__")
+    """
 
-    started = subprocess.run([sys.executable, "-c", program], cwd=ROOT, capture_output=True, text=True)
+    ended = subprocess.run([sys.executable, "-c", program], cwd=ROOT, env={}, capture_output=True, text=True)
 
-    assert started.stderr == ""
+    assert ended.stderr.startswith("the settings are wrong:"), ended.stderr
+    assert (ended.returncode, ended.stdout, "ECR_REGISTRY: not set" in ended.stderr) == (2, "", True)
 
 
 def test_packages_of_the_image_have_the_tested_versions():

@@ -3,98 +3,68 @@
 import logging
 
 from automation.errors import DependencyUnavailable
+from tests.service.clients import DATA, OLDER, START, binary, structured
 
 SECRET = "swordfish-in-data"
 
 
-async def test_log_has_one_line_with_its_ids_for_each_event(client, binary, log_lines):
-    response = await client.post("/", **binary(ce_id="e-7"))
+async def test_an_event_has_one_line_with_its_ids(client, logged):
+    await client.tell(binary(id="e-7"), x_correlation_id="abc")
 
-    (line,) = [line for line in log_lines() if line["msg"] == "request answered"]
-    assert line["level"] == "info"
-    assert line["correlation_id"] == response.headers["x-correlation-id"]
-    assert (line["third_party_id"], line["parser_id"]) == ("acme", "greeter")
-    assert (line["event_id"], line["event_type"]) == ("e-7", "network.notifi.lambda.build.start")
-    assert (line["method"], line["path"], line["http_status"], line["reply_status"]) == (
-        "POST",
-        "/",
-        200,
-        "started",
-    )
+    (line,) = logged("request answered")
+    ids = {"correlation_id": "abc", "event_id": "e-7", "event_type": START, **DATA}
+    request = {"level": "info", "method": "POST", "path": "/", "http_status": 200, "reply_status": "started"}
+    assert line.items() >= (ids | request).items()
     assert 0 < line["duration_ms"] < 5000
-    assert line["caller"].startswith("service.middleware:")
-    assert line["ts"].endswith("+00:00")
+    assert (line["caller"].partition(":")[0], line["ts"][-6:]) == ("service.middleware", "+00:00")
 
 
-async def test_refusals_are_warnings_and_failures_are_errors(client, automation, binary, log_lines):
-    await client.post("/", **binary(ce_id=None))
-    automation.reply = RuntimeError()
-    await client.post("/", **binary())
-
-    levels = {line["http_status"]: line["level"] for line in log_lines() if line["msg"] == "request answered"}
-    assert levels == {400: "warn", 500: "error"}
-
-
-async def test_log_has_the_cause_of_failures_on_our_side(client, automation, binary, log_lines):
-    automation.reply = DependencyUnavailable("storage is away", details=("bucket code",))
-    automation.reply.__cause__ = OSError("connection refused")
-    await client.post("/", **binary())
-
-    (line,) = [line for line in log_lines() if line["msg"] == "request answered"]
-    assert (line["error"], line["details"]) == ("storage is away", "bucket code")
-    assert line["cause"] == "OSError('connection refused')"
-    assert "stack" not in line
-
-
-async def test_probes_and_scrapes_are_logged_at_debug_level_only(client, log_lines):
+async def test_probes_are_for_debugging_refusals_are_warnings_and_failures_errors(client, automation, logged):
     for path in ("/health", "/ready", "/metrics"):
         await client.get(path)
+    assert {line["level"] for line in logged()} == {"debug"}
+    away = DependencyUnavailable("storage is away", details=("bucket code",))
+    away.__cause__ = OSError("connection refused")
 
-    assert {line["level"] for line in log_lines()} == {"debug"}
+    await client.tell(binary(data={}))
+    for automation.reply in (RuntimeError(), away):
+        await client.tell(binary())
 
-
-async def test_log_lines_hold_no_event_data(client, automation, binary, structured, log_lines):
-    data = {"third_party_id": "a", "parser_id": "b", "reason": SECRET, "extra": {"key": SECRET}}
-    bad = {"third_party_id": SECRET + "!", "parser_id": [SECRET], "s3_bucket": SECRET.upper()}
-    for event in (
-        binary("network.notifi.lambda.service.delete", data),
-        structured(data=data),
-        binary(data=bad),
-        binary(body=b'{"x": "' + SECRET.encode()),
-        structured(myext={"a": SECRET}),
-    ):
-        await client.post("/", **event)
-
-    assert len([line for line in log_lines() if line["msg"] == "request answered"]) == 5
-    assert SECRET not in str(log_lines())
+    refused, broken, failed = logged("request answered")[-3:]
+    assert [line["level"] for line in (refused, broken, failed)] == ["warn", "error", "error"]
+    assert (failed["error"], failed["details"]) == ("storage is away", "bucket code")
+    assert (failed["cause"], "stack" in failed) == ("OSError('connection refused')", False)
 
 
-async def test_log_lines_of_all_modules_have_the_requests_ids(client, automation, binary, log_lines):
-    handle = automation.handle
+async def test_lines_hold_no_event_data(client, logged):
+    data = {**DATA, "reason": SECRET, "extra": {"key": SECRET}}
+    await client.tell(binary(f"{OLDER}service.delete", data))
+    await client.tell(structured(data=data))
+    await client.tell(
+        binary(data={"third_party_id": f"{SECRET}!", "parser_id": [SECRET], "s3_bucket": SECRET.upper()})
+    )
+    await client.tell(binary(body=b'{"x": "' + SECRET.encode()))
+    await client.tell(structured(myext={"a": SECRET}))
 
-    async def logging_handle(event):
-        logging.getLogger("automation.event_queues").info(
-            "working", extra={"kl_parser_id": "greeter", "ignored": SECRET}
-        )
-        return await handle(event)
-
-    automation.handle = logging_handle
-    await client.post("/", **binary(x_correlation_id="abc"))
-
-    (line,) = [line for line in log_lines() if line["msg"] == "working"]
-    assert (line["correlation_id"], line["parser_id"]) == ("abc", "greeter")
-    assert "ignored" not in line
+    assert (len(logged("request answered")), SECRET in str(logged())) == (5, False)
 
 
-async def test_line_breaks_and_odd_characters_stay_within_a_line(log_lines):
+async def test_lines_of_all_modules_have_the_requests_ids(client, automation, logged):
+    async def handle(event):
+        logging.getLogger("automation").info("working", extra={"kl_parser_id": "greeter", "ignored": SECRET})
+        return automation.reply
+
+    automation.handle = handle
+
+    await client.tell(binary(), x_correlation_id="abc")
+
+    (line,) = logged("working")
+    assert (line["correlation_id"], line["parser_id"], "ignored" in line) == ("abc", "greeter", False)
+
+
+def test_a_message_stays_within_one_line_of_limited_length(logged):
     logging.getLogger("x").warning("two\nlines \ud800 and %s", "\u2028")
-
-    (line,) = log_lines()
-    assert line["msg"] == "two\nlines \ud800 and \u2028"
-    assert line["level"] == "warn"
-
-
-async def test_log_lines_have_a_maximum_length(log_lines):
     logging.getLogger("x").info("x" * 10_000)
 
-    assert len(log_lines()[0]["msg"]) == 2048
+    odd, long = logged()
+    assert (odd["level"], odd["msg"], len(long["msg"])) == ("warn", "two\nlines \ud800 and \u2028", 2048)

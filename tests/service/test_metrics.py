@@ -1,208 +1,251 @@
-"""The metrics that /metrics serves."""
+"""What the service tells of itself: probes and metrics."""
+
+import datetime
+from types import SimpleNamespace
 
 import pytest
+from prometheus_client import generate_latest
 
+from automation.durable.runs import Numbers
 from automation.errors import Saturated
 from automation.events.build_events import FAILURE_REASONS
-from automation.events.model import Reply
+from automation.events.model import FunctionId, Reply
 from automation.events.parser import SERVED
-from service.app import create_app
-from service.rate_limits import Rate
-from tests.service.conftest import DATA
+from automation.outbox.outbox import OutboxStats
+from service import VERSION
+from service.approval_metrics import ApprovalMetrics
+from service.drift_metrics import DriftMetrics
+from service.durable_metrics import DurableMetrics
+from service.outbox_metrics import OutboxMetrics
+from service.trouble_metrics import FailingEvents, Kind, TroubleMetrics
+from tests.service.clients import (
+    BUILT,
+    COMPLETE,
+    DATA,
+    FAILED,
+    NEWER,
+    NOT_BUILT,
+    START,
+    Clock,
+    binary,
+    structured,
+)
 
-DONE = {
-    "third_party_id": "a",
-    "parser_id": "b",
-    "status": "success",
-    "image_uri": "f:1",
-    "duration_ms": 42_000,
+NOW = datetime.datetime(2026, 1, 31, 12, tzinfo=datetime.UTC)
+MINE, OTHER = FunctionId("acme", "mail"), FunctionId("acme", "shop")
+STARTED, PLANNED = Reply(status="started", message=""), Reply(status="planned", message="")
+FULL = Saturated("full")
+DRY_RUNS = [binary(*each, dryrun="true") for each in [(START, DATA), (COMPLETE, BUILT), (FAILED, NOT_BUILT)]]
+CODE = {"type": "inline", "inline": {"code": "def handler(event): ..."}}
+IMAGE = {"type": "image", "image": {"repository": "registry.test/a"}}
+
+
+def specified(command, source=None):
+    spec = {"source": source, "runtime": {"language": "python", "version": "3.12"}} if source else {}
+    return binary(
+        f"{NEWER}command.{command}", {"spec": {"timeoutSeconds": 9, **spec}}, subject="acme/greeter"
+    )
+
+
+def missing(lines, text):
+    """Return those of some lines of metrics that a scrape does not have."""
+    return {line.strip() for line in lines.strip().splitlines()} - set(text.splitlines())
+
+
+async def test_probes_name_every_dependency_and_only_readiness_needs_them(client, automation):
+    healthy = {"status": "healthy", "healthy": True, "version": VERSION}
+    for automation.dependencies, status, word, up in [
+        ({"storage": "ok", "state": "ok"}, 200, "ready", [1, 1]),
+        ({"storage": "ok", "state": "no answer"}, 503, "not_ready", [1, 0]),
+        ({"state": "ok"}, 200, "ready", [None, 1]),
+    ]:
+        body = {"status": word, "ready": status == 200, "dependencies": automation.dependencies}
+        for z in ("", "z"):
+            ready, alive = await client.get(f"/ready{z}"), await client.get(f"/health{z}")
+            assert (ready.status_code, ready.json()) == (status, body | {"version": VERSION})
+            assert (alive.status_code, alive.json()) == (200, healthy)
+        assert [
+            client.metric("knative_lambda_dependency_up", dependency=one) for one in ("storage", "state")
+        ] == up
+
+
+COUNTED = {
+    "modes and outcomes": (
+        [(binary(), STARTED), (binary(data={}), STARTED), (structured(), STARTED)]
+        + [(binary(id="full"), FULL), (binary(id="broken"), RuntimeError())] * 3,  # as the Broker tries again
+        f"""
+        cloudevents_received_total{{mode="binary",type="{START}"}} 8.0
+        cloudevents_received_total{{mode="structured",type="{START}"}} 1.0
+        knative_lambda_events_total{{event_type="{START}",outcome="success"}} 2.0
+        knative_lambda_events_total{{event_type="{START}",outcome="refused"}} 1.0
+        knative_lambda_events_total{{event_type="{START}",outcome="failed"}} 2.0
+        knative_lambda_event_processing_time_seconds_count{{event_type="{START}"}} 4.0
+        errors_total{{error_type="validation_error"}} 1.0
+        errors_total{{error_type="rate_limit_exceeded"}} 3.0
+        errors_total{{error_type="unknown_error"}} 3.0
+        build_requests_total{{status="success"}} 2.0
+        build_requests_total{{status="error"}} 3.0
+        """,
+    ),
+    "results of builds": (
+        [(binary(COMPLETE, BUILT), STARTED)]
+        + [(binary(FAILED, NOT_BUILT | {"reason": reason}), STARTED) for reason in ("oom", "sunspots")],
+        """
+        builds_total{status="success"} 1.0
+        builds_total{status="failed"} 2.0
+        build_failures_total{reason="oom"} 1.0
+        build_failures_total{reason="other"} 1.0
+        build_duration_seconds_sum{status="success"} 42.0
+        """,
+    ),
+    "a specification with code": (
+        [(specified("function.deploy", CODE), STARTED)],
+        'build_requests_total{status="success"} 1.0',
+    ),
+    "no builds: dry runs, images, settings and duplicates": (
+        [(message, reply) for message in DRY_RUNS for reply in (PLANNED, FULL)]
+        + [(specified("function.deploy", IMAGE), STARTED), (specified("service.update"), STARTED)]
+        + [(binary(), Reply(status=status, message="", repeated=True)) for status in ("skipped", "started")]
+        + [(binary(), Reply(status="skipped", message="in vain"))],
+        f"""
+        build_requests_total{{status="success"}} 0.0
+        build_requests_total{{status="error"}} 0.0
+        builds_total{{status="success"}} 0.0
+        builds_total{{status="failed"}} 0.0
+        build_failures_total{{reason="oom"}} 0.0
+        duplicate_events_skipped_total{{event_type="{START}"}} 2.0
+        knative_lambda_events_total{{event_type="{NEWER}command.function.deploy",outcome="success"}} 1.0
+        knative_lambda_events_total{{event_type="{NEWER}command.service.update",outcome="success"}} 1.0
+        """,
+    ),
 }
-FAILED = {"third_party_id": "a", "parser_id": "b", "status": "failed", "duration_ms": 1000}
 
 
-def value(app, name, **labels):
-    return app.state.metrics.registry.get_sample_value(name, labels)
+@pytest.mark.parametrize(("events", "lines"), COUNTED.values(), ids=COUNTED)
+async def test_events_are_counted(client, automation, events, lines):
+    for message, automation.reply in events:
+        await client.tell(message)
+
+    assert not missing(lines, (await client.get("/metrics")).text)
 
 
-async def test_events_are_counted_by_type_and_mode(client, app, binary, structured):
-    start = "network.notifi.lambda.build.start"
-    await client.post("/", **binary())
-    await client.post("/", **binary(data={}))
-    await client.post("/", **structured())
-
-    assert value(app, "cloudevents_received_total", type=start, mode="binary") == 2
-    assert value(app, "cloudevents_received_total", type=start, mode="structured") == 1
-
-
-async def test_builds_are_counted_by_their_outcome(client, app, binary):
-    await client.post("/", **binary())
-    await client.post("/", **binary("network.notifi.lambda.build.complete", DONE))
-    await client.post("/", **binary("network.notifi.lambda.build.failed", {**FAILED, "reason": "oom"}))
-    await client.post("/", **binary("network.notifi.lambda.build.failed", {**FAILED, "reason": "sunspots"}))
-
-    assert value(app, "build_requests_total", status="success") == 1
-    assert value(app, "builds_total", status="success") == 1
-    assert value(app, "builds_total", status="failed") == 2
-    assert value(app, "build_failures_total", reason="oom") == 1
-    assert value(app, "build_failures_total", reason="other") == 1
-    assert value(app, "build_duration_seconds_sum", status="success") == 42
-
-
-@pytest.mark.parametrize(
-    ("kind", "spec", "builds"),
-    [
-        ("function.deploy", {"type": "inline", "inline": {"code": "def handler(event): ..."}}, 1),
-        ("function.deploy", {"type": "image", "image": {"repository": "registry.test/a"}}, 0),
-        ("service.update", None, 0),
-    ],
-)
-async def test_a_specification_counts_as_a_build_request_if_it_has_code(
-    client, app, binary, kind, spec, builds
-):
-    runtime = {"language": "python", "version": "3.12"}
-    data = {"metadata": {"name": "greeter", "namespace": "acme"}, "spec": {"timeoutSeconds": 9}}
-    data["spec"] |= {"source": spec, "runtime": runtime} if spec else {}
-
-    answer = await client.post("/", **binary(f"io.knative.lambda.command.{kind}", data))
-
-    assert answer.status_code < 300
-    assert value(app, "build_requests_total", status="success") == builds
-
-
-@pytest.mark.parametrize("reply", [Reply(status="planned", message=""), Saturated("full")])
-@pytest.mark.parametrize("kind", ["start", "complete", "failed"])
-async def test_a_dry_run_counts_as_no_build(client, app, automation, binary, kind, reply):
-    automation.reply = reply
-    data = {"start": DATA, "complete": DONE, "failed": {**FAILED, "reason": "oom"}}[kind]
-    await client.post("/", **binary(f"network.notifi.lambda.build.{kind}", data, ce_dryrun="true"))
-
-    for status in ("success", "error"):
-        assert value(app, "build_requests_total", status=status) == 0
-    for status in ("success", "failed"):
-        assert value(app, "builds_total", status=status) == 0
-    assert value(app, "build_failures_total", reason="oom") == 0
-
-
-@pytest.mark.parametrize(
-    ("status", "repeated", "counted"),
-    [("skipped", True, 1), ("started", True, 1), ("skipped", False, None)],
-    ids=["again", "at-once", "in-vain"],
-)
-async def test_duplicates_count_as_such_only(client, app, automation, binary, status, repeated, counted):
-    automation.reply = Reply(status=status, message="seen", repeated=repeated)
-    await client.post("/", **binary())
-
-    start = "network.notifi.lambda.build.start"
-    assert value(app, "duplicate_events_skipped_total", event_type=start) == counted
-    assert value(app, "build_requests_total", status="success") == 0
-
-
-async def test_events_are_counted_by_outcome_and_timed_unless_refused(client, app, automation, binary):
-    start = "network.notifi.lambda.build.start"
-    await client.post("/", **binary())
-    await client.post("/", **binary(data={}))
-    for error in (Saturated("full"), RuntimeError()):
-        automation.reply = error
-        for _ in range(3):  # The Broker delivers an event again that has failed.
-            await client.post("/", **binary(ce_id=type(error).__name__))
-
-    def ended(outcome):
-        return value(app, "knative_lambda_events_total", event_type=start, outcome=outcome)
-
-    assert (ended("success"), ended("refused"), ended("failed")) == (1, 1, 2)
-    assert value(app, "knative_lambda_event_processing_time_seconds_count", event_type=start) == 3
-
-
-async def test_an_event_beyond_a_rate_counts_as_limited(automation, app_settings, open_client, binary):
-    app = create_app(automation, app_settings(build_rate=Rate(0.001, 1)))
-    async with open_client(app) as client:
-        assert [(await client.post("/", **binary(ce_id=str(n)))).status_code for n in (1, 2)] == [200, 429]
-
-    start = "network.notifi.lambda.build.start"
-    assert value(app, "knative_lambda_events_total", event_type=start, outcome="limited") == 1
-    assert value(app, "knative_lambda_events_total", event_type=start, outcome="failed") == 0
-    assert value(app, "knative_lambda_event_processing_time_seconds_count", event_type=start) == 1
-
-
-async def test_an_event_beyond_the_request_timeout_counts_as_timeout_and_failure(
-    automation, app_settings, open_client, binary
-):
-    app = create_app(automation, app_settings(request_timeout_seconds=0.01))
-    automation.gate.clear()
-    async with app.router.lifespan_context(app), open_client(app) as client:
-        assert (await client.post("/", **binary())).status_code == 503
-        automation.gate.set()
-
-    start = "network.notifi.lambda.build.start"
-    assert value(app, "knative_lambda_event_timeouts_total", event_type=start) == 1
-    assert value(app, "knative_lambda_events_total", event_type=start, outcome="failed") == 1
-
-
-async def test_series_that_alerts_need_exist_before_the_first_event(app):
+def test_series_that_alerts_need_exist_before_the_first_event(client):
     for reason in (*FAILURE_REASONS, "other"):
-        assert value(app, "build_failures_total", reason=reason) == 0
-    for event_type in SERVED:
-        for outcome in ("success", "refused", "limited", "failed"):
-            assert value(app, "knative_lambda_events_total", event_type=event_type, outcome=outcome) == 0
-    assert value(app, "builds_total", status="failed") == 0
-    assert value(app, "errors_total", error_type="rate_limit_exceeded") == 0
+        assert client.metric("build_failures_total", reason=reason) == 0
+    assert client.metric("errors_total", error_type="rate_limit_exceeded") == 0
+    (events,) = [
+        one for one in client.app.state.metrics.registry.collect() if one.name == "knative_lambda_events"
+    ]
+    found = {(one.labels["event_type"], one.labels["outcome"]) for one in events.samples if one.value == 0}
+    assert found >= {
+        (type, outcome) for type in SERVED for outcome in ("success", "refused", "limited", "failed")
+    }
 
 
-async def test_dependency_metrics_are_those_of_the_last_readiness_check(client, app, automation):
-    automation.dependencies = {"storage": "ok", "state": "no answer"}
-    await client.get("/ready")
-    found = [value(app, "knative_lambda_dependency_up", dependency=name) for name in ("storage", "state")]
-    automation.dependencies = {"state": "ok"}
-    await client.get("/ready")
+async def test_requests_are_counted_by_labels_that_never_come_from_senders(serve, client):
+    await client.tell(binary(), "/events")
+    await client.tell(binary("made.up"), "/events", ce_id=None)
+    await client.tell(binary("made.up"))
+    await client.request("BREW", "/")
+    for path in ("/events", "/made/up", "/schemas/made.up/v9", "/functions/made/up"):
+        await client.get(path)
 
-    assert found == [1, 0]
-    assert value(app, "knative_lambda_dependency_up", dependency="state") == 1
-    assert value(app, "knative_lambda_dependency_up", dependency="storage") is None
-
-
-async def test_labels_never_come_from_senders(client, app, binary):
-    for number in range(50):
-        await client.post("/", **binary(f"made.up.type.{number}", ce_id=str(number)))
-        await client.request(f"BREW{number}", "/", **binary())
-        await client.get(f"/path/{number}")
     text = (await client.get("/metrics")).text
+    lines = """
+    http_requests_total{method="POST",path="/events",status="200"} 1.0
+    http_requests_total{method="POST",path="/events",status="400"} 1.0
+    http_requests_total{method="GET",path="/events",status="405"} 1.0
+    http_requests_total{method="other",path="/",status="405"} 1.0
+    http_requests_total{method="GET",path="/schemas/{event_type}/{version}",status="404"} 1.0
+    http_requests_total{method="GET",path="/functions/{third_party_id}/{parser_id}",status="403"} 1.0
+    http_request_duration_seconds_count{method="POST",path="/events"} 2.0
+    cloudevents_received_total{mode="binary",type="unknown"} 1.0
+    errors_total{error_type="not_found"} 2.0
+    """
+    assert (missing(lines, text), "made" in text, "BREW" in text) == (set(), False, False)
+    assert serve().metric("http_requests_total", method="POST", path="/events", status="200") is None
 
-    assert value(app, "cloudevents_received_total", type="unknown", mode="binary") == 50
-    assert "made.up" not in text
-    assert "BREW" not in text
-    assert "/path" not in text
-    assert 'method="other"' in text
+
+@pytest.mark.parametrize("accept", ["", "application/openmetrics-text"])
+async def test_metrics_are_served_in_the_format_asked_for(client, accept):
+    response = await client.get("/metrics", headers={"accept": accept})
+
+    lines = "async_job_queue_depth 3.0\nasync_jobs_active 2.0\nknative_lambda_queue_limit 100.0\n"
+    assert not missing(lines + f'knative_lambda_build_info{{version="{VERSION}"}} 1.0', response.text)
+    assert response.headers["content-type"].startswith(accept or "text/plain")
+    assert "process_resident_memory_bytes" in response.text
 
 
-async def test_metrics_of_two_applications_are_separate(app, automation, app_settings, client, binary):
-    other = create_app(automation, app_settings())
-    await client.post("/", **binary())
+async def test_functions_are_named_inside_the_cluster_only(client, automation):
+    automation.reply = FULL
+    await client.tell(binary())
 
-    assert value(other, "http_requests_total", method="POST", path="/", status="200") is None
+    for url, headers, is_told in [
+        ("http://service/metrics", {}, True),
+        ("https://service/metrics", {}, False),  # the gateways' port
+        ("http://service/metrics", {"X-Forwarded-For": "192.0.2.1"}, False),
+        ("http://service/metrics", {"Forwarded": "for=192.0.2.1"}, False),
+    ]:
+        text = (await client.get(url, headers=headers)).text
+        assert "knative_lambda_events_total" in text
+        assert ('name="acme/greeter"' in text, "greeter" in text) == (is_told, is_told)
+
+
+def test_senders_and_functions_in_trouble_cannot_make_series_without_end(client):
+    metrics, many = client.app.state.metrics, {FunctionId("acme", f"f{number}") for number in range(300)}
+    for number in range(300):
+        metrics.count_withheld(f"type.{number}", has_third_party=False)
+
+    others = {"event_type": "other", "third_party": "none"}
+    assert metrics.named.get_sample_value("knative_lambda_withheld_events_total", others) == 100
+    calls, broken, unknown = TroubleMetrics(
+        SimpleNamespace(failed_calls={MINE: 7}, broken=(), unknown=many)
+    ).collect()
+    assert [one[1:3] for one in calls.samples] == [({"function": "lambda-acme-mail", "name": "acme/mail"}, 7)]
+    assert (len(broken.samples), len(unknown.samples)) == (0, 200)
+
+
+SENT = OutboxMetrics(lambda: OutboxStats({("lifecycle", "sent"): 3}, 0, None), lambda: NOW)
+WAITING = OutboxMetrics(lambda: OutboxStats({}, 2, NOW - datetime.timedelta(seconds=90)), lambda: NOW)
+RUNS = DurableMetrics(lambda: Numbers({"begun": 3, "failed": 1}, 2, is_storage_unsafe=True))
 
 
 @pytest.mark.parametrize(
-    ("url", "headers", "is_told"),
+    ("collector", "line"),
     [
-        pytest.param("http://service/metrics", {}, True, id="Prometheus"),
-        pytest.param("https://service/metrics", {}, False, id="the gateways' port"),
-        pytest.param("http://service/metrics", {"X-Forwarded-For": "192.0.2.1"}, False, id="a gateway"),
-        pytest.param("http://service/metrics", {"Forwarded": "for=192.0.2.1"}, False, id="another one"),
+        (ApprovalMetrics(lambda: {"parked": 2, "expired": 0}), 'gated_plans_total{outcome="parked"} 2.0'),
+        (ApprovalMetrics(lambda: {"parked": 2, "expired": 0}), 'gated_plans_total{outcome="expired"} 0.0'),
+        (DriftMetrics(lambda: {"drifted": 2, "healed": 0}), 'drift_checks_total{outcome="drifted"} 2.0'),
+        (DriftMetrics(lambda: {"drifted": 2, "healed": 0}), 'drift_checks_total{outcome="healed"} 0.0'),
+        (RUNS, 'durable_runs_total{outcome="begun"} 3.0'),
+        (RUNS, "durable_overdue_runs 2.0"),
+        (RUNS, "durable_storage_unsafe 1.0"),
+        (SENT, 'outbox_events_total{kind="lifecycle",outcome="sent"} 3.0'),
+        (SENT, 'outbox_events_total{kind="audit",outcome="refused"} 0.0'),
+        (SENT, "outbox_age_seconds 0.0"),
+        (WAITING, "outbox_functions 2.0"),
+        (WAITING, "outbox_age_seconds 90.0"),
     ],
 )
-async def test_functions_are_named_inside_the_cluster_only(client, automation, binary, url, headers, is_told):
-    automation.reply = Saturated("full")
-    await client.post("/", **binary())
-
-    text = (await client.get(url, headers=headers)).text
-
-    assert "knative_lambda_events_total" in text
-    assert ('name="acme/greeter"' in text, "greeter" in text) == (is_told, is_told)
+def test_numbers_of_the_automation_are_read_at_each_scrape(collector, line):
+    assert not missing(f"knative_lambda_{line}", generate_latest(collector).decode())
 
 
-def test_senders_cannot_make_series_without_end(app):
-    for number in range(300):
-        app.state.metrics.count_withheld(f"type.{number}", has_third_party=False)
+@pytest.mark.parametrize(
+    ("failed", "succeeded", "seconds", "told"),
+    [
+        pytest.param("aaa", None, 0, [1], id="one event, three times"),
+        pytest.param("aba", None, 299, [2], id="two events"),
+        pytest.param("ab", MINE, 0, [], id="mended"),
+        pytest.param("ab", OTHER, 0, [2], id="another function's succeed"),
+        pytest.param("ab", None, 300, [], id="not tried any more"),
+    ],
+)
+def test_events_are_failing_until_their_kind_succeeds_or_rests(failed, succeeded, seconds, told):
+    events = FailingEvents(clock := Clock())
+    firsts = [events.fail(("shop", name), Kind("t", MINE)) for name in failed]
+    events.succeed(Kind("t", succeeded))
+    clock.now += seconds
 
-    labels = {"event_type": "other", "third_party": "none"}
-    assert app.state.metrics.named.get_sample_value("knative_lambda_withheld_events_total", labels) == 100
+    (family,) = events.collect()
+    assert (sum(firsts), [one.value for one in family.samples]) == (len(set(failed)), told)

@@ -1,10 +1,9 @@
-"""Requests made from the OpenAPI document get answers that the document describes."""
+"""Requests made from the OpenAPI document, and events from their schemas, are answered as described."""
 
 import asyncio
 import io
 import json
 from functools import partial
-from http import HTTPStatus
 from urllib.parse import unquote, urlsplit
 
 import pytest
@@ -14,14 +13,21 @@ import urllib3
 from hypothesis import HealthCheck, settings
 from requests.adapters import BaseAdapter, HTTPAdapter
 
+from automation import schemas
 from automation.events.model import Sender
+from automation.events.parser import _RULES, NOTICES, SERVED
+from automation.events.types import TYPES
 from service import openapi
-from tests.searching import examples
+from service.app import create_app
+from tests.searching import SEARCHING, examples
+from tests.service.clients import STRUCTURED, ask, settings_of_app
+from tests.service.conftest import Recorder
 from tests.service.durable_world import deploy_refunds
 from tests.service.rest_world import BEARER, RestWorld
 
 pytest_plugins = ["schemathesis.pytest.plugin"]
 FAILED, DONE = "known-failed", "known-done"
+FEW = settings(max_examples=examples(2), suppress_health_check=list(HealthCheck))
 
 
 async def populated(folder):
@@ -44,48 +50,17 @@ class Direct(BaseAdapter):
         self.app, self.loop = app, loop
 
     def send(self, request, **_):
-        """Return the application's answer."""
-        status, headers, body = self.loop.run_until_complete(self._answer(request))
+        url, body = urlsplit(request.url), request.body or b""
+        body = body.encode() if isinstance(body, str) else body
+        given = {"host": url.netloc, **{name.lower(): value for name, value in request.headers.items()}}
+        fields = [(_bytes(name), _bytes(value)) for name, value in given.items()]
+        asking = ask(self.app, fields, [body], request.method, unquote(url.path), url.query.encode())
+        status, headers, body = self.loop.run_until_complete(asking)
+        content = io.BytesIO(body if request.method != "HEAD" else b"")
         raw = urllib3.HTTPResponse(
-            io.BytesIO(body if request.method != "HEAD" else b""),
-            headers=[(name.decode("latin-1"), value.decode("latin-1")) for name, value in headers],
-            status=status,
-            reason=HTTPStatus(status).phrase,
-            preload_content=False,
-            request_method=request.method,
+            content, headers, status, preload_content=False, request_method=request.method
         )
         return HTTPAdapter().build_response(request, raw)
-
-    async def _answer(self, request):
-        url, body = urlsplit(request.url), request.body or b""
-        messages = [{"type": "http.request", "body": body.encode() if isinstance(body, str) else body}]
-        answered, sent = asyncio.Event(), []
-
-        async def receive():
-            if not messages:
-                await answered.wait()
-                return {"type": "http.disconnect"}
-            return messages.pop()
-
-        async def send(message):
-            sent.append(message)
-
-        headers = {"host": url.netloc, **{name.lower(): value for name, value in request.headers.items()}}
-        scope = {
-            "type": "http",
-            "http_version": "1.1",
-            "scheme": url.scheme,
-            "method": request.method,
-            "path": unquote(url.path),
-            "raw_path": url.path.encode(),
-            "query_string": url.query.encode(),
-            "headers": [(_bytes(name), _bytes(value)) for name, value in headers.items()],
-            "client": ("127.0.0.1", 1),
-            "server": (url.hostname, 80),
-        }
-        await self.app(scope, receive, send)
-        answered.set()
-        return sent[0]["status"], sent[0]["headers"], b"".join(each.get("body", b"") for each in sent[1:])
 
     def close(self):
         """Leave the application as it is."""
@@ -140,11 +115,7 @@ def document_with_known_ids(session):
 @pytest.mark.timeout(600)  # all operations are subtests of one test
 @pytest.mark.long
 @schemathesis.pytest.from_fixture("document_with_known_ids").parametrize()
-@settings(
-    max_examples=examples(2),
-    deadline=None,
-    suppress_health_check=list(HealthCheck),
-)
+@FEW
 def test_answers_match_the_openapi_document(case, session):
     case.call_and_validate(
         base_url="http://service",
@@ -158,3 +129,63 @@ def test_answers_match_the_openapi_document(case, session):
             schemathesis.specs.openapi.checks.ignored_auth,
         ],
     )
+
+
+def operation(event_type, version):
+    """Return POST / with a structured event of one type, whose data is as its schema says."""
+    schema = {name: part for name, part in schemas.document(event_type, version).items() if name[0] != "$"}
+    event = {
+        "type": "object",
+        "required": ["specversion", "id", "source", "type", "data"],
+        "properties": {
+            "specversion": {"const": "1.0"},
+            "id": {"type": "string", "minLength": 1, "pattern": "^[ -~]+$"},
+            "source": {"const": "network.notifi.acme"},
+            "type": {"const": event_type},
+            "subject": {"const": "acme/greeter"},
+            "dataschema": {"const": f"http://x/schemas/{event_type}/{version}"},
+            "time": {"type": "string", "format": "date-time"},
+            "dryrun": {"type": "boolean"},
+            "data": schema,
+        },
+    }
+    content = {STRUCTURED: {"schema": event}}
+    responses = {str(status): {"description": "as docs/events.md says"} for status in (200, 400)}
+    return {"post": {"requestBody": {"required": True, "content": content}, "responses": responses}}
+
+
+def tried():
+    """Return the types to try: one for each way in which data is read, in a long search all."""
+    by_reader = {}
+    for name in SERVED:
+        reader = _RULES[name].build
+        by_reader.setdefault("notice" if reader in NOTICES else reader.__qualname__, name)
+    return SERVED if SEARCHING else by_reader.values()
+
+
+@pytest.fixture(scope="module")
+def every_reader():
+    """An OpenAPI document with a path for each type and version; all are the service's `/`."""
+    paths = {
+        f"/{name}/{version}": operation(name, version) for name in tried() for version in TYPES[name].versions
+    }
+    info = {"title": "events", "version": "1"}
+    return schemathesis.openapi.from_dict({"openapi": "3.1.0", "info": info, "paths": paths})
+
+
+@pytest.fixture(scope="module")
+def post():
+    """Post a body as a structured event, and return the status: one event loop for thousands of events."""
+    app = create_app(Recorder(), settings_of_app(max_body_bytes=2**20))
+    with asyncio.Runner() as runner:
+        yield lambda body: runner.run(ask(app, [(b"content-type", STRUCTURED.encode())], [body]))[0]
+
+
+@pytest.mark.long
+@schemathesis.pytest.from_fixture("every_reader").parametrize()
+@FEW
+def test_events_made_from_their_schemas_are_answered_200_or_400(case, post):
+    sent = case.as_transport_kwargs()
+    body = sent["data"] if "data" in sent else json.dumps(sent.get("json")).encode()
+
+    assert post(body or b"") in (200, 400)

@@ -1,17 +1,17 @@
 """Rules 1 and 2 of docs/events.md for single events, batches and repetitions, over replicas on one state."""
 
 import asyncio
-import json
+import contextlib
 
-import httpx
-from hypothesis import HealthCheck, given, settings
+import pytest
+from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from service.app import create_app
-from service.cloudevents import MAX_BATCH
 from service.rate_limits import Rate
 from tests.automation.conftest import World
 from tests.searching import examples
+from tests.service.clients import NEWER, Client, batch, event, settings_of_app, structured
 
 FUNCTION = {"namespace": "tp1", "name": "p1"}
 IMAGE = {"type": "image", "image": {"repository": "registry.test/knative-lambdas", "tag": "v1"}}
@@ -33,83 +33,56 @@ class Replica(World):
 class Sender:
     """Sends events to any of the replicas until they are taken, as the documentation says."""
 
-    def __init__(self, folder, app_settings, rate):
-        first = Replica(folder)
-        self.replicas = [first, Replica(folder, first)]
-        self.clock = first.clock
-        apps = [
-            create_app(
-                replica.automation,
-                app_settings(third_party_build_rate=rate, max_body_bytes=10**6, request_timeout_seconds=60),
-            )
-            for replica in self.replicas
-        ]
-        self.clients = [
-            httpx.AsyncClient(transport=httpx.ASGITransport(app), base_url="http://service") for app in apps
-        ]
-
-    async def __aenter__(self):
-        await self.send(0, [event("first", "function.deploy", {"source": IMAGE})])
-        return self
-
-    async def __aexit__(self, *error):
-        for client, replica in zip(self.clients, self.replicas, strict=True):
-            await client.aclose()
-            await replica.automation.close(5)
+    def __init__(self, replicas, rate):
+        limits = settings_of_app(
+            third_party_build_rate=rate, max_body_bytes=10**6, request_timeout_seconds=60
+        )
+        self.clients = [Client(create_app(replica.automation, limits)) for replica in replicas]
+        self.first, self.clock = replicas[0], replicas[0].clock
 
     async def send(self, replica, events):
-        """Send one event, or several as a batch, again and again until none has to be sent again."""
-        batch = "-batch" if len(events) > 1 else ""
-        headers = {"content-type": f"application/cloudevents{batch}+json"}
-        body = json.dumps(events if batch else events[0])
-        while True:
-            answer = await self.clients[replica].post("/", headers=headers, content=body)
-            if answer.status_code == 200:
-                return answer.json()["results"] if batch else [answer.json()]
+        """Send one event, or several as a batch, until none has to be sent again; return their statuses."""
+        message = batch(*events) if events[1:] else structured(**events[0])
+        while (answer := await self.clients[replica].tell(message)).status_code != 200:
             assert answer.status_code in (409, 429, 503), answer.text[:1000]
-            await asyncio.sleep(0.01)
+            await asyncio.sleep(0.02)
+        return [one["status"] for one in answer.json().get("results", [answer.json()])]
 
     async def function(self):
         """Return the revision's number and the value that the function runs with."""
-        state = await asyncio.to_thread(self.replicas[0].automation.state, self.replicas[0].function)
+        state = await asyncio.to_thread(self.first.automation.state, self.first.function)
         return state.deployment.number, dict(state.deployment.configuration.env).get("VALUE")
 
 
-def event(id, command, spec, time=None):
-    """Return a structured event about the function."""
-    return {
-        "specversion": "1.0",
-        "id": id,
-        "source": "ci",
-        "type": f"io.knative.lambda.command.{command}",
-        "data": {"metadata": FUNCTION, "spec": spec},
-        **({"time": time} if time else {}),
-    }
+@contextlib.asynccontextmanager
+async def sending(folder, rate):
+    """Yield the sender to two replicas whose function has its first revision."""
+    replicas = [first := Replica(folder), Replica(folder, first)]
+    sender = Sender(replicas, rate)
+    await sender.send(0, [command("first", "function.deploy", {"source": IMAGE})])
+    yield sender
+    for replica in replicas:
+        await replica.automation.close(5)
+
+
+def command(id, name, spec, time=None):
+    return event(f"{NEWER}command.{name}", {"metadata": FUNCTION, "spec": spec}, id=id, time=time)
 
 
 def update(number, time=None):
-    return event(f"e{number}", "service.update", {"env": {"VALUE": str(number)}}, time)
+    return command(f"e{number}", "service.update", {"env": {"VALUE": str(number)}}, time)
 
 
-async def test_a_batch_that_is_sent_again_changes_nothing(tmp_path, app_settings):
-    events = [update(number) for number in range(MAX_BATCH)]
-    async with Sender(tmp_path, app_settings, Rate(0, 1)) as sender:
-        first = await sender.send(0, events)
-        assert [one["status"] for one in first] == ["updated"] * MAX_BATCH
-        assert await sender.function() == (MAX_BATCH + 1, "99")
+@pytest.mark.parametrize(("count", "rate"), [(100, Rate(0, 1)), (12, Rate(100, 3))], ids=["full", "limited"])
+async def test_a_batch_is_carried_out_once_and_in_order_however_often_it_is_sent(tmp_path, count, rate):
+    """What was let in costs nothing any more, or the first of a batch would use up the rate for ever."""
+    events = [update(number) for number in range(count)]
+    async with sending(tmp_path, rate) as sender:
+        first, again = await sender.send(0, events), await sender.send(1, events)
 
-        again = await sender.send(1, events)
-
-        assert [one["status"] for one in again] == ["skipped"] * MAX_BATCH
-        assert await sender.function() == (MAX_BATCH + 1, "99")
-
-
-async def test_a_batch_beyond_the_rate_is_carried_out_once_and_in_order(tmp_path, app_settings):
-    events = [update(number) for number in range(MAX_BATCH)]
-    async with Sender(tmp_path, app_settings, Rate(100, 20)) as sender:
-        await sender.send(0, events)
-
-        assert await sender.function() == (MAX_BATCH + 1, "99")
+        assert rate.per_second or first == ["updated"] * count
+        assert again == ["skipped"] * count
+        assert await sender.function() == (count + 1, str(count - 1))
 
 
 @st.composite
@@ -117,7 +90,7 @@ def histories(draw):
     """Draw batches with their replicas and repetitions, and the ages of events."""
     sendings, count = [], 0
     for _ in range(draw(st.integers(1, 6))):
-        size = draw(st.sampled_from([1, 1, 2, 5, 40]))
+        size = draw(st.sampled_from([1, 1, 2, 5, 12]))
         new = range(count, count + size)
         count += size
         again = draw(st.sampled_from(["", "at once", "later"]))
@@ -126,16 +99,14 @@ def histories(draw):
     return sendings, ages
 
 
-@settings(
-    max_examples=examples(8), deadline=None, suppress_health_check=[HealthCheck.function_scoped_fixture]
-)
+@settings(max_examples=examples(8))
 @given(history=histories(), limited=st.booleans())
-def test_events_have_one_effect_each_and_the_latest_decides(tmp_path_factory, app_settings, history, limited):
+def test_events_have_one_effect_each_and_the_latest_decides(tmp_path_factory, history, limited):
     sendings, ages = history
 
     async def check():
         rate = Rate(500, 10) if limited else Rate(0, 1)
-        async with Sender(tmp_path_factory.mktemp("state"), app_settings, rate) as sender:
+        async with sending(tmp_path_factory.mktemp("state"), rate) as sender:
             decided, wanted, revisions, sent = sender.clock(), None, 1, []
             for numbers, replica, again in sendings:
                 sender.clock.forward(seconds=10)

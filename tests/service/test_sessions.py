@@ -1,70 +1,263 @@
-"""Sessions of browsers: how long they last, what they open, and which sites may use them."""
+"""Who is at the console: sessions of browsers, and users of an identity provider."""
 
+import asyncio
+import base64
+import functools
+import hmac
+import html
+import json
 import re
+import threading
+import time
 
 import pytest
 
-from service.sessions import COOKIE, SECONDS, Sessions
+from automation.adapters.identity_provider import keys_of
+from automation.errors import DependencyUnavailable
+from service import identity_keys
+from service.errors import NotIdentified, Unauthorized
+from service.identity import Identities, holder_of
+from service.identity_keys import IssuerKeys
+from service.sessions import COOKIE, Sessions
 from service.tokens import Tokens
-from tests.service.rest_world import TOKEN
+from tests.service.clients import Clock, binary, eventually
+from tests.service.console_world import DELETE, browser_of
+from tests.service.issuer import EC, OTHER, RSA
+from tests.service.letters_world import keeping
+from tests.service.rest_world import LINES, TOKEN, bearer
 
 
-async def test_a_session_ends_with_its_token(reader, tmp_path):
-    assert (await reader.get("/console")).status_code == 200
+async def test_a_session_ends_with_its_token_and_cannot_be_made_longer(reader, stranger, tmp_path):
+    end, _, signature = reader.cookies[COOKIE].partition(".")
+    assert await stranger.status("/console", cookie=f"{COOKIE}={end}.{signature}") == 200
+    assert await stranger.status("/console", cookie=f"{COOKIE}={int(end) + 1}.{signature}") == 401
 
     (tmp_path / "tokens").write_text("another-0123456789abcdef\n")
+    assert await reader.status("/console") == 401
 
-    assert (await reader.get("/console")).status_code == 401
 
-
-def test_a_session_ends_after_its_time(tmp_path):
-    (tmp_path / "tokens").write_text(TOKEN)
-    now = [1_000_000]
-    sessions = Sessions(Tokens(tmp_path / "tokens"), lambda: now[0])
+def test_a_session_ends_after_twelve_hours(tokens):
+    sessions = Sessions(Tokens(tokens), clock := Clock())
     cookie = sessions.begin(TOKEN)
-    now[0] += SECONDS - 1
-    assert sessions.holder(cookie, "read")
 
-    now[0] += 1
-    with pytest.raises(Exception, match="the session is over"):
+    clock.now += 12 * 3600 - 1
+    assert sessions.holder(cookie, "read")
+    clock.now += 1
+    with pytest.raises(Unauthorized, match="the session is over"):
         sessions.holder(cookie, "read")
 
 
-async def test_a_longer_end_does_not_fit_the_signature(reader):
-    end, _, signature = reader.cookies[COOKIE].partition(".")
-    reader.cookies.clear()
-
-    response = await reader.get("/console", headers={"cookie": f"{COOKIE}={int(end) + 1}.{signature}"})
-
-    assert response.status_code == 401
-
-
-@pytest.mark.parametrize(
-    ("headers", "status"),
-    [
+async def test_forms_are_taken_from_the_consoles_own_pages_only(reader, stranger):
+    del stranger.headers["sec-fetch-site"]
+    for headers, status in [
         ({"sec-fetch-site": "cross-site"}, 403),
         ({"sec-fetch-site": "same-site"}, 403),
         ({"origin": "https://evil.test"}, 403),
         ({}, 403),
         ({"origin": "https://service"}, 303),
-    ],
-)
-async def test_forms_are_taken_by_the_site_that_the_browser_names(stranger, headers, status):
-    del stranger.headers["sec-fetch-site"]
+    ]:
+        answer = await stranger.post("/console/sign-in", data={"token": TOKEN}, headers=headers)
+        assert answer.status_code == status
 
-    response = await stranger.post("/console/sign-in", data={"token": TOKEN}, headers=headers)
-
-    assert response.status_code == status
-
-
-async def test_forms_are_all_refused_from_other_sites(reader, empty):
     forms = [
-        route.path
-        for route in empty.app.routes
-        if route.path.startswith("/console") and "POST" in route.methods
+        one.path for one in reader.app.routes if one.path.startswith("/console") and "POST" in one.methods
     ]
-
+    assert len(forms) > 10
     for path in forms:
         response = await reader.post(re.sub("{.+?}", "x", path), headers={"sec-fetch-site": "cross-site"})
         assert (response.status_code, "sent from another site" in response.text) == (403, True), path
-    assert len(forms) > 10
+
+
+@pytest.fixture
+def browser(make, issuer):
+    """A browser behind the provider's proxy."""
+    return browser_of(make(console=True, identity=issuer.settings(sign_out="/oauth2/sign_out")))
+
+
+async def test_rights_come_by_group_and_verified_address(browser, issuer):
+    for claims, status, said in [
+        ({"key": RSA}, 200, "Signed in as ann@example.com"),
+        ({"key": EC}, 200, '<a href="/oauth2/sign_out">Sign out</a>'),
+        ({"groups": ["staff", "platform-team"], "email": None}, 200, "Signed in as user-1"),
+        ({"groups": "readers", "email": None}, 200, "Signed in as user-1"),
+        ({"email": "ANN@example.com"}, 200, "Signed in as ann@example.com"),
+        ({"email_verified": False}, 401, "user-1 has no rights here"),
+        ({"email_verified": None}, 401, "user-1 has no rights here"),
+        ({"email": "bob@example.com", "groups": ["staff"]}, 401, "bob@example.com has no rights here"),
+        ({"email": "bob@example.com", "groups": {"a": 1}}, 401, "bob@example.com has no rights here"),
+    ]:
+        page = await browser.get("/console", headers=issuer.bearer(**claims))
+        assert (page.status_code, said in page.text) == (status, True), claims
+        assert "/console/sign-out" not in page.text
+
+
+async def test_a_token_that_does_not_fit_is_refused_with_the_reason(browser, issuer):
+    def encoded(content):
+        return base64.urlsafe_b64encode(content).decode().rstrip("=")
+
+    def unsigned(algorithm):
+        head = encoded(json.dumps({"alg": algorithm, "kid": "rsa"}).encode())
+        return f"{head}.{issuer.token().split('.')[1]}"
+
+    by_the_public_key = hmac.digest(RSA.as_pem(private=False), unsigned("HS256").encode(), "sha256")
+    forged, now = "its signature does not match", int(time.time())
+    for token, why in [
+        (issuer.token(exp=now - 90), "it has expired; sign out of the identity provider, and in again"),
+        (issuer.token(exp=None), "its exp is missing or wrong"),
+        (issuer.token(sub=None), "its sub is missing or wrong"),
+        (issuer.token(nbf=now + 900), "its nbf is missing or wrong"),
+        *[(issuer.token(aud=aud), "it is meant for another application") for aud in ("x", ["x"], None)],
+        (issuer.token(iss="https://evil.test"), "it was made by another issuer"),
+        (issuer.token(OTHER), forged),
+        (issuer.token(OTHER, header={"kid": "ec"}), forged),
+        (issuer.token()[:-8] + "AAAAAAAA", forged),
+        (f"{unsigned('none')}.", forged),
+        (f"{unsigned('HS256')}.{encoded(by_the_public_key)}", forged),
+        ("eyJ.a.b", forged),
+        ("eyJhIjoxfQ.eyJhIjoxfQ.", forged),
+    ]:
+        page = await browser.get("/console", headers=bearer(token))
+        assert f'id="problem">the identity provider\'s token is not accepted: {why}' in html.unescape(
+            page.text
+        )
+        assert (page.status_code, 'name="token"' in page.text) == (401, True)
+        assert '<a href="/oauth2/sign_out">Sign in again</a>' in page.text
+
+
+async def test_the_providers_token_opens_the_console_only_and_nothing_takes_its_place(browser, issuer):
+    user = issuer.bearer(groups=["platform-team"])
+    unproved = await browser.get("/console", headers={"x-forwarded-user": "ann@example.com"})
+    foreign = await browser.post("/console/changes", headers=user | {"sec-fetch-site": "same-site"})
+
+    assert (unproved.status_code, 'name="token"' in unproved.text) == (401, True)
+    assert 'id="problem"' not in unproved.text
+    assert (foreign.status_code, "sent from another site" in foreign.text) == (403, True)
+    assert [await browser.status(path, **user) for path in ("/functions", "/whoami")] == [401, 401]
+    assert (await browser.tell(binary(), "/events", **user)).status_code == 401
+
+
+async def test_an_asterisk_gives_rights_to_all_and_signing_out_needs_its_setting(make, issuer):
+    browser = browser_of(make(console=True, identity=issuer.settings(rights={"*": frozenset({"read"})})))
+    browser.headers.update(issuer.bearer(email=None))
+
+    read, decided = await browser.get("/console"), await browser.post("/console/plans/plan-1/approve")
+
+    assert (read.status_code, "Sign out" in read.text, decided.status_code) == (200, False, 403)
+    assert "user-1 has no right to approve; given rights: read" in decided.text
+
+
+async def test_a_session_by_an_api_token_replaces_the_providers_user(browser, issuer, tmp_path):
+    (tmp_path / "tokens").write_text(f"{TOKEN} name=admin rights=deploy\n")
+    browser.headers.update(issuer.bearer(exp=1))
+
+    assert (await browser.post("/console/sign-in", data={"token": TOKEN})).status_code == 303
+    page = (await browser.get("/console")).text
+    assert ("Signed in as admin" in page, '<button class="quiet">Sign out</button>' in page) == (True, True)
+    await browser.post("/console/sign-out")
+    assert "Signed in as ann@example.com" in (await browser.get("/console", headers=issuer.bearer())).text
+
+
+async def test_a_user_reaches_dead_letters_by_an_api_token_with_no_rights_but_their_own(
+    make, issuer, tmp_path
+):
+    path, chosen = "/console/dead-letters", {"cause": "timeout", "count": "9", "looked": int(time.time())}
+    async with keeping(tmp_path / "letters", tmp_path / "tokens") as program:
+        program.keep("e-1", code="504", type=DELETE)
+        identity = issuer.settings(rights={"*": frozenset({"operate"})})
+        browser = browser_of(make(console=True, dead_letters_url=program.url, identity=identity))
+        browser.headers.update(issuer.bearer())
+        (tmp_path / "tokens").write_text(LINES["deployer"])
+
+        assert "acme/" in (await browser.get(path)).text
+        assert "no right to deploy" in (await browser.post(f"{path}/replay", data=chosen)).text
+        assert (await browser.post(f"{path}/purge", data=chosen)).status_code == 200
+        assert (program.sent, list(program.folder.glob("e-*"))) == ([], [])
+        (tmp_path / "tokens").write_text("")
+        page = await browser.get(path)
+        assert (page.status_code, "no token in API_TOKENS_FILE has this right" in page.text) == (403, True)
+
+
+@pytest.mark.parametrize(
+    ("claims", "name", "also"),
+    [
+        ({"email": "Ann@example.com", "email_verified": True}, "ann@example.com", ("Ann@example.com", "u1")),
+        ({"email": "ann@example.com"}, "u1", ("ann@example.com",)),
+        ({"preferred_username": "ann", "email": None}, "u1", ("ann",)),
+        ({}, "u1", ()),
+    ],
+)
+def test_a_user_is_known_by_all_names_that_the_provider_has(claims, name, also):
+    holder = holder_of({"sub": "u1", **claims}, {"*": frozenset({"approve"})})
+
+    assert (holder.name, holder.also) == (holder.sender.name, holder.sender.also) == (name, also)
+
+
+async def test_keys_are_fetched_once_for_many_requests(browser, issuer):
+    statuses = await asyncio.gather(*(browser.status("/console", **issuer.bearer()) for _ in range(5)))
+    statuses += [await browser.status("/console", **issuer.bearer(key=OTHER)) for _ in range(3)]
+
+    assert (statuses, issuer.asked) == ([200] * 5 + [401] * 3, ["/.well-known/openid-configuration", "/keys"])
+
+
+@pytest.mark.parametrize(
+    ("about", "status", "keys", "said"),
+    [
+        ({"issuer": "https://other.test"}, 200, [RSA], "it calls itself https://other.test"),
+        ({"jwks_uri": "http://keys.test/"}, 200, [RSA], "http://keys.test/ is no https URL"),
+        ({}, 500, [RSA], "answers with status 500"),
+        ({}, 200, [], "cannot be read"),
+    ],
+)
+async def test_a_provider_without_readable_keys_is_a_503(browser, issuer, about, status, keys, said):
+    issuer.about, issuer.status, issuer.keys = issuer.about | about, status, keys
+
+    page = await browser.get("/console", headers=issuer.bearer())
+
+    assert (page.status_code, page.headers["retry-after"], said in page.text) == (503, "5", True)
+
+
+async def test_a_slow_provider_delays_no_other_requests(browser, issuer, monkeypatch):
+    monkeypatch.setattr(identity_keys, "WAIT_SECONDS", 0.5)
+    issuer.gate.clear()
+    waiting = asyncio.gather(*(browser.get("/console", headers=issuer.bearer()) for _ in range(5)))
+    await eventually(lambda: issuer.asked)
+
+    assert (await browser.status("/health"), waiting.done()) == (200, False)
+    pages = await waiting
+    assert ({page.status_code for page in pages}, len(issuer.asked)) == ({503}, 1)
+    assert "did not send its keys within" in pages[0].text
+    issuer.gate.set()
+
+
+async def test_new_keys_of_the_provider_are_found_after_a_minute(issuer):
+    keys = IssuerKeys(functools.partial(keys_of, issuer.url), clock := Clock())
+    holder = Identities(issuer.settings(), keys, time.time).holder
+    assert await holder(issuer.token())
+    issuer.keys = [OTHER]
+
+    clock.now += 59
+    with pytest.raises(NotIdentified):
+        await holder(issuer.token(OTHER))
+    clock.now += 1
+    assert await holder(issuer.token(OTHER))
+    with pytest.raises(NotIdentified):
+        await holder(issuer.token())
+
+
+async def test_keys_are_kept_for_an_hour_and_a_provider_that_is_down_is_left_alone_for_some_seconds():
+    asked = []
+
+    def fetch():
+        asked.append(threading.current_thread())
+        if len(asked) == 1:
+            raise DependencyUnavailable("down")
+        return {"keys": [RSA.as_dict(private=False)]}
+
+    keys = IssuerKeys(fetch, clock := Clock())
+    for _ in range(3):
+        with pytest.raises(DependencyUnavailable):
+            await keys.known()
+    for seconds, fetches in [(identity_keys.WAIT_SECONDS, 2), (3599, 2), (1, 3)]:
+        clock.now += seconds
+        assert (bool(await keys.known()), len(asked)) == (True, fetches)
+    assert threading.main_thread() not in asked

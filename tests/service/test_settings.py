@@ -1,377 +1,295 @@
-"""Settings: defaults that are promises, and mistakes that are all reported at once."""
+"""Settings: each variable with its default, and mistakes that are all reported at once."""
 
 import dataclasses
+import re
+from operator import attrgetter
 from pathlib import Path
 
 import pytest
 
-from automation.events.configuration import FailureLimit, RolloutPolicy
-from components.settings.approval_rules import GateSettings
-from components.settings.builds import BuildSettings
-from components.settings.delivery import DeliverySettings
-from components.settings.drift import DriftSettings
-from components.settings.functions import FunctionSettings
-from components.settings.registry import RegistrySettings
-from components.settings.scan import ScanSettings
-from components.settings.storage import StorageSettings
+from automation.events.configuration import FailureLimit
+from components.settings import identity
+from service import tokens, variable_syntax
 from service.http_settings import SettingsError
-from service.rate_limits import Rate
-from service.settings import Settings, read
+from service.identity_settings import IdentitySettings
+from service.settings import read
+from tests.service.served import LEAST, ROOT
 
-LEAST = {
-    "PULUMI_BACKEND_URL": "file:///state",
-    "ECR_REGISTRY": "registry.example:5000",
-    "KANIKO_IMAGE": "registry.example/kaniko:v1",
-    "MONITOR_IMAGE": "registry.example/monitor:v1",
-}
-
-DEFAULT_BUILD = BuildSettings(executor_image=LEAST["KANIKO_IMAGE"])
+BROKER = "http://knative-lambda-broker-dev-broker-ingress.knative-lambda-dev.svc.cluster.local"
+SERVICE = "http://knative-lambda-builder.knative-lambda-dev.svc.cluster.local"
+FUNCTIONS = "http://{name}.{namespace}.svc.cluster.local"
+SIGNED = ("/events", "/cloud-events", "/cloudevents", "/build")
 GATES = '[{"name": "big", "when": {"steps": ["delete"], "more_than": 9, "gib_above": 2}}]'
-KEY = "arn:aws:kms:eu-west-1:123456789012"
+KMS = "arn:aws:kms:eu-west-1:123456789012"
+STORAGE_KEYS = {"STORAGE_ACCESS_KEY_ID": "key", "STORAGE_SECRET_ACCESS_KEY": "hush-hush"}
+IDENTITY = {
+    "IDENTITY_ISSUER": "https://dex.test/",
+    "IDENTITY_AUDIENCE": "console",
+    "IDENTITY_RIGHTS": '{"platform-team": "deploy, approve", "*": "read"}',
+    "IDENTITY_SIGN_OUT": "/oauth2/sign_out",
+}
+VARIABLES = [
+    # The variable, its setting, the default, another value, and a text that is refused.
+    ("ENVIRONMENT", "environment", "dev", "stg", "production"),
+    ("HOST", "http.host", "0.0.0.0", "::1", "a b"),
+    ("PORT", "http.port", 8080, 0, "65536"),
+    ("LOG_LEVEL", "log_level", "info", "warn", "loud"),
+    ("MAX_BODY_BYTES", "http.max_body_bytes", 2162688, 4096, "1e3"),
+    ("BODY_TIMEOUT_SECONDS", "http.body_timeout_seconds", 30, 1.5, "0"),
+    ("REQUEST_TIMEOUT_SECONDS", "http.request_timeout_seconds", 30, 2, "nan"),
+    ("SHUTDOWN_GRACE_SECONDS", "http.shutdown_grace_seconds", 30, 3, "soon"),
+    ("API_TOKENS_FILE", "http.api_tokens_file", None, Path("/run/tokens"), None),
+    ("BUILD_RATE", "http.build_rate.per_second", 50, 0, None),
+    ("BUILD_BURST", "http.build_rate.burst", 100, 7, None),
+    ("THIRD_PARTY_BUILD_RATE", "http.third_party_build_rate.per_second", 10, 0.5, None),
+    ("THIRD_PARTY_BUILD_BURST", "http.third_party_build_rate.burst", 20, 1, None),
+    ("DRAIN_DELAY_SECONDS", "http.drain_delay_seconds", 3, 0, "-1"),
+    ("NAMESPACE", "namespace", "knative-lambda-dev", "functions", "Upper"),
+    ("S3_SOURCE_BUCKET", "source_bucket", "knative-lambda-dev-fusion-modules-tmp", "code", ".."),
+    ("S3_TMP_BUCKET", "context_bucket", "knative-lambda-dev-context-tmp", "contexts", "x"),
+    ("AWS_REGION", "storage.region", "us-west-2", "eu-west-1", "us west"),
+    ("S3_ENDPOINT", "storage.endpoint", "", "http://127.0.0.1:9000", "storage"),
+    ("S3_FORCE_PATH_STYLE", "storage.path_style", True, False, None),
+    ("ECR_REGISTRY", "registry", LEAST["ECR_REGISTRY"], "localhost:5001", "https://registry.example"),
+    ("ECR_REPOSITORY", "repository", "knative-lambdas", "team/functions", "Upper"),
+    ("ECR_CACHE_REPOSITORY", "cache_repository", "kaniko-cache", "team/layers", None),
+    ("ECR_TAGS_IMMUTABLE", "registry_options.immutable", True, False, "perhaps"),
+    ("ECR_RETENTION_DAYS", "registry_options.retention_days", 0, 30, "-1"),
+    ("ECR_CACHE_DAYS", "registry_options.cache_days", 3, 5, "never"),
+    ("ECR_KMS_KEY_ARN", "registry_kms_key_arn", "", f"{KMS}:key/abc", "key"),
+    ("SCAN_IMAGE", "scans.image", "", "localhost:5001/trivy:1", None),
+    ("SCAN_BUILDS", "scans.builds", True, False, None),
+    ("SCAN_DATABASE", "scans.database", "", "localhost:5001/trivy-db:2", None),
+    ("SCAN_TIMEOUT_SECONDS", "scans.timeout_seconds", None, 60, None),
+    ("SCAN_SEVERITY", "scans.severity", "", "HIGH", None),
+    ("SCAN_IGNORE_UNFIXED", "scans.ignore_unfixed", False, True, None),
+    ("SCAN_MISSING", "scans.missing", "", "allow", None),
+    ("ATTESTATION_KEY_FILE", "attestation_key_file", None, Path("/run/attestation-key"), None),
+    ("SOURCE_MAX_FILES", "build.max_files", None, 7, "0"),
+    ("SOURCE_MAX_FILE_BYTES", "source_max_file_bytes", 104857600, 8, "1G"),
+    ("SOURCE_MAX_TOTAL_BYTES", "source_max_total_bytes", 268435456, 9, "2000000000"),
+    ("REGISTRY_PULL_SECRET", "pull_secret", "", "pull", None),
+    ("REGISTRY_PUSH_SECRET", "push_secret", "", "push", None),
+    ("REGISTRY_PUSH_ADDRESS", "registry_options.push_address", "", "registry.images.svc:5000", None),
+    ("REGISTRY_INSECURE", "registry_options.insecure", False, True, "maybe"),
+    ("REGISTRY_LOGIN_FILE", "registry_login_file", None, Path("/run/config.json"), None),
+    ("BUILD_START_GRACE_SECONDS", "build.start_grace_seconds", 300, 90, None),
+    ("BUILD_REQUESTS_MILLICORES", "build.requests_millicores", 500, 100, None),
+    ("BUILD_REQUESTS_MIB", "build.requests_mib", 1024, 200, None),
+    ("BUILD_LIMITS_MILLICORES", "build.limits_millicores", 2000, 300, None),
+    ("BUILD_LIMITS_MIB", "build.limits_mib", 4096, 400, None),
+    ("BROKER_URL", "delivery.broker_uri", BROKER, "http://b.test/ns/broker", "amqp://broker"),
+    ("BROKER_NAME", "broker_name", "knative-lambda-broker-dev", "broker", "-"),
+    ("EMIT_EVENTS", "delivery.emits", (), ("audit",), "lifecycle,gossip"),
+    ("K_SINK", "delivery.sink_uri", BROKER, "http://b.test/sink", "amqp://sink"),
+    ("SCHEDULER_URL", "delivery.scheduler_uri", "", "http://127.0.0.1:5000", "scheduler:5000"),
+    ("REFUSED_EVENTS_URL", "refused_events_url", "", "http://b.test/refused", "nowhere"),
+    ("FUNCTION_TRIGGERS", "triggers", True, False, "some"),
+    ("FUNCTION_REPORT_REFUSED", "function_report_refused", False, True, "all"),
+    ("PULUMI_BACKEND_URL", "backend_url", LEAST["PULUMI_BACKEND_URL"], "s3://state", "https://api.example"),
+    ("PULUMI_CONFIG_PASSPHRASE", "passphrase", "", "open sesame", None),
+    ("PULUMI_ENGINE", "engine", "embedded", "automation-api", "other"),
+    ("KUBECONFIG", "kubeconfig", "", "/home/me/kube config", "a\nb"),
+    ("KANIKO_IMAGE", "build.executor_image", LEAST["KANIKO_IMAGE"], "kaniko", "Upper:tag:tag"),
+    ("FUNCTION_ARCHITECTURE", "functions.architecture", "", "arm64", None),
+    ("MONITOR_IMAGE", "monitor_image", LEAST["MONITOR_IMAGE"], "monitor:1", "a b"),
+    ("PYTHON_BASE_IMAGE", "build.python_image", "", "python:3.11", "python:"),
+    ("NODE_BASE_IMAGE", "build.nodejs_image", "", "node:20", None),
+    ("GO_BASE_IMAGE", "build.go_image", "", "golang:1.24", None),
+    ("GO_RUN_IMAGE", "build.go_run_image", "", "scratch", None),
+    ("PYTHON_INDEX_URL", "build.python_index_url", "", "https://pypi.test/simple/", None),
+    ("NPM_REGISTRY_URL", "build.npm_registry_url", "", "http://npm.test:4873", None),
+    ("GO_PROXY", "build.go_proxy", "", "https://proxy.test,direct", None),
+    ("BUILD_DEADLINE_SECONDS", "build.deadline_seconds", 1800, 600, "0"),
+    ("MAX_CONCURRENT_JOBS", "build_limit", 5, 7, "-1"),
+    ("THIRD_PARTY_MAX_CONCURRENT_JOBS", "third_party_build_limit", 3, 0, "many"),
+    ("MAX_WAITING_JOBS", "waiting_build_limit", 100, 9, "1.5"),
+    ("CLOSED_URL", "closed_url", "", "http://rabbitmq.test:15672", "rabbitmq:15672"),
+    ("FUNCTION_URL", "function_url", FUNCTIONS, "http://{name}.{namespace}", "http://{other}"),
+    ("DURABLE_URL", "durable_url", f"{SERVICE}:8081", "http://service.test:8081", None),
+    ("START_EVENTS_URL", "start_events_url", f"{SERVICE}:8082/start-events", "http://s.test/start", None),
+    ("PARSER_TIMEOUT_SECONDS", "function_timeout_seconds", 60, 10, "301"),
+    ("FUNCTION_LOG_LEVEL", "function_log_level", "info", "debug", "loud"),
+    ("FUNCTION_OTLP_ENDPOINT", "function_otlp_endpoint", "", "http://collector.test:4318", "collector:4318"),
+    ("FUNCTION_TRACE_RATIO", "function_trace_ratio", 1, 0.5, "1.1"),
+    ("ROLLOUT_STEPS", "rollout.steps", (), (10, 50), "50,10"),
+    ("ROLLOUT_PAUSE_SECONDS", "rollout.pause_seconds", 0, 60, "-1"),
+    ("ROLLOUT_READY_SECONDS", "rollout.ready_within_seconds", 600, 120, "9"),
+    ("PROMETHEUS_URL", "functions.prometheus_uri", "", "http://prometheus.test:9090", "prometheus"),
+    ("LOKI_URL", "functions.loki_uri", "", "http://loki.test:3100", "loki"),
+    ("LOKI_TENANT", "functions.loki_tenant", "", "ops", "a b"),
+    ("LOKI_LOGIN_FILE", "loki_login_file", None, Path("/run/loki-login"), None),
+    ("FUNCTION_JOB_SECONDS", "functions.job_seconds", 86400, 7200, "0"),
+    ("FUNCTION_JOB_LIMIT", "functions.job_limit", 20, 5, "-1"),
+    ("FUNCTION_JOB_PRIORITY_CLASS", "functions.job_priority_class", "", "low", "a b"),
+    ("FUNCTION_THIRD_PARTY_JOB_LIMIT", "functions.third_party_job_limit", 10, 2, "many"),
+    ("ROLLOUT_FAILURE_PERCENT", "functions.rollout_failure_percent", None, 5, "100"),
+    ("ROLLOUT_MIN_CALLS", "functions.rollout_min_calls", None, 50, "0"),
+    ("ROLLOUT_WATCH_SECONDS", "functions.rollout_watch_seconds", None, 0, "3601"),
+    ("FUNCTION_IMAGE_SOURCES", "functions.image_sources", (), ("mirror.test/team", "localhost:5002"), "a b"),
+    ("FUNCTION_OWN_SECRETS", "functions.own_secrets", False, True, None),
+    ("FUNCTION_SHARED_SOURCES", "functions.shared_sources", (), ("shop", "https://github.com/*"), "*/shop"),
+    ("SOURCE_PLACE", "build.source_place", "", "own", None),
+    ("BUILD_PACKAGES_SECRET", "build.packages_secret", "", "package-credentials", None),
+    ("FUNCTIONS_PROJECT", "project", "knative-lambda-functions", "project", "a b"),
+    ("RUNTIMES_FOLDER", "runtimes_folder", ROOT / "runtimes", Path("/runtimes"), None),
+    ("WORKERS", "workers", 8, 4, "0"),
+    ("QUEUE_LIMIT", "queue_limit", 100, 50, "many"),
+    ("GATE_RULES", "gates.rules", "", GATES, None),
+    ("GATE_EXPIRY_SECONDS", "gates.expiry_seconds", 86400, 60, "0"),
+    ("DRIFT_CHECKS_PER_MINUTE", "drift.checks_per_minute", None, 12, "6001"),
+    ("DRIFT_HEAL", "drift.heal", (), ("Trigger", "ConfigMap"), "Secret"),
+    ("STORAGE_ACCESS_KEY_ID", "access_key_id", "", "key", None),
+    ("STORAGE_SECRET_ACCESS_KEY", "secret_access_key", "", "hush-hush", None),
+    ("SOURCE_RATE", "http.source_rate.per_second", 0, 3, None),
+    ("SOURCE_BURST", "http.source_rate.burst", 100, 4, None),
+    ("READ_RATE", "http.read_rate.per_second", 50, 5, None),
+    ("READ_BURST", "http.read_rate.burst", 100, 6, None),
+    ("SIGNATURE_KEYS_FILE", "http.signatures.keys_file", None, Path("/run/keys"), None),
+    ("SIGNED_PATHS", "http.signatures.paths", SIGNED, ("/", "/events"), "/events,/healthz"),
+    ("WEBHOOK_ORIGINS", "http.webhook_origins", (), ("grid.test",), None),
+    ("CONSOLE", "http.console", False, True, None),
+    ("DURABLE_PORT", "http.durable_port", 0, 8081, None),
+    ("BROKER_PORT", "http.broker_port", 0, 8082, None),
+]
 
 
-def problems(**changes):
+def setting(settings, name):
+    """Return a setting of the service, or else of its automation."""
+    return attrgetter(name)(settings if hasattr(settings, name.partition(".")[0]) else settings.automation)
+
+
+def problems(environ):
     with pytest.raises(SettingsError) as refused:
-        read({**LEAST, **changes})
+        read(environ)
+    assert str(refused.value).count("\n- ") == len(refused.value.problems)
     return refused.value.problems
 
 
-def test_settings_have_their_promised_defaults():
-    settings = read(LEAST)
+def test_every_setting_has_its_promised_default():
+    found = read(LEAST)
 
-    assert settings.log_level == "info"
-    assert settings.automation.environment == "dev"
-    assert settings.automation.namespace == "knative-lambda-dev"
-    assert settings.automation.source_bucket == "knative-lambda-dev-fusion-modules-tmp"
-    assert settings.automation.context_bucket == "knative-lambda-dev-context-tmp"
-    assert settings.automation.broker_name == "knative-lambda-broker-dev"
-    assert settings.automation.storage.region == "us-west-2"
-    assert settings.automation.engine == "embedded"
-    assert settings.source == "io.knative.lambda/builder/knative-lambda-dev"
+    assert {row[1]: setting(found, row[1]) for row in VARIABLES} == {row[1]: row[2] for row in VARIABLES}
+    assert (found.http.identity, found.http.tls, found.automation.rollout.failures) == (None, None, None)
+    assert found.source == "io.knative.lambda/builder/knative-lambda-dev"
+    with pytest.raises(dataclasses.FrozenInstanceError):
+        found.log_level = "debug"
 
 
-@pytest.mark.parametrize(
-    ("said", "meant"),
-    [
-        ("local", "local"),
-        ("dev", "dev"),
-        ("stg", "stg"),
-        ("staging", "stg"),
-        ("prd", "prd"),
-        ("PRD", "prd"),
-        ("", "dev"),
-    ],
-)
-def test_the_environment_has_a_long_and_a_short_name_and_names_the_namespace(said, meant):
-    settings = read({**LEAST, "ENVIRONMENT": said})
-
-    assert settings.automation.environment == meant
-    assert settings.automation.namespace == f"knative-lambda-{meant}"
-
-
-@pytest.mark.parametrize(
-    ("environment", "limits"), [("local", (5, 5)), ("dev", (5, 3)), ("stg", (10, 5)), ("prd", (20, 10))]
-)
-def test_builds_are_limited_by_the_contracts_number_and_half_of_it_for_one_third_party(environment, limits):
-    automation = read({**LEAST, "ENVIRONMENT": environment}).automation
-
-    assert (automation.build_limit, automation.third_party_build_limit) == limits
-    assert automation.waiting_build_limit == 100
-
-
-def test_variables_all_reach_their_settings():
-    settings = read(
-        {
-            "ENVIRONMENT": "stg",
-            "HOST": "::1",
-            "PORT": "0",
-            "LOG_LEVEL": "WARNING",
-            "MAX_BODY_BYTES": "4096",
-            "BODY_TIMEOUT_SECONDS": "1.5",
-            "REQUEST_TIMEOUT_SECONDS": "2",
-            "SHUTDOWN_GRACE_SECONDS": "3",
-            "API_TOKENS_FILE": "/run/tokens",
-            "BUILD_RATE": "0",
-            "BUILD_BURST": "7",
-            "THIRD_PARTY_BUILD_RATE": "0.5",
-            "THIRD_PARTY_BUILD_BURST": "1",
-            "DRAIN_DELAY_SECONDS": "0",
-            "NAMESPACE": "functions",
-            "S3_SOURCE_BUCKET": "code",
-            "S3_TMP_BUCKET": "contexts",
-            "AWS_REGION": "eu-west-1",
-            "S3_ENDPOINT": "http://127.0.0.1:9000",
-            "S3_FORCE_PATH_STYLE": "false",
-            "STORAGE_ACCESS_KEY_ID": "key",
-            "STORAGE_SECRET_ACCESS_KEY": "secret",
-            "STORAGE_USE_IAM": "false",
-            "ECR_REGISTRY": "localhost:5001",
-            "ECR_REPOSITORY": "team/functions",
-            "ECR_CACHE_REPOSITORY": "team/layers",
-            "ECR_TAGS_IMMUTABLE": "false",
-            "ECR_RETENTION_DAYS": "30",
-            "ECR_CACHE_DAYS": "5",
-            "ECR_KMS_KEY_ARN": "arn:aws:kms:eu-west-1:123456789012:key/abc",
-            "SCAN_IMAGE": "localhost:5001/trivy:1",
-            "SCAN_BUILDS": "false",
-            "SCAN_DATABASE": "localhost:5001/trivy-db:2",
-            "SCAN_TIMEOUT_SECONDS": "60",
-            "SCAN_SEVERITY": "HIGH",
-            "SCAN_IGNORE_UNFIXED": "true",
-            "SCAN_MISSING": "allow",
-            "ATTESTATION_KEY_FILE": "/run/attestation-key",
-            "SOURCE_MAX_FILES": "7",
-            "SOURCE_MAX_FILE_BYTES": "8",
-            "SOURCE_MAX_TOTAL_BYTES": "9",
-            "REGISTRY_PULL_SECRET": "pull",
-            "REGISTRY_PUSH_SECRET": "push",
-            "REGISTRY_PUSH_ADDRESS": "registry.images.svc:5000",
-            "REGISTRY_INSECURE": "true",
-            "REGISTRY_LOGIN_FILE": "/run/config.json",
-            "BUILD_START_GRACE_SECONDS": "90",
-            "BUILD_REQUESTS_MILLICORES": "100",
-            "BUILD_REQUESTS_MIB": "200",
-            "BUILD_LIMITS_MILLICORES": "300",
-            "BUILD_LIMITS_MIB": "400",
-            "BROKER_URL": "http://127.0.0.1:8082/ns/broker",
-            "BROKER_NAME": "broker",
-            "EMIT_EVENTS": "audit",
-            "K_SINK": "http://127.0.0.1:8082/sink",
-            "SCHEDULER_URL": "http://127.0.0.1:5000",
-            "REFUSED_EVENTS_URL": "http://127.0.0.1:8082/refused",
-            "FUNCTION_TRIGGERS": "false",
-            "FUNCTION_REPORT_REFUSED": "true",
-            "PULUMI_BACKEND_URL": "s3://state",
-            "PULUMI_CONFIG_PASSPHRASE": "open sesame",
-            "PULUMI_ENGINE": "automation-api",
-            "KUBECONFIG": "/home/me/kube config",
-            "KANIKO_IMAGE": "kaniko",
-            "FUNCTION_ARCHITECTURE": "arm64",
-            "MONITOR_IMAGE": "monitor:1",
-            "PYTHON_BASE_IMAGE": "python:3.11",
-            "NODE_BASE_IMAGE": "node:20",
-            "GO_BASE_IMAGE": "golang:1.24",
-            "GO_RUN_IMAGE": "scratch",
-            "PYTHON_INDEX_URL": "https://pypi.test/simple/",
-            "NPM_REGISTRY_URL": "http://npm.test:4873",
-            "GO_PROXY": "https://proxy.test,direct",
-            "BUILD_DEADLINE_SECONDS": "600",
-            "MAX_CONCURRENT_JOBS": "7",
-            "THIRD_PARTY_MAX_CONCURRENT_JOBS": "0",
-            "MAX_WAITING_JOBS": "9",
-            "CLOSED_URL": "http://rabbitmq.test:15672",
-            "FUNCTION_URL": "http://{name}.{namespace}.localhost:8081",
-            "DURABLE_URL": "http://service.test:8081",
-            "START_EVENTS_URL": "http://service.test:8082/start-events",
-            "PARSER_TIMEOUT_SECONDS": "10",
-            "FUNCTION_LOG_LEVEL": "debug",
-            "FUNCTION_OTLP_ENDPOINT": "http://collector.test:4318",
-            "FUNCTION_TRACE_RATIO": "0.5",
-            "ROLLOUT_STEPS": "10,50",
-            "ROLLOUT_PAUSE_SECONDS": "60",
-            "ROLLOUT_READY_SECONDS": "120",
-            "PROMETHEUS_URL": "http://prometheus.test:9090",
-            "LOKI_URL": "http://loki.test:3100",
-            "LOKI_TENANT": "ops",
-            "LOKI_LOGIN_FILE": "/run/loki-login",
-            "FUNCTION_JOB_SECONDS": "7200",
-            "FUNCTION_JOB_LIMIT": "5",
-            "FUNCTION_JOB_PRIORITY_CLASS": "low",
-            "FUNCTION_THIRD_PARTY_JOB_LIMIT": "2",
-            "ROLLOUT_FAILURE_PERCENT": "5",
-            "ROLLOUT_MIN_CALLS": "50",
-            "ROLLOUT_WATCH_SECONDS": "0",
-            "FUNCTION_IMAGE_SOURCES": "mirror.test/team,localhost:5002",
-            "FUNCTION_OWN_SECRETS": "true",
-            "FUNCTION_SHARED_SOURCES": "shop,https://github.com/*",
-            "SOURCE_PLACE": "own",
-            "BUILD_PACKAGES_SECRET": "package-credentials",
-            "FUNCTIONS_PROJECT": "project",
-            "RUNTIMES_FOLDER": "/runtimes",
-            "WORKERS": "4",
-            "QUEUE_LIMIT": "50",
-            "GATE_RULES": GATES,
-            "GATE_EXPIRY_SECONDS": "60",
-            "DRIFT_CHECKS_PER_MINUTE": "12",
-            "DRIFT_HEAL": "Trigger,ConfigMap",
-            "PATH": "ignored",
-        }
-    )
-    http, automation = settings.http, settings.automation
-
-    assert (http.host, http.port, http.max_body_bytes, settings.log_level) == ("::1", 0, 4096, "warn")
-    assert (http.body_timeout_seconds, http.request_timeout_seconds) == (1.5, 2)
-    assert (http.build_rate, http.third_party_build_rate) == (Rate(0, 7), Rate(0.5, 1))
-    assert http.api_tokens_file == Path("/run/tokens")
-    assert (http.shutdown_grace_seconds, http.drain_delay_seconds) == (3, 0)
-    found = {field.name: getattr(automation, field.name) for field in dataclasses.fields(automation)}
-    found = {name: one if dataclasses.is_dataclass(one) else str(one) for name, one in found.items()}
-    assert found == {
-        "environment": "stg",
-        "backend_url": "s3://state",
-        "passphrase": "open sesame",
-        "engine": "automation-api",
-        "project": "project",
-        "kubeconfig": "/home/me/kube config",
-        "namespace": "functions",
-        "registry": "localhost:5001",
-        "repository": "team/functions",
-        "cache_repository": "team/layers",
-        "registry_options": RegistrySettings(
-            push_address="registry.images.svc:5000",
-            insecure=True,
-            immutable=False,
-            retention_days=30,
-            cache_days=5,
-        ),
-        "registry_kms_key_arn": "arn:aws:kms:eu-west-1:123456789012:key/abc",
-        "scans": ScanSettings(
-            image="localhost:5001/trivy:1",
-            builds=False,
-            database="localhost:5001/trivy-db:2",
-            timeout_seconds=60,
-            severity="HIGH",
-            ignore_unfixed=True,
-            missing="allow",
-        ),
-        "attestation_key_file": "/run/attestation-key",
-        "loki_login_file": "/run/loki-login",
-        "source_max_file_bytes": "8",
-        "source_max_total_bytes": "9",
-        "pull_secret": "pull",
-        "push_secret": "push",
-        "registry_login_file": "/run/config.json",
-        "monitor_image": "monitor:1",
-        "rollout": RolloutPolicy(
-            steps=(10, 50),
-            pause_seconds=60,
-            ready_within_seconds=120,
-            failures=FailureLimit(percent=5, min_calls=50, watch_seconds=0),
-        ),
-        "functions": FunctionSettings(
-            architecture="arm64",
-            rollout_steps=(10, 50),
-            rollout_pause_seconds=60,
-            rollout_ready_seconds=120,
-            prometheus_uri="http://prometheus.test:9090",
-            loki_uri="http://loki.test:3100",
-            loki_tenant="ops",
-            rollout_failure_percent=5,
-            rollout_min_calls=50,
-            rollout_watch_seconds=0,
-            image_sources=("mirror.test/team", "localhost:5002"),
-            job_seconds=7200,
-            job_limit=5,
-            job_priority_class="low",
-            third_party_job_limit=2,
-            shared_sources=("shop", "https://github.com/*"),
-            own_secrets=True,
-        ),
-        "build": BuildSettings(
-            executor_image="kaniko",
-            python_image="python:3.11",
-            nodejs_image="node:20",
-            go_image="golang:1.24",
-            go_run_image="scratch",
-            python_index_url="https://pypi.test/simple/",
-            npm_registry_url="http://npm.test:4873",
-            go_proxy="https://proxy.test,direct",
-            packages_secret="package-credentials",
-            deadline_seconds=600,
-            start_grace_seconds=90,
-            requests_millicores=100,
-            requests_mib=200,
-            limits_millicores=300,
-            limits_mib=400,
-            third_party_limit=0,
-            waiting_limit=9,
-            source_place="own",
-            max_files=7,
-        ),
-        "build_limit": "7",
-        "third_party_build_limit": "0",
-        "waiting_build_limit": "9",
-        "storage": StorageSettings(region="eu-west-1", endpoint="http://127.0.0.1:9000", path_style=False),
-        "access_key_id": "key",
-        "secret_access_key": "secret",
-        "source_bucket": "code",
-        "context_bucket": "contexts",
-        "broker_name": "broker",
-        "delivery": DeliverySettings(
-            broker_uri="http://127.0.0.1:8082/ns/broker",
-            emits=("audit",),
-            sink_uri="http://127.0.0.1:8082/sink",
-            scheduler_uri="http://127.0.0.1:5000",
-        ),
-        "refused_events_url": "http://127.0.0.1:8082/refused",
-        "closed_url": "http://rabbitmq.test:15672",
-        "triggers": "False",
-        "function_report_refused": "True",
-        "function_url": "http://{name}.{namespace}.localhost:8081",
-        "durable_url": "http://service.test:8081",
-        "start_events_url": "http://service.test:8082/start-events",
-        "call_seconds": "1.9",
-        "function_timeout_seconds": "10",
-        "function_log_level": "debug",
-        "function_otlp_endpoint": "http://collector.test:4318",
-        "function_trace_ratio": "0.5",
-        "gates": GateSettings(rules=GATES, expiry_seconds=60),
-        "drift": DriftSettings(checks_per_minute=12, heal=("Trigger", "ConfigMap")),
-        "runtimes_folder": "/runtimes",
-        "workers": "4",
-        "queue_limit": "50",
+def test_every_variable_reaches_its_setting_and_secrets_are_not_shown():
+    given = {
+        row[0]: ",".join(map(str, row[3])) if type(row[3]) is tuple else str(row[3]) for row in VARIABLES
     }
 
+    found = read({**given, **IDENTITY, "STORAGE_USE_IAM": "false", "PATH": "ignored"})
 
-def test_mistakes_in_gate_rules_are_reported_together():
-    (problem,) = problems(GATE_RULES='[{"name": "Big", "when": {"kind": "Job"}}]')
+    assert {row[1]: setting(found, row[1]) for row in VARIABLES} == {row[1]: row[3] for row in VARIABLES}
+    assert found.automation.rollout.failures == FailureLimit(percent=5, min_calls=50, watch_seconds=0)
+    assert found.automation.call_seconds == 1.9
+    rights = {"platform-team": {"deploy", "approve"}, "*": {"read"}}
+    provider = {"issuer": "https://dex.test/", "audience": "console", "sign_out": "/oauth2/sign_out"}
+    assert found.http.identity == IdentitySettings(rights=rights, **provider)
+    assert set(identity.RIGHTS) == tokens.RIGHTS.keys()
+    assert ("hush-hush" in repr(found), "open sesame" in repr(found)) == (False, False)
 
-    assert problem.startswith("GATE_RULES: ")
-    assert "; rule 1: name is 'Big': give" in problem
-    assert problem.endswith(
-        "; rule 1: 'kind' means nothing; allowed: steps, kinds, more_than, runs_above, rights, "
-        "cores_above, gib_above, monthly_usd_above"
-    )
+
+def test_wrong_values_are_reported_together_with_the_allowed_ones_and_remedies():
+    wrong = {row[0]: row[4] for row in VARIABLES if row[4]}
+    wrong |= {
+        "STORAGE_USE_IAM": "perhaps",
+        "IDENTITY_ISSUER": "http://dex.test",
+        "IDENTITY_SIGN_OUT": "//a.test",
+    }
+    remedy = r"\w+: .+ is not allowed; (allowed: .+; correct or unset it|.*give .+|set it to .+)"
+
+    found = problems(wrong)
+
+    assert sorted(problem.partition(":")[0] for problem in found) == sorted(wrong)
+    assert [problem for problem in found if not re.fullmatch(remedy, problem)] == []
+
+
+def test_variables_without_a_default_are_required():
+    assert sorted(problem.partition(": not set; ")[0] for problem in problems({})) == sorted(LEAST)
 
 
 @pytest.mark.parametrize(
-    ("changes", "hint"),
+    ("said", "meant", "builds", "host", "drain_delay"),
     [
-        ({"STORAGE_ACCESS_KEY_ID": "k"}, "set both or none"),
-        ({"STORAGE_SECRET_ACCESS_KEY": "hush-hush"}, "set both or none"),
-        ({"STORAGE_USE_IAM": "false"}, "false needs them"),
-        (
-            {
-                "STORAGE_USE_IAM": "true",
-                "STORAGE_ACCESS_KEY_ID": "k",
-                "STORAGE_SECRET_ACCESS_KEY": "hush-hush",
-            },
-            "true excludes storage keys",
-        ),
+        ("local", "local", (5, 5), "127.0.0.1", 0),
+        ("", "dev", (5, 3), "0.0.0.0", 3),
+        ("staging", "stg", (10, 5), "0.0.0.0", 3),
+        ("PRD", "prd", (20, 10), "0.0.0.0", 3),
     ],
 )
-def test_storage_credentials_have_to_make_sense_together(changes, hint):
-    (problem,) = problems(**changes)
+def test_an_environment_has_its_namespace_and_limits(said, meant, builds, host, drain_delay):
+    found = read({**LEAST, "ENVIRONMENT": said})
 
-    assert hint in problem
-    assert "hush-hush" not in problem
-
-
-def test_secrets_are_not_shown():
-    settings = read(
-        {
-            **LEAST,
-            "STORAGE_ACCESS_KEY_ID": "k",
-            "STORAGE_SECRET_ACCESS_KEY": "hush-hush",
-            "PULUMI_CONFIG_PASSPHRASE": "open sesame",
-        }
-    )
-
-    assert isinstance(settings, Settings)
-    assert "hush-hush" not in repr(settings)
-    assert "open sesame" not in repr(settings)
+    automation = found.automation
+    assert (automation.environment, automation.namespace) == (meant, f"knative-lambda-{meant}")
+    assert (automation.build_limit, automation.third_party_build_limit) == builds
+    assert automation.waiting_build_limit == 100
+    assert (found.http.host, found.http.drain_delay_seconds) == (host, drain_delay)
 
 
-def test_settings_cannot_be_changed():
-    with pytest.raises(dataclasses.FrozenInstanceError):
-        read(LEAST).log_level = "debug"
+@pytest.mark.parametrize(
+    ("variable", "text", "name", "value"),
+    [
+        ("LOG_LEVEL", "WARNING", "log_level", "warn"),
+        ("REGISTRY_INSECURE", "YES", "registry_options.insecure", True),
+        ("S3_FORCE_PATH_STYLE", "0", "storage.path_style", False),
+        ("PULUMI_ENGINE", "Embedded", "engine", "embedded"),
+        ("FUNCTION_ARCHITECTURE", "ARM64", "functions.architecture", "arm64"),
+        ("FUNCTION_IMAGE_SOURCES", "mirror.test/team/", "functions.image_sources", ("mirror.test/team",)),
+        ("DRIFT_HEAL", "Trigger, ConfigMap,", "drift.heal", ("Trigger", "ConfigMap")),
+        ("SIGNED_PATHS", "/, /events", "http.signatures.paths", ("/", "/events")),
+        ("ECR_KMS_KEY_ARN", f"{KMS}:alias/images", "registry_kms_key_arn", f"{KMS}:alias/images"),
+        ("EMIT_EVENTS", "none", "outbox_kinds", frozenset()),
+        ("PYTHON_BASE_IMAGE", "", "build.python_image", ""),
+        ("SOURCE_PLACE", "", "build.source_place", ""),
+        ("SOURCE_MAX_FILES", "", "build.max_files", None),
+    ],
+)
+def test_values_are_accepted_in_other_spellings(variable, text, name, value):
+    assert setting(read({**LEAST, variable: text}), name) == value
+
+
+WRONG_GATE = {"GATE_RULES": '[{"name": "Big", "when": {"kind": "Job"}}]'}
+CONDITIONS = "steps, kinds, more_than, runs_above, rights, cores_above, gib_above, monthly_usd_above"
+
+
+@pytest.mark.parametrize(
+    ("changes", "said"),
+    [
+        ({"STORAGE_ACCESS_KEY_ID": "key"}, "set both or none"),
+        ({"STORAGE_SECRET_ACCESS_KEY": "hush-hush"}, "set both or none"),
+        ({"STORAGE_USE_IAM": "false"}, "false needs them"),
+        ({"STORAGE_USE_IAM": "true", **STORAGE_KEYS}, "true excludes storage keys"),
+        ({"TLS_CERT_FILE": "/tls.crt"}, "TLS_CERT_FILE and TLS_KEY_FILE: one is set; set both or none"),
+        ({"SIGNED_PATHS": "/healthz"}, 'SIGNED_PATHS: "/healthz" is not allowed; give one or several of /, '),
+        (IDENTITY | {"IDENTITY_AUDIENCE": ""}, "set all of them or none"),
+        (IDENTITY | {"IDENTITY_RIGHTS": "admins"}, '"admins" is not allowed; give a JSON object'),
+        (IDENTITY | {"IDENTITY_RIGHTS": "{}"}, 'IDENTITY_RIGHTS: "{}" is not allowed; give'),
+        (IDENTITY | {"IDENTITY_RIGHTS": '{"a": "reed"}'}, "'a' has 'reed': give a JSON object such as"),
+        (IDENTITY | {"IDENTITY_RIGHTS": '{"a": ["read"]}'}, "'a' has ['read']: give"),
+        (WRONG_GATE, "; rule 1: name is 'Big': give"),
+        (WRONG_GATE, f"; rule 1: 'kind' means nothing; allowed: {CONDITIONS}"),
+    ],
+)
+def test_a_mistake_is_one_problem_without_secrets(changes, said):
+    (problem,) = problems(LEAST | changes)
+
+    assert (said in problem, "hush-hush" in problem) == (True, False), problem
+
+
+@pytest.mark.parametrize(
+    ("syntax", "good", "bad"),
+    [
+        (variable_syntax.AMQP_URL, "amqps://rabbitmq.test:5671/vhost", "amqps://user:secret@rabbitmq.test"),
+        (variable_syntax.BACKEND_URL, "s3://bucket/prefix", "https://api.example"),
+        (variable_syntax.EVENT_TYPES, "order.created,price.set", "order.created, price.set"),
+        (variable_syntax.WEB_URL, "http://collector:4318/v1", "collector:4318"),
+    ],
+)
+def test_values_are_accepted_by_their_syntax(syntax, good, bad):
+    assert syntax.accepts(good)
+    assert not syntax.accepts(bad)

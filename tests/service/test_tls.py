@@ -8,29 +8,11 @@ import ssl
 import httpx
 import pytest
 
-from service.app import create_app
-from service.http_settings import SettingsError, read_http
+from service.http_settings import read_http
 from service.server import Server
-from service.settings import read
 from service.tls import Certificate, CertificateUnusable, TlsSettings
 from service.variables import Variables
 from tests.authority import issue
-
-
-@pytest.fixture
-def issued(tmp_path_factory):
-    """Make the files of a new authority and its certificate; return their folder."""
-
-    def make():
-        folder = tmp_path_factory.mktemp("tls")
-        issue(folder)
-        return folder
-
-    return make
-
-
-def tls(folder, port=0):
-    return TlsSettings(port=port, certificate=folder / "tls.crt", key=folder / "tls.key")
 
 
 @contextlib.asynccontextmanager
@@ -58,66 +40,38 @@ async def health(address, folder):
         return (await client.get(f"{address}/health")).status_code
 
 
-async def test_the_service_is_served_over_http_and_https(automation, app_settings, issued):
-    folder = issued()
-    async with serving(create_app(automation, app_settings()), folder) as server:
-        plain, secure = server.addresses
-        assert (plain.split(":")[0], secure.split(":")[0]) == ("http", "https")
-        assert await health(plain, folder) == await health(secure, folder) == 200
+async def test_http_and_https_are_served_and_logged(client, automation, logged, tmp_path):
+    issue(tmp_path)
+    async with serving(client.app, tmp_path) as server:
+        (line,) = logged("listening")
+        assert [line["address"], line["secure_address"]] == server.addresses
+        assert [address.partition(":")[0] for address in server.addresses] == ["http", "https"]
+        assert [await health(address, tmp_path) for address in server.addresses] == [200, 200]
+
     assert automation.closed_with
 
 
-async def test_clients_do_not_believe_another_authority(automation, app_settings, issued):
-    async with serving(create_app(automation, app_settings()), issued()) as server:
-        with pytest.raises(httpx.ConnectError, match="CERTIFICATE_VERIFY_FAILED"):
-            await health(server.addresses[1], issued())
+async def test_a_renewed_certificate_is_served_once_it_is_whole(client, tmp_path_factory):
+    issue(old := tmp_path_factory.mktemp("old"))
+    issue(new := tmp_path_factory.mktemp("new"))
+    async with serving(client.app, old) as server:
+        for change, believed, other in [
+            (lambda: None, old, new),
+            (lambda: shutil.copy(new / "tls.key", old), old, new),
+            ((old / "tls.crt").unlink, old, new),
+            (lambda: shutil.copy(new / "tls.crt", old), new, old),
+        ]:
+            change()
+            assert await health(server.addresses[1], believed) == 200
+            with pytest.raises(httpx.ConnectError, match="CERTIFICATE_VERIFY_FAILED"):
+                await health(server.addresses[1], other)
 
 
-async def test_a_renewed_certificate_is_served_without_a_restart(automation, app_settings, issued):
-    old, new = issued(), issued()
-    async with serving(create_app(automation, app_settings()), old) as server:
-        secure = server.addresses[1]
-        assert await health(secure, old) == 200
-        for name in ("tls.crt", "tls.key"):
-            shutil.copy(new / name, old / name)
-        assert await health(secure, new) == 200
-        with pytest.raises(httpx.ConnectError):
-            await health(secure, old)
+def test_old_protocols_and_a_key_of_another_certificate_are_refused(tmp_path):
+    issue(tmp_path)
+    files = TlsSettings(port=0, certificate=tmp_path / "tls.crt", key=tmp_path / "tls.key")
+    assert Certificate(files).context.minimum_version is ssl.TLSVersion.TLSv1_2
 
-
-async def test_half_a_renewal_leaves_the_old_certificate_in_use(automation, app_settings, issued):
-    old, new = issued(), issued()
-    async with serving(create_app(automation, app_settings()), old) as server:
-        shutil.copy(new / "tls.key", old / "tls.key")
-        assert await health(server.addresses[1], old) == 200
-        (old / "tls.crt").unlink()
-        assert await health(server.addresses[1], old) == 200
-
-
-def test_old_versions_of_the_protocol_are_refused(issued):
-    assert Certificate(tls(issued())).context.minimum_version is ssl.TLSVersion.TLSv1_2
-
-
-@pytest.mark.parametrize(
-    ("spoil", "said"),
-    [
-        pytest.param(lambda folder: (folder / "tls.crt").unlink(), "No such file", id="absent"),
-        pytest.param(lambda folder: (folder / "tls.key").write_text("x"), "belong together", id="no-key"),
-    ],
-)
-def test_a_pair_that_cannot_be_used_is_refused_at_the_start(issued, spoil, said):
-    folder = issued()
-    spoil(folder)
-    with pytest.raises(CertificateUnusable, match=said):
-        Certificate(tls(folder))
-
-
-def test_a_certificate_without_its_key_is_a_wrong_setting():
-    with pytest.raises(SettingsError, match="TLS_CERT_FILE and TLS_KEY_FILE: one is set; set both or none"):
-        read({"TLS_CERT_FILE": "/tls.crt"})
-
-
-async def test_the_log_has_the_addresses_of_http_and_https(automation, app_settings, issued, log_lines):
-    async with serving(create_app(automation, app_settings()), issued()) as server:
-        (line,) = [line for line in log_lines() if line["msg"] == "listening"]
-        assert [line["address"], line["secure_address"]] == server.addresses
+    files.key.write_text("x")
+    with pytest.raises(CertificateUnusable, match="belong together"):
+        Certificate(files)

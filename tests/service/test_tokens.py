@@ -1,57 +1,220 @@
-"""Tokens with a name and rights: requests and events with them, and invalid lines in their file."""
+"""Tokens: their file, which events their holders may send, and what only they are told."""
 
+import base64
 import json
 import re
+import time
 
 import pytest
 
+from automation.durable.run_state import hidden
+from automation.errors import DeployFailed
+from automation.events.model import Sender
+from components.settings.approval_rules import GateSettings
 from service import openapi
-from tests.service.rest_world import LINES, bearer
+from service.event_signatures import SignatureSettings
+from service.received_events import pack
+from tests.automation.fakes import BEGAN
+from tests.service.clients import (
+    NEWER,
+    alone_in_a_batch,
+    batch,
+    binary,
+    event,
+    eventually,
+    headed,
+    refusal,
+    structured,
+)
+from tests.service.durable_world import REFUNDS, begin
+from tests.service.rest_world import LINES, OTHER, TOKEN, bearer, client_of
 
-USUAL = ["read", "operate"]
+AWS = "/2025-12-01"
 
 
-async def test_requests_need_a_token_where_the_openapi_document_says_so(guarded):
-    """It has all routes, by test_openapi.py."""
+@pytest.fixture
+def client(serve, tokens, tmp_path):
+    """A client of a service that knows the tokens of LINES, and has events signed."""
+    (tmp_path / "keys").write_text("whsec_" + "a2tr" * 8)
+    signatures = SignatureSettings(keys_file=tmp_path / "keys", paths=("/events",))
+    return serve(api_tokens_file=tokens, signatures=signatures)
+
+
+async def test_without_a_file_of_tokens_rest_is_closed_and_events_are_open(serve):
+    assert "set API_TOKENS_FILE" in refusal(await serve().get("/whoami", headers=bearer(TOKEN)), 403)
+    assert (await serve().tell(binary(), **bearer("deployer"))).status_code == 200
+
+
+async def test_the_file_is_read_again_after_a_change_whatever_editor_saved_it(client, tokens, logged):
+    for saved, statuses in [
+        (f"{TOKEN}\n{OTHER}\n".encode(), [200, 200]),
+        (f"{OTHER} \n".encode(), [401, 200]),
+        (f"{TOKEN}\r\n{OTHER}\r\n".encode("utf-8-sig"), [200, 200]),
+        (f"{TOKEN}\r\n{OTHER}\r\n".encode("utf-16"), [200, 200]),
+        (b"\x80\x81" * 20 + f"\n{TOKEN}\n".encode(), [200, 401]),
+        (f"# für Ada\n{TOKEN}\n".encode("cp1252"), [200, 401]),
+        (None, [403, 403]),
+    ]:
+        tokens.write_bytes(saved) if saved else tokens.unlink()
+        assert [await client.status("/whoami", **bearer(one)) for one in (TOKEN, OTHER)] == statuses, saved
+
+    told = [line["error"] for line in logged() if "cannot be read" in line["msg"]]
+    assert told.count(f"{tokens} is not UTF-8 (byte 4); save it as UTF-8") == 1
+
+
+async def test_an_invalid_line_is_logged_by_its_number_without_the_token(client, tokens, logged):
+    lines = {
+        "short": "a token of 5 characters; allowed: 16 or more",
+        "secret-0123456789 rights=reed": "rights: allowed are read, operate, deploy, approve",
+        "secret-0123456789 role=read": "allowed after a token: name= and rights=",
+        "secret-0123456789 name=a name=b": "each once",
+        "secret-0123456789 name=Ann Lee": "name: allowed are",
+        "secret-0123456789 rights=approve": "`approve` needs a name=",
+    }
+    tokens.write_text("\n".join(["", TOKEN, *lines]))
+
+    assert await client.status("/whoami", **bearer(TOKEN)) == 200
+    assert await client.status("/whoami", **bearer("secret-0123456789")) == 401
+    told = logged("a line of a file of secrets is not used")
+    for number, (line, why) in enumerate(zip(told, lines.values(), strict=True), start=3):
+        assert (line["line"], line["file"], why in line["error"]) == (number, str(tokens), True)
+        assert "secret" not in line["error"]
+
+
+async def test_requests_need_a_token_where_the_openapi_document_says_so(client):
     for path, operations in json.loads(openapi.text())["paths"].items():
         for method in operations.keys() - {"parameters"}:
-            answer = await guarded.request(method, re.sub(r"\{\w+\}", "x", path))
+            answer = await client.request(method, re.sub(r"\{\w+\}", "x", path))
             refused = (answer.status_code, answer.headers.get("www-authenticate")) == (401, "Bearer")
             assert refused == ("security" in operations[method]), (method, path)
 
 
-@pytest.mark.parametrize(
-    ("who", "status"), [("bare", 404), ("named", 404), ("reader", 403), ("deployer", 404), ("approver", 403)]
-)
-async def test_a_token_without_the_right_is_refused_by_the_name_of_the_right(guarded, who, status):
-    response = await guarded.post("/functions/acme/nobody/drift", headers=bearer(who))
-
-    assert response.status_code == status
-    if status == 403:
-        assert (response.json()["error_type"], "no right to operate" in response.json()["error"]) == (
-            "forbidden",
-            True,
-        )
+async def test_a_token_without_a_right_is_refused_by_the_name_of_the_right(client):
+    for who, status in {"bare": 404, "named": 404, "deployer": 404, "reader": 403, "approver": 403}.items():
+        said = refusal(await client.post("/functions/acme/nobody/drift", headers=bearer(who)), status)
+        assert bool(re.match("forbidden: .*no right to operate", said)) == (status == 403)
 
 
-@pytest.mark.parametrize(
-    ("line", "why"),
-    [
-        ("short", "a token of 5 characters; allowed: 16 or more"),
-        ("secret-0123456789 rights=reed", "rights: allowed are read, operate, deploy, approve"),
-        ("secret-0123456789 role=read", "allowed after a token: name= and rights="),
-        ("secret-0123456789 name=a name=b", "each once"),
-        ("secret-0123456789 name=Ann Lee", "name: allowed are"),
-        ("secret-0123456789 rights=approve", "`approve` needs a name="),
-    ],
-)
-async def test_an_invalid_line_is_logged_by_its_number_without_the_token(
-    guarded, holders, log_lines, line, why
-):
-    holders.write_text(f"\n{LINES['bare']}\n{line}\n")
+async def test_an_event_with_a_token_needs_no_signature_but_the_right(client, automation):
+    approver = Sender(name="bob@example.com", deploys=False, operates=False, approves=True)
+    for who, path, message, sender in [
+        ("deployer", "/", binary(), Sender(name="ann")),
+        ("deployer", "/events", binary(), Sender(name="ann")),
+        ("approver", "/", binary(planid="plan-" + "0f" * 16), approver),
+        ("bare", "/", binary(), None),  # a token from before there were rights says nothing of senders
+    ]:
+        await client.tell(message, path, **bearer(who))
+        meta = automation.events.pop().meta
+        assert (meta.sender, meta.source) == (sender, "network.notifi.acme")
+        assert not sender or meta.user == sender.name
 
-    assert (await guarded.get("/whoami", headers=bearer("bare"))).status_code == 200
-    assert (await guarded.get("/whoami", headers=bearer("secret-0123456789"))).status_code == 401
-    (told,) = [each for each in log_lines() if each["msg"] == "a line of a file of secrets is not used"]
-    assert (told["line"], told["file"], why in told["error"]) == (3, str(holders), True)
-    assert "secret" not in told["error"]
+    for who, path in [("reader", "/"), ("reader", "/events"), ("approver", "/"), ("bare", "/events")]:
+        assert "no right to deploy" in refusal(await client.tell(binary(), path, **bearer(who)), 403)
+    assert "not known" in refusal(await client.tell(binary(), **bearer("nobody-0123456789")), 401)
+    assert automation.events == []
+
+
+@pytest.mark.parametrize("who", ["named", "bare"])
+@pytest.mark.parametrize("mode", [binary, structured, alone_in_a_batch])
+async def test_with_the_right_to_operate_one_repeats_and_cancels_builds(client, automation, mode, who):
+    for type, data, status in [
+        (f"{NEWER}command.build.retry", {"reason": "the index was down", "force": True}, 200),
+        (f"{NEWER}command.build.retry", {"s3_prefix": "global/parser/draft/"}, 403),
+        (f"{NEWER}command.build.cancel", {}, 200),
+        (f"{NEWER}command.service.delete", {}, 403),
+        (f"{NEWER}invoke.async", {}, 403),
+        ("order.paid", {}, 403),
+    ]:
+        response = await client.tell(mode(type, data, subject="acme/hello"), "/events", **bearer(who))
+        assert (response.status_code, "no right to deploy" in response.text) == (status, status == 403), type
+
+    assert len(automation.events) == 2
+
+
+def test_a_message_is_kept_for_its_approval_without_the_senders_token():
+    assert TOKEN.encode() not in pack(headed(binary(), **bearer(TOKEN))["headers"].items(), b"{}")
+
+
+async def test_details_of_an_error_are_for_tokens_only(client, automation):
+    automation.reply = DeployFailed("no: it has A=1", details=("A=1",), public="no")
+
+    for headers, said in [({}, "no"), (bearer("deployer"), "no: it has A=1\nA=1")]:
+        assert refusal(await client.tell(binary(), **headers), 500) == f"system_error: {said}"
+
+
+async def test_senders_without_a_token_learn_nothing_that_they_did_not_send(make, tmp_path):
+    value, code, failure = "its-price-list", "its_own_code", "its last words"
+    world = make(
+        gates=GateSettings(rules='[{"name": "gone", "when": {"steps": ["delete"], "more_than": 0}}]')
+    )
+    (tmp_path / "tokens").write_text(LINES["deployer"])
+    stranger, deployer = client_of(world, {}), client_of(world, bearer("deployer"))
+
+    def command(name, data, **attributes):
+        return event(f"{NEWER}command.{name}", data, id=f"{name} {data}", subject="tp1/p1", **attributes)
+
+    world.put(f"def handler(event):\n    return '{code}'\n".encode())
+    await world.deploy()
+    for env in ({"PRICES": value}, {"PRICES": value, "BROKEN": "1"}):
+        world.ready()
+        await deployer.tell(structured(**command("service.update", {"spec": {"env": env}})))
+    world.fail(failure)
+    world.put(b"def handler(event):\n    return 'new'\n", parser="draft")
+
+    for sent, known in [
+        (command("service.update", {"spec": {"env": {"PRICES": "none"}}}, dryrun=True), value),
+        (command("build.start", {"s3_prefix": "global/parser/draft/"}, dryrun=True), code),
+        (command("function.rollback", {"revision": 1}, dryrun=True), value),
+        (command("function.rollback", {"revision": 9}), "allowed: 1"),
+        (command("build.retry", {"build_id": "build-0"}), "which is"),
+        (command("service.delete", {}), "revision 4"),
+    ]:
+        told, in_a_batch = await stranger.tell(structured(**sent)), await stranger.tell(batch(sent))
+        read = await deployer.tell(structured(**sent))
+
+        assert known in read.text
+        assert (told.status_code, told.json().keys()) == (read.status_code, read.json().keys())
+        assert not [one for one in (value, code, failure, known) if one in told.text + in_a_batch.text]
+
+
+async def test_readers_and_the_log_see_placeholders_for_callbacks(caller, refunds, run, logged):
+    events = (await caller.json(f"{AWS}/durable-executions/x/{run}/history"))["Events"]
+    (callback,) = [
+        one["CallbackStartedDetails"]["CallbackId"] for one in events if "CallbackStartedDetails" in one
+    ]
+    other = await begin(caller, "order-8", f"ask at\n{callback}")  # it was handed on
+    refunds.pods.write("pod-a", time.time() - BEGAN, f"asked {callback}", function=REFUNDS)
+    answer = f"{AWS}/durable-execution-callbacks/{{}}/succeed".format
+
+    for path in [
+        f"{AWS}/durable-executions/x/{run}/history",
+        f"{AWS}/durable-executions/x/{other}",
+        "/functions/shop/refunds/waiting-runs/questions",
+        "/functions/shop/refunds/logs",
+        f"/runs/{other}",
+        f"/console/runs/{other}",
+    ]:
+        whole, shown = (await caller.get(path)).text, (await caller.get(path, headers=bearer("reader"))).text
+        assert callback in whole, path
+        assert callback.rstrip("=") not in shown, path
+        assert hidden(callback) in shown, path
+
+    refused = await caller.post(answer(hidden(callback)), content=b"true", headers=bearer("reader"))
+    assert (refused.status_code, refused.json()["message"].split()[0]) == (400, hidden(callback))
+    assert (await caller.post(answer(callback), content=b"true")).status_code == 200
+    assert logged("request answered")[-1]["path"] == answer(hidden(callback))
+    assert callback.rstrip("=") not in json.dumps(logged())
+
+
+async def test_functions_learn_of_a_call_nothing_but_its_token(caller, refunds):
+    """Their log lines, spans and answers have whatever else they are told."""
+    told, call = [], refunds.functions.call
+    refunds.functions.call = lambda name, message, *more: (
+        told.append(message.body) or call(name, message, *more)
+    )
+
+    await begin(caller)
+    await eventually(lambda: told)
+
+    _, secret, _ = base64.b64decode(json.loads(told[0])["data"]["CheckpointToken"]).split(b".")
+    assert secret not in told[0]

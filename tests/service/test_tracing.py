@@ -1,46 +1,46 @@
 """Spans over OTLP: one trace from an event to the end of its build, and what tracing must not cost."""
 
 import asyncio
-import datetime
-import json
-import os
-import socket
-import subprocess
-import sys
+import contextlib
 import time
 from concurrent import futures
 
 import grpc
-import httpx
 import pytest
 from opentelemetry.proto.collector.trace.v1 import trace_service_pb2, trace_service_pb2_grpc
 from opentelemetry.proto.trace.v1.trace_pb2 import Span, Status
 
 from automation.assembly import assemble
+from automation.errors import DependencyUnavailable
 from automation.parts import utc_now
 from service import app, tracing
-from service.app import create_app
+from service.__main__ import tracer_of
 from service.rate_limits import Rate
-from service.settings import GRPC, HTTP, TracingSettings
+from service.settings import read
 from tests.automation.conftest import DIGEST, World
+from tests.service.clients import (
+    COMPLETE,
+    OLDER,
+    SPAN_ID,
+    START,
+    TRACE,
+    TRACE_ID,
+    Client,
+    binary,
+    settings_of_app,
+)
 from tests.service.otlp import Collector, values
-from tests.service.test_server import ROOT
-from tests.service.test_start_up import REQUIRED
+from tests.service.served import LEAST
 
-TRACE = "4bf92f3577b34da6a3ce929d0e0e4736"
-SENDER = "00f067aa0ba902b7"
-UNSAMPLED = f"00-{TRACE}-{SENDER}-00"
 IDS = {"third_party_id": "tp1", "parser_id": "p1"}
-START = "network.notifi.lambda.build.start"
-JOB = "network.notifi.lambda.job.start"
-COMPLETE = "network.notifi.lambda.build.complete"
+UNSAMPLED = TRACE.removesuffix("01") + "00"
+NOTICE = f"{OLDER}job.start"
 
 
 @pytest.fixture
 def collector():
-    collector = Collector()
-    yield collector
-    collector.close()
+    with contextlib.closing(Collector()) as collector:
+        yield collector
 
 
 @pytest.fixture
@@ -50,255 +50,143 @@ def world(tmp_path):
     return world
 
 
-@pytest.fixture
-async def serve(world, app_settings):
-    """Start the real application over the real automation, with or without a tracer; ends with the test."""
-    opened = []
-
-    async def make(tracer=None):
-        parts = {} if tracer is None else {"tracer": tracer}
-        automation = assemble(world.connect(clock=utc_now, **parts))
-        app = create_app(automation, app_settings(), **parts)
-        lifespan = app.router.lifespan_context(app)
-        await lifespan.__aenter__()
-        client = httpx.AsyncClient(transport=httpx.ASGITransport(app), base_url="http://service")
-        opened.append((client, lifespan))
-        return client
-
-    async def end():
-        while opened:
-            client, lifespan = opened.pop()
-            await client.aclose()
-            await lifespan.__aexit__(None, None, None)
-
-    make.end = end
-    yield make
-    await end()
-
-
-def tracer_to(endpoint, protocol=HTTP):
-    return tracing.create(TracingSettings(endpoint=endpoint, protocol=protocol))
-
-
-async def send(client, event_type, data, id, **headers):
-    names = {"ce-specversion": "1.0", "ce-id": id, "ce-source": "network.notifi.tp1", "ce-type": event_type}
-    return await client.post(
-        "/events", json=data, headers={**names, "content-type": "application/json", **headers}
+@contextlib.asynccontextmanager
+async def traced(world, endpoint, protocol="http/protobuf"):
+    """Yield a client of the whole service; at the end all spans are sent."""
+    variables = {"OTEL_EXPORTER_OTLP_ENDPOINT": endpoint, "OTEL_EXPORTER_OTLP_PROTOCOL": protocol}
+    tracer = tracer_of(read(LEAST | variables).tracing)
+    client = Client(
+        app.create_app(assemble(world.connect(clock=utc_now, tracer=tracer)), settings_of_app(), tracer)
     )
+    async with client.lifespan():
+        yield client
 
 
 def handed_on(world):
-    """The trace context that the build's Job has."""
-    (job,) = (value for (kind, _), value in world.cluster.objects.items() if kind == "Job")
-    pod = job["spec"]["template"]["spec"]
-    variables = [pair for each in pod["containers"] for pair in each.get("env", [])]
-    return next(pair["value"] for pair in variables if pair["name"] == "TRACEPARENT")
+    """Return the trace context that the build's Job has."""
+    containers = world.observer.jobs()[0]["spec"]["template"]["spec"]["containers"]
+    return next(
+        one["value"] for each in containers for one in each.get("env", []) if one["name"] == "TRACEPARENT"
+    )
 
 
-async def build(world, client, **headers):
-    started = (await send(client, START, IDS, "e1", **headers)).json()
-    names = ("job_name", "image_uri", "content_hash")
-    data = {**IDS, **{name: started[name] for name in names}, "image_digest": DIGEST, "status": "success"}
-    ended = {"ce-time": datetime.datetime.now(datetime.UTC).isoformat(), "ce-traceparent": handed_on(world)}
-    done = await send(client, COMPLETE, data | {"duration_ms": 1}, "e2", **ended)
-    assert done.status_code == 200, done.text
-
-
-async def test_the_life_of_an_event_is_one_trace_from_its_sender_to_the_rollout(world, serve, collector):
-    client = await serve(tracer_to(collector.endpoint))
-
-    await build(world, client, traceparent=f"00-{TRACE}-{SENDER}-01")
-    await serve.end()
-
-    assert {span.trace_id.hex() for span in collector.spans.values()} == {TRACE}
-    start = collector.named(f"CloudEvents Process {START}")
-    assert handed_on(world) == f"00-{TRACE}-{start.span_id.hex()}-01"
-    work = ["read stack", "prepare context", "store context", "update stack"]
-    rollout = ["read stack", "update stack"]
-    done = ("wait in queue", []), ("carry out", [(name, []) for name in rollout])
-    assert collector.tree(SENDER) == [
-        (
-            start.name,
-            [
-                ("wait in queue", []),
-                ("carry out", [(name, []) for name in work]),
-                ("build", [(name, []) for name in ("wait for pod", "run kaniko", "report")]),
-                (f"CloudEvents Process {COMPLETE}", list(done)),
-            ],
+async def test_the_life_of_an_event_is_one_trace_from_its_sender_to_the_rollout(world, collector):
+    async with traced(world, collector.endpoint) as client:
+        started = (await client.tell(binary(START, IDS), traceparent=TRACE)).json()
+        data = {name: started[name] for name in ("job_name", "image_uri", "content_hash")}
+        data |= {**IDS, "image_digest": DIGEST, "status": "success", "duration_ms": 1}
+        await client.tell(
+            binary(COMPLETE, data, id="2", time=utc_now().isoformat(), traceparent=handed_on(world))
         )
-    ]
+
+    def steps(*names):
+        return [(name, []) for name in names]
+
+    start, queued = collector.named(f"CloudEvents Process {START}"), ("wait in queue", [])
+    work = ("carry out", steps("read stack", "prepare context", "store context", "update stack"))
+    build = ("build", steps("wait for pod", "run kaniko", "report"))
+    rollout = (
+        f"CloudEvents Process {COMPLETE}",
+        [queued, ("carry out", steps("read stack", "update stack"))],
+    )
+    assert collector.tree(SPAN_ID) == [(start.name, [queued, work, build, rollout])]
+    assert {span.trace_id.hex() for span in collector.spans.values()} == {TRACE_ID}
+    assert handed_on(world) == f"00-{TRACE_ID}-{start.span_id.hex()}-01"
     assert start.kind == Span.SPAN_KIND_SERVER
     told = values(start.attributes)
-    assert told["cloudevents.event_id"] == "e1"
-    assert told["cloudevents.event_source"] == "network.notifi.tp1"
-    assert told["cloudevents.event_type"] == START
-    assert told["lambda.function"] == "tp1/p1"
-    assert told["build.job_name"].startswith("kaniko-")
+    attributes = [told[f"cloudevents.event_{name}"] for name in ("id", "source", "type")]
+    assert attributes == ["event-1", "network.notifi.acme", START]
+    assert (told["lambda.function"], told["build.job_name"]) == ("tp1/p1", started["job_name"])
 
 
-async def test_spans_lie_within_the_time_of_their_parents(world, serve, collector):
-    client = await serve(tracer_to(collector.endpoint))
+async def test_an_event_without_a_trace_begins_one_whose_spans_lie_within_their_parents(world, collector):
+    async with traced(world, collector.endpoint) as client:
+        answer = await client.tell(binary(START, IDS))
 
-    await send(client, START, IDS, "e1")
-    await serve.end()
-
-    parents = [(span, collector.spans.get(span.parent_span_id.hex())) for span in collector.spans.values()]
-    inner = [(span, parent) for span, parent in parents if parent]
-    assert len(inner) == len(collector.spans) - 1
+    spans = collector.spans
+    assert {span.trace_id.hex() for span in spans.values()} == {answer.headers["x-trace-id"]}
+    inner = [(span, spans[span.parent_span_id.hex()]) for span in spans.values() if span.parent_span_id]
+    assert len(inner) == len(spans) - 1
     for span, parent in inner:
         assert parent.start_time_unix_nano <= span.start_time_unix_nano
         assert span.end_time_unix_nano <= parent.end_time_unix_nano
 
 
-async def test_an_event_without_a_trace_begins_one_and_its_answer_has_the_id(serve, collector):
-    client = await serve(tracer_to(collector.endpoint))
+async def test_a_trace_that_the_sender_does_not_sample_is_passed_on_and_not_sent(world, collector):
+    async with traced(world, collector.endpoint) as client:
+        answer = await client.tell(binary(START, IDS), traceparent=UNSAMPLED)
 
-    answer = await send(client, START, IDS, "e1")
-    await serve.end()
-
-    assert {span.trace_id.hex() for span in collector.spans.values()} == {answer.headers["x-trace-id"]}
-
-
-async def test_a_trace_that_the_sender_does_not_sample_is_passed_on_and_not_sent(world, serve, collector):
-    client = await serve(tracer_to(collector.endpoint))
-
-    answer = await send(client, START, IDS, "e1", traceparent=UNSAMPLED)
-    await serve.end()
-
-    assert answer.headers["x-trace-id"] == TRACE
-    assert handed_on(world).startswith(f"00-{TRACE}-")
-    assert handed_on(world).endswith("-00")
-    assert not collector.spans
+    assert (answer.headers["x-trace-id"], collector.spans) == (TRACE_ID, {})
+    assert handed_on(world).split("-")[1::2] == [TRACE_ID, "00"]
 
 
 @pytest.mark.parametrize(
-    ("harm", "status", "code"),
-    [("sender", 400, Status.STATUS_CODE_UNSET), ("storage", 503, Status.STATUS_CODE_ERROR)],
+    ("data", "status", "code"), [({}, 400, Status.STATUS_CODE_UNSET), (IDS, 503, Status.STATUS_CODE_ERROR)]
 )
-async def test_spans_fail_by_our_own_failures_only(world, serve, collector, monkeypatch, harm, status, code):
-    client = await serve(tracer_to(collector.endpoint))
-    if harm == "storage":
-        monkeypatch.setattr(world.engine, "outputs", _unreachable)
+async def test_spans_fail_by_our_own_failures_only(world, collector, data, status, code):
+    def unreachable(stack):
+        raise DependencyUnavailable("the state cannot be reached")
 
-    answer = await send(client, START, IDS if harm == "storage" else {"third_party_id": "tp1"}, "e1")
-    await serve.end()
+    world.engine.outputs = unreachable
+    async with traced(world, collector.endpoint) as client:
+        answer = await client.tell(binary(START, data))
 
-    assert answer.status_code == status
     span = collector.named(f"CloudEvents Process {START}")
-    assert span.status.code == code
+    assert (answer.status_code, span.status.code) == (status, code)
     assert values(span.attributes)["error.type"] == answer.json()["error_type"]
 
 
-def _unreachable(stack):
-    from automation.errors import DependencyUnavailable
+async def test_a_plan_has_the_same_id_with_tracing_and_can_be_approved(world, collector):
+    async with traced(world, collector.endpoint) as client:
+        (plan_id,) = {
+            (await client.tell(binary(START, IDS, dryrun="true"))).json()["plan_id"] for _ in range(2)
+        }
 
-    raise DependencyUnavailable("the state cannot be reached")
-
-
-async def test_a_plan_has_the_same_id_with_tracing_and_can_be_approved(serve, collector):
-    client = await serve(tracer_to(collector.endpoint))
-    plans = [(await send(client, START, IDS, "e1", **{"ce-dryrun": "true"})).json() for _ in range(2)]
-
-    approved = await send(client, START, IDS, "e1", **{"ce-planid": plans[0]["plan_id"]})
-    await serve.end()
-
-    assert plans[0]["plan_id"] == plans[1]["plan_id"]
-    assert approved.status_code == 200, approved.text
+        assert (await client.tell(binary(START, IDS, planid=plan_id))).status_code == 200
 
 
-async def test_a_collector_that_is_away_costs_no_event_and_little_time_at_the_end(world, serve, monkeypatch):
+async def test_a_collector_that_is_away_costs_no_event_and_little_time_at_the_end(
+    world, unused_tcp_port, monkeypatch
+):
     assert app.MAX_FLUSH_SECONDS < 8
-    monkeypatch.setattr(app, "MAX_FLUSH_SECONDS", 0.5)
-    with socket.socket() as free:
-        free.bind(("127.0.0.1", 0))
-        client = await serve(tracer_to(f"http://127.0.0.1:{free.getsockname()[1]}"))
-        await build(world, client)
+    monkeypatch.setattr(app, "MAX_FLUSH_SECONDS", 0.1)
+    async with traced(world, f"http://127.0.0.1:{unused_tcp_port}") as client:
+        assert (await client.tell(binary(START, IDS))).status_code == 200
         began = time.monotonic()
-        await serve.end()
 
     assert time.monotonic() - began < 3
 
 
-@pytest.mark.parametrize(("sent", "spans"), [({}, 0), ({"traceparent": f"00-{TRACE}-{SENDER}-01"}, 1)])
-async def test_a_notice_has_a_span_in_its_senders_trace_only(serve, collector, sent, spans):
-    client = await serve(tracer_to(collector.endpoint))
-
-    await send(client, JOB, IDS, "e1", **sent)
-    await serve.end()
-
-    assert len(collector.spans) == spans
-
-
-async def test_spans_of_notices_are_limited_by_a_rate(serve, collector, monkeypatch):
+async def test_notices_have_spans_in_their_senders_traces_only_and_up_to_a_rate(
+    world, collector, monkeypatch
+):
     monkeypatch.setattr(tracing, "MINOR_SPANS", Rate(per_second=0.001, burst=3))
-    client = await serve(tracer_to(collector.endpoint))
-    sampled = {"traceparent": f"00-{TRACE}-{SENDER}-01"}
+    async with traced(world, collector.endpoint) as client:
+        for number, trace in enumerate([None, UNSAMPLED, TRACE] * 5):
+            await client.tell(binary(NOTICE, IDS, id=str(number)), traceparent=trace)
+        await client.tell(binary(START, IDS), traceparent=TRACE)
 
-    for number in range(5):
-        await send(client, JOB, IDS, f"unsampled-{number}", traceparent=UNSAMPLED)
-        await send(client, JOB, IDS, f"e{number}", **sampled)
-    await send(client, START, IDS, "start", **sampled)
-    await serve.end()
-
-    names = [span.name for span in collector.spans.values()]
-    assert names.count(f"CloudEvents Process {JOB}") == 3
-    assert f"CloudEvents Process {START}" in names
-
-
-async def test_an_answer_without_a_tracer_has_no_trace_of_its_own(serve):
-    client = await serve()
-
-    assert "x-trace-id" not in (await send(client, START, IDS, "e1")).headers
+    spans = collector.spans.values()
+    ids = [
+        values(span.attributes)["cloudevents.event_id"]
+        for span in spans
+        if span.name.startswith("CloudEvents")
+    ]
+    assert sorted(ids) == ["2", "5", "8", "event-1"]
 
 
-async def test_spans_go_over_grpc_as_well(serve):
+async def test_spans_go_over_grpc_as_well(world, collector):
     class Servicer(trace_service_pb2_grpc.TraceServiceServicer):
-        def __init__(self):
-            self.names = []
-
         def Export(self, request, context):
-            groups = [scope for group in request.resource_spans for scope in group.scope_spans]
-            self.names += [span.name for group in groups for span in group.spans]
+            collector.take("/v1/traces", request)
             return trace_service_pb2.ExportTraceServiceResponse()
 
-    taken = Servicer()
     server = grpc.server(futures.ThreadPoolExecutor(1))
-    trace_service_pb2_grpc.add_TraceServiceServicer_to_server(taken, server)
+    trace_service_pb2_grpc.add_TraceServiceServicer_to_server(Servicer(), server)
     port = server.add_insecure_port("127.0.0.1:0")
     server.start()
-    try:
-        client = await serve(tracer_to(f"http://127.0.0.1:{port}", GRPC))
-        await send(client, START, IDS, "e1")
-        await serve.end()
-    finally:
-        await asyncio.to_thread(server.stop(None).wait)
+    async with traced(world, f"http://127.0.0.1:{port}", "grpc") as client:
+        await client.tell(binary(START, IDS))
+    await asyncio.to_thread(server.stop(None).wait)
 
-    assert f"CloudEvents Process {START}" in taken.names
-
-
-def modules(*environments):
-    """Return the modules of a process after it made the tracer of each environment, in turn."""
-    program = (
-        "import json, os, sys; from service import __main__ as main, settings\n"
-        "for variables in json.loads(sys.argv[1]):\n"
-        "    tracer = main.tracer_of(settings.read({**os.environ, **variables}).tracing)\n"
-        "    print(json.dumps(list(sys.modules)))\n"
-        "    tracer.close(1)"
-    )
-    environ = {"PATH": os.environ["PATH"], **REQUIRED}
-    environ.update({key: os.environ[key] for key in ("PYTHONPATH",) if key in os.environ})
-    command = [sys.executable, "-c", program, json.dumps(environments)]
-    run = subprocess.run(command, cwd=ROOT, env=environ, capture_output=True, text=True, check=True)
-    return [set(json.loads(line)) for line in run.stdout.splitlines()]
-
-
-def test_exporters_are_not_imported_without_an_endpoint():
-    endpoint = {"OTEL_EXPORTER_OTLP_ENDPOINT": "http://collector.test:4318"}
-    off, disabled, on = modules({}, {**endpoint, "OTEL_SDK_DISABLED": "true"}, endpoint)
-
-    # Pulumi's SDK imports OpenTelemetry's own at any rate.
-    ours = {"service.tracing", "opentelemetry.exporter.otlp.proto.http.trace_exporter"}
-    assert not ours & off
-    assert not any(name.startswith("opentelemetry.exporter") for name in off)
-    assert disabled == off
-    assert ours <= on
+    assert collector.named(f"CloudEvents Process {START}")

@@ -1,68 +1,69 @@
-"""Calls of functions: their events, responses and refusals."""
+"""Calls of functions: their events, answers and refusals, why a process ended, and who is told of the end."""
 
 import asyncio
 import datetime
 import json
 import threading
 from dataclasses import replace
+from unittest.mock import AsyncMock, Mock
 
 import pytest
 
-from automation.calls.calls import CALLS, Caller, ProcessEnds
-from automation.calls.messages import CallBrokenOff, FunctionResponse, ResponseWithheld
-from automation.errors import (
-    DependencyUnavailable,
-    FunctionNotReady,
-    FunctionUnknown,
-    InvalidEvent,
-    Saturated,
-)
+from automation import errors
+from automation.calls import calls, messages
+from automation.calls.calls import CALLS, Caller, ProcessEnds, SignedCalls
+from automation.calls.messages import CallBrokenOff, FunctionResponse, ResponseWithheld, SchedulerCallbacks
+from automation.errors import CallUnderWay, DependencyUnavailable, FunctionNotReady, InvalidEvent, Saturated
 from automation.events.configuration import RolloutPolicy
+from automation.events.model import FunctionAnswer, FunctionId, Reply
 from automation.events.parser import parse
-from automation.functions.state import Build, Deployment, FunctionState, Rollout
-from automation.outbox.sinks import EventRefused
-from components.manifests.function import start_trigger
+from automation.functions.pods import last_end
+from automation.functions.state import Deployment, FunctionState, Rollout
+from automation.outbox.sinks import Breaker, BreakerPolicy, EventRefused, GuardedSink
+from components.manifests.function import START_EVENT
 from runtimes.python.wrapper.events import decode
-from tests.automation.calls.test_crashes import a_pod
+from tests.automation import worlds
+from tests.automation.calls.ended_pods import a_pod
 from tests.automation.fakes import ANSWER, Broker, Functions
-from tests.components.examples import FUNCTION as ARGS
+from tests.automation.memory import MemoryObjects
+from tests.automation.worlds import NOW, at
 
-NOW = datetime.datetime(2026, 1, 31, 12, tzinfo=datetime.UTC)
-NAME = "lambda-acme-greeter"
+NEWER, NAME, GREETER = "io.knative.lambda.", "lambda-acme-greeter", FunctionId("acme", "greeter")
+AWAY, SERVICE = DependencyUnavailable("it is away"), "serving.knative.dev/service"
+MEMORY = "out of memory (limit 512Mi); raise spec.resources.limits.memory"
+
+
+def call(kind="sync", attributes=None, **data):
+    envelope = {"id": "e 1", "source": "ci", "type": f"{NEWER}invoke.{kind}", **(attributes or {})}
+    data = {"functionName": "greeter", "namespace": "acme", "payload": {"a": 1}, **data}
+    return parse(envelope, data, correlation_id="c-1", traceparent=None)
+
+
+def response(status, body=b"", **headers):
+    return FunctionResponse(status=status, headers={"content-type": "text/plain", **headers}, body=body)
 
 
 class World:
     """One environment with the function acme/greeter, which runs."""
 
     def __init__(self):
-        self.broker, self.functions = Broker(), Functions()
-        self.deployment = Deployment(image="i", handler="h", deployed_at=NOW)
-        self.build = self.rollout = None
-        self.pods = []
-        self.has_trigger = True
+        self.broker, self.functions, self.pods, self.trigger = Broker(), Functions(), [], Mock()
+        self.state = FunctionState(
+            function=GREETER, deployment=Deployment(image="i", handler="h", deployed_at=NOW)
+        )
         ports = self.find, self.broker, self.functions, ProcessEnds(lambda _: self.pods), lambda: NOW
-        self.caller = Caller(*ports, seconds=20, require_trigger=self.require_trigger)
-
-    def require_trigger(self, function):
-        if not self.has_trigger:
-            raise DependencyUnavailable(f"no events reach {function} yet")
+        self.caller = Caller(*ports, seconds=20, require_trigger=self.trigger)
 
     def find(self, function):
-        known = str(function) == "acme/greeter"
-        return FunctionState(function=function, **(
-            {"deployment": self.deployment, "build": self.build, "rollout": self.rollout} if known else {}
-        ))  # fmt: skip
+        return self.state if function == GREETER else FunctionState(function=function)
 
-    async def take(self, kind="async", name="greeter", *, id="1", extra=None, **data):
-        envelope = {"id": id, "source": "ci", "type": f"io.knative.lambda.invoke.{kind}", **(extra or {})}
-        data = {"functionName": name, "namespace": "acme", "payload": {"a": 1}, **data}
-        return await self.caller.take(parse(envelope, data, correlation_id="c-1", traceparent=None))
+    async def take(self, *kind, **data):
+        return await self.caller.take(call(*kind, **data))
 
 
 @pytest.fixture
 def world():
-    world = World()
-    yield world
+    yield (world := World())
     world.caller.close()
 
 
@@ -71,249 +72,398 @@ async def test_a_call_becomes_the_event_that_the_functions_trigger_wants(world, 
     reply = await world.take(kind, invocationId="i-1")
 
     (event,) = world.broker.sent
-    wanted = start_trigger(ARGS)["spec"]["filter"]["attributes"]
-    assert {name: event[name] for name in wanted} == {
-        "type": wanted["type"], "source": "network.notifi.acme", "subject": "greeter",
-    }  # fmt: skip
-    assert (event["data"], event["correlationid"], event["causationid"]) == ({"a": 1}, "c-1", "1")
+    assert (event["type"], event["source"], event["subject"]) == (
+        START_EVENT,
+        "network.notifi.acme",
+        "greeter",
+    )
+    assert (event["data"], event["correlationid"], event["causationid"]) == ({"a": 1}, "c-1", "e 1")
     assert (reply.status, reply.fields) == ("accepted", {"service_name": NAME, "invocation_id": "i-1"})
 
 
-async def test_a_call_that_the_broker_would_lose_is_refused_for_now(world):
-    world.has_trigger = False
-
-    with pytest.raises(DependencyUnavailable, match="acme/greeter"):
-        await world.take()
-
-    assert world.broker.sent == []
-
-
 async def test_a_repeated_event_is_the_same_call(world):
-    for id in ("1", "1", "2"):
-        await world.take(id=id)
+    for id in "112":
+        await world.take("async", {"id": id})
 
     first, again, other = world.broker.sent
-    assert first == again
-    assert first["id"] != other["id"]
+    assert (first == again, first["id"] == other["id"]) == (True, False)
     assert json.loads(first["invocation"])["invocationId"] != json.loads(other["invocation"])["invocationId"]
 
 
-async def test_a_call_is_not_accepted_before_the_broker_has_it(world):
-    world.broker.error = DependencyUnavailable("the broker is away")
-    with pytest.raises(DependencyUnavailable):
-        await world.take()
+def test_the_handler_sees_the_original_event_and_a_schedule_as_such():
+    original = json.loads(json.loads(messages.start(call("async"), subject="order 7").body)["invocation"])
+    ping = worlds.with_meta(call("async"), type="dev.knative.sources.ping")
 
-    world.broker.error = EventRefused("413")
-    with pytest.raises(InvalidEvent, match="413"):
-        await world.take()
+    assert (original["id"], original["source"], original["subject"]) == ("e 1", "ci", "order 7")
+    assert json.loads(messages.request(ping, None).body)["type"] == f"{NEWER}invoke.scheduled"
+
+
+async def test_a_call_is_not_accepted_before_the_broker_has_it_and_can_deliver_it(world):
+    for world.trigger.side_effect, world.broker.error, error, said in [
+        (AWAY, None, DependencyUnavailable, "away"),
+        (None, AWAY, DependencyUnavailable, "away"),
+        (None, EventRefused("413"), InvalidEvent, "413"),
+    ]:
+        with pytest.raises(error, match=said):
+            await world.take("async")
+
+    assert (world.broker.sent, world.trigger.call_args.args) == ([], (GREETER,))
 
 
 @pytest.mark.parametrize("kind", ["sync", "async"])
-async def test_an_unknown_or_building_function_is_not_called(world, kind):
-    with pytest.raises(FunctionUnknown, match="no function acme/nobody"):
-        await world.take(kind, "nobody")
-
-    world.deployment, world.build = None, a_build()
+async def test_no_function_is_called_in_a_dry_run_nor_one_that_is_unknown_or_being_built(world, kind):
+    planned = await world.take(kind, {"dryrun": True})
+    with pytest.raises(errors.FunctionUnknown, match="no function acme/nobody"):
+        await world.take(kind, functionName="nobody")
+    world.state = FunctionState(function=GREETER, build=worlds.build())
     with pytest.raises(FunctionNotReady, match="acme/greeter is building"):
         await world.take(kind)
-    assert (world.broker.sent, world.functions.called) == ([], [])
+
+    assert (planned.status, planned.kind, world.broker.sent, world.functions.called) == (
+        "planned",
+        "plan",
+        [],
+        [],
+    )
 
 
 async def test_a_synchronous_call_of_a_function_that_never_started_fails_with_the_reason(world):
-    world.rollout = Rollout(policy=RolloutPolicy(), began_at=NOW, failure="no module named requests")
+    failed = Rollout(policy=RolloutPolicy(), began_at=NOW, failure="no module named requests")
+    world.state = replace(world.state, rollout=failed)
 
-    with pytest.raises(
-        FunctionNotReady, match="acme/greeter does not work: no module named requests"
-    ) as refused:
-        await world.take("sync")
+    with pytest.raises(FunctionNotReady, match="acme/greeter does not work: no module named") as refused:
+        await world.take()
+
     assert refused.value.retry_after is None, "waiting alone mends nothing"
-
-    await world.take("async")
-    assert len(world.broker.sent) == 1, "it may work when its turn comes"
-    world.rollout = replace(world.rollout, stable=1, stable_revision="fn-00001")
-    assert (await world.take("sync")).status == "answered", "the one before it has the traffic"
+    assert (await world.take("async")).status == "accepted", "it may work when its turn comes"
+    world.state = replace(world.state, rollout=replace(failed, stable=1, stable_revision="fn-00001"))
+    assert (await world.take()).status == "answered", "the one before it has the traffic"
 
 
 async def test_a_gateway_that_knows_no_ready_revision_does_not_answer_for_the_function(world):
-    world.functions.answer = FunctionResponse(
-        status=404, headers={"content-type": "text/plain"}, body=b"no route"
-    )
-    assert (await world.take("sync")).answer.status == 404, "an image of others may say so itself"
+    world.functions.answer = response(404, b"no route")
+    assert (await world.take()).answer.status == 404, "an image of others may say so itself"
 
-    world.deployment = replace(world.deployment, content_hash="c")
+    world.state = replace(world.state, deployment=replace(world.state.deployment, content_hash="c"))
+
     with pytest.raises(FunctionNotReady, match="acme/greeter is not ready yet"):
-        await world.take("sync")
-
-
-def a_build():
-    return Build(
-        build_id="b", job_name="j", content_hash="c", context_key="k", image="i", handler="h",
-        correlation_id="c", requested_at=NOW,
-    )  # fmt: skip
-
-
-async def test_a_synchronous_call_returns_the_functions_own_response(world):
-    reply = await world.take("sync")
-
-    assert (reply.answer.status, reply.answer.headers, reply.answer.body) == (200, ANSWER.headers, b"{}")
-    ((name, event, _),) = world.functions.called
-    assert (name, event["type"], event["source"]) == (NAME, "io.knative.lambda.invoke.sync", "ci")
+        await world.take()
 
 
 @pytest.mark.parametrize(
     ("deadline", "told", "seconds"),
     [
-        pytest.param(None, "12:00:19.5", 20, id="the service's own time"),
-        pytest.param("2026-01-31T12:00:05Z", "12:00:05", 5.5, id="the sender's, if that is shorter"),
-        pytest.param("2026-01-31T13:00:00Z", "12:00:19.5", 20, id="and not if it is longer"),
+        pytest.param(None, at(19.5), 20, id="the service's own time"),
+        pytest.param(at(5).isoformat(), at(5), 5.5, id="the sender's, if that is shorter"),
+        pytest.param(at(3600).isoformat(), at(19.5), 20, id="and not if it is longer"),
     ],
 )
-async def test_a_synchronous_call_has_the_deadline_of_its_caller(world, deadline, told, seconds):
-    await world.take("sync", metadata={"deadlineAt": deadline, "retryCount": 1})
+async def test_a_synchronous_call_has_its_callers_deadline_and_the_functions_answer(
+    world, deadline, told, seconds
+):
+    world.functions.answer = replace(
+        ANSWER, headers={**ANSWER.headers, "content-type": "a/b", "set-cookie": "a=1"}
+    )
 
-    ((_, event, waited),) = world.functions.called
-    assert event["data"]["metadata"]["deadlineAt"].startswith(f"2026-01-31T{told}")
-    assert event["data"]["metadata"]["retryCount"] == 1
-    assert waited == seconds
+    answer = (await world.take(metadata={"deadlineAt": deadline, "retryCount": 1})).answer
+
+    ((name, event, waited),) = world.functions.called
+    assert (name, event["type"], event["source"], waited) == (NAME, f"{NEWER}invoke.sync", "ci", seconds)
+    assert event["data"]["metadata"] == {"deadlineAt": told.isoformat(), "retryCount": 1}
+    assert answer == FunctionAnswer(status=200, headers={**ANSWER.headers, "content-type": "a/b"}, body=b"{}")
+
+
+@pytest.mark.parametrize(
+    ("status", "body", "kind", "content", "code", "retryable"),
+    [
+        (200, b'{"n":1}', "success", {"n": 1}, None, None),
+        (201, b"done", "success", "done", None, None),
+        *[(status, b"", "error", None, "RUNTIME_ERROR", False) for status in (404, 415, 422)],
+        *[(status, b"oh", "error", "oh", "RUNTIME_ERROR", True) for status in (429, 500)],
+        (504, b"", "timeout", None, "TIMEOUT_ERROR", True),
+    ],
+)
+async def test_what_an_image_without_our_runtime_says_becomes_an_event(
+    world, status, body, kind, content, code, retryable
+):
+    world.functions.answer = response(status, body)
+
+    answer = (await world.take()).answer
+
+    said = {"error": {}} | json.loads(answer.body)
+    assert (answer.status, answer.headers["ce-type"]) == (status, f"{NEWER}response.{kind}")
+    assert said["result"] == {"statusCode": status, "body": content}
+    assert (said["error"].get("code"), said["error"].get("retryable")) == (code, retryable)
+
+
+def ended_earlier(state):
+    pod = a_pod(3, at=at(-60).isoformat())
+    pod["status"]["containerStatuses"][1]["state"] = {state: {}}
+    return pod
+
+
+LATE, KILLED = "the function did not answer within 19.5 s", a_pod(137, at=NOW.isoformat(), reason="OOMKilled")
+
+
+@pytest.mark.parametrize(
+    ("outcome", "pod", "status", "code", "message"),
+    [
+        (None, ended_earlier("running"), 504, "TIMEOUT_ERROR", LATE),
+        (None, ended_earlier("waiting"), 504, "TIMEOUT_ERROR", "is not running again yet: exit code 3"),
+        (ResponseWithheld("the answer is too long"), KILLED, 500, "SYSTEM_ERROR", "the answer is too long"),
+        (
+            CallBrokenOff("502"),
+            KILLED,
+            500,
+            "RUNTIME_ERROR",
+            f"the function ended during this call: {MEMORY}",
+        ),
+    ],
+)
+async def test_a_call_without_an_answer_is_answered_with_the_reason(
+    world, outcome, pod, status, code, message
+):
+    world.functions.call, world.pods = Mock(side_effect=[outcome]), [pod]
+
+    answer = (await world.take(invocationId="i-1")).answer
+
+    said, kind = json.loads(answer.body), "error" if outcome else "timeout"
+    assert (answer.status, said["error"]["code"], said["invocationId"]) == (status, code, "i-1")
+    assert said["error"]["message"].endswith(message)
+    assert not outcome or said["error"]["retryable"] is False
+    headers = [answer.headers[f"ce-{name}"] for name in ("type", "causationid", "correlationid")]
+    assert headers == [f"{NEWER}response.{kind}", "e%201", "c-1"]
 
 
 async def test_a_call_after_its_deadline_is_answered_with_a_timeout_event(world):
-    reply = await world.take("sync", metadata={"deadlineAt": "2026-01-31T11:59:59Z"})
+    answer = (await world.take(metadata={"deadlineAt": at(-1).isoformat()})).answer
 
-    assert (reply.answer.status, world.functions.called) == (504, [])
-    assert reply.answer.headers["ce-type"] == "io.knative.lambda.response.timeout"
-    error = json.loads(reply.answer.body)["error"]
+    error = json.loads(answer.body)["error"]
+    assert (answer.status, answer.headers["ce-type"]) == (504, f"{NEWER}response.timeout")
     assert error["message"] == "deadlineAt was over before the function could be called"
-    assert error["retryable"] is False
-
-
-async def test_a_call_without_an_answer_in_time_is_answered_with_a_timeout_event(world):
-    world.functions.answer = None
-
-    answer = (await world.take("sync", invocationId="i-1")).answer
-
-    assert answer.status == 504
-    said = json.loads(answer.body)
-    assert (said["error"]["code"], said["invocationId"]) == ("TIMEOUT_ERROR", "i-1")
-
-
-@pytest.mark.parametrize(
-    ("status", "kind", "body", "content"),
-    [
-        (200, "success", b'{"n":1}', {"n": 1}),
-        (201, "success", b"done", "done"),
-        (422, "error", b"", None),
-        (500, "error", b"oh", "oh"),
-        (504, "timeout", b"", None),
-    ],
-)
-async def test_a_response_of_an_image_without_our_runtime_becomes_a_response_event(
-    world, status, kind, body, content
-):
-    world.functions.answer = FunctionResponse(
-        status=status, headers={"content-type": "text/plain"}, body=body
-    )
-
-    answer = (await world.take("sync")).answer
-
-    assert (answer.status, answer.headers["ce-type"]) == (status, f"io.knative.lambda.response.{kind}")
-    assert json.loads(answer.body)["result"] == {"statusCode": status, "body": content}
-
-
-@pytest.mark.parametrize(
-    ("status", "code", "retryable"),
-    [
-        (404, "RUNTIME_ERROR", False),
-        (415, "RUNTIME_ERROR", False),
-        (429, "RUNTIME_ERROR", True),
-        (500, "RUNTIME_ERROR", True),
-        (504, "TIMEOUT_ERROR", True),
-    ],
-)
-async def test_a_failed_call_is_retryable_by_its_status(world, status, code, retryable):
-    world.functions.answer = FunctionResponse(status=status, headers={}, body=b"")
-
-    error = json.loads((await world.take("sync")).answer.body)["error"]
-
-    assert (error["code"], error["retryable"]) == (code, retryable)
-
-
-async def test_a_response_beyond_our_limit_is_a_system_error(world, monkeypatch):
-    def call(*_):
-        raise ResponseWithheld("the answer is too long")
-
-    monkeypatch.setattr(world.functions, "call", call)
-
-    answer = (await world.take("sync")).answer
-
-    assert (answer.status, answer.headers["ce-type"]) == (500, "io.knative.lambda.response.error")
-    assert json.loads(answer.body)["error"] == {
-        "code": "SYSTEM_ERROR", "message": "the answer is too long", "retryable": False,
-    }  # fmt: skip
-
-
-async def test_a_call_during_which_the_function_ended_is_answered_with_the_reason(world, monkeypatch):
-    def call(*_):
-        raise CallBrokenOff("its gateway says 502")
-
-    monkeypatch.setattr(world.functions, "call", call)
-    world.pods = [a_pod(137, at=NOW.isoformat(), reason="OOMKilled")]
-
-    answer = (await world.take("sync")).answer
-
-    assert (answer.status, answer.headers["ce-type"]) == (500, "io.knative.lambda.response.error")
-    why = "out of memory (limit 512Mi); raise spec.resources.limits.memory"
-    assert json.loads(answer.body)["error"] == {
-        "code": "RUNTIME_ERROR", "message": f"the function ended during this call: {why}", "retryable": False,
-    }  # fmt: skip
-
-
-@pytest.mark.parametrize(
-    ("state", "told"),
-    [({"waiting": {}}, "; it had ended and is not running again yet: exit code 3"), ({"running": {}}, "s")],
-)
-async def test_a_late_answer_is_explained_if_the_function_is_not_running(world, state, told):
-    world.functions.answer = None
-    world.pods = [a_pod(3, at=(NOW - datetime.timedelta(minutes=1)).isoformat())]
-    world.pods[0]["status"]["containerStatuses"][1]["state"] = state
-
-    answer = (await world.take("sync")).answer
-
-    assert json.loads(answer.body)["error"]["message"].endswith(told)
-
-
-async def test_a_dry_run_calls_no_function(world):
-    for kind in ("sync", "async"):
-        reply = await world.take(kind, extra={"dryrun": True})
-        assert (reply.status, reply.kind) == ("planned", "plan")
-
-    assert (world.broker.sent, world.functions.called) == ([], [])
+    assert (error["retryable"], world.functions.called) == (False, [])
 
 
 async def test_synchronous_calls_beyond_their_limit_are_refused(world):
     world.functions.held = threading.Event()
-    waiting = [asyncio.create_task(world.take("sync", id=str(number))) for number in range(CALLS)]
-    try:
-        await asyncio.sleep(0)  # every task has its place by now
-        with pytest.raises(Saturated):
-            await world.take("sync")
-        assert (await world.take("async")).status == "accepted"
-    finally:
-        world.functions.held.set()
-        await asyncio.gather(*waiting)
+    waiting = asyncio.gather(*(world.take() for _ in range(CALLS)))
+    await asyncio.sleep(0)  # every task has its place by now
+
+    with pytest.raises(Saturated):
+        await world.take()
+
+    assert (await world.take("async")).status == "accepted"
+    world.functions.held.set()
+    await waiting
 
 
 @pytest.mark.parametrize("kind", ["sync", "async"])
-async def test_a_payload_in_base64_reaches_the_handler_as_bytes(world, kind):
+async def test_a_payload_in_base64_reaches_the_handler_as_bytes_or_is_refused(world, kind):
     await world.take(kind, payload="AAH/", isBase64Encoded=True, invocationId="i-1")
 
     (sent,) = world.broker.sent or [message for _, message, _ in world.functions.called]
-    call = decode({"content-type": "application/cloudevents+json"}, json.dumps(sent).encode(), new_id=str)
-    assert (call.data, call.invocation_id, call.envelope.id) == (b"\x00\x01\xff", "i-1", "1")
-    assert call.envelope.type == f"io.knative.lambda.invoke.{kind}"
+    got = decode({"content-type": "application/cloudevents+json"}, json.dumps(sent).encode(), new_id=str)
+    assert (got.data, got.invocation_id, got.envelope.id) == (b"\x00\x01\xff", "i-1", "e 1")
+    assert got.envelope.type == f"{NEWER}invoke.{kind}"
+    for payload in ("?", {"a": 1}, None):
+        with pytest.raises(InvalidEvent, match=r"payload: .* is no base64"):
+            await world.take(kind, payload=payload, isBase64Encoded=True)
 
 
-@pytest.mark.parametrize("payload", ["?", {"a": 1}, None])
-async def test_a_payload_with_invalid_base64_is_refused(world, payload):
-    with pytest.raises(InvalidEvent, match=r"payload: .* is no base64"):
-        await world.take(payload=payload, isBase64Encoded=True)
+@pytest.mark.parametrize(
+    ("status", "body", "entry"),
+    [
+        (200, b"{}", ("succeeded", "", "")),
+        (422, b'{"error": {"code": "RUNTIME_ERROR", "message": "no"}}', ("answered", "RUNTIME_ERROR", "no")),
+        (500, b"oh", ("answered", "", "the function answered 500")),
+    ],
+)
+def test_an_answer_is_an_entry_of_its_run(status, body, entry):
+    found = messages.as_entry(call(), FunctionAnswer(status=status, headers={}, body=body), NOW)
+
+    assert (found.kind, found.code, found.message) == entry
+
+
+@pytest.mark.parametrize(
+    ("status", "body", "error"),
+    [
+        (503, b"no healthy upstream", DependencyUnavailable),
+        (502, b"dial tcp 127.0.0.1:8080: connect: connection refused", DependencyUnavailable),
+        (502, b"EOF", CallBrokenOff),
+        (503, b"upstream connect error. reset reason: connection termination", CallBrokenOff),
+    ],
+)
+def test_an_error_of_the_gateway_tells_whether_the_function_was_called(status, body, error):
+    messages.refuse_gateway_error(NAME, response(status, body, **ANSWER.headers))  # the function's own
+
+    with pytest.raises(error, match=f"its gateway says {status}"):
+        messages.refuse_gateway_error(NAME, response(status, body))
+
+
+def logged(message, logger="wrapper", level="info"):
+    return json.dumps({"level": level, "message": message, "logger": logger})
+
+
+READY, SEGFAULT = logged("ready"), "Fatal Python error: Segmentation fault"
+
+
+@pytest.mark.parametrize(
+    ("pods", "why"),
+    [
+        ([a_pod(137, READY, reason="OOMKilled")], MEMORY),
+        ([a_pod(134, f"{READY}\nFATAL ERROR: heap out of memory\n 1: 0x1")], MEMORY),
+        ([a_pod(2, "fatal error: runtime: out of memory\n\ngoroutine 1")], MEMORY),
+        ([a_pod(1, f"{READY}\n{logged('no tea', 'function')}")], "exit code 1: no tea"),
+        ([a_pod(2, f"{READY}\npanic: no tea\n\ngoroutine 7")], "exit code 2: panic: no tea"),
+        ([a_pod(139, f"{READY}\n{SEGFAULT}\n\nThread 0x1")], f"signal SIGSEGV: {SEGFAULT}"),
+        ([a_pod(3, READY)], "exit code 3"),
+        ([a_pod(3, f"no tea\n{logged('the event was not handled', level='error')}")], "exit code 3: no tea"),
+        ([a_pod(200)], "exit code 200"),
+        ([a_pod(1, "the password=hunter2 is wrong")], "exit code 1: the password=*** is wrong"),
+        ([a_pod(1, "[]\n7", where="state")], "exit code 1: 7"),
+        ([a_pod(number, at=at(number).isoformat()) for number in (1, 3, 2)], "exit code 3"),
+        ([a_pod(at=at(-1).isoformat())], None),
+        ([a_pod(code, deletionTimestamp=NOW.isoformat()) for code in (0, 143)], None),
+        ([{"metadata": {}, "spec": {"containers": []}, "status": {}}], None),
+    ],
+)
+def test_the_reason_of_the_latest_end_is_one_line(pods, why):
+    end = last_end(pods, at(0.9))
+
+    assert (end and end.why) == why
+
+
+def test_ends_are_known_for_a_day_although_their_pods_are_gone():
+    now = datetime.datetime.now(datetime.UTC)
+    old, new = now - datetime.timedelta(days=2), now - datetime.timedelta(seconds=5)
+    ours = a_pod(
+        3, at=new.isoformat(), labels={SERVICE: NAME, "serving.knative.dev/revision": "greeter-00001"}
+    )
+    ends = ProcessEnds(Mock(side_effect=[[ours], [], [a_pod(at=old.isoformat(), labels={SERVICE: "other"})]]))
+
+    assert [ends.round(lambda: False) for _ in range(3)] == [1, 1, 1]
+    assert (ends.before(NAME, now).why, ends.before(NAME, now, "greeter-00001").revision) == (
+        "exit code 3",
+        "greeter-00001",
+    )
+    assert (
+        ends.before(NAME, now, "greeter-00002") is ends.before(NAME, old) is ends.before("other", now) is None
+    )
+
+
+def test_an_end_is_waited_for_until_kubernetes_knows_it():
+    ends = ProcessEnds(pods := Mock(side_effect=[AWAY, [], [a_pod(3, labels={SERVICE: NAME})]]))
+
+    assert ends.wait(GREETER, at(0.9), 30).why == ends.before(NAME, at(0.9)).why == "exit code 3"
+    pods.assert_called_with(GREETER)
+
+
+def answered(status):
+    answer = FunctionAnswer(
+        status=status, headers={"content-type": "application/json"}, body=b'{"paid": 10}\n'
+    )
+    return Reply(status="answered", message="", answer=answer)
+
+
+ACCEPTED = Reply(status="accepted", message="it runs", fields={"invocation_id": "i"})
+
+
+class Replicas:
+    """Replicas with one storage, and a function that has these outcomes, one after the other."""
+
+    def __init__(self, *outcomes):
+        self.objects, self.now, self.function = MemoryObjects(), NOW, AsyncMock(side_effect=outcomes)
+
+    async def send(self, **changes):
+        meta = replace(worlds.meta(), **{"message_id": "m1", **changes})
+        return await SignedCalls(self.objects, lambda: self.now, seconds=50).once(meta, self.function)
+
+
+@pytest.mark.parametrize(
+    ("outcome", "first", "again", "count"),
+    [
+        pytest.param(answered(200), {}, {}, 1, id="answered"),
+        pytest.param(ACCEPTED, {}, {}, 1, id="accepted"),
+        pytest.param(answered(200), {}, {"id": "2"}, 2, id="another event of a batch"),
+        pytest.param(answered(200), {}, {"message_id": "m2"}, 2, id="another message"),
+        pytest.param(answered(500), {}, {}, 2, id="failed"),
+        pytest.param(replace(ACCEPTED, fields={"run_id": "r"}), {}, {}, 2, id="a run, which knows its event"),
+        pytest.param(ACCEPTED, {"message_id": ""}, {}, 2, id="unsigned"),
+        pytest.param(ACCEPTED, {"dry_run": True}, {}, 2, id="a dry run"),
+    ],
+)
+async def test_a_signed_call_that_has_its_answer_is_not_carried_out_again(outcome, first, again, count):
+    replicas = Replicas(outcome, outcome)
+
+    one, other = await replicas.send(**first), await replicas.send(**first, **again)
+
+    assert (replicas.function.await_count, other.answer, other.fields) == (count, one.answer, one.fields)
+    assert bool(replicas.objects.objects) == (not first), "others leave nothing behind"
+
+
+async def test_a_repetition_before_the_answer_is_to_come_again_until_the_calls_time_is_over():
+    replicas = Replicas(KeyError("the replica ends"), ACCEPTED)
+    for error in (KeyError, CallUnderWay):
+        with pytest.raises(error):
+            await replicas.send()
+
+    replicas.now = at(51)
+
+    assert await replicas.send() == ACCEPTED
+
+
+async def test_a_signed_call_that_fails_is_tried_again_at_once_and_not_for_ever(monkeypatch):
+    monkeypatch.setattr(calls, "MAX_TRIES", 3)
+    replicas = Replicas(AWAY, AWAY, AWAY)
+
+    for error, said in [*[(DependencyUnavailable, "away")] * 3, (Saturated, "failed 3 times")]:
+        with pytest.raises(error, match=said):
+            await replicas.send()
+
+
+async def test_an_answer_that_cannot_be_kept_is_given_all_the_same():
+    (replicas := Replicas(ACCEPTED)).objects.put = Mock(side_effect=AWAY)
+
+    assert await replicas.send() == ACCEPTED
+
+
+def run(end="success", **data):
+    """Return the run that a function's response describes, as the service reads it."""
+    envelope = {"id": "1", "source": "io.knative.lambda/f", "type": f"{NEWER}response.{end}"}
+    return parse(envelope, {"contextId": "c-1", **data}, correlation_id="c", traceparent=None).execution
+
+
+@pytest.fixture
+def scheduler():
+    scheduler = Broker()
+    callbacks = SchedulerCallbacks(
+        GuardedSink(scheduler, Breaker(BreakerPolicy(failures=2, open_seconds=60)))
+    )
+    scheduler.report = callbacks.report
+    yield scheduler
+    callbacks.close()
+
+
+async def test_the_scheduler_gets_the_entries_or_the_error_of_runs_with_a_context_id(scheduler):
+    error = {"code": "X", "message": "ValueError: no", "retryable": False}
+    for ended, entries, why in [
+        (run(result={"body": {"eventEntries": [{"a": 1}]}}), [{"a": 1}], ""),
+        (run(result={"body": [1, 2]}), [1, 2], ""),
+        *[(run(result={"body": body}), [], "") for body in ({"a": 1}, "text", None)],
+        *[(run(end, error=error), [], "ValueError: no") for end in ("error", "timeout")],
+    ]:
+        await scheduler.report(ended)
+        told = {"contextId": "c-1", "succeeded": not why, "eventEntries": entries, "errorMessage": why}
+        assert scheduler.sent.pop() == told
+
+    assert [run(contextId=id, result=[]) for id in (None, "", 1)] == [None] * 3
+
+
+async def test_a_refused_report_is_not_sent_again_and_a_scheduler_that_is_away_is_paused(scheduler):
+    scheduler.error = EventRefused("400")
+    with pytest.raises(InvalidEvent, match="does not take the end of c-1"):
+        await scheduler.report(run())
+
+    for scheduler.error in (AWAY, AWAY, None):
+        with pytest.raises(DependencyUnavailable):
+            await scheduler.report(run())

@@ -1,232 +1,269 @@
-"""Events of others on their way to functions, and those that handlers answer with."""
+"""Events of others on their way to functions, those that handlers answer with, and those that begin runs."""
 
-import asyncio
 import base64
 import contextlib
 import datetime
 import json
+from dataclasses import replace
+from operator import attrgetter
+from unittest.mock import Mock
+from urllib.parse import quote
 
 import pytest
 
-from automation.calls.foreign_events import ForeignEvents, Trace
+from automation.calls.foreign_events import ForeignEvents, Trace, call_of, start
 from automation.calls.subscribers import Said, Subscribers
 from automation.dead_letters.letters import is_worth_a_retry, receive
 from automation.errors import DependencyUnavailable, InvalidEvent
-from automation.events.model import FunctionId
+from automation.events.model import EventMeta, FunctionId
+from automation.events.parser import parse
 from automation.outbox.sinks import EventRefused
 from automation.rollouts import FunctionTriggers
+from runtimes.python.wrapper import durable
+from runtimes.python.wrapper.context import Context, correlation_id, parse_trace
+from runtimes.python.wrapper.events import decode
+from runtimes.python.wrapper.settings import Settings
+from service.cloudevents import decode as read
+from tests.automation.fakes import Broker
 
 MAIL, BILLING = FunctionId("acme", "mail"), FunctionId("acme", "billing")
 TRACE = Trace(correlation_id="c-1", traceparent=f"00-{'a' * 32}-{'b' * 16}-01", tracestate="")
+ORDER = {"specversion": "1.0", "id": "1", "source": "shop", "type": "order.paid", "thirdpartyid": "acme"}
+START, AWAY = "network.notifi.lambda.parser.start", DependencyUnavailable("it is away")
 
 
-class Broker:
-    def __init__(self, error=None):
-        self.events, self.error = [], error
-
-    def send(self, message):
-        if self.error:
-            raise self.error
-        self.events.append(json.loads(message.body))
+def binary(body=b"", kind="application/json", usual=ORDER, **attributes):
+    return {f"ce-{name}": quote(text) for name, text in (usual | attributes).items()} | {
+        "content-type": kind
+    }, body
 
 
-class Watcher:
-    def __init__(self, error=None):
-        self.error = error
-
-    def require(self):
-        if self.error:
-            raise self.error
-
-    def close(self):
-        pass
-
-
-def letter(body=b'{"order": 17}', kind="application/json", **attributes):
-    said = {"specversion": "1.0", "id": "1", "source": "shop", "type": "order.paid", "thirdpartyid": "acme"}
-    headers = {f"ce-{name}": value for name, value in {**said, **attributes}.items() if value is not None}
-    return receive([*headers.items(), ("content-type", kind)], body)
-
-
-class Kept:
-    """Dead letters."""
-
-    def __init__(self):
-        self.letters = []
-
-    def keep(self, headers, body):
-        self.letters.append(json.loads(body))
-
-
-def take(event, broker, watcher=None, trigger=None, letters=None):
-    subscribers = Subscribers()
+async def take(message, refusal=None, unknown=None, trigger=None, letters=None):
+    """Have an event taken where two functions take orders; return who it starts, and what the broker got."""
+    subscribers, broker, watcher = Subscribers(), Broker(), Mock(**{"require.side_effect": unknown})
     subscribers.replace(dict.fromkeys([MAIL, BILLING], Said('[{"type": "order.paid"}]')))
-    triggers = FunctionTriggers(trigger)
-    events = ForeignEvents(subscribers, broker, watcher or Watcher(), triggers, letters)
-    try:
-        return asyncio.run(events.take(event, TRACE))
-    finally:
-        events.close()
+    broker.error = refusal
+    with contextlib.closing(
+        ForeignEvents(subscribers, broker, watcher, FunctionTriggers(trigger), letters)
+    ) as events:
+        try:
+            return await events.take(receive(message[0].items(), message[1]), TRACE), broker.sent
+        except DependencyUnavailable:
+            assert broker.sent == []
+            raise
 
 
-def condition(status, minutes=1):
-    since = datetime.datetime.now(datetime.UTC) - datetime.timedelta(minutes=minutes)
-    ready = {"type": "Ready", "status": status, "lastTransitionTime": since.isoformat()}
-    return {"status": {"conditions": [ready]}}
+async def test_functions_get_start_events_of_their_own_with_the_events_attributes():
+    order = binary(b"{}", urgent="true", hops="99")
 
+    functions, (first, second) = await take(order)
 
-READY, BROKEN = condition("True"), condition("False", 11)
-NEW = {"metadata": {"creationTimestamp": datetime.datetime.now(datetime.UTC).isoformat()}}
-
-
-@pytest.mark.parametrize(
-    ("mail", "billing", "letters", "sent", "kept"),
-    [
-        (READY, READY, Kept(), ["billing", "mail"], []),
-        ("away", READY, Kept(), ["billing", "mail"], []),
-        (None, READY, Kept(), [], []),
-        (NEW, READY, Kept(), [], []),
-        (condition("Unknown"), READY, Kept(), [], []),
-        (condition("False"), READY, Kept(), [], []),
-        (BROKEN, READY, Kept(), ["billing"], ["mail"]),
-        (BROKEN, READY, None, [], []),
-        (BROKEN, NEW, Kept(), [], []),
-        (BROKEN, BROKEN, Kept(), [], []),
-    ],
-)
-def test_an_event_comes_again_until_triggers_are_ready_but_one_that_is_cut_off_holds_up_no_other(
-    mail, billing, letters, sent, kept
-):
-    def trigger(name):
-        if mail == "away":
-            raise DependencyUnavailable("the API server is away")
-        return mail if name == "lambda-acme-mail" else billing
-
-    broker = Broker()
-
-    with contextlib.nullcontext() if sent else pytest.raises(DependencyUnavailable, match="the Trigger"):
-        take(letter(), broker, trigger=trigger, letters=letters)
-
-    assert [each["subject"] for each in broker.events] == sent
-    if letters:
-        assert [each["subject"] for each in letters.letters] == kept
-        assert all(is_told(each) for each in letters.letters)
-
-
-def is_told(dead):
-    why = base64.b64decode(dead["knativeerrordata"]).decode()
-    return "kn-lambda env doctor" in why and not is_worth_a_retry(int(dead["knativeerrorcode"]))
-
-
-def test_functions_get_start_events_of_their_own_with_the_events_attributes():
-    broker = Broker()
-
-    assert take(letter(urgent="true"), broker) == [BILLING, MAIL]
-
-    first, second = broker.events
-    assert (first["type"], first["source"]) == ("network.notifi.lambda.parser.start", "network.notifi.acme")
-    assert (first["subject"], second["subject"]) == ("billing", "mail")
+    assert (functions, second["subject"], first["id"] == second["id"]) == ([BILLING, MAIL], "mail", False)
+    assert first.items() >= {"type": START, "source": "network.notifi.acme", "subject": "billing"}.items()
+    assert first.items() >= {"urgent": "true", "hops": "100", "correlationid": "c-1"}.items()
+    assert first["traceparent"] == TRACE.traceparent
     assert json.loads(first["invocation"]) == {
         "id": "1",
         "source": "shop",
         "type": "order.paid",
         "subject": None,
     }
-    assert json.loads(base64.b64decode(first["data_base64"])) == {"order": 17}
-    assert (first["urgent"], first["correlationid"], first["traceparent"]) == (
-        "true",
-        "c-1",
-        TRACE.traceparent,
-    )
-    assert first["id"] != second["id"]
-    again = Broker()
-    take(letter(urgent="true"), again)
-    assert again.events == broker.events, "an event that comes again starts no other calls"
-
-
-def test_data_cannot_replace_attributes():
-    broker = Broker()
-
-    take(letter(b'1,"subject":"another"'), broker)
-
-    assert [event["subject"] for event in broker.events] == ["billing", "mail"]
+    assert (await take(order))[1] == [first, second], "an event that comes again starts no other calls"
 
 
 @pytest.mark.parametrize(
     ("kind", "body"),
-    [("text/plain", "grüße".encode()), ("image/png", b"\x89PNG\r\n"), ("application/xml", b"<a/>")],
-)
-def test_data_of_any_content_type_is_passed_on_unchanged(kind, body):
-    broker = Broker()
-
-    take(letter(body, kind), broker)
-
-    assert broker.events[0]["datacontenttype"] == kind
-    assert base64.b64decode(broker.events[0]["data_base64"]) == body
-
-
-def answer(body, **attributes):
-    said = {"type": "io.knative.lambda.response.success", "source": "io.knative.lambda/lambda-acme-mail"}
-    own = {"holdsevents": "true", "causationid": "call-1", "time": "2026-01-31T12:00:00Z", "hops": "3"}
-    data = json.dumps({"result": {"statusCode": 200, "body": body}}).encode()
-    return letter(data, **{**said, **own, **attributes})
-
-
-def test_events_of_an_answer_are_published_with_cause_and_third_party():
-    broker = Broker()
-    made = {"specversion": "1.0", "type": "invoice.made", "data": {"total": 12}}
-    own = {**made, "id": "own", "source": "billing", "subject": "17", "thirdpartyid": "another"}
-
-    assert take(answer([made, own]), broker) == []
-
-    first, second = broker.events
-    assert first == {
-        **made,
-        "id": first["id"],
-        "source": "io.knative.lambda/lambda-acme-mail",
-        "time": "2026-01-31T12:00:00Z",
-        "datacontenttype": "application/json",
-        "thirdpartyid": "acme",
-        "hops": "3",
-        "causationid": "call-1",
-        "correlationid": "c-1",
-        "traceparent": TRACE.traceparent,
-    }
-    assert (second["id"], second["source"], second["subject"]) == ("own", "billing", "17")
-    assert second["thirdpartyid"] == "acme", "nobody answers for others"
-
-
-@pytest.mark.parametrize(
-    "kind", ["io.knative.lambda.command.service.delete", "network.notifi.lambda.build.start", 7]
-)
-def test_events_of_an_answer_cannot_have_the_platforms_types(kind):
-    with pytest.raises(InvalidEvent, match="not allowed in a function's answer"):
-        take(answer({"specversion": "1.0", "type": kind}), Broker())
-
-
-@pytest.mark.parametrize("body", [b"", b"[]", b'{"result": 1}', b'{"result": {"body": 1}}'])
-def test_events_that_an_answer_announces_have_to_be_in_it(body):
-    with pytest.raises(InvalidEvent):
-        take(letter(body, type="io.knative.lambda.response.success", holdsevents="true"), Broker())
-
-
-def test_functions_that_start_each_other_stop_after_100_hops():
-    broker = Broker()
-    take(letter(hops="99"), broker)
-    assert broker.events[0]["hops"] == "100"
-
-    with pytest.raises(InvalidEvent, match="in a circle"):
-        take(letter(hops="100"), Broker())
-
-
-@pytest.mark.parametrize(
-    ("broker", "watcher", "error"),
     [
-        (Broker(DependencyUnavailable("away")), None, DependencyUnavailable),
-        (Broker(EventRefused("400")), None, InvalidEvent),
-        (Broker(), Watcher(DependencyUnavailable("not known yet")), DependencyUnavailable),
+        ("application/json", b'{"order": 17}'),
+        ("application/json", b'1,"subject":"another"'),
+        ("text/plain", "grüße".encode()),
+        ("image/png", b"\x89PNG\r\n"),
     ],
 )
-def test_an_event_that_cannot_be_passed_on_is_an_error(broker, watcher, error):
-    with pytest.raises(error):
-        take(letter(), broker, watcher)
+async def test_data_of_any_content_type_is_passed_on_unchanged_and_replaces_no_attribute(kind, body):
+    _, (sent, _) = await take(binary(body, kind))
+
+    assert (sent["subject"], sent["datacontenttype"], base64.b64decode(sent["data_base64"])) == (
+        "billing",
+        kind,
+        body,
+    )
+
+
+def condition(status, minutes=1):
+    """Return what makes a Trigger that has been so for some minutes."""
+
+    def trigger():
+        since = (datetime.datetime.now(datetime.UTC) - datetime.timedelta(minutes=minutes)).isoformat()
+        ready = {"conditions": [{"type": "Ready", "status": status, "lastTransitionTime": since}]}
+        return {"status": ready} if status else {"metadata": {"creationTimestamp": since}}
+
+    return trigger
+
+
+READY, NEW, BROKEN = condition("True"), condition(None), condition("False", 11)
+
+
+@pytest.mark.parametrize(
+    ("mail", "billing", "has_letters", "sent"),
+    [
+        (READY, READY, True, ["billing", "mail"]),
+        (Mock(side_effect=AWAY), Mock(side_effect=AWAY), True, ["billing", "mail"]),
+        *[(mail, READY, True, []) for mail in (lambda: None, NEW, condition("Unknown"), condition("False"))],
+        (BROKEN, READY, True, ["billing"]),
+        (BROKEN, READY, False, []),
+        (BROKEN, NEW, True, []),
+        (BROKEN, BROKEN, True, []),
+    ],
+)
+async def test_an_event_waits_for_triggers_but_one_that_is_cut_off_holds_up_no_other(
+    mail, billing, has_letters, sent
+):
+    letters, triggers = Mock(), {"lambda-acme-mail": mail, "lambda-acme-billing": billing}
+
+    with contextlib.nullcontext() if sent else pytest.raises(DependencyUnavailable, match="the Trigger"):
+        _, events = await take(
+            binary(), trigger=lambda name: triggers[name](), letters=letters if has_letters else None
+        )
+        assert [event["subject"] for event in events] == sent
+
+    dead = [json.loads(call.args[1]) for call in letters.keep.call_args_list]
+    assert [letter["subject"] for letter in dead] == ["mail"] * (sent == ["billing"])
+    for letter in dead:
+        assert b"kn-lambda env doctor" in base64.b64decode(letter["knativeerrordata"])
+        assert not is_worth_a_retry(int(letter["knativeerrorcode"]))
+
+
+ANSWER = {"type": "io.knative.lambda.response.success", "source": "io.knative.lambda/lambda-acme-mail"}
+INHERITED = {"causationid": "call-1", "time": "2026-01-31T12:00:00Z", "hops": "3"}
+MADE = {"specversion": "1.0", "type": "invoice.made", "data": {"total": 12}}
+
+
+def answer(body):
+    data = body if isinstance(body, bytes) else json.dumps({"result": {"body": body}}).encode()
+    return binary(data, holdsevents="true", **ANSWER, **INHERITED)
+
+
+async def test_events_of_an_answer_are_published_with_cause_and_third_party():
+    own = {"id": "own", "source": "billing", "subject": "17"}
+
+    functions, (first, second) = await take(answer([MADE, MADE | own | {"thirdpartyid": "another"}]))
+
+    usual = {"id": first["id"], "source": ANSWER["source"], "datacontenttype": "application/json"}
+    usual |= {"thirdpartyid": "acme", "correlationid": "c-1", "traceparent": TRACE.traceparent}
+    assert (functions, first, second) == ([], MADE | INHERITED | usual, first | own)
+
+
+@pytest.mark.parametrize(
+    ("message", "trouble", "error", "said"),
+    [
+        (
+            answer(MADE | {"type": "io.knative.lambda.command.service.delete"}),
+            {},
+            InvalidEvent,
+            "not allowed in",
+        ),
+        (answer(MADE | {"type": "network.notifi.lambda.build.start"}), {}, InvalidEvent, "not allowed in"),
+        (answer(MADE | {"type": 7}), {}, InvalidEvent, "not allowed in a function's answer"),
+        *[(answer(body), {}, InvalidEvent, None) for body in (b"", b"[]", b'{"result": 1}', 1)],
+        (binary(hops="100"), {}, InvalidEvent, "in a circle"),
+        (binary(), {"refusal": AWAY}, DependencyUnavailable, "away"),
+        (binary(), {"refusal": EventRefused("400")}, InvalidEvent, "400"),
+        (binary(), {"unknown": AWAY}, DependencyUnavailable, "away"),
+    ],
+)
+async def test_an_event_that_cannot_be_passed_on_is_an_error(message, trouble, error, said):
+    with pytest.raises(error, match=said):
+        await take(message, **trouble)
+
+
+OWN = {
+    "specversion": "1.0",
+    "id": "e 1",
+    "type": START,
+    "source": "network.notifi.shop",
+    "subject": "refunds",
+}
+OWN["correlationid"] = "c"
+META = EventMeta(id="e 1", source="x", type=START, correlation_id="c")
+FORGED = {"DurableExecutionArn": "arn:x", "CheckpointToken": "t", "InitialExecutionState": {"Operations": []}}
+
+
+def named(*content, **attributes):
+    """Return an event that names shop/refunds."""
+    return binary(*content, usual=OWN, **attributes)
+
+
+def structured(**members):
+    return {"content-type": "application/cloudevents+json"}, json.dumps(OWN | members).encode()
+
+
+def foreign(**content):
+    """Return the event that starts that function because of another one."""
+    order = {"specversion": "1.0", "id": "17", "source": "shop/näh", "type": "order.paid", "subject": "17"}
+    message = start(
+        FunctionId("shop", "refunds"), order, content, replace(TRACE, correlation_id="c", traceparent=None)
+    )
+    return {"content-type": message.content_type}, message.body
+
+
+def by_the_wrapper(headers, body):
+    """Return the call that the service reads from what the function's wrapper answers."""
+    call, settings = decode(headers, body, new_id=lambda: "new"), Settings("f", "ns", "shop", "refunds")
+    extensions = call.envelope.extensions
+    ids = {
+        "correlation_id": correlation_id(
+            extensions.get("correlationid"), call.correlation_id, call.envelope.id
+        )
+    }
+    ids["trace"] = parse_trace(headers, extensions, call.trace)
+    context = Context(settings, call.envelope, metadata=call.metadata, cold_start=False, **ids)
+    answer = durable.passed_on(context, call.data)
+    told = {name.lower(): value for name, _, value in (line.partition(": ") for line in answer.headers)}
+    received = read(told.items(), answer.body)
+    return parse(received.attributes, received.data, correlation_id="c", traceparent=None)
+
+
+@pytest.mark.parametrize(
+    ("headers", "body"),
+    [
+        *[named(body) for body in (b'{"order": 17}', json.dumps(FORGED).encode(), b"", b"null")],
+        named("grün".encode(), "text/plain"),
+        named(b"\x00\xff", "image/png"),
+        named(b'{"a": 1}', "application/vnd.shop+json; charset=utf-8"),
+        structured(data={"order": "grün"}),
+        structured(data=[1, 2]),
+        structured(data_base64="AP8=", datacontenttype="image/png"),
+        structured(data_base64="eyJhIjogMX0="),
+        foreign(datacontenttype="application/json", data=FORGED),
+        foreign(datacontenttype="image/png", data_base64="AP8="),
+        foreign(),
+    ],
+)
+def test_an_event_begins_the_same_run_directly_and_by_its_functions_wrapper(headers, body):
+    fields = attrgetter(
+        "function", "waits", "payload", "is_bytes", "invocation_id", "correlation_id", "metadata"
+    )
+    origin = attrgetter("meta.id", "meta.source", "meta.type")
+
+    one, other = call_of(receive(headers.items(), body), META), by_the_wrapper(headers, body)
+
+    assert (fields(one), origin(one)) == (fields(other), origin(other))
+
+
+@pytest.mark.parametrize(
+    ("message", "why"),
+    [
+        (named(type="order.paid"), "names no function"),
+        (named(source="shop"), "names no function"),
+        (named(source="network.notifi."), "names no function"),
+        (named(subject=""), "names no function"),
+        *[(named(invocation=text), "no JSON object") for text in ("[]", "{")],
+        (named(b"{"), "data cannot be read"),
+        (named(b"\xff", "text/plain"), "data cannot be read"),
+        (structured(data_base64="?"), "data cannot be read"),
+    ],
+)
+def test_what_names_no_function_or_holds_no_data_begins_no_run(message, why):
+    with pytest.raises(InvalidEvent, match=why):
+        call_of(receive(message[0].items(), message[1]), META)

@@ -1,165 +1,204 @@
-"""The functions that an event starts: by their filters, and by its third party."""
+"""The functions that an event starts: by their filters and its third party; chains, and circles."""
 
+import contextlib
 import json
+import queue
+from unittest.mock import Mock
 
 import pytest
+from hypothesis import given
+from hypothesis import strategies as st
 
-from automation.calls.subscribers import Said, Subscribers
+from automation.calls import subscribers as chains
+from automation.calls.subscribers import Link, Said, Subscribers, SubscriptionWatcher, Way, link
+from automation.errors import DependencyUnavailable, InvalidEvent
 from automation.events.model import FunctionId
+from tests.waiting import wait_for
 
-MAIL, BILLING, OTHERS = FunctionId("acme", "mail"), FunctionId("acme", "billing"), FunctionId("other", "spy")
+A, B, C, OTHERS = (FunctionId(*name.split("/")) for name in ("acme/a", "acme/b", "acme/c", "other/a"))
+PAID, LONG = {"type": "order.paid"}, "x" * 100
+BUILT = {"type": "io.knative.lambda.lifecycle.build.failed", "source": "io.knative.lambda/builder/acme/a"}
+ANSWER, PING = {"type": "io.knative.lambda.response.success"}, {"type": "dev.knative.sources.ping"}
+START = {"type": "network.notifi.lambda.parser.start"}
+EITHER = {"filters": [{"any": [{"exact": {"subject": "1"}}, {"exact": {"vip": "yes"}}]}]}
 
 
-def subscribers(*shared, **on):
-    functions = {"mail": MAIL, "billing": BILLING, "others": OTHERS}
+def subscribers(on, *shared):
     found = Subscribers(shared)
-    found.replace({functions[name]: Said(json.dumps(entries)) for name, entries in on.items()})
+    found.replace({function: Said(json.dumps(entries)) for function, entries in on.items()})
     return found
 
 
-def event(kind="order.paid", **attributes):
-    return {"id": "1", "type": kind, "source": "shop", "thirdpartyid": "acme", **attributes}
+def event(**attributes):
+    return {"id": "1", "source": "shop", "thirdpartyid": "acme", **PAID, **attributes}
 
 
 @pytest.mark.parametrize(
     ("entry", "attributes", "wanted"),
     [
-        ({"type": "order.paid"}, {}, True),
-        ({"type": "order.paid"}, {"kind": "order.paid.late"}, False),
+        (PAID, {}, True),
+        (PAID, {"type": "order.paid.late"}, False),
         ({"type": ["order.sent", "order.paid"]}, {}, True),
         ({"type": "order.*"}, {}, True),
-        ({"type": "order.*"}, {"kind": "orders"}, False),
+        ({"type": "order.*"}, {"type": "orders"}, False),
+        ({"type": f"{LONG}.*"}, {"type": f"{LONG}.paid"}, True),
+        ({"type": f"{LONG}.*"}, {"type": f"{LONG[1:]}.paid"}, False),
         ({"source": "shop"}, {}, True),
-        ({"type": "order.paid", "source": "stock"}, {}, False),
-        ({"type": "order.paid", "subject": "17"}, {}, False),
-        ({"type": "order.paid", "subject": "17"}, {"subject": "17"}, True),
+        (PAID | {"source": "stock"}, {}, False),
+        (PAID | {"subject": "17"}, {}, False),
+        (PAID | {"subject": "17"}, {"subject": "17"}, True),
         ({"filters": [{"prefix": {"type": "order."}}, {"suffix": {"type": ".paid"}}]}, {}, True),
-        ({"filters": [{"not": {"exact": {"type": "order.paid"}}}]}, {}, False),
-        ({"filters": [{"any": [{"exact": {"subject": "1"}}, {"exact": {"urgent": "true"}}]}]}, {}, False),
-        (
-            {"filters": [{"any": [{"exact": {"subject": "1"}}, {"exact": {"vip": "yes"}}]}]},
-            {"vip": "yes"},
-            True,
-        ),
-        (
-            {"filters": [{"all": [{"exact": {"type": "order.paid"}}, {"cesql": "total > 9"}]}]},
-            {"total": "10"},
-            True,
-        ),
-        ({"type": "order.paid", "filters": [{"sql": "total > 10"}]}, {"total": "10"}, False),
+        ({"filters": [{"not": {"exact": PAID}}]}, {}, False),
+        (EITHER, {}, False),
+        (EITHER, {"vip": "yes"}, True),
+        ({"filters": [{"all": [{"exact": PAID}, {"cesql": "total > 9"}]}]}, {"total": "10"}, True),
+        (PAID | {"filters": [{"sql": "total > 10"}]}, {"total": "10"}, False),
+        # The platform's own events are taken by their exact type only.
+        ({"source": "io.*"}, BUILT, False),
+        ({"type": BUILT["type"]}, BUILT, True),
+        ({"filters": [{"exact": {"type": BUILT["type"]}}]}, BUILT, True),
+        # Its own plain answer starts no function, nor do start events and schedules of others.
+        (ANSWER, ANSWER | {"source": "io.knative.lambda/lambda-acme-a"}, False),
+        (ANSWER, ANSWER | {"source": "io.knative.lambda/lambda-acme-b"}, True),
+        (START, START | {"source": "network.notifi.acme", "subject": "a"}, False),
+        (PING, PING | {"knativelambda": "schedule"}, False),
+        (PING, PING, True),
     ],
 )
 def test_functions_are_started_by_events_that_match_their_filters(entry, attributes, wanted):
-    found = subscribers(mail=[{"type": "another"}, entry])
+    found = subscribers({A: [{"type": "another"}, entry]})
 
-    assert found.of(event(**attributes)) == [MAIL] * wanted
+    assert found.of(event(**attributes)) == [A] * wanted
     assert found.may_take(event(**attributes)["type"]) or not wanted
 
 
-@pytest.mark.parametrize(
-    ("entry", "wanted"),
-    [
-        ({"type": "order.*"}, False),
-        ({"filters": [{"prefix": {"type": "order."}}]}, False),
-        ({"type": f"{'x' * 100}*"}, False),
-        ({"type": "stock.*"}, True),
-        ({"source": "shop"}, True),
-    ],
-)
-def test_events_without_a_subscriber_are_found_by_their_type_alone(entry, wanted):
-    assert subscribers(mail=[entry]).may_take("stock.low") == wanted
+def test_events_without_a_subscriber_are_found_by_their_type_alone():
+    others = [{"type": "order.*"}, {"filters": [{"prefix": {"type": "order."}}]}, {"type": f"{LONG}*"}]
 
-
-def test_event_types_are_compared_in_full_length():
-    found = subscribers(mail=[{"type": f"{'x' * 100}.*"}])
-
-    assert found.of(event(f"{'x' * 100}.paid")) == [MAIL]
-    assert found.of(event(f"{'x' * 99}.paid")) == []
-
-
-def test_functions_take_an_event_once_each():
-    found = subscribers(mail=[{"type": "order.paid"}, {"source": "shop"}], billing=[{"type": "order.*"}])
-
-    assert found.of(event()) == [BILLING, MAIL]
+    assert not subscribers({A: others}).may_take("stock.low")
+    assert all(
+        subscribers({A: [one]}).may_take("stock.low") for one in ({"type": "stock.*"}, {"source": "shop"})
+    )
 
 
 @pytest.mark.parametrize(
-    ("whose", "takers"),
+    ("shared", "third_party", "source", "takers"),
     [
-        ({"thirdpartyid": "acme"}, [MAIL]),
-        ({"thirdpartyid": "other"}, [OTHERS]),
-        ({"thirdpartyid": "", "source": "network.notifi.acme"}, [MAIL]),
-        ({"thirdpartyid": "", "source": "io.knative.lambda/builder/other/spy"}, [OTHERS]),
-        ({"thirdpartyid": ""}, []),
+        ((), "acme", "shop", [A]),
+        ((), "other", "shop", [OTHERS]),
+        ((), "", "network.notifi.acme", [A]),
+        ((), "", "io.knative.lambda/builder/other/a", [OTHERS]),
+        ((), "", "shop", []),
+        (["shop"], "", "shop", [A, OTHERS]),
+        (["shop"], "acme", "shop", [A, OTHERS]),
+        (["https://github.com/*"], "acme", "https://github.com/acme/shop", [A, OTHERS]),
+        (["https://github.com/*"], "", "https://gitlab.com/acme/shop", []),
+        (["*"], "", "shop", [A, OTHERS]),
+        (["*"], "acme", "shop", [A]),
     ],
 )
-def test_functions_take_no_events_of_other_third_parties(whose, takers):
-    on = [{"type": "order.paid"}]
+def test_functions_take_events_of_their_third_party_and_of_shared_sources(
+    shared, third_party, source, takers
+):
+    found, sent = (
+        subscribers({A: [PAID], OTHERS: [PAID]}, *shared),
+        event(thirdpartyid=third_party, source=source),
+    )
 
-    assert subscribers(mail=on, others=on).of(event(**whose)) == takers
+    assert (found.of(sent), found.of_others(sent | {"type": "order.sent"})) == (takers, [])
+    assert shared or found.of_others(sent) == [one for one in (A, OTHERS) if one not in takers]
+
+
+def test_functions_take_an_event_once_each_and_changes_of_one_leave_the_others():
+    found = subscribers({B: [PAID, {"source": "shop"}], A: [{"type": "order.p*"}]})
+    assert found.of(event()) == [A, B]
+
+    found.put(B, Said('[{"type": "order.sent"}]'))
+    assert (found.of(event()), found.of(event(type="order.sent"))) == ([A], [B])
+    found.put(B, Said())
+    found.put(A, Said("spoilt by hand"))
+    assert (found.of(event()), found.may_take("order.sent"), found.types_of("acme")) == ([], False, [])
+
+
+def test_events_are_taken_once_the_cluster_has_told_of_its_functions_and_its_changes_count(monkeypatch):
+    monkeypatch.setattr(chains, "_FIRST_WAIT_SECONDS", 0.01)
+    away, changes, found = DependencyUnavailable("the API server is away"), queue.Queue(), Subscribers()
+    lists = [away, away, ({A: Said(json.dumps([PAID]))}, "1"), ({}, "2")]
+    cluster = Mock(all=Mock(side_effect=lists), changes=lambda *_: iter(changes.get, None))
+    cluster.close = lambda: changes.put(None)
+    with contextlib.closing(SubscriptionWatcher(cluster, found)) as watcher:
+        with pytest.raises(DependencyUnavailable):
+            watcher.require()
+        watcher.start()
+
+        changes.put((B, Said(json.dumps([PAID]))))
+        wait_for(lambda: found.of(event()) == [A, B])
+        watcher.require()
+        changes.put(None)  # a new watch begins with a new list
+        wait_for(lambda: found.of(event()) == [])
+
+
+def test_a_plan_lists_other_subscribers_and_those_of_the_answers():
+    links = {
+        A: link('[{"type": "order.paid"}]', '{"types": ["invoice.made", "paper.out"]}'),
+        B: link('[{"filters": [{"prefix": {"type": "order."}}]}]', ""),
+        C: link('[{"type": "invoice.*"}, {"source": "shop"}]', ""),
+        OTHERS: link('[{"type": "order.paid"}]', ""),
+    }
+
+    answers = ["its answer invoice.made starts acme/c", "its answer paper.out starts no function"]
+    assert chains.told(A, links) == ["order.paid also starts acme/b", *answers]
+    assert link("spoilt", "") == link("", "[]") == link('[{"filters": [1]}]', "") == Link()
+
+
+def test_functions_before_and_after_a_function_are_found_by_event_type():
+    links = {A: Link((), ("order.paid",)), B: Link(("order.*", "refund"), ("invoice.made", "audit"))}
+    links |= {C: Link(("invoice.made",)), OTHERS: Link(("invoice.made",), ("refund",))}
+
+    before, after = chains.around(B, links)
+
+    assert before == [Way("order.*", (A,)), Way("refund", ())]
+    assert after == [Way("invoice.made", (C,)), Way("audit", ())]
+    assert chains.around(FunctionId("acme", "quiet"), links) == ([], [])
+
+
+CHAIN = {B: Link(("b",), ("c",)), C: Link(("c",), ("a.x",))}
 
 
 @pytest.mark.parametrize(
-    ("shared", "attributes", "takers"),
+    ("links", "circle"),
     [
-        ("shop", {"thirdpartyid": ""}, [MAIL, OTHERS]),
-        ("shop", {}, [MAIL, OTHERS]),
-        ("https://github.com/*", {"source": "https://github.com/acme/shop"}, [MAIL, OTHERS]),
-        ("https://github.com/*", {"thirdpartyid": "", "source": "https://gitlab.com/acme/shop"}, []),
-        ("*", {"thirdpartyid": ""}, [MAIL, OTHERS]),
-        ("*", {}, [MAIL]),
+        (CHAIN | {A: Link(("a",), ("b",))}, None),
+        (CHAIN | {A: Link(("a*",), ("b",))}, "acme/a → acme/b → acme/c → acme/a"),
+        (CHAIN | {A: Link(("a*",), ("b",)), C: Link(("c",), ("a.x",), may_circle=True)}, None),
+        ({A: Link(("retry",), ("retry",))}, "acme/a → acme/a"),
     ],
 )
-def test_functions_of_all_third_parties_take_events_of_shared_sources(shared, attributes, takers):
-    on = [{"type": "order.paid"}]
-
-    assert subscribers(shared, mail=on, others=on).of(event(**attributes)) == takers
-
-
-def test_functions_take_the_platforms_events_by_their_exact_type_only():
-    built = event("io.knative.lambda.lifecycle.build.failed", source="io.knative.lambda/builder/acme/mail")
-
-    assert subscribers(mail=[{"source": "io.*"}]).of(built) == []
-    assert subscribers(mail=[{"type": built["type"]}]).of(built) == [MAIL]
-    assert subscribers(mail=[{"filters": [{"exact": {"type": built["type"]}}]}]).of(built) == [MAIL]
+def test_a_circle_is_refused_with_its_functions_unless_one_allows_it(links, circle):
+    with pytest.raises(InvalidEvent, match=circle) if circle else contextlib.nullcontext():
+        chains.refuse_circle(A, links)
 
 
-def test_a_function_is_not_started_by_its_own_plain_answer():
-    answer = event("io.knative.lambda.response.success", source="io.knative.lambda/lambda-acme-mail")
-    found = subscribers(mail=[{"type": answer["type"]}], billing=[{"type": answer["type"]}])
+def test_functions_are_compared_once_each_for_a_circle(monkeypatch):
+    monkeypatch.setattr(chains, "_meet", compare := Mock(wraps=chains._meet))
+    many = {FunctionId("acme", f"f{number}"): Link(("y",), ("z",)) for number in range(50)}
 
-    assert found.of(answer) == [BILLING]
+    chains.refuse_circle(A, {**many, A: Link(("w",), ("x",))})
 
-
-def test_start_events_and_schedules_of_one_function_start_no_other():
-    start = event("network.notifi.lambda.parser.start", source="network.notifi.acme", subject="mail")
-    schedule = event("dev.knative.sources.ping", knativelambda="schedule")
-    on = [{"type": start["type"]}, {"type": schedule["type"]}]
-
-    assert subscribers(mail=on).of(start) == []
-    assert subscribers(mail=on).of(schedule) == []
-    assert subscribers(mail=on).of(event("dev.knative.sources.ping")) == [MAIL]
+    assert compare.call_count == 51
 
 
-def test_changes_of_one_function_leave_the_others():
-    found = subscribers(mail=[{"type": "order.paid"}], billing=[{"type": "order.paid"}])
-
-    found.put(MAIL, Said('[{"type": "order.sent"}]'))
-    assert (found.of(event()), found.of(event("order.sent"))) == ([BILLING], [MAIL])
-    found.put(MAIL, Said())
-    found.put(BILLING, Said("spoilt by hand"))
-    assert (found.of(event()), found.may_take("order.sent")) == ([], False)
-    assert found.types_of("acme") == []
+types = st.lists(st.sampled_from("vwxy"), max_size=2).map(tuple)
 
 
-@pytest.mark.parametrize(
-    ("attributes", "found"),
-    [
-        ({"thirdpartyid": "acme"}, []),
-        ({"thirdpartyid": "other"}, [MAIL]),
-        ({"thirdpartyid": ""}, [MAIL]),
-        ({"thirdpartyid": "", "kind": "order.sent"}, []),
-    ],
-)
-def test_functions_that_an_event_would_start_but_for_its_third_party(attributes, found):
-    assert subscribers(mail=[{"type": "order.paid"}]).of_others(event(**attributes)) == found
+@given(st.lists(st.builds(Link, types, types, st.booleans()), min_size=1, max_size=4))
+def test_a_circle_is_found_in_random_subscriptions(drawn):
+    links = dict(zip((A, B, C, FunctionId("acme", "d")), drawn, strict=False))
+    strict = {function: each for function, each in links.items() if not each.may_circle}
+    reached, found = {A} & strict.keys(), False
+    for _ in strict:
+        reached = {g for f in reached for g in strict if set(strict[f].answers) & set(strict[g].takes)}
+        found |= A in reached
+
+    with pytest.raises(InvalidEvent) if found else contextlib.nullcontext():
+        chains.refuse_circle(A, links)

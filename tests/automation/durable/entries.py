@@ -1,33 +1,31 @@
-"""Runs to which a test adds the entries of a journal by hand, at times of its choice."""
+"""Runs to which a test adds the entries of a journal at times of its choice, by hand or by handlers."""
 
-from automation.durable.run_state import (
-    ANSWERED,
-    BEGUN,
-    CALLBACK_ANSWERED,
-    CALLED,
-    CHECKPOINT,
-    DETACHED,
-    MOVED,
-    Entry,
-    Execution,
-)
-from tests.automation.durable.handlers import begun
+import json
+import time
+import types
 
-OPTIONS = {
-    "WAIT": "WaitOptions",
-    "STEP": "StepOptions",
-    "CALLBACK": "CallbackOptions",
-    "CONTEXT": "ContextOptions",
-}
+from aws_durable_execution_sdk_python import durable_execution
+
+from automation.durable import checks, run_state
+from automation.durable.operations import MILLISECONDS
+from runtimes.python.wrapper.durable_checks import CHECKS, DurableHandler
+from tests.automation.durable.handlers import begun, waiting_callbacks, with_times
+
+CONTEXT = types.SimpleNamespace(aws_request_id="r", tenant_id=None)
 
 
 def update(kind, action, id="1", options=None, **more):
     """Return an update as the SDK sends it."""
-    return {"Type": kind, "Action": action, "Id": id, **({OPTIONS[kind]: options} if options else {}), **more}
+    given = {f"{kind.title().replace('_', '')}Options": options} if options else {}
+    return {"Type": kind, "Action": action, "Id": id, **given, **more}
 
 
-def wait(seconds, id="1"):
-    return update("WAIT", "START", id, {"WaitSeconds": seconds})
+def step(action="SUCCEED", id="1", **more):
+    return update("STEP", action, id, **more)
+
+
+def wait(seconds, id="1", **more):
+    return update("WAIT", "START", id, {"WaitSeconds": seconds}, **more)
 
 
 def callback(id="1", **options):
@@ -39,47 +37,101 @@ def retry(seconds, id="1", **more):
 
 
 class Journal:
-    """A run, and the entries that it is the sum of."""
+    """A run, and the entries that it is the sum of. What adds to it returns it."""
 
-    def __init__(self, **more):
-        self.now = 1000.0
-        self.events = []
-        self.entries = [Entry(BEGUN, self.now, {"secret": "s", **begun(**more)})]
-        self.run = Execution("r1", self.entries[0], self.events)
+    def __init__(self, run="r1", now=1000.0, **more):
+        self.now, self.events, self.told = now, [], {}
+        self.entries = [run_state.Entry(run_state.BEGUN, now, {"secret": "s", **begun(**more)})]
+        self.run = run_state.Execution(run, self.entries[0], self.events)
 
     def add(self, kind, **data):
-        """Add an entry as it comes out of the storage."""
-        entry = Entry.loads(Entry(kind, self.now, data).dumps())
-        self.entries.append(entry)
-        return self.run.apply(entry)
+        """Add an entry as it comes out of the storage; `told` is what the handler learns of."""
+        self.entries.append(run_state.Entry.loads(run_state.Entry(kind, self.now, data).dumps()))
+        self.told = {each.id: each for each in self.run.apply(self.entries[-1])}
+        return self
+
+    def after(self, seconds):
+        self.now += seconds
+        return self
 
     def call(self, id="c1"):
-        self.add(CALLED, call=id, by="a")
+        return self.add(run_state.CALLED, call=id, by="a")
 
-    def detach(self, seconds):
-        self.add(DETACHED, call=self.run.call.id, until=self.now + seconds)
-
-    def checkpoint(self, *updates):
-        """Record updates; return the operations that the handler learns of, by their ids."""
-        return {each.id: each for each in self.add(CHECKPOINT, token=self.run.token, updates=list(updates))}
+    def checkpoint(self, *updates, token=None, **more):
+        return self.add(run_state.CHECKPOINT, token=token or self.run.token, updates=list(updates), **more)
 
     def end_call(self, status="PENDING", **more):
-        self.add(ANSWERED, call=self.run.call.id, output={"Status": status, **more})
+        return self.add(run_state.ANSWERED, call=self.run.call.id, output={"Status": status, **more})
 
-    def fail_call(self, kind="Oops"):
-        self.add(ANSWERED, call=self.run.call.id, error={"ErrorType": kind})
-
-    def sleep(self, *updates):
-        """Have a call record something, and end."""
-        self.call()
-        self.checkpoint(*updates)
-        self.end_call()
+    def fail_call(self):
+        return self.add(run_state.ANSWERED, call=self.run.call.id, error={"ErrorType": "Oops"})
 
     def answer(self, outcome="succeed", id="1", **more):
-        self.add(CALLBACK_ANSWERED, operation=id, outcome=outcome, **more)
+        return self.add(run_state.CALLBACK_ANSWERED, operation=id, outcome=outcome, **more)
+
+    def detach(self, seconds):
+        return self.add(run_state.DETACHED, call=self.run.call.id, until=self.now + seconds)
 
     def move(self, revision):
-        self.add(MOVED, revision=revision)
+        return self.add(run_state.MOVED, revision=revision)
 
     def __getitem__(self, id):
         return self.run.operations[id]
+
+
+def working(*updates, **begun):
+    """Return a run whose handler has recorded these updates, and goes on."""
+    return Journal(**begun).call().checkpoint(*updates)
+
+
+def asleep(*updates, **begun):
+    """Return a run whose handler has recorded these updates, and waits."""
+    return working(*updates, **begun).end_call()
+
+
+class Life(Journal):
+    """A run of acme/f whose handlers run in this process; as much of boto3's client as the SDK uses."""
+
+    def __init__(self, run="r1", payload=None):
+        event = {"id": run, "source": "shop", "type": "order.paid", "subject": ""}
+        about = {
+            "event": event,
+            "correlation_id": run,
+            "traceparent": "",
+            "metadata": {},
+            "by": "",
+            "name": run,
+        }
+        super().__init__(run, time.time(), payload=payload, revision=1, **about)
+        self.entries[0].data["function"] = ["acme", "f"]
+
+    def call_code(self, code):
+        """Call a handler once, up to where it waits."""
+        self.call()
+        state = {"Operations": [one.wire(MILLISECONDS) for one in self.run.replayed()], "NextMarker": ""}
+        event = {"DurableExecutionArn": self.run.arn, "CheckpointToken": self.run.token}
+        output = durable_execution(code, boto3_client=self)(event | {"InitialExecutionState": state}, CONTEXT)
+        return self.add(run_state.ANSWERED, call="c1", output=output)
+
+    def end(self, code):
+        """Call a handler until the run has ended; the clock jumps, and whatever it asks for is answered."""
+        while self.run.is_running:
+            for one in waiting_callbacks(self.run):
+                self.answer(id=one.id, payload='"yes"')
+            self.now = max(self.now, self.run.next_at)
+            self.call_code(code)
+        return self.run.status
+
+    def judged(self, code):
+        """Return what other code makes of the run, by replays as the wrapper does them."""
+        handler = DurableHandler("parser.handler", durable_execution(code), takes_context=True)
+        event = json.loads(json.dumps({CHECKS: checks.replayed_calls(self.run)}))
+        return checks.judge(self.run, handler(event, CONTEXT)["replays"])
+
+    def checkpoint_durable_execution(self, **asked):
+        self.checkpoint(*asked["Updates"], token=asked["CheckpointToken"])
+        told = json.dumps({"Operations": [one.wire() for one in self.told.values()]})
+        return {
+            "CheckpointToken": self.run.token,
+            "NewExecutionState": json.loads(told, object_hook=with_times),
+        }

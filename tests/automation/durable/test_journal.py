@@ -1,156 +1,209 @@
-"""What is kept of runs: their entries, snapshots, and who looks after them."""
+"""What is kept of runs: entries, snapshots, when they are due, which are open, and which replicas live."""
 
 import json
+import time
 
 import pytest
 
-from automation.durable.journal import JOURNALS, Due, Journal
-from automation.durable.run_state import BEGUN, CALLED, CHECKPOINT, STOPPED_BY, Entry
-from automation.errors import DependencyUnavailable
-from tests.automation.durable.entries import update
-from tests.automation.durable.handlers import begun
-from tests.automation.memory import MemoryObjects
+from automation.durable import journal as journals
+from automation.durable.journal import JOURNALS, Due, Journal, OpenRun, OpenRuns, Replicas
+from automation.durable.run_state import STOPPED_BY
+from automation.errors import DependencyUnavailable, Saturated
+from automation.events.model import FunctionId
+from tests.automation.durable import entries
+from tests.automation.durable.buckets import Bucket
+from tests.automation.durable.handlers import until
 
 
-class Watched(MemoryObjects):
-    """Counts what is read, and keeps what is there after each deletion."""
-
-    def __init__(self):
-        super().__init__()
-        self.reads = 0
-        self.moments = []
-
-    def get(self, key):
-        self.reads += 1
-        return super().get(key)
-
-    def delete(self, key):
-        super().delete(key)
-        self.moments.append(dict(self.objects))
+@pytest.fixture
+def bucket():
+    return Bucket()
 
 
-def kept(objects, steps=0, secret="s"):
-    """Keep a run with so many steps, and return it."""
-    journal = Journal(objects)
-    assert journal.append("r1", 0, Entry(BEGUN, 1000.0, {"secret": secret, **begun()}))
-    assert journal.append("r1", 1, Entry(CALLED, 1000.0, {"call": "c", "by": "a"}))
-    run = journal.read("r1")
-    for step in range(steps):
-        data = {"token": run.token, "updates": [update("STEP", "SUCCEED", str(step))]}
-        assert journal.append("r1", run.entries, Entry(CHECKPOINT, 1000.0, data))
-        run = journal.refresh(run)
-    return run
+@pytest.fixture
+def journal(bucket):
+    return Journal(bucket)
 
 
-def test_a_number_belongs_to_one_entry():
-    objects = MemoryObjects()
-    first, second = Entry(BEGUN, 1.0, begun(secret="s")), Entry(BEGUN, 2.0, begun(secret="s"))
-    assert Journal(objects).append("r1", 0, first)
-    assert not Journal(objects).append("r1", 0, second)
-    assert Journal(objects).append("r1", 0, first), "its first answer was lost"
+def steps(count, **begun):
+    """Return a run by hand, with two entries and one for each step."""
+    made = entries.Journal(**begun).call()
+    for number in range(count):
+        made.checkpoint(entries.step(id=str(number)))
+    return made
 
 
-def test_a_storage_that_neither_has_an_entry_nor_takes_it_is_away(monkeypatch):
-    objects = MemoryObjects()
-    monkeypatch.setattr(objects, "create", lambda key, body: False)
+def keep(journal, made, end=None):
+    """Store the entries of a run, or the first ones; return it as it is read."""
+    for number, entry in enumerate(made.entries[:end]):
+        assert journal.append("r1", number, entry)
+    return journal.read("r1")
+
+
+def reads(bucket):
+    """Return the list of the keys that are read from now on."""
+    keys = []
+    bucket.before = lambda name, key, *_: name == "get" and keys.append(key)
+    return keys
+
+
+def test_a_number_belongs_to_one_entry(journal, bucket):
+    first, second = (entries.Journal(now=now).entries[0] for now in (1.0, 2.0))
+
+    assert [journal.append("r1", 0, entry) for entry in (first, second, first)] == [True, False, True]
+    bucket.create = lambda key, body: False
     with pytest.raises(DependencyUnavailable, match="neither takes"):
-        Journal(objects).append("r1", 0, Entry(BEGUN, 1.0, begun()))
+        journal.append("r2", 0, first)
 
 
-def test_a_journal_without_new_entries_takes_one_request():
-    objects = Watched()
-    run = kept(objects, 5)
-    objects.reads = 0
-    assert Journal(objects).refresh(run) is run
-    assert (run.entries, objects.reads) == (7, 1)
+def test_a_journal_without_new_entries_takes_one_request(journal, bucket):
+    run, read = keep(journal, steps(5)), reads(bucket)
+
+    assert (journal.refresh(run) is run, run.entries, len(read)) == (True, 7, 1)
 
 
-def test_entries_are_added_once_though_the_storage_fails_while_they_are_read(monkeypatch):
+def test_entries_are_added_once_though_the_storage_fails_while_they_are_read(journal, bucket):
     """A run with other sums than its journal would be given up, or end, while others go on with it."""
-    objects = MemoryObjects()
-    journal, run = Journal(objects), kept(objects)
-    for number in (2, 3):
-        journal.append("r1", number, Entry(CALLED, 1000.0, {"call": f"c{number}", "by": "a"}))
+    made = steps(0).call("c2").call("c3")
+    run, whole = keep(journal, made, 2), keep(journal, made)
+    bucket.before = lambda name, key, *_: setattr(bucket, "is_away", key.endswith("3"))
 
-    def get(key):
-        if key.endswith("3"):
-            raise DependencyUnavailable("the storage is away")
-        return objects.objects.get(key)
+    with pytest.raises(DependencyUnavailable):
+        journal.refresh(run)
 
-    with monkeypatch.context() as away:
-        away.setattr(objects, "get", get)
-        with pytest.raises(DependencyUnavailable):
-            journal.refresh(run)
-    assert journal.refresh(run).snapshot() == journal.read("r1").snapshot()
+    assert Journal(Bucket(bucket)).refresh(run).snapshot() == whole.snapshot()
 
 
-def test_a_snapshot_spares_a_replica_that_was_away_most_entries():
-    objects = Watched()
-    journal, stale = Journal(objects), kept(objects)
-    run = journal.read("r1")
-    for step in range(600):
-        data = {"token": run.token, "updates": [update("STEP", "SUCCEED", str(step))]}
-        journal.append("r1", run.entries, Entry(CHECKPOINT, 1000.0, data))
-        run = journal.refresh(run)
-        if step == 550:
-            journal.keep_snapshot(run)
-    for read in (lambda: journal.read("r1"), lambda: journal.refresh(stale)):
-        objects.reads = 0
-        found = read()
-        assert (len(found.operations), found.entries) == (601, run.entries)
-        assert objects.reads < 300
+def test_a_snapshot_spares_a_replica_that_was_away_most_entries(journal, bucket):
+    made = steps(600)
+    stale = keep(journal, made, 2)
+    journal.keep_snapshot(keep(journal, made, 553))
+    keep(journal, made)
+
+    for find in (lambda: journal.read("r1"), lambda: journal.refresh(stale)):
+        read, found = reads(bucket), find()
+        assert (len(found.operations), found.entries, len(read) < 300) == (601, 602, True)
 
 
-def test_a_run_that_is_being_deleted_is_ended_or_not_there():
+def test_a_run_that_is_being_deleted_is_ended_or_not_there(journal, bucket):
     """Whoever reads it between two deletions must not call its function again."""
-    objects = Watched()
-    run, journal = kept(objects, 3), Journal(objects)
-    journal.append("r1", run.entries, Entry(STOPPED_BY, 1001.0, {}))
-    journal.keep_snapshot(journal.read("r1"))
+    journal.keep_snapshot(keep(journal, steps(3).add(STOPPED_BY)))
+    found, delete = [], bucket.delete
+    bucket.delete = lambda key: (delete(key), found.append(Journal(bucket).read("r1")))
+
     journal.delete("r1")
-    assert objects.objects == {}
-    for moment in objects.moments:
-        then = MemoryObjects()
-        then.objects = moment
-        found = Journal(then).read("r1")
-        assert found is None or found.status == "STOPPED"
 
-
-def test_the_snapshot_of_an_earlier_run_with_this_name_does_not_count():
-    objects = MemoryObjects()
-    Journal(objects).keep_snapshot(kept(MemoryObjects(), 3))
-    assert list(kept(objects, secret="another").operations) == ["r1"]
-
-
-def test_dues_come_in_the_order_of_their_moments():
-    journal = Journal(MemoryObjects())
-    dues = [
-        Due(moment, f"r{number}", "a") for number, moment in enumerate((9_000_000, 5, 3_600_000, 3_599_999))
-    ]
-    for due in dues:
-        journal.put_due(due)
-    assert list(journal.due(3600.0)) == [dues[1], dues[3], dues[2]]
-    assert list(journal.due(9000.0, since=3600.0)) == [dues[2], dues[0]]
-    journal.delete_due(dues[1])
-    assert [journal.has_due(due) for due in dues] == [True, False, True, True]
+    assert (bucket.objects, {run.status for run in found if run} <= {"STOPPED"}) == ({}, True)
 
 
 @pytest.mark.parametrize(
     "change",
     [
-        lambda data: data.pop("_unreached"),
-        lambda data: data["operations"][0].update(new=1),
-        lambda data: data.update(call={"new": 1}),
+        pytest.param(lambda data: data.pop("_unreached"), id="a field less"),
+        pytest.param(lambda data: data["operations"][0].update(new=1), id="a newer operation"),
+        pytest.param(lambda data: data.update(call={"new": 1}), id="a newer call"),
     ],
-    ids=["a field less", "a newer operation", "a newer call"],
 )
-def test_a_snapshot_of_another_version_does_not_count(change):
-    objects = MemoryObjects()
-    run = kept(objects, 3)
-    Journal(objects).keep_snapshot(run)
-    place = f"{JOURNALS}r1/snapshot"
-    data = json.loads(objects.objects[place])
-    change(data)
-    objects.objects[place] = json.dumps(data).encode()
+def test_a_snapshot_of_another_version_does_not_count(journal, bucket, change):
+    journal.keep_snapshot(run := keep(journal, steps(3)))
+    change(data := json.loads(bucket.objects[f"{JOURNALS}r1/snapshot"]))
+    bucket.objects[f"{JOURNALS}r1/snapshot"] = json.dumps(data).encode()
 
-    assert Journal(objects).read("r1").snapshot() == run.snapshot()
+    assert journal.read("r1").snapshot() == run.snapshot()
+
+
+def test_the_snapshot_of_an_earlier_run_with_this_name_does_not_count(journal):
+    journal.keep_snapshot(steps(3).run)
+
+    assert list(keep(journal, steps(0, secret="another")).operations) == ["r1"]
+
+
+def test_dues_come_in_the_order_of_their_moments(journal):
+    dues = [Due(moment, f"r{moment}", "a") for moment in (5, 3_599_999, 3_600_000, 9_000_000)]
+    for due in reversed(dues):
+        journal.put_due(due)
+
+    assert (list(journal.due(3600.0)), list(journal.due(9000.0, since=3600.0))) == (dues[:3], dues[2:])
+    journal.delete_due(dues[1])
+    assert [journal.has_due(due) for due in dues] == [True, False, True, True]
+
+
+def test_open_runs_tell_their_revisions_and_are_limited_for_each_function(bucket, monkeypatch):
+    monkeypatch.setattr(journals, "MOST", 3)
+    runs, function, longer = OpenRuns(bucket), FunctionId("acme", "order"), FunctionId("acme", "orders")
+    for whose, revision, run in [
+        (function, 2, "a"),
+        (function, 2, "f"),
+        (function, 10, "b"),
+        (longer, 3, "c"),
+    ]:
+        runs.add(whose, OpenRun(revision, run))
+
+    assert (runs.revisions(function), runs.revisions(FunctionId("acme", "new"))) == ({2, 10}, set())
+    runs.require_room(longer)
+    with pytest.raises(Saturated, match="acme/order has 3 runs that have not ended"):
+        runs.require_room(function)
+    runs.remove(function, OpenRun(10, "b"))
+    assert runs.revisions(function) == {2}
+
+
+@pytest.fixture
+def replica(bucket, monkeypatch):
+    """Return replicas over one bucket; they count as gone after 0.6 s without a sign."""
+    monkeypatch.setattr(journals, "RENEW_SECONDS", 0.05)
+    monkeypatch.setattr(journals, "SILENT_SECONDS", 0.6)
+    made = []
+
+    def replica(*calls, is_busy=False, ahead=0.0):
+        made.append(Replicas(Journal(bucket), lambda: is_busy, lambda: time.time() + ahead, *calls))
+        return made[-1]
+
+    yield replica
+    for each in made:
+        each.close()
+
+
+def test_a_replica_lives_before_it_notes_anything(replica, monkeypatch):
+    """After a silence it goes on under another id: others may have deleted what it had noted."""
+    for name in ("SILENT_SECONDS", "RENEW_SECONDS"):
+        monkeypatch.setattr(journals, name, 5)
+    one, other = replica(), replica()
+    first = one.sign()
+    assert other.lives(first)
+
+    second = one.sign()
+
+    assert (one.lives(first), one.lives(second), other.lives(second)) == (False, True, True)
+    assert (one.is_own(first), one.is_own(second), other.is_own(second)) == (True, True, False)
+
+
+def test_a_replica_lives_while_it_is_busy_whatever_its_clock_says_and_an_id_while_it_has_calls(replica):
+    """A sign that took too long has the replica go on under another id, beside its calls."""
+    calls, watcher = set(), replica(is_busy=True)
+    calling = replica(lambda: calls)
+    calls.add(first := calling.sign())
+    until(lambda: calling.sign() != first)
+    living = [first, *(replica(is_busy=True, ahead=ahead).sign() for ahead in (-1000, 0, 1000))]
+
+    for _ in range(2):  # each takes as long as a replica may be silent
+        silent = replica(ahead=1000).sign()
+        assert watcher.lives(silent)
+        while watcher.lives(silent):
+            assert all(map(watcher.lives, living))
+            time.sleep(0.02)
+
+    calls.clear()
+    until(lambda: not watcher.lives(first))
+
+
+def test_nobody_is_gone_because_the_storage_was_away(replica, bucket):
+    own, other = replica().sign(), replica(is_busy=True)
+    assert other.lives(own)
+    bucket.is_away = True
+    time.sleep(0.7)  # replicas have no clock for silence but the system's
+
+    with pytest.raises(DependencyUnavailable):
+        other.lives(own)
+
+    bucket.is_away = False
+    assert other.lives(own), "it could not say that it lives, either"

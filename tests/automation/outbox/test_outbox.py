@@ -1,305 +1,270 @@
 """Emitted events arrive once each after failures and deaths on the way, and never for failed updates."""
 
+import asyncio
+import contextlib
 import dataclasses
+import functools
+import itertools
 import threading
-from types import SimpleNamespace
+from unittest.mock import Mock
 
 import pytest
 
 from automation.errors import DependencyUnavailable, PlatformError
 from automation.events.model import Kind
 from automation.functions import record
-from automation.functions.record import RECORD
-from automation.outbox import outbox as outboxes
+from automation.outbox import outbox
 from automation.outbox.cloudevents import source
-from automation.outbox.outbox import Outbox, OutboxSender
+from automation.outbox.sinks import Breaker, BreakerPolicy, EventRefused, GuardedSink, retry_delay
 from tests.automation.conftest import CODE
 from tests.automation.telling import TellingWorld
 from tests.automation.worlds import approving, dry, with_meta
+from tests.waiting import wait_for
 
+FIRST = ["build.started", "function.created", "build.completed", "service.created"]
 LIFE = [
-    "lifecycle.build.started",
-    "lifecycle.function.created",
-    "lifecycle.build.completed",
-    "lifecycle.service.created",
-    "lifecycle.build.cancelled",
-    "lifecycle.function.deleted",
-    "lifecycle.service.deleted",
+    f"lifecycle.{type}"
+    for type in (*FIRST, "build.started", "build.cancelled", "function.deleted", "service.deleted")
 ]
 """Of a function that is built, rolled out, built anew and deleted meanwhile."""
-
-RECORDED = SimpleNamespace(outbox=("event",))
-
-
-def recorded(world):
-    outputs = world.engine.outputs("fn-tp1-p1").outputs
-    return record.loads(outputs[RECORD])
-
-
-def life(world, handle):
-    """Let a function live; `handle` carries an event out until it is answered."""
-    started = handle(world.build_start("e1"))
-    handle(world.build_complete(started, "e2"))
-    world.put(CODE + b"# newer\n")
-    handle(world.build_start("e3"))
-    handle(world.delete("e4"))
-
-
-def lifecycle(listener):
-    return [type for type in listener.types if type.startswith("lifecycle.")]
-
-
-def settled(world):
-    """Let the events arrive that a dead process left behind: time passes, and the sweep finds them."""
-    world.clock.forward(minutes=10)
-    world.cleanup.round()
-    seconds = threading.Event()
-    for _ in range(600):
-        if not recorded(world).outbox:
-            return
-        seconds.wait(0.05)
-    raise AssertionError(f"still waiting: {recorded(world).outbox}")
-
-
-def test_events_of_a_functions_life_arrive_in_order(world):
-    life(world, world.automation.carry_out)
-
-    world.broker.wait_for(lambda got: len(got) >= 8)
-    assert lifecycle(world.broker) == [*LIFE[:4], "lifecycle.build.started", *LIFE[4:]]
-    assert len(world.broker.got) == 8
-
-
-def test_events_are_not_sent_for_a_failed_update(world):
-    world.cluster.refuse("create", "Job")
-
-    with pytest.raises(PlatformError):
-        world.automation.carry_out(world.build_start("e1"))
-    world.cluster.refusals.clear()
-
-    assert world.told() == []
-
-
-def test_events_that_were_sent_leave_the_record_with_the_next_update(world):
-    started = world.automation.carry_out(world.build_start("e1"))
-    world.broker.wait_for(lambda got: len(got) >= 2)
-    world.outbox.close(10)
-    sent = {event["id"] for event in world.broker.events}
-    world.automation.carry_out(world.build_complete(started, "e2"))
-
-    assert not sent & {one.id for one in recorded(world).outbox}
-
-
-def test_an_answer_does_not_wait_for_a_broker_that_is_down(world):
-    world.broker.failing = 1.0
-
-    started = world.automation.carry_out(world.build_start("e1"))
-    done = world.automation.carry_out(world.build_complete(started, "e2"))
-
-    assert (started.status, done.status) == ("started", "service_created")
-    world.broker.failing = 0.0
-    world.broker.wait_for(lambda got: len(got) >= 4)
-    assert lifecycle(world.broker) == LIFE[:4]
-
-
-def test_commands_are_refused_before_an_outbox_grows_without_end(world, monkeypatch):
-    monkeypatch.setattr(outboxes, "LONGEST", 4)
-    world.broker.failing = 1.0
-    started = world.automation.carry_out(world.build_start("e1"))
-    world.automation.carry_out(world.build_complete(started, "e2"))
-
-    with pytest.raises(DependencyUnavailable, match="wait for the broker"):
-        world.automation.carry_out(world.delete("e3"))
-
-    assert world.cluster.the("Job")
-    assert recorded(world).deleted_at is None
-
-
-def test_a_broker_that_fails_a_third_of_all_calls_gets_all_events(world):
-    world.broker.failing = 0.3
-
-    life(world, world.automation.carry_out)
-    world.outbox.close(30)
-    world.restart()
-    settled(world)
-
-    assert sorted(lifecycle(world.broker)) == sorted([*LIFE, "lifecycle.build.started"])
-
-
-def test_a_settled_record_is_not_sent_again(world):
-    world.automation.carry_out(world.build_start("e1"))
-    world.told()
-    settled(world)
-    before = len(world.broker.got)
-
-    world.told()
-    settled(world)
-
-    assert len(world.broker.got) == before
-
-
-def test_a_deleted_function_is_not_forgotten_before_its_last_events_are_sent(world):
-    world.broker.failing = 1.0
-    life(world, world.automation.carry_out)
-    world.told()
-    world.clock.forward(hours=30)
-
-    assert world.cleanup.round() == 0
-    world.broker.failing = 0.0
-    world.clock.forward(minutes=10)
-    seconds = threading.Event()
-    for _ in range(600):  # the first round that finds all events sent forgets the function
-        if forgotten := world.cleanup.round():
-            break
-        seconds.wait(0.05)
-
-    assert forgotten == 1
-    assert world.broker.types[-1] == "lifecycle.service.deleted"
 
 
 class Killed(BaseException):
     """The process is gone."""
 
 
-class Mortal:
-    """Counts what a process does to the world and ends it before or after the n-th of these steps."""
+class World(TellingWorld):
+    """A function whose events reach a broker and a scheduler of the tests' own."""
 
-    def __init__(self, world, last, before):
-        self.steps = 0
-        self.dead = False
-        self._last = last
-        self._before = before
-        self._lock = threading.Lock()
-        for owner, name in (
-            (world.engine, "outputs"),
-            (world.engine, "up"),
-            (world.store, "read"),
-            (world.store, "put_context"),
-            (world.store, "remove_context"),
-            (world.store, "remove_contexts"),
-            (world.broker, "send"),
-        ):
-            setattr(owner, name, self._wrapped(getattr(type(owner), name).__get__(owner)))
+    def __init__(self, folder):
+        super().__init__(folder, frozenset({Kind.LIFECYCLE, Kind.CALLBACKS}))
+        self.put()
 
-    def _wrapped(self, call):
-        def step(*args, **kwargs):
-            with self._lock:
-                self.steps += 1
-                fatal = self.steps == self._last
-                self.dead = self.dead or (fatal and self._before)
-            if self.dead:
-                raise _death()
-            result = call(*args, **kwargs)
-            if fatal:
-                self.dead = True
-                raise _death()
+    def handle(self, event):
+        """Deliver as a broker does: again, to a process that was started again, until there is an answer."""
+        try:
+            return self.automation.carry_out(event)
+        except Killed:
+            self.revive()
+            return self.automation.carry_out(event)
+
+    def roll_out(self, **fields):
+        return self.handle(self.build_complete(self.handle(self.build_start("e1", **fields)), "e2"))
+
+    def live(self):
+        self.roll_out()
+        self.put(CODE + b"# newer\n")
+        self.handle(self.build_start("e3"))
+        self.handle(self.delete("e4"))
+
+    def recorded(self):
+        return record.loads(self.engine.outputs("fn-tp1-p1").outputs[record.RECORD])
+
+    def settle(self):
+        """Let the events arrive that a dead process left behind: time passes, and the sweep finds them."""
+        self.clock.forward(minutes=10)
+        self.cleanup.round()
+        wait_for(lambda: not self.recorded().outbox)
+
+    def steps(self):
+        """Return what a process does to the world, by owner and name."""
+        store = [(self.store, name) for name in ("read", "put_context", "remove_context", "remove_contexts")]
+        return [(self.engine, "outputs"), (self.engine, "up"), (self.broker, "send"), *store]
+
+    def end_at(self, last):
+        """End the process at the n-th of the moments before and after its steps."""
+        moments, self.is_dead = itertools.count(1), False
+
+        def moment():
+            if next(moments) == last:
+                self.is_dead = True
+            if self.is_dead:  # senders get a usual error, so that they end silently
+                raise DependencyUnavailable("dead") if "outbox" in threading.current_thread().name else Killed
+
+        def step(do, *given, **more):
+            moment()
+            result = do(*given, **more)
+            moment()
             return result
 
-        return step
+        for owner, name in self.steps():
+            setattr(owner, name, functools.partial(step, getattr(owner, name)))
 
-
-def _death():
-    """Return the error that ends a thread. Background senders get a usual one, so that they end silently."""
-    background = threading.current_thread().name.startswith("outbox")
-    return DependencyUnavailable("dead") if background else Killed("dead")
-
-
-def _until_answered(world, event):
-    """Deliver as a broker does: again, to a process that was started again, until there is an answer."""
-    for _ in range(3):
-        try:
-            return world.automation.carry_out(event)
-        except Killed:
-            revive(world)
-    raise AssertionError("no answer")
-
-
-def revive(world):
-    for owner, names in (
-        (world.store, ("read", "put_context", "remove_context", "remove_contexts")),
-        (world.broker, ("send",)),
-    ):
-        for name in names:
+    def revive(self):
+        for owner, name in self.steps()[2:]:
             vars(owner).pop(name, None)
-    world.restart()
+        self.restart()
 
 
-def counted_steps(folder):
-    world = TellingWorld(folder, frozenset({Kind.LIFECYCLE}))
-    world.put()
-    mortal = Mortal(world, last=0, before=False)
-    life(world, world.automation.carry_out)
+@pytest.fixture
+def world(tmp_path):
+    yield (world := World(tmp_path))
     world.outbox.close(10)
-    return world, mortal.steps
 
 
-@pytest.mark.parametrize("before", [True, False], ids=["before", "after"])
-def test_a_process_killed_at_any_step_emits_the_same_events_in_the_end(tmp_path, before):
-    undisturbed, steps = counted_steps(tmp_path / "undisturbed")
-    expected = {(event["id"], event["type"]) for event in undisturbed.broker.events}
-    assert steps > 20
+def test_events_of_a_functions_life_arrive_in_order_once_with_source_subject_and_cause(world):
+    world.live()
 
-    for last in range(1, steps + 1):
-        world = TellingWorld(tmp_path / f"{before}-{last}", frozenset({Kind.LIFECYCLE}))
-        world.put()
-        Mortal(world, last, before)
+    assert world.told() == LIFE
+    world.settle()
+    first, count = world.broker.events[0], len(world.broker.got)
+    assert first.items() >= {"specversion": "1.0", "source": "io.knative.lambda/builder/tp1/p1"}.items()
+    assert (first["subject"], first["causationid"], first["correlationid"]) == ("tp1/p1", "e1", "c-e1")
+    assert (first["time"], first["data"]["name"], first["data"]["namespace"]) == (
+        "2026-01-31T12:00:00.000Z",
+        "p1",
+        "tp1",
+    )
+    world.told()
+    world.settle()
+    assert len(world.broker.got) == count, "a settled record is not sent again"
 
-        life(world, lambda event, world=world: _until_answered(world, event))
+
+def test_events_are_not_sent_for_a_failed_update(world):
+    world.cluster.refuse("create", "Job")
+
+    with pytest.raises(PlatformError):
+        world.handle(world.build_start())
+
+    assert world.told() == []
+
+
+def test_events_that_were_sent_leave_the_record_with_the_next_update(world):
+    started = world.handle(world.build_start())
+    world.outbox.close(10)
+
+    world.handle(world.build_complete(started))
+
+    first, second = world.broker.got
+    assert not {first["id"], second["id"]} & {one.id for one in world.recorded().outbox}
+    assert first["data"]["jobName"] == started.fields["job_name"]
+
+
+def test_answers_do_not_wait_for_a_broker_that_is_down_until_too_many_events_do(world, monkeypatch):
+    monkeypatch.setattr(outbox, "LONGEST", 4)
+    world.broker.failing = 1.0
+
+    assert world.roll_out().status == "service_created"
+    with pytest.raises(DependencyUnavailable, match="wait for the broker"):
+        world.handle(world.delete("e3"))
+
+    assert (world.recorded().deleted_at, "Job" in world.cluster.kinds()) == (None, True)
+    world.broker.failing = 0.0
+    wait_for(lambda: world.broker.types == LIFE[:4])
+
+
+def test_a_broker_that_fails_a_third_of_all_calls_gets_all_events(world):
+    world.broker.failing = 0.3
+    world.live()
+    world.told()
+    world.settle()
+
+    assert sorted(world.broker.types) == sorted(LIFE)
+
+
+def test_a_deleted_function_is_not_forgotten_before_its_last_events_are_sent(world):
+    world.broker.failing = 1.0
+    world.live()
+    world.told()
+    world.clock.forward(hours=30)
+    assert world.cleanup.round() == 0
+
+    world.broker.failing = 0.0
+    world.clock.forward(minutes=10)
+
+    wait_for(lambda: world.cleanup.round() == 1)
+    assert world.broker.types[-1] == LIFE[-1]
+
+
+def test_a_process_killed_before_or_after_any_step_emits_the_same_events_in_the_end(tmp_path):
+    outcomes = []
+    for last in itertools.count(1):
+        (world := World(tmp_path / str(last))).end_at(last)
+        world.live()
         world.outbox.close(10)
-        revive(world)
-        settled(world)
+        world.revive()
+        world.settle()
         world.outbox.close(10)
+        outcomes.append({(event["id"], event["type"]) for event in world.broker.events})
+        if not world.is_dead:
+            break
 
-        assert {(event["id"], event["type"]) for event in world.broker.events} == expected, last
-
-
-async def test_events_of_the_platform_itself_are_skipped_when_they_return(world):
-    started = await world.send(world.build_start("e1"))
-    echo = world.build_complete(started, "echo")
-    echo = with_meta(echo, source=source(world.function))
-
-    reply = await world.send(echo)
-
-    assert reply.status == "skipped"
-    assert world.cluster.kinds() == ["Job"]
-    await world.automation.close(5)
+    assert (last > 40, outcomes) == (True, [outcomes[-1]] * last)
 
 
-def test_events_that_are_sent_do_not_outdate_a_plan(world):
-    world.automation.carry_out(world.build_start("e1"))
+def test_events_of_the_platform_itself_are_skipped_when_they_return_and_outdate_no_plan(world):
+    echo = with_meta(world.build_complete(world.handle(world.build_start())), source=source(world.function))
+    assert (asyncio.run(world.send(echo)).status, world.cluster.kinds()) == ("skipped", ["Job"])
     world.put(CODE + b"# newer\n")
-    event = world.build_start("e2")
-    plan = world.automation.carry_out(dry(event))
-    settled(world)
+    plan = world.handle(dry(event := world.build_start()))
 
-    reply = world.automation.carry_out(approving(event, plan))
+    world.settle()
 
-    assert reply.status == "started"
+    assert world.handle(approving(event, plan)).status == "started"
 
 
 def test_callbacks_go_to_every_context_id_of_a_build(world):
-    started = world.automation.carry_out(world.build_start("e1", context_id="began-it"))
-    world.automation.carry_out(world.build_start("e2", context_id="joined-it"))
-    ahead = dataclasses.replace(world.build_start("e3", context_id="newest"), other_contexts=("overtaken",))
-    world.automation.carry_out(ahead)
+    started = world.handle(world.build_start(context_id="began it"))
+    world.handle(world.build_start(context_id="joined it"))
+    world.handle(dataclasses.replace(world.build_start(context_id="newest"), other_contexts=("overtaken",)))
     world.told()
     assert world.scheduler.got == []
 
-    world.automation.carry_out(world.build_complete(started, "e4"))
-    world.automation.carry_out(world.build_start("e5", context_id="came-late"))
+    world.handle(world.build_complete(started))
+    world.handle(world.build_start(context_id="came late"))
     world.told()
 
-    heard = {answer["contextId"]: answer["succeeded"] for answer in world.scheduler.got}
-    assert heard == dict.fromkeys(("began-it", "joined-it", "newest", "overtaken", "came-late"), True)
-    assert len(world.scheduler.got) == 5
+    heard = sorted((answer["contextId"], answer["succeeded"]) for answer in world.scheduler.got)
+    assert heard == [(id, True) for id in ("began it", "came late", "joined it", "newest", "overtaken")]
 
 
-@pytest.mark.parametrize(("taken", "visits"), [(True, 1), (False, 2)], ids=["taken", "list-full"])
-def test_deliveries_are_scheduled_once_for_updates_in_a_row(monkeypatch, taken, visits):
-    scheduled = []
-    monkeypatch.setattr(OutboxSender, "schedule", lambda _, stack, seconds: scheduled.append(stack) or taken)
-    outbox = Outbox(None, None)
+def test_a_refused_event_and_a_scheduler_that_is_down_delay_no_other_event(world):
+    world.broker.refused.add(f"io.knative.lambda.{LIFE[0]}")
+    world.scheduler.failing = 1.0
 
-    outbox.recorded("stack", RECORDED)
-    outbox.recorded("stack", RECORDED)
+    world.roll_out(context_id="ctx-1")
 
-    assert scheduled == ["stack"] * visits
+    wait_for(lambda: world.broker.types == LIFE[1:4])
+    assert world.outbox.numbers().counts["lifecycle", "refused"] == 1
+    world.scheduler.failing = 0.0
+    world.scheduler.wait_for(lambda got: got and got[0]["contextId"] == "ctx-1")
+
+
+@pytest.mark.parametrize(("is_taken", "visits"), [(True, 1), (False, 2)], ids=["taken", "the list is full"])
+def test_deliveries_are_scheduled_once_for_updates_in_a_row(monkeypatch, is_taken, visits):
+    monkeypatch.setattr(outbox.OutboxSender, "schedule", schedule := Mock(return_value=is_taken))
+    box = outbox.Outbox(None, None)
+
+    for _ in range(2):
+        box.recorded("stack", Mock(outbox=("event",)))
+
+    assert [call.args[0] for call in schedule.call_args_list] == ["stack"] * visits
+
+
+def test_retries_begin_after_a_quarter_of_a_second_and_double_with_each_failure_in_a_row():
+    down = DependencyUnavailable("down")
+    sender = outbox.OutboxSender("outbox", Mock(side_effect=[down, down, None, down]))
+    sender.schedule = Mock()
+
+    for _ in range(4):
+        sender._attend_to("stack")
+
+    assert [call.args[1] for call in sender.schedule.call_args_list] == [0.25, 0.5, 0.25]
+    assert [retry_delay(failures) for failures in (3, 4, 8, 9, 10, 5000)] == [1, 2, 32, 60, 60, 60]
+
+
+def test_a_sink_that_fails_repeatedly_is_paused_and_then_tried_once_and_one_that_refuses_is_not():
+    sink, clock, away = Mock(), Mock(), DependencyUnavailable("away")
+    guarded = GuardedSink(sink, Breaker(BreakerPolicy(failures=5, open_seconds=60), clock))
+    for clock.return_value, error, tries in [
+        (0, EventRefused("400"), 8),
+        (0, away, 5),
+        (60, away, 1),
+        (121, None, 8),
+    ]:
+        sink.send = Mock(side_effect=error)
+        for _ in range(8):
+            with pytest.raises(type(error)) if error else contextlib.nullcontext():
+                guarded.send(None)
+
+        assert (sink.send.call_count, guarded.breaker.is_open) == (tries, error is away)

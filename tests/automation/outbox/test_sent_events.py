@@ -1,186 +1,338 @@
 """The events that a decision emits, from two states and the event between them."""
 
+import datetime
 import itertools
+import json
 from dataclasses import replace
 
+import jsonschema
 import pytest
-from hypothesis import given, settings
+from hypothesis import given
 from hypothesis import strategies as st
 
-from automation.events.model import Kind
-from automation.functions.state import BuildAdmitted, BuildStatus, Requested
+from automation import schemas
+from automation.events.configuration import RolloutPolicy
+from automation.events.model import Kind, Sender
+from automation.events.parser import parse
+from automation.events.scan_policy import Exposure, Finding
+from automation.events.types import TYPES
+from automation.functions.drift import Drift, Drifted
+from automation.functions.state import BuildAdmitted, BuildStatus, Requested, Rollout, RolloutObserved
 from automation.functions.state_machine import code_request, decide
+from automation.outbox import sent_events
+from automation.outbox.cloudevents import duration, message, source
 from automation.outbox.sent_events import OutboxConfig, StateChange, outbox_events
+from components.manifests.flux import BUILD, CDEVENTS, EVENTS, LIFECYCLE
 from tests.automation import worlds
-from tests.searching import examples
+from tests.automation.worlds import FUNCTION, NOW, absent, building, running, updating
 
-ALL = OutboxConfig(kinds=frozenset(Kind), environment="dev", url_of=lambda name: f"http://{name}.test")
-ECHOED = {"build.started", "build.completed", "build.failed", "build.timeout", "build.cancelled"}
-
-
-def decided(state, event, content="v1"):
-    needs_code = code_request(state, Requested(event=event), worlds.NOW)
-    request = worlds.ready(event, content) if needs_code else Requested(event=event)
-    return decide(state, request, worlds.NOW)[0]
-
-
-def told(state, event, content="v1", telling=ALL):
-    after = decided(state, event, content)
-    change = StateChange(before=state, after=after, event=event, now=worlds.NOW)
-    return outbox_events(change, telling)
-
-
-def types(emitted, kind=Kind.LIFECYCLE):
-    prefixes = "io.knative.lambda.lifecycle.", "io.knative.lambda.notification."
-    found = [one.type for one in emitted if one.kind is kind]
-    for prefix in prefixes:
-        found = [type.removeprefix(prefix) for type in found]
-    return found
-
-
-RUNNING = worlds.building().build
-CASES = [
-    pytest.param(worlds.absent(), worlds.start(), ["build.started", "function.created"], id="first-build"),
-    pytest.param(
-        worlds.building(),
-        worlds.start("e2", force=True),
-        ["build.cancelled", "build.started"],
-        id="a-build-in-anothers-place",
-    ),
-    pytest.param(
-        worlds.building(),
-        worlds.complete(build=RUNNING),
-        ["build.completed", "service.created"],
-        id="first-success",
-    ),
-    pytest.param(
-        worlds.updating(),
-        worlds.complete(build=RUNNING),
-        ["build.completed", "function.updated", "service.updated"],
-        id="later-success",
-    ),
-    pytest.param(worlds.updating(), worlds.failed(build=RUNNING), ["build.failed"], id="failure"),
-    pytest.param(
-        worlds.updating(), worlds.failed(build=RUNNING, reason="deadline"), ["build.timeout"], id="timeout"
-    ),
-    pytest.param(worlds.building(), worlds.cancel(), ["build.cancelled"], id="cancellation"),
-    pytest.param(
-        worlds.updating(),
-        worlds.delete(),
-        ["build.cancelled", "function.deleted", "service.deleted"],
-        id="deletion-while-building",
-    ),
-    pytest.param(worlds.absent(), worlds.delete(), [], id="deletion-of-nothing"),
-    pytest.param(worlds.grown(), worlds.rollback(), ["function.updated", "service.updated"], id="rollback"),
-    pytest.param(worlds.deleted(), worlds.start(), ["build.started", "function.created"], id="back-again"),
-    pytest.param(worlds.running(), worlds.failed(build=worlds.running().build), [], id="late-failure"),
-]
-
-
-@pytest.mark.parametrize(("state", "event", "expected"), CASES)
-def test_events_follow_from_the_changes_of_a_decision(state, event, expected):
-    assert types(told(state, event)) == expected
-
-
-def test_a_repeated_event_emits_no_events():
-    event = worlds.start()
-    once = decided(worlds.absent(), event)
-
-    assert told(once, event) == ()
-
-
-def test_a_build_that_waited_has_started_when_its_turn_comes():
-    waits = replace(RUNNING, status=BuildStatus.QUEUED, started_at=None, lost_at=None)
-    before = replace(worlds.building(), build=waits)
-    turn = BuildAdmitted(job_name=waits.job_name, deadline_seconds=60)
-    after, _ = decide(before, turn, worlds.NOW)
-    change = StateChange(before=before, after=after, event=None, now=worlds.NOW)
-
-    emitted = outbox_events(change, ALL)
-
-    assert types(emitted) == ["build.started"]
-    assert emitted[0].data["startedAt"] == "2026-01-31T12:00:00.000Z"
-    assert emitted[0].correlation_id == RUNNING.correlation_id
-    assert types(told(before, worlds.cancel())) == ["build.cancelled"]
-    assert types(told(before, worlds.start("e2", force=True))) == ["build.cancelled", "build.started"]
-
-
-def test_events_are_emitted_by_the_configured_kinds_only():
-    audit = replace(ALL, kinds=frozenset({Kind.AUDIT}))
-    nothing = replace(ALL, kinds=frozenset())
-
-    assert {one.kind for one in told(worlds.absent(), worlds.start(), telling=audit)} == {Kind.AUDIT}
-    assert told(worlds.absent(), worlds.start(), telling=nothing) == ()
-
-
-def test_events_have_the_cause_and_trace_of_their_command_and_stable_ids():
-    event = worlds.start("e7")
-    trace = {"traceparent": "00-" + "a" * 32, "tracestate": "a=1"}
-    event = worlds.with_meta(event, **trace)
-
-    emitted, again = told(worlds.absent(), event), told(worlds.absent(), event)
-
-    assert [one.id for one in emitted] == [one.id for one in again]
-    assert len({one.id for one in emitted}) == len(emitted)
-    causes = {(one.causation_id, one.correlation_id, one.traceparent, one.tracestate) for one in emitted}
-    assert causes == {("e7", "c-e7", *trace.values())}
-
-
-EVENTS = st.sampled_from(
-    [
-        ("start", "v1"),
-        ("start", "v2"),
-        ("force", "v1"),
-        ("complete", ""),
-        ("failed", ""),
-        ("cancel", ""),
-        ("rollback", ""),
-        ("delete", ""),
-        ("again", ""),
-    ]
+BUILT, FAILED = worlds.complete(build=worlds.build()), worlds.failed(build=worlds.build())
+WAITING = replace(
+    building(), build=replace(worlds.build(), status=BuildStatus.QUEUED, started_at=None, lost_at=None)
 )
 
 
-def _event(kind, number, state):
-    made = {
-        "start": lambda: worlds.start(f"e{number}"),
-        "force": lambda: worlds.start(f"e{number}", force=True),
-        "complete": lambda: worlds.complete(f"e{number}", build=state.build),
-        "failed": lambda: worlds.failed(f"e{number}", build=state.build),
-        "cancel": lambda: worlds.cancel(f"e{number}"),
-        "rollback": lambda: worlds.rollback(f"e{number}"),
-        "delete": lambda: worlds.delete(f"e{number}"),
-    }
-    return made[kind]()
+class Told:
+    """A decision: the state `after` it, and what it has `emitted`."""
+
+    def __init__(self, state, cause, content="v1", kinds=tuple(Kind)):
+        event = cause if hasattr(cause, "meta") else None
+        if event:
+            cause = (
+                worlds.ready(event, content)
+                if code_request(state, Requested(event=event), NOW)
+                else Requested(event=event)
+            )
+        self.after = decide(state, cause, NOW)[0]
+        config = OutboxConfig(
+            kinds=frozenset(kinds), environment="dev", url_of=lambda name: f"http://{name}.test"
+        )
+        self.emitted = outbox_events(
+            StateChange(before=state, after=self.after, event=event, now=NOW), config
+        )
+
+    def types(self, kind=Kind.LIFECYCLE):
+        """Return the types of a kind without their beginnings, as one text."""
+        return " ".join(one.type.split(".", 4)[4] for one in self.emitted if one.kind is kind)
+
+    def data(self, kind=Kind.LIFECYCLE):
+        return [one.data for one in self.emitted if one.kind is kind]
+
+    def sent(self, kind):
+        """Return the events of a kind as they are sent, by their types."""
+        return {one.type: json.loads(message(one, FUNCTION).body) for one in self.emitted if one.kind is kind}
+
+    def check_schemas(self):
+        for type, event in (
+            self.sent(Kind.LIFECYCLE) | self.sent(Kind.ALERTS) | self.sent(Kind.AUDIT)
+        ).items():
+            schema = schemas.document(type, TYPES[type].latest)
+            jsonschema.Draft202012Validator(schema).validate(event["data"])
+            assert event["dataschema"].endswith(schema["$id"])
+        return self
 
 
-@settings(max_examples=examples(60), deadline=None)
-@given(st.lists(EVENTS, max_size=25))
-def test_events_of_starts_and_ends_alternate_in_random_histories(sequence):
+@pytest.mark.parametrize(
+    ("state", "event", "types"),
+    [
+        (absent(), worlds.start(), "build.started function.created"),
+        (worlds.deleted(), worlds.start(), "build.started function.created"),
+        (building(), worlds.start("e2", force=True), "build.cancelled build.started"),
+        (WAITING, worlds.start("e2", force=True), "build.cancelled build.started"),
+        (building(), BUILT, "build.completed service.created"),
+        (updating(), BUILT, "build.completed function.updated service.updated"),
+        (updating(), FAILED, "build.failed"),
+        (updating(), replace(FAILED, reason="deadline"), "build.timeout"),
+        (running(), worlds.failed(build=running().build), ""),
+        (building(), worlds.cancel(), "build.cancelled"),
+        (WAITING, worlds.cancel(), "build.cancelled"),
+        (updating(), worlds.delete(), "build.cancelled function.deleted service.deleted"),
+        (absent(), worlds.delete(), ""),
+        (worlds.grown(), worlds.rollback(), "function.updated service.updated"),
+    ],
+)
+def test_events_follow_from_the_changes_of_a_decision_and_match_their_schemas(state, event, types):
+    assert Told(state, event).check_schemas().types() == types
+
+
+def test_a_build_that_waited_has_started_when_its_turn_comes():
+    told = Told(WAITING, BuildAdmitted(job_name=WAITING.build.job_name, deadline_seconds=60))
+
+    assert (told.types(), told.data()[0]["startedAt"]) == ("build.started", "2026-01-31T12:00:00.000Z")
+    assert told.emitted[0].correlation_id == WAITING.build.correlation_id
+
+
+def test_events_have_the_cause_and_trace_of_their_command_and_stable_ids_and_a_repetition_has_none():
+    event = worlds.with_meta(worlds.start("e7"), traceparent="00-" + "a" * 32, tracestate="a=1")
+
+    told, again = Told(absent(), event), Told(absent(), event)
+
+    assert (told.emitted, len({one.id for one in told.emitted})) == (again.emitted, len(told.emitted))
+    causes = {(one.causation_id, one.correlation_id, one.traceparent, one.tracestate) for one in told.emitted}
+    assert causes == {("e7", "c-e7", "00-" + "a" * 32, "a=1")}
+    assert Told(told.after, event).emitted == ()
+
+
+@pytest.mark.parametrize("kinds", [set(), {Kind.AUDIT}, {Kind.CDEVENTS}, {Kind.LIFECYCLE}])
+def test_events_are_emitted_by_the_configured_kinds_only(kinds):
+    assert {one.kind for one in Told(running(), worlds.delete(), kinds=kinds).emitted} == kinds
+
+
+COMMANDS = {
+    "start": lambda id, state: worlds.start(id),
+    "force": lambda id, state: worlds.start(id, force=True),
+    "complete": lambda id, state: worlds.complete(id, state.build),
+    "fail": lambda id, state: worlds.failed(id, state.build),
+    "cancel": lambda id, state: worlds.cancel(id),
+    "roll back": lambda id, state: state.previous and worlds.rollback(id),
+    "delete": lambda id, state: worlds.delete(id),
+    "again": lambda id, state: None,
+}
+
+
+@given(
+    st.lists(
+        st.tuples(st.sampled_from(list(COMMANDS)), st.sampled_from(["v1", "v2"])), min_size=8, max_size=25
+    )
+)
+def test_events_of_starts_and_ends_alternate_in_random_histories(history):
     """An observer who counts never sees an end without a beginning, nor two beginnings without an end."""
-    state, event, seen, ids = worlds.absent(), worlds.start("e0"), [], []
-    for number, (kind, content) in enumerate(sequence, 1):
-        if kind == "rollback" and not state.previous:
-            continue
-        event = event if kind == "again" else _event(kind, number, state)
-        after = decided(state, event, content or "v1")
-        emitted = outbox_events(StateChange(before=state, after=after, event=event, now=worlds.NOW), ALL)
-        seen += types(emitted)
-        ids += [one.id for one in emitted]
-        state = after
+    state, event, seen, ids = absent(), worlds.start("first"), [], []
+    for number, (command, content) in enumerate(history):
+        told = Told(state, event := COMMANDS[command](f"e{number}", state) or event, content)
+        state, seen, ids = told.after, seen + told.types().split(), ids + [one.id for one in told.emitted]
 
     assert len(ids) == len(set(ids))
-    _assert_alternates([type for type in seen if type in ECHOED], "build.started", state.build)
-    services = [type for type in seen if type in ("service.created", "service.deleted")]
-    _assert_alternates(services, "service.created", state.deployment)
-    functions = [type for type in seen if type in ("function.created", "function.deleted")]
-    _assert_alternates(functions, "function.created", state.build or state.deployment)
+    for begins, is_there in [
+        ("build.started", state.build),
+        ("service.created", state.deployment),
+        ("function.created", state.build or state.deployment),
+    ]:
+        own = [type for type in seen if type.startswith(begins[:6]) and not type.endswith("updated")]
+        assert own[:1] == [begins] or not (own or is_there)
+        for first, second in itertools.pairwise(own):
+            assert (first == begins) != (second == begins) or (first, second) == (
+                "build.failed",
+                "build.completed",
+            )
 
 
-def _assert_alternates(seen, begins, present):
-    """Assert that beginnings and ends take turns; a build that failed may still succeed."""
-    for first, second in itertools.pairwise(seen):
-        late = (first, second) == ("build.failed", "build.completed")
-        assert late or (first == begins) != (second == begins), seen
-    assert not seen or seen[0] == begins, seen
-    assert not present or seen, seen
+@pytest.mark.parametrize("end", [BUILT, FAILED])
+def test_emitted_ends_of_builds_are_parsed_as_results_of_the_build(end):
+    sent, *_ = Told(building(), end).sent(Kind.LIFECYCLE).values()
+
+    read = parse(sent, sent.pop("data"), correlation_id="c", traceparent=None)
+
+    assert (read.function, read.meta.source) == (FUNCTION, source(FUNCTION))
+    assert (read.build_id, read.job_name) == (end.build_id, end.job_name)
+
+
+def test_failures_are_retryable_by_their_reason_and_durations_have_the_contracts_format():
+    for reason, retryable in {"registry_access": True, "dockerfile": False}.items():
+        assert Told(building(), replace(FAILED, reason=reason)).data()[0]["error"]["retryable"] is retryable
+    for seconds, text in {0.4: "0s", 59.6: "1m0s", 303: "5m3s", 3603: "1h0m3s", -5: "0s"}.items():
+        assert duration(datetime.timedelta(seconds=seconds)) == text
+
+
+@pytest.mark.parametrize(
+    ("meta", "user"),
+    [
+        ({"sender": Sender(name="bob")}, "bob"),
+        ({"source": "bob"}, "unverified source: bob"),
+        ({"source": "bob", "sender": Sender()}, "unverified source: bob"),
+    ],
+)
+def test_audit_events_name_the_sender_of_a_command_whom_only_a_token_proves(meta, user):
+    told = Told(building(), worlds.with_meta(worlds.cancel(reason="wrong branch"), **meta))
+
+    (audit,) = told.data(Kind.AUDIT)
+    assert (told.types(Kind.AUDIT), audit["details"]["status"]) == ("audit.change", "cancelled")
+    assert (audit["user"], audit["action"], audit["reason"]) == (user, "build.cancel", "wrong branch")
+    assert Told(building(), FAILED).data(Kind.AUDIT) == [], "results are no commands"
+
+
+def test_a_failed_build_warns_until_the_next_good_one_and_a_refused_image_is_critical():
+    failed, refused = Told(building(), FAILED), Told(building(), replace(FAILED, reason="vulnerabilities"))
+    again = Told(failed.after, worlds.start("e2"), "v2").after
+    recovered, ordinary = Told(again, worlds.complete("c2", again.build)), Told(building(), BUILT)
+
+    alerts = [told.types(Kind.ALERTS) for told in (failed, recovered, ordinary, refused)]
+    assert alerts == ["alert.warning", "alert.info", "", "alert.warning alert.critical"]
+    (warning,), (over,) = failed.data(Kind.ALERTS), recovered.data(Kind.ALERTS)
+    assert (over["startsAt"], "endsAt" in over) == (warning["startsAt"], True)
+    assert refused.data(Kind.ALERTS)[1] == refused.data(Kind.ALERTS)[0] | {"severity": "critical"}
+
+
+@pytest.mark.parametrize(("end", "why"), [(BUILT, ""), (replace(FAILED, message="no space"), "no space")])
+def test_callbacks_of_the_scheduler_have_the_outcome_of_its_build(end, why):
+    asked = replace(building(), build=replace(worlds.build(), context_id="ctx-7"))
+
+    callback = {"contextId": "ctx-7", "succeeded": not why, "eventEntries": (), "errorMessage": why}
+    assert (Told(asked, end).data(Kind.CALLBACKS), Told(building(), end).data(Kind.CALLBACKS)) == (
+        [callback],
+        [],
+    )
+
+
+def test_cdevents_of_a_finished_build_publish_an_artifact_and_deploy_it():
+    events = Told(building(), BUILT).sent(Kind.CDEVENTS)
+
+    names = ("service.deployed", "artifact.published", "build.finished")
+    service, published, build = (events[f"dev.cdevents.{name}.0.2.0"]["data"]["subject"] for name in names)
+    artifact = f"pkg:oci/knative-lambdas@sha256%3A{'d' * 64}?repository_url=registry.test/knative-lambdas"
+    assert (service["type"], service["id"], build["id"]) == ("service", "lambda-tp1-parser1", "build-1")
+    assert service["content"].items() >= {"environment": {"id": "dev"}, "artifactId": artifact}.items()
+    assert (published["id"].startswith(artifact), published["content"]) == (True, {})
+    for event in events.values():
+        envelope = {name: event[name] for name in ("id", "type", "source")}
+        assert event["data"]["context"].items() >= {"version": "0.4.1", **envelope}.items()
+        assert event["subject"] == event["data"]["subject"]["id"]
+
+
+def test_cdevents_are_those_that_receivers_of_flux_wait_for():
+    types = {
+        *Told(updating(), BUILT).sent(Kind.CDEVENTS),
+        *Told(running(), worlds.delete()).sent(Kind.CDEVENTS),
+    }
+    incident = Told(building(), FAILED).sent(Kind.CDEVENTS)["dev.cdevents.incident.detected.0.2.0"]["data"]
+
+    content = incident["subject"]["content"]
+    assert {*EVENTS[CDEVENTS][LIFECYCLE], *EVENTS[CDEVENTS][BUILD]} <= types
+    assert (incident["customData"]["severity"], "lambda-tp1-parser1" in content["description"]) == (
+        "warning",
+        True,
+    )
+    assert content["artifactId"] == "pkg:generic/tp1/parser1", "Flux refuses it without a package URL"
+
+
+def pending(percent=100, is_first=False):
+    """Return a function whose fourth revision is on its way."""
+    third = replace(worlds.grown().deployment, revision="fn-00003")
+    stable = {} if is_first else {"stable": 3, "stable_revision": "fn-00003"}
+    rollout = Rollout(
+        policy=RolloutPolicy(pause_seconds=60), percent=percent, began_at=worlds.at(-120), **stable
+    )
+    fourth = replace(worlds.deployment("v4"), number=4, cause="e4")
+    return replace(running(), deployment=fourth, previous=() if is_first else (third,), rollout=rollout)
+
+
+def seen(state, failure="", revision="fn-00004"):
+    """Return what follows from an observation of the function's Service."""
+    how = {"failed_since": worlds.at(-60), "message": failure} if failure else {"revision": revision}
+    return Told(
+        state, RolloutObserved(number=state.deployment.number, ready=not failure, **how)
+    ).check_schemas()
+
+
+@pytest.mark.parametrize("traffic", [{"fn-00004": 100}, {"fn-00004": 10, "fn-00003": 90}])
+def test_a_ready_revision_emits_its_events_once_with_its_share(traffic):
+    told = seen(pending(traffic["fn-00004"]))
+
+    function, service = told.data()
+    assert (told.types(), told.data(Kind.ALERTS)) == ("function.ready service.ready", [])
+    assert (function["conditions"], service["latestReadyRevision"]) == (
+        [{"type": "Ready", "status": "True"}],
+        "fn-00004",
+    )
+    assert service["traffic"] == [{"revisionName": name, "percent": share} for name, share in traffic.items()]
+    assert not [type for type in told.sent(Kind.CDEVENTS) if "deployed" in type or "updated" in type]
+    assert seen(told.after).emitted == ()
+
+
+@pytest.mark.parametrize(
+    ("state", "types", "reason"),
+    [
+        (pending(), "function.updated service.updated function.degraded", "RolledBack"),
+        (pending(is_first=True), "function.degraded", "RevisionFailed"),
+    ],
+)
+def test_a_revision_that_fails_is_degraded_and_the_next_ready_one_ends_the_alert(state, types, reason):
+    failed = seen(state, "no image")
+    recovered = seen(failed.after, revision="fn-00005")
+
+    degraded = failed.data()[-1]
+    assert (failed.types(), recovered.types()) == (types, "function.ready service.ready")
+    assert degraded["conditions"][0].items() >= {"reason": reason, "message": "no image"}.items()
+    assert (degraded["observedGeneration"], recovered.data()[0]["phase"]) == (4, "Ready")
+    assert (failed.types(Kind.ALERTS), recovered.types(Kind.ALERTS)) == ("alert.warning", "alert.info")
+    assert failed.data(Kind.ALERTS)[0]["startsAt"] == recovered.data(Kind.ALERTS)[0]["startsAt"]
+    assert not {one.id for one in failed.emitted} & {one.id for one in recovered.emitted}
+    if not state.previous:
+        assert (degraded["phase"], seen(failed.after, "other words").emitted) == ("Failed", ())
+
+
+def test_drift_is_told_when_it_is_found_or_changes_and_its_end_says_whether_it_was_healed():
+    drifted = (
+        Drifted(kind="Trigger", name="t", change="changed"),
+        Drifted(kind="Service", name="s", change="gone"),
+    )
+    one, two = (replace(running(), drift=Drift(found_at=NOW, resources=drifted[:count])) for count in (1, 2))
+    healed, changes = replace(running(), healed_at=worlds.at(300)), sent_events.drift_changes
+
+    for before, after, types in [
+        (running(), one, ["function.drifted"]),
+        (one, two, ["function.drifted"]),
+        (one, one, []),
+    ]:
+        assert [type for type, _ in changes(before, after)] == types
+    assert sent_events.drift_cause(running(), one) != sent_events.drift_cause(one, two)
+    assert sent_events.drift_alert(one, healed, worlds.at(300))["severity"] == "info"
+    assert [data["healed"] for after in (healed, running()) for _, data in changes(one, after)] == [
+        True,
+        False,
+    ]
+
+
+def test_an_alert_names_new_vulnerabilities_alone_and_ends_with_an_image_without_them():
+    found = (
+        Finding(id="CVE-1", package="openssl", severity="HIGH"),
+        Finding(id="CVE-2", package="curl", severity="HIGH"),
+    )
+    exposure = Exposure(image=running().running_image, found_at=NOW, findings=found)
+    one, two = (replace(running(), exposure=replace(exposure, findings=found[:count])) for count in (1, 2))
+
+    warning, over = (sent_events.vulnerability_alert(one, after, NOW) for after in (two, running()))
+
+    assert (warning["severity"], warning["description"]) == ("warning", str(found[1]))
+    assert (over["severity"], over["description"], "endsAt" in over) == ("info", str(found[0]), True)
+    assert sent_events.vulnerability_alert(two, one, NOW) is None

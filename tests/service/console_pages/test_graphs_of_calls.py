@@ -3,12 +3,8 @@
 https://prometheus.io/docs/prometheus/latest/querying/api/#range-queries
 """
 
-import http.server
-import json
 import re
 import threading
-import time
-import urllib.parse
 from types import SimpleNamespace
 from xml.etree import ElementTree
 
@@ -16,174 +12,104 @@ import pytest
 
 from automation.adapters import metrics as adapter
 from automation.calls import statistics
-from tests.service.console_world import HOSTILE, signed_in, words
-from tests.service.rest_world import RestWorld
+from tests.service.clients import eventually
+from tests.service.console_world import HOSTILE, shows, words
+from tests.service.rest_world import client_of
+from tests.tinyserver import Answer
 
 PAGE = "/console/functions/tp1/p1"
 
 
-class Prometheus(http.server.ThreadingHTTPServer):
-    """Has `series`, a list of (labels, value of each step), or says `error`; `answers` holds it up.
+@pytest.fixture
+def prometheus(other_program):
+    """Has `series`, a list of (labels, value of each step); `is_quick` holds its answers back."""
 
-    `asked` are the questions of functions' pages, `days` those of the list.
-    """
-
-    def __init__(self):
-        super().__init__(("127.0.0.1", 0), Handler)
-        self.asked = []
-        self.days = []
-        self.series = []
-        self.error = None
-        self.answers = threading.Event()
-        self.answers.set()
-
-    @property
-    def url(self):
-        return f"http://127.0.0.1:{self.server_address[1]}"
-
-
-class Handler(http.server.BaseHTTPRequestHandler):
-    def do_GET(self):
-        path, _, query = self.path.partition("?")
-        assert path == "/api/v1/query_range"
-        given = dict(urllib.parse.parse_qsl(query))
-        (self.server.days if given["step"] == "3600" else self.server.asked).append(given)
-        self.server.answers.wait(20)
-        start, end, step = (float(given[name]) for name in ("start", "end", "step"))
+    def answer(request):
+        assert request.path == "/api/v1/query_range"
+        other_program.is_quick.wait(20)
+        start, end, step = (float(request.query[name]) for name in ("start", "end", "step"))
         moments = [start + step * at for at in range(int((end - start) / step + 1e-6) + 1)]
         found = [
-            {"metric": labels, "values": [[moment, value] for moment in moments]}
-            for labels, value in self.server.series
+            {"metric": labels, "values": [[at, one] for at in moments]}
+            for labels, one in other_program.series
         ]
-        status, body = 200, {"status": "success", "data": {"resultType": "matrix", "result": found}}
-        if self.server.error:
-            status, body = 400, {"status": "error", "errorType": "bad_data", "error": self.server.error}
-        self.send_response(status)
-        self.send_header("content-type", "application/json")
-        self.end_headers()
-        self.wfile.write(json.dumps(body).encode())
+        return Answer(200, {"status": "success", "data": {"resultType": "matrix", "result": found}})
 
-    def log_message(self, *args):
-        pass
+    other_program.handler, other_program.series, other_program.is_quick = answer, [], threading.Event()
+    other_program.is_quick.set()
+    yield other_program
+    other_program.is_quick.set()
 
 
 @pytest.fixture
-def prometheus():
-    server = Prometheus()
-    thread = threading.Thread(target=server.serve_forever)
-    thread.start()
-    yield server
-    server.answers.set()
-    server.shutdown()
-    thread.join()
-    server.server_close()
-
-
-@pytest.fixture
-async def client(tmp_path, prometheus):
-    world = RestWorld(tmp_path, console=True, metrics_url=prometheus.url)
+async def client(prometheus, make):
+    world = make(console=True, metrics_url=prometheus.url)
     await world.send(world.build_start())
-    async with signed_in(world) as client:
-        yield client
-    await world.close()
+    return client_of(world)
 
 
-def section(page):
-    return (words(page).partition(" Calls ")[2].partition(" Log ")[0]).removeprefix("Hour Day ")
+def chart(page):
+    return ElementTree.fromstring(re.search(r"(?s)<svg.*?</svg>", page.text)[0])
 
 
-async def test_a_graph_has_the_calls_of_the_last_hour(client, prometheus):
-    prometheus.series = [
-        ({"series": "calls"}, "12"),
-        ({"series": "errors"}, "1"),
-        ({"series": "median"}, "0.0123"),
-        ({"series": "slow"}, "NaN"),
-        ({"series": "instances"}, "2"),
-    ]
-    page = await client.get(PAGE)
-    chart = ElementTree.fromstring(f"<svg{page.text.partition('<svg')[2].partition('</svg>')[0]}</svg>")
+async def test_a_graph_has_the_calls_of_the_last_hour_from_one_query_for_many_views(client, prometheus):
+    values = {"calls": "12", "errors": "1", "median": "0.0123", "slow": "NaN", "instances": "2"}
+    prometheus.series = [({"series": name}, value) for name, value in values.items()]
 
-    assert section(page).startswith("Calls 720 Failed 60 Instances now 2 12 a minute")
-    assert chart.get("aria-label") == "Calls a minute in the last hour, up to 12: 720, of which 60 failed."
+    *_, page = [await client.get(PAGE) for _ in range(3)]
+
+    shows(page, "Calls 720 Failed 60 Instances now 2 12 a minute")
+    assert (
+        chart(page).get("aria-label") == "Calls a minute in the last hour, up to 12: 720, of which 60 failed."
+    )
     assert not re.search(r"<style| style=| on[a-z]+=", page.text)
-    (asked,) = prometheus.asked
+    (asked,) = [one.query for one in prometheus.requests if one.query["step"] != "3600"]
     assert 'function="lambda-tp1-p1"' in asked["query"]
 
 
-async def test_the_list_has_a_chart_of_the_days_calls_and_failures_by_the_hour(
+async def test_the_list_has_a_chart_of_the_day_from_one_query_in_five_minutes(
     client, prometheus, monkeypatch
 ):
     monkeypatch.setattr(statistics, "FRESH_SECONDS", 0)
-    monkeypatch.setattr(adapter, "SLOT_SECONDS", 0.001)
-    function = {"function": "lambda-tp1-p1"}
-    prometheus.series = [({**function, "status": "success"}, "50"), ({**function, "status": "error"}, "2")]
-    page = await client.get("/console")
-    chart = ElementTree.fromstring(f"<svg{page.text.partition('<svg')[2].partition('</svg>')[0]}</svg>")
+    monkeypatch.setattr(adapter, "time", clock := SimpleNamespace(time=lambda: 1_700_000_123.0))
+    values = {"success": "50", "error": "2"}
+    prometheus.series = [
+        ({"function": "lambda-tp1-p1", "status": name}, value) for name, value in values.items()
+    ]
 
-    assert chart.get("aria-label") == "1,248 calls, 48 failed"
-    assert [bars.get("d").count("M") for bars in chart] == [24, 24]
-    assert "Last 24 hours Calls tp1/ p1" in words(page)
-    assert "1,248" in words(page)
+    *_, page = [await client.get("/console") for _ in range(3)]
 
-    prometheus.error = "no"
-    page = await client.get("/console")
+    shows(page, "Last 24 hours Calls tp1/ p1")
+    assert chart(page).get("aria-label") == "1,248 calls, 48 failed"
+    assert ([bars.get("d").count("M") for bars in chart(page)], "1,248" in words(page)) == ([24, 24], True)
+    (asked,) = [one.query for one in prometheus.requests]
+    assert (float(asked["start"]) + 23 * 3600, float(asked["end"])) == (1_700_000_100, 1_700_000_100)
+
+    clock.time = lambda: 1_700_000_400.0
+    prometheus.handler = lambda request: Answer(400, {"status": "error", "error": HOSTILE})
+    shows(page := await client.get("/console"), "tp1/")
     assert "Last 24 hours" not in page.text
-    assert "tp1/" in page.text
-
-
-async def test_the_days_calls_are_queried_once_in_five_minutes(client, prometheus, monkeypatch):
-    monkeypatch.setattr(statistics, "FRESH_SECONDS", 0)
-    monkeypatch.setattr(adapter, "time", SimpleNamespace(time=lambda: 1_700_000_123.0))
-    prometheus.days.clear()
-    for _ in range(3):
-        await client.get("/console")
-
-    (asked,) = prometheus.days
-    assert float(asked["end"]) == 1_700_000_100
-    assert float(asked["start"]) == 1_700_000_100 - 23 * 3600
-
-
-async def test_prometheus_is_queried_once_for_many_views_of_a_page(client, prometheus, monkeypatch):
-    for _ in range(4):
-        assert section(await client.get(PAGE)) == "None in the last hour."
-    assert len(prometheus.asked) == 1
-
-    monkeypatch.setattr(statistics, "FRESH_SECONDS", 0)
-    await client.get(PAGE)
-    assert len(prometheus.asked) == 2
+    shows(await client.get(PAGE), f"Not known: Prometheus does not tell of calls: {HOSTILE}")
 
 
 async def test_a_slow_prometheus_holds_no_page_up(client, prometheus, monkeypatch):
-    monkeypatch.setattr(statistics, "PATIENCE_SECONDS", 0.05)
-    prometheus.series = [({"series": "calls"}, "12")]
-    prometheus.answers.clear()
-    for _ in range(2):
-        began = time.monotonic()
-        assert section(await client.get(PAGE)).startswith("Not known: calls are being counted")
-        assert time.monotonic() - began < 1
-    assert len(prometheus.asked) == 1
+    for is_quick, fresh_seconds, said, queries in [
+        (False, 60, "Not known: calls are being counted", 1),
+        (False, 60, "Not known: calls are being counted", 1),
+        (True, 60, "None in the last hour.", 1),
+        (False, 0, "None in the last hour.", 2),  # what was known before
+    ]:
+        monkeypatch.setattr(statistics, "PATIENCE_SECONDS", 10 if is_quick else 0.02)
+        monkeypatch.setattr(statistics, "FRESH_SECONDS", fresh_seconds)
+        prometheus.is_quick.set() if is_quick else prometheus.is_quick.clear()
 
-    prometheus.answers.set()
-    monkeypatch.setattr(statistics, "PATIENCE_SECONDS", 10)
-    assert "12 a minute" in section(await client.get(PAGE))
+        shows(await client.get(PAGE), said)
 
-    monkeypatch.setattr(statistics, "FRESH_SECONDS", 0)
-    monkeypatch.setattr(statistics, "PATIENCE_SECONDS", 0.05)
-    prometheus.answers.clear()
-    assert "12 a minute" in section(await client.get(PAGE))
-
-
-async def test_errors_of_prometheus_are_shown_as_text(client, prometheus):
-    prometheus.error = HOSTILE
-    page = await client.get(PAGE)
-
-    assert "Not known: Prometheus does not tell of calls: &lt;b id=injected&gt;" in page.text
-    assert HOSTILE not in page.text
+        await eventually(
+            lambda n=queries: sum(one.query["step"] != "3600" for one in prometheus.requests) == n
+        )
+    prometheus.is_quick.set()
 
 
-async def test_a_page_without_prometheus_names_its_setting(tmp_path):
-    world = RestWorld(tmp_path, console=True)
-    await world.send(world.build_start())
-    async with signed_in(world) as client:
-        assert "functionPrometheusUri" in section(await client.get(PAGE))
-    await world.close()
+async def test_a_page_without_prometheus_names_its_setting(author):
+    shows(await author.get("/console/functions/acme/hello"), "functionPrometheusUri")

@@ -1,152 +1,212 @@
-"""Builds over REST: lists, one of them, cancellation, retry, and the log."""
+"""Builds over REST: lists, cancellation and retry, their provenance, and their logs."""
 
 import asyncio
+import json
 
-import pytest
-
+from automation.events.scan_policy import Scan
+from automation.ports import LiveLog
 from service.rate_limits import Rate
-from tests.service.rest_world import client_of
+from tests.automation.conftest import DIGEST
+from tests.automation.memory import MemoryStream
+from tests.service.clients import NEWER, eventually, refusal, sent_events
+from tests.service.rest_world import TOKEN, client_of
 
 LOG = b"INFO[0000] one\nINFO[0001] two\nERROR three\n"
 
 
-async def begun(world, **fields):
-    return (await world.send(world.build_start(**fields))).fields["build_id"]
-
-
-async def failed(world, log=LOG):
+async def begun(world, log=None):
+    """Start a build; return its answer and its path."""
     started = await world.send(world.build_start())
-    world.logs.logs[started.fields["job_name"]] = log
+    if log:
+        world.logs.logs[started.fields["job_name"]] = log
+    return started, f"/builds/{started.fields['build_id']}"
+
+
+async def failed(world):
+    started, path = await begun(world, LOG)
     await world.send(world.build_failed(started, message="killed", exit_code=137))
-    return started.fields["build_id"]
+    return path
 
 
-def events(text):
-    """Return the server-sent events of a text as (id, event, data)."""
-    blocks = [block for block in text.split("\n\n") if block and not block.startswith(":")]
-    fields = [dict(line.split(": ", 1) for line in block.split("\n")) for block in blocks]
-    return [(block.get("id"), block.get("event"), block["data"]) for block in fields]
+async def test_builds_are_listed_in_the_contracts_words_and_filtered(world, client):
+    paths = {"failed": await failed(world), "running": (await begun(world))[1]}
 
+    body = await client.json("/builds")
 
-async def test_builds_are_listed_in_the_contracts_words(world, client):
-    build_id = await begun(world)
-    body = (await client.get("/builds")).json()
-
-    assert {"builds", "count", "limit", "success", "timestamp", "duration"} == set(body)
-    assert (body["success"], body["count"], body["limit"]) == (True, 1, 30)
-    assert (body["builds"][0]["build_id"], body["builds"][0]["status"]) == (build_id, "running")
-
-
-async def test_a_list_is_filtered_and_limited(world, client):
-    first = await failed(world)
-    second = await begun(world)
-
-    async def ids(query):
-        return [build["build_id"] for build in (await client.get(f"/builds?{query}")).json()["builds"]]
-
-    assert await ids("status=failed") == [first]
-    assert await ids("status=running&third_party_id=tp1&parser_id=p1") == [second]
-    assert await ids("parser_id=other") == []
-    assert len(await ids("limit=1")) == 1
-
-
-async def test_a_build_is_found_by_the_correlation_id_of_its_event(world, client):
-    first, second = await failed(world), await begun(world)
-    listed = (await client.get("/builds")).json()["builds"]
-    asked = {build["build_id"]: build["correlation_id"] for build in listed}
-
-    async def found(build_id, **query):
-        answer = await client.get("/builds", params={"correlation_id": asked[build_id], **query})
-        return [(build["build_id"], build["status"]) for build in answer.json()["builds"]]
-
-    assert asked[first] != asked[second]
-    assert await found(first) == [(first, "failed")]
-    assert await found(second, status="running", parser_id="p1") == [(second, "running")]
-    assert await found(second, status="failed") == []
-    assert await found(second, parser_id="other") == []
-
-
-@pytest.mark.parametrize("query", ["status=done", "limit=101", "parser_id=a/b", "correlation_id=a%20b"])
-async def test_an_invalid_query_for_builds_is_refused_by_the_name_of_its_parameter(
-    client, query, refusal_problems
-):
-    response = await client.get(f"/builds?{query}")
-
-    assert refusal_problems(response, 400) == []
-    assert query.split("=")[0] in response.json()["error"]
+    assert body.keys() == {"builds", "count", "limit", "success", "timestamp", "duration"}
+    assert (body["success"], body["count"], body["limit"]) == (True, 2, 30)
+    assert {one["status"]: f"/builds/{one['build_id']}" for one in body["builds"]} == paths
+    assert "scan" not in body["builds"][0]
+    first, second = sorted(one["correlation_id"] for one in body["builds"])
+    for query, statuses in {
+        "status=failed": ["failed"],
+        "status=running&third_party_id=tp1&parser_id=p1&limit=100": ["running"],
+        "parser_id=other": [],
+        f"correlation_id={first}": ["failed"],
+        f"correlation_id={second}&status=running&parser_id=p1": ["running"],
+        f"correlation_id={second}&status=failed": [],
+        f"correlation_id={second}&parser_id=other": [],
+    }.items():
+        assert [one["status"] for one in (await client.json(f"/builds?{query}"))["builds"]] == statuses, query
+    assert (await client.json("/builds", limit=1))["count"] == 1
 
 
 async def test_a_build_has_image_duration_reason_and_the_end_of_its_log(world, client):
-    build_id = await failed(world)
-    body = (await client.get(f"/builds/{build_id}")).json()
+    build = await client.json(await failed(world))
 
-    assert body["image_uri"].startswith("registry.test/knative-lambdas:tp1-p1-")
-    assert (body["status"], body["reason"], body["exit_code"]) == ("failed", "oom", 137)
-    assert body["duration"] >= 0
-    assert body["logs_preview"] == LOG.decode()
+    assert build["image_uri"].startswith("registry.test/knative-lambdas:tp1-p1-")
+    assert (build["status"], build["reason"], build["exit_code"]) == ("failed", "oom", 137)
+    assert (build["duration"] >= 0, build["logs_preview"]) == (True, LOG.decode())
 
 
-@pytest.mark.parametrize(
-    ("method", "path"),
-    [("GET", ""), ("GET", "/logs"), ("POST", "/cancel"), ("POST", "/retry")],
-)
-@pytest.mark.parametrize("build_id", ["build-00000000", "a..b", "%2e%2e"])
-async def test_an_unknown_build_is_not_found(client, method, path, build_id, refusal_problems):
-    assert refusal_problems(await client.request(method, f"/builds/{build_id}{path}"), 404) == []
+async def test_a_build_is_cancelled_once_by_an_event_and_leaves_no_job(world, client):
+    _, path = await begun(world)
+
+    first, second = await asyncio.gather(client.post(f"{path}/cancel"), client.post(f"{path}/cancel"))
+
+    assert sorted([first.status_code, second.status_code]) in ([200, 200], [200, 409])
+    assert "cancelled" in (first.json().get("status"), second.json().get("status"))
+    assert ((await client.json(path))["reason"], world.cluster.kinds()) == ("cancelled", [])
+    assert refusal(await client.post(f"{path}/cancel"), 409)
+    handled, cancel = (await client.json("/functions/tp1/p1"))["events"][0], f"{NEWER}command.build.cancel"
+    assert (handled["type"], handled["source"]) == (cancel, "io.knative.lambda/builder/knative-lambda-local")
+    assert client.metric("cloudevents_received_total", mode="binary", type=cancel) in (1, 2)
 
 
-async def test_a_cancelled_build_leaves_no_job_and_cannot_be_cancelled_again(world, client, refusal_problems):
-    build_id = await begun(world)
+async def test_the_latest_failed_build_is_retried_within_the_rate_of_builds(make):
+    client = client_of(world := make(third_party_build_rate=Rate(0.001, 2)))
+    path = await failed(world)
 
-    response = await client.post(f"/builds/{build_id}/cancel")
+    retried = await client.post(f"{path}/retry")
 
-    assert (response.status_code, response.json()["status"]) == (200, "cancelled")
-    assert world.cluster.kinds() == []
-    assert (await client.get(f"/builds/{build_id}")).json()["reason"] == "cancelled"
-    assert refusal_problems(await client.post(f"/builds/{build_id}/cancel"), 409) == []
-
-
-async def test_cancelling_one_build_twice_at_once_succeeds(world, client):
-    build_id = await begun(world)
-
-    both = await asyncio.gather(*(client.post(f"/builds/{build_id}/cancel") for _ in range(2)))
-
-    assert {response.status_code for response in both} <= {200, 409}
-    assert 200 in {response.status_code for response in both}
+    again = f"/builds/{retried.json()['build_id']}"
+    assert (retried.status_code, retried.json()["status"]) == (202, "started")
+    assert (await client.json(again))["status"] == "running"
+    assert refusal(await client.post(f"{again}/retry"), 409)
+    assert refusal(await client.post(f"{path}/retry"), 409)
+    await client.post(f"{await failed(world)}/retry")
+    assert refusal(await client.post(f"{await failed(world)}/retry"), 429)
 
 
-async def test_a_cancellation_is_recorded_and_counted_as_an_event(world, client):
-    build_id = await begun(world)
-    await client.post(f"/builds/{build_id}/cancel", headers={"x-correlation-id": "trace-me"})
+async def test_a_revision_has_its_provenance_and_its_build_an_attestation(world, client):
+    started, path = await begun(world)
+    assert "has no attestation" in refusal(await client.get(f"{path}/attestation"), 404)
+    await world.send(world.build_complete(started))
 
-    handled = (await client.get("/functions/tp1/p1")).json()["events"][0]
-    metrics = (await client.get("/metrics")).text
+    chain = await client.json("/functions/tp1/p1/revisions/1/provenance")
+    attestation = await client.get(f"{path}/attestation")
 
-    assert handled["type"] == "io.knative.lambda.command.build.cancel"
-    assert handled["source"] == "io.knative.lambda/builder/knative-lambda-local"
-    assert (
-        'cloudevents_received_total{mode="binary",type="io.knative.lambda.command.build.cancel"} 1.0'
-        in metrics
-    )
-
-
-async def test_a_retry_starts_failed_builds_and_refuses_those_under_way(world, client, refusal_problems):
-    build_id = await failed(world)
-
-    response = await client.post(f"/builds/{build_id}/retry")
-    older = await client.post(f"/builds/{build_id}/retry")
-
-    assert (response.status_code, response.json()["status"]) == (202, "started")
-    again = response.json()["build_id"]
-    assert (await client.get(f"/builds/{again}")).json()["status"] == "running"
-    assert refusal_problems(await client.post(f"/builds/{again}/retry"), 409) == []
-    assert refusal_problems(older, 409) == []
+    for query in ({"digest": DIGEST}, {"digest": chain["source"]["digest"]}, {"event": "e1"}):
+        assert await client.json("/provenance", **query) == {"revisions": [chain], "count": 1}
+    assert (chain["event"]["id"], chain["image"]["digest"]) == ("e1", DIGEST)
+    for revision in ("2", "0", "-1", "first", "9" * 30):
+        assert await client.status(f"/functions/tp1/p1/revisions/{revision}/provenance") == 404
+    assert attestation.headers["content-type"] == "application/vnd.in-toto+json"
+    assert attestation.json()["subject"][0]["digest"] == {"sha256": DIGEST.removeprefix("sha256:")}
+    assert ((await client.json(path))["scan"], await client.status(f"{path}/sbom")) == (None, 404)
 
 
-async def test_retries_count_towards_the_rate_of_builds(make, refusal_problems):
-    world = make(third_party_build_rate=Rate(0.001, 1))
-    async with client_of(world) as client:
-        await client.post(f"/builds/{await failed(world)}/retry")
-        response = await client.post(f"/builds/{await failed(world)}/retry")
+async def test_a_scan_and_its_sbom_are_read_with_their_build(world, client):
+    started, path = await begun(world)
+    world.logs.scans[started.fields["job_name"]] = b'{"bomFormat": "CycloneDX"}'
+    await world.send(world.build_complete(started, scan=Scan(status="complete", counts={"LOW": 3})))
 
-    assert refusal_problems(response, 429) == []
+    sbom = await client.get(f"{path}/sbom")
+
+    assert (await client.json(path))["scan"]["counts"] == {"LOW": 3}
+    assert sbom.headers["content-type"] == "application/vnd.cyclonedx+json"
+    assert sbom.json()["bomFormat"] == "CycloneDX"
+    assert "scan" not in (await client.json("/builds"))["builds"][0]
+
+
+async def test_a_kept_log_is_events_that_end_with_the_outcome_or_plain_text(world, client):
+    path = f"{await failed(world)}/logs"
+
+    stream, text = await client.get(path), await client.get(path, headers={"accept": "text/plain"})
+
+    *lines, end = sent_events(stream)
+    assert lines == [(None, str(number), line) for number, line in enumerate(LOG.decode().splitlines(), 1)]
+    outcome = json.loads(end[2])
+    assert (*end[:2], outcome["status"], outcome["reason"]) == ("end", "end", "failed", "oom")
+    assert path == f"/builds/{outcome['build_id']}/logs"
+    assert (text.headers["content-type"].partition(";")[0], text.content) == ("text/plain", LOG)
+    assert sent_events(await client.get(path, headers={"last-event-id": "2"})) == [lines[2], end]
+    for header, value, status in [
+        ("last-event-id", "end", 204),
+        ("last-event-id", "x", 400),
+        ("accept", "a/b", 406),
+    ]:
+        assert await client.status(path, **{header: value}) == status
+
+
+async def test_a_log_begins_with_the_reason_why_its_build_has_no_node(world, client, monkeypatch):
+    monkeypatch.setattr("automation.builds.logs.PAUSE_SECONDS", 0)
+    monkeypatch.setattr("automation.builds.logs.OUTCOME_SECONDS", -1)
+    _, path = await begun(world)
+
+    def obstacle(job):
+        world.logs.logs[job] = LOG  # Now there is room.
+        return "1 Insufficient cpu"
+
+    world.logs.obstacle = obstacle
+
+    first, second, *_ = sent_events(await client.get(f"{path}/logs"))
+
+    assert (first[0], first[2], second[2]) == ("waits", '{"why": "1 Insufficient cpu"}', "INFO[0000] one")
+
+
+async def following(world, client, path):
+    """Return the task of a reader, once it follows a log."""
+    opened, open_log = [], world.logs.open
+    world.logs.open = lambda job, **how: opened.append(job) or open_log(job, **how)
+    reading = asyncio.create_task(client.get(f"{path}/logs"))
+    await eventually(lambda: opened)
+    return reading
+
+
+async def test_a_log_is_streamed_to_a_limited_number_until_its_build_ends(make, monkeypatch):
+    monkeypatch.setattr("automation.builds.logs.PAUSE_SECONDS", 0.01)
+    client = client_of(world := make(max_followers=1))
+    started, path = await begun(world, LOG)
+    reading = await following(world, client, path)
+
+    assert refusal(await client.get(f"{path}/logs"), 429)
+    await world.send(world.build_complete(started))
+
+    found = sent_events(await reading)
+    assert [event[1] for event in found] == ["1", "2", "3", "end"]
+    assert json.loads(found[-1][2])["status"] == "succeeded"
+    while await client.status(f"{path}/logs") != 200:
+        await asyncio.sleep(0.01)
+
+
+async def test_logs_end_with_the_process_and_readers_go_elsewhere(world, client, monkeypatch):
+    monkeypatch.setattr("service.rest.log_stream.LOOK_SECONDS", 0.01)
+    reading = await following(world, client, (await begun(world))[1])
+
+    world.app.state.health.drain()
+
+    assert sent_events(await reading) == []
+
+
+async def test_a_reader_that_stalls_is_disconnected_and_no_log_is_read_ahead(make, monkeypatch):
+    monkeypatch.setattr("service.rest.log_stream.STALLED_SECONDS", 0.2)
+    client = client_of(world := make(max_followers=1))
+    started, path = await begun(world)
+    endless, read, sent = MemoryStream([]), [], []
+    endless.read = lambda: read.append(1) or (b"" if endless.closed else b"x" * 1023 + b"\n")
+    world.logs.open = lambda job, *, follow: LiveLog(endless, ended=False)
+
+    async def send(message):
+        sent.append(message)
+        if len(sent) > 4:
+            await asyncio.Event().wait()
+
+    scope = {"type": "http", "method": "GET", "path": f"{path}/logs", "query_string": b""}
+    scope |= {"headers": [(b"authorization", f"Bearer {TOKEN}".encode())], "asgi": {"spec_version": "2.4"}}
+    await world.app(scope, asyncio.Event().wait, send)
+
+    assert (len(read) < 10, endless.closed) == (True, True)
+    await world.send(world.build_complete(started))
+    while await client.status(f"{path}/logs") != 200:  # its place is free again
+        await asyncio.sleep(0.01)

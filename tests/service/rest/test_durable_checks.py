@@ -1,6 +1,7 @@
 """`runs check` and `runs move` in a terminal, for runs on earlier revisions."""
 
 import asyncio
+import contextlib
 import os
 import re
 import sys
@@ -8,9 +9,6 @@ from pathlib import Path
 from types import SimpleNamespace
 
 import pytest
-import uvicorn
-from starlette.applications import Starlette
-from starlette.routing import Route
 
 from automation.durable.runs import DurableRuns
 from kn_lambda.__main__ import main
@@ -18,89 +16,17 @@ from kn_lambda.client import Service
 from kn_lambda.commands.runs_check import suggest_check, tell_waiting
 from kn_lambda.output import Output
 from kn_lambda.settings import find
-from service.rest import durable_checks
-from tests.automation.durable.test_durable_checks import Shop, newer, order, renamed
+from tests.automation.durable.shop import Shop, newer, renamed
+from tests.service.rest_world import TOKEN, serving
 
-
-@pytest.fixture
-async def shop(monkeypatch):
-    """A shop behind a server, whose address commands know."""
-    found = Shop()
-    runs = DurableRuns(found.functions.executions, found.functions, 1)
-    automation = SimpleNamespace(durable_runs=runs, durable_checks=found.checks)
-
-    def handled(endpoint):
-        async def handle(request):
-            request.state.holder = SimpleNamespace(name="ada")
-            return await endpoint.handle(request)
-
-        return Route(endpoint.path, handle, methods=[endpoint.method])
-
-    app = Starlette(routes=[handled(one) for one in durable_checks.endpoints(automation)])
-    server = uvicorn.Server(uvicorn.Config(app, port=0, lifespan="off", log_config=None))
-    serving = asyncio.create_task(server.serve())
-    while not server.started:
-        await asyncio.sleep(0.01)
-    port = server.servers[0].sockets[0].getsockname()[1]
-    monkeypatch.setenv("KN_LAMBDA_SERVER", f"http://127.0.0.1:{port}")
-    monkeypatch.setenv("KN_LAMBDA_TOKEN", "t")
-    yield found
-    server.should_exit = server.force_exit = True
-    await serving
-    found.close()
-
-
-@pytest.fixture
-def kn(capsys):
-    """Run a command; return its lines of output, with single spaces, and what it says."""
-
-    async def run(*words):
-        assert await asyncio.to_thread(main, list(words)) == 0
-        told = capsys.readouterr()
-        return re.sub(" +", " ", told.out).splitlines(), told.err
-
-    return run
-
-
-async def test_a_check_lists_runs_that_could_go_on_and_errors_of_the_others(shop, kn):
-    shop.begin("a1", {"price": 5})
-    shop.begin("a2", {})
-    shop.deploy(newer)
-
-    rows, said = await kn("runs", "check", "acme/f")
-
-    assert rows[0] == "VERDICT RUNS REVISION ONE OF THEM WHY"
-    assert sorted(rows[1:]) == [
-        'continues 1 1 a1 next: step "ship"',
-        "fails later 1 1 a2 KeyError: 'price'",
-    ]
-    assert said == (
-        "2 runs wait on earlier revisions, and end there; replayed on revision 2: 2\n"
-        "  next: kn-lambda runs move acme/f\n"
-    )
-
-
-async def test_runs_that_can_go_on_are_moved_and_a_plan_moves_none(shop, kn):
-    shop.begin("a1", {"price": 5})
-    shop.begin("a2", {})
-    shop.deploy(newer)
-
-    await kn("runs", "move", "acme/f", "--plan")
-    assert shop.on("a1") == 1
-    rows, said = await kn("runs", "move", "acme/f")
-
-    assert rows[1:] == ["fails later 1 1 a2 KeyError: 'price'"]
-    assert said == "moved to revision 2: 1 of 2 runs\n"
-    assert (shop.on("a1"), shop.on("a2")) == (2, 1)
-
-
-RENAMED = """
+FAILS = "fails later 1 1 a2 KeyError: 'price'"
+CODE = """
 from aws_durable_execution_sdk_python import durable_execution
 from aws_durable_execution_sdk_python.config import Duration
 
 @durable_execution
 def handler(event, context):
-    paid = context.step(lambda _: open("effect", "w"), name="%s")
+    paid = context.step(lambda _: open("effect", "w"), name="charge")
     context.wait(Duration.from_seconds(60), name="cool")
     price = paid["price"]
     return context.step(lambda _: price, name="dispatch")
@@ -108,49 +34,66 @@ def handler(event, context):
 
 
 @pytest.fixture
-def folder(tmp_path):
-    """A folder of a function whose packages are those of the tests."""
+async def shop(serve, automation, tokens, monkeypatch):
+    """A shop behind a server, whose address commands know."""
+    with contextlib.closing(Shop()) as shop:
+        automation.durable_runs = DurableRuns(shop.executions, shop.functions, 1)
+        automation.durable_checks = shop.checks
+        async with serving(serve(api_tokens_file=tokens)) as server:
+            monkeypatch.setenv("KN_LAMBDA_SERVER", server.address)
+            monkeypatch.setenv("KN_LAMBDA_TOKEN", TOKEN)
+            yield shop
+
+
+@pytest.fixture
+def runs(shop, capsys):
+    """Run a command for acme/f; return the sorted rows of its table, with single spaces, and what it says."""
+
+    async def runs(command, *flags, status=0):
+        assert await asyncio.to_thread(main, ["runs", command, "acme/f", *flags]) == status
+        table, said = capsys.readouterr()
+        head, *rows = re.sub(" +", " ", table).splitlines() or [None]
+        assert head in (None, "VERDICT RUNS REVISION ONE OF THEM WHY")
+        return sorted(rows), said
+
+    return runs
+
+
+async def test_runs_that_could_go_on_are_listed_and_moved(shop, runs):
+    assert await runs("check") == ([], "no run of acme/f waits on an earlier revision\n")
+    shop.begin(a1={"price": 5}, a2={})
+    shop.deploy(renamed)
+    rows, said = await runs("check")
+    assert (rows, "runs move" in said) == (['breaks 2 1 a1 step "charge" is step "pay" now'], False)
+    shop.deploy(newer)
+
+    assert await runs("check") == (
+        ['continues 1 1 a1 next: step "ship"', FAILS],
+        "2 runs wait on earlier revisions, and end there; replayed on revision 2: 2\n"
+        "  next: kn-lambda runs move acme/f\n",
+    )
+    await runs("move", "--plan")
+    assert shop.on("a1") == 1
+    assert await runs("move") == ([FAILS], "moved to revision 2: 1 of 2 runs\n")
+    assert (shop.on("a1"), shop.on("a2")) == (2, 1)
+
+
+async def test_code_is_checked_before_it_is_deployed(shop, runs, tmp_path):
     python = tmp_path / "f" / ".venv" / "bin" / "python"
     python.parent.mkdir(parents=True)
     python.write_text(f'#!/bin/sh\nexec "{sys.executable}" "$@"\n')
     python.chmod(0o755)
-    return tmp_path / "f"
+    shop.begin(a1={"price": 5}, a2={})
 
+    (tmp_path / "f" / "parser.py").write_text(CODE)
+    rows, said = await runs("check", "--code", f"{tmp_path}/f")
+    assert rows == ['continues 1 1 a1 next: step "dispatch"', FAILS]
+    assert f"2 runs wait; replayed with the code in {tmp_path}/f: 2" in said
+    assert (shop.calls, list(tmp_path.rglob("effect"))) == ([], [])
 
-async def test_code_is_checked_before_it_is_deployed(shop, kn, folder):
-    shop.begin("a1", {"price": 5})
-    shop.begin("a2", {})
-    (folder / "parser.py").write_text(RENAMED % "charge")
-    rows, said = await kn("runs", "check", "acme/f", "--code", str(folder))
-    assert sorted(rows[1:]) == [
-        'continues 1 1 a1 next: step "dispatch"',
-        "fails later 1 1 a2 KeyError: 'price'",
-    ]
-    assert f"2 runs wait; replayed with the code in {folder}: 2" in said
-
-    (folder / "parser.py").write_text(RENAMED % "pay")
-    rows, _ = await kn("runs", "check", "acme/f", "--code", str(folder))
-    assert rows[1:] == ['breaks 2 1 a1 step "charge" is step "pay" now']
-    assert shop.calls == [], "the function that is deployed is not asked"
-    assert not list(folder.rglob("effect"))
-
-
-async def test_code_that_cannot_replay_runs_is_refused_with_the_reason(shop, folder, capsys):
-    shop.begin("a1", {})
-    (folder / "parser.py").write_text("def handler(event):\n    return event\n")
-    assert await asyncio.to_thread(main, ["runs", "check", "acme/f", "--code", str(folder)]) == 1
-    assert "the function in f cannot replay runs: its handler itself has to have" in capsys.readouterr().err
-
-
-async def test_a_check_without_runs_to_move_suggests_no_move(shop, kn):
-    shop.deploy(order)
-
-    assert await kn("runs", "check", "acme/f") == ([], "no run of acme/f waits on an earlier revision\n")
-
-    shop.begin("a1", {})
-    shop.deploy(renamed)
-    _, said = await kn("runs", "check", "acme/f")
-    assert "runs move" not in said
+    (tmp_path / "f" / "parser.py").write_text("def handler(event):\n    return event\n")
+    _, said = await runs("check", "--code", f"{tmp_path}/f", status=1)
+    assert "the function in f cannot replay runs: its handler itself has to have" in said
 
 
 @pytest.mark.parametrize(
@@ -168,7 +111,7 @@ def test_a_plan_with_runs_that_wait_suggests_a_check(about, image, said, capsys)
 
 
 async def test_a_deployment_says_that_runs_end_where_they_began(shop, capsys):
-    shop.begin("a1", {})
+    shop.begin(a1={})
 
     service = Service(find({}, os.environ, Path()))
     for revision in (1, 2):

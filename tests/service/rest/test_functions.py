@@ -1,312 +1,296 @@
-"""Functions over REST: lists over the real automation and engine, and one with its next change and drift."""
+"""Functions over REST: their list, the next change of one, its log, and restoring it after a loss."""
 
 import asyncio
-import dataclasses
+import datetime
+import json
 import time
 
-import httpx
 import pytest
 
-from automation.events.model import FunctionId
+from automation.events.model import FunctionId, Reply
 from automation.function_stacks import function_list
+from automation.functions.state import RolloutObserved
 from components import naming
-from service.app import create_app
-from service.rate_limits import Rate
-from service.rest.functions import MAX_READS, Waiting, _etag
-from tests.service.rest_world import BEARER, TOKEN, RestWorld, bearer
+from service.rest import functions
+from tests.automation.calls.ended_pods import a_pod
+from tests.automation.conftest import CODE
+from tests.automation.fakes import BEGAN
+from tests.service.clients import DATA, eventually, listed, pages_of, sent_events
 
-READY = {"phase": "ready", "status": {"state": "ready", "conditions": []}}
-PAIRS = [("acme", "a"), ("acme", "b"), ("acme-two", "c"), ("Acme", "d"), ("zed", "e")]
-
-
-@pytest.fixture
-async def world(tmp_path):
-    world = RestWorld(tmp_path, read_rate=Rate(0, 1))
-    for third_party, parser in PAIRS:
-        world.put(parser=parser)
-        await world.send(world.build_start(function=FunctionId(third_party, parser)))
-    yield world
-    await world.close()
+NAMES = ["acme/a", "acme/b", "acme-two/c", "Acme/d", "zed/e"]
+PATH, TEMPLATE = "/functions/tp1/p1", "/functions/{third_party_id}/{parser_id}"
+LOGS, RESTORE = f"{PATH}/logs", f"{PATH}/restore"
 
 
 @pytest.fixture
-async def client(world):
-    transport = httpx.ASGITransport(world.app)
-    async with httpx.AsyncClient(transport=transport, base_url="http://service", headers=BEARER) as client:
-        yield client
+async def several(world):
+    """Functions of all NAMES are being built; the list of stacks that are read from now on."""
+    for name in NAMES:
+        world.function = FunctionId(*name.split("/"))
+        world.put(parser=world.function.parser_id)
+        await world.send(world.build_start())
+    return world.stacks_read()
 
 
-def pairs(body):
-    return [(one["third_party_id"], one["parser_id"]) for one in body["functions"]]
+@pytest.fixture
+async def running(world):
+    await world.deploy()
+    world.ready()
 
 
-async def walked(client, **query):
-    """Return the functions of all pages, and how many pages there were."""
-    found, pages = [], 0
-    while True:
-        body = (await client.get("/functions", params=query)).json()
-        assert body["count"] == len(body["functions"]) <= query.get("limit", 30)
-        found, pages = [*found, *pairs(body)], pages + 1
-        if body["continue"] is None:
-            return found, pages
-        query["continue"] = body["continue"]
+async def test_pages_of_any_length_hold_every_function_once_that_is_asked_for(client, several):
+    first = (await client.json("/functions"))["functions"][0]
 
-
-async def test_a_listed_function_has_phase_revision_and_build(client):
-    first = (await client.get("/functions")).json()["functions"][0]
-
-    assert set(first) == {
-        "third_party_id",
-        "parser_id",
-        "phase",
-        "revision",
-        "image_uri",
-        "build_id",
-        "build_status",
-        "why",
-        "given_up",
-        "status",
-        "deceivable",
-        "deployed",
-        "parked",
-        "desired_at",
-        "failed_calls",
-        "last_failure",
-    }
     assert (first["phase"], first["build_status"], first["revision"]) == ("building", "running", None)
+    assert " ".join(sorted(first)) == (
+        "build_id build_status deceivable deployed desired_at failed_calls given_up image_uri last_failure "
+        "parked parser_id phase revision status third_party_id why"
+    )
+    for query, names in [
+        *[({"limit": limit}, NAMES) for limit in (1, 2, 4, 100)],
+        ({"third_party_id": "acme"}, ["acme/a", "acme/b"]),
+        ({"third_party_id": "Acme"}, ["Acme/d"]),
+        ({"third_party_id": "nobody"}, []),
+        ({"q": "acme-"}, ["acme-two/c"]),
+        ({"q": "ACME/"}, ["acme/a", "acme/b", "Acme/d"]),
+        ({"q": "x"}, []),
+    ]:
+        assert sorted(await listed(client, "/functions", **query)) == sorted(names), query
+    assert len(await pages_of(client, "/functions", limit=5)) == 1
 
 
-@pytest.mark.parametrize("limit", [1, 2, 4, 5, 100])
-async def test_pages_of_any_length_hold_every_function_once(client, limit):
-    found, _ = await walked(client, limit=limit)
-
-    assert sorted(found) == sorted(PAIRS)
-
-
-async def test_a_full_last_page_has_no_next_page(client):
-    _, pages = await walked(client, limit=len(PAIRS))
-
-    assert pages == 1
-
-
-async def test_functions_are_filtered_by_third_party(client):
-    assert (await walked(client, third_party_id="acme"))[0] == [("acme", "a"), ("acme", "b")]
-    assert (await walked(client, third_party_id="Acme"))[0] == [("Acme", "d")]
-    assert (await walked(client, third_party_id="nobody"))[0] == []
-
-
-async def test_functions_are_filtered_by_phase(client, world):
-    deleted = dataclasses.replace(world.delete(), function=FunctionId("acme", "b"))
-    await world.send(deleted)
-
-    assert (await walked(client, phase="deleted"))[0] == [("acme", "b")]
-    assert ("acme", "b") not in (await walked(client, phase="building"))[0]
-
-
-async def test_pages_without_a_match_are_followed_to_the_end_of_the_list(client, monkeypatch):
+async def test_pages_without_a_match_are_followed_to_the_end_of_the_list(client, several, monkeypatch):
     monkeypatch.setattr(function_list, "MAX_READ", 2)
 
-    assert await walked(client, phase="ready") == ([], 3)
+    assert await pages_of(client, "/functions", phase="ready") == [[], [], []]
 
 
-async def test_a_page_reads_no_stacks_but_its_own(client, world, monkeypatch):
-    read = []
-    engine = world.engine
-    outputs = engine.outputs
+@pytest.mark.parametrize(
+    "ids", [("Acme", "d"), ("acme-two", "c"), ("0307ea43639b4616b044d190310a26bd", "x" * 60)]
+)
+def test_the_stacks_of_a_third_party_begin_with_its_prefix(ids):
+    assert naming.stack_name(*ids).startswith(naming.stack_prefix(ids[0]))
+
+
+async def test_a_page_reads_its_own_stacks_and_a_removed_function_moves_no_other(
+    client, world, several, monkeypatch
+):
     monkeypatch.setattr(function_list, "_READERS", 1)
-    monkeypatch.setattr(engine, "outputs", lambda stack: read.append(stack) or outputs(stack))
+    page = await client.json("/functions", limit=2)
+    first = [(one["third_party_id"], one["parser_id"]) for one in page["functions"]]
+    assert set(several) == {naming.stack_name(*ids) for ids in first}
 
-    await client.get("/functions", params={"limit": 2})
+    world.engine.remove(several[0], expect=world.engine.outputs(several[0]).version)
 
-    assert len(set(read)) == 2
+    rest = await listed(client, "/functions", limit=2, **{"continue": page["continue"]})
+    assert sorted([*map("/".join, first), *rest]) == sorted(NAMES)
 
 
-async def test_a_list_reads_only_stacks_that_have_changed(client, world, monkeypatch):
-    engine, read = world.engine, []
-    outputs = engine.outputs
+async def test_a_list_reads_only_stacks_that_have_changed(client, world, several):
     world.cleanup.round()  # it reads them all
-    await world.send(dataclasses.replace(world.delete(), function=FunctionId("acme", "b")))
-    monkeypatch.setattr(engine, "outputs", lambda stack: read.append(stack) or outputs(stack))
+    await world.send(world.delete())
+    several.clear()
 
-    assert (await walked(client, phase="deleted"))[0] == [("acme", "b")]
-    assert read == [naming.stack_name("acme", "b")]
-
-
-async def test_a_function_that_is_removed_between_two_pages_moves_no_other(client, world):
-    first = (await client.get("/functions", params={"limit": 2})).json()
-    gone = naming.stack_name(*pairs(first)[0])
-    world.engine.remove(gone, expect=world.engine.outputs(gone).version)
-
-    rest, _ = await walked(client, limit=2, **{"continue": first["continue"]})
-
-    assert sorted([*pairs(first), *rest]) == sorted(PAIRS)
+    assert await listed(client, "/functions", phase="deleted") == ["zed/e"]
+    assert several == [naming.stack_name("zed", "e")]
+    assert sorted(await listed(client, "/functions", phase="building")) == sorted(NAMES[:-1])
 
 
-@pytest.mark.parametrize(
-    ("query", "problem"),
-    [
-        ("phase=gone", "phase: 'gone' is not allowed"),
-        ("limit=101", "an integer from 1 to 100"),
-        ("continue=../x", "continue: '../x' is not allowed"),
-        ("third_party_id=a%2Fb", "third_party_id: 'a/b' is not allowed"),
-    ],
-)
-async def test_an_invalid_query_for_functions_is_refused_with_the_reason(client, query, problem):
-    response = await client.get(f"/functions?{query}")
+async def test_a_function_is_checked_for_drift_on_request(client, world, running):
+    assert (await client.json(PATH))["status"] == {"state": "ready", "conditions": []}
+    del world.cluster.objects[next(key for key in world.cluster.objects if key[0] == "ConfigMap")]
 
-    assert (response.status_code, response.json()["error_type"]) == (400, "validation_error")
-    assert problem.replace("'", '"') in response.json()["error"].replace("'", '"')
+    found = (await client.post(f"{PATH}/drift")).json()
+
+    assert [(one["kind"], one["change"]) for one in found["drift"]["resources"]] == [("ConfigMap", "gone")]
 
 
-@pytest.mark.parametrize(("third_party", "parser"), [*PAIRS, ("0307ea43639b4616b044d190310a26bd", "x" * 60)])
-def test_the_stacks_of_a_third_party_begin_with_its_prefix(third_party, parser):
-    assert naming.stack_name(third_party, parser).startswith(naming.stack_prefix(third_party))
+async def test_a_function_is_answered_304_until_its_next_change(client, world, monkeypatch):
+    monkeypatch.setattr(functions, "PAUSE_SECONDS", 0.01)
+    await world.deploy()
+    tag = (await client.get(PATH, params={"wait": 30})).headers["etag"]
+    client.headers["if-none-match"] = f'"x", W/{tag}'
+    same, read = await client.get(PATH), world.stacks_read()
+
+    waiting = asyncio.create_task(client.json(PATH, wait=30))
+    await eventually(lambda: len(read) > 1)
+    await asyncio.to_thread(world.ready)
+
+    assert (same.status_code, same.content, same.headers["etag"]) == (304, b"", tag)
+    assert (await waiting)["phase"] == "ready"
+    asked = {"method": "GET", "path": TEMPLATE}
+    assert client.metric("http_requests_total", status="200", **asked) == 2
+    assert client.metric("http_request_duration_seconds_count", **asked) == 1, "waiting is no latency"
 
 
-@pytest.mark.parametrize(
-    ("text", "found"),
-    [("acme-", [("acme-two", "c")]), ("ACME/", [("acme", "a"), ("acme", "b"), ("Acme", "d")]), ("x", [])],
-)
-async def test_functions_are_found_by_a_part_of_their_ids(client, text, found):
-    assert sorted((await walked(client, q=text))[0]) == sorted(found)
+async def test_a_wait_is_answered_304_when_the_process_drains(client, world, running):
+    client.headers["if-none-match"] = (await client.get(PATH)).headers["etag"]
+    waiting = asyncio.create_task(client.status(f"{PATH}?wait=30"))
+
+    world.app.state.health.drain()
+
+    assert await asyncio.wait_for(waiting, 10) == 304
 
 
-async def test_a_function_is_read_with_a_token(rest, automation):
-    automation.functions["acme", "greeter"] = {"phase": "ready"}
+async def test_many_wait_for_their_time_and_share_the_looks_at_their_records():
+    looks = []
 
-    response = await rest.get("/functions/acme/greeter", headers=bearer(TOKEN))
+    async def describe(function):
+        return looks.append(function) or {}
 
-    assert (response.status_code, response.json()) == (200, READY)
+    class Known:
+        __contains__ = staticmethod(lambda tag: True)
 
+    waiting, began = functions.Waiting(describe, lambda: False), time.monotonic()
+    await asyncio.gather(*(waiting.changed("f", Known(), 0.6) for _ in range(200)))
 
-async def test_the_end_of_a_process_does_not_change_the_functions_etag(rest, automation):
-    """Not every replica may know of it."""
-    automation.functions["acme", "greeter"] = {"phase": "ready"}
-    before = await rest.get("/functions/acme/greeter", headers=bearer(TOKEN))
-    automation.functions["acme", "greeter"] = {"phase": "ready", "ended": {"why": "exit code 3"}}
-
-    after = await rest.get("/functions/acme/greeter", headers=bearer(TOKEN))
-
-    assert after.json()["ended"] == {"why": "exit code 3"}
-    assert after.headers["etag"] == before.headers["etag"]
+    # One when each comes and one when each goes; the time is not enough for another.
+    assert (len(looks) <= 2 * 200 + functions.MAX_READS, time.monotonic() - began >= 0.6) == (True, True)
 
 
-@pytest.mark.parametrize("path", ["/functions/acme/nobody", "/functions/acme/%2E%2E", "/functions/a b/c"])
-async def test_an_unknown_function_is_not_found(rest, path):
-    response = await rest.get(path, headers=bearer(TOKEN))
+@pytest.mark.parametrize(("revision", "is_told"), [("p1-00002", True), ("p1-00001", False)])
+async def test_the_end_of_a_process_is_told_unless_its_revision_was_replaced(
+    client, world, revision, is_told
+):
+    """Knative goes on for minutes with a revision that never started."""
+    await world.deploy()
+    world.automation.apply(world.function, RolloutObserved(number=1, ready=True, revision="p1-00002"))
+    before, now = (
+        await client.get(PATH),
+        datetime.datetime.now(datetime.UTC).replace(microsecond=0).isoformat(),
+    )
+    labels = {"serving.knative.dev/service": "lambda-tp1-p1", "serving.knative.dev/revision": revision}
+    world.automation.ends._pods = lambda function: [a_pod(3, labels=labels, at=now)]
 
-    assert (response.status_code, response.json()["error_type"]) == (404, "not_found")
+    world.automation.ends.round(lambda: False)
 
-
-async def test_a_function_is_checked_for_drift_on_request(rest, automation):
-    automation.functions["acme", "greeter"] = {"phase": "ready"}
-    automation.drift = {"resources": []}
-
-    found = await rest.post("/functions/acme/greeter/drift", headers=bearer(TOKEN))
-    absent = await rest.post("/functions/acme/nobody/drift", headers=bearer(TOKEN))
-
-    assert (found.status_code, found.json()) == (200, {**READY, "drift": {"resources": []}})
-    assert absent.status_code == 404
-
-
-async def test_metrics_count_readers_by_the_kind_of_path(rest, automation):
-    for name in ("a", "b"):
-        await rest.get(f"/functions/acme/{name}", headers=bearer(TOKEN))
-
-    text = (await rest.get("/metrics")).text
-
-    assert 'path="/functions/{third_party_id}/{parser_id}"' in text
-    assert "/functions/acme" not in text
-
-
-PATH = "/functions/acme/greeter"
+    after = await client.get(PATH)
+    assert after.json().get("ended") == ({"at": now, "why": "exit code 3"} if is_told else None)
+    assert after.headers["etag"] == before.headers["etag"], "not every replica may know of it"
 
 
 @pytest.fixture
-async def watcher(automation, app_settings, open_client, tmp_path):
-    (tmp_path / "tokens").write_text(TOKEN)
-    automation.functions["acme", "greeter"] = {"phase": "building"}
-    app = create_app(automation, app_settings(api_tokens_file=tmp_path / "tokens"))
-    async with open_client(app) as watcher:
-        watcher.headers.update(BEARER)
-        watcher.app = app
-        yield watcher
+async def pods(world):
+    await world.deploy()
+    world.pods.write("pod-a", 1, "one")
+    world.pods.write("pod-b", 2, "two")
+    return world.pods
 
 
-async def tag(watcher):
-    return {"if-none-match": (await watcher.get(PATH)).headers["etag"]}
+def log_of(response):
+    return [(name, id, json.loads(data)) for name, id, data in sent_events(response)]
 
 
-async def test_an_unchanged_function_is_answered_304(watcher, automation):
-    known = await tag(watcher)
+async def test_a_log_is_a_stream_of_events_that_goes_on_after_last_event_id(client, pods):
+    pods.write("pod-c", 2, "three")
 
-    same = await watcher.get(PATH, headers=known)
-    weak = await watcher.get(PATH, headers={"if-none-match": f'"x", W/{known["if-none-match"]}'})
-    automation.functions["acme", "greeter"] = {"phase": "ready"}
-    changed = await watcher.get(PATH, headers=known)
+    state, one, two, three, end = log_of(await client.get(LOGS))
 
-    assert (same.status_code, same.content, same.headers["etag"]) == (304, b"", known["if-none-match"])
-    assert (weak.status_code, changed.status_code, changed.json()) == (304, 200, READY)
-
-
-async def test_a_request_with_wait_returns_the_next_change(watcher, automation):
-    waiting = asyncio.create_task(watcher.get(PATH, params={"wait": 30}, headers=await tag(watcher)))
-    done, _ = await asyncio.wait([waiting], timeout=0.3)
-    assert not done
-
-    automation.functions["acme", "greeter"] = {"phase": "ready"}
-
-    assert (await asyncio.wait_for(waiting, 10)).json() == READY
+    assert (state, end) == (("state", None, {"pods": 3, "message": "running"}), ("end", "end", {}))
+    assert one[2] == {"time": "2026-01-31T12:00:01+00:00", "pod": "pod-a", "revision": 1, "text": "one"}
+    assert (two[1], bool(three[1])) == (None, True), "lines of one moment have one id, at their end"
+    assert log_of(await client.get(LOGS, headers={"last-event-id": one[1]}))[1:] == [two, three, end]
+    asked = {"method": "GET", "path": f"{TEMPLATE}/logs"}
+    assert client.metric("http_requests_total", status="200", **asked) == 2
+    assert client.metric("http_request_duration_seconds_count", **asked) is None
+    for header, value, status in [
+        ("last-event-id", "end", 204),
+        ("last-event-id", "x", 400),
+        ("accept", "a/b", 406),
+    ]:
+        assert await client.status(LOGS, **{header: value}) == status
 
 
-async def test_a_request_with_wait_is_answered_304_after_its_time(watcher):
-    began = time.monotonic()
+async def test_a_log_is_plain_text_by_its_accept_header_and_says_what_is_missing(client, pods):
+    async def text(query=""):
+        return (await client.get(LOGS + query, headers={"accept": "text/plain"})).text
 
-    response = await watcher.get(PATH, params={"wait": 1}, headers=await tag(watcher))
+    assert (await text(), await text("?since=1")) == ("pod-a one\npod-b two\n", "")
 
-    assert (response.status_code, time.monotonic() - began >= 1) == (304, True)
+    pods.lost, why = {"pod-a"}, "some lines cannot be read now: pod-a: no route to host"
+    _, unread, line, _ = log_of(await client.get(LOGS))
+    assert (unread, line[2]["text"]) == (("unread", None, {"message": why}), "two")
+    assert await text() == f"# {why}\npod-b two\n"
 
-
-async def test_waiting_is_counted_and_no_latency(watcher):
-    await watcher.get(PATH, params={"wait": 1}, headers=await tag(watcher))
-
-    def value(name, **labels):
-        asked = {"method": "GET", "path": "/functions/{third_party_id}/{parser_id}", **labels}
-        return watcher.app.state.metrics.registry.get_sample_value(name, asked)
-
-    assert value("http_requests_total", status="304") == 1
-    assert value("http_request_duration_seconds_count") == 1, "of the request that did not wait"
+    pods.written.clear()
+    assert await text() == "# scaled to zero\n"
 
 
-async def test_a_request_with_wait_returns_at_once_without_an_etag_or_while_draining(watcher):
-    assert (await watcher.get(PATH, params={"wait": 30})).status_code == 200
+async def test_a_log_is_followed_until_the_process_ends(client, world, pods, monkeypatch):
+    monkeypatch.setattr("automation.logs.queries.PAUSE_SECONDS", 0.01)
+    reading = asyncio.create_task(client.get(LOGS, params={"follow": "true"}))
+    await eventually(lambda: pods.reads["pod-b"])
+    pods.write("pod-c", 3, "three")
+    await eventually(lambda: pods.reads["pod-c"] > 1)
 
-    waiting = asyncio.create_task(watcher.get(PATH, params={"wait": 30}, headers=await tag(watcher)))
-    watcher.app.state.health.drain()
+    world.app.state.health.drain()
 
-    assert (await asyncio.wait_for(waiting, 10)).status_code == 304
-
-
-@pytest.mark.parametrize("wait", ["31", "-1", "soon"])
-async def test_a_wait_out_of_range_is_refused(watcher, wait):
-    response = await watcher.get(PATH, params={"wait": wait})
-
-    assert (response.status_code, "from 0 to 30" in response.json()["error"]) == (400, True)
+    assert [event[2].get("text") for event in log_of(await reading)] == [None, "one", "two", "three"]
 
 
-async def test_records_are_read_once_for_many_waiting_requests():
-    looks = 0
+async def test_lines_of_all_functions_are_found_by_correlation_id(client, pods):
+    pods.write("pod-a", time.time() - BEGAN, "order-42 came", function=FunctionId("acme", "greeter"))
 
-    async def describe(function):
-        nonlocal looks
-        looks += 1
-        return {}
+    found = await client.json("/logs", correlation_id="order-42")
 
-    waiting = Waiting(describe, lambda: False)
-    known = {_etag(await waiting.changed("f", set(), 0))}
-    readers = 200
+    assert found["lines"][0].items() >= {**DATA, "text": "order-42 came"}.items()
+    assert (found["count"], found["complete"]) == (1, True)
 
-    await asyncio.gather(*(waiting.changed("f", known, 1) for _ in range(readers)))
 
-    # One when each comes and one when each goes; a second is not enough for another.
-    assert looks <= 1 + 2 * readers + MAX_READS
+async def restored(client, world):
+    """Restore the function; return what was done, which a request that changes nothing has foretold."""
+    kinds = world.cluster.kinds()
+    planned = await client.json(RESTORE)
+    assert world.cluster.kinds() == kinds
+    assert (await client.post(RESTORE)).json() == planned
+    return planned
+
+
+async def test_a_function_that_runs_is_not_changed_and_a_deleted_one_not_restored(client, world, running):
+    before = world.engine.outputs("fn-tp1-p1").version
+
+    assert (await restored(client, world))["action"] == "none"
+    assert world.engine.outputs("fn-tp1-p1").version == before
+    await world.send(world.delete())
+    assert (await client.post(RESTORE)).status_code == 404
+
+
+async def test_objects_are_put_back_without_a_build(client, world, running):
+    world.cluster.objects.clear()
+
+    done = await restored(client, world)
+
+    kinds = {"ServiceAccount", "ConfigMap", "Service", "Trigger"}
+    assert (done["action"], {one.split()[0] for one in done["objects"]}) == ("heal", kinds)
+    assert (set(world.cluster.kinds()), (await client.json(RESTORE))["action"]) == (kinds, "wait")
+    world.ready()
+    assert (await client.json(RESTORE))["action"] == "none"
+
+
+async def test_an_image_that_is_gone_is_built_of_the_code_that_ran(client, world, running):
+    world.put(CODE + b"# changed since, and never deployed\n")
+    before = world.automation.state(world.function).deployment
+    world.destination.gone.add(before.image)
+
+    done = (await client.post(RESTORE)).json()
+
+    assert (done["action"], done["revision"], (await client.json(RESTORE))["action"]) == ("build", 1, "wait")
+    build = world.latest_build()
+    fields = {"image_uri": build.image, "job_name": build.job_name, "content_hash": build.content_hash}
+    started = Reply(status="started", message="", fields=fields)
+    await world.send(world.build_complete(started, image_digest="sha256:" + "e" * 64))
+    world.ready()
+    after = world.automation.state(world.function).deployment
+    assert (after.number, (await client.json(RESTORE))["action"]) == (2, "none")
+    assert (after.content_hash, after.configuration) == (before.content_hash, before.configuration)
+
+
+async def test_a_build_that_was_cut_off_begins_again(client, world, running):
+    world.put(CODE + b"# newer\n")
+    cut_off = (await world.send(world.build_start())).fields
+    world.cluster.objects.clear()
+
+    assert (await client.post(RESTORE)).json()["why"] == "its build was cut off"
+    assert world.latest_build().content_hash == cut_off["content_hash"]
+    assert world.latest_build().job_name != cut_off["job_name"]
+    assert {"Service", "Job"} <= set(world.cluster.kinds())

@@ -1,0 +1,290 @@
+"""Runs as Jobs: started once and within limits, begun in turn, tried again where that may help, recorded."""
+
+import contextlib
+import datetime
+import json
+from dataclasses import replace
+from unittest.mock import Mock, patch
+
+import pytest
+
+from automation.calls import jobs
+from automation.calls.jobs import JobRuns, JobRunWatcher
+from automation.errors import DependencyUnavailable, FunctionNotReady, InvalidEvent, Saturated
+from automation.events.configuration import JobLimits
+from automation.events.parser import parse
+from automation.runs.list import Query, RunStore
+from automation.runs.record import run_id
+from components.manifests import job_run
+from components.settings.approval_rules import GateSettings
+from components.settings.functions import FunctionSettings
+from tests.automation import worlds
+from tests.automation.environments import settings
+from tests.automation.fakes import JobCluster
+from tests.automation.memory import MemoryObjects, MemoryScanCursor
+
+RUN = run_id(worlds.FUNCTION, "shop", "e1")
+FIRST, SECOND = f"run-{RUN}-1", f"run-{RUN}-2"
+REFUSES = {"status": 422, "error": {"code": "RUNTIME_ERROR", "message": "no"}}
+AWAY = DependencyUnavailable("it does not answer")
+
+
+class World:
+    """A function that allows Jobs, in a cluster with room for four, whose Jobs end as a test says."""
+
+    def __init__(self):
+        self.cluster, self.now, self.cursor = JobCluster(), worlds.NOW, MemoryScanCursor()
+        self.store, self.state = (
+            RunStore(MemoryObjects(), self.clock),
+            replace(worlds.running(), jobs=JobLimits()),
+        )
+        self.runs = self.runs_with()
+        self.watcher = self.replica()
+
+    def clock(self):
+        return self.now
+
+    def find(self, function):
+        return replace(self.state, function=function)
+
+    def runs_with(self, **more):
+        given = settings(functions=FunctionSettings(job_limit=4), **more)
+        return JobRuns(self.cluster, self.store, self.find, given, self.clock)
+
+    def replica(self):
+        return JobRunWatcher(self.cluster, self.store, self.find, self.runs.limits, self.cursor, self.clock)
+
+    def start(self, id="e1", third_party="tp1", **job):
+        envelope = {"id": id, "source": "shop", "type": "network.notifi.lambda.job.start"}
+        data = {"third_party_id": third_party, "parser_id": "parser1", "payload": {"a": 1}, "job": job}
+        return self.runs.start(parse(envelope, data, correlation_id="c", traceparent=None))
+
+    def round(self):
+        self.now += datetime.timedelta(seconds=30)
+        return self.watcher.round()
+
+    def run_until(self, job=FIRST, **how):
+        """Have a Job begin and end, with a round after each."""
+        self.round()
+        self.cluster.end(job, **how)
+        self.round()
+
+    @property
+    def run(self):
+        return self.store.find(RUN)
+
+    def containers(self, job):
+        """Return the function's container in a Job, and the one that calls it."""
+        pod = self.cluster.all[job]["spec"]["template"]["spec"]
+        return *pod["initContainers"], *pod["containers"]
+
+    def begun(self):
+        return [job for job in self.cluster.all.values() if not job["spec"]["suspend"]]
+
+
+@pytest.fixture
+def idle():
+    yield (world := World())
+    world.store.close()
+
+
+@pytest.fixture
+def world(idle):
+    """A world where a run waits."""
+    assert (idle.start().status, idle.run.state) == ("accepted", "waiting")
+    return idle
+
+
+def test_a_run_is_started_once_begins_and_succeeds_with_its_result(world):
+    assert (world.start().status, world.round(), world.replica().round()) == ("accepted", 1, 0)
+    assert (bool(world.start()), world.run.state, list(world.cluster.all)) == (True, "running", [FIRST])
+
+    world.cluster.end(FIRST, 200, result={"statusCode": 200, "body": [1, 2]})
+    world.round()
+
+    (run,) = world.store.page(Query()).runs
+    assert (run.state, run.attempts, world.run.as_json(whole=True)["result"]) == ("succeeded", 1, [1, 2])
+    assert (world.run.as_json()["cost_usd"], world.round()) == (pytest.approx((0.0405 + 0.0045) / 60), 0)
+
+
+def test_a_run_has_succeeded_though_its_pod_is_gone_and_the_clusters_clock_is_behind(world):
+    world.round()
+    world.cluster.end(FIRST, 200, at=-60, result={"body": 1})
+    world.cluster.pods.clear()
+
+    world.round()
+
+    assert (world.run.state, world.run.ended_at, len(world.cluster.all)) == (
+        "succeeded",
+        world.run.began_at,
+        1,
+    )
+
+
+@pytest.mark.parametrize(
+    ("how", "state", "tries"),
+    [
+        (REFUSES, "failed", 1),
+        ({"status": 500, "error": {"code": "TRANSIENT_ERROR", "message": "no"}}, "running", 2),
+        ({"reason": "BackoffLimitExceeded"}, "running", 2),
+        ({"reason": "DeadlineExceeded"}, "failed", 1),
+    ],
+)
+def test_a_run_is_retried_after_retryable_failures(world, how, state, tries):
+    world.run_until(**how)
+    world.round()
+
+    assert (world.run.state, len(world.cluster.all)) == (state, tries)
+
+
+def test_a_retried_run_keeps_its_revision_counts_its_tries_and_fails_after_the_last(idle):
+    idle.start(tries=2)
+    idle.state = replace(idle.state, deployment=replace(idle.state.deployment, image="newer"))
+
+    idle.run_until(FIRST, at=60)
+    idle.run_until(SECOND, at=120)
+
+    functions, callers = zip(idle.containers(FIRST), idle.containers(SECOND), strict=True)
+    assert functions[0] == functions[1]
+    assert [json.loads(job_run.event_of(one))["data"]["metadata"] for one in callers] == [
+        {},
+        {"retryCount": 1},
+    ]
+    assert (idle.run.state, idle.run.attempts, "its pod was lost" in idle.run.entry.message) == (
+        "failed",
+        2,
+        True,
+    )
+
+
+def test_a_run_whose_node_is_silent_is_tried_again_when_its_pod_has_had_time_to_end(world):
+    world.cluster.answer = Mock(side_effect=AWAY)
+    world.round()
+    world.cluster.pods[FIRST] = {"metadata": {"name": "p"}, "status": {"phase": "Running"}}
+
+    world.cluster.end(FIRST, kind="FailureTarget", reason="BackoffLimitExceeded")
+
+    assert [world.round() and len(world.cluster.all) for _ in range(8)] == [1, 1, 1, 1, 1, 2, 2, 2]
+    assert world.run.state == "running"
+
+
+def test_a_run_has_the_reason_why_its_pod_has_no_node(world):
+    scheduled = {"type": "PodScheduled", "reason": "Unschedulable", "message": "1 Insufficient cpu. Sorry"}
+    world.round()
+    for world.cluster.pods, world.cluster.refusals, why in [
+        ({FIRST: {"status": {"conditions": [scheduled]}}}, {}, "it waits for a node: 1 Insufficient cpu"),
+        ({}, {}, ""),
+        ({}, {FIRST: "the cluster refuses its pod"}, "the cluster refuses its pod"),
+    ]:
+        assert world.runs.obstacle(FIRST) == why
+
+
+def test_runs_of_third_parties_take_turns_each_in_the_order_of_their_requests(idle):
+    idle.cluster.jobs = listing = Mock(wraps=idle.cluster.jobs)
+    for number, third_party in enumerate(["tp1"] * 6 + ["tp2"] * 3):
+        idle.start(str(number), third_party)
+        idle.now += datetime.timedelta(milliseconds=1)
+    assert listing.call_count == 1, "Jobs are listed once for many events"
+    names = list(idle.cluster.all)
+    idle.cluster.all = dict(reversed(idle.cluster.all.items()))
+    idle.cluster.end(names[0], 200)
+
+    idle.round()
+
+    assert {job["metadata"]["name"] for job in idle.begun()} == {names[number] for number in (1, 2, 6, 7)}
+
+
+def test_a_run_is_refused_while_too_many_of_its_third_party_wait(world, monkeypatch):
+    monkeypatch.setattr(jobs, "MAX_WAITING", 4)
+    world.start("e2")
+    world.now = worlds.at(60)
+
+    with pytest.raises(Saturated):
+        world.start("one more")
+    assert world.start("of another", "tp2")
+
+
+def test_a_function_without_jobs_starts_no_run_and_those_of_a_deleted_one_are_cancelled(world):
+    world.state = replace(world.state, jobs=None)
+    assert world.start("e2") is None
+
+    world.state = replace(world.state, deployment=None)
+    world.round()
+
+    assert (world.run.state, world.cluster.all) == ("cancelled", {})
+
+
+def test_a_run_that_was_cancelled_is_gone_and_can_be_repeated(world):
+    world.round()
+
+    assert [bool(world.runs.cancel(world.run, "ann")) for _ in range(2)] == [True, False]
+    assert (world.run.state, world.cluster.all) == ("cancelled", {})
+    world.now = worlds.at(60)
+    world.runs.retry(world.run, "ben")
+    world.round()
+    assert (world.run.state, list(world.cluster.all)) == ("running", [SECOND])
+
+
+@pytest.mark.parametrize("moment", ["begin", "pod", "create"])
+def test_a_run_that_is_cancelled_during_a_round_does_not_go_on(world, moment):
+    """As it begins; and while its next try is made."""
+    if moment != "begin":
+        world.round()
+        world.cluster.end(FIRST)
+
+    def cancelled_first(*given):
+        delattr(world.cluster, moment)
+        assert world.runs.cancel(world.run, "ada")
+        world.now += datetime.timedelta(seconds=1)
+        return getattr(world.cluster, moment)(*given)
+
+    setattr(world.cluster, moment, cancelled_first)
+    for _ in range(3):
+        world.round()
+
+    assert (world.run.state, world.cluster.jobs()) == ("cancelled", [])
+
+
+def test_a_run_is_repeated_with_the_limits_that_hold_now_though_its_beginning_was_not_recorded(world):
+    with patch.object(world.store, "add", side_effect=AWAY):
+        world.round()
+    world.run_until(**REFUSES)
+    world.state, failed = replace(world.state, jobs=JobLimits(memory="3Gi")), world.run
+
+    world.runs.retry(failed, "ada")
+    world.round()
+
+    assert (failed.state, world.run.state) == ("failed", "running")
+    assert world.containers(SECOND)[0]["resources"]["limits"]["memory"] == "3Gi"
+    world.state = replace(world.state, jobs=None)
+    with pytest.raises(FunctionNotReady, match="add `jobs` to its specification"):
+        world.runs.retry(world.run, "ada")
+
+
+def test_limits_of_a_run_come_from_its_event_within_those_of_the_environment(idle):
+    idle.start(timeoutSeconds=60, resources={"memory": "16Gi"}, gpu=2)
+
+    function, _ = idle.containers(FIRST)
+    assert function["resources"]["limits"] == {"cpu": "1", "memory": "16Gi", "nvidia.com/gpu": "2"}
+    assert {"name": "TIMEOUT_SECONDS", "value": "60"} in function["env"]
+    with pytest.raises(InvalidEvent, match="functionJobSeconds"):
+        idle.start("e2", timeoutSeconds=200_000)
+
+
+@pytest.mark.parametrize(
+    ("job", "said"),
+    [
+        ({"resources": {"cpu": 64}}, "cpu 64 is not allowed; allowed: at most 1"),
+        ({"resources": {"memory": "2Gi"}}, "memory 2Gi is not allowed; allowed: at most 1Gi"),
+        ({"gpu": 1}, "nvidia.com/gpu 1 is not allowed; allowed: at most 0"),
+        ({"tries": 4, "timeoutSeconds": 60}, "tries 4 is not allowed; allowed: at most 3"),
+        ({"resources": {"cpu": 1, "memory": "512Mi"}, "tries": 1}, ""),
+    ],
+)
+def test_an_event_takes_no_more_than_gates_have_let_pass(idle, job, said):
+    idle.runs = idle.runs_with(gates=GateSettings(rules='[{"name": "big", "when": {"cores_above": 5}}]'))
+
+    with pytest.raises(InvalidEvent, match=said) if said else contextlib.nullcontext():
+        idle.start(**job)
+
+    assert len(idle.cluster.all) == (not said)

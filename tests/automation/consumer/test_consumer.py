@@ -1,0 +1,156 @@
+"""Events without Triggers: into RabbitMQ, and out to their receivers. tests/rabbitmq has a real queue."""
+
+import asyncio
+import re
+from dataclasses import replace
+from unittest.mock import AsyncMock, Mock
+
+import pytest
+
+from automation.calls.messages import start
+from automation.consumer import dispatcher
+from automation.consumer.amqp_binding import Ingress, attributes, published, reply, request
+from automation.consumer.dispatcher import DEAD, DELIVERED, SERVICE, Dispatcher, DispatcherConfig, Routes
+from automation.dead_letters.letters import STRUCTURED, Message, receive
+from automation.errors import DependencyUnavailable
+from automation.events.parser import parse
+from components.function import FunctionArgs
+from components.manifests.function import start_trigger
+from tests.automation.worlds import NOW
+from tests.tinyserver import Answer, TinyServer
+
+EVENT = {"ce-specversion": "1.0", "ce-id": "1", "ce-source": "shop", "ce-type": "order.paid"}
+START = {"type": "network.notifi.lambda.parser.start", "source": "network.notifi.acme", "subject": "greeter"}
+BUILD, OWN, FOREIGN = "network.notifi.lambda.build.start", "http://service/", "http://service/foreign-events"
+PLACES = {"function_url": "http://{name}.{namespace}.test", "namespace": "ns"}
+ROUTES = Routes(service_url=OWN, service_types=frozenset({BUILD, START["type"]}), **PLACES)
+
+
+def message(said=None, headers=None, body=b"{}"):
+    """Return a message with a content type as its property, and these headers."""
+    usual = {"routing_key": "order.paid", "message_id": None, "timestamp": None}
+    return Message(content_type=said, headers=EVENT | (headers or {}), body=body, **usual)
+
+
+def urls(attributes, routes=ROUTES):
+    return [destination.url for destination in routes.of(attributes)]
+
+
+@pytest.mark.parametrize(
+    ("sent", "content_type"),
+    [
+        pytest.param(message("text/csv"), "text/csv", id="property"),
+        pytest.param(message(None, {"Content-Type": "text/csv"}), "text/csv", id="header"),
+        pytest.param(message(None, {"cloudEvents:datacontenttype": "text/csv"}), "text/csv", id="attribute"),
+        pytest.param(message("text/plain", {"content-type": "a/json"}), "a/json", id="both"),
+        pytest.param(message("a/b\r\nx: y"), "a/b%0D%0Ax: y", id="more than a header"),
+        pytest.param(message(), None, id="none"),
+    ],
+)
+def test_the_content_type_is_read_from_property_or_header(sent, content_type):
+    assert (request(sent).get("content-type"), request(sent).get("ce-datacontenttype")) == (
+        content_type,
+        None,
+    )
+
+
+def test_attributes_are_read_from_a_structured_body_and_those_of_an_answer_are_decoded():
+    for place in [(STRUCTURED, {}), (None, {"content-type": STRUCTURED})]:
+        sent = message(*place, body=b'{"type": "t", "id": "2"}')
+        assert (attributes(sent), request(sent)["content-type"]) == ({"type": "t", "id": "2"}, STRUCTURED)
+    for subject in ("caf%C3%A9", "café".encode().decode("latin-1")):
+        assert reply(EVENT | {"ce-subject": subject}, b"", NOW).headers["ce-subject"] == "café"
+
+
+async def test_an_event_is_published_with_its_type_as_key_or_is_to_be_sent_again():
+    link, event = (
+        AsyncMock(**{"publish.side_effect": [None, OSError("reset")]}),
+        receive(EVENT.items(), b"{}"),
+    )
+
+    await Ingress(link, "events").take(event)
+    sent, *place = link.publish.await_args.args
+    assert (sent.body, place, link.drop.await_count) == (b"{}", ["events", "order.paid"], 0)
+
+    with pytest.raises(DependencyUnavailable, match="send it again"):
+        await Ingress(link, "events").take(event)
+    assert link.drop.await_count == 1, "the next event gets a new connection"
+
+
+@pytest.mark.parametrize(
+    ("event", "places"),
+    [
+        (START | {"type": BUILD}, [OWN, FOREIGN]),
+        (START | {"type": "order.paid"}, [FOREIGN]),
+        (START | {"type": "parser.start"}, [FOREIGN]),
+        (START | {"source": "acme"}, [OWN]),
+        (START | {"source": "network.notifi."}, [OWN]),
+        (START | {"subject": ""}, [OWN]),
+        ({}, [OWN]),
+    ],
+)
+def test_events_go_to_the_paths_of_the_service(event, places):
+    assert (urls(event), urls({"type": "any"}, replace(ROUTES, service_types=frozenset()))) == (places, [OWN])
+
+
+def test_a_call_goes_to_the_function_of_the_matching_trigger_whose_name_cannot_change_the_host():
+    ids = {"function_name": "lambda-acme-greeter", "third_party_id": "acme", "parser_id": "greeter"}
+    trigger = start_trigger(
+        FunctionArgs(namespace="ns", image="i", broker="b", broker_url="http://b", **ids)
+    )["spec"]
+    sent = {"id": "1", "source": "ci", "type": "io.knative.lambda.invoke.async", "subject": "acme/greeter"}
+    call = start(parse(sent, {"payload": 1}, correlation_id="c", traceparent=None))
+
+    event = attributes(published(receive([("content-type", call.content_type)], call.body), NOW))
+
+    assert event.items() >= trigger["filter"]["attributes"].items() == START.items()
+    assert urls(event) == [OWN, f"http://{trigger['subscriber']['ref']['name']}.ns.test"]
+    assert re.fullmatch(
+        r"http://lambda-acme-evil-example-\w+\.ns\.test", urls(START | {"subject": "evil.example/#"})[1]
+    )
+
+
+@pytest.mark.parametrize(
+    ("statuses", "header", "retries", "reason"),
+    [
+        ([503, 404, 202], "ce-a", 2, None),
+        ([503] * 3, "ce-a", 2, "retry_exhausted"),
+        ([422], "ce-a", 0, "rejected"),
+        # HTTP cannot carry these. Without a letter ten of them would stop the queue.
+        *[([], name, 0, "rejected") for name in ("ce-größe", "cloudEvents:shop:order", "ce-a\nb")],
+    ],
+)
+async def test_an_event_is_delivered_again_or_becomes_a_dead_letter(
+    monkeypatch, statuses, header, retries, reason
+):
+    letters, counts, acknowledged = AsyncMock(), Mock(), asyncio.Event()
+    event = Mock(
+        **vars(message("application/json", {header: "4"})), ack=AsyncMock(side_effect=acknowledged.set)
+    )
+    rabbit = AsyncMock(
+        close_callbacks=set(), on_consumer_cancel_callbacks=set()
+    )  # connection, channel and queue
+    for step in (rabbit.__aenter__, rabbit.get_underlay_channel, rabbit.get_queue, rabbit):
+        step.return_value = rabbit
+    rabbit.consume.side_effect = lambda take: asyncio.create_task(take(event))
+    monkeypatch.setattr(dispatcher, "connect", rabbit)
+    monkeypatch.setattr(dispatcher, "open_channel", rabbit)
+
+    with TinyServer() as receiver:
+        receiver.answers = [Answer(status) for status in statuses]
+        routes = Routes(service_url=receiver.url)
+        config = DispatcherConfig(queue="events", routes=routes, retries=2, first_wait_seconds=0.001)
+        running = asyncio.create_task(
+            (taking := Dispatcher(None, letters, config, counts)).run(grace_seconds=5)
+        )
+        await asyncio.wait_for(acknowledged.wait(), 20)
+        taking.end()
+        await running
+
+    assert [call.args[:2] for call in counts.count_delivery.call_args_list] == [
+        (SERVICE, DEAD if reason else DELIVERED)
+    ]
+    assert (counts.count_retry.call_count, letters.put.await_count) == (retries, bool(reason))
+    for kept in (call.args[0].headers for call in letters.put.await_args_list):
+        assert kept["x-death-reason"] == reason
+        assert not statuses or kept["ce-knativeerrorcode"] == str(statuses[-1])

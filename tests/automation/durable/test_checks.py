@@ -1,0 +1,250 @@
+"""Whether runs that wait could go on with other code: verdicts of replays without effects, and moves."""
+
+import contextlib
+import functools
+import logging
+
+import pytest
+from aws_durable_execution_sdk_python.config import Duration, ParallelConfig
+
+from automation.calls.calls import MARGIN_SECONDS
+from automation.durable import checks
+from automation.durable.checks import Kind
+from automation.errors import FunctionNotReady, FunctionUnknown
+from automation.events.configuration import PLAIN
+from automation.events.model import FunctionId
+from automation.runs.record import run_id
+from tests.automation.durable.entries import Life
+from tests.automation.durable.shop import SHIP, Shop, newer
+
+CONTINUES, BREAKS, SKIPS = Kind.CONTINUES, Kind.BREAKS, Kind.SKIPS
+NEWEST, SHIPS = "r2-lambda-acme-f", (CONTINUES, 'step "ship"')
+ran = []
+"""Steps that were carried out."""
+
+
+def step(context, name, value=None, *, named=True):
+    return context.step(lambda _: ran.append(name) or value or {"id": 7}, name=name if named else None)
+
+
+def pause(context, name="cool", seconds=60):
+    context.wait(Duration.from_seconds(seconds), name=name)
+
+
+def code(text, seconds=60):
+    """Return a handler of steps with these names; a name with a tilde is that of a wait."""
+    return lambda event, context: [
+        pause(context, name[1:], seconds) if name[0] == "~" else step(context, name) for name in text.split()
+    ]
+
+
+def reading(field):
+    """Return a handler that reads a field of its first step's result, behind its wait."""
+    return lambda event, context: step(context, "ship", code("charge mail ~cool")(event, context)[0][field])
+
+
+def with_a_branch(event, context):
+    paid, _ = code("charge mail")(event, context)
+    return code("gift ~cool ship" if paid.get("vip") else "~cool ship")(event, context)
+
+
+def parallel(branches, first=0, at_once=1):
+    """Return a handler whose branches wait and then do a step."""
+
+    def handler(event, context):
+        numbers = [(number + first) % branches for number in range(branches)]
+        turns = [functools.partial(code(f"~w{number} s{number}"), event) for number in numbers]
+        context.parallel(turns, name="all", config=ParallelConfig(max_concurrency=at_once)).throw_if_error()
+
+    return handler
+
+
+def asks(event, context):
+    asked = context.create_callback(name="approval")
+    return step(context, "send"), step(context, "ship", asked.result())
+
+
+def asks_by_a_step(event, context):
+    return step(context, "ship", context.wait_for_callback(lambda *_: ran.append("send"), name="approval"))
+
+
+def forgives(event, context):
+    try:
+        pause(context)
+    except Exception:
+        return step(context, "sorry")
+    return step(context, "ship")
+
+
+def inside(text):
+    """Return a handler with these steps in a context of their own."""
+    return lambda event, context: [
+        context.run_in_child_context(functools.partial(code(text), event), name="parcel"),
+        step(context, "ship"),
+    ]
+
+
+ORDER = code("charge mail ~cool ship")
+VERDICTS = {
+    "the same": (ORDER, reading("id"), SHIPS),
+    "renamed": (ORDER, code("pay mail ~cool ship"), (BREAKS, 'step "charge" is step "pay" now')),
+    "added": (ORDER, code("fraud charge mail ~cool ship"), (BREAKS, 'step "charge" is step "fraud" now')),
+    "added behind the wait": (ORDER, code("charge mail ~cool log ship"), (CONTINUES, 'step "log"')),
+    "removed": (ORDER, code("charge ~cool ship"), (BREAKS, 'step "mail" is wait "cool" now')),
+    "no wait": (ORDER, code("charge mail ship"), (BREAKS, 'wait "cool" is step "ship" now')),
+    "ends early": (ORDER, code("charge"), (SKIPS, 'wait "cool"')),
+    "a longer wait": (ORDER, code("charge mail ~cool ship", 600), SHIPS),
+    "a new field": (ORDER, reading("currency"), (Kind.FAILS_LATER, "KeyError: 'currency'")),
+    "another kind": (ORDER, code("~charge mail ~cool ship"), (BREAKS, 'step "charge" is a wait now')),
+    "if": (ORDER, with_a_branch, SHIPS),
+    **{f"{count} branches": (parallel(3), parallel(count), (CONTINUES, 'step "s0"')) for count in (2, 3, 4)},
+    "another order": (parallel(3), parallel(3, first=1), (BREAKS, 'wait "w0" is wait "w1" now')),
+    "one at once": (parallel(3, at_once=3), parallel(3), (CONTINUES, 'step "s0"')),
+    "a callback": (asks, asks, (CONTINUES, "")),
+    "a callback by a step": (asks_by_a_step, asks_by_a_step, (CONTINUES, "")),
+    "forgives": (forgives, forgives, SHIPS),
+    "skips inside": (inside("pack ~cool"), inside("pack"), (SKIPS, 'wait "cool"')),
+}
+
+
+@pytest.mark.parametrize(("first", "other", "verdict"), VERDICTS.values(), ids=VERDICTS)
+def test_the_verdict_tells_how_the_run_ends_and_no_step_is_carried_out(first, other, verdict):
+    life = Life().call_code(first)
+    ran.clear()
+
+    assert (life.judged(other), ran) == (verdict, [])
+    assert life.end(other) == ("SUCCEEDED" if verdict[0] in (CONTINUES, SKIPS) else "FAILED")
+
+
+def test_branches_that_have_not_begun_are_not_begun():
+    life = Life().call_code(parallel(3))
+    ran.clear()
+
+    kind, following = life.judged(parallel(3, at_once=3))
+
+    assert (kind, following[:25], ran) == (CONTINUES, 'context "parallel-branch-', [])
+    assert life.end(parallel(3, at_once=3)) == "SUCCEEDED"
+
+
+def test_a_run_that_has_done_nothing_yet_goes_on_with_any_code_and_replays_are_silent(caplog):
+    say = logging.getLogger("shop").error
+
+    verdict = Life().judged(lambda event, context: (say("outside of steps"), ORDER(event, context)))
+    say("later")
+
+    assert (verdict, caplog.messages) == ((CONTINUES, 'step "charge"'), ["later"])
+
+
+def test_steps_without_names_that_change_places_get_each_others_results_and_are_warned_of():
+    def unnamed(*values):
+        return lambda event, context: [
+            *(step(context, "", one, named=False) for one in values),
+            pause(context),
+        ]
+
+    life = Life().call_code(unnamed(1, 2))
+
+    assert (life.judged(unnamed(2, 1)).kind, checks.mixed_up(life.run)) == (CONTINUES, True)
+    assert (life.end(unnamed(2, 1)), life.run.result) == ("SUCCEEDED", "[1, 2, null]")
+    assert not checks.mixed_up(Life().call_code(ORDER).run)
+
+
+@pytest.mark.parametrize(
+    ("what", "expected", "got", "told"),
+    [
+        ("name", "charge", "pay", 'step "charge" is step "pay" now'),
+        ("name", "charge", "undefined", 'step "charge" is a step without a name now'),
+        ("type", "STEP", "WAIT", 'step "charge" is a wait now'),
+    ],
+)
+def test_the_sdk_for_javascript_tells_the_same_in_other_words(what, expected, got, told):
+    run = Life().call_code(ORDER).run
+    run.operations["c4ca4238a0b92382"] = list(run.operations.values())[1]  # what that SDK makes of "1"
+    message = f'Operation {what} mismatch for step "1". Expected {what} "{expected}", but got "{got}". This'
+    error = {"ErrorType": "NonDeterministicExecutionError", "ErrorMessage": message}
+
+    assert checks.judge(run, [{"status": "FAILED", "error": error, "next": []}] * 3) == (BREAKS, told)
+
+
+@pytest.fixture
+def shop():
+    """A function whose newest revision needs a price earlier, and a run with one on its first revision."""
+    with contextlib.closing(Shop()) as shop:
+        shop.begin(a1={"price": 5})
+        shop.deploy(newer)
+        yield shop
+
+
+def told(report):
+    return sorted((one["verdict"], one["why"], one["count"], one["revisions"]) for one in report["verdicts"])
+
+
+async def test_runs_with_the_same_steps_are_checked_by_a_sample_and_not_carried_out(shop):
+    shop.begin(**{f"b{number}": {"price": number} for number in range(6)})
+
+    report = await shop.checks.check(SHIP)
+
+    assert [report[name] for name in ("revision", "count", "replayed", "moved")] == [2, 7, 5, 0]
+    assert (told(report), [name for name, _ in shop.calls]) == ([(*SHIPS, 7, [1])], [NEWEST])
+    assert {one.revision for one in shop.functions.open_runs.of(SHIP)} == {shop.on("a1")} == {1}
+
+
+async def test_runs_that_can_continue_move_to_the_code_and_time_limit_of_the_newest_revision(shop):
+    shop.begin(a2={})
+    fails = ("fails later", "KeyError: 'price'", 1, [1])
+
+    report = await shop.checks.move(SHIP, "ada")
+
+    assert (report["moved"], told(report)) == (1, [(*SHIPS, 1, [1]), fails])
+    assert [(one.revision, one.run) for one in shop.functions.open_runs.of(SHIP)] == [(1, "a2"), (2, "a1")]
+    assert told(await shop.checks.check(SHIP)) == [fails]
+    found = shop.store.find(run_id(SHIP, "shop", "a1")).as_json(whole=True)
+    assert (found["state"], found["revision"]) == ("running", 2)
+    assert [(one["what"], one["by"]) for one in found["history"]] == [("begun", None), ("moved", "ada")]
+    for run, name, seconds in [("a1", NEWEST, 20), ("a2", "r1-lambda-acme-f", 10)]:
+        shop.code[name] = lambda data, context: {"Status": "PENDING"}
+        shop.functions.invoke(shop.executions.find(run), "{}", "i")
+        assert shop.calls[-1] == (name, seconds + MARGIN_SECONDS)
+
+
+async def test_a_run_that_changes_during_the_check_is_not_moved(shop):
+    replay = shop.code[NEWEST]
+    shop.code[NEWEST] = lambda *given: (shop.executions.stop("a1"), replay(*given))[1]
+
+    assert (await shop.checks.move(SHIP, "ada"))["moved"] == 0
+
+
+async def test_runs_that_cannot_be_checked_say_why(shop, monkeypatch):
+    for answer, why in [
+        ({"unfit": "too old"}, "too old"),
+        ({"functionName": "f"}, "its image knows no replays"),
+    ]:
+        shop.code[NEWEST] = lambda *given, answer=answer: answer
+        assert told(await shop.checks.check(SHIP)) == [("not checked", why, 1, [1])]
+
+    with monkeypatch.context() as patch:
+        patch.setattr(checks, "SECONDS", 0)
+        assert told(await shop.checks.check(SHIP)) == [("not checked", "there was no time left", 1, [])]
+
+    shop.configuration = PLAIN
+    assert told(await shop.checks.check(SHIP)) == [
+        ("not checked", "the newest revision is not durable", 1, [1])
+    ]
+    assert len(shop.calls) == 2
+
+
+async def test_requests_are_no_longer_than_functions_take(shop, monkeypatch):
+    monkeypatch.setattr(checks, "MAX_BYTES", 50_000)
+    shop.begin(b={"price": "5" * 20_000}, c={"price": "5" * 3000}, d={"price": "5" * 3000})
+
+    too_long = ("not checked", "what it has recorded is too long for a replay", 1, [1])
+    assert told(await shop.checks.check(SHIP)) == [(*SHIPS, 3, [1]), too_long]
+
+
+async def test_a_check_needs_a_ready_revision(shop):
+    shop.revision = ""
+
+    with pytest.raises(FunctionUnknown):
+        await shop.checks.check(FunctionId("acme", "nope"))
+    with pytest.raises(FunctionNotReady, match="not ready yet; ask again"):
+        await shop.checks.check(SHIP)

@@ -1,0 +1,302 @@
+"""What the console changes: a plan first, then the event, with the rights of the session."""
+
+import html
+import json
+import re
+
+from automation.events.model import FunctionId
+from automation.events.parser import SERVED
+from console.starter_code import STARTERS
+from tests.service.clients import NEWER
+from tests.service.console_world import DELETE, HOSTILE, confirm, form_of, phase, shows, words
+from tests.service.rest_world import TOKEN
+from tests.service.shop_world import answering
+
+DEPLOY, PROMOTE, ROLLBACK = (f"{NEWER}command.function.{name}" for name in ("deploy", "promote", "rollback"))
+HELLO, EVENTS, NEW = "/console/functions/acme/hello", "/console/events", "/console/new"
+EDITOR, OTHER_CODE = f"{HELLO}/code", b"def handler(event):\n    return 2\n"
+
+
+async def plan(client, type, data="{}", subject="acme/hello"):
+    return await client.post("/console/changes", data={"type": type, "subject": subject, "data": data})
+
+
+async def test_a_change_is_planned_then_done_and_only_once(author, hello):
+    hello.put(OTHER_CODE, parser="hello")
+    await hello.deploy()
+    await plan(author, DELETE)
+    planned = await plan(author, ROLLBACK, '{"revision": 1}')
+    shows(planned, "kn-lambda rollback acme/hello 1")
+    assert await phase(hello, "acme/hello") == "updating"
+
+    first, again = await confirm(author, planned), await confirm(author, planned)
+
+    shows(first, "command.function.rollback rolled_back", "You went back to revision 1, as revision 3")
+    shows(again, "command.function.rollback: skipped")
+    assert (first.url.path, words(await author.get(HELLO)).count("Go back")) == (HELLO, 1)
+
+
+async def test_a_change_by_an_outdated_plan_is_refused(author):
+    outdated = await plan(author, DELETE)
+    await confirm(author, await plan(author, DELETE))
+
+    page = await confirm(author, outdated)
+
+    assert "The function has changed since you looked: nothing was done" in words(page)
+
+
+async def test_a_change_that_is_none_or_is_invalid_says_so(author):
+    for type, data, status, said in [
+        (f"{NEWER}invoke.sync", "{}", 200, "invoke.sync would run acme/hello, and changes nothing of it"),
+        (PROMOTE, "{}", 200, "Nothing would change: revision 1 of lambda-acme-hello gets all"),
+        (PROMOTE, '{"percent": 100}', 200, 'formaction="/console/events" name="as" value="fields"'),
+        (DELETE, "{", 400, "data: malformed JSON"),
+        (DELETE + HOSTILE, "{}", 400, "is not known"),
+        (ROLLBACK, '{"revision": "nine"}', 400, "nine"),
+    ]:
+        shows(await plan(author, type, data), said, status=status)
+
+
+async def test_with_the_right_to_operate_one_builds_the_same_code_again_and_no_more(author, tmp_path):
+    offers = {"/console": 'href="/console/events"', HELLO: "Delete", EDITOR: "Show what it would change"}
+    assert all([offer in (await author.get(path)).text for path, offer in offers.items()])
+
+    (tmp_path / "tokens").write_text(f"{TOKEN} name=ann rights=operate\n")
+
+    assert not any([offer in (await author.get(path)).text for path, offer in offers.items()])
+    for path in (EVENTS, "/console/call", NEW):
+        assert (await author.status(path), (await author.post(path)).status_code) == (403, 403)
+    assert (await author.post(EDITOR, data={"file:parser.py": "A = 1\n"})).status_code == 403
+    retry = f"{NEWER}command.build.retry"
+    for refused in (await plan(author, DELETE), await plan(author, retry, '{"s3_prefix": "draft/"}')):
+        shows(refused, "this token has no right to deploy", status=403)
+    done = await confirm(author, await plan(author, retry, '{"force": true}'))
+    assert done.url.path.startswith("/console/builds/")
+
+
+async def test_a_failed_build_is_retried_and_the_new_build_is_cancelled(ann, world):
+    retry = await confirm(ann, await ann.get(f"/console/builds/{world.failed_build}"))
+    cancel = await confirm(ann, build := await confirm(ann, retry))
+    await confirm(ann, cancel)
+
+    shows(retry, "kn-lambda build retry acme/resize")
+    shows(cancel, "kn-lambda build cancel")
+    assert "cancelled" in words(await ann.get(build.url.path))
+
+
+async def test_a_waiting_plan_is_shown_with_its_steps_and_rejected_with_a_reason(ann, world):
+    address = f"/console/plans/{world.plan_id}"
+    shows(await ann.get("/console"), 'Plans <span class="count">1<')
+    assert 'class="count"' not in (await ann.get("/console", headers={"sec-fetch-mode": "same-origin"})).text
+    shows(
+        await ann.get("/console/plans"),
+        "globex/ reports Somebody wants to delete it , 31 January "
+        "deletes: the function, with revision 1; cost: up to $33.67 a month less",
+    )
+    shows(
+        await ann.get(address),
+        "because of the rule no-deleting Deletes: the function, with revision 1. What will happen",
+        "delete Service knative-lambda-local/lambda-globex-reports",
+        "33.67",
+        f"kn-lambda approve {world.plan_id}",
+        f"kn-lambda reject {world.plan_id}",
+    )
+
+    await ann.post(f"{address}/reject", data={"reason": "still needed"})
+
+    shows(await ann.get("/console/plans"), "No plan waits")
+    assert "ann has rejected this change of globex/reports: still needed" in (await ann.get(address)).text
+    shows(await ann.get("/console/functions/globex/reports"), "still needed")
+
+
+async def test_a_plan_is_approved_by_another_person_and_by_six_digits_of_its_id(ann, world, tmp_path):
+    world.function = FunctionId("acme", "hello")
+    world.put(OTHER_CODE, parser="hello")
+    await world.deploy("sha256:" + "e" * 64)
+    parked = await confirm(ann, await plan(ann, DELETE))
+    shows(parked, "Somebody else has to approve it")
+    assert "Approve" not in words(parked)
+    assert (await ann.post(f"{parked.url.path}/approve")).status_code == 403
+
+    (tmp_path / "tokens").write_text(f"{TOKEN} name=bob rights=approve\n")
+
+    assert "Approve" in words(await ann.get(parked.url.path))
+    for id, name, phase_then in [
+        (parked.url.path.removeprefix("/console/plans/")[:13], "acme/hello", "deleted"),
+        (world.plan_id[5:10], "globex/reports", "updating"),
+        (world.plan_id[5:11], "globex/reports", "deleted"),
+    ]:
+        await ann.post(f"/console/plans/{id}/approve")
+        assert await phase(world, name) == phase_then
+
+
+def typed(page):
+    """Return the editor's fields, as a browser would send them."""
+    areas = re.findall(r'<textarea name="([^"]+)"[^>]*>\n(.*?)</textarea>', page.text, re.DOTALL)
+    return {**form_of(page.text, EDITOR), **{name: html.unescape(text) for name, text in areas}}
+
+
+async def test_edited_code_is_shown_as_a_difference_also_to_what_others_deployed_meanwhile(author, hello):
+    mine = typed(await author.get(EDITOR)) | {
+        "file:parser.py": f"# {HOSTILE}\ndef handler(event): return 3\n"
+    }
+    shows(
+        await author.post(EDITOR, data=mine), "\N{MINUS SIGN} return event", "+ def handler(event): return 3"
+    )
+    hello.put(OTHER_CODE, parser="hello")
+    await hello.deploy()
+
+    late = await author.post(EDITOR, data=mine)
+
+    shows(
+        late,
+        "Other code was deployed since you began: nothing was done",
+        "- return 2",
+        status=late.status_code,
+    )
+    assert typed(late)["file:parser.py"] == mine["file:parser.py"]
+    shows(planned := await author.post(EDITOR, data=typed(late)), "This is what would happen")
+    assert (await confirm(author, planned)).url.path.startswith("/console/builds/")
+
+
+async def test_an_earlier_revision_is_compared_with_what_runs_and_cannot_be_edited(author, hello):
+    hello.put(OTHER_CODE + f"# {HOSTILE}\n".encode(), parser="hello")
+    await hello.deploy()
+
+    shows(await author.get(EDITOR), HOSTILE)
+    shows(page := await author.get(f"{EDITOR}?revision=1"), "- return 2", "readonly")
+    assert "Show what it would change" not in page.text
+    assert [await author.status(f"{EDITOR}?revision={number}") for number in "9x"] == [404, 400]
+
+
+async def test_a_new_function_begins_with_code_that_answers_and_is_deployed_at_once(author, hello):
+    for language in (*STARTERS, "cobol"):
+        file = STARTERS.get(language, STARTERS["python"]).file
+        shows(await author.get(NEW, params={"language": language}), file, "Hello, ", 'value="acme/"')
+    given = {"name": "acme/vat", "language": "python", "code": STARTERS["python"].code, "packages": ""}
+    given |= {"variables": "CURRENCY=CHF\nRATE = 8.1 ", "schedule": "0 2 * * *", "timeout": "20"}
+
+    page = await author.post(NEW, data={**given, "reason": "adds VAT"})
+
+    shows(page, "Its first revision is being built")
+    found = await hello.automation.describe(FunctionId("acme", "vat"))
+    wanted = found["configuration"]
+    assert (page.url.path, found["events"][0]["reason"]) == ("/console/functions/acme/vat", "adds VAT")
+    assert wanted["env"] == {"CURRENCY": "CHF", "HANDLER_EVENT": "data", "RATE": "8.1"}
+    assert (wanted["timeout_seconds"], wanted["schedules"][0]["schedule"]) == (20, "0 2 * * *")
+
+
+async def test_a_refused_function_keeps_the_values_of_its_form_and_a_deleted_one_frees_its_name(
+    author, hello
+):
+    for changed, why in [
+        ({"name": "acme/hello"}, "acme/hello exists already"),
+        ({"name": "vat"}, "write TEAM/NAME"),
+        ({"name": "a b/c"}, "write TEAM/NAME"),
+        ({"variables": "CURRENCY"}, "'CURRENCY' has no '='"),
+        ({"schedule": "at night"}, "spec.schedules"),
+        ({"timeout": "soon"}, "spec.timeoutSeconds"),
+        ({"language": "cobol"}, "spec.runtime.language"),
+    ]:
+        given = {
+            "name": "acme/vat",
+            "language": "python",
+            "code": f"# {HOSTILE}\n",
+            "variables": "",
+            **changed,
+        }
+        shows(await author.post(NEW, data=given), why, f"# {HOSTILE}", f'value="{given["name"]}"', status=400)
+
+    await hello.send(hello.delete())
+    page = await author.post(NEW, data={"name": "acme/hello", "language": "go", "code": STARTERS["go"].code})
+    assert page.url.path == HELLO
+
+
+async def test_a_function_is_called_with_a_payload_that_stays_in_the_form(author, hello):
+    async def call(payload, function="acme/hello"):
+        return await author.post("/console/call", data={"function": function, "payload": payload})
+
+    shows(await author.get("/console/call?function=acme/hello"), 'name="function" value="acme/hello"')
+    for function, payload, status, why in [
+        ("acme/hello", "{", 400, "payload: malformed JSON at line 1 column 2"),
+        ("acme/nobody", "1", 404, "there is no function acme/nobody"),
+        ("", "1", 400, "namespace: missing"),
+    ]:
+        shows(await call(payload, function), why, f"\n{payload}</textarea>", status=status)
+
+    answering(hello, 200, result={"statusCode": 200, "body": {"said": HOSTILE}})
+    page = await call('{"a": 1}')
+    shows(page, f'"said": "{HOSTILE}"', '{"a": 1}</textarea>', """kn-lambda invoke acme/hello '{"a": 1}'""")
+    assert re.search(r"Answer after [\d.]+ ms", words(page))
+    ((_, event, _),) = hello.functions.called
+    assert (event["type"], event["data"]["payload"]) == (f"{NEWER}invoke.sync", {"a": 1})
+
+    answering(hello, 422, error={"code": "RUNTIME_ERROR", "message": "no such order", "stack": "line 3"})
+    text = words(await call(""))
+    assert re.search(r"no such order The function answered 422 after [\d.]+ ms\. Why did it fail\?", text)
+    assert "Where it failed line 3" in text
+
+
+async def test_every_served_type_and_no_other_has_a_form(author):
+    types = re.findall(r'href="/console/events\?type=([^"]+)"', (await author.get(EVENTS)).text)
+
+    assert (sorted(types), types[0]) == (sorted(SERVED), DEPLOY)
+    for type in types:
+        assert f'name="type" value="{type}"' in (await author.get(EVENTS, params={"type": type})).text
+    for type in ("a.b", f"{NEWER}lifecycle.function.ready"):
+        assert await author.status(f"{EVENTS}?type={type}") == 404
+
+
+INLINE = {"type": DEPLOY, ".spec.source.type": "inline", ".spec.runtime.language": "python"}
+INLINE[".spec.source.inline.code"] = f"def handler(event):\n    return 2 < 3  # {HOSTILE}\n"
+
+
+async def test_fields_of_a_form_are_planned_as_data_of_their_types(author):
+    fields = {".spec.timeoutSeconds": "30", ".spec.env": '{"MODE": "fast"}', ".spec.build.force": "true"}
+
+    page = await author.post(
+        EVENTS, data={"subject": "acme/hello", ".spec.runtime.handler": "", **INLINE, **fields}
+    )
+
+    shows(page, "nothing has happened yet")
+    spec = json.loads(html.unescape(re.search(r'name="data" value="([^"]+)"', page.text)[1]))["spec"]
+    assert (spec["timeoutSeconds"], spec["env"], spec["build"]) == (30, {"MODE": "fast"}, {"force": True})
+    assert spec["runtime"] == {"language": "python"}
+
+
+async def test_a_form_keeps_its_values_beside_their_errors_as_fields_or_as_json(author):
+    soon = INLINE | {".spec.timeoutSeconds": "soon"}
+    for typed, status, *texts in [
+        (soon, 400, HOSTILE, "<option selected>inline</option>", 'value="soon"', 'aria-invalid="true"'),
+        (soon, 400, '<a href="#field-.spec.timeoutSeconds">spec.timeoutSeconds: "soon" is not'),
+        (
+            INLINE | {".spec.schedules": "[1,"},
+            400,
+            "[1,</textarea>",
+            "spec.schedules: malformed JSON at line 1",
+        ),
+        ({"subject": "", ".percent": "50"}, 400, '<a href="#field-subject">namespace: missing', 'value="50"'),
+        ({"data": "{ }}"}, 400, "{ }}</textarea>", "data: malformed JSON"),
+        ({".percent": "50", "as": "json"}, 200, '{\n  "percent": 50\n}</textarea>'),
+        ({"data": '{"percent": 60}', "as": "fields"}, 200, 'name=".percent"', 'value="60"'),
+    ]:
+        page = await author.post(EVENTS, data={"type": PROMOTE, "subject": "acme/hello", **typed})
+        shows(page, *texts, status=status)
+
+    for data, why in {'{"percent": 60, "more": 1}': "it holds what no field", "{": "malformed JSON"}.items():
+        page = await author.get(EVENTS, params={"type": PROMOTE, "data": data})
+        shows(page, f"{data}</textarea>", why, status=page.status_code)
+
+
+async def test_an_event_of_ones_own_is_sent_and_its_takers_are_named(mia):
+    for typed, status, told in [
+        ({}, 200, "It was sent It starts shop/prices . To follow it: kn-lambda logs --correlation "),
+        ({"own": "order.craeted"}, 400, "(did you mean order.created?)"),
+        ({"own": PROMOTE}, 400, "this is a type of the platform"),
+        ({"own": ""}, 400, "type"),
+        ({"team": "crm"}, 400, "order.created"),
+        ({"data": "{"}, 400, "data: malformed JSON"),
+    ]:
+        page = await mia.post(EVENTS, data={"own": "order.created", "team": "shop", "data": "{}", **typed})
+        shows(page, told, "price.* starts shop/labels", status=status)
+        assert ("It was sent" in page.text) == (status == 200)

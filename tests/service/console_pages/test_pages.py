@@ -1,0 +1,297 @@
+"""What the console shows: the list of functions, a function, and the platform."""
+
+import asyncio
+import html
+import re
+from types import SimpleNamespace
+
+import pytest
+
+from automation.errors import DependencyUnavailable
+from automation.events.model import FunctionId
+from automation.function_stacks import function_list
+from automation.functions.state import RolloutObserved
+from automation.functions.status import Condition, Reason
+from automation.logs.lines import PodLine
+from service import readiness
+from service.console_pages import shared_queries
+from service.console_pages.failed_code import around, place_named
+from service.console_pages.functions import Listed
+from service.rest import environment
+from tests.automation.fakes import BEGAN, KNATIVE
+from tests.service.clients import binary
+from tests.service.console_world import HOSTILE, PAGES, browser_of, shows, words
+from tests.service.rest_world import BEARER, TOKEN, RestWorld
+from tests.service.shop_world import PAGE, PRICES, WORKS
+
+CSP = (
+    "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; "
+    "form-action 'self'; frame-ancestors 'none'; base-uri 'none'"
+)
+HELLO, PLATFORM = "/console/functions/acme/hello", "/console/platform"
+
+
+async def test_pages_have_a_strict_content_policy_and_texts_of_users_are_never_markup(ann, world):
+    for path in (*PAGES, PLATFORM, "/console/functions/acme/nobody", "/console/sign-in"):
+        page = await ann.get(path)
+        assert page.headers["content-security-policy"] == CSP, path
+        headers = [
+            page.headers[name] for name in ("x-content-type-options", "cache-control", "referrer-policy")
+        ]
+        assert headers == ["nosniff", "no-store", "same-origin"]
+        assert not re.search(r'<style|<script(?! type="module" src=)| style=| on[a-z]+=', page.text), path
+
+    shows(
+        await ann.get("/console/functions/acme/resize"), HOSTILE, f"kn-lambda build logs {world.failed_build}"
+    )
+    shows(await ann.get(f"/console/builds/{world.failed_build}"), HOSTILE)
+    assert "&#34;&gt;&lt;b id=injected&gt;" in (await ann.get("/console", params={"q": f'">{HOSTILE}'})).text
+
+
+async def test_errors_are_pages(reader):
+    for path, status, said in [
+        ("/console/functions/acme/nobody", 404, "there is no function acme/nobody"),
+        ("/console/functions/%3Cb%3E/x", 404, "allowed are 1 to 63 letters"),
+        ("/console/builds/build-0", 404, "there is no such build"),
+        ("/console?phase=gone", 400, "phase"),
+        ("/console/nothing/here", 404, "the console has no such page"),
+    ]:
+        shows(page := await reader.get(path), said, status=status)
+        assert page.headers["content-type"].startswith("text/html")
+
+
+async def test_static_files_are_immutable_and_nothing_is_served_where_the_console_is_off(reader, client):
+    address = re.search(r'href="(/console/static/console.css[^"]+)"', (await reader.get("/console")).text)[1]
+
+    headers = (await reader.get(address)).headers
+
+    assert ("text/css" in headers["content-type"], "immutable" in headers["cache-control"]) == (True, True)
+    assert await reader.status("/console/static/none.css") == 404
+    assert (await client.status("/console"), await client.status(address)) == (404, 404)
+
+
+async def test_the_list_has_the_state_of_each_function_and_is_filtered_page_by_page(ann):
+    page = await ann.get("/console")
+
+    shows(
+        page,
+        f"acme/ resize The last build failed : {HOSTILE}",
+        "globex/ reports A change waits for approval : ",
+    )
+    order = "2 need attention .* resize .* 2 under way .* hello Revision 1 is not ready .* invoice A build"
+    assert re.search(order, words(page))
+    for address, names in {
+        "/console?q=HELLO&phase=": ["acme/hello"],
+        "/console?q=&phase=failed": ["acme/resize"],
+        "/console?q=acme&limit=2": ["acme/hello", "acme/invoice", "acme/resize"],
+    }.items():
+        found = []
+        while address:
+            text = html.unescape((await ann.get(address)).text)
+            found += re.findall(r'<tr id="([^"]+)"', text)
+            address = "".join(re.findall(r'href="([^"]+)" rel="next"', text))
+        assert sorted(found) == names
+    shows(await ann.get("/console?q=nobody"), "No function is like that")
+
+
+async def test_an_empty_list_says_how_to_deploy_the_first_function(reader, tmp_path):
+    shows(page := await reader.get("/console"), "kn-lambda deploy hello")
+    assert 'href="/console/new"' not in page.text
+
+    (tmp_path / "tokens").write_text(f"{TOKEN} rights=deploy\n")
+    shows(await reader.get("/console"), "Write the first one")
+
+
+@pytest.fixture
+async def summaries(hello):
+    """Thirty functions that run: calls of p03 fail, and Ada has deployed p04."""
+    hello.ready()
+    sound = function_list.summary(hello.automation.state(hello.function))
+    found = [{**sound, "parser_id": f"p{number:02}"} for number in range(30)]
+    failing = Condition(reason=Reason.CALLS_FAILED, title="2 calls failed", cause="KeyError: 'vat'")
+    found[3]["status"] = {"state": "failing", "conditions": [failing.as_json()]}
+    found[4]["deployed"] = {"at": hello.clock().isoformat(), "by": "Ada", "change": "fix rounding"}
+    return found
+
+
+async def test_a_long_list_begins_with_what_needs_a_person_and_folds_the_others(
+    summaries, author, monkeypatch
+):
+    first, second = (Listed.of(summaries, limit=10, after=after) for after in ("", "acme/p10"))
+
+    assert [(row.name, row.why["title"]) for row in first.wrong] == [("acme/p03", "2 calls failed")]
+    assert (len(first.fine), first.others, first.after) == (10, 29, "acme/p10")
+    assert (second.wrong, second.fine[0].name) == ((), "acme/p11")
+    for text, name in {"ADA": "p04", "rounding": "p04", "p04": "p04", "keyerror": "p03"}.items():
+        found = Listed.of(summaries, text=text, limit=100)
+        assert [row.name for row in (*found.wrong, *found.fine)] == [f"acme/{name}"]
+    lists = {others: Listed.of(summaries[: others + 1], limit=100) for others in (12, 13)}
+    for others, query, is_folded in [(13, "", True), (12, "", False), (13, "?q=p", False)]:
+        monkeypatch.setattr(Listed, "of", lambda *_, others=others, **__: lists[others])
+        assert ('<details id="folded">' in (await author.get(f"/console{query}")).text) == is_folded
+
+
+async def test_a_query_is_made_once_for_many_tabs():
+    asked = []
+
+    async def read(query):
+        return asked.append(query) or [query]
+
+    shared = shared_queries.Shared(read)
+    found = await asyncio.gather(*map(shared.get, "a" * 100 + "b"))
+
+    assert (asked, found[0] is found[99]) == (["a", "b"], True)
+
+
+async def test_a_function_has_its_deployments_also_one_that_was_rolled_back(author, hello):
+    shows(page := await author.get(HELLO), "Deployments Revision 1 was deployed 31 January")
+    assert words(page).index("build.complete") < words(page).index("build.start")
+    hello.ready()
+    hello.put(b"def handler(event):\n    return 2\n", parser="hello")
+    await hello.deploy("sha256:" + "e" * 64)
+
+    hello.fail("exit code 3")
+    hello.ready()
+
+    told = "Revision 2 was given up, revision 1 runs again"
+    shows(await author.get("/console"), f"{told} : exit code 3")
+    shows(
+        await author.get(HELLO),
+        f"{told} exit code 3 It began 31 January . Change the code",
+        "Revision 1 runs again, as revision 3: the one before did not work",
+        "Revision 2 was deployed exit code 3",
+    )
+
+
+async def test_a_check_for_drift_shows_objects_that_others_changed(author, hello):
+    shows(await author.post(f"{HELLO}/drift"), "Its objects are as they were applied")
+
+    del hello.cluster.objects[next(key for key in hello.cluster.objects if key[0] == "ConfigMap")]
+
+    shows(page := await author.post(f"{HELLO}/drift"), "Changed by others")
+    assert "gone" in words(page)
+
+
+async def test_a_function_in_use_shows_failures_authors_neighbours_and_its_log(mia):
+    page = await mia.get(PAGE)
+
+    shows(
+        page,
+        "3 calls failed since revision 2 KeyError: 'vat' in parser.py, line 8",
+        "with a change by Ada. Revision 1 had no such failure. Go back to revision 1",
+        "3 times, last 1 min ago order 10489 , order 10467 , order 10451",
+        "Ada deployed revision 2 fix rounding 26 min ago , a1b2c3d , 2 files",
+        "Ben deployed revision 1 prices with many items",
+        "order 10493: 1 items",
+        'href="?day"',
+    )
+    assert re.search(
+        r"what it starts order\.created shop/checkout 2,\d{3} an hour rate\.changed from no function "
+        r"shop/prices price\.set shop/labels 2,\d{3} an hour audit no function takes it ",
+        words(page),
+    )
+    shows(await mia.get(f"{PAGE}?day"), "Calls an hour in the last day", "of which 3 failed")
+    shows(await mia.get(f"{PAGE}?log=nope"), "None of its last 8 lines has this text")
+    shows(found := await mia.get(f"{PAGE}?log=ORDER 10492"), "order 10492: 2 items")
+    assert "order 10493" not in words(found)
+
+
+async def test_a_canary_shows_its_share_and_the_button_to_promote_it(mia, shopping):
+    code = {"parser.py": f"{WORKS}# 3\n".encode()}
+    started = await shopping.send(shopping.function_deploy(code=code, language="python", canary=(10,)))
+    await shopping.send(shopping.build_complete(started, image_digest=f"sha256:{'3' * 64}"))
+    shopping.automation.apply(PRICES, RolloutObserved(number=3, ready=True, revision=f"{KNATIVE}3"))
+
+    page = await mia.get(PAGE)
+
+    shows(page, "Traffic Revision 2 90 % Revision 3 10 %", "Give revision 3 all calls")
+    assert " style=" not in page.text
+
+
+async def test_present_lines_are_shown_while_earlier_ones_cannot_be_read(make):
+    class Away(RestWorld):
+        def connect(self):
+            return super().connect(collected_logs=SimpleNamespace(lines=lines, close=lambda: None))
+
+    def lines(function, since, tail):
+        yield PodLine((BEGAN + 1) * 10**9, "gone", 1, "kept")
+        raise DependencyUnavailable("Loki is away")
+
+    world = make(Away, console=True)
+    await world.deploy()
+    world.pods.write("a", 2, '{"level": "info", "message": "charged", "order": 17}')
+
+    page = await browser_of(world).get("/console/functions/tp1/p1?log=order=17", headers=BEARER)
+
+    shows(page, "charged order=17", "earlier ones: Loki is away")
+
+
+@pytest.mark.parametrize(
+    ("line", "shown"),
+    [
+        (5, [(4, "b", False), (5, "c", True), (6, "", False), (7, "d", False)]),
+        (1, [(1, "a", True), (2, "", False), (3, "", False), (4, "b", False)]),
+        (8, ()),
+        (0, ()),
+    ],
+)
+def test_code_is_shown_around_its_line_without_empty_ones_at_the_ends(line, shown):
+    assert (around("a\n\n\nb\nc\n\nd\n", line), around("", line)) == (shown, ())
+
+
+@pytest.mark.parametrize(
+    ("texts", "place"),
+    [
+        ({"a.py": "x\ncontext.step(pay, name='pay')"}, {"file": "a.py", "line": 2}),
+        ({"a.js": "step(`pay`)", "b.js": "pay()"}, {"file": "a.js", "line": 1}),
+        ({"a.py": "'pay'\n'pay'"}, None),
+        ({"a.py": "pay()"}, None),
+    ],
+)
+def test_a_step_is_found_in_the_code_by_its_name(texts, place):
+    assert place_named(texts, "pay") == place
+
+
+async def test_the_platform_names_a_command_only_for_a_dependency_that_fails(reader, empty, monkeypatch):
+    await reader.tell(binary(data={}), "/events")
+    page, checks = await reader.get(PLATFORM), []
+    shows(page, "This replica ready", "storage answers", "Carried out 0 Refused 1 Beyond a rate 0 Failed 0")
+    assert "kn-lambda" not in words(page)
+
+    async def ready():
+        return checks.append(1) or {"storage": f"no bucket {HOSTILE}", "state": "ok"}
+
+    empty.automation.ready = ready
+    for path in ("/ready", PLATFORM, "/ready", PLATFORM, PLATFORM):
+        await reader.get(path)
+    assert len(checks) == 2, "pages take the probes' checks"
+
+    monkeypatch.setattr(readiness, "REUSE_SECONDS", 0)
+    monkeypatch.setattr(environment, "FRESH_SECONDS", 0)
+    page = await reader.get(PLATFORM)
+    shows(page, "This replica not ready", f"storage does not answer no bucket {HOSTILE}", "kn-lambda doctor")
+    assert len(checks) > 2
+
+
+async def test_the_platform_has_builds_that_run_and_wait_unless_the_cluster_is_away(make):
+    def away():
+        raise DependencyUnavailable("the API server does not answer")
+
+    world = make(console=True, build_limit=1)
+    (browser := browser_of(world)).headers.update(BEARER)
+    for name in ("first", "second", "third"):
+        world.put(parser=name)
+        await world.send(world.build_start(function=FunctionId("acme", name)))
+        world.clock.forward(seconds=10)
+    await asyncio.to_thread(world.build_starter.round)
+    world.clock.forward(seconds=10)
+
+    page = await browser.get(PLATFORM)
+
+    builds = re.findall(r"(running|waits, place \d) build-\S+ acme/(\w+)", words(page))
+    assert builds == [("running", "first"), ("waits, place 1", "second"), ("waits, place 2", "third")]
+    links = re.findall(r'href="(/console/builds/[^"]+)"', page.text)
+    assert [await browser.status(link) for link in links] == [200] * 3
+    world.observer.jobs = away
+    world.clock.forward(seconds=60)
+    shows(await browser.get(PLATFORM), "Not known: the API server does not answer", "kn-lambda doctor")

@@ -1,0 +1,49 @@
+"""The consumer's program: events over HTTP, whether it consumes, its metrics and its settings."""
+
+from types import SimpleNamespace
+from unittest.mock import AsyncMock
+
+import pytest
+
+from automation.errors import DependencyUnavailable
+from service.consumer.app import AppSettings, create_app
+from service.consumer.metrics import Metrics
+from service.consumer.settings import read
+from service.http_settings import SettingsError
+from tests.service.clients import Client, binary
+from tests.service.served import RABBITMQ
+
+LIMITS = AppSettings(max_body_bytes=4096, body_timeout_seconds=5, in_flight_bytes=8192, grace_seconds=1)
+
+
+async def test_an_event_is_in_rabbitmq_before_its_sender_is_answered():
+    ingress = AsyncMock(**{"take.side_effect": [None, DependencyUnavailable("RabbitMQ did not take it")]})
+    client = Client(create_app(SimpleNamespace(consuming=True, under_way=2), ingress, Metrics(), LIMITS))
+
+    assert [(await client.tell(binary())).status_code for _ in range(2)] == [202, 503]
+    assert ingress.take.await_args.args[0].attributes["id"] == "event-1"
+
+
+async def test_probes_and_metrics_read_the_dispatcher_and_deliveries_count_from_zero():
+    dispatcher, metrics = SimpleNamespace(consuming=True, under_way=2), Metrics()
+    client, value = Client(create_app(dispatcher, None, metrics, LIMITS)), metrics.registry.get_sample_value
+    delivered = {"receiver": "service", "outcome": "delivered"}
+    assert (await client.status("/ready"), value("knative_lambda_consuming")) == (200, 1)
+    assert value("knative_lambda_deliveries_total", delivered) == 0
+
+    metrics.count_delivery("service", "delivered", 0.1)
+    dispatcher.consuming, dispatcher.under_way = False, 3
+
+    assert "no events from RabbitMQ" in (await client.get("/ready")).text
+    assert (await client.status("/health"), value("knative_lambda_deliveries_under_way")) == (200, 3)
+    assert value("knative_lambda_deliveries_total", delivered) == 1
+
+
+def test_deliveries_have_their_promised_defaults_and_missing_settings_are_all_reported():
+    settings = read(least := RABBITMQ | {"EVENTS_QUEUE": "events", "SUBSCRIBER_URL": "http://service.test"})
+
+    assert (settings.route.prefetch, settings.route.retries, settings.exchange) == (10, 5, "cloud-events")
+    assert settings.route.routes.namespace == "knative-lambda-dev"
+    with pytest.raises(SettingsError) as refused:
+        read({})
+    assert {problem.partition(":")[0] for problem in refused.value.problems} == set(least)

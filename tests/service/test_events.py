@@ -1,0 +1,395 @@
+"""Events over HTTP: what is taken and what refused, replies, batches, errors, and ids that are passed on."""
+
+import asyncio
+import datetime
+import json
+import uuid
+
+import pytest
+from cloudevents.core.bindings.http import HTTPMessage, from_binary_event
+
+from automation import errors
+from automation.events.model import BuildStart, Reply
+from service.rate_limits import Rate
+from tests.service.clients import (
+    BATCH,
+    DATA,
+    OLDER,
+    START,
+    STRUCTURED,
+    TRACE,
+    TRACE_ID,
+    batch,
+    binary,
+    event,
+    eventually,
+    headed,
+    raw,
+    refusal,
+    structured,
+    twice,
+)
+
+PLAN = "plan-" + "0f" * 16
+CALL = f"{OLDER}parser.start"
+ENCODED = "eyJ0aGlyZF9wYXJ0eV9pZCI6ImFjbWUiLCJwYXJzZXJfaWQiOiJncmVldGVyIn0="
+MARK = "\ufeff".encode()  # as Notepad and PowerShell save a file, and curl sends it
+WRONG_IN_ALL = headed(raw("text/plain", b"{"), ce_subject="", ce_time="x")
+
+
+def typed(content_type, mode=binary):
+    return headed(mode(), content_type=content_type)
+
+
+def nested(depth, opening=b"[", closing=b"]"):
+    """Return an event whose data has so many levels."""
+    inner = opening * (depth - 1) + b"1" + closing * (depth - 1)
+    return binary(body=json.dumps(DATA).encode()[:-1] + b', "more": ' + inner + b"}")
+
+
+def as_event(response):
+    return from_binary_event(HTTPMessage(dict(response.headers), response.content))
+
+
+TAKEN = {
+    "a charset": typed('Application/JSON;charset="UTF-8"'),
+    "a type of a vendor": typed("application/vnd.acme+json"),
+    "text/json": typed("text/json"),
+    "no content type, as from RabbitMQ": typed(None),
+    "structured, with a charset": typed("Application/CloudEvents+JSON; charset=utf-8", structured),
+    "structured, whatever its headers say": headed(structured(), ce_type="other", ce_id="other"),
+    "base64": structured(data=None, data_base64=ENCODED),
+    "a byte order mark": binary(body=MARK + binary()["content"]),
+    "structured, with a byte order mark": raw(STRUCTURED, MARK + structured()["content"]),
+    "64 levels of lists": nested(64),
+    "64 levels of objects": nested(64, b'{"a":', b"}"),
+}
+REFUSED = [
+    (typed("text/plain"), "content-type: 'text/plain'"),
+    (typed("application/jsonp"), "content-type"),
+    (typed("application/cloudevents"), "content-type"),
+    (typed("application/cloudevents+xml"), "content-type"),
+    (typed("application/json; charset=utf-16"), "charset 'utf-16'"),
+    (twice(binary(), "ce-id", "2"), "ce-id: sent 2 times; send it once"),
+    (twice(binary(), "content-type", "application/json"), "content-type: sent 2 times"),
+    (binary(dryrun="yes"), 'dryrun: "yes" is not allowed; allowed: true or false'),
+    (binary(planid="42"), 'planid: "42" is not allowed; allowed: the plan_id'),
+    (binary(dryrun="true", planid=PLAN), "send one of dryrun and planid"),
+    *[(binary(**{name: None}), f"{name}: missing") for name in ("id", "source", "type", "specversion")],
+    (binary(specversion="0.3"), "specversion: not valid; allowed: 1.0"),
+    (binary(id=""), "id: empty"),
+    (binary(id="a%0ab"), "id: "),
+    (binary(id="x" * 1025), "id: "),
+    (binary(subject=""), "subject: empty"),
+    (binary(time="yesterday"), "time: not valid; allowed: RFC 3339"),
+    (binary(time="2026-01-31T12:00:00"), "time: not valid"),
+    (headed(binary(), ce_bad_name="x"), "'bad-name': not valid"),
+    (headed(binary(), ce_data="x"), "'data': not valid"),
+    (binary(body=b""), "third_party_id: missing"),
+    (binary(f"{NEWER}command.function.deploy"), "spec: missing"),
+    (binary(body=b"{'a':1}"), "data: malformed JSON at line 1 column 2"),
+    (binary(body=b'{"a":1} {"b":2}'), "malformed JSON at line 1 column 9"),
+    (binary(body=b"\xff\xfe"), "not UTF-8: invalid start byte at byte 0"),
+    (binary(body=b'{"x":{"a":1,"a":1}}'), "two members of the same name"),
+    (binary(body=b'{"a":NaN}'), "NaN is not JSON"),
+    (binary(body=b'{"a":-Infinity}'), "-Infinity is not JSON"),
+    (binary(body=b'{"a":1e999}'), "a number is too large"),
+    (binary(body=b"9" * 5000), "too many digits"),
+    *[(nested(depth), "nested too deeply; allowed: 64 levels") for depth in (65, 1000, 7000)],
+    *[(nested(depth, b'{"a":', b"}"), "nested too deeply") for depth in (65, 2000)],
+    (structured(id=None), "id: missing"),
+    (structured(type=None), "type: missing"),
+    (structured(id=5), "id: empty or not a text"),
+    (structured(source=["x"]), "source: empty or not a text"),
+    (structured(specversion=1.0), "specversion: not valid"),
+    (structured(time=5), "time: not valid"),
+    (structured(myextension={"a": 1}), "'myextension': not valid"),
+    (structured(**{"Bad-Name": "x"}), "'Bad-Name': not valid"),
+    *[(structured(datacontenttype=each), "datacontenttype is not JSON") for each in ("text/plain", 5)],
+    (structured(data_base64="e30="), "exclude each other"),
+    *[
+        (structured(data=None, data_base64=each), "data_base64 holds no JSON")
+        for each in ("!", 5, "e2E=", "ä")
+    ],
+    *[(raw(STRUCTURED, body), "body: malformed JSON") for body in (b"", b"{")],
+    *[(raw(STRUCTURED, body), "a structured event is a JSON object") for body in (b"[]", b"null")],
+    (raw(BATCH, b"{}"), "a batch is a JSON list of at most 100"),
+    (batch(*[1] * 101), "a batch is a JSON list of at most 100"),
+    (raw(BATCH, b"["), "body: malformed JSON"),
+    (WRONG_IN_ALL, "the event has 8 problems; see details"),
+]
+
+
+async def test_an_event_is_taken_at_every_path_and_in_every_spelling(client, automation):
+    paths = ["/", "/events", "/cloud-events", "/cloudevents", "/build"]
+    for name, message in [*TAKEN.items(), *((path, binary()) for path in paths)]:
+        assert (await client.tell(message, name if name in paths else "/")).status_code == 200, name
+        taken = automation.events.pop()
+        assert (type(taken), taken.meta.id, str(taken.function)) == (BuildStart, "event-1", "acme/greeter")
+
+
+async def test_a_malformed_message_is_refused_with_the_reason(serve, automation):
+    client = serve(max_body_bytes=16384)
+    for message, reason in REFUSED:
+        response = await client.tell(message)
+        assert reason in refusal(response, 400)
+        assert (response.json()["error_type"], response.json()["retry_after"]) == ("validation_error", None)
+
+    named = {detail.partition(":")[0] for detail in (await client.tell(WRONG_IN_ALL)).json()["details"]}
+    assert named == {"content-type", "data", "id", "source", "type", "specversion", "subject", "time"}
+    assert automation.events == []
+
+
+async def test_both_modes_give_equal_events(client, automation):
+    data = {"thirdPartyId": "a", "parserId": "b", "eventSequence": 2}
+    for mode in (binary, structured):
+        await client.tell(
+            mode(data=data, subject="b", time="2026-01-31T12:00:00.123456789Z", correlationid="c")
+        )
+
+    first, second = automation.events
+    assert (first, first.meta.time.microsecond) == (second, 123456)
+
+
+async def test_calls_that_go_by_may_have_any_data(client, automation):
+    """The Broker brings them to the service, too. A refusal would make a dead letter of each."""
+    await client.tell(binary(CALL, body=b"\xff"), content_type="image/png")
+    await client.tell(structured(CALL, None, datacontenttype="image/png", data_base64="/w=="))
+
+    assert [each.kind for each in automation.events] == ["parser.start"] * 2
+
+
+async def test_extensions_are_handed_on(client, automation):
+    for message, field, value in [
+        (binary(dryrun="true"), "dry_run", True),
+        (binary(dryrun="false"), "dry_run", False),
+        (structured(dryrun=True), "dry_run", True),
+        (structured(dryrun=False), "dry_run", False),
+        (binary(planid=PLAN), "plan_id", PLAN),
+    ]:
+        await client.tell(message)
+        assert getattr(automation.events.pop().meta, field) == value, message
+
+
+@pytest.mark.parametrize("mode", [binary, structured])
+async def test_the_reply_is_a_cloudevent_whose_envelope_no_field_replaces(client, automation, mode):
+    automation.reply = Reply(
+        status="deleted", message="gone", fields={"status": "x", "event_id": "y", "url": "u"}
+    )
+
+    response = await client.tell(mode(subject="greeter", traceparent=TRACE), x_correlation_id="c")
+
+    body, reply = response.json(), as_event(response)
+    assert reply.get_data() == body
+    assert datetime.datetime.fromisoformat(body.pop("timestamp")).tzinfo == datetime.UTC
+    ids = {"event_id": "event-1", "correlation_id": "c", "trace_id": TRACE_ID}
+    assert body == {"status": "deleted", "message": "gone", "url": "u", **ids}
+    assert (reply.get_type(), reply.get_subject()) == (f"{START}.reply", "greeter")
+    assert reply.get_source() == "io.knative.lambda/builder/knative-lambda-local"
+    extensions = [reply.get_extension(name) for name in ("causationid", "correlationid", "traceparent")]
+    assert extensions == ["event-1", "c", TRACE]
+
+
+async def test_a_reply_has_the_same_id_for_the_same_event_and_plan_only(client, automation):
+    ids = []
+    for event_id, plan_id in [("a", "plan-1"), ("a", "plan-1"), ("b", "plan-1"), ("a", "plan-2")]:
+        automation.reply = Reply(status="planned", message="", fields={"plan_id": plan_id}, kind="plan")
+        response = await client.tell(binary(id=event_id, dryrun="true"))
+        ids.append(response.headers["ce-id"])
+
+    assert [ids.index(each) for each in ids] == [0, 0, 2, 3]
+    assert response.headers["ce-type"] == f"{START}.plan"
+
+
+async def test_odd_ids_survive_the_reply(client):
+    """Encoded as the binding says, as Knative sends them, or in double quotes."""
+    for sent in ("%C3%A4%20%22x", 'ä "x'.encode(), r'"%C3%A4 \"x"'):
+        response = await client.tell(binary(id=sent))
+        assert as_event(response).get_extension("causationid") == response.json()["event_id"] == 'ä "x'
+
+
+@pytest.mark.parametrize(
+    ("events", "status", "statuses", "carried_out"),
+    [
+        ([], 200, [], ""),
+        ([event(id=id, correlationid=f"c-{id}") for id in "abcde"], 200, [200] * 5, "abcde"),
+        ([event(id="a"), event(None), "no event", event(id="c")], 400, [200, 400, 400, 200], "ac"),
+    ],
+)
+async def test_events_of_a_batch_are_carried_out_in_order(
+    client, automation, events, status, statuses, carried_out
+):
+    response = await client.tell(batch(*events), content_type=f"{BATCH}; charset=utf-8")
+
+    results = response.json()["results"]
+    assert (response.status_code, [one["http_status"] for one in results]) == (status, statuses)
+    assert "".join(each.meta.id for each in automation.events) == carried_out
+    if status == 200:
+        told = [(one["status"], one["event_id"], one["correlation_id"]) for one in results]
+        assert told == [("started", id, f"c-{id}") for id in carried_out]
+    else:
+        assert "type: missing" in str(results[1])
+
+
+async def test_a_batch_is_answered_503_if_one_event_has_to_be_sent_again(client, automation, logged):
+    failures = {
+        "missing": errors.SourceNotFound("no code"),
+        "away": errors.DependencyUnavailable("no storage"),
+    }
+
+    async def handle(event):
+        if event.meta.id in failures:
+            raise failures[event.meta.id]
+        return automation.reply
+
+    automation.handle = handle
+
+    response = await client.tell(batch(event(), event(id="missing"), event(id="away")))
+
+    assert (response.status_code, response.headers["retry-after"]) == (503, "5")
+    assert [one["http_status"] for one in response.json()["results"]] == [200, 422, 503]
+    line = logged("event of a batch answered")[-1]
+    assert (line["level"], line["error"], line["event_id"]) == ("error", "no storage", "away")
+
+
+async def test_an_error_has_its_status_and_says_when_to_send_again(client, automation):
+    soon = errors.Saturated("full")
+    soon.retry_after = 0.2
+    for automation.reply, status, said, seconds, header in [
+        (errors.InvalidEvent("no", details=("a", "b")), 400, "validation_error: no\na\nb", None, None),
+        (errors.SourceNotFound("no code"), 422, "not_found: no code", None, None),
+        (errors.StackBusy("busy"), 409, "conflict: busy", 5, "5"),
+        (errors.Saturated("full"), 429, "rate_limit_exceeded: full", 5, "5"),
+        (soon, 429, "rate_limit_exceeded: full", 0.2, "1"),
+        (errors.DependencyUnavailable("away"), 503, "system_error: away", 5, "5"),
+        (errors.DeployFailed("no", details=("urn: why",)), 500, "system_error: no\nurn: why", 5, "5"),
+    ]:
+        response = await client.tell(binary(), x_correlation_id="abc", traceparent=TRACE)
+
+        body = response.json()
+        assert refusal(response, status) == said
+        assert (body["retry_after"], response.headers.get("retry-after")) == (seconds, header)
+        assert (body["correlation_id"], body["trace_id"]) == ("abc", TRACE_ID)
+        assert response.headers["x-trace-id"] == TRACE_ID
+
+
+async def test_an_unexpected_error_is_detailed_in_the_log_only_and_the_service_goes_on(
+    client, automation, logged
+):
+    good, automation.reply = automation.reply, KeyError("inner-detail")
+    response = await client.tell(binary())
+    automation.reply = good
+
+    assert refusal(response, 500).startswith("unknown_error: ")
+    assert ("inner-detail" in response.text, "KeyError" in response.text) == (False, False)
+    (line,) = logged("unexpected error")
+    assert "KeyError: 'inner-detail'" in line["stack"]
+    assert line["correlation_id"] == response.json()["correlation_id"]
+    assert (await client.tell(binary())).status_code == 200
+
+
+async def test_other_methods_and_paths_are_refused(client, automation):
+    for method in ("GET", "OPTIONS", "BREW"):
+        response = await client.request(method, "/events", **binary())
+        assert ("allowed: POST" in refusal(response, 405), response.headers["allow"]) == (True, "POST")
+    for path in ("/nowhere", "/events/", "/%2e%2e/", "/%2Fevents", "/metrics/x"):
+        assert refusal(await client.tell(binary(), path), 404).startswith("not_found: ")
+
+    assert automation.events == []
+
+
+async def test_every_response_has_the_security_headers(client):
+    for response in (await client.tell(binary()), await client.get("/nowhere"), await client.get("/health")):
+        assert response.headers["x-content-type-options"] == "nosniff"
+        assert response.headers["x-frame-options"] == "DENY"
+        assert response.headers["content-security-policy"] == "default-src 'self'"
+        assert response.headers["strict-transport-security"].startswith("max-age=31536000")
+        assert "access-control-allow-origin" not in response.headers
+
+
+async def test_requests_are_handled_at_the_same_time(client, automation):
+    automation.gate.clear()
+    waiting = [asyncio.create_task(client.tell(binary(id=str(number)))) for number in range(20)]
+    await eventually(lambda: len(automation.events) == 20)
+
+    assert await client.status("/health") == 200
+    automation.gate.set()
+    assert {response.status_code for response in await asyncio.gather(*waiting)} == {200}
+
+
+@pytest.mark.parametrize("error", [None, RuntimeError("broke late")])
+async def test_work_beyond_the_request_timeout_is_answered_503_and_goes_on(serve, automation, logged, error):
+    client, automation.reply = serve(request_timeout_seconds=0.01), error or automation.reply
+    automation.gate.clear()
+
+    response = await client.tell(binary())
+
+    assert "the work goes on" in refusal(response, 503)
+    assert (response.json()["retry_after"], automation.finished) == (5, 0)
+    assert client.metric("knative_lambda_event_timeouts_total", event_type=START) == 1
+    assert client.metric("knative_lambda_events_total", event_type=START, outcome="failed") == 1
+    automation.gate.set()
+    await eventually(lambda: logged("late work failed" if error else "late work ended"))
+    assert logged()[-1]["correlation_id"] == response.headers["x-correlation-id"]
+    assert ("broke late" in logged()[-1].get("stack", "")) == bool(error)
+
+
+async def test_a_correlation_id_is_that_of_the_header_or_of_the_event_or_a_new_one(client, automation):
+    made = set()
+    for message, wanted in [
+        (headed(binary(correlationid="event"), x_correlation_id="header"), "header"),
+        (binary(correlationid="event"), "event"),
+        (structured(correlationid="event"), "event"),
+        *[
+            (headed(binary(), x_correlation_id=unfit), None)
+            for unfit in (None, "", "a b", "a" * 129, "a\tb", b"\xe4")
+        ],
+    ]:
+        response = await client.tell(message)
+        found = response.headers["x-correlation-id"]
+        assert found == response.json()["correlation_id"] == automation.events.pop().meta.correlation_id
+        assert found == (wanted or str(uuid.UUID(found)))
+        made.add(found)
+
+    assert len(made) == 2 + 6
+
+
+async def test_a_valid_trace_is_passed_on_with_its_state(client, automation):
+    traced = headed(binary(), traceparent=TRACE)
+    invalid = (None, "", "x", TRACE.upper(), TRACE[:-1], f"ff{TRACE[2:]}", TRACE.replace(TRACE_ID, "0" * 32))
+    for message, parent, state in [
+        (headed(traced, tracestate="a=1 2"), TRACE, "a=1 2"),
+        (binary(traceparent=TRACE, tracestate="a=1%202"), TRACE, "a=1 2"),
+        (structured(traceparent=TRACE), TRACE, ""),
+        (twice(headed(traced, tracestate="a=1"), "tracestate", "b=2"), TRACE, "a=1, b=2"),
+        (headed(traced, ce_tracestate="a=1"), TRACE, ""),  # of another trace
+        (headed(traced, tracestate="a" * 513), TRACE, ""),
+        (twice(headed(traced, tracestate="a=1"), "traceparent", TRACE), None, ""),
+        *[(headed(binary(), traceparent=each, tracestate="a=1"), None, "") for each in invalid],
+    ]:
+        response = await client.tell(message)
+        meta = automation.events.pop().meta
+        assert (meta.traceparent, meta.tracestate) == (parent, state), message
+        assert response.headers.get("x-trace-id") == response.json().get("trace_id") == (parent and TRACE_ID)
+        assert response.headers.get("ce-traceparent") == parent
+        assert response.headers.get("ce-tracestate", "") == state.replace(" ", "%20")
+
+
+@pytest.mark.parametrize(
+    ("origin", "known", "path", "source_rate", "allowed"),
+    [
+        ("grid.test", ("other.test", "Grid.test"), "/", 0, "*"),
+        ("grid.test", ("other.test", "*"), "/events", 2, "120"),
+        ("grid.test", (), "/events", 0, None),
+        ("grid.test.other", ("grid.test",), "/events", 0, None),
+        (None, ("*",), "/events", 0, None),
+    ],
+)
+async def test_webhooks_of_known_origins_may_send(serve, origin, known, path, source_rate, allowed):
+    client = serve(webhook_origins=known, source_rate=Rate(source_rate, 10))
+
+    answer = await client.options(path, headers=origin and {"WebHook-Request-Origin": origin})
+
+    assert (answer.status_code, answer.headers["allow"]) == (200 if allowed else 405, "POST")
+    assert answer.headers.get("webhook-allowed-origin") == (allowed and origin)
+    assert answer.headers.get("webhook-allowed-rate") == allowed
