@@ -14,6 +14,7 @@ from service.rate_limits import Rate
 from tests.service.clients import (
     BATCH,
     DATA,
+    NEWER,
     OLDER,
     START,
     STRUCTURED,

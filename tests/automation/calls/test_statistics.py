@@ -120,5 +120,5 @@ async def test_an_answer_serves_all_readers_of_ten_seconds_and_none_waits_long(m
     source.history = lambda function: answers.wait(10)
     with pytest.raises(DependencyUnavailable, match="look again in a few seconds"):
         await readers.of(OTHER)
-    answers.set()
     readers.close()
+    answers.set()

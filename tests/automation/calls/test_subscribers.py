@@ -113,7 +113,8 @@ def test_functions_take_an_event_once_each_and_changes_of_one_leave_the_others()
     found = subscribers({B: [PAID, {"source": "shop"}], A: [{"type": "order.p*"}]})
     assert found.of(event()) == [A, B]
 
-    found.put(B, Said('[{"type": "order.sent"}]'))
+    for _ in range(2):
+        found.put(B, Said('[{"type": "order.sent"}]'))
     assert (found.of(event()), found.of(event(type="order.sent"))) == ([A], [B])
     found.put(B, Said())
     found.put(A, Said("spoilt by hand"))

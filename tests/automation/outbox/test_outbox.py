@@ -1,6 +1,5 @@
 """Emitted events arrive once each after failures and deaths on the way, and never for failed updates."""
 
-import asyncio
 import contextlib
 import dataclasses
 import functools
@@ -97,9 +96,9 @@ class World(TellingWorld):
 
 
 @pytest.fixture
-def world(tmp_path):
+async def world(tmp_path):
     yield (world := World(tmp_path))
-    world.outbox.close(10)
+    await world.automation.close(10)
 
 
 def test_events_of_a_functions_life_arrive_in_order_once_with_source_subject_and_cause(world):
@@ -192,9 +191,9 @@ def test_a_process_killed_before_or_after_any_step_emits_the_same_events_in_the_
     assert (last > 40, outcomes) == (True, [outcomes[-1]] * last)
 
 
-def test_events_of_the_platform_itself_are_skipped_when_they_return_and_outdate_no_plan(world):
+async def test_events_of_the_platform_itself_are_skipped_when_they_return_and_outdate_no_plan(world):
     echo = with_meta(world.build_complete(world.handle(world.build_start())), source=source(world.function))
-    assert (asyncio.run(world.send(echo)).status, world.cluster.kinds()) == ("skipped", ["Job"])
+    assert ((await world.send(echo)).status, world.cluster.kinds()) == ("skipped", ["Job"])
     world.put(CODE + b"# newer\n")
     plan = world.handle(dry(event := world.build_start()))
 

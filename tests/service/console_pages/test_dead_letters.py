@@ -216,3 +216,4 @@ async def test_without_the_letters_program_the_page_has_the_calls_alone(reader, 
     world.fail_call(PRICES, 1, 2, 3)
 
     shows(await client_of(world).get(PATH), "did not answer", "order 1", status=503)
+    assert await client_of(world).status("/console") == 200

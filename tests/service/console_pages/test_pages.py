@@ -190,6 +190,7 @@ async def test_a_function_in_use_shows_failures_authors_neighbours_and_its_log(m
         r"shop/prices price\.set shop/labels 2,\d{3} an hour audit no function takes it ",
         words(page),
     )
+    shows(await mia.get("/console"), "3 calls failed")
     shows(await mia.get(f"{PAGE}?day"), "Calls an hour in the last day", "of which 3 failed")
     shows(await mia.get(f"{PAGE}?log=nope"), "None of its last 8 lines has this text")
     shows(found := await mia.get(f"{PAGE}?log=ORDER 10492"), "order 10492: 2 items")

@@ -104,6 +104,7 @@ async def test_a_revision_has_its_provenance_and_its_build_an_attestation(world,
     assert attestation.headers["content-type"] == "application/vnd.in-toto+json"
     assert attestation.json()["subject"][0]["digest"] == {"sha256": DIGEST.removeprefix("sha256:")}
     assert ((await client.json(path))["scan"], await client.status(f"{path}/sbom")) == (None, 404)
+    assert [event[0] for event in sent_events(await client.get(f"{path}/logs"))] == ["end"], "it left no log"
 
 
 async def test_a_scan_and_its_sbom_are_read_with_their_build(world, client):
