@@ -127,6 +127,7 @@ def test_a_step_is_tried_again_after_its_pause():
     journal = asleep(step("START"), retry(5, Error={"ErrorType": "Busy"}))
 
     assert (journal["1"].status, journal["1"].attempt) == ("PENDING", 1)
+    assert journal.events[2]["EventType"] == "StepFailed"
     assert journal.after(5).call()["1"].status == "READY"
     assert (journal.checkpoint(step("START"), step())["1"].status, journal["1"].attempt) == ("SUCCEEDED", 2)
 

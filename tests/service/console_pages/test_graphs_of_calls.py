@@ -42,7 +42,8 @@ def prometheus(other_program):
 
 
 @pytest.fixture
-async def client(prometheus, make):
+async def client(prometheus, make, monkeypatch):
+    monkeypatch.setattr(statistics, "PATIENCE_SECONDS", 20)
     world = make(console=True, metrics_url=prometheus.url)
     await world.send(world.build_start())
     return client_of(world)

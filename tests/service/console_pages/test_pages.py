@@ -172,7 +172,8 @@ async def test_a_check_for_drift_shows_objects_that_others_changed(author, hello
     assert "gone" in words(page)
 
 
-async def test_a_function_in_use_shows_failures_authors_neighbours_and_its_log(mia):
+async def test_a_function_in_use_shows_failures_authors_neighbours_and_its_log(mia, monkeypatch):
+    monkeypatch.setattr("automation.calls.statistics.PATIENCE_SECONDS", 20)
     page = await mia.get(PAGE)
 
     shows(
