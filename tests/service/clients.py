@@ -2,6 +2,7 @@
 
 import asyncio
 import json
+from urllib.parse import quote
 
 import httpx
 
@@ -109,7 +110,8 @@ async def ask(app, headers, chunks, method="POST", path="/", query=b""):
         sent.append(message)
 
     scope = {"type": "http", "method": method, "path": path, "headers": headers, "query_string": query}
-    scope |= {"scheme": "http", "server": ("service", 80), "client": ("127.0.0.1", 1)}
+    scope |= {"raw_path": quote(path).encode(), "http_version": "1.1", "scheme": "http"}
+    scope |= {"server": ("service", 80), "client": ("127.0.0.1", 1)}
     await app(scope, waiting.get, send)
     answered = {name.decode("ascii"): value.decode("ascii") for name, value in sent[0]["headers"]}
     return sent[0]["status"], answered, b"".join(each.get("body", b"") for each in sent[1:])

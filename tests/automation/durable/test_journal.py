@@ -167,7 +167,8 @@ def test_a_replica_lives_before_it_notes_anything(replica, monkeypatch):
     """After a silence it goes on under another id: others may have deleted what it had noted."""
     for name in ("SILENT_SECONDS", "RENEW_SECONDS"):
         monkeypatch.setattr(journals, name, 5)
-    one, other = replica(), replica()
+    calls = set()
+    one, other = replica(lambda: calls), replica()
     first = one.sign()
     assert other.lives(first)
 
@@ -175,6 +176,9 @@ def test_a_replica_lives_before_it_notes_anything(replica, monkeypatch):
 
     assert (one.lives(first), one.lives(second), other.lives(second)) == (False, True, True)
     assert (one.is_own(first), one.is_own(second), other.is_own(second)) == (True, True, False)
+    calls.add(second)
+    one.sign()
+    assert [replica().lives(id) for id in (first, second)] == [False, True], "an id with calls keeps its sign"
 
 
 def test_a_replica_lives_while_it_is_busy_whatever_its_clock_says_and_an_id_while_it_has_calls(replica):

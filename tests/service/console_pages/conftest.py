@@ -21,6 +21,11 @@ async def world(tmp_path):
 
 
 @pytest.fixture
+async def client(world, tmp_path):
+    return await signed_in_as(world, "", tmp_path)
+
+
+@pytest.fixture
 async def ann(world, tmp_path):
     return await signed_in_as(world, "name=ann rights=deploy,approve", tmp_path)
 

@@ -60,14 +60,14 @@ async def test_errors_are_pages(reader):
         assert page.headers["content-type"].startswith("text/html")
 
 
-async def test_static_files_are_immutable_and_nothing_is_served_where_the_console_is_off(reader, client):
+async def test_static_files_are_immutable_and_nothing_is_served_where_the_console_is_off(reader, serve):
     address = re.search(r'href="(/console/static/console.css[^"]+)"', (await reader.get("/console")).text)[1]
 
     headers = (await reader.get(address)).headers
 
     assert ("text/css" in headers["content-type"], "immutable" in headers["cache-control"]) == (True, True)
     assert await reader.status("/console/static/none.css") == 404
-    assert (await client.status("/console"), await client.status(address)) == (404, 404)
+    assert (await serve().status("/console"), await serve().status(address)) == (404, 404)
 
 
 async def test_the_list_has_the_state_of_each_function_and_is_filtered_page_by_page(ann):
