@@ -1,5 +1,6 @@
 """Calls that are counted without Prometheus, over instances that come and go; and many readers of counts."""
 
+import asyncio
 import math
 import threading
 from unittest.mock import Mock
@@ -120,5 +121,8 @@ async def test_an_answer_serves_all_readers_of_ten_seconds_and_none_waits_long(m
     source.history = lambda function: answers.wait(10)
     with pytest.raises(DependencyUnavailable, match="look again in a few seconds"):
         await readers.of(OTHER)
-    readers.close()
+    (question,) = asyncio.all_tasks() - {asyncio.current_task()}
+    question.cancel()  # as when the process ends
+    await asyncio.wait([question])
     answers.set()
+    readers.close()
