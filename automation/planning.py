@@ -140,12 +140,17 @@ class Planned:
     """The event that waits for approval, if any."""
     parts: Parts
 
-    @cached_property
+    @property
     def plan_id(self) -> str:
-        """The plan's id, by which this event or an equal one approves it."""
+        """The plan's id."""
+        return self.plan_ids[0]
+
+    @cached_property
+    def plan_ids(self) -> tuple[str, ...]:
+        """The ids by which this event or an equal one approves the plan."""
         event = self.request.event
         canary = event.canary if isinstance(event, FunctionDeploy) else ()
-        return approvals.plan_id(self.before, self.state, self.plan, self._code(), canary)
+        return approvals.plan_ids(self.before, self.state, self.plan, self._code(), canary)
 
     @property
     def end(self) -> str:
@@ -220,7 +225,7 @@ class Planned:
 
     def approves(self, meta: EventMeta) -> bool:
         """Whether the event's plan id is the id of its plan."""
-        return meta.plan_id == self.plan_id or self._is_as_parked(meta)
+        return meta.plan_id in self.plan_ids or self._is_as_parked(meta)
 
     def _is_as_parked(self, meta: EventMeta) -> bool:
         """Whether an earlier release parked the event with this plan id, and it would change the same now."""
@@ -291,7 +296,7 @@ def judged(found: Planned, decision: Decision, now: datetime.datetime) -> tuple[
     event = found.request.event
     if event.meta.plan_id:
         _require_approval(found)
-        return decision, found.end if found.rules and event.meta.plan_id == found.plan_id else ""
+        return decision, found.end if found.rules and event.meta.plan_id in found.plan_ids else ""
     running = found.before.deployment.number if found.before.deployment else 0
     restores = isinstance(event, BuildStart) and event.revision == running > 0
     if restores or not found.gates:

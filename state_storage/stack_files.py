@@ -281,6 +281,8 @@ class Storage:
         held = self._known(stack)
         if not held.present or held.content is None:
             return False
+        if held.look:
+            held.look.result()
         # Storage deletes without a condition. This write has one, and fails if the checkpoint has changed.
         self.backend.replace(held.present[-1], held.content, held.content)
         for key in held.present:

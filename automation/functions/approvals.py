@@ -54,10 +54,12 @@ def is_basis(text: str) -> bool:
     return text.startswith(_BASIS)
 
 
-def plan_id(
+def plan_ids(
     before: FunctionState, after: FunctionState, plan: Plan, code: object, canary: Sequence[int] = ()
-) -> str:
-    """Return the id of the plan that leads from one state to the other.
+) -> tuple[str, str]:
+    """Return the id of the plan that leads from one state to the other, and the one that 0.1.0 gave it.
+
+    That one is the same for functions that are alike, so nothing new is stored by it.
 
     `code` is what the event builds, as JSON; None: nothing. The hash of its context is not compared, because
     that has the platform's own files as well. `canary` are the shares that the event sets.
@@ -65,14 +67,9 @@ def plan_id(
     wanted = _seen(after)
     if code is not None:
         wanted = {**wanted, "image": None, "building": code}
-    return ID_PREFIX + _digest(
-        [
-            _seen(before),
-            wanted,
-            _share(after) if _promotes(before, after) else list(canary),
-            *_affected(plan),
-        ]
-    )
+    shares = _share(after) if _promotes(before, after) else list(canary)
+    seen = [_seen(before), wanted, shares, *_affected(plan)]
+    return ID_PREFIX + _digest([str(before.function), *seen]), ID_PREFIX + _digest(seen)
 
 
 def end_digest(ended: FunctionState, canary: Sequence[int], plan: Plan) -> str:

@@ -159,13 +159,14 @@ def _as_before(code: CodeRequest, event: BuildStart, state: FunctionState) -> Co
         raise InvalidEvent(
             f"{said}, which is {build.build_id!r}; only that one can be tried again", public=said
         )
+    is_same_language = event.language in (None, build.language)
     repeated = replace(
         event,
         build_id=None,
         source_bucket=event.source_bucket or build.source_bucket or None,
         source_prefix=event.source_prefix or build.source_prefix or None,
         language=event.language or build.language or None,
-        runtime=event.runtime or build.runtime or None,
+        runtime=event.runtime or (build.runtime if is_same_language else None) or None,
     )
     elsewhere = event.source_bucket or event.source_prefix or not build.is_inline
     return replace(code, event=repeated, repeated=None if elsewhere else build)

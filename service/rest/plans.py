@@ -66,15 +66,20 @@ def endpoints(automation: Automation, cloud_events: CloudEventHandler) -> list[E
 async def plan_id_of(automation: Automation, request: Request) -> str:
     """Return the id of the path's plan, which may be its beginning. Raises NotFound."""
     said: str = request.path_params["plan_id"]
-    if PLAN_ID.accepts(said):
-        return said
     short = _BEGINNING.fullmatch(said)
     found = (await automation.list_plans(Query(plan_id=f"plan-{short[1]}", limit=2))).plans if short else ()
-    if len(found) != 1:
+    if len(found) == 1:
+        return str(found[0]["plan_id"])
+    if not PLAN_ID.accepts(said):
         raise NotFound(
             "no plan with this id waits for approval, or several begin so; GET /plans lists all that do"
         )
-    return str(found[0]["plan_id"])
+    if found:
+        raise NotFound(
+            "an earlier release gave this id to plans of several functions; make each change again, "
+            "and it gets an id of its own"
+        )
+    return said
 
 
 async def approve_plan(

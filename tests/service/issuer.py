@@ -9,7 +9,7 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from joserfc import jwt
 from joserfc.jwk import ECKey, KeySet, RSAKey
 
-from service.identity_settings import IdentitySettings
+from service.http_settings import IdentitySettings
 from tests.servers import answering
 
 AUDIENCE = "console"

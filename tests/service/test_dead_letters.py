@@ -11,9 +11,9 @@ import pytest
 from automation.dead_letters.letters import LettersFull, QueueInUse, receive
 from automation.dead_letters.replays import Report
 from automation.errors import DependencyUnavailable
-from service.dead_letters import sink
+from service.dead_letters import app
+from service.dead_letters.app import Schedule
 from service.dead_letters.metrics import PASSES, Metrics
-from service.dead_letters.schedule import Schedule
 from service.dead_letters.settings import read
 from service.http_settings import SettingsError
 from tests.service.clients import BATCH, NEWER, STRUCTURED, Client, binary, refusal
@@ -124,12 +124,12 @@ async def test_letters_that_one_may_not_send_stay_and_are_named(client, program,
 
 @pytest.mark.parametrize(("seconds", "is_kept"), [(10, True), (0, False)])
 async def test_a_letter_waits_for_room_for_some_seconds(monkeypatch, seconds, is_kept):
-    monkeypatch.setattr(sink, "FIRST_WAIT_SECONDS", 0.001)
+    monkeypatch.setattr(app, "FIRST_WAIT_SECONDS", 0.001)
     queue, metrics = AsyncMock(**{"put.side_effect": [LettersFull("full")] * 3 + [None]}), Metrics()
     old = {**LETTER["headers"], "ce-time": "2026-01-01T00:00:00Z"}
 
     with contextlib.nullcontext() if is_kept else pytest.raises(LettersFull):
-        taking = sink.Sink(queue, metrics, retries=5, most_replays=3, patience_seconds=seconds)
+        taking = app.Sink(queue, metrics, retries=5, most_replays=3, patience_seconds=seconds)
         await taking.take(receive(old.items(), LETTER["content"]))
 
     assert queue.put.await_count == (4 if is_kept else 1)

@@ -13,10 +13,7 @@ from automation.events.model import FunctionId, Reply
 from automation.events.parser import SERVED
 from automation.outbox.outbox import OutboxStats
 from service import VERSION
-from service.approval_metrics import ApprovalMetrics
-from service.drift_metrics import DriftMetrics
-from service.durable_metrics import DurableMetrics
-from service.outbox_metrics import OutboxMetrics
+from service.collectors import ApprovalMetrics, DriftMetrics, DurableMetrics, OutboxMetrics
 from service.trouble_metrics import FailingEvents, Kind, TroubleMetrics
 from tests.service.clients import (
     BUILT,

@@ -14,10 +14,9 @@ import pytest
 
 from automation.adapters.identity_provider import keys_of
 from automation.errors import DependencyUnavailable
-from service import identity_keys
+from service import identity
 from service.errors import NotIdentified, Unauthorized
-from service.identity import Identities, holder_of
-from service.identity_keys import IssuerKeys
+from service.identity import Identities, IssuerKeys, holder_of
 from service.sessions import COOKIE, Sessions
 from service.tokens import Tokens
 from tests.service.clients import Clock, binary, eventually
@@ -217,7 +216,7 @@ async def test_a_provider_without_readable_keys_is_a_503(browser, issuer, about,
 
 
 async def test_a_slow_provider_delays_no_other_requests(browser, issuer, monkeypatch):
-    monkeypatch.setattr(identity_keys, "WAIT_SECONDS", 0.5)
+    monkeypatch.setattr(identity, "WAIT_SECONDS", 0.5)
     issuer.gate.clear()
     waiting = asyncio.gather(*(browser.get("/console", headers=issuer.bearer()) for _ in range(5)))
     await eventually(lambda: issuer.asked)
@@ -257,7 +256,7 @@ async def test_keys_are_kept_for_an_hour_and_a_provider_that_is_down_is_left_alo
     for _ in range(3):
         with pytest.raises(DependencyUnavailable):
             await keys.known()
-    for seconds, fetches in [(identity_keys.WAIT_SECONDS, 2), (3599, 2), (1, 3)]:
+    for seconds, fetches in [(identity.WAIT_SECONDS, 2), (3599, 2), (1, 3)]:
         clock.now += seconds
         assert (bool(await keys.known()), len(asked)) == (True, fetches)
     assert threading.main_thread() not in asked

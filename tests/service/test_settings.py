@@ -10,8 +10,7 @@ import pytest
 from automation.events.configuration import FailureLimit
 from components.settings import identity
 from service import tokens, variable_syntax
-from service.http_settings import SettingsError
-from service.identity_settings import IdentitySettings
+from service.http_settings import IdentitySettings, SettingsError
 from service.settings import read
 from tests.service.served import LEAST, ROOT
 

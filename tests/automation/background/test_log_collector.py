@@ -35,7 +35,9 @@ class World(Pods):
         ]
 
     def replica(self):
-        return FunctionLogCollector(self, self.kept, self.runs.add, state, self.cursor, self.clock)
+        return FunctionLogCollector(
+            self, self.kept, self.runs.add, state, self.cursor, self.clock, lambda *_: None
+        )
 
     def lines(self):
         return [line.text for line in self.kept.lines(FUNCTION, 0, 0)]

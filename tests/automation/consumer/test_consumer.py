@@ -7,12 +7,24 @@ from unittest.mock import AsyncMock, Mock
 
 import pytest
 
+from automation import consumer
 from automation.calls.messages import start
-from automation.consumer import dispatcher
-from automation.consumer.amqp_binding import Ingress, attributes, published, reply, request
-from automation.consumer.dispatcher import DEAD, DELIVERED, SERVICE, Dispatcher, DispatcherConfig, Routes
-from automation.dead_letters.letters import STRUCTURED, Message, receive
+from automation.consumer import (
+    DEAD,
+    DELIVERED,
+    SERVICE,
+    Dispatcher,
+    DispatcherConfig,
+    Ingress,
+    Routes,
+    attributes,
+    published,
+    reply,
+    request,
+)
+from automation.dead_letters.letters import Message, receive
 from automation.errors import DependencyUnavailable
+from automation.events.http_binding import STRUCTURED
 from automation.events.parser import parse
 from components.function import FunctionArgs
 from components.manifests.function import start_trigger
@@ -133,8 +145,8 @@ async def test_an_event_is_delivered_again_or_becomes_a_dead_letter(
     for step in (rabbit.__aenter__, rabbit.get_underlay_channel, rabbit.get_queue, rabbit):
         step.return_value = rabbit
     rabbit.consume.side_effect = lambda take: asyncio.create_task(take(event))
-    monkeypatch.setattr(dispatcher, "connect", rabbit)
-    monkeypatch.setattr(dispatcher, "open_channel", rabbit)
+    monkeypatch.setattr(consumer, "connect", rabbit)
+    monkeypatch.setattr(consumer, "open_channel", rabbit)
 
     with TinyServer() as receiver:
         receiver.answers = [Answer(status) for status in statuses]

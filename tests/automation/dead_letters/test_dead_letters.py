@@ -13,10 +13,11 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from automation.dead_letters import filters, letters, texts
-from automation.dead_letters.letters import CAUSES, STRUCTURED, Visit, receive
+from automation.dead_letters.letters import CAUSES, Visit, receive
 from automation.dead_letters.local_folder import FolderLetters, FolderSessions, FolderSettings, refused_event
 from automation.dead_letters.replays import DeadLetterManager, Rules
 from automation.errors import InvalidEvent
+from automation.events.http_binding import STRUCTURED
 from tests.automation.worlds import NOW, at
 
 EVENT = {"specversion": "1.0", "id": "e-1", "source": "network.notifi.acme", "type": "order.created"}

@@ -187,6 +187,14 @@ def test_locks_of_other_programs_are_respected_until_they_are_left_behind(lease,
     write(site)
 
 
+def test_a_stack_without_objects_is_not_removed_under_a_lock(site):
+    site.up()
+    site.lock()
+    with pytest.raises(StackBusy):
+        WRITES["remove"](site)
+    assert site.now.version
+
+
 def test_a_lock_that_is_taken_during_an_update_has_the_event_decided_again(tmp_path):
     """Its holder may have read the state before this one, and may overwrite it."""
     (site := Site(tmp_path)).once("create", before=site.lock)

@@ -3,7 +3,8 @@
 from dataclasses import replace
 
 from automation.events.configuration import Configuration, FailureLimit, JobLimits, RolloutPolicy
-from automation.functions.approvals import matching_rules, plan_id
+from automation.events.model import FunctionId
+from automation.functions.approvals import matching_rules, plan_ids
 from automation.functions.pending_approval import PendingApproval, are_one_person
 from automation.functions.plan_summary import summary
 from automation.functions.plans import CodeChange, Demand, FileChange, Plan, Step, demand, granted
@@ -135,7 +136,7 @@ REFUSED = Handled(source="s", id="e", type="t", at=NOW, status="rejected")
 
 
 def id_of(before=GROWN, after=GROWN, planned=NOTHING, code=None, canary=()):
-    return plan_id(before, after, planned, code, canary)
+    return plan_ids(before, after, planned, code, canary)[0]
 
 
 def test_plan_ids_are_equal_as_long_as_their_approver_sees_the_same():
@@ -147,6 +148,7 @@ def test_plan_ids_are_equal_as_long_as_their_approver_sees_the_same():
         id_of(before=replace(GROWN, handled=(REFUSED,))),
         id_of(planned=updating(service(), service(cpu="2"))),
         id_of(code=["digest"]),
+        id_of(*[replace(GROWN, function=FunctionId("other", "p1"))] * 2),
         id_of(canary=(10,)),
         id_of(canary=(10, 50)),
     ]

@@ -223,6 +223,17 @@ async def test_a_retry_builds_the_code_of_the_first_event_unless_it_names_a_plac
     assert other.fields["content_hash"] != first.fields["content_hash"]
 
 
+async def test_a_retry_in_another_language_leaves_the_runtime_behind(world):
+    await world.send(
+        world.build_failed(
+            await world.send(world.function_deploy(code={"index.js": b""}, runtime="nodejs24"))
+        )
+    )
+    world.store.objects["elsewhere", "code/parser.py"] = CODE
+    retry = world.build_start(retry=True, language="python", source_bucket="elsewhere", source_prefix="code/")
+    assert (await world.send(retry)).status == "started"
+
+
 async def test_a_retry_of_deleted_inline_code_is_refused_with_the_remedy(world):
     await world.send(world.build_failed(await world.send(world.function_deploy(code={"parser.py": CODE}))))
     world.store.remove_contexts("")

@@ -330,3 +330,10 @@ def test_events_in_any_order_pass_no_gate_without_approval(tmp_path_factory, ste
         assert [one["plan_id"] for one in world.parts.plans.page(Query()).plans] == [
             one["plan_id"] for one in shown
         ]
+
+
+@cases(("tp1/p1", "parked"), ("tp1/p1-too", "started"))
+async def test_a_rule_that_names_functions_holds_up_no_others(name, status, make_world):
+    rule = f'{{"name": "one", "when": {{"functions": ["{name}"]}}}}'
+    (world := make_world(gates=GateSettings(rules=f"[{rule}]"))).put()
+    assert (await world.send(world.build_start())).status == status
