@@ -1,0 +1,323 @@
+"""What the doctor finds in a cluster. A finding is written here as `state: what it found → remedy`."""
+
+from pathlib import Path
+from types import SimpleNamespace
+
+import pytest
+
+from doctor import capacity, environment, network, operators, secrets_at_rest
+from doctor.cluster import DEFAULT_CLASS, Cluster, rights, storage_class, version
+from kubernetes_client.rest import NotFound
+from tests.tinyserver import Answer, TinyServer
+
+DOCS = Path(__file__).parents[2] / "docs"
+QUEUE, FUNCTION = ("rabbitmq.com/v1beta1", "Queue"), ("serving.knative.dev/v1", "Service")
+BROKER, RABBITMQ = ("eventing.knative.dev/v1", "Broker"), ("rabbitmq.com/v1beta1", "RabbitmqCluster")
+TOPOLOGY = "messaging-topology-operator"
+EKS = "https://0123ABCD.gr7.eu-west-1.eks.amazonaws.com"
+
+
+def cluster(*kinds, minor="34", build="", url="https://api", may=lambda **asked: True, seen="", **lists):
+    """Return a cluster that serves these kinds, with lists of objects by their plural."""
+    documents = {"/version": {"minor": minor, "gitVersion": f"v1.{minor}.2{build}"}}
+    for group, kind in kinds:
+        documents[f"/apis/{group}"] = {
+            "resources": [{"kind": kind, "name": f"{kind.lower()}s", "namespaced": True}]
+        }
+    if seen:
+        documents["/api/v1/namespaces/own/configmaps/knative-lambda-network-policies"] = {
+            "data": {"last": seen}
+        }
+
+    def get(path):
+        if path not in documents:
+            raise NotFound(404, "NotFound", path)
+        return documents[path]
+
+    def review(path, body):
+        return {"status": {"allowed": may(**body["spec"]["resourceAttributes"])}}
+
+    client = SimpleNamespace(connection=SimpleNamespace(url=url), get=get, create=review)
+    client.pages = lambda path: lists.get(path.rpartition("/")[2], [])
+    return Cluster(client)
+
+
+def made(place, kind=("apps/v1", "Deployment"), spec=None, status=None, **metadata):
+    """Return an object at `namespace/name`."""
+    metadata["namespace"], metadata["name"] = place.split("/")
+    return {
+        "apiVersion": kind[0],
+        "kind": kind[1],
+        "metadata": metadata,
+        "spec": spec or {},
+        "status": status or {},
+    }
+
+
+def told(findings):
+    return "\n".join(f"{one.state}: {one.found} → {one.remedy}".removesuffix(" → ") for one in findings)
+
+
+def asking(cpu, memory):
+    return {"containers": [{"resources": {"requests": {"cpu": cpu, "memory": memory}}}]}
+
+
+def node(name="a", cpu="2", **spec):
+    return made(f"/{name}", spec=spec, status={"allocatable": {"cpu": cpu, "memory": "8Gi"}})
+
+
+def pod(namespace, on="a", phase="Running", **metadata):
+    return made(
+        f"{namespace}/p", spec={"nodeName": on, **asking("500m", "1Gi")}, status={"phase": phase}, **metadata
+    )
+
+
+def running(place, image, ready=1, **metadata):
+    spec = {"template": {"spec": {"containers": [{"image": image}]}}}
+    return made(place, spec=spec, status={"availableReplicas": ready}, **metadata)
+
+
+SERVICE = made("own/knative-lambda-builder")
+EVENTS = made("rabbitmq/events", RABBITMQ)
+CALLED = pod("own", labels={"serving.knative.dev/service": "hello"})
+
+
+@pytest.mark.parametrize(("minor", "state"), [("29", "missing"), ("30", "ok"), ("34+", "ok")])
+def test_kubernetes_is_new_enough_for_admission_policies(minor, state):
+    assert told(version(cluster(minor=minor), [])).startswith(f"{state}: v1.{minor}.2")
+
+
+def test_rights_that_lack_are_named_and_an_administrator_is_asked_nothing_else():
+    user = cluster(
+        QUEUE, may=lambda verb, namespace="", **_: verb != "*" and (verb, namespace) != ("delete", "own")
+    )
+    administrator = cluster(QUEUE, may=lambda verb, **_: verb == "*")
+
+    assert "missing: the account may not delete Queue in own →" in told(rights(user, [made("own/q", QUEUE)]))
+    assert told(rights(administrator, [made("own/q", QUEUE)])) == "ok: the account may do everything"
+
+
+@pytest.mark.parametrize(
+    ("classes", "named", "finding"),
+    [
+        ([made("/fast", annotations={DEFAULT_CLASS: "true"})], "", "ok: fast, the default"),
+        ([made("/fast")], "fast", "ok: fast"),
+        ([made("/fast")], "", "missing: none is the default; there are: fast"),
+        ([made("/fast")], "gp3", "missing: there is no gp3; there are: fast"),
+        ([], "", "missing: none is the default; there is none at all"),
+    ],
+)
+def test_only_a_rabbitmq_needs_a_class_of_volumes(classes, named, finding):
+    stack = [made("own/q", QUEUE), made("own/r", RABBITMQ, {"persistence": {"storageClassName": named}})]
+    assert told(storage_class(cluster(storageclasses=classes), stack)).partition(" →")[0] == finding
+
+
+@pytest.mark.parametrize(
+    ("there", "pods", "cpu", "state", "found"),
+    [
+        (cluster(nodes=[node()]), 2, "500m", "ok", "2 pods request 1.0 cores and 1.0 GiB; free: 2.0 cores"),
+        (cluster(nodes=[node()]), 3, "500m", "missing", "a build, which requests"),
+        (cluster(nodes=[node()]), 5, "500m", "missing", "; 1 pods fit on no node"),
+        (cluster(nodes=[node("a", "1"), node("b", "1")]), 2, "900m", "missing", "a build, which requests"),
+        (cluster(nodes=[node("a", "1"), node("b", "1")]), 1, "1500m", "missing", "; 1 pods fit on no node"),
+        (cluster(("karpenter.sh/v1", "NodePool")), 5, "500m", "ok", "adds nodes on demand"),
+        (cluster(nodes=[node(unschedulable=True)], pods=[pod("x")]), 1, "1", "missing", "(nodes: 0)"),
+        (
+            cluster(nodes=[node()], pods=[pod("x"), pod("x", phase="Succeeded")]),
+            1,
+            "0",
+            "ok",
+            "1.5 cores and 7.0",
+        ),
+        (cluster(nodes=[node()], pods=[pod("own"), CALLED]), 1, "0", "ok", "free: 1.5 cores and 7.0 GiB"),
+    ],
+)
+def test_each_pod_and_a_build_need_room_on_a_node(there, pods, cpu, state, found):
+    workload = made("own/one", spec={"replicas": pods, "template": {"spec": asking(cpu, "512Mi")}})
+    (finding,) = capacity.free_room(there, [workload])
+    assert (finding.state, found in finding.found) == (state, True), finding
+
+
+def rabbitmq(available):
+    conditions = [{"type": "ClusterAvailable", "status": available, "message": "no endpoints"}]
+    return EVENTS | {"status": {"conditions": conditions}}
+
+
+@pytest.mark.parametrize(
+    ("service", "events", "state", "finding"),
+    [
+        ([], [], "ok", "not there yet"),
+        ([SERVICE], [rabbitmq("True")], "ok", "all 2 objects are there, and work"),
+        ([SERVICE], [], "missing", "RabbitmqCluster events is missing → python -m engine up --refresh"),
+        (
+            [SERVICE],
+            [made("/events", deletionTimestamp="1")],
+            "missing",
+            "deleted → python -m engine up --refresh",
+        ),
+        (
+            [SERVICE],
+            [rabbitmq("False")],
+            "missing",
+            "no endpoints → kubectl -n rabbitmq describe RabbitmqCluster",
+        ),
+    ],
+)
+def test_objects_of_an_environment_have_to_stay_and_work(service, events, state, finding):
+    there = cluster(RABBITMQ, deployments=service, rabbitmqclusters=events)
+    found = told(environment.objects(there, [EVENTS, SERVICE]))
+    assert found.startswith(state)
+    assert finding in found
+
+
+@pytest.mark.parametrize(
+    ("seen", "finding"),
+    [("", "note: not known yet"), ("enforced", "ok: enforced"), ("ignored", "note: not enforced")],
+)
+def test_policies_are_enforced_if_the_service_has_seen_it(seen, finding):
+    assert told(network.policies(cluster(seen=seen), [SERVICE])).startswith(finding)
+
+
+@pytest.mark.parametrize(
+    ("services", "seen", "expected", "findings"),
+    [
+        (["kourier/kourier-internal"], "enforced", "kourier", [("ok", "")]),
+        (["knative-serving/kourier-internal"], "enforced", "kourier", [("missing", "knative-serving")]),
+        (["istio/knative-local-gateway"], "", "knative-serving", [("note", "istio")]),
+        (["contour-internal/envoy", "other/envoy"], "", "contour-internal", [("ok", "")]),
+        (["own/knative-lambda-builder"], "", "knative-serving", []),
+    ],
+)
+def test_the_gateway_has_to_be_where_the_stack_says(services, seen, expected, findings):
+    def peer(namespace, **pods):
+        return {"namespaceSelector": {"matchLabels": {"kubernetes.io/metadata.name": namespace}}, **pods}
+
+    rules = {"ingress": [{"from": [peer("knative-serving", podSelector={}), peer(expected)]}]}
+    policy = made("own/knative-lambda-functions", ("v1", "NetworkPolicy"), rules)
+    found = network.gateway(cluster(seen=seen, services=[*map(made, services)]), [SERVICE, policy])
+    advice = "python -m engine config set ingressNamespace "
+    assert [(one.state, one.remedy.removeprefix(advice)) for one in found] == findings
+
+
+def topology(tag, **more):
+    return [running(f"messaging/{TOPOLOGY}", f"mirror.example:5000/mto{tag}", **more)]
+
+
+@pytest.mark.parametrize(
+    ("kinds", "deployments", "finding"),
+    [
+        ([QUEUE], topology(":v1.20.0"), "ok: v1.20.0 (rabbitmq.com/v1beta1)"),
+        ([QUEUE], topology(":2.0.0"), "ok: 2.0.0 "),
+        ([QUEUE], topology(":latest"), "ok: latest "),
+        ([QUEUE], topology("@sha256:0a", labels={"app.kubernetes.io/version": "1.23.0"}), "ok: 1.23.0 "),
+        ([QUEUE], topology(":1.19.3"), "note: 1.19.3 (rabbitmq.com/v1beta1): it leaves a RabbitMQ that was"),
+        (
+            [QUEUE],
+            topology(":2", ready=0),
+            "missing: 2 (rabbitmq.com/v1beta1), and none of its pods is ready → kubectl",
+        ),
+        ([QUEUE], [], "missing: its definitions are there, but no Deployment of it → kubectl apply"),
+        (
+            [],
+            topology(":1.20.1"),
+            "missing: 1.20.1 does not serve rabbitmq.com/v1beta1 Queue → kubectl apply",
+        ),
+        ([], [], "missing: not there → kubectl apply"),
+    ],
+)
+def test_an_operator_has_to_run_and_serve_its_kinds(kinds, deployments, finding):
+    *before, last = operators.look(cluster(*kinds, deployments=deployments), frozenset([QUEUE]))
+    assert told([last]).startswith(finding)
+    assert ("/v1.20.1/" in last.remedy) == (last.state == "note" or "apply" in finding)
+    needed = [("cert-manager", "missing"), ("RabbitMQ cluster operator", "missing")]
+    assert [(one.name, one.state) for one in before] == ([] if kinds and deployments else needed)
+
+
+def test_knative_is_left_to_the_stack_that_installs_it_or_taken_as_it_is():
+    def look(there, *kinds):
+        return {one.name: told([one]) for one in operators.look(there, frozenset(kinds))}
+
+    eventing, serving = (
+        ("operator.knative.dev/v1beta1", f"Knative{name}") for name in ("Eventing", "Serving")
+    )
+    alone = look(cluster(), eventing, BROKER)
+    beside = look(cluster(), eventing, BROKER, ("eventing.knative.dev/v1alpha1", "RabbitmqBrokerConfig"))
+    there = cluster(FUNCTION, deployments=[running("knative-serving/controller", "controller:1.14.0")])
+    taken = look(there, serving, FUNCTION)
+
+    assert alone["Knative's operator"].startswith("missing: not there → ")
+    assert alone["Knative Eventing"] == "ok: not there yet: this stack's KnativeEventing has it installed"
+    assert list(beside) == ["Knative's operator", "Knative Eventing", "eventing-rabbitmq"]
+    assert beside["Knative Eventing"].startswith("note: ")
+    assert beside["Knative Eventing"].endswith(operators.KNATIVE_FIRST)
+    assert taken["Knative's operator"].startswith("missing: not there; with knativeManaged: false")
+    assert taken["Knative Serving"] == "ok: 1.14.0 (serving.knative.dev/v1)"
+    too_new = look(cluster(minor="33+"), BROKER)["Knative Eventing"]
+    assert too_new.endswith("→ an older release than knative-v1.22.2, which needs Kubernetes 1.34")
+
+
+@pytest.mark.parametrize(("place", "operator"), list(enumerate(operators.OPERATORS)))
+def test_operators_come_after_what_they_need_and_in_the_release_of_the_docs(place, operator):
+    page = (DOCS / "install.md").read_text().splitlines()
+    row = next(line for line in page if line.startswith(f"| {operator.name} |"))
+    release = operator.release.removeprefix("knative-").removeprefix("v")
+    commands = " ".join((DOCS / "operations.md").read_text().replace("\\\n", "").split())
+
+    assert set(operator.after) <= {one.name for one in operators.OPERATORS[:place]}
+    assert f"| {release}{'' if operator.tried else ', from its definitions'} |" in row
+    assert (
+        operator.install in commands
+        if "prometheus" in operator.name
+        else operator.release in operator.install
+    )
+
+
+def api_server(argument):
+    spec = {"containers": [{"command": ["kube-apiserver", argument]}]}
+    return cluster(pods=[made("kube-system/api", spec=spec, labels={"component": "kube-apiserver"})])
+
+
+@pytest.mark.parametrize(
+    ("there", "state", "finding"),
+    [
+        (
+            api_server("--encryption-provider-config=/e"),
+            "ok",
+            "the API server has --encryption-provider-config",
+        ),
+        (api_server("--secure-port=6443"), "note", "not encrypted: the API server has no --encryption"),
+        (cluster(build="-gke.100"), "note", "cannot be seen from here → gcloud container clusters describe"),
+        (cluster(url="https://a.hcp.westeurope.azmk8s.io:443"), "note", "from here → az aks show"),
+        (cluster(build="+k3s1"), "note", "from here → k3s secrets-encrypt status"),
+        (cluster(), "note", "among the API server's arguments"),
+    ],
+)
+def test_encryption_of_secrets_is_seen_or_the_finding_says_how_to_look(there, state, finding):
+    found = told(secrets_at_rest.encryption(there, []))
+    assert found.startswith(state)
+    assert finding in found
+
+
+@pytest.mark.parametrize(
+    ("status", "keys", "finding"),
+    [
+        (200, ["arn:k"], "arn:k"),
+        (200, [], "a key of AWS's own"),
+        (403, [], "which key cannot be asked from here"),
+    ],
+)
+def test_eks_encrypts_and_tells_with_which_key(monkeypatch, status, keys, finding):
+    own = {"endpoint": EKS.lower(), "encryptionConfig": [{"provider": {"keyArn": key}} for key in keys]}
+    with TinyServer() as eks:
+        answers = {"clusters": ["other", "own"]}, {"cluster": {"endpoint": "https://other"}}, {"cluster": own}
+        eks.answers = [Answer(status, body) for body in answers]
+        for name, value in {
+            "ENDPOINT_URL_EKS": eks.url,
+            "ACCESS_KEY_ID": "a",
+            "SECRET_ACCESS_KEY": "b",
+        }.items():
+            monkeypatch.setenv(f"AWS_{name}", value)
+        found = told(secrets_at_rest.encryption(cluster(url=EKS), []))
+
+    assert found.startswith(f"ok: encrypted by EKS, with {finding}")
+    assert "/eu-west-1/eks/" in eks.requests[0].headers["Authorization"]
