@@ -1,0 +1,353 @@
+"""The monitor from outside: a pod, its log and signals go in; an event, a log and an exit status come out."""
+
+import gc
+import itertools
+import json
+import logging
+import os
+import runpy
+import select
+import signal
+import subprocess
+import time
+import uuid
+from signal import SIGTERM
+
+import pytest
+
+from components.manifests.scan import SCRIPT
+from monitor import caller
+from tests.certificates import Certificate
+from tests.monitor.build_pod import DIGEST, RUNNING, ApiServer, Broker, Monitor, ended, pod
+from tests.monitor.trivy_report import report, sbom, stand_in, vulnerability
+from tests.tinyserver import Answer, TinyServer
+
+# The monitor leaves its connection to the end of its process.
+pytestmark = pytest.mark.filterwarnings("ignore:unclosed <:ResourceWarning")
+
+IMAGE = "registry.example/knative-lambdas:acme-p1-12345678"
+BUILT, FAILED = pod(terminated=ended(0, message=DIGEST + "\n")), pod(terminated=ended(2))
+PUSHED = json.dumps({"name": IMAGE, "digest": DIGEST})
+SOON = "0.000001"
+
+
+class World:
+    """Runs the monitor in this process, where its pauses only set a clock forward."""
+
+    def __init__(self, folder, monkeypatch, capsys):
+        self.api, self.broker, self.now, self.meanwhile = ApiServer(), Broker(), 0.0, lambda: None
+        self.folder, self.monkeypatch, self.capsys = folder, monkeypatch, capsys
+        (folder / "token").write_text("secret-1\n")
+        self.variables = {
+            "BUILD_JOB_NAME": "kaniko-build-acme-p1",
+            "THIRD_PARTY_ID": "acme",
+            "PARSER_ID": "p1",
+            "IMAGE_URI": IMAGE,
+            "BUILD_ID": "b-1",
+            "CONTENT_HASH": "c" * 64,
+            "CORRELATION_ID": "corr-1",
+            "BROKER_URL": f"{self.broker.url}/namespace/broker",
+            "POD_NAME": "kaniko-build-acme-p1-x",
+            "POD_NAMESPACE": "knative-lambda-local",
+            "KUBE_TOKEN_FILE": str(folder / "token"),
+            "KUBERNETES_API_URL": self.api.url,
+        }
+
+    def pause(self, seconds):
+        self.now += max(seconds, 1e-6)
+        self.meanwhile()
+
+    def run(self, *steps, **variables):
+        """Return the exit status of a monitor to which the API server answers by these steps."""
+        self.api.steps = list(steps)
+        with self.monkeypatch.context() as patch, pytest.raises(SystemExit) as end:  # noqa: PT012
+            patch.setattr(os, "environ", self.variables | variables)
+            patch.setattr(time, "monotonic", lambda: self.now)
+            patch.setattr(time, "sleep", self.pause)
+            patch.setattr(select, "select", lambda read, write, errors, seconds: self.pause(seconds))
+            runpy.run_module("monitor", run_name="__main__")
+        self.log = [json.loads(line) for line in self.capsys.readouterr().out.splitlines()]
+        return end.value.code
+
+    def told(self, *steps, **variables):
+        """Return the data of the event of a monitor that ends well."""
+        assert self.run(*steps, **variables) == 0
+        return self.broker.requests[-1].body
+
+
+@pytest.fixture
+def world(tmp_path, monkeypatch, capsys):
+    monkeypatch.setattr(logging.root, "handlers", [])
+    handlers, level = (
+        {number: signal.getsignal(number) for number in (SIGTERM, signal.SIGINT)},
+        logging.root.level,
+    )
+    yield (made := World(tmp_path, monkeypatch, capsys))
+    gc.collect()
+    made.api.close()
+    made.broker.close()
+    logging.root.setLevel(level)
+    signal.set_wakeup_fd(-1)
+    for number, handler in handlers.items():
+        signal.signal(number, handler)
+
+
+def test_a_success_is_told_with_all_that_is_known_and_again_with_the_same_id(world):
+    trace = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01"
+    world.api.log = (
+        b"INFO[0003] Using caching version of cmd: RUN a\n" * 2 + b"No cached layer found for cmd b"
+    )
+    assert world.told(BUILT) == world.told(TRACEPARENT=trace, TRACESTATE="a=1")
+
+    first, event = world.broker.requests
+    assert (event.path, event.headers["content-type"]) == ("/namespace/broker", "application/json")
+    assert uuid.UUID(first.headers["ce-id"]).version == 5
+    assert {name[3:]: value for name, value in event.headers.items() if name.startswith("ce-")} == {
+        "specversion": "1.0",
+        "id": first.headers["ce-id"],
+        "type": "network.notifi.lambda.build.complete",
+        "source": "network.notifi.acme",
+        "subject": "p1",
+        "time": "2026-01-02T03:04:47.000Z",
+        "correlationid": "corr-1",
+        "dataschema": "io.knative.lambda:/schemas/network.notifi.lambda.build.complete/v1.0",
+        "traceparent": trace,
+        "tracestate": "a=1",
+    }
+    assert event.body == {
+        "third_party_id": "acme",
+        "parser_id": "p1",
+        "status": "success",
+        "image_uri": IMAGE,
+        "image_digest": DIGEST,
+        "content_hash": "c" * 64,
+        "build_id": "b-1",
+        "job_name": "kaniko-build-acme-p1",
+        "started_at": "2026-01-02T03:04:05.000Z",
+        "completed_at": "2026-01-02T03:04:47.000Z",
+        "duration_ms": 42000,
+        "cache_hits": 2,
+        "correlation_id": "corr-1",
+    }
+    assert {(one["level"], one["third_party_id"], one["correlation_id"]) for one in world.log} == {
+        ("info", "acme", "corr-1")
+    }
+
+
+@pytest.mark.parametrize("message", ["", "sha256:short", f"pushed {DIGEST}", DIGEST.upper()])
+def test_a_success_without_a_whole_digest_is_told_without_one(world, message):
+    data = world.told(pod(terminated=ended(0, message=message)))
+    assert (data["status"], "image_digest" in data) == ("success", False)
+
+
+@pytest.mark.parametrize(
+    ("line", "reason", "retryable"),
+    [
+        ("ERROR: No matching distribution found for nope==1", "dependency_install", True),
+        ("dockerfile parse error line 1: unknown instruction: X", "dockerfile", False),
+    ],
+)
+def test_a_failure_is_told_with_reason_message_and_log(world, line, reason, retryable):
+    world.api.log = f"\x1b[36mINFO\x1b[0m[0001] RUN a\n{line}\n".encode()
+    data, message = world.told(FAILED), f"the build failed with exit code 2: {line}"
+
+    assert world.broker.requests[0].headers["ce-type"] == "network.notifi.lambda.build.failed"
+    assert (data["status"], data["reason"], data["message"], data["exit_code"]) == (
+        "failed",
+        reason,
+        message,
+        2,
+    )
+    assert (data["pod_name"], data["log_tail"]) == ("kaniko-build-acme-p1-x", f"INFO[0001] RUN a\n{line}")
+    assert data["error"] == {
+        "type": reason,
+        "message": message,
+        "code": "BUILD_FAILED",
+        "retryable": retryable,
+    }
+    assert [one.query for one in world.api.requests] == [{}, {"container": "kaniko", "tailLines": "1000"}]
+
+
+@pytest.mark.parametrize(
+    ("steps", "variables", "told"),
+    [
+        ([FAILED], {}, ("error", "BUILD_FAILED", 2)),
+        (
+            [pod(waiting={"reason": "ErrImagePull"})],
+            {"IMAGE_PULL_GRACE_SECONDS": SOON},
+            ("image_pull", "BUILD_FAILED", None),
+        ),
+        ([pod(waiting={})], {"START_GRACE_SECONDS": SOON}, ("never_scheduled", "BUILD_FAILED", None)),
+        ([pod(running=RUNNING, age=1799), SIGTERM], {}, ("deadline", "BUILD_TIMEOUT", None)),
+    ],
+)
+def test_failures_are_told_also_without_a_log(world, steps, variables, told):
+    world.api.log = None
+    data = world.told(*steps, **variables)
+    assert (data["reason"], data["error"]["code"], data["exit_code"], data["log_tail"]) == (*told, "")
+
+
+@pytest.mark.parametrize(
+    ("steps", "status", "last_words"),
+    [
+        ([SIGTERM, pod(deleted=True, terminated=ended(143))], 0, "nothing to tell"),
+        ([None, 404], 0, "nothing to tell"),
+        ([SIGTERM], 1, "stopped while the build was running"),
+        ([503, SIGTERM, *[503] * 100], 1, "stopped while the build was running"),
+    ],
+)
+def test_a_build_that_was_called_off_or_has_not_ended_has_no_event(world, steps, status, last_words):
+    assert (world.run(*steps), world.broker.requests) == (status, [])
+    assert world.log[-1]["msg"].startswith(last_words)
+    assert world.now < 3
+
+
+def test_the_pod_is_read_twice_a_second_through_failures_and_with_a_renewed_token(world):
+    def renew():
+        world.api.token = "secret-2"
+        (world.folder / "token").write_text("secret-2")
+
+    times = []
+    assert world.told(500, 503, 403, 429, renew, *[lambda: times.append(world.now)] * 20, BUILT)
+    assert max(later - earlier for earlier, later in itertools.pairwise(times)) < 0.5
+
+
+def test_an_api_server_is_trusted_by_the_mounted_certificate_alone(world):
+    own, other = Certificate(world.folder, "localhost"), Certificate(world.folder, "other")
+    world.api.close()
+    world.api = ApiServer(own.server())
+    assert world.told(BUILT, KUBERNETES_API_URL=world.api.url, KUBE_CA_FILE=str(own.file))
+
+    world.meanwhile = lambda: signal.raise_signal(SIGTERM)
+    assert world.run(KUBERNETES_API_URL=world.api.url, KUBE_CA_FILE=str(other.file)) == 1
+    assert world.log[1]["error"].startswith("SSLCertVerificationError")
+    assert world.run(KUBE_TOKEN_FILE="") == 1, "the first server is gone"
+    assert world.log[1]["error"].startswith("ConnectionRefusedError")
+
+
+def test_a_pushed_image_is_told_before_the_pod_shows_it_unless_the_build_fails(world):
+    file = world.folder / "images"
+    file.write_text(PUSHED.replace(IMAGE, "registry.example/cache:1"))
+    data = world.told(None, None, lambda: file.write_text(PUSHED), 500, 500, PUSHED_IMAGES_FILE=str(file))
+
+    assert (data["image_digest"], data["started_at"], world.api.steps) == (
+        DIGEST,
+        "2026-01-02T03:04:05.000Z",
+        [],
+    )
+    assert world.told(None, FAILED, PUSHED_IMAGES_FILE=str(file))["status"] == "failed"
+
+
+def test_an_event_is_sent_until_the_broker_takes_it(world):
+    world.broker.failures = [
+        Answer(503),
+        Answer(429, headers={"Retry-After": "9"}),
+        Answer(404),
+        Answer(400, "no"),
+    ]
+    assert world.told(BUILT)
+
+    pauses = [round(later - earlier, 6) for earlier, later in itertools.pairwise(world.broker.tries)]
+    assert (pauses[0] <= 0.25, pauses[1], pauses[2] <= 1, pauses[3] >= 15) == (True, 9, True, True)
+    assert [(one["status"], one["error"]) for one in world.log if one["level"] == "error"] == [(400, '"no"')]
+    assert world.log[-1]["tries"] == 5
+
+
+@pytest.mark.parametrize(("failures", "status"), [(1, 0), (2, 1)])
+def test_the_process_stays_within_40_mib_and_sigterm_ends_its_pause_for_one_last_try(world, failures, status):
+    world.api.pod, world.api.log = FAILED, b"x" * (50 << 20) * status
+    world.broker.failures = [Answer(503, headers={"Retry-After": "30"})] * failures
+    with Monitor(world.variables) as monitor:
+        world.broker.wait_for_tries(1)
+        memory = monitor.peak_memory_mib()
+        monitor.terminate()
+        assert (monitor.exit_status(), len(world.broker.tries), memory < 40) == (status, 2, True)
+
+
+def test_all_wrong_settings_are_named_at_once(world):
+    wrong = {"THIRD_PARTY_ID": "", "POD_NAME": "", "BROKER_URL": "nope", "KUBERNETES_API_URL": ""}
+    assert world.run(**wrong) == 1
+    assert all(name in world.log[-1]["msg"] for name in wrong)
+
+
+def scanned(world, build, code=0, *found):
+    """Run the monitor beside the scanner's own script; return the event's data and the script's log."""
+    stand_in(world.folder, report(*found), code)
+    env, said = {"PATH": f"{world.folder}:{os.environ['PATH']}", "SCAN_FOLDER": str(world.folder)}, []
+    world.meanwhile = lambda: said.append(subprocess.check_output(["sh", "-c", SCRIPT], env=env, text=True))
+    data = world.told(build, SCAN_FOLDER=str(world.folder))
+    if not said:
+        world.meanwhile()
+    return data, said[0]
+
+
+def test_an_image_is_scanned_by_its_digest_and_the_scanners_log_is_the_sbom(world):
+    data, log = scanned(
+        world, BUILT, 0, vulnerability("CVE-2", "LOW"), vulnerability("CVE-1", "CRITICAL", "3.0.2")
+    )
+
+    assert data["scan"]["counts"] == {"CRITICAL": 1, "HIGH": 0, "MEDIUM": 0, "LOW": 1, "UNKNOWN": 0}
+    assert data["scan"]["fixable"] == data["scan"]["counts"] | {"LOW": 0}
+    worst = {
+        "id": "CVE-1",
+        "package": "openssl",
+        "severity": "CRITICAL",
+        "installed": "3.0.1",
+        "fixed": "3.0.2",
+    }
+    assert (data["status"], data["scan"]["findings"][0], json.loads(log)) == ("success", worst, sbom())
+    assert (world.folder / "calls").read_text().splitlines() == [
+        f"image --format json --output report.json registry.example/knative-lambdas@{DIGEST}",
+        f"image --format cyclonedx --output sbom.json registry.example/knative-lambdas@{DIGEST}",
+    ]
+
+
+def test_a_scanner_that_fails_fails_no_build(world):
+    data, log = scanned(world, BUILT, 1)
+    assert (data["status"], data["scan"]["status"], log) == (
+        "success",
+        "failed",
+        "FATAL unable to find the image\n",
+    )
+    assert data["scan"]["message"] == "the scanner ended with 1: FATAL unable to find the image"
+
+
+def test_a_failed_build_ends_its_scanner_without_a_scan(world):
+    data, _ = scanned(world, FAILED)
+    assert ("scan" in data, (world.folder / "calls").exists()) == (False, False)
+
+
+@pytest.mark.parametrize(
+    ("step", "message"),
+    [
+        (
+            pod(beside=[{"name": "scanner", "state": {"terminated": ended(137, reason="OOM")}}]),
+            "ended with 137 (OOM)",
+        ),
+        (SIGTERM, "the build's deadline passed before the scan ended"),
+        (503, "no result within 61 s"),
+    ],
+)
+def test_a_scan_without_a_result_is_told_with_the_reason(world, step, message):
+    data = world.told(BUILT, step, SCAN_FOLDER=str(world.folder), SCAN_TIMEOUT_SECONDS="1")
+    assert (data["status"], data["scan"]["message"].endswith(message)) == ("success", True)
+
+
+@pytest.mark.parametrize(("status", "code"), [(200, 0), (400, 1), (500, 1)])
+def test_the_caller_of_a_run_gives_its_answer_to_the_broker_and_to_the_log(world, capsys, status, code):
+    event = {"specversion": "1.0", "id": "e1", "source": "shop", "type": "t", "data": "ü"}
+    with TinyServer() as function:
+        function.handler = lambda _: Answer(status, [1], {"ce-type": "answer", "ce-id": str(uuid.uuid4())})
+        variables = world.variables | {
+            "CALL": json.dumps(event),
+            "TIMEOUT_SECONDS": "5",
+            "PORT": str(function.port),
+        }
+        assert [caller.main(variables), caller.main(variables)] == [code, code]
+
+    first, second = world.broker.requests
+    log = [json.loads(line) for line in capsys.readouterr().out.splitlines()]
+    assert (function.requests[0].body, first.body, first.headers["ce-type"]) == (event, [1], "answer")
+    assert first.headers["ce-id"] == second.headers["ce-id"]
+    assert [one["status"] for one in log if one["msg"] == "the function answered"] == [status, status]
+    assert caller.main(variables) == 2, "the function is gone"

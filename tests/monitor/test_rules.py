@@ -1,0 +1,174 @@
+"""What the monitor decides without asking anybody: verdicts, settings, pauses and summaries of scans."""
+
+import json
+import os
+from datetime import UTC, datetime, timedelta
+
+import pytest
+from hypothesis import given
+from hypothesis import strategies as st
+
+from monitor import trivy
+from monitor.event_sender import Answer, delay_seconds, retry_after
+from monitor.kaniko import pushed_digest
+from monitor.pod_status import CalledOff, gone, verdict, waiting
+from monitor.settings import InvalidSettings, settings_from
+from tests.monitor.build_pod import DIGEST, RUNNING, ended, pod
+from tests.monitor.trivy_report import report, vulnerability
+
+NEEDED = dict.fromkeys(
+    ["BUILD_JOB_NAME", "THIRD_PARTY_ID", "PARSER_ID", "IMAGE_URI", "POD_NAME", "POD_NAMESPACE"], "x"
+)
+NEEDED |= {"BROKER_URL": "http://broker", "KUBERNETES_SERVICE_HOST": "10.0.0.1"}
+NOW, RULES = datetime.now(UTC), settings_from(NEEDED).rules
+DRAINED = {"conditions": [{"type": "DisruptionTarget", "status": "True"}]}
+NO_ROOM = {
+    "conditions": [{"type": "PodScheduled", "status": "False", "reason": "Unschedulable", "message": "0/3"}]
+}
+PUSHED = json.dumps({"name": "image", "digest": DIGEST})
+
+
+def prepared(*codes):
+    states = [
+        {"terminated": ended(code, message="getting the build context s3://b/k failed")} for code in codes
+    ]
+    return pod(waiting={}, status={"initContainerStatuses": [{"state": state} for state in states]})
+
+
+def named(result):
+    if result is None or isinstance(result, CalledOff):
+        return "called off" if result else "goes on"
+    return f"{result.diagnosis.reason}: {result.diagnosis.message}" if result.diagnosis else "succeeded"
+
+
+@pytest.mark.parametrize(
+    ("found", "stopping", "expected"),
+    [
+        ({"metadata": {}}, False, "goes on"),
+        (pod(), False, "goes on"),
+        (pod(running=RUNNING), True, "goes on"),
+        (pod(terminated=ended(0), deleted=True, age=5000), True, "succeeded"),
+        (pod(terminated=ended(1), age=1801), False, "error"),
+        (pod(terminated=ended(137)), False, "oom"),
+        (pod(terminated=ended(1, reason="OOMKilled")), False, "oom"),
+        (pod(terminated=ended(137, reason="OOMKilled"), age=1801), False, "oom"),
+        (pod(terminated=ended(137), deleted=True), False, "called off"),
+        (pod(terminated=ended(143), status=DRAINED), True, "called off"),
+        (pod(running=RUNNING, age=1790, deleted=True), True, "called off"),
+        (pod(running=RUNNING, age=1796, deleted=True), False, "deadline"),
+        (pod(running=RUNNING, age=1801), False, "goes on"),
+        (pod(running=RUNNING, age=1801), True, "deadline"),
+        (pod(terminated=ended(143), age=1801), False, "deadline"),
+        (pod(terminated=ended(137), age=1801), False, "deadline"),
+        (pod(running=RUNNING, status={"reason": "DeadlineExceeded"}), False, "deadline"),
+        (pod(running=RUNNING, status={"reason": "Evicted"}), False, "evicted"),
+        (prepared(0, 0), False, "goes on"),
+        (prepared(0, 1), False, "s3_access"),
+    ],
+)
+def test_the_verdict_is_that_of_the_first_rule_that_fits(found, stopping, expected):
+    assert named(verdict(found, NOW, RULES, stopping=stopping)).startswith(expected)
+
+
+@pytest.mark.parametrize(
+    ("first", "then", "seconds", "expected"),
+    [
+        ("ErrImagePull", "ErrImagePull", 119, "goes on"),
+        (
+            "ErrImagePull",
+            "ImagePullBackOff",
+            120,
+            "image_pull: the build's own image cannot be pulled: ImagePullBackOff",
+        ),
+        ("Creating", "ErrImagePull", 300, "goes on"),
+        ("Creating", "Creating", 299, "goes on"),
+        ("Creating", "Creating", 300, "never_scheduled: the build container did not start: Creating"),
+        ("", "", 300, "never_scheduled: the build container did not start: Unschedulable: 0/3"),
+    ],
+)
+def test_a_build_that_waits_for_one_thing_is_given_up_after_its_grace(first, then, seconds, expected):
+    began = waiting(pod(waiting={"reason": first}), NOW - timedelta(seconds=seconds), RULES, None)
+    found = pod(waiting={"reason": then}, status=NO_ROOM)
+    assert named(verdict(found, NOW, RULES, wait=waiting(found, NOW, RULES, began))) == expected
+
+
+def test_a_pod_that_is_gone_has_failed_only_at_the_deadline():
+    found = [named(gone(created, NOW, RULES)) for created in (None, NOW, NOW - RULES.deadline)]
+    assert found == ["called off", "called off", "deadline: the build did not end within 1800 s"]
+
+
+@pytest.mark.parametrize(
+    ("variables", "url"),
+    [
+        ({}, "https://10.0.0.1:443"),
+        ({"KUBERNETES_SERVICE_HOST": "fd00::1", "KUBERNETES_SERVICE_PORT": "6443"}, "https://[fd00::1]:6443"),
+        ({"KUBERNETES_API_URL": "http://api:8001/"}, "http://api:8001"),
+    ],
+)
+def test_the_api_server_is_the_one_named_else_the_kubelets(variables, url):
+    assert settings_from(NEEDED | variables).api_url == url
+
+
+@pytest.mark.parametrize("seconds", ["0", "-1", "nan", "86401", "soon"])
+def test_durations_out_of_range_are_refused(seconds):
+    with pytest.raises(InvalidSettings, match=r"BUILD_DEADLINE_SECONDS.*SCAN_TIMEOUT_SECONDS"):
+        settings_from(NEEDED | {"SCAN_TIMEOUT_SECONDS": seconds, "BUILD_DEADLINE_SECONDS": seconds})
+
+
+def test_a_push_is_known_by_a_whole_line_in_a_regular_file(tmp_path):
+    for content in ("", "{", "[]", "[" * 50_000, "\0\xff", PUSHED.replace(DIGEST, "sha256:1"), PUSHED):
+        (tmp_path / "file").write_text(content)
+        assert pushed_digest(tmp_path / "file", "image") == (DIGEST if content == PUSHED else None)
+    (tmp_path / "link").symlink_to("file")
+    os.mkfifo(tmp_path / "pipe")
+    assert {pushed_digest(tmp_path / name, "image") for name in ("link", "pipe", "absent", ".")} == {None}
+
+
+def test_pauses_double_up_to_half_a_minute_and_chance_takes_off_up_to_half():
+    assert [delay_seconds(tries, Answer(503, ""), 0) for tries in range(1, 10)] == [
+        0.25,
+        0.5,
+        1,
+        2,
+        4,
+        8,
+        16,
+        30,
+        30,
+    ]
+    assert (delay_seconds(4, Answer(503, ""), 1), delay_seconds(1, Answer(400, ""), 0)) == (1, 30)
+
+
+@given(st.integers(1, 10**6), st.floats(0, 1), st.floats(0, 1e9), st.none() | st.integers(100, 599))
+def test_a_pause_is_as_long_as_the_broker_wishes_up_to_half_a_minute(tries, jitter, wish, status):
+    assert max(0.1, min(wish, 30)) <= delay_seconds(tries, Answer(status, "", wish), jitter) <= 30
+
+
+def test_retry_after_is_seconds_or_a_date():
+    dates = {"Thu, 01 Jan 1970 00:01:40 GMT": 50, "Thu, 01 Jan 1970 00:00:01 GMT": 0}
+    expected = {None: 0, "": 0, "7": 7, "soon": 0, "-1": 0, **dates}
+    assert {header: retry_after(header, now=50) for header in expected} == expected
+
+
+def test_a_summary_counts_each_package_once_and_has_the_20_worst_in_printable_words():
+    many = [vulnerability("CVE-a", "LOW", installed=str(number % 50)) for number in range(60)]
+    worst = vulnerability("CVE-b", "CRITICAL"), vulnerability("CVE-c", "CRITICAL", "9", "\n\x1b" + "b" * 999)
+    found = trivy.summary(json.dumps(report(*many, *worst)).encode())
+
+    assert [one["id"] for one in found["findings"]] == ["CVE-c", "CVE-b", *["CVE-a"] * 18]
+    assert (found["counts"]["LOW"], found["findings"][0]["package"]) == (50, "??" + "b" * 126)
+    assert trivy.summary(b'{"SchemaVersion": 2}')["status"] == "complete"
+
+
+def test_a_report_of_another_form_or_of_more_than_10_mib_is_refused(tmp_path):
+    results = [
+        b'{"SchemaVersion": 2, "Results": %s}' % one for one in (b"[1]", b"7", b'[{"Vulnerabilities": [1]}]')
+    ]
+    for text in (b"", b"[]", b"{}", b'{"SchemaVersion": 3}', *results):
+        with pytest.raises(trivy.UnreadableReport):
+            trivy.summary(text)
+    (tmp_path / "report").write_bytes(bytes(10 << 20))
+    assert len(trivy.read(tmp_path / "report")) == 10 << 20
+    os.truncate(tmp_path / "report", (10 << 20) + 1)
+    with pytest.raises(trivy.UnreadableReport, match="bigger than"):
+        trivy.read(tmp_path / "report")
