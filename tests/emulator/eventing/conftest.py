@@ -2,10 +2,7 @@
 
 import asyncio
 import json
-from collections.abc import AsyncIterator, Callable, Mapping
-from dataclasses import dataclass, field
-from pathlib import Path
-from typing import Any
+import socket
 
 import aiohttp
 import pytest
@@ -16,147 +13,152 @@ from emulator.apiserver.store import Store
 from emulator.eventing import Eventing
 
 NS = "knative-lambda-local"
-Respond = Callable[[int], web.Response]
+FUNCTION = {"ref": {"apiVersion": "serving.knative.dev/v1", "kind": "Service", "name": "fn"}}
 
 
-@dataclass
-class Received:
-    """One request as a subscriber saw it; header names in lower case."""
-
-    path: str
-    headers: dict[str, str]
-    body: bytes
-
-    @property
-    def id(self) -> str:
-        return self.headers["ce-id"]
-
-
-@dataclass
 class Subscriber:
-    """A server that records what it gets; `respond` is called with the number of the request, from 1."""
+    """Answers with these statuses, the last one again and again, while `open` is set."""
 
-    respond: Respond = lambda _: web.Response(status=202)
-    received: list[Received] = field(default_factory=list)
-    connections: set[Any] = field(default_factory=set)
-    hold: asyncio.Event | None = None
-    now: int = 0
-    most: int = 0
-    url: str = ""
+    def __init__(self, statuses=(202,), headers=None, body=b""):
+        self.statuses, self.headers, self.body = list(statuses), headers, body
+        self.received, self.open = [], asyncio.Event()
+        self.open.set()
 
-    async def handle(self, request: web.BaseRequest) -> web.Response:
-        headers = {name.lower(): value for name, value in request.headers.items()}
-        self.received.append(Received(request.path, headers, await request.read()))
-        self.connections.add(id(request.transport))
-        number = len(self.received)
-        self.now += 1
-        self.most = max(self.most, self.now)
-        if self.hold is not None:
-            await self.hold.wait()
-        self.now -= 1
-        return self.respond(number)
+    async def handle(self, request):
+        headers = {name.lower().removeprefix("ce-"): value for name, value in request.headers.items()}
+        seen = {"path": request.path, "at": asyncio.get_running_loop().time(), "over": request.transport}
+        self.received.append(headers | seen | {"body": await request.read()})
+        await self.open.wait()
+        status = self.statuses.pop(0) if self.statuses[1:] else self.statuses[0]
+        return web.Response(status=status, headers=self.headers, body=self.body)
+
+    async def gets(self, count=1):
+        """Wait for so many requests; return their headers, without `ce-`, with `path` and `body`."""
+        await until(lambda: len(self.received) >= count)
+        assert len(self.received) == count
+        return self.received
+
+    async def ids(self, count=1):
+        return [one["id"] for one in await self.gets(count)]
 
 
 class World:
     """A store, eventing on it, and a client."""
 
-    def __init__(self, data: Path) -> None:
-        self.data = data
+    def __init__(self, data):
+        self.data, self.client, self.runners = data, aiohttp.ClientSession(), []
+        self.journal = data / "journal" / NS / "default.jsonl"
+        self._make()
+
+    def _make(self, **options):
         self.store = Store()
         self.store.create(NAMESPACE, {"metadata": {"name": NS}})
-        self.eventing = Eventing(self.store, data_dir=data, grace_seconds=0.2, max_body_bytes=1 << 18)
-        self.client = aiohttp.ClientSession()
-        self.runners: list[web.ServerRunner] = []
+        self.eventing = Eventing(
+            self.store, data_dir=self.data, grace_seconds=0.2, max_body_bytes=1 << 18, **options
+        )
 
-    async def subscriber(self, respond: Respond | None = None) -> Subscriber:
-        made = Subscriber() if respond is None else Subscriber(respond)
-        runner = web.ServerRunner(web.Server(made.handle), shutdown_timeout=0.1)
+    async def restart(self, **options):
+        """Begin again on the same data, with a store that knows only the Broker `default`."""
+        await self.eventing.stop()
+        self._make(**options)
+        self.broker()
+        await self.eventing.start()
+
+    async def subscriber(self, *answers, **how):
+        made = Subscriber(*answers, **how)
+        self.runners.append(runner := web.ServerRunner(web.Server(made.handle), shutdown_timeout=0.1))
         await runner.setup()
         await web.TCPSite(runner, "127.0.0.1", 0).start()
-        self.runners.append(runner)
         made.url = f"http://127.0.0.1:{runner.addresses[0][1]}"
         return made
 
-    def broker(self, name: str = "default", **spec: Any) -> None:
-        self.store.create(BROKER, {"metadata": {"name": name, "namespace": NS}, "spec": spec})
+    def make(self, kind, name, spec, **metadata):
+        self.store.create(kind, {"metadata": {"name": name, "namespace": NS, **metadata}, "spec": spec})
 
-    def trigger(
-        self, name: str, subscriber: Any, *, broker: str = "default", parallelism: int = 50, **spec: Any
-    ):
-        destination = subscriber if isinstance(subscriber, dict) else {"uri": subscriber}
-        annotations = {"rabbitmq.eventing.knative.dev/parallelism": str(parallelism)}
-        metadata = {"name": name, "namespace": NS, "annotations": annotations}
-        return self.store.create(
-            TRIGGER, {"metadata": metadata, "spec": {"broker": broker, "subscriber": destination, **spec}}
-        )
+    def change(self, kind, name, **spec):
+        self.store.patch(kind, NS, name, {"spec": spec}, patch_type="merge")
 
-    async def ready(self, name: str, status: str = "True") -> dict[str, Any]:
-        """Wait until the Trigger's condition Ready has that status, and return the Trigger's status."""
+    def broker(self, name="default", **spec):
+        self.make(BROKER, name, spec)
 
-        def found() -> dict[str, Any] | None:
-            current = self.store.get(TRIGGER, NS, name).get("status", {})
-            ready = [entry for entry in current.get("conditions", ()) if entry["type"] == "Ready"]
-            return current if ready and ready[0]["status"] == status else None
+    def function(self):
+        self.make(KSERVICE, "fn", {"template": {"spec": {"containers": [{"image": "x"}]}}})
+
+    def move_function(self, url):
+        self.store.update_status(KSERVICE, NS, "fn", {"address": {"url": url}})
+
+    async def trigger(self, to, name="t", says="Ready: True", parallelism=50, wants=None, **spec):
+        """Make a Trigger for a URL or a destination, and return its status when it says this."""
+        spec = {"broker": "default", "subscriber": {"uri": to} if isinstance(to, str) else to, **spec}
+        notes = {"rabbitmq.eventing.knative.dev/parallelism": str(parallelism)}
+        self.make(TRIGGER, name, spec | {"filter": {"attributes": wants or {}}}, annotations=notes)
+        return await self.ready(name, says)
+
+    async def takes(self, name="t", *answers, headers=None, body=b"", **trigger):
+        """Return a subscriber whose Trigger is ready."""
+        made = await self.subscriber(*answers, headers=headers, body=body)
+        await self.trigger(made.url, name, **trigger)
+        return made
+
+    async def ready(self, name, says="Ready: True", kind=TRIGGER):
+        """Return an object's status when a field or a condition (`type: status reason message`) begins so."""
+
+        def found():
+            status = self.store.get(kind, NS, name).get("status", {})
+            lines = [f"{field}: {value}" for field, value in status.items()]
+            told = status.get("conditions", ())
+            lines += [
+                f"{one['type']}: {one['status']} {one.get('reason')} {one.get('message')}" for one in told
+            ]
+            return any(line.startswith(says) for line in lines) and status
 
         return await until(found)
 
-    def ksvc(self, name: str, url: str | None) -> None:
-        template = {"spec": {"containers": [{"image": "x"}]}}
-        self.store.create(
-            KSERVICE, {"metadata": {"name": name, "namespace": NS}, "spec": {"template": template}}
-        )
-        if url:
-            self.store.update_status(KSERVICE, NS, name, {"address": {"url": url}})
+    async def post(self, *, broker="default", body=b'{"n": 7}', **attributes):
+        return (await self.send(f"/{NS}/{broker}", binary(**attributes), body))[0]
 
-    async def post(
-        self, *, broker: str = "default", body: bytes | None = b'{"n":1}', **attributes: str
-    ) -> int:
-        status, text = await self.send(f"/{NS}/{broker}", binary(**attributes), body)
-        assert status in (202, 400, 404, 413, 503), text
-        return status
+    async def send(self, path, headers=None, body=None, method="POST"):
+        async with self.client.request(
+            method, self.eventing.url + path, data=body, headers=headers
+        ) as answer:
+            return answer.status, await answer.text()
 
-    async def send(self, path: str, headers: Mapping[str, str], body: bytes | None, method: str = "POST"):
-        url = self.eventing.url + path
-        async with self.client.request(method, url, data=body, headers=headers) as response:
-            return response.status, await response.text()
+    async def letters(self, count=1):
+        """Wait until so many dead letters are kept, and return their events."""
+        await until(lambda: len(list(self.data.glob("dead-letters/[!.]*"))) == count)
+        return [one["event"] for one in json.loads((await self.send("/dead-letters", method="GET"))[1])]
 
-    async def dead_letters(self) -> list[dict[str, Any]]:
-        return json.loads((await self.send("/dead-letters", {}, None, "GET"))[1])
-
-    async def restart(self) -> None:
-        """End eventing and begin again on the same data, with a store that knows nothing."""
-        await self.eventing.stop()
-        self.store = Store()
-        self.store.create(NAMESPACE, {"metadata": {"name": NS}})
-        self.eventing = Eventing(self.store, data_dir=self.data, grace_seconds=0.2)
-        await self.eventing.start()
-
-    async def close(self) -> None:
+    async def close(self):
         await self.eventing.stop()
         await self.client.close()
         for runner in self.runners:
             await runner.cleanup()
 
 
-def binary(**attributes: str) -> dict[str, str]:
-    given = {"id": "e1", "source": "network.notifi.acme", "type": "test", **attributes}
-    headers = {f"ce-{name}": value for name, value in given.items()}
-    return {"ce-specversion": "1.0", "content-type": "application/json", **headers}
+def binary(**attributes):
+    given = {"specversion": "1.0", "id": "e1", "source": "network.notifi.acme", "type": "test", **attributes}
+    return {"content-type": "application/json"} | {f"ce-{name}": value for name, value in given.items()}
 
 
-async def until(condition: Callable[[], Any], seconds: float = 10.0) -> Any:
+async def until(condition):
     """Wait until the condition is true, and return its value."""
-    async with asyncio.timeout(seconds):
+    async with asyncio.timeout(10):
         while not (value := condition()):
             await asyncio.sleep(0.002)
     return value
 
 
 @pytest.fixture
-async def world(tmp_path: Path) -> AsyncIterator[World]:
+async def world(tmp_path):
     made = World(tmp_path / "eventing")
-    await made.eventing.start()
-    try:
-        yield made
-    finally:
-        await made.close()
+    await made.restart()
+    yield made
+    await made.close()
+
+
+@pytest.fixture
+def nowhere():
+    """The URL of a port that refuses connections."""
+    with socket.socket() as held:
+        held.bind(("127.0.0.1", 0))
+        yield f"http://127.0.0.1:{held.getsockname()[1]}"

@@ -1,0 +1,140 @@
+"""Which messages a broker takes as events, and for whom."""
+
+import contextlib
+import json
+
+import pytest
+from hypothesis import given
+from hypothesis import strategies as st
+
+from automation.events.filters import InvalidFilter
+from emulator.apiserver.kinds import BROKER
+from emulator.eventing.cloudevents import Event, InvalidEventError, decode, encode_binary, to_document
+from emulator.eventing.message import Message
+from emulator.eventing.statuses import compile_filter
+from tests.emulator.eventing.conftest import NS, binary, until
+
+EVENT = {"specversion": "1.0", "id": "1", "source": "s", "type": "t"}
+STRUCTURED = {"Content-Type": "application/cloudevents+json; charset=utf-8"}
+BATCH = {"Content-Type": "application/cloudevents-batch+json"}
+
+
+async def test_structured_events_are_taken_alone_and_in_batches(world):
+    listener, bodies = (
+        await world.takes(parallelism=1),
+        [
+            ({"data": {"a": "ä"}}, rb'{"a":"\u00e4"}'),
+            ({"data": "text", "datacontenttype": "text/plain"}, b"text"),
+            ({"data": "text"}, b'"text"'),
+            ({"data_base64": "AAE="}, b"\0\1"),
+            ({"data": None, "subject": None}, b""),
+            ({}, b""),
+        ],
+    )
+    first, *others = [EVENT | extra | {"n": 5, "b": True} for extra, _ in bodies]
+    assert await world.send(f"/{NS}/default", STRUCTURED, json.dumps(first)) == (202, "")
+    assert await world.send(f"/{NS}/default", BATCH, json.dumps(others)) == (202, "")
+    got = [(one["body"], one["n"], one["b"]) for one in await listener.gets(6)]
+    assert got == [(body, "5", "true") for _, body in bodies]
+
+
+async def test_requests_that_are_no_event_are_refused_with_the_reason(world):
+    listener = await world.takes()
+    for headers, body, told in [
+        ({"Content-Type": "application/json"}, "{}", "ce-specversion is missing"),
+        ({"ce-specversion": "1.0"}, "", "id is missing; source is missing; type is missing"),
+        (binary(id=""), "", "id is empty"),
+        (binary(specversion="0.3"), "", "specversion is '0.3'"),
+        (binary(time="yesterday"), "", "time is 'yesterday'"),
+        (binary(time="2024-02-31T00:00:00Z"), "", "time is"),
+        (binary(bad_name="x"), "", "attribute name 'bad_name'"),
+        (binary(subject="a%0Ab"), "", "subject has a control character"),
+        (binary(knativebrokerttl="1"), "", "no hops are left"),
+        (binary() | {"content-type": "json"}, "", "datacontenttype is 'json'"),
+        (STRUCTURED, json.dumps(EVENT | {"subject": "a\udc80"}), "is no UTF-8"),
+        (STRUCTURED, "{", "no JSON"),
+        (STRUCTURED, "[]", "JSON object"),
+        (STRUCTURED, json.dumps(EVENT | {"data": 1, "data_base64": ""}), "not both"),
+        (STRUCTURED, json.dumps(EVENT | {"data_base64": "%"}), "no base64"),
+        (STRUCTURED, json.dumps(EVENT | {"ext": {}}), "no string, integer or boolean"),
+        (BATCH, "{}", "JSON array"),
+        (BATCH, json.dumps([EVENT, EVENT | {"id": ""}]), "id is empty"),
+    ]:
+        status, text = await world.send(f"/{NS}/default", headers, body)
+        assert (status, told in text) == (400, True), text
+    await world.post(id="the only one")
+    assert await listener.ids() == ["the%20only%20one"]
+
+
+async def test_only_a_post_to_a_broker_is_an_event_even_if_nobody_wants_it(world):
+    for method, path, status in [
+        ("POST", f"/{NS}/default", 202),
+        *(("POST", path, 404) for path in ("/", f"/{NS}/no", "/other/default", f"/{NS}", f"/{NS}/default/x")),
+        ("GET", f"/{NS}/default", 405),
+        ("OPTIONS", f"/{NS}/default", 200),
+        ("PUT", "/dead-letters", 405),
+        ("GET", "/healthz", 200),
+    ]:
+        assert (await world.send(path, binary(), b"{}", method))[0] == status, (method, path)
+
+
+async def test_bodies_up_to_the_limit_are_taken_until_the_broker_is_gone(world):
+    async def pieces():
+        for _ in range(17):
+            yield bytes(1 << 14)
+
+    listener = await world.takes()
+    assert [await world.post(body=body) for body in (bytes(1 << 18), bytes((1 << 18) + 1), pieces())] == [
+        202,
+        413,
+        413,
+    ]
+    assert len((await listener.gets())[0]["body"]) == 1 << 18
+    world.store.delete(BROKER, NS, "default")
+    await until(lambda: not world.journal.exists())
+    assert await world.post() == 404
+
+
+A, B, AB = {"type": "a"}, {"type": "b"}, {"type": "ab"}
+
+
+@pytest.mark.parametrize(
+    ("spec", "wanted", "unwanted"),
+    [
+        ({}, [{}, A], []),
+        ({"filter": {}}, [A], []),
+        ({"filter": {"attributes": A | {"ext": "1"}}}, [A | {"ext": "1"}], [A, AB | {"ext": "1"}]),
+        ({"filter": {"attributes": {"type": ""}}}, [A], [{}]),
+        ({"filters": [{"exact": A}], "filter": {"attributes": B}}, [A], [B, AB, {}]),
+        ({"filters": [{"exact": A | {"ext": "1"}}]}, [A | {"ext": "1"}], [A]),
+        ({"filters": [{"prefix": A}, {"suffix": B}]}, [AB], [A, B, {"type": "ba"}]),
+        ({"filters": [{"any": [{"exact": A}, {"exact": B}]}]}, [A, B], [AB]),
+        ({"filters": [{"not": {"prefix": A}}]}, [{}, B], [A, AB]),
+        ({"filters": [{"all": [{"prefix": A}, {"not": {"any": [{"suffix": B}]}}]}]}, [A], [B, AB]),
+        ({"filters": [{"cesql": "type LIKE 'a%'"}]}, [A, AB], [B]),
+    ],
+)
+def test_filters_match_as_in_knative(spec, wanted, unwanted):
+    assert list(filter(compile_filter(spec), wanted + unwanted)) == wanted
+
+
+@pytest.mark.parametrize(
+    "wrong",
+    ["x", {"cesql": "x ="}, {}, {"exact": {}}, {"all": []}, {"not": []}, {"exact": {"a": 1}}, A | {"b": 2}],
+)
+def test_filters_that_cannot_be_used_are_refused(wrong):
+    with pytest.raises(InvalidFilter):
+        compile_filter({"filters": [wrong]})
+
+
+TEXT = st.text(st.characters(codec="utf-8", exclude_categories=["Cc", "Cs"]), min_size=1, max_size=20)
+HEADERS = st.sampled_from(["ce-id", "ce-type", "ce-source", "ce-specversion", "content-type", "ce-time"])
+
+
+@given(TEXT, st.none() | st.binary(min_size=1, max_size=30), st.dictionaries(HEADERS, st.text(max_size=8)))
+def test_an_event_survives_its_encodings_and_any_message_is_an_event_or_refused(text, data, headers):
+    event = Event({"id": text, "source": "urn:s", "type": "t", "ext": text}, data)
+    assert decode(*encode_binary(event)) == [event] == [Message.from_entry(Message(event).to_entry()).event]
+    assert (to_document(event)["id"], to_document(event)["specversion"]) == (text, "1.0")
+    with contextlib.suppress(InvalidEventError):
+        assert decode(headers, data or b"")
