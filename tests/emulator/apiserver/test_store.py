@@ -1,99 +1,241 @@
-"""The store as controllers in the same process use it."""
+"""The store as controllers in the same process use it: Knative's kinds, watches, and its file."""
+
+import asyncio
+import os
 
 import pytest
+from hypothesis import given
+from hypothesis import strategies as st
 
+from emulator.apiserver import watch as watches
 from emulator.apiserver.errors import ApiError
-from emulator.apiserver.kinds import CONFIGMAP, KSERVICE, POD
+from emulator.apiserver.kinds import CONFIGMAP, EVENT, JOB, KINDS, KSERVICE, NAMESPACE, POD, SECRET, TRIGGER
+from emulator.apiserver.schemas.quantities import canonical, number, parse
 from emulator.apiserver.store import Store
-from tests.emulator.apiserver.client import KNATIVE, stored_configmap, stored_pod
+from tests.emulator.apiserver.client import KNATIVE, WEB, deployment, job, made
+
+WORKLOAD = {"spec": deployment(WEB)["spec"] | {"serviceName": "s"}}
+MINIMAL = {
+    **dict.fromkeys(["Deployment", "ReplicaSet", "StatefulSet", "DaemonSet"], WORKLOAD),
+    **{
+        name: {"roleRef": {"kind": "ClusterRole", "name": "r"}}
+        for name in ("RoleBinding", "ClusterRoleBinding")
+    },
+    "Pod": {"spec": {"containers": [WEB]}},
+    "Service": {"spec": {"ports": [{"port": 80}], **KNATIVE["spec"]}},
+    "Event": {"involvedObject": {"kind": "Pod", "name": "p"}},
+    "Job": {"spec": job()["spec"]},
+    "CronJob": {"spec": {"schedule": "* * * * *", "jobTemplate": {"spec": job()["spec"]}}},
+    "HorizontalPodAutoscaler": {"spec": {"maxReplicas": 1, "scaleTargetRef": {"kind": "Job", "name": "a"}}},
+    "EndpointSlice": {"addressType": "IPv4", "endpoints": []},
+    "LimitRange": {"spec": {"limits": []}},
+    "PriorityClass": {"value": 1},
+    "StorageClass": {"provisioner": "p"},
+    "Configuration": KNATIVE,
+    "Revision": {"spec": KNATIVE["spec"]["template"]["spec"]},
+    "Trigger": {"spec": {"broker": "b", "subscriber": {"uri": "http://example.com"}}},
+}
+"""What a kind needs beyond its metadata."""
 
 
-def test_objects_are_copied_into_the_store(store: Store):
-    body = stored_configmap("a", k="1")
-    store.create(CONFIGMAP, body)
-
-    body["data"]["k"] = "2"
-
-    assert store.get(CONFIGMAP, "default", "a")["data"] == {"k": "1"}
-    assert "uid" not in body["metadata"]
+def create(store, kind=CONFIGMAP, name="a", metadata=None, **fields):
+    metadata = {"name": name, "namespace": "default", **(metadata or {})}
+    return store.create(kind, {"metadata": metadata, **MINIMAL.get(kind.kind, {}), **fields})
 
 
-def test_an_object_that_was_handed_out_stays_as_it_was(store: Store):
-    before = store.create(CONFIGMAP, stored_configmap("a", k="1"))
-
-    store.patch(CONFIGMAP, "default", "a", {"data": {"k": "2"}}, patch_type="merge")
-
-    assert before["data"] == {"k": "1"}
+def patch(store, kind, name="a", how="merge", **changes):
+    return store.patch(kind, "default", name, changes, patch_type=how)
 
 
-def test_resource_versions_are_counted_over_all_kinds(store: Store):
-    first = store.create(CONFIGMAP, stored_configmap("a"))
-    second = store.create(POD, stored_pod("p"))
-
-    _, version = store.list(CONFIGMAP)
-    versions = [first["metadata"]["resourceVersion"], second["metadata"]["resourceVersion"]]
-    assert int(versions[1]) == int(versions[0]) + 1
-    assert version == versions[1]
+def refusal(call, *arguments, **options):
+    with pytest.raises(ApiError) as refused:
+        call(*arguments, **options)
+    return f"{refused.value.code} {refused.value.reason}: {refused.value.message}"
 
 
-def test_update_status_replaces_the_status_only_and_equal_ones_cost_no_version(store: Store):
-    store.create(POD, stored_pod("p"))
-
-    updated = store.update_status(POD, "default", "p", {"phase": "Running"})
-    again = store.update_status(POD, "default", "p", {"phase": "Running"})
-
-    assert updated["status"] == {"phase": "Running"}
-    assert updated["spec"]["containers"][0]["image"] == "x:1"
-    assert again["metadata"]["resourceVersion"] == updated["metadata"]["resourceVersion"]
+def version(one):
+    return int(one["metadata"]["resourceVersion"])
 
 
-def test_update_status_of_something_gone_is_a_404(store: Store):
-    with pytest.raises(ApiError) as caught:
-        store.update_status(POD, "default", "p", {})
-
-    assert caught.value.code == 404
+def owned_by(owner):
+    reference = {"apiVersion": owner["apiVersion"], "kind": owner["kind"], "uid": owner["metadata"]["uid"]}
+    return {"ownerReferences": [reference | {"name": owner["metadata"]["name"], "blockOwnerDeletion": True}]}
 
 
-def test_update_with_a_stale_version_is_a_409_and_without_one_goes_through(store: Store):
-    old = store.create(CONFIGMAP, stored_configmap("a", k="1"))
-    store.update(CONFIGMAP, stored_configmap("a", k="2"))
-
-    with pytest.raises(ApiError) as caught:
-        store.update(CONFIGMAP, {**old, "data": {"k": "3"}})
-
-    assert (caught.value.code, caught.value.reason) == (409, "Conflict")
+def values(store):
+    found = store.list(CONFIGMAP, "default", fields="metadata.name!=kube-root-ca.crt")[0]
+    return {one["metadata"]["name"]: one.get("data", {}).get("k") for one in found}
 
 
-def test_a_knative_service_without_containers_is_refused_as_its_webhook_does(store: Store):
-    with pytest.raises(ApiError) as caught:
-        store.create(KSERVICE, {"metadata": {"name": "fn", "namespace": "default"}, "spec": {"template": {}}})
-
-    assert caught.value.code == 400
-    assert "missing field(s): spec.template.spec.containers" in caught.value.message
-
-
-def test_containers_of_a_knative_service_are_one_value_to_appliers(store: Store):
-    body = {"apiVersion": KSERVICE.api_version, "kind": "Service", "metadata": {"name": "fn"}, **KNATIVE}
-    store.apply(KSERVICE, "default", "fn", body, manager="one")
-    other = {**body, "spec": {"template": {"spec": {"containers": [{"image": "y:1"}]}}}}
-
-    with pytest.raises(ApiError) as caught:
-        store.apply(KSERVICE, "default", "fn", other, manager="two")
-
-    assert caught.value.details is not None
-    assert [cause["field"] for cause in caught.value.details["causes"]] == [".spec.template.spec.containers"]
+def test_every_kind_can_be_created_listed_and_deleted_with_its_dependents_at_once():
+    store = Store()
+    for kind in KINDS:
+        created = create(store, kind, unknown="is dropped")
+        assert (created["apiVersion"], created["kind"]) == (kind.api_version, kind.kind)
+        assert (created in store.list(kind)[0], "unknown" in created) == (True, False)
+        inside = {"namespace": "a"} if kind is NAMESPACE else {}
+        create(store, SECRET, "dependent", owned_by(created) | inside)
+        store.delete(kind, "default", "a")
+        assert (refusal(store.get, kind, "default", "a")[:3], store.list(SECRET)[0]) == ("404", [])
+    assert store.list(CONFIGMAP, "a")[0] == []
 
 
-def test_an_unchanged_apply_of_a_defaulted_custom_resource_keeps_its_version(store: Store):
-    body = {"apiVersion": KSERVICE.api_version, "kind": "Service", "metadata": {"name": "fn"}, **KNATIVE}
-    first = store.apply(KSERVICE, "default", "fn", body, manager="one")
+def test_objects_are_copied_in_stay_as_they_were_handed_out_and_share_one_count_of_versions():
+    store, body = Store(), {"metadata": {"name": "a", "namespace": "default"}, "data": {"k": "1"}}
+    first, body["data"]["k"] = store.create(CONFIGMAP, body), "2"
+    assert (values(store), "uid" in body["metadata"]) == ({"a": "1"}, False)
+    store.update(CONFIGMAP, body)
+    assert (first["data"], refusal(store.update, CONFIGMAP, first)[:12]) == ({"k": "1"}, "409 Conflict")
 
-    assert store.apply(KSERVICE, "default", "fn", body, manager="one") is first
+    pod = create(store, POD)
+    running, again = (store.update_status(POD, "default", "a", {"phase": "Running"}) for _ in range(2))
+    assert (running["status"], running["spec"]) == ({"phase": "Running"}, pod["spec"])
+    assert version(pod) - 2 == version(first) == version(again) - 3 == int(store.list(CONFIGMAP)[1]) - 3
+    assert refusal(store.update_status, POD, "default", "gone", {}).startswith("404")
+    patch(store, POD, spec={"nodeName": "here"})
+    assert "pod updates may not change fields" in refusal(patch, store, POD, spec={"nodeName": "there"})
 
 
-def test_an_unbound_pod_can_be_bound_once(store: Store):
-    pod = store.create(POD, stored_pod("p"))
-    bound = store.update(POD, {**pod, "spec": {**pod["spec"], "nodeName": "here"}})
+def test_knatives_kinds_get_what_their_webhooks_fill_in_and_refuse():
+    def apply(manager, image="x:1"):
+        spec = {"template": {"spec": {"containers": [{"image": image}]}}}
+        return store.apply(
+            KSERVICE, "default", "a", made("serving.knative.dev/v1/Service", spec=spec), manager=manager
+        )
 
-    with pytest.raises(ApiError, match="pod updates may not change fields"):
-        store.update(POD, {**bound, "spec": {**bound["spec"], "nodeName": "there"}})
+    store = Store()
+    created, _ = apply("one"), create(store, TRIGGER)
+    probe = {"tcpSocket": {"port": 0}, "successThreshold": 1}
+    container = {"image": "x:1", "name": "user-container", "resources": {}, "readinessProbe": probe}
+    spec = {
+        "containers": [container],
+        "containerConcurrency": 0,
+        "timeoutSeconds": 300,
+        "enableServiceLinks": False,
+    }
+    assert created["spec"] == {
+        "template": {"spec": spec},
+        "traffic": [{"latestRevision": True, "percent": 100}],
+    }
+    assert (apply("one") is created, created["metadata"]["generation"]) == (True, 1)
+    for told, begin, text in [
+        (
+            refusal(apply, "two", "y:1"),
+            "409",
+            '1 conflict: conflict with "one": .spec.template.spec.containers',
+        ),
+        (
+            refusal(create, store, KSERVICE, "b", spec={"template": {}}),
+            "400",
+            "field(s): spec.template.spec.containers",
+        ),
+        (refusal(patch, store, KSERVICE, how="strategic", spec={}), "415", ""),
+        (refusal(patch, store, TRIGGER, spec={"broker": "other"}), "400", "Immutable fields changed"),
+        (
+            refusal(store.apply, JOB, "default", "a", job({"image": "x"})),
+            "500",
+            "associative list without key",
+        ),
+    ]:
+        assert (told[:3], text in told) == (begin, True), told
+
+
+async def test_a_watch_begins_with_what_is_there_wakes_its_reader_and_ends_closed_or_too_far_behind(
+    monkeypatch,
+):
+    async def read(watch):
+        return [f"{event.type} {event.object['metadata']['name']}" async for event in watch]
+
+    monkeypatch.setattr(watches, "BACKLOG", 2)
+    store = Store()
+    create(store, SECRET)
+    prompt, slow = store.watch(SECRET, "default"), store.watch(SECRET)
+    reader = asyncio.create_task(read(prompt))
+    await asyncio.sleep(0)
+    create(store, SECRET, "b")
+    store.delete(SECRET, "default", "a")
+    await asyncio.sleep(0)
+    prompt.close()
+    prompt.close()
+    create(store, SECRET, "c")
+    assert (await reader, prompt.poll(), prompt.overrun) == (["ADDED a", "ADDED b", "DELETED a"], None, False)
+    assert (await read(slow), slow.overrun) == (["ADDED a", "ADDED b"], True)
+
+
+@pytest.fixture
+def path(tmp_path):
+    return tmp_path / "objects.jsonl"
+
+
+def test_the_next_store_has_all_but_pods_and_events_goes_on_counting_and_has_watches_list_again(path):
+    store = Store(path)
+    secret = create(store, SECRET, stringData={"key": "ü"})
+    for kind in (CONFIGMAP, POD, EVENT):
+        create(store, kind)
+    patch(store, CONFIGMAP, data={"k": "2"})
+    for _ in range(2):  # the second one reads what the first has written anew
+        create(store, name="deleted")
+        last, store = version(store.delete(CONFIGMAP, "default", "deleted")), Store(path)
+        assert (store.get(SECRET, "default", "a"), values(store)) == (secret, {"a": "2"})
+        assert (store.list(POD), store.list(EVENT)[0]) == (([], str(last)), [])
+    store.watch(CONFIGMAP, since=str(last)).close()
+    for since in (str(last - 1), str(last + 1), "nonsense"):
+        assert refusal(store.watch, CONFIGMAP, since=since).startswith(
+            "410 Expired: too old resource version"
+        )
+
+
+def test_a_file_that_ends_anywhere_holds_all_that_was_answered_before(path):
+    store = Store(path)
+    states = [(path.stat().st_size, {})]
+    for change, more in [(create, {}), (create, {"name": "b"}), (patch, {"data": {"k": "2"}}), (None, {})]:
+        change(store, CONFIGMAP, **more) if change else store.delete(CONFIGMAP, "default", "b")
+        states.append((path.stat().st_size, values(store)))
+    content = path.read_bytes()
+    for end in sorted(size - short for size, _ in states[1:] for short in (0, 1, 2, 50)):
+        path.write_bytes(content[:end])
+        assert values(Store(path)) == [state for size, state in states if size <= end + 1][-1]
+
+
+@pytest.mark.parametrize("kind", [CONFIGMAP, NAMESPACE])
+def test_a_deletion_that_was_broken_off_is_finished(path, kind):
+    store = Store(path)
+    create(store, name="dependent", metadata=owned_by(create(store, kind)))
+    size = path.stat().st_size
+    store.delete(kind, "default", "a")
+    os.truncate(path, path.read_bytes().index(b"\n", size) + 1)
+    assert (values(again := Store(path)), refusal(again.get, kind, "default", "a")[:3]) == ({}, "404")
+
+
+def test_a_full_disk_refuses_the_write_and_harms_no_other(path, monkeypatch):
+    store = Store(path)
+    create(store, name="before")
+    with monkeypatch.context() as full:
+        full.setattr(os, "write", lambda file, content, write=os.write: write(file, content[:50]))
+        with pytest.raises(OSError, match="No space left"):
+            create(store, name="refused")
+    create(store, name="after")
+    assert list(values(store)) == list(values(Store(path))) == ["after", "before"]
+
+
+@given(st.integers(0, 10**6), st.sampled_from(["", "m", "k", "M", "G", "Ki", "Mi", "Gi"]))
+def test_the_kept_form_of_a_quantity_has_the_same_value_and_stays(amount, suffix):
+    kept = canonical(f"{amount}{suffix}")
+    assert (parse(kept), canonical(kept)) == (parse(f"{amount}{suffix}"), kept)
+
+
+def test_quantities_are_read_and_kept_as_by_the_real_server():
+    kept = {
+        "1024Mi": "1Gi",
+        "1000m": "1",
+        "0.5": "500m",
+        ".5Gi": "512Mi",
+        "1.1Gi": "1181116006400m",
+        "1000k": "1M",
+    }
+    kept |= {"1000Ki": "1000Ki", "2Ki": "2Ki", "1e3": "1e3", 2: "2", 0.1: "100m", "0": "0", "0Mi": "0"}
+    kept |= dict.fromkeys(["", "Mi", "1Q", "one", "1 Gi", "--1"])
+    assert {text: canonical(text) for text in kept} == kept
+    assert [number(text) for text in ("500m", "2", "64Mi", "1G", "1.5")] == [0.5, 2, 64 << 20, 1e9, 1.5]
+    with pytest.raises(ValueError, match="'12 pigs' is no quantity"):
+        number("12 pigs")
