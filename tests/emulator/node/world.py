@@ -1,143 +1,178 @@
-"""A real node on a real store and image store, and the ways in which tests act and look."""
+"""A real node with its Job controller on a real store, and the ways in which tests act and look."""
 
 import asyncio
-from collections.abc import AsyncIterator, Callable
+import itertools
 from contextlib import asynccontextmanager
 from pathlib import Path
-from typing import Any
 
-import pytest
-
-from emulator.apiserver.errors import ApiError
-from emulator.apiserver.kinds import EVENT, NAMESPACE, POD
+from emulator.apiserver.kinds import EVENT, JOB, NAMESPACE, POD
 from emulator.apiserver.store import Store
 from emulator.apiserver.tokens import Tokens
 from emulator.images import ImageConfig, ImageStore
-from emulator.node import Node, NodeOptions
+from emulator.node import JobController, Node, NodeOptions
 
-NAMESPACE_NAME = "lambda"
-FAST = NodeOptions(backoff_seconds=(0.05, 0.2), retry_seconds=0.05, stop_grace_seconds=2.0)
-
-
-class World:
-    """A node with its surroundings."""
-
-    def __init__(self, store: Store, tokens: Tokens, images: ImageStore, node: Node, data: Path) -> None:
-        self.store = store
-        self.tokens = tokens
-        self.images = images
-        self.node = node
-        self.data = data
-
-    def run(self, name: str, *containers: dict[str, Any], **spec: Any) -> dict[str, Any]:
-        """Create a pod of the given containers."""
-        pod = {
-            "apiVersion": "v1",
-            "kind": "Pod",
-            "metadata": {"name": name, "namespace": NAMESPACE_NAME, **spec.pop("metadata", {})},
-            "spec": {"restartPolicy": "Never", "containers": list(containers), **spec},
-        }
-        return self.store.create(POD, pod)
-
-    def pod(self, name: str) -> dict[str, Any]:
-        return self.store.get(POD, NAMESPACE_NAME, name)
-
-    def state(self, name: str, index: int = 0) -> dict[str, Any]:
-        """The status of a container, empty before there is one."""
-        statuses = self.pod(name).get("status", {}).get("containerStatuses") or [{}]
-        return statuses[index]
-
-    async def phase(self, name: str, *wanted: str) -> dict[str, Any]:
-        """Wait for a phase and return the pod."""
-        await until(lambda: self.pod(name).get("status", {}).get("phase") in wanted, lambda: self.pod(name))
-        return self.pod(name)
-
-    async def gone(self, name: str) -> None:
-        await until(lambda: not self.exists(name))
-
-    def exists(self, name: str) -> bool:
-        try:
-            self.pod(name)
-        except ApiError:
-            return False
-        return True
-
-    def pid(self, name: str, index: int = 0) -> int:
-        return int(self.state(name, index)["containerID"].removeprefix("process://"))
-
-    async def log(
-        self, name: str, container: str = "", *, follow: bool = False, previous: bool = False
-    ) -> str:
-        pieces = self.node.logs(NAMESPACE_NAME, name, container, follow, previous=previous)
-        return b"".join([piece async for piece in pieces]).decode()
-
-    def log_file(self, name: str, container: str = "main") -> Path:
-        return self.data / "pods" / self.pod(name)["metadata"]["uid"] / "containers" / container / "0.log"
-
-    async def logged(self, name: str, text: str) -> None:
-        """Wait for a text in the log of the pod's only container."""
-        await until(lambda: self.state(name).get("containerID"), lambda: self.pod(name))
-        async with asyncio.timeout(20):
-            while text not in await self.log(name):
-                await asyncio.sleep(0.005)
-
-    def reasons(self, name: str) -> set[str]:
-        """The reasons of the events about an object."""
-        events, _ = self.store.list(EVENT, NAMESPACE_NAME)
-        return {event["reason"] for event in events if event["involvedObject"]["name"] == name}
+NS = "lambda"
 
 
-async def until(
-    condition: Callable[[], Any], describe: Callable[[], Any] = lambda: "", seconds: float = 20.0
-) -> None:
-    """Wait for a condition; fails with a description of how things are."""
-    try:
-        async with asyncio.timeout(seconds):
-            while not condition():
-                await asyncio.sleep(0.005)
-    except TimeoutError:
-        pytest.fail(f"condition not met in {seconds:g} s: {describe()}")
+async def until(condition, describe=str):
+    """Wait until the condition is true, and return its value."""
+    for _ in range(4000):
+        if found := condition():
+            return found
+        await asyncio.sleep(0.005)
+    raise AssertionError(f"it did not come about in 20 s: {describe()}")
 
 
-def alive(pid: int) -> bool:
-    """Whether a process runs; one that has ended but was not waited for does not count."""
+def alive(pid):
+    """Return whether a process runs; one that has ended but was not waited for does not count."""
     try:
         return Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[0] != "Z"
-    except (FileNotFoundError, ProcessLookupError):  # it may end while the file is read
+    except (FileNotFoundError, ProcessLookupError):
         return False
 
 
-def python(script: str, name: str = "main", **more: Any) -> dict[str, Any]:
-    """A container that runs a Python script."""
-    return {"name": name, "image": "python", "command": ["python", "-S", "-u", "-c", script], **more}
+def shell(script, name="main", variables=None, mounts=None, **more):
+    """Return a container. `variables` are texts or sources by name, `mounts` are paths by volume."""
+    env = [
+        {"name": key, "value" if isinstance(one, str) else "valueFrom": one}
+        for key, one in (variables or {}).items()
+    ]
+    volumes = [{"name": volume, "mountPath": path} for volume, path in (mounts or {}).items()]
+    return {
+        "name": name,
+        "image": "sh",
+        "command": ["/bin/sh", "-c", script],
+        "env": env,
+        "volumeMounts": volumes,
+        **more,
+    }
 
 
-def shell(script: str, name: str = "main", **more: Any) -> dict[str, Any]:
-    """A container that runs a shell script."""
-    return {"name": name, "image": "python", "command": ["/bin/sh", "-c", script], **more}
+def python(script, **more):
+    return shell("", command=["python", "-Suc", script], **more)
 
 
-def make_store() -> Store:
-    store = Store()
-    store.create(NAMESPACE, {"metadata": {"name": NAMESPACE_NAME}})
-    return store
+class Live:
+    """An object in the store.
+
+    `live["conditions.Ready.status"]` is a field of its status now, or None; `main` is its first container.
+    """
+
+    def __init__(self, world, kind, name):
+        self.world, self.store, self.kind, self.name = world, world.store, kind, name
+
+    def get(self):
+        return next(
+            (one for one in self.store.list(self.kind, NS)[0] if one["metadata"]["name"] == self.name), {}
+        )
+
+    def __getitem__(self, path):
+        found = self.get().get("status", {})
+        found = found | {"main": (found.get("containerStatuses") or [None])[0]}
+        for step in path.split("."):
+            if isinstance(found, list):
+                found = {one.get("type") or one["name"]: one for one in found}
+            found = (found or {}).get(step)
+        return found
+
+    async def has(self, path, value=True):
+        await until(lambda: self[path] == value, self.get)
+
+    def patch(self, **changes):
+        self.store.patch(self.kind, NS, self.name, changes, patch_type="merge")
+
+    async def delete(self, **how):
+        self.store.delete(self.kind, NS, self.name, **how)
+        await until(lambda: not self.get())
+
+    def events(self):
+        return {
+            one["reason"] for one in self.store.list(EVENT)[0] if one["involvedObject"]["name"] == self.name
+        }
+
+    def pods(self):
+        """Return the pods that it controls."""
+        found = [one["metadata"] for one in self.store.list(POD)[0]]
+        return [
+            Pod(self.world, POD, one["name"])
+            for one in found
+            if one["ownerReferences"][0]["name"] == self.name
+        ]
 
 
-def make_images(folder: Path) -> ImageStore:
-    images = ImageStore(folder)
-    images.register_builtin("python", ImageConfig(cmd=("python",), env={"FROM_IMAGE": "yes"}))
-    return images
+class Pod(Live):
+    @property
+    def pid(self):
+        return int(self["main.containerID"].removeprefix("process://"))
+
+    async def log(self, container="", **how):
+        return b"".join(
+            [piece async for piece in self.world.node.logs(NS, self.name, container, **how)]
+        ).decode()
+
+    async def first_line(self):
+        """Follow the log of a container that goes on, up to its first line."""
+        await self.has("main.started")
+        lines = self.world.node.logs(NS, self.name, follow=True)
+        line = await anext(lines)
+        await lines.aclose()
+        return line.decode().strip()
+
+    async def output(self, container=""):
+        """Wait until the pod has succeeded, and return a log."""
+        await self.has("phase", "Succeeded")
+        return await self.log(container)
+
+
+class World:
+    def __init__(self, folder, **options):
+        self.folder, self.store, self.tokens, self.images = (
+            folder,
+            Store(),
+            Tokens(),
+            ImageStore(folder / "images"),
+        )
+        self.store.create(NAMESPACE, {"metadata": {"name": NS}})
+        self.images.register_builtin("sh", ImageConfig(env={"FROM_IMAGE": "yes"}))
+        fast = NodeOptions(backoff_seconds=(0.05, 0.2), retry_seconds=0.05, stop_grace_seconds=0.2, **options)
+        self.node = Node(
+            self.store, self.tokens, self.images, api_url="http://api:8001", data_dir=folder, options=fast
+        )
+        self.jobs, self.numbers = JobController(self.store, backoff_seconds=(0.01, 0.01)), itertools.count()
+
+    def make(self, kind, name="", metadata=None, **fields):
+        name = name or f"{kind.singular}-{next(self.numbers)}"
+        self.store.create(kind, {"metadata": {"name": name, "namespace": NS, **(metadata or {})}, **fields})
+        return (Pod if kind is POD else Live)(self, kind, name)
+
+    def run(self, *containers, name="", metadata=None, volumes=None, **spec):
+        """Make a pod; `volumes` are sources by name."""
+        spec["volumes"] = [{"name": name, **source} for name, source in (volumes or {}).items()]
+        return self.make(
+            POD, name, metadata, spec={"restartPolicy": "Never", "containers": [*containers], **spec}
+        )
+
+    def job(self, script, **spec):
+        template = {"spec": {"restartPolicy": "Never", "containers": [shell(script)]}}
+        return self.make(JOB, spec={"template": template, **spec})
+
+    def image(self, tag, program, **config):
+        """Add an image with the program `/app/main.py`; return its folder."""
+        (self.folder / "rootfs/app").mkdir(parents=True)
+        (self.folder / "rootfs/app/main.py").write_text(program)
+        made = ImageConfig(entrypoint=("python", "-S", "main.py"), workdir="/app", **config)
+        self.images.tag(tag, self.images.add(self.folder / "rootfs", made))
+        return self.images.resolve(tag)
 
 
 @asynccontextmanager
-async def running_node(folder: Path, options: NodeOptions) -> AsyncIterator[World]:
-    store, tokens, images = make_store(), Tokens(), make_images(folder / "images")
-    node = Node(
-        store, tokens, images, api_url="http://127.0.0.1:8001", data_dir=folder / "node", options=options
-    )
-    await node.start()
+async def running_node(folder, **options):
+    world = World(folder, **options)
+    await world.node.start()
+    await world.jobs.start()
     try:
-        yield World(store, tokens, images, node, folder / "node")
+        yield world
     finally:
-        await node.stop()
-    assert not list((folder / "node" / "pods").glob("*")), "the node left files of pods behind"
+        await world.jobs.stop()
+        await world.node.stop()
+    assert not list(folder.glob("pods/*")), "the node left files of pods behind"

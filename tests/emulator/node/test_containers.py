@@ -1,0 +1,234 @@
+"""What a container sees and may do: variables, volumes, paths and addresses, and nothing of the platform."""
+
+import json
+import os
+import socket
+import tempfile
+from pathlib import Path
+
+import pytest
+
+from emulator.apiserver.kinds import CONFIGMAP, SECRET
+from emulator.images import ImageConfig
+from emulator.node import read_only
+from emulator.node.paths import PathMap
+from emulator.node.pod_addresses import real_port
+from tests.emulator.node.world import NS, python, running_node, shell, until
+
+LISTEN = """
+import os, socket
+server = socket.create_server((os.environ["HOST"] if "{}" == "httpGet" else "", int(os.environ["PORT"])))
+while True:
+    with server.accept()[0] as client:
+        client.recv(999) and client.send(b"HTTP/1.1 200 OK\\r\\n\\r\\n")
+"""
+
+
+def field(path):
+    return {"fieldRef": {"fieldPath": path}}
+
+
+async def test_variables_come_from_the_spec_fields_and_objects_and_none_from_the_platform(world):
+    world.make(CONFIGMAP, "settings", data={"level": "debug", "color": "blue"})
+    world.make(SECRET, "keys", stringData={"access": "s3cret"})
+    given = {
+        "NAME": (field("metadata.name"), "informed"),
+        "SPACE": (field("metadata.namespace"), NS),
+        "TP": (field("metadata.labels['tp']"), "acme"),
+        "NOTE": (field("metadata.annotations['note.x/y']"), "n"),
+        "LEVEL": ({"configMapKeyRef": {"name": "settings", "key": "level"}}, "debug"),
+        "ACCESS": ({"secretKeyRef": {"name": "keys", "key": "access"}}, "s3cret"),
+        "GREETING": (
+            "$(NAME) of $(SPACE), $(UNKNOWN), $$(NAME) $(",
+            "informed of lambda, $(UNKNOWN), $(NAME) $(",
+        ),
+        "color": ("red", "red"),
+    }
+    variables = {name: source for name, (source, _) in given.items()}
+    variables |= {"IP": field("status.podIP"), "UID": field("metadata.uid")}
+    variables["MAYBE"] = {"secretKeyRef": {"name": "no", "key": "no", "optional": True}}
+    whole = [{"configMapRef": {"name": "settings"}}, {"secretRef": {"name": "keys"}, "prefix": "KEY_"}]
+    metadata = {"labels": {"tp": "acme"}, "annotations": {"note.x/y": "n"}}
+    pod = world.run(
+        shell("", "main", variables, command=["env"], envFrom=whole), name="informed", metadata=metadata
+    )
+
+    env = dict(line.split("=", 1) for line in (await pod.output()).splitlines())
+    assert all(env.pop(name).startswith(str(world.folder)) for name in ("PATH", "HOME", "TMPDIR"))
+    assert env.pop("IP") == env.pop("HOST") == pod["podIP"]
+    assert env.pop("UID") == pod.get()["metadata"]["uid"]
+    assert env == {name: value for name, (_, value) in given.items()} | {
+        "level": "debug",
+        "KEY_access": "s3cret",
+        "FROM_IMAGE": "yes",
+        "HOSTNAME": "informed",
+        "LANG": "C.UTF-8",
+        "KUBERNETES_API_URL": "http://api:8001",
+        "KUBERNETES_SERVICE_HOST": "api",
+        "KUBERNETES_SERVICE_PORT": "8001",
+    }
+
+
+async def test_a_pod_waits_for_its_volume_and_its_image_and_says_for_which(world):
+    container = shell("cat /late/k", mounts={"late": "/late"}, image="absent:1")
+    pod = world.run(container, volumes={"late": {"configMap": {"name": "late"}}})
+    await until(lambda: "FailedMount" in pod.events())
+    assert pod["main.state.waiting.reason"] == "ContainerCreating"
+    world.make(CONFIGMAP, "late", data={"k": "here"})
+    for reason in ("ErrImagePull", "ImagePullBackOff"):
+        await pod.has("main.state.waiting.reason", reason)
+        assert "absent:1" in pod["main.state.waiting.message"]
+    world.images.register_builtin("absent:1", ImageConfig())
+    assert await pod.output() == "here"
+
+
+async def test_a_container_waits_for_the_source_of_a_variable(world):
+    pod = world.run(shell("echo $K", variables={"K": {"secretKeyRef": {"name": "late", "key": "k"}}}))
+    await pod.has("main.state.waiting.message", 'secret "late" not found')
+    assert pod["main.state.waiting.reason"] == "CreateContainerConfigError"
+    secret = world.make(SECRET, "late", stringData={"other": "x"})
+    await pod.has("main.state.waiting.message", "couldn't find key k in Secret lambda/late")
+    secret.patch(stringData={"k": "here"})
+    assert await pod.output() == "here\n"
+
+
+async def test_an_image_brings_program_folder_and_variables_and_logs_name_files_as_inside(world):
+    program = (
+        "import os, sys\nprint(os.getcwd(), *sys.argv[1:], os.environ['DATA'], os.path.isfile(sys.argv[1]))"
+    )
+    image = world.image("app:1", program, cmd=("default",), env={"DATA": "/app/main.py:/x"})
+    plain = world.run({"name": "main", "image": "app:1"})
+    given = world.run({"name": "main", "image": "app:1", "args": ["/app/main.py", "s3://b/app"]})
+
+    assert await plain.output() == "/app default /app/main.py:/x False\n"
+    assert await given.output() == "/app /app/main.py s3://b/app /app/main.py:/x True\n"
+    assert all(f" {image.rootfs}/app/main.py:/x " in log.read_text() for log in world.folder.rglob("0.log"))
+    assert plain["main.imageID"] == image.digest
+
+
+async def test_volumes_hold_what_their_sources_say(world):
+    world.make(CONFIGMAP, "settings", data={"a": "1", "b": "2"})
+    world.make(SECRET, "keys", stringData={"k": "v"})
+    volumes = {
+        "settings": {"configMap": {"name": "settings", "items": [{"key": "b", "path": "sub/b"}]}},
+        "keys": {"secret": {"secretName": "keys"}},
+        "none": {"configMap": {"name": "absent", "optional": True}},
+        "me": {"downwardAPI": {"items": [{"path": "labels", **field("metadata.labels")}]}},
+    }
+    script = "cd /mnt/settings && find . -type f; cat sub/b /mnt/keys/k /mnt/me/labels; ls /mnt/none"
+    container = shell(script, mounts={name: f"/mnt/{name}" for name in volumes})
+    pod = world.run(container, volumes=volumes, metadata={"labels": {"x": "y"}})
+    assert await pod.output() == './sub/b\n2vx="y"'
+
+
+async def test_a_token_is_for_the_container_that_mounts_it_and_ends_with_its_pod(world):
+    sources = [
+        {"serviceAccountToken": {"path": "token", "expirationSeconds": 3600}},
+        {"configMap": {"name": "kube-root-ca.crt", "items": [{"key": "ca.crt", "path": "ca.crt"}]}},
+        {"downwardAPI": {"items": [{"path": "namespace", **field("metadata.namespace")}]}},
+    ]
+    mounted = shell("ls /api; cat $FILE", "main", {"FILE": "/api/token"}, {"api": "/api"})
+    blind = shell("echo $FILE; env | grep volumes; true", "blind", {"FILE": "/api/token"})
+    pod = world.run(mounted, blind, volumes={"api": {"projected": {"sources": sources}}})
+
+    *files, token = (await pod.output("main")).split()
+    assert (files, await pod.log("blind")) == (["ca.crt", "namespace", "token"], "/api/token\n")
+    assert world.tokens.authenticate(token).name == f"system:serviceaccount:{NS}:default"
+    await pod.delete()
+    assert world.tokens.authenticate(token) is None
+
+
+async def test_only_files_in_volumes_outlive_a_container_and_they_are_no_other_pods(world):
+    script = "ls $HOME; test -e $TMPDIR/seen && exit; touch $TMPDIR/seen $HOME/seen; exit 1"
+    for _ in range(2):
+        pod = world.run(
+            shell(script, mounts={"v": "/tmp"}), volumes={"v": {"emptyDir": {}}}, restartPolicy="OnFailure"
+        )
+        assert (await pod.output(), pod["main.restartCount"]) == ("", 1)
+
+
+@pytest.mark.parametrize(
+    ("text", "expected"),
+    [
+        ("--digest-file=/work/log", "--digest-file=/real/log"),
+        ("/work /work/ /work/deep/x", "/real /real/ /deeper/x"),
+        ("/work:/usr/bin", "/real:/usr/bin"),
+        ('{"dir": "/work/x"}', '{"dir": "/real/x"}'),
+        ("cat /work/a >/work/b tar:///work/x", "cat /real/a >/real/b tar:///real/x"),
+        ("/works/x http://host/work s3://work name/work / //a /.. /a:=/", None),
+        ("no path", None),
+    ],
+)
+def test_paths_of_volumes_are_replaced_and_all_else_stays(text, expected):
+    paths = PathMap({"/work": Path("/real"), "/work/deep": Path("/deeper")}, Path("/nowhere"))
+    assert paths.translate(text) == (expected or text)
+
+
+def test_an_images_own_paths_of_this_machine_stay(tmp_path):
+    (tmp_path / "bin").mkdir()
+    paths, text = (
+        PathMap({str(tmp_path): Path("/real")}, Path("/nowhere")),
+        f"{tmp_path}/bin:{tmp_path}/no:{tmp_path}",
+    )
+    assert paths.translate_image(text) == f"{tmp_path}/bin:/real/no:/real"
+    assert paths.translate(text) == "/real/bin:/real/no:/real"
+
+
+async def test_a_container_has_no_packages_of_ours_gains_no_privileges_and_gives_way_if_it_ends(world):
+    bare = world.run(shell("python -c 'import aiohttp'; grep NoNewPrivs /proc/self/status"))
+    batch, web = (
+        world.run(shell("echo; exec sleep 600"), restartPolicy=policy) for policy in ("Never", "Always")
+    )
+    assert (await bare.output()).endswith("No module named 'aiohttp'\nNoNewPrivs:\t1\n")
+    assert await batch.first_line() == await web.first_line() == ""
+    assert os.getpriority(os.PRIO_PROCESS, batch.pid) > os.getpriority(os.PRIO_PROCESS, web.pid)
+
+
+@pytest.mark.skipif(not read_only.is_supported(), reason="needs Landlock of Linux 5.19 or newer")
+@pytest.mark.parametrize(("is_read_only", "written"), [(False, "yes"), (True, "no")])
+async def test_a_read_only_container_writes_to_its_volumes_and_to_tmp_alone(is_read_only, written):
+    write = "f=$(mktemp -p $folder 2>&-) && mv $f $f.moved && rm $f.moved && echo yes || echo no"
+    script = f"for folder in . /data $HOME $TMPDIR /tmp; do {write}; done"
+    with tempfile.TemporaryDirectory(dir="/var/tmp") as place:  # below /tmp all could be written
+        async with running_node(Path(place)) as world:
+            world.image("app:1", "")
+            context = {"readOnlyRootFilesystem": is_read_only}
+            container = shell(script, mounts={"v": "/data"}, image="app:1", securityContext=context)
+            output = await world.run(container, volumes={"v": {"emptyDir": {}}}).output()
+    assert output.split() == [written, "yes", "yes", "yes", "yes"]
+
+
+@pytest.mark.parametrize(
+    ("own", "probe", "taken"),
+    [(False, "httpGet", False), (True, "httpGet", True), (True, "tcpSocket", False)],
+)
+async def test_ports_are_mapped_where_pods_would_meet_each_other_or_somebody_else(
+    tmp_path, own, probe, taken
+):
+    with socket.create_server(("", 0)) as somebody:
+        port = somebody.getsockname()[1] if taken else 8080
+        more = {
+            "ports": [{"containerPort": port}],
+            "readinessProbe": {probe: {"port": port}, "periodSeconds": 3600},
+        }
+        async with running_node(tmp_path, own_addresses=own) as world:
+            pods = [
+                world.run(python(LISTEN.format(probe), variables={"PORT": str(port)}, **more)) for _ in "12"
+            ]
+            await until(lambda: all(pod["main.ready"] for pod in pods))
+            assert port not in {real_port(pod.get(), port) for pod in pods}
+            assert (pods[0]["podIP"] == pods[1]["podIP"] == "127.0.0.1") is not own
+
+
+async def test_a_function_is_told_of_a_connection_that_a_cluster_would_close(world):
+    with socket.create_server(("127.0.0.1", 0)) as broker, socket.create_server(("127.0.0.1", 0)) as database:
+        allowed, closed = broker.getsockname(), database.getsockname()
+        script = (
+            "from socket import create_connection; from time import sleep\n"
+            f"alone = create_connection({allowed}); sleep(1.3); create_connection({closed}).recv(1)"
+        )
+        container = python(script, variables={"BROKER_URL": f"http://127.0.0.1:{allowed[1]}/broker"})
+        pod = world.run(container, metadata={"labels": {"serving.knative.dev/revision": "hello-00001"}})
+        told = json.loads(await pod.first_line())
+    assert told["level"] == "warning"
+    assert f"would close the connection to 127.0.0.1:{closed[1]}:" in told["message"]

@@ -1,0 +1,160 @@
+"""Jobs: on a real node, and what is decided about them at a given time."""
+
+from datetime import UTC, datetime, timedelta
+
+import pytest
+from hypothesis import given
+from hypothesis import strategies as st
+
+from emulator.apiserver.kinds import JOB
+from emulator.node.job_rules import Gone, plan
+from tests.emulator.node.world import NS, alive, until
+
+START = datetime(2026, 1, 1, tzinfo=UTC)
+LOST_NODE = {"action": "Count", "onPodConditions": [{"type": "DisruptionTarget"}]}
+POLICY = {"rules": [LOST_NODE, {"action": "FailJob", "onExitCodes": {"operator": "NotIn", "values": [0, 3]}}]}
+
+
+async def test_a_job_completes_with_pods_of_its_own_and_goes_after_its_time_to_live(world):
+    job = world.job("true", completions=3, parallelism=2, ttlSecondsAfterFinished=2)
+    await job.has("conditions.Complete.reason", "CompletionsReached")
+    assert (job["succeeded"], job["active"], job["failed"], len(job.pods())) == (3, None, None, 3)
+    assert job["startTime"] <= job["completionTime"]
+    metadata, uid = job.pods()[0].get()["metadata"], job.get()["metadata"]["uid"]
+    owner = {"apiVersion": "batch/v1", "kind": "Job", "name": job.name, "uid": uid}
+    assert metadata["ownerReferences"] == [owner | {"controller": True, "blockOwnerDeletion": True}]
+    assert metadata["labels"]["batch.kubernetes.io/job-name"] == job.name
+    assert metadata["labels"]["batch.kubernetes.io/controller-uid"] == uid
+    await until(lambda: not job.get() and not job.pods())
+
+
+@pytest.mark.parametrize("earlier", [0, 2])
+async def test_failed_pods_are_replaced_up_to_the_limit_with_those_of_an_earlier_platform(world, earlier):
+    job = world.job("exit 1", backoffLimit=2)
+    world.store.update_status(JOB, NS, job.name, {"failed": earlier})
+    await job.has("conditions.Failed.reason", "BackoffLimitExceeded")
+    assert (job["failed"], len(job.pods())) == (3, 3 - earlier)
+
+
+async def test_a_job_over_its_deadline_fails_after_its_pods_had_their_grace(world, tmp_path):
+    job = world.job(
+        f"trap 'touch {tmp_path}/bye; exit' TERM; sleep 600 & wait", activeDeadlineSeconds=2, backoffLimit=0
+    )
+    await job.has("conditions.Failed.reason", "DeadlineExceeded")
+    assert (tmp_path / "bye").exists()
+    await until(lambda: not job.pods())
+
+
+async def test_a_suspended_job_has_no_pods_and_no_failure(world, tmp_path):
+    job = world.job(f"test -e {tmp_path}/go || exec sleep 600", suspend=True, backoffLimit=0)
+    await job.has("conditions.Suspended.status", "True")
+    assert job.pods() == []
+    job.patch(spec={"suspend": False})
+    await job.has("ready", 1)
+    job.patch(spec={"suspend": True})
+    await until(lambda: not job.pods())
+    (tmp_path / "go").touch()
+    job.patch(spec={"suspend": False})
+    await job.has("conditions.Complete.status", "True")
+    assert job["failed"] is None
+
+
+async def test_a_lost_pod_is_made_again_and_a_job_beyond_the_limit_waits_until_another_is_deleted(world):
+    first = world.job("exec sleep 600", parallelism=2)
+    await first.has("ready", 2)
+    await (lost := first.pods()[0]).delete()
+    await until(lambda: [pod["main.ready"] for pod in first.pods() if pod.name != lost.name] == [True, True])
+    second, pids = world.job("true"), [pod.pid for pod in first.pods()]
+    (waiting,) = await until(second.pods)
+    await waiting.has("conditions.PodScheduled.reason", "Unschedulable")
+    assert waiting["phase"] == "Pending"
+    await waiting.delete()
+
+    await first.delete()
+    await second.has("conditions.Complete.status", "True")
+    await until(lambda: not first.pods() and not any(map(alive, pids)))
+
+
+def pod(phase, code=1, disrupted=False, **metadata):
+    """Return a pod that has been in this phase since the start."""
+    ended = {"terminated": {"finishedAt": START.isoformat(), "exitCode": code}} if phase == "Failed" else {}
+    status = {"phase": phase, "containerStatuses": [{"name": "c", "state": ended}]}
+    status["conditions"] = [{"type": "DisruptionTarget", "status": str(disrupted)}]
+    return {"metadata": {"name": "p", "creationTimestamp": START.isoformat(), **metadata}, "status": status}
+
+
+def decide(spec, pods, seconds, gone=None, status=None):
+    job = {
+        "metadata": {},
+        "spec": spec,
+        "status": {"startTime": START.isoformat()} if status is None else status,
+    }
+    return plan(job, pods, gone or Gone(), START + timedelta(seconds=seconds), backoff_seconds=(10, 360))
+
+
+def in_words(decided):
+    words = ["create"] * decided.create + ["delete"] * len(decided.delete) + ["remove"] * decided.remove
+    words += [f"{one['type']}:{one['reason']}" for one in decided.status.get("conditions", ())[-1:]]
+    return " ".join(words + ([f"wake:{(decided.wake_at - START).seconds}"] if decided.wake_at else []))
+
+
+RUNNING, SUCCEEDED, FAILED = pod("Running"), pod("Succeeded"), pod("Failed")
+
+
+@pytest.mark.parametrize(
+    ("spec", "pods", "seconds", "expected"),
+    [
+        ({}, [], 0, "create"),
+        ({}, [RUNNING], 0, ""),
+        ({}, [SUCCEEDED, RUNNING], 0, "delete SuccessCriteriaMet:CompletionsReached"),
+        ({"parallelism": 2}, [SUCCEEDED, RUNNING], 0, ""),
+        ({"parallelism": 2, "completions": 3}, [], 0, "create create"),
+        ({}, [FAILED], 9, "wake:10"),
+        ({}, [FAILED], 10, "create"),
+        ({}, [FAILED] * 2, 19, "wake:20"),
+        ({}, [FAILED] * 3, 39, "wake:40"),
+        ({}, [FAILED] * 6, 320, "create"),
+        ({}, [FAILED] * 7, 0, "Failed:BackoffLimitExceeded"),
+        ({"backoffLimit": 7}, [FAILED] * 7, 359, "wake:360"),
+        ({"podFailurePolicy": POLICY}, [FAILED], 0, "Failed:PodFailurePolicy"),
+        ({"podFailurePolicy": POLICY}, [pod("Failed", disrupted=True)], 10, "create"),
+        ({"podFailurePolicy": POLICY}, [pod("Failed", code=3)], 10, "create"),
+        ({"activeDeadlineSeconds": 60}, [RUNNING], 59.9, "wake:60"),
+        ({"activeDeadlineSeconds": 60}, [RUNNING], 60, "delete FailureTarget:DeadlineExceeded"),
+        (
+            {"activeDeadlineSeconds": 60},
+            [pod("Running", deletionTimestamp="1")],
+            60,
+            "FailureTarget:DeadlineExceeded",
+        ),
+    ],
+)
+def test_a_jobs_next_step_is_the_same_whether_failed_pods_are_there_or_gone(spec, pods, seconds, expected):
+    gone, others = Gone(), [one for one in pods if one["status"]["phase"] != "Failed"]
+    for one in pods[len(others) :]:
+        gone = gone.adding(one)
+    assert in_words(decide(spec, pods, seconds)) == in_words(decide(spec, others, seconds, gone)) == expected
+
+
+def test_a_job_remembers_its_start_its_failure_and_its_end():
+    spec = {"activeDeadlineSeconds": 60, "ttlSecondsAfterFinished": 100}
+    begun = decide(spec, [], 5, status={}).status
+    failing = decide(spec, [RUNNING], 65, status=begun).status
+    failed = decide({}, [], 70, Gone(failed=1), failing).status
+    assert (begun["startTime"], begun["active"], failed["failed"]) == ("2026-01-01T00:00:05Z", 1, 1)
+    assert in_words(decide(spec, [], 169, status=failed)) == "Failed:DeadlineExceeded wake:170"
+    assert decide(spec, [], 170, status=failed).remove
+
+
+PODS = st.lists(st.sampled_from([pod("Pending"), RUNNING, SUCCEEDED, FAILED]), max_size=8)
+
+
+@given(PODS, st.integers(1, 5), st.integers(0, 4), st.integers(0, 3), st.floats(0, 1e5))
+def test_a_job_never_has_more_pods_than_asked(pods, completions, parallelism, limit, seconds):
+    decided = decide(
+        {"completions": completions, "parallelism": parallelism, "backoffLimit": limit}, pods, seconds
+    )
+    active = len(pods) - pods.count(SUCCEEDED) - pods.count(FAILED)
+    assert decided.create <= max(0, min(parallelism, completions - pods.count(SUCCEEDED)) - active)
+    assert not (decided.create and decided.delete)
+    assert not {"Complete", "Failed"} <= {one["type"] for one in decided.status.get("conditions", ())}

@@ -1,0 +1,199 @@
+"""A pod's way from Pending to its end. Pods that take seconds run beside each other."""
+
+import asyncio
+import os
+import signal
+import sys
+from subprocess import PIPE
+
+import pytest
+
+from emulator.apiserver.kinds import CONFIGMAP, EVENT, POD
+from emulator.node import kubernetes_events, log_files
+from tests.emulator.node.world import NS, alive, python, running_node, shell, until
+from tests.tinyserver import Answer, TinyServer
+
+FALLBACK = {"terminationMessagePolicy": "FallbackToLogsOnError"}
+SMALL = {"resources": {"limits": {"memory": "24Mi"}}}
+HOLD = "import time; held = b'x' * ({} << 20); time.sleep({})"
+WORK = {"work": {"emptyDir": {}}}
+STUBBORN = "trap '' TERM; sleep 600 & echo $$$$ $!; wait"
+PLATFORM = f"""
+import asyncio, importlib, pathlib, sys
+from tests.emulator.node.world import running_node, shell
+
+async def main():
+    async with running_node(pathlib.Path(sys.argv[1])) as world:
+        print(await world.run(shell({STUBBORN!r})).first_line(), flush=True)
+        await asyncio.sleep(600)
+
+importlib.import_module(sys.argv[2]).run(main())
+"""
+
+
+async def ended(pids):
+    await until(lambda: not any(map(alive, pids.split())))
+
+
+async def test_the_end_of_a_container_is_told_with_code_reason_and_message(world):
+    rootfs = world.images.resolve("sh").rootfs
+    ends = [
+        (shell("echo hello", **FALLBACK), 0, "Completed", None),
+        (shell("echo told >/dev/termination-log; echo said; exit 3", **FALLBACK), 3, "Error", "told\n"),
+        (shell(f"echo File {rootfs}/app/a.py; exit 1", **FALLBACK), 1, "Error", "File /app/a.py\n"),
+        (shell("echo said; kill -9 $$$$"), 137, "Error", None),
+        (shell("", command=["typo"]), 128, "StartError", 'exec: "typo": executable file not found in $PATH'),
+        (python(HOLD.format(30, 600), **SMALL), 137, "OOMKilled", None),
+        (shell(f'python -Sc "{HOLD.format(30, 600)}"; true', **SMALL), 137, "OOMKilled", None),
+        (python(HOLD.format(10, 0.6), **SMALL), 0, "Completed", None),
+    ]
+    for pod, (code, reason, message) in [(world.run(container), end) for container, *end in ends]:
+        await pod.has("phase", "Failed" if code else "Succeeded")
+        end = pod["main.state.terminated"]
+        assert (end["exitCode"], end["reason"], end.get("message")) == (code, reason, message)
+        assert (end["startedAt"] <= end["finishedAt"], pod["conditions.Ready.status"]) == (True, "False")
+
+
+async def test_a_running_pod_is_ready_and_its_log_is_followed_to_its_end_which_is_that_of_its_children(world):
+    pod = world.run(shell("trap 'echo last; exit' USR1; sleep 600 & echo $!; wait"))
+    child = await pod.first_line()
+    await pod.has("main.ready")
+    conditions = ["PodReadyToStartContainers", "Initialized", "Ready", "ContainersReady", "PodScheduled"]
+    assert [(one["type"], one["status"]) for one in pod["conditions"]] == [
+        (name, "True") for name in conditions
+    ]
+    assert pod["phase"] == "Running"
+    assert pod["podIP"][:4] == "127."
+    assert pod.events() == {"Scheduled", "Pulled", "Started"}
+
+    asyncio.get_running_loop().call_soon(os.kill, pod.pid, signal.SIGUSR1)
+    assert await pod.log(follow=True) == f"{child}\nlast\n"
+    await ended(child)
+
+
+async def test_a_crash_loop_backs_off_and_each_start_has_an_empty_tmp(world):
+    pod = world.run(shell("ls $TMPDIR; touch $TMPDIR/seen; echo boom; exit 2"), restartPolicy="Always")
+    await until(
+        lambda: pod["main.state.waiting.reason"] == "CrashLoopBackOff" and pod["main.restartCount"] >= 2
+    )
+    assert (pod["main.lastState.terminated.exitCode"], "BackOff" in pod.events()) == (2, True)
+    assert await pod.log(previous=True) == "boom\n"
+    await pod.has("main.state.waiting.reason", "CrashLoopBackOff")
+    await pod.delete()
+
+
+async def test_init_containers_run_one_after_the_other_and_then_the_others_together(world):
+    init = [shell(f"echo {name} >> /work/order", name, mounts={"work": "/work"}) for name in ("one", "two")]
+    meet = "touch /{0}/{0}; until test -e /{0}/{1}; do sleep 0.01; done; cat /{0}/order"
+    pair = [shell(meet.format(own, other), own, mounts={"work": f"/{own}"}) for own, other in ("ab", "ba")]
+    ordered = world.run(*pair, initContainers=init, volumes=WORK)
+    stuck = world.run(shell("echo never"), initContainers=[shell("exit 7", "first")])
+
+    assert await ordered.output("b") == "one\ntwo\n"
+    assert [one["state"]["terminated"]["exitCode"] for one in ordered["initContainerStatuses"]] == [0, 0]
+    await stuck.has("phase", "Failed")
+    assert stuck["conditions.Initialized.status"] == "False"
+    assert stuck["main.state.waiting.reason"] == "PodInitializing"
+
+
+async def test_a_sidecar_holds_the_others_back_until_it_has_started_and_ends_with_them(world, tmp_path):
+    startup = {
+        "exec": {"command": ["sh", "-c", f"until test -e {tmp_path}/up; do sleep 0.01; done"]},
+        "timeoutSeconds": 60,
+    }
+    side = shell("exec sleep 600", "side", restartPolicy="Always", startupProbe=startup)
+    pod = world.run(shell(f"ls {tmp_path}/up"), initContainers=[side])
+    await until(lambda: pod["initContainerStatuses.side.state.running"])
+    assert pod["main.state.waiting.reason"] == "PodInitializing"
+    assert pod["initContainerStatuses.side.started"] is False
+    (tmp_path / "up").touch()
+    assert (await pod.output(), pod["conditions.Initialized.status"]) == (f"{tmp_path}/up\n", "True")
+    assert pod["initContainerStatuses.side.state.terminated"]
+
+
+async def test_probes_decide_on_readiness_start_and_life(tmp_path):
+    def probed(**probes):
+        every_second = {
+            name: {"periodSeconds": 1, "failureThreshold": 1, **one} for name, one in probes.items()
+        }
+        container = shell("exec sleep 600", ports=[{"containerPort": 8080}], **every_second)
+        return world.run(container, restartPolicy="Always")
+
+    with TinyServer() as server:
+        async with running_node(tmp_path, own_addresses=False) as world:
+            http, server.handler = {"httpGet": {"port": server.port}}, lambda _: Answer(503)
+            web, mute = probed(readinessProbe=http), probed(startupProbe={"tcpSocket": {"port": 8080}})
+            is_up = {"exec": {"command": ["test", "-e", f"{tmp_path}/up"]}, "failureThreshold": 30}
+            slow = probed(startupProbe=is_up, livenessProbe={"exec": {"command": ["false"]}})
+            await until(lambda: len(server.requests) > 1 and slow["phase"] == "Running")
+            assert (web["main.ready"], slow["main.started"], slow["main.ready"]) == (False, False, False)
+
+            server.handler = lambda _: Answer(200)
+            (tmp_path / "up").touch()
+            await web.has("main.ready")
+            server.handler = lambda _: Answer(400)
+            await slow.has("main.ready")
+            await web.has("main.ready", False)
+            for killed in (mute, slow):
+                await killed.has("main.lastState.terminated.exitCode", 143)
+            assert "Unhealthy" in web.events()
+            assert web["main.restartCount"] == 0
+            assert "Killing" in mute.events()
+
+
+async def test_a_pod_that_has_to_end_gets_sigterm_and_after_its_grace_sigkill(world, tmp_path):
+    polite = world.run(shell(f"trap 'sleep 0.1; touch {tmp_path}/bye; exit' TERM; sleep 600 & echo; wait"))
+    stubborn = world.run(shell(STUBBORN), terminationGracePeriodSeconds=1)
+    late = world.run(shell("echo $$$$; exec sleep 600"), activeDeadlineSeconds=1)
+    pids = " ".join([await pod.first_line() for pod in (late, polite, stubborn)])
+
+    await asyncio.gather(polite.delete(), stubborn.delete(), late.has("phase", "Failed"))
+    assert (tmp_path / "bye").exists()
+    assert "Killing" in polite.events()
+    assert late["reason"] == "DeadlineExceeded"
+    await ended(pids)
+
+
+async def test_a_pod_that_is_deleted_before_it_began_is_just_gone(world):
+    first = world.run(shell("sleep 600"), name="brief")
+    world.store.delete(POD, NS, "brief")
+    assert not first.get()
+    assert await world.run(shell("echo second"), name="brief").output() == "second\n"
+
+
+async def test_processes_end_with_a_node_that_stops(tmp_path):
+    async with running_node(tmp_path) as world:
+        pids = await world.run(shell(STUBBORN)).first_line()
+        assert [alive(pid) for pid in pids.split()] == [True, True]
+    await ended(pids)
+
+
+@pytest.mark.parametrize(("loop", "number"), [("asyncio", signal.SIGTERM), ("uvloop", signal.SIGKILL)])
+async def test_processes_end_with_a_platform_that_is_killed(tmp_path, loop, number):
+    platform = await asyncio.create_subprocess_exec(
+        sys.executable, "-c", PLATFORM, tmp_path, loop, stdout=PIPE
+    )
+    pids = (await platform.stdout.readline()).decode()
+    assert [alive(pid) for pid in pids.split()] == [True, True]
+    platform.send_signal(number)
+    await platform.wait()
+    await ended(pids)
+
+
+async def test_equal_events_are_counted_and_the_oldest_are_forgotten(world):
+    recorder, about = kubernetes_events.Recorder(world.store, "test"), world.make(CONFIGMAP).get()
+    for reason in ("First", "Second", "Second", *map(str, range(499))):
+        recorder.normal(CONFIGMAP, about, reason, "text")
+    counts = {event["reason"]: event["count"] for event in world.store.list(EVENT)[0]}
+    assert (counts.get("First"), counts["Second"], len(counts)) == (None, 2, 500)
+
+
+def test_a_log_of_over_10_mib_keeps_its_newer_half_and_goes_on(tmp_path):
+    line = b"x" * 1023 + b"\n"
+    with (tmp_path / "0.log").open("ab", buffering=0) as writer:
+        writer.write(line * 10241)
+        log_files.shorten(tmp_path / "0.log")
+        writer.write(b"newest\n")
+    assert (
+        tmp_path / "0.log"
+    ).read_bytes() == b"[5122 earlier lines are left out]\n" + line * 5119 + b"newest\n"

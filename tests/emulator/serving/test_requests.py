@@ -1,0 +1,237 @@
+"""The way of a request through the gateway to a pod, and the pods that requests bring."""
+
+import asyncio
+import json
+from collections import Counter
+
+import aiohttp
+import pytest
+from hypothesis import given
+from hypothesis import strategies as st
+
+from components.manifests.function import knative_service
+from emulator.serving.autoscaling import Autoscaler, Scaling
+from emulator.serving.load_balancing import Backend, CannotStart, Throttler
+from emulator.serving.routing import Split, parse_host
+from emulator.serving.statuses import Target
+from tests.components.examples import FUNCTION
+from tests.emulator.node.world import alive, until
+
+
+async def test_requests_and_answers_are_passed_on_as_they_are(fn):
+    async def pieces():
+        for _ in range(10):
+            yield bytes(10_000)
+
+    await fn.deploy()
+    for request, seen in [
+        ({"path": "/a?b=1", "headers": {"Ce-Type": "x"}}, {"target": "/a?b=1", "ce-type": "x"}),
+        ({"method": "POST", "data": bytes(300_000)}, {"length": 300_000}),
+        ({"method": "POST", "data": pieces()}, {"length": 100_000}),
+        (
+            {"data": b"no gzip", "headers": {"Content-Encoding": "gzip"}},
+            {"length": 7, "content-encoding": "gzip"},
+        ),
+        ({"method": "HEAD"}, {"code": 200}),
+        ({"host": "fn.lambda.svc.cluster.local"}, {"host": "fn.lambda.svc.cluster.local"}),
+        ({"host": "fn-00001.lambda.localhost:8080"}, {"code": 200}),
+        ({"host": "no.lambda"}, {"code": 404, "message": "no Service with traffic has the host 'no.lambda'"}),
+    ]:
+        assert (await fn.send(**request)).items() >= seen.items()
+    with fn.closed("held"):
+        answer = await fn.request("/stream")
+        assert await answer.content.readexactly(5) == b"first"
+    assert await answer.read() == b"last"
+
+
+async def test_a_request_goes_to_the_pod_whatever_its_target_says(fn):
+    await fn.deploy()
+    other = f"127.0.0.1:{fn.serving.port}"
+    for line, seen in [
+        (f"GET //{other}/x", {"target": f"//{other}/x"}),
+        (f"GET http://fn.lambda.localhost:{fn.serving.port}/y", {"target": "/y"}),
+        ("GET /a%2Fb?q=%20", {"target": "/a%2Fb?q=%20"}),
+        ("OPTIONS *", {"status": "error"}),
+    ]:
+        reader, writer = await asyncio.open_connection("127.0.0.1", fn.serving.port)
+        writer.write(f"{line} HTTP/1.1\r\nHost: fn.lambda\r\nConnection: close\r\n\r\n".encode())
+        head, _, body = (await reader.read()).partition(b"\r\n\r\n")
+        writer.close()
+        assert int(head.split()[1]) == (400 if "*" in line else 200)
+        assert json.loads(body).items() >= seen.items()
+
+
+async def test_a_function_that_crashes_gives_502_and_further_requests_wait_for_it(fn):
+    await fn.deploy(scale={"window": "1h", "max-scale": "1"})
+    answers = [await fn.send("/crash") for _ in range(3)] + await asyncio.gather(fn.send(), fn.send())
+    assert [one["code"] for one in answers] == [502, 502, 502, 200, 200]
+    assert "broke off" in answers[0]["message"]
+
+
+async def test_an_answer_that_is_cut_off_is_not_passed_off_as_whole_and_its_pod_is_avoided(fn):
+    revision = await fn.deploy(scale={"min-scale": "2"})
+    await revision.has("actualReplicas", 2)
+    first = await fn.send()
+    with pytest.raises(aiohttp.ClientError):
+        await fn.send("/cut")
+    assert (await fn.send())["pid"] != first["pid"]
+
+
+async def test_a_request_that_takes_too_long_gets_504(fn):
+    await fn.deploy(timeoutSeconds=1)
+    with fn.closed("held"):
+        answer = await fn.send("/held")
+    assert answer["code"] == 504
+    assert answer["message"] == "no response within 1 s"
+    assert fn.serving.metrics.timeouts == 1
+
+
+async def test_an_idle_function_scales_to_zero_and_requests_wait_for_its_start_up_to_a_limit(fn):
+    revision = await fn.deploy(scale={})
+    pid, cold_starts = (await fn.send())["pid"], fn.serving.metrics.cold_starts
+    await until(lambda: not revision.pods())
+    assert (alive(pid), revision["conditions.Active.status"]) == (False, "False")
+    assert revision["conditions.Ready.status"] == fn["conditions.Ready.status"] == "True"
+
+    with fn.closed("start"):
+        waiting, refused = await fn.begin(20, "/"), await fn.send()
+    answers, metrics = await asyncio.gather(*waiting), fn.serving.metrics
+    assert refused["code"] == 503
+    assert refused["message"] == "20 requests wait for this revision already; try again later"
+    assert len({one["pid"] for one in answers}) == 1
+    assert (metrics.cold_starts - cold_starts, metrics.rejected) == (20, 1)
+    assert 0 < metrics.last_cold_start_ms < 60_000
+
+
+async def test_load_brings_pods_up_to_max_scale_each_within_its_limit_and_idleness_takes_them_away(fn):
+    revision = await fn.deploy(scale={"max-scale": "3"}, containerConcurrency=2)
+    with fn.closed("held"):
+        load = await fn.begin(12)
+        await until(lambda: fn.held() == [2, 2, 2])
+        assert (await until(lambda: revision["desiredReplicas"]), len(revision.pods())) == (3, 3)
+    assert {one["code"] for one in await asyncio.gather(*load)} == {200}
+    await until(lambda: not revision.pods())
+
+
+async def test_a_sender_that_goes_away_gives_its_place_back(fn):
+    await fn.deploy(scale={"window": "1h", "max-scale": "1"}, containerConcurrency=1)
+    with fn.closed("held"):
+        for task in reversed(await fn.begin(2)):
+            task.cancel()
+        assert (await fn.send())["code"] == 200
+
+
+async def test_min_scale_keeps_pods_and_replaces_a_deleted_one_until_it_is_lowered(fn):
+    revision = await fn.deploy(scale={"min-scale": "2"})
+    gone, stays = revision.pods()
+    await gone.delete()
+    assert (await fn.send())["code"] == 200
+    await until(lambda: [pod["main.ready"] for pod in revision.pods()] == [True, True])
+    assert stays["main.ready"]
+    revision.patch(metadata={"annotations": {"autoscaling.knative.dev/min-scale": "0"}})
+    await until(lambda: not revision.pods())
+
+
+async def waiting(throttler, count):
+    tasks = [asyncio.create_task(throttler.acquire()) for _ in range(count)]
+    await asyncio.sleep(0)
+    return tasks
+
+
+async def test_waiting_requests_are_served_in_order_unless_they_are_cancelled_or_failed():
+    demands, backend = [], Backend("one", 80)
+    throttler = Throttler(1, 10, lambda: demands.append(1))
+    throttler.add(backend)
+    cancelled, first, second = await waiting(throttler, 3)
+    throttler.set_ready(backend, True)
+    cancelled.cancel()  # in the moment of its success
+    assert await first is backend
+    (late,) = await waiting(throttler, 1)
+    throttler.release(backend)
+    assert (await second, late.done(), throttler.concurrency, len(demands)) == (backend, False, 2, 4)
+    throttler.fail_waiting(CannotStart("broken"))
+    with pytest.raises(CannotStart, match="broken"):
+        await late
+
+
+async def test_the_least_loaded_pod_is_next_its_last_request_is_told_and_load_is_a_mean_over_time():
+    throttler, idle = Throttler(0, 10, list), []
+    for name in "ab":
+        throttler.add(Backend(name, 80, ready=True, on_idle=lambda: idle.append(throttler.concurrency)))
+    taken = [await throttler.acquire() for _ in range(4)]
+    assert (throttler.mean_concurrency() < 4, throttler.mean_concurrency()) == (True, pytest.approx(4))
+    for backend in taken:
+        throttler.release(backend)
+    assert ([one.host for one in taken], idle) == (["a", "b", "a", "b"], [1, 0])
+
+
+def scaling(limit=0, **annotations):
+    notes = {f"autoscaling.knative.dev/{name.replace('_', '-')}": text for name, text in annotations.items()}
+    return Scaling.of(
+        {"metadata": {"annotations": notes}, "spec": {"containerConcurrency": limit}}, idle_seconds=30
+    )
+
+
+@pytest.mark.parametrize(
+    ("read", "differences"),
+    [
+        (scaling(), {}),
+        (scaling(target="many", max_scale="", scale_down_delay="soon"), {}),
+        *((scaling(window=text), {}) for text in ("5", "s", "1d", "1m x")),
+        (scaling(10, max_scale="9", target="100"), {"max_scale": 9, "target": 7, "concurrency_limit": 10}),
+        (scaling(window="250ms"), {"idle_seconds": 0.25}),
+        (scaling(window="6s", scale_down_delay="1m30s"), {"idle_seconds": 90}),
+        (scaling(scale_down_delay="0s", scale_to_zero_pod_retention_period="1.5h"), {"idle_seconds": 5400}),
+    ],
+)
+def test_annotations_are_read_and_nonsense_counts_as_absent(read, differences):
+    defaults = {"min_scale": 0, "max_scale": 0, "initial_scale": 1, "activation_scale": 1}
+    assert vars(read) == defaults | {"target": 70, "concurrency_limit": 0, "idle_seconds": 30} | differences
+
+
+def test_the_scale_down_delay_is_that_of_the_function_whatever_the_platforms_is():
+    template = knative_service(FUNCTION)["spec"]["template"]
+    assert Scaling.of(template, idle_seconds=1234).idle_seconds == FUNCTION.scale_down_delay_seconds
+
+
+def test_growing_is_at_once_and_shrinking_after_the_idle_time():
+    scaler = Autoscaler(scaling(10, target_utilization_percentage="100"))
+    steps = [
+        (0, 35, 4),
+        (1, 0, 4),
+        (29.9, 12, 4),
+        (31.1, 0, 2),
+        (59, 0, 2),
+        (60, 0, 0),
+        (61, 1, 1),
+        (81, 0, 1),
+    ]
+    assert [(now, load, scaler.observe(now, load)) for now, load, _ in steps] == steps
+
+
+@given(st.lists(st.floats(0, 500), max_size=40), st.integers(0, 3), st.integers(3, 9))
+def test_the_scale_stays_within_its_bounds_and_covers_the_load(loads, least, most):
+    scaler = Autoscaler(scaling(10, min_scale=str(least), max_scale=str(most)))
+    for now, load in enumerate(loads):
+        assert max(least, min(most, load / 7 - 0.01)) <= scaler.observe(now, load) <= most
+    assert scaler.observe(100, 0) == least
+
+
+def test_a_host_names_a_service_and_its_namespace_or_nothing():
+    hosts = [
+        "fn.space.svc.cluster.local:80",
+        "fn.space.svc",
+        "fn.space",
+        "FN.Space.LOCALHOST:8",
+        "fn.space.localhost.",
+    ]
+    assert set(map(parse_host, hosts)) == {("space", "fn")}
+    assert set(
+        map(parse_host, ["127.0.0.1:80", "localhost:80", "[::1]:80", "", ":", "a.", "..localhost"])
+    ) == {None}
+
+
+@given(st.lists(st.integers(0, 50), max_size=5))
+def test_traffic_is_split_exactly_by_its_shares(shares):
+    split = Split([Target(str(index), share, latest=False) for index, share in enumerate(shares)])
+    assert Counter(int(split.pick()) for _ in range(sum(shares))) == Counter(dict(enumerate(shares)))
