@@ -1,72 +1,217 @@
-"""Dockerfiles of several stages: what the last one takes from earlier ones, and what the cache knows."""
+"""What the instructions of a Dockerfile make of an image, and which of them the cache spares."""
 
+import contextlib
 import os
+import shlex
+import time
 
 import pytest
+from hypothesis import given
+from hypothesis import strategies as st
 
+from emulator.builder.dockerfile import parse
+from emulator.builder.dockerfile_variables import expand, split_words
+from emulator.builder.errors import DockerfileError
 from tests.emulator.builder.conftest import BASE
 
-STAGES = f"""\
-FROM {BASE} AS build
-WORKDIR /build
+EVERYTHING = f"""# syntax=x
+ARG VERSION=0
+
+FROM {BASE}
+ARG NAME=world
+ENV GREETING="hello ${{NAME}}" EMPTY=
+ENV OLD an old  form
+LABEL a="b c" d=e
+WORKDIR /srv
+WORKDIR sub
+COPY --chmod=750 code .
+COPY code/x code/y /flat/
+RUN [ -f x ] && echo "$GREETING" \\
+  # between
+
+  again > said
+RUN ["touch", "a b"]
+USER 1000:1000
+CMD ["one", "two"]
+ENTRYPOINT [1]
+EXPOSE 80 53/udp
+"""
+STAGES = f"""FROM {BASE} AS build
 COPY source ./source
 RUN mkdir made && tr a-z A-Z < source > made/program && chmod 755 made/program
 FROM {BASE}
 WORKDIR /app
-COPY --from=build /build/made ./
-COPY --from=0 /build/source ./notes/
+COPY --from=build /made ./
+COPY --from=0 /source ./notes/
 COPY own ./own
-CMD ["./program"]
 """
-FILES = {"Dockerfile": STAGES, "source": "echo hello\n", "own": "1"}
+INSTALL = "ENV A=1\nCOPY source ./\nRUN cp source installed\nCOPY own ./\n"
+FILES = {"source": "hello", "own": "1"}
 
 
-def test_the_last_stage_is_the_image_and_takes_files_of_earlier_ones(builder):
-    result = builder.build(FILES, "--cache=true")
-
-    assert result.status == 0, result.log
-    image = builder.image()
-    app = image.rootfs / "app"
-    assert sorted(os.listdir(image.rootfs)) == ["app"]
-    assert sorted(os.listdir(app)) == ["notes", "own", "program"]
-    assert (app / "program").read_text() == "ECHO HELLO\n"
-    assert os.access(app / "program", os.X_OK)
-    assert (app / "notes/source").read_text() == "echo hello\n"
-    assert image.config.workdir == "/app"
+def files(image):
+    """Return what an image has: the mode and content of each file by its path."""
+    found = [path for path in image.rootfs.rglob("*") if path.is_file()]
+    return {
+        str(path.relative_to(image.rootfs)): f"{path.stat().st_mode & 0o777:o} {path.read_text()}"
+        for path in found
+    }
 
 
-def test_images_are_built_anew_when_an_earlier_stage_reads_other_files(builder):
-    first = builder.build(FILES, "--cache=true", name="first")
-    same = builder.build(FILES, "--cache=true", name="second")
-    digest = builder.image().digest
-    other = builder.build({**FILES, "source": "echo other\n"}, "--cache=true", name="third")
+def test_instructions_change_the_image_as_docker_says(builder):
+    image = builder.built(builder.context(EVERYTHING, {"code/x": "1", "code/y": "2"}), "--build-arg=NAME=you")
+    config = image.config
 
-    assert "Running:" in first.log
-    assert "Running:" not in same.log
-    assert "Running:" in other.log
-    assert builder.image().digest != digest
+    assert config.env.items() >= {"GREETING": "hello you", "EMPTY": "", "OLD": "an old  form"}.items()
+    assert (config.labels, config.workdir, config.user) == ({"a": "b c", "d": "e"}, "/srv/sub", "1000:1000")
+    assert (config.entrypoint, config.cmd) == (("/bin/sh", "-c", "[1]"), ("one", "two"))
+    assert config.exposed_ports == ("80/tcp", "53/udp")
+    made = {
+        "srv/sub/x": "750 1",
+        "srv/sub/y": "750 2",
+        "srv/sub/said": "644 hello you again\n",
+        "srv/sub/a b": "644 ",
+    }
+    assert files(image).items() >= made.items()
+    assert sorted(os.listdir(image.rootfs / "flat")) == ["x", "y"]
 
 
-def test_the_layers_of_an_earlier_stage_are_cached(builder):
-    builder.build(FILES, "--cache=true", name="first")
+def test_an_image_has_files_of_its_base_and_of_earlier_stages_and_leaves_them_alone(builder):
+    base = builder.built(builder.context(STAGES, FILES), to="team/base:1")
+    derived = builder.built(builder.context("FROM team/base:1\nRUN printf 2 >> own\nENTRYPOINT []"))
+    contents = [{path: text[4:] for path, text in files(one).items()} for one in (base, derived)]
 
-    result = builder.build({**FILES, "own": "2"}, "--cache=true", name="second")
-
-    assert "Running:" not in result.log
-    assert (builder.image().rootfs / "app/program").read_text() == "ECHO HELLO\n"
+    assert contents[0] == {"app/program": "HELLO", "app/notes/source": "hello", "app/own": "1"}
+    assert (contents[1], files(base)["app/program"]) == (contents[0] | {"app/own": "12"}, "755 HELLO")
+    assert (derived.config.entrypoint, derived.config.cmd) == ((), ())
 
 
 @pytest.mark.parametrize(
-    ("change", "problem"),
+    ("steps", "told"),
     [
-        (("--from=build /build/made", "--from=nobody /x"), "no stage before this one has that name"),
-        (("--from=build /build/made", "--from=1 /x"), "no stage before this one has that name"),
-        (("--from=build /build/made", "--from=build /build/nothing"), "No such file"),
-        (("--from=build /build/made", "--from=build ../../../etc/passwd"), "No such file"),
+        ("#FROM", "on line 1: no FROM"),
+        ("RUN x\nFROM a", "on line 1: RUN before FROM"),
+        ("FROM --platform=x a", "on line 1: FROM --platform=x is not supported"),
+        ("FROM a b", "on line 1: FROM requires either one or three arguments"),
+        ("# escape=`\nFROM a", "on line 1: escape character"),
+        ("RUN a \\\n# note\n b\n\nNONSENSE \\\n x", "on line 7: unknown instruction: NONSENSE"),
+        ("ADD x y", "dockerfile parse error on line 3: ADD is not supported by the local builder"),
+        ("VOLUME /x", "VOLUME is not supported"),
+        ("COPY --link x y", "COPY --link is not supported"),
+        ("COPY *.py ./", "wildcard in COPY '*.py'"),
+        ("COPY a b c", "destination that ends with a /"),
+        ("COPY a", "at least two arguments"),
+        ("COPY --chmod=rwx a b", "octal"),
+        ("RUN --mount=type=cache x", "RUN --mount=type=cache is not supported"),
+        ("RUN <<EOF\nx\nEOF", "heredoc"),
+        ("RUN", "RUN requires at least one argument"),
+        ("RUN []", "nothing to run"),
+        ("ENV x", "ENV must have two arguments"),
+        ('ENV a="b', "not closed"),
+        ("ARG 1x", "expected one name"),
+        ("USER ${A", "not closed"),
+        ("USER 'x", "not closed"),
+        ("USER ${A:?no}", "no supported modifier"),
+        ("USER ${}", "no supported modifier"),
+        ("FROM nosuch:1", "unable to retrieve image nosuch:1: MANIFEST_UNKNOWN"),
+        ("COPY none ./", "failed to get fileinfo for none"),
+        ("COPY ../log ./", "failed to get fileinfo for ../log"),
+        ("RUN ln -s ../.. out\nCOPY Dockerfile out/x", "leads out of the image"),
+        (STAGES.replace("=build", "=nobody"), "no stage before this one has that name"),
+        (STAGES.replace("=build", "=1"), "no stage before this one has that name"),
+        (STAGES.replace("/made ./", "/nothing ./"), "No such file"),
+        (STAGES.replace("/made ./", "../../../../../log ./"), "No such file"),
+        ('RUN ["nosuchprogram"]', "starting command: fork/exec nosuchprogram: No such file"),
+        ("RUN kill -9 $$", "waiting for process to exit: signal: killed"),
+        ("RUN mkfifo pipe", "failed to take snapshot: 'app/pipe' is a device, socket or pipe"),
     ],
 )
-def test_copies_from_a_stage_that_cannot_be_made_fail_the_build(builder, change, problem):
-    result = builder.build({**FILES, "Dockerfile": STAGES.replace(*change)})
+def test_a_failed_build_says_why_on_its_last_line(builder, steps, told):
+    line = builder.failure(builder.context(steps, FILES))
+    assert (line.startswith("error building image: "), told in line) == (True, True), line
 
-    assert result.status == 1
-    assert problem in result.last_line
+
+@pytest.mark.parametrize(
+    ("word", "expected"),
+    [
+        ("$A-$B ${A}x $1 $", "1- 1x $1 $"),
+        ("${B:-two} ${B:-${A}} ${A:+set}${B:+set}", "two 1 set"),
+        (r'"$A \$A \n"', r"1 $A \n"),
+        (r"'$A' \$A a\ b", "$A $A a b"),
+        ('"it\'s"', "it's"),
+    ],
+)
+def test_words_are_expanded_as_docker_does(word, expected):
+    assert expand(word, {"A": "1"}) == expected
+
+
+@given(
+    st.lists(st.text("FROMa\\\n #\"'$ä{}[]=:-<", max_size=8), max_size=4),
+    st.sampled_from(["ENV", "COPY", "RUN", ""]),
+)
+def test_quoted_words_come_back_whatever_is_in_them_and_any_text_is_parsed_or_refused(words, instruction):
+    assert [expand(word, {}) for word in split_words(shlex.join(words))] == words
+    with contextlib.suppress(DockerfileError):
+        assert parse(f"FROM base\n{instruction} {' '.join(words)}").stages
+
+
+@pytest.mark.parametrize("steps", [INSTALL, STAGES], ids=["one stage", "two stages"])
+@pytest.mark.parametrize(
+    ("changes", "flags", "runs", "is_same"),
+    [
+        ({}, ["--cache"], False, True),
+        ({}, [], True, True),
+        ({"own": "2"}, ["--cache"], False, False),
+        ({"source": "other"}, ["--cache"], True, False),
+    ],
+)
+def test_a_command_runs_again_only_if_something_before_it_has_changed(
+    builder, steps, changes, flags, runs, is_same
+):
+    first = builder.built(builder.context(steps, FILES), "--cache")
+    assert "Running:" in builder.log
+    second = builder.built(builder.context(steps, FILES | changes), *flags)
+    assert ("Running:" in builder.log, second.digest == first.digest) == (runs, is_same)
+    assert files(second) == files(builder.built(builder.context(steps, FILES | changes)))
+
+
+def test_a_layer_outlives_its_image_but_not_its_time_to_live_or_a_changed_instruction(builder, monkeypatch):
+    def told(steps=INSTALL):
+        builder.built(builder.context(steps, FILES), "--cache", "--cache-ttl=1h")
+        return [
+            text
+            for text in ("Running:", "Using caching version of cmd: RUN cp", "extracting")
+            if text in builder.log
+        ]
+
+    ran, cached = ["Running:"], ["Using caching version of cmd: RUN cp"]
+    assert [told(), told()] == [ran, cached]
+    builder.images.remove(builder.images.list()[-1].digest)
+    assert [told(), told(INSTALL.replace("A=1", "A=2"))] == [[*cached, "extracting"], ran]
+    monkeypatch.setattr(time, "time", lambda now=time.time: now() + 3601)
+    assert [told(), told()] == [ran, cached]
+
+
+def test_all_that_commands_did_comes_back_from_the_cache_and_later_steps_leave_it_alone(builder):
+    steps = """COPY code ./
+        RUN rm -r old && echo new > kept && ln -s kept link && mkdir -m 700 empty && echo one > d/made
+        COPY salt ./
+        RUN echo second >> kept
+        COPY --chmod=755 salt more d/
+    """
+    for salt in "1231":
+        given = {"code/old/x": "", "code/kept": "old", "code/d/x": "", "salt": salt, "more/x": "2"}
+        app = (
+            builder.built(
+                builder.context(steps + f"LABEL n={len(builder.images.list())}", given), "--cache"
+            ).rootfs
+            / "app"
+        )
+        assert sorted(os.listdir(app)) == ["d", "empty", "kept", "link", "salt"]
+        assert ((app / "kept").read_text(), os.readlink(app / "link")) == ("new\nsecond\n", "kept")
+        assert [(app / name).stat().st_mode & 0o777 for name in ("empty", "d/made", "d/x")] == [
+            0o700,
+            0o644,
+            0o755,
+        ]
+    assert "Running:" not in builder.log

@@ -1,32 +1,255 @@
-"""Ordinary projects are built by the local builder, and answer; tests/node has the same in pods."""
+"""Projects with packages become functions that answer, in every language. Registries are the tests' own."""
+
+import json
+import shutil
+import subprocess
+import sys
 
 import pytest
 
-from automation.builds import preparation
-from automation.source import build_context, monorepos
-from automation.source.base_images import Toolchain
-from automation.source.code import held
-from emulator.installed_languages import GO_RUN_IMAGE
-from tests.emulator.builder.conftest import REPO
-from tests.emulator.builder.test_generated_dockerfiles import answer, base_image
-from tests.projects import PROJECTS
+from components.manifests.kaniko import PACKAGE_FILES
+from tests.certificates import Certificate
+from tests.emulator.builder.functions import GREETING, answer, context
+from tests.projects import SHOP
+from tests.registries import MODULE, PASSWORD, USER, go_sum, serving
 
 
-@pytest.mark.parametrize("name", PROJECTS)
-def test_an_ordinary_project_answers_as_at_home(builder, tmp_path, name):
-    project = PROJECTS[name]
-    code = held({path: text.encode() for path, text in project.files.items()})
-    folder = monorepos.folder_of(code)
-    detected = build_context.detect(monorepos.inside(code, folder))
-    language = detected.language.name
-    wrapper = preparation.read(REPO / "runtimes" / language / "wrapper")
-    runtime = build_context.Runtime(
-        wrapper=wrapper, tools=Toolchain(base_image=base_image(builder, language), run_image=GO_RUN_IMAGE)
+def package(**fields):
+    return {"package.json": json.dumps(fields)}
+
+
+GO = {
+    "parser.go": f'package main\nimport g "{MODULE}"\nfunc Handler(event any) string {{ return g.Word }}',
+    "go.mod": f"module parser\n\ngo 1.24\n\nrequire {MODULE} v1.0.0\n",
+    "go.sum": go_sum(),
+}
+NODEJS = {
+    "parser.js": "exports.handler = () => require('greeting').word",
+    **package(dependencies={"greeting": "1.0.0"}),
+}
+
+
+@pytest.fixture
+def builder(builder, tmp_path):
+    """A builder whose package managers have caches of their own."""
+    builder.environ |= {"NPM_CONFIG_CACHE": f"{tmp_path}/npm", "GOMODCACHE": f"{tmp_path}/modules"}
+    (tmp_path / "packages").mkdir()
+    yield builder
+    if (tmp_path / "modules").exists():  # Go protects them from writing
+        subprocess.run(["chmod", "-R", "u+w", tmp_path / "modules"], check=True)
+
+
+@pytest.fixture
+def registry(builder, tmp_path):
+    builder.environ |= {"PIP_NO_INDEX": "0", "PIP_FIND_LINKS": ""}
+    with serving(tmp_path / "packages") as made:
+        yield made
+
+
+@pytest.mark.parametrize(
+    ("language", "files", "word", "install"),
+    [
+        (
+            "python",
+            GREETING,
+            "greeting.WORD",
+            "python wrapper/install_packages.py requirements.txt pip install",
+        ),
+        ("nodejs", NODEJS, "require('greeting').word", "npm install"),
+        ("go", GO, "g.Word", "cd code && GOWORK=off go mod"),
+    ],
+)
+def test_changed_code_is_built_on_the_layer_of_its_packages(
+    builder, registry, language, files, word, install
+):
+    assert (
+        answer(builder.built(context(builder, files, mirror=registry.mirror(language)), "--cache")) == "hello"
     )
-    with build_context.assemble(code, runtime, detected, folder=folder).archive as archive:
-        (tmp_path / "context.tar.gz").write_bytes(archive.read())
+    assert (len(registry.asked) > 0, "Using caching" in builder.log) == (True, False)
+    registry.asked.clear()
+    changed = {path: text.replace(word, f'{word} + "!"') for path, text in files.items()}
+    assert (
+        answer(builder.built(context(builder, changed, mirror=registry.mirror(language)), "--cache"))
+        == "hello!"
+    )
+    assert (len(registry.asked), f"Using caching version of cmd: RUN {install}" in builder.log) == (0, True)
 
-    result = builder.run(f"tar://{tmp_path}/context.tar.gz")
 
-    assert result.status == 0, result.log
-    assert answer(builder, project.data) == project.answer
+BACKEND = r"""
+import os, zipfile
+
+def build_editable(folder, config_settings=None, metadata_directory=None):
+    files = {
+        "shop.pth": os.path.abspath("src"),
+        "__editable___shop_finder.py": f"FOLDER = {os.path.abspath('src/shop')!r}",
+        "shop-1.data/scripts/tea.py": "#!python\nprint('tea')",
+        "shop-1.dist-info/METADATA": "Metadata-Version: 2.1\nName: shop\nVersion: 1\nRequires-Dist: greeting",
+        "shop-1.dist-info/WHEEL": "Wheel-Version: 1.0\nRoot-Is-Purelib: true\nTag: py3-none-any",
+        "shop-1.dist-info/entry_points.txt": "[console_scripts]\nshop = shop.sums:main",
+        "shop-1.dist-info/RECORD": "",
+    }
+    with zipfile.ZipFile(f"{folder}/shop-1-py3-none-any.whl", "w") as wheel:
+        for name, text in files.items():
+            entry = zipfile.ZipInfo(name)
+            entry.external_attr = 0o100755 << 16
+            wheel.writestr(entry, text)
+    return "shop-1-py3-none-any.whl"
+"""
+SEES = """
+import os, subprocess, sys, greeting, __editable___shop_finder as finder
+from importlib.util import find_spec
+
+def handler(event):
+    commands = ["shop"], ["tea.py"], [sys.executable, "-c", "from shop.sums import main; main()"]
+    printed = [subprocess.check_output(one, text=True).strip() for one in commands]
+    return [greeting.WORD, *printed, "sums.py" in os.listdir(finder.FOLDER), find_spec("aiohttp")]
+"""
+
+
+def test_python_has_editable_packages_their_commands_and_the_wrappers_bytecode_and_nothing_of_ours(builder):
+    files = SHOP | {"shop/backend.py": BACKEND, "requirements.txt": "-e ./shop\n", "parser.py": SEES}
+    image = builder.built(context(builder, files))
+    assert (image.rootfs / f"app/wrapper/__pycache__/main.{sys.implementation.cache_tag}.pyc").exists()
+    assert answer(image) == ["hello", "3", "tea", "3", True, None]
+
+
+SHARED = {
+    "go.mod": "module example.com/shared\n\ngo 1.24\n",
+    "shared.go": 'package shared\n\nimport _ "embed"\n\n//go:embed word.txt\nvar Word string\n',
+    "word.txt": "hello",
+}
+PARSER = """package parser
+
+import ("os"; "example.com/shared")
+
+func Handler(event []int) ([]any, error) {
+\ttext, err := os.ReadFile("tables/prices.json")
+\treturn []any{len(event), string(text), shared.Word}, err
+}
+"""
+MOD = "module example.com/orders\n\ngo 1.24\n"
+REQUIRES = f"{MOD}\nrequire example.com/shared v1.0.0\n"
+VENDOR = {
+    "main.go": PARSER.replace("parser", "main").replace("Handler", "handler"),
+    "go.mod": REQUIRES,
+    "vendor/modules.txt": "# example.com/shared v1.0.0\n## explicit\nexample.com/shared\n",
+}
+REPLACE = {"parser.go": PARSER, "go.mod": f"{REQUIRES}replace example.com/shared => .\\lib\n"}
+WINDOWS = {path: "\ufeff" + text.replace("\n", "\r\n") for path, text in REPLACE.items()}
+WORKSPACE = {"parser.go": PARSER, "go.mod": MOD, "go.work": "go 1.24\n\nuse (\n\t.\n\t./lib\n)\n"}
+
+
+@pytest.mark.parametrize(
+    ("files", "folder"), [(VENDOR, "vendor/example.com/shared"), (WINDOWS, "lib"), (WORKSPACE, "lib")]
+)
+def test_go_builds_a_project_with_what_lies_in_its_folder(builder, files, folder):
+    files = files | {f"{folder}/{name}": text for name, text in SHARED.items()} | {"tables/prices.json": "{}"}
+    assert answer(builder.built(context(builder, files, mirror="off")), [1, 2]) == [2, "{}", "hello"]
+
+
+@pytest.mark.long
+def test_javascript_is_installed_with_its_scripts_and_without_what_only_developers_have(builder, registry):
+    scripts = {"postinstall": "node patch.js", "prepare": "rm -rf dist && not-installed-compiler"}
+    files = package(scripts=scripts, dependencies={"greeting": "1.0.0"}) | {
+        "parser.js": "exports.handler = () => [require('greeting').word, require('./dist')]",
+        "dist/index.js": "module.exports = 'built at home'",
+        "patch.js": "require('fs').appendFileSync('node_modules/greeting/index.js', 'exports.word += `!`')",
+        "node_modules/greeting/index.js": "exports.word = 'from another machine'",
+    }
+    image = builder.built(context(builder, files, mirror=registry.mirror("nodejs")))
+    assert "The prepare script failed: the function is built without it" in builder.log
+    assert answer(image) == ["hello!", "built at home"]
+    assert (image.rootfs / "app/code/package.json").read_text() == files["package.json"]
+
+
+@pytest.mark.long
+def test_a_projects_own_build_has_its_developers_packages_and_has_to_write_its_main(builder, registry):
+    def writing(main):
+        files = package(main=main, scripts={"build": "node build.js"}, devDependencies={"greeting": "1.0.0"})
+        files |= {"build.js": script, "index.test.js": "", "src/index.js": "", "src/other.js": ""}
+        return context(builder, files, mirror=registry.mirror("nodejs"))
+
+    script = """const fs = require('fs'), { word } = require('greeting'); fs.mkdirSync('dist');
+        const handler = `() => ['${word}', ...require('fs').readdirSync('.').sort()]`;
+        fs.writeFileSync('dist/main.js', `exports.handler = ${handler}`)"""
+    kept = ["build.js", "dist", "index.test.js", "package.json", "src"]
+    assert answer(builder.built(writing("dist/main.js"))) == ["hello", *kept]
+    builder.failure(writing("lib/main.js"))
+    assert "\nerror: the script build has not written lib/main.js\n" in builder.log
+
+
+@pytest.fixture(scope="module")
+def npm_registry():
+    if not shutil.which("npm") or subprocess.run(["npm", "view", "ms"], capture_output=True).returncode:
+        pytest.skip("Yarn, pnpm and compilers come from npm's registry, which does not answer here")
+
+
+@pytest.mark.long
+def test_typescript_is_compiled(builder, npm_registry):
+    files = {
+        "src/index.ts": "import { word } from './word';\nexport const handler = () => word;",
+        "src/word.ts": "enum Word { Hello = 'hello' }\nexport const word: Word = Word.Hello;",
+    }
+    assert answer(builder.built(context(builder, files))) == "hello"
+
+
+@pytest.mark.long
+@pytest.mark.timeout(400)
+@pytest.mark.parametrize("tool", ["yarn@1.22.22", "yarn@4.9.1", "pnpm@9.15.9"])
+def test_packages_of_every_tool_are_a_layer_that_the_next_build_uses_again(builder, npm_registry, tool):
+    for number, told in [(1, "No cached layer found for cmd"), (2, "Using caching version of cmd:")]:
+        files = package(packageManager=tool, dependencies={"ms": "2.1.3"})
+        files["parser.js"] = f"exports.handler = () => [require('ms')('1s'), {number}]"
+        assert answer(builder.built(context(builder, files), "--cache")) == [1000, number]
+        assert any(told in line and " install " in line for line in builder.log.splitlines())
+
+
+def private(tool):
+    parser = {"parser.js": "exports.handler = () => require('@acme/greeting').word"}
+    return parser | package(packageManager=tool, dependencies={"@acme/greeting": "1.0.0"})
+
+
+YARNRC = """npmScopes: {{acme: {{npmRegistryServer: "http://{host}", npmAuthToken: "{password}"}}}}
+unsafeHttpWhitelist: [127.0.0.1]
+globalFolder: "{folder}/yarn"  # its cache does not distinguish ports
+"""
+
+
+@pytest.mark.long
+@pytest.mark.parametrize(
+    ("files", "name", "settings", "mirror"),
+    [
+        (GREETING, "pip.conf", "[global]\nindex-url = http://{user}:{password}@{host}{index}\n", ""),
+        (GREETING, ".netrc", "machine 127.0.0.1 login {user} password {password}\n", "http://{host}{index}"),
+        (
+            private("npm@11.0.0"),
+            ".npmrc",
+            "@acme:registry=http://{host}\n//{host}/:_authToken={password}\n",
+            "",
+        ),
+        (private("yarn@4.9.1"), ".yarnrc.yml", YARNRC, ""),
+        (GO, ".netrc", "machine {host} login {user} password {password}\n", "https://{host}"),
+    ],
+)
+def test_a_private_registry_gets_the_builds_credentials_and_the_image_does_not(
+    builder, request, files, name, settings, mirror
+):
+    if "yarn" in name:
+        request.getfixturevalue("npm_registry")
+    folder = builder.root
+    certificate = Certificate(folder, "localhost")
+    builder.environ |= {"PIP_NO_INDEX": "0", "PIP_FIND_LINKS": ""}
+    builder.environ |= {"SSL_CERT_FILE": str(certificate.file)} if files is GO else {}
+    with serving(
+        folder / "packages", private=True, tls=certificate.server() if files is GO else None
+    ) as registry:
+        index = registry.mirror("python").removeprefix(registry.url)
+        known = {"host": registry.url.partition("//")[2], "index": index, "user": USER, "password": PASSWORD}
+        (folder / name).write_text(settings.format(folder=folder, **known))
+        flags = [f"--build-arg={variable}={folder / file}" for variable, file in PACKAGE_FILES.items()]
+        image = builder.built(context(builder, files, mirror=mirror.format(**known), private=True), *flags)
+
+    assert not [
+        file for file in image.rootfs.rglob("*") if file.is_file() and PASSWORD.encode() in file.read_bytes()
+    ]
+    assert answer(image) == "hello"

@@ -1,0 +1,60 @@
+"""A project's way as on the platform: its context as the service makes it, and the call of its image."""
+
+from contextlib import closing
+
+import pytest
+
+from automation.builds import preparation
+from automation.source import build_context, monorepos
+from automation.source.base_images import Toolchain
+from automation.source.code import held
+from emulator import installed_languages
+from emulator.builder import programs_image
+from tests.emulator.builder.conftest import BASE, REPO
+from tests.runtimes.process import FunctionProcess
+from tests.runtimes.toolchains import fill_go_cache
+
+GREETING = {
+    "parser.py": "import greeting\n\ndef handler(event):\n    return greeting.WORD\n",
+    "requirements.txt": "greeting==1.0.0\n",
+}
+
+
+def base_image(builder, language):
+    """Register the language's base images and return the one for builds."""
+    if language == "python":
+        return BASE
+    if why := installed_languages.missing().get(language):
+        pytest.skip(why)
+    if language == "go":
+        fill_go_cache()
+    found = installed_languages.found()[language]
+    for reference in found.images:
+        builder.images.register_builtin(reference, programs_image(found.folder, found.env))
+    return found.images[0]
+
+
+def assemble(builder, files, **tools):
+    code = held({path: text.encode() for path, text in files.items()})
+    folder = monorepos.folder_of(code)
+    detected = build_context.detect(monorepos.inside(code, folder))
+    language = detected.language.name
+    images = {"base_image": base_image(builder, language), "run_image": installed_languages.GO_RUN_IMAGE}
+    wrapper = preparation.read(REPO / "runtimes" / language / "wrapper")
+    runtime = build_context.Runtime(wrapper=wrapper, tools=Toolchain(**images, **tools))
+    return build_context.assemble(code, runtime, detected, folder=folder)
+
+
+def context(builder, files, **tools):
+    """Return where a project's context is."""
+    with assemble(builder, files, **tools).archive as archive:
+        (builder.root / "context.tar.gz").write_bytes(archive.read())
+    return f"tar://{builder.root}/context.tar.gz"
+
+
+def answer(image, data=None):
+    """Start an image as the node would, and call it."""
+    command = [part.replace("/app", f"{image.rootfs}/app") for part in image.config.entrypoint]
+    folder = image.rootfs / image.config.workdir.lstrip("/")
+    with closing(FunctionProcess(command, folder, {**image.config.env, "PORT": "0"})) as function:
+        return function.started().send(data or {}).data["result"]["body"]
