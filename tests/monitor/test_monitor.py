@@ -152,12 +152,10 @@ def test_a_failure_is_told_with_reason_message_and_log(world, line, reason, retr
     data, message = world.told(FAILED), f"the build failed with exit code 2: {line}"
 
     assert world.broker.requests[0].headers["ce-type"] == "network.notifi.lambda.build.failed"
-    assert (data["status"], data["reason"], data["message"], data["exit_code"]) == (
-        "failed",
-        reason,
-        message,
-        2,
-    )
+    assert data["status"] == "failed"
+    assert data["reason"] == reason
+    assert data["message"] == message
+    assert data["exit_code"] == 2
     assert (data["pod_name"], data["log_tail"]) == ("kaniko-build-acme-p1-x", f"INFO[0001] RUN a\n{line}")
     assert data["error"] == {
         "type": reason,
@@ -230,11 +228,9 @@ def test_a_pushed_image_is_told_before_the_pod_shows_it_unless_the_build_fails(w
     file.write_text(PUSHED.replace(IMAGE, "registry.example/cache:1"))
     data = world.told(None, None, lambda: file.write_text(PUSHED), 500, 500, PUSHED_IMAGES_FILE=str(file))
 
-    assert (data["image_digest"], data["started_at"], world.api.steps) == (
-        DIGEST,
-        "2026-01-02T03:04:05.000Z",
-        [],
-    )
+    assert data["image_digest"] == DIGEST
+    assert data["started_at"] == "2026-01-02T03:04:05.000Z"
+    assert world.api.steps == []
     assert world.told(None, FAILED, PUSHED_IMAGES_FILE=str(file))["status"] == "failed"
 
 
@@ -304,11 +300,9 @@ def test_an_image_is_scanned_by_its_digest_and_the_scanners_log_is_the_sbom(worl
 
 def test_a_scanner_that_fails_fails_no_build(world):
     data, log = scanned(world, BUILT, 1)
-    assert (data["status"], data["scan"]["status"], log) == (
-        "success",
-        "failed",
-        "FATAL unable to find the image\n",
-    )
+    assert data["status"] == "success"
+    assert data["scan"]["status"] == "failed"
+    assert log == "FATAL unable to find the image\n"
     assert data["scan"]["message"] == "the scanner ended with 1: FATAL unable to find the image"
 
 

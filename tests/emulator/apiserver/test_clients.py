@@ -150,11 +150,9 @@ def test_protobuf_leaves_out_fields_that_were_never_set_and_is_read_whole_or_ref
         local_api.post("secrets", one, media="vnd.kubernetes.protobuf") for one in [*wrong, whole]
     )
     assert [one.status for one in refused] == [400, 400, 400, 400, 415, 415]
-    assert (secret["data"], secret["type"], secret["metadata.generateName"]) == (
-        {"a": "/w=="},
-        "Opaque",
-        None,
-    )
+    assert secret["data"] == {"a": "/w=="}
+    assert secret["type"] == "Opaque"
+    assert secret["metadata.generateName"] is None
 
 
 def test_the_python_client_gets_typed_objects_events_and_logs(kubeconfig, local_api, running, monkeypatch):
@@ -192,8 +190,6 @@ def test_the_python_client_gets_typed_objects_events_and_logs(kubeconfig, local_
         services = dynamic.resources.get(api_version="serving.knative.dev/v1", kind="Service")
         services.server_side_apply(body=KSERVICE, namespace=namespace, field_manager="one")
         found = services.get(name="a", namespace=namespace)
-        assert (found.spec.traffic[0].latestRevision, found.metadata.managedFields[0].manager) == (
-            True,
-            "one",
-        )
+        assert found.spec.traffic[0].latestRevision is True
+        assert found.metadata.managedFields[0].manager == "one"
         connected.rest_client.pool_manager.clear()

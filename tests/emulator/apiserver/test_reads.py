@@ -49,10 +49,8 @@ def test_a_watch_sends_what_is_there_what_was_missed_and_what_enters_or_leaves_i
     with api.watch("configmaps", resourceVersion=start) as resumed:
         missed = list(itertools.islice(resumed, 4))
     versions = [int(one["object.metadata.resourceVersion"]) for one in missed]
-    assert (changes(missed, 4), versions) == (
-        ["ADDED a", "MODIFIED a", "MODIFIED a", "DELETED a"],
-        sorted({*versions}),
-    )
+    assert changes(missed, 4) == ["ADDED a", "MODIFIED a", "MODIFIED a", "DELETED a"]
+    assert versions == sorted({*versions})
     assert (missed[1]["object.kind"], missed[1]["object.metadata.labels"]) == ("ConfigMap", mine)
 
 
@@ -90,26 +88,20 @@ def test_objects_can_be_had_as_tables_or_as_their_metadata(api):
         api.get("configmaps/a", headers=shaped("Table"), includeObject="None"),
     )
     columns = [column["name"] for column in jobs["columnDefinitions"]]
-    assert (columns[:5], jobs["rows.0.cells"][:3:2]) == (
-        ["Name", "Status", "Completions", "Duration", "Age"],
-        ["a", "0/1"],
-    )
-    assert (jobs["kind"], jobs["rows.0.object.kind"], jobs["rows.0.object.metadata.name"]) == (
-        "Table",
-        "PartialObjectMetadata",
-        "a",
-    )
+    assert columns[:5] == ["Name", "Status", "Completions", "Duration", "Age"]
+    assert jobs["rows.0.cells"][:3:2] == ["a", "0/1"]
+    assert jobs["kind"] == "Table"
+    assert jobs["rows.0.object.kind"] == "PartialObjectMetadata"
+    assert jobs["rows.0.object.metadata.name"] == "a"
     assert (one["rows.0.cells"][:2], one["rows.0.object.metadata"]) == (["a", 2], None)
     with api.watch("configmaps", headers=shaped("Table")) as events:
         assert next(events)["object.kind"] == "Table"
 
     one = api.get("configmaps/a", headers=shaped("PartialObjectMetadata"))
     listed = api.get("configmaps", headers=shaped("PartialObjectMetadataList"))
-    assert (one["kind"], one["metadata.uid"], one["data"]) == (
-        "PartialObjectMetadata",
-        created["metadata.uid"],
-        None,
-    )
+    assert one["kind"] == "PartialObjectMetadata"
+    assert one["metadata.uid"] == created["metadata.uid"]
+    assert one["data"] is None
     assert (listed["kind"], listed.names) == ("PartialObjectMetadataList", ["a"])
 
 
@@ -146,11 +138,9 @@ def test_all_that_is_discovered_can_be_listed_and_only_health_and_version_need_n
                 or local_api.get(f"{root}/{one['name']}")["kind"] == f"{one['kind']}List"
             )
     nobody = replace(local_api, token="")
-    assert (nobody.get("configmaps").status, nobody.get("/api").status, nobody.get("/version")["major"]) == (
-        401,
-        401,
-        "1",
-    )
+    assert nobody.get("configmaps").status == 401
+    assert nobody.get("/api").status == 401
+    assert nobody.get("/version")["major"] == "1"
     assert [nobody.get(path).body for path in ("/healthz", "/livez", "/readyz")] == ["ok"] * 3
 
 

@@ -35,11 +35,9 @@ def test_an_object_keeps_its_identity_and_gets_a_version_for_each_change(api):
     assert [(one.status, one.version) for one in same] == [(200, created.version)] * 3
 
     replaced = api.put("configmaps/a", configmap("a", {"other": "w"}))
-    assert (replaced.status, replaced["data"], int(replaced.version) > int(created.version)) == (
-        200,
-        {"other": "w"},
-        True,
-    )
+    assert replaced.status == 200
+    assert replaced["data"] == {"other": "w"}
+    assert int(replaced.version) > int(created.version)
     assert all(
         replaced["metadata"][name] == created["metadata"][name] for name in ("uid", "creationTimestamp")
     )
@@ -239,11 +237,9 @@ def test_merge_patches_and_json_patches_change_what_they_name(api):
     )
     api.patch("configmaps/a", {"metadata": {"finalizers": None}})
 
-    assert (merged["data"], patched["data"], again.status) == (
-        {"x": "1", "y": "3"},
-        {"copy": "9", "z": "3"},
-        422,
-    )
+    assert merged["data"] == {"x": "1", "y": "3"}
+    assert patched["data"] == {"copy": "9", "z": "3"}
+    assert again.status == 422
     assert (patched["metadata.labels"], patched["metadata.annotations"]) == ({"a-b": "c"}, {"a.b/c": "2"})
     assert less["metadata.finalizers"] == held[1:]
 

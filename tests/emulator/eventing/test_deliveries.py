@@ -29,11 +29,9 @@ async def test_each_trigger_gets_what_it_wants_as_it_was_sent(world):
     (got,) = await one.gets()
     assert sorted(await two.ids(2)) == ["1", "2"]
     assert (got["body"], got["host"], got["path"], got["id"]) == (b'{"a": 1}', host, "/events", "2")
-    assert (got["ext"], got["content-type"], got["prefer"]) == (
-        "%C3%A4%20%E2%82%AC",
-        "application/json",
-        "reply",
-    )
+    assert got["ext"] == "%C3%A4%20%E2%82%AC"
+    assert got["content-type"] == "application/json"
+    assert got["prefer"] == "reply"
     assert (got["traceparent"], got["x-request-id"], got["subject"]) == ("00-1-2-01", "r", "p1")
     assert not {"authorization", "knativebrokerttl"} & got.keys()
 
@@ -85,11 +83,9 @@ async def test_the_sink_gets_an_event_with_the_reason_after_the_last_try(
     await world.post()
 
     (got,) = await sink.gets()
-    assert (got["body"], got["knativeerrordest"], got["knativeerrorcode"]) == (
-        b'{"n": 7}',
-        subscriber.url,
-        str(code),
-    )
+    assert got["body"] == b'{"n": 7}'
+    assert got["knativeerrordest"] == subscriber.url
+    assert got["knativeerrorcode"] == str(code)
     assert (b64decode(got["knativeerrordata"])[: len(why)], len(subscriber.received)) == (why, tries)
 
 
@@ -122,10 +118,8 @@ async def test_without_a_sink_the_letter_is_kept_also_of_a_receiver_that_is_too_
     (await world.takes(delivery={"timeout": "PT0.05S"})).open.clear()
     await world.send(f"/{NS}/default", binary() | {"content-type": "text/plain"}, b"7")
     (letter,) = await world.letters()
-    assert (letter["data_base64"], b64decode(letter["knativeerrordata"])) == (
-        "Nw==",
-        b"no answer within 0.05 s",
-    )
+    assert letter["data_base64"] == "Nw=="
+    assert b64decode(letter["knativeerrordata"]) == b"no answer within 0.05 s"
 
 
 @pytest.mark.parametrize(
@@ -195,11 +189,9 @@ async def test_the_program_for_dead_letters_works_on_the_brokers_folder_as_on_a_
     program = await asyncio.to_thread(Sink, variables)
     try:
         (letter,) = (await ask("/letters"))["letters"]
-        assert (letter["event_id"], letter["category"], letter["cause"]) == (
-            "e1",
-            "transient",
-            "system_error",
-        )
+        assert letter["event_id"] == "e1"
+        assert letter["category"] == "transient"
+        assert letter["cause"] == "system_error"
         assert '"n": 7' in (await ask(f"/letters/{letter['id']}"))["data"]
         assert (await ask("/replay", force=False))["replayed"] == 1
         again = (await subscriber.gets(2))[1]

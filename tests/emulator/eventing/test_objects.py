@@ -22,14 +22,10 @@ async def test_brokers_and_triggers_are_ready_with_their_addresses(world):
     )
     broker = await world.ready("default", kind=BROKER)
 
-    assert (broker["address"]["url"], broker["observedGeneration"]) == (
-        f"{world.eventing.url}/{NS}/default",
-        1,
-    )
-    assert (status["subscriberUri"], status["deadLetterSinkUri"]) == (
-        f"http://fn.{NS}.svc.cluster.local:8080/a",
-        "http://sink/",
-    )
+    assert broker["address"]["url"] == f"{world.eventing.url}/{NS}/default"
+    assert broker["observedGeneration"] == 1
+    assert status["subscriberUri"] == f"http://fn.{NS}.svc.cluster.local:8080/a"
+    assert status["deadLetterSinkUri"] == "http://sink/"
     conditions = (
         "BrokerReady DeadLetterSinkResolved DependencyReady Ready SubscriberResolved SubscriptionReady"
     )
@@ -176,11 +172,9 @@ async def test_a_ping_comes_at_its_second_by_its_present_schedule(world, clock):
     assert changed.received == gone.received == []
     clock.time += timedelta(seconds=1)
     (event,) = await changed.gets()
-    assert (event["type"], event["time"], event["body"]) == (
-        "dev.knative.sources.ping",
-        "2026-01-31T12:00:30Z",
-        b"hi",
-    )
+    assert event["type"] == "dev.knative.sources.ping"
+    assert event["time"] == "2026-01-31T12:00:30Z"
+    assert event["body"] == b"hi"
     assert event["source"] == f"/apis/v1/namespaces/{NS}/pingsources/changed"
 
 

@@ -134,11 +134,9 @@ def test_a_checksum_is_kept_and_given_back(bucket, algorithm):
 )
 def test_any_key_goes_in_and_out_and_deleting_twice_is_a_success(bucket, key):
     bucket.put(key)
-    assert (bucket.read(key), bucket.keys(), os.listdir(bucket.folder.parents[1])) == (
-        b"hello",
-        [key],
-        ["objects"],
-    )
+    assert bucket.read(key) == b"hello"
+    assert bucket.keys() == [key]
+    assert os.listdir(bucket.folder.parents[1]) == ["objects"]
     assert [bucket("delete_object", key)["ResponseMetadata"]["HTTPStatusCode"] for _ in "12"] == [204, 204]
     assert (bucket("head_object", key), os.listdir(bucket.folder)) == ("404", [])
 
