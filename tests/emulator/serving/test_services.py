@@ -53,9 +53,8 @@ async def test_a_rollout_loses_no_request_and_lets_a_running_one_end_on_the_old_
 async def test_a_revision_that_cannot_start_gets_503_and_never_the_traffic(fn):
     fn.apply("broken")
     await fn.has("conditions.RoutesReady.status", "False")
-    for _ in ("while it starts", "when it is known to fail"):
-        answer = await fn.send(host=f"fn-00001.{NS}")
-        assert (answer["code"], "cannot import the parser" in answer["message"]) == (503, True)
+    answer = await fn.send(host=f"fn-00001.{NS}")
+    assert (answer["code"], "cannot import the parser" in answer["message"]) == (503, True)
     assert fn["conditions.RoutesReady.reason"] == "RevisionMissing"
     await fn.deploy("two")
     await until(lambda: not Live(fn.world, REVISION, "fn-00001").pods())
@@ -73,6 +72,8 @@ async def test_a_missing_image_or_revision_is_named_and_traffic_stays_where_it_i
     await fn.has("conditions.ConfigurationsReady.reason", "RevisionFailed")
     assert 'Unable to fetch image "absent:v1"' in fn["conditions.Ready.message"]
     assert Live(fn.world, REVISION, "fn-00001")["conditions.Ready.reason"] == "ContainerMissing"
+    answer = await fn.send(host=f"fn-00001.{NS}")
+    assert (answer["code"], 'Unable to fetch image "absent:v1"' in answer["message"]) == (503, True)
     fn.world.images.tag("absent:v1", fn.image.digest)
     await fn.has("conditions.Ready.status", "True")
 
