@@ -162,8 +162,8 @@ async def test_a_user_reaches_dead_letters_by_an_api_token_with_no_rights_but_th
     path, chosen = "/console/dead-letters", {"cause": "timeout", "count": "9", "looked": int(time.time())}
     async with keeping(tmp_path / "letters", tmp_path / "tokens") as program:
         program.keep("e-1", code="504", type=DELETE)
-        identity = issuer.settings(rights={"*": frozenset({"operate"})})
-        browser = browser_of(make(console=True, dead_letters_url=program.url, identity=identity))
+        operators = issuer.settings(rights={"*": frozenset({"operate"})})
+        browser = browser_of(make(console=True, dead_letters_url=program.url, identity=operators))
         browser.headers.update(issuer.bearer())
         (tmp_path / "tokens").write_text(LINES["deployer"])
 

@@ -253,7 +253,9 @@ def test_values_are_accepted_in_other_spellings(variable, text, name, value):
 
 
 WRONG_GATE = {"GATE_RULES": '[{"name": "Big", "when": {"kind": "Job"}}]'}
-CONDITIONS = "steps, kinds, more_than, runs_above, rights, cores_above, gib_above, monthly_usd_above"
+CONDITIONS = (
+    "steps, kinds, functions, more_than, runs_above, rights, cores_above, gib_above, monthly_usd_above"
+)
 
 
 @pytest.mark.parametrize(

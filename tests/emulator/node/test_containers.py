@@ -10,7 +10,7 @@ import pytest
 
 from emulator.apiserver.kinds import CONFIGMAP, SECRET
 from emulator.images import ImageConfig
-from emulator.node import read_only
+from emulator.node import confinement
 from emulator.node.paths import PathMap
 from emulator.node.pod_addresses import real_port
 from tests.emulator.node.world import NS, python, running_node, shell, until
@@ -184,7 +184,7 @@ async def test_a_container_has_no_packages_of_ours_gains_no_privileges_and_gives
     assert os.getpriority(os.PRIO_PROCESS, batch.pid) > os.getpriority(os.PRIO_PROCESS, web.pid)
 
 
-@pytest.mark.skipif(not read_only.is_supported(), reason="needs Landlock of Linux 5.19 or newer")
+@pytest.mark.skipif(not confinement.is_supported(), reason="needs Landlock of Linux 5.19 or newer")
 @pytest.mark.parametrize(("is_read_only", "written"), [(False, "yes"), (True, "no")])
 async def test_a_read_only_container_writes_to_its_volumes_and_to_tmp_alone(is_read_only, written):
     write = "f=$(mktemp -p $folder 2>&-) && mv $f $f.moved && rm $f.moved && echo yes || echo no"

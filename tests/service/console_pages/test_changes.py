@@ -6,7 +6,7 @@ import re
 
 from automation.events.model import FunctionId
 from automation.events.parser import SERVED
-from console.starter_code import STARTERS
+from console.starter_code import starter
 from tests.service.clients import NEWER
 from tests.service.console_world import DELETE, HOSTILE, confirm, form_of, phase, shows, words
 from tests.service.rest_world import TOKEN
@@ -170,10 +170,19 @@ async def test_an_earlier_revision_is_compared_with_what_runs_and_cannot_be_edit
 
 
 async def test_a_new_function_begins_with_code_that_answers_and_is_deployed_at_once(author, hello):
-    for language in (*STARTERS, "cobol"):
-        file = STARTERS.get(language, STARTERS["python"]).file
-        shows(await author.get(NEW, params={"language": language}), file, "Hello, ", 'value="acme/"')
-    given = {"name": "acme/vat", "language": "python", "code": STARTERS["python"].code, "packages": ""}
+    for template, language, *shown in [
+        ("call", "go", "parser.go", "Hello, "),
+        ("event", "typescript", "parser.ts", 'name="on" value="order.created"'),
+        ("clock", "nodejs", "parser.js", 'name="schedule" value="0 * * * *"'),
+        ("steps", "go", "parser.py", "aws-durable-execution-sdk-python=="),
+        ("poem", "cobol", "parser.py", "Hello, "),
+    ]:
+        shows(
+            await author.get(NEW, params={"template": template, "language": language}),
+            *shown,
+            'value="acme/"',
+        )
+    given = {"name": "acme/vat", "language": "python", "code": starter("call", "python").code, "packages": ""}
     given |= {"variables": "CURRENCY=CHF\nRATE = 8.1 ", "schedule": "0 2 * * *", "timeout": "20"}
 
     page = await author.post(NEW, data={**given, "reason": "adds VAT"})
@@ -186,6 +195,17 @@ async def test_a_new_function_begins_with_code_that_answers_and_is_deployed_at_o
     assert (wanted["timeout_seconds"], wanted["schedules"][0]["schedule"]) == (20, "0 2 * * *")
 
 
+@pytest.mark.parametrize(
+    ("template", "setting", "on"), [("event", "on", "order.paid"), ("steps", "durable", "")]
+)
+async def test_a_function_gets_the_settings_of_its_template(author, hello, template, setting, on):
+    code = starter(template, "python").code
+
+    await author.post(NEW, data={"name": "acme/new", "template": template, "code": code, "on": on})
+
+    assert (await hello.automation.describe(FunctionId("acme", "new")))["configuration"][setting]
+
+
 async def test_a_refused_function_keeps_the_values_of_its_form_and_a_deleted_one_frees_its_name(
     author, hello
 ):
@@ -196,19 +216,22 @@ async def test_a_refused_function_keeps_the_values_of_its_form_and_a_deleted_one
         ({"variables": "CURRENCY"}, "'CURRENCY' has no '='"),
         ({"schedule": "at night"}, "spec.schedules"),
         ({"timeout": "soon"}, "spec.timeoutSeconds"),
-        ({"language": "cobol"}, "spec.runtime.language"),
+        ({"language": "cobol"}, "allowed: python, nodejs, typescript, go"),
+        ({"template": "poem"}, "there is no template 'poem'"),
     ]:
         given = {
             "name": "acme/vat",
             "language": "python",
-            "code": f"# {HOSTILE}\n",
+            "code": f"# {HOSTILE}\ndef handler(event): ...",
             "variables": "",
             **changed,
         }
         shows(await author.post(NEW, data=given), why, f"# {HOSTILE}", f'value="{given["name"]}"', status=400)
 
     await hello.send(hello.delete())
-    page = await author.post(NEW, data={"name": "acme/hello", "language": "go", "code": STARTERS["go"].code})
+    page = await author.post(
+        NEW, data={"name": "acme/hello", "language": "go", "code": starter("call", "go").code}
+    )
     assert page.url.path == HELLO
 
 
