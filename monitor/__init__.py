@@ -8,4 +8,5 @@ beside every build in 128 MiB.
 Modules, lowest first: `build_log` (cleans its end, pure), `failures` (classifies failures, pure),
 `pod_status` (evaluates the pod's status, pure), `events` (creates the CloudEvent, pure), `settings`, `stop`
 (SIGTERM), `kubernetes` and `event_sender` (clients), `watcher` (the loop).
+`trial` has the programs of a trial's pod.
 """

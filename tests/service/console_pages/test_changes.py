@@ -4,6 +4,8 @@ import html
 import json
 import re
 
+import pytest
+
 from automation.events.model import FunctionId
 from automation.events.parser import SERVED
 from console.starter_code import starter

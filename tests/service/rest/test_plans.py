@@ -8,6 +8,7 @@ import pytest
 from automation.errors import DependencyUnavailable
 from automation.events.model import FunctionId
 from automation.function_stacks import function_list
+from automation.functions import approvals
 from tests.service.clients import OLDER, binary, listed, refusal, structured
 from tests.service.console_world import DELETE, GATES
 from tests.service.rest_world import TOKEN, bearer
@@ -35,9 +36,9 @@ async def park(world, *names):
         assert (await world.send(world.delete(f"delete {name}"))).status == "parked"
 
 
-async def ask_to_delete(client, mode=binary):
-    """Have Ann's deletion of tp1/p1 wait; return the path of its plan."""
-    parked = (await client.tell(mode(DELETE, {}, subject="tp1/p1"), "/events", **ANN)).json()
+async def ask_to_delete(client, mode=binary, subject="tp1/p1"):
+    """Have Ann's deletion of a function wait; return the path of its plan."""
+    parked = (await client.tell(mode(DELETE, {}, subject=subject), "/events", **ANN)).json()
     return f"/plans/{parked['plan_id']}"
 
 
@@ -68,6 +69,30 @@ async def test_plans_are_listed_until_they_are_approved_or_expire_the_next_first
     assert await listed(client, "/plans") == NAMES[:-1]
     world.clock.forward(days=1, minutes=-2)
     assert await listed(client, "/plans") == NAMES[2:-1]
+
+
+@pytest.mark.parametrize(
+    ("by_0_1_0", "names", "status", "waiting"),
+    [
+        (False, ["a/b", "c/d"], 200, ["c/d"]),
+        (True, ["a/b"], 200, []),
+        (True, ["a/b", "c/d"], 404, ["a/b", "c/d"]),
+    ],
+)
+async def test_an_approval_never_changes_another_function_that_is_alike(
+    client, world, monkeypatch, by_0_1_0, names, status, waiting
+):
+    ids = approvals.plan_ids
+    with monkeypatch.context() as earlier:
+        earlier.setattr(approvals, "plan_ids", lambda *given: ids(*given)[by_0_1_0:])
+        for name in names:
+            await world.send(
+                world.function_deploy(function=FunctionId(*name.split("/")), image="registry.test/a:1")
+            )
+        paths = [await ask_to_delete(client, subject=name) for name in names]
+
+    assert (await client.post(f"{paths[0]}/approve", headers=BOB)).status_code == status
+    assert await listed(client, "/plans") == waiting
 
 
 async def test_a_plan_missing_from_the_list_returns_by_a_sweep_or_its_repeated_event(
