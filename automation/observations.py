@@ -140,11 +140,12 @@ class Observations:
         self, found: Json, failed: Sequence[Run], own: Failures | None, asking: Sequence[str], look: bool
     ) -> Status:
         """Return a function's status; with `look` its Triggers are looked at."""
+        function = FunctionId(found["third_party_id"], found["parser_id"])
         seen = Observed(
             now=datetime.datetime.now(datetime.UTC),
             failed=[run.as_json() for run in failed],
             has_more=own is not None and own.has_more,
-            asking=await self._durable.questions(asking),
+            asking=await self._durable.questions(function, asking),
             undelivered=await _or(self._readers.run(lambda: self._undelivered(found)), "") if look else "",
         )
         return status_of(found, seen)

@@ -9,7 +9,7 @@ from collections import defaultdict
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from functools import partial
-from typing import Any, Final, NamedTuple, Protocol
+from typing import Any, Final, NamedTuple, Protocol, TypeVar
 
 from automation.durable.journal import OpenRun, OpenRuns
 from automation.durable.operations import (
@@ -92,6 +92,9 @@ HANDLER: Final = "handler"
 """Type of the step that a run waits for whose handler failed, and is called again."""
 _QUESTIONS: Final = 5
 """Runs of one function whose questions are told: each has a journal to read."""
+_MOST_READ: Final = 50
+"""Runs that are read to find so many that have not ended."""
+_T = TypeVar("_T")
 _TYPES: Final = {
     WAIT_FOR_CALLBACK: "callback",
     "WaitForCondition": "condition",
@@ -395,10 +398,13 @@ class DurableRuns:
         return dict(zip(runs, await asyncio.gather(*map(self._standing, runs)), strict=True))
 
     async def _standing(self, run: str) -> Mapping[str, Any]:
+        return await self._in_time(lambda: self._runs.read(run, standing)) or {}
+
+    async def _in_time(self, read: Callable[[], _T]) -> _T | None:
         with contextlib.suppress(PlatformError, Refused, TimeoutError):
             async with asyncio.timeout(PATIENCE_SECONDS):
-                return await self._readers.run(lambda: self._runs.read(run, standing))
-        return {}
+                return await self._readers.run(read)
+        return None
 
     async def repeat(self, run: str, step: str, by: str) -> str:
         """Begin a run with the data of one that has ended, at a step or from the beginning; return its id."""
@@ -423,11 +429,23 @@ class DurableRuns:
         """Return the runs that wait for somebody's answer, of one function or of all."""
         return await self._readers.run(lambda: self._starter.open_runs.asking(function))
 
-    async def questions(self, runs: Sequence[str]) -> list[tuple[str, Mapping[str, Any]]]:
+    async def questions(
+        self, function: FunctionId, runs: Sequence[str]
+    ) -> list[tuple[str, Mapping[str, Any]]]:
         """Return some of these runs, each with the step that waits for an answer; the oldest is first."""
-        known = await self.standings(runs[:_QUESTIONS])
-        found = [(run, step) for run, standing in known.items() if (step := awaited_answer(standing))]
-        return sorted(found, key=lambda one: str(one[1]["began_at"]))
+        unread, found = iter(runs[:_MOST_READ]), []
+
+        def read_an_open_one() -> None:
+            for run in unread:
+                with contextlib.suppress(Refused):  # its journal has expired
+                    if known := self._runs.read(run, standing):
+                        found.append((run, awaited_answer(known)))
+                        return
+                # A replica of 0.1.0 ends runs, and knows nothing of these notes.
+                self._starter.open_runs.note_asking(function, run, asks=False)
+
+        await asyncio.gather(*(self._in_time(read_an_open_one) for _ in runs[:_QUESTIONS]))
+        return sorted(((run, step) for run, step in found if step), key=lambda one: str(one[1]["began_at"]))
 
     async def stop_all(self, function: FunctionId) -> None:
         """Stop the runs of a function that was deleted."""

@@ -5,7 +5,8 @@ import contextlib
 import json
 import math
 import time
-from typing import Final
+from collections.abc import Awaitable
+from typing import Final, TypeVar
 
 from prometheus_client.parser import text_string_to_metric_families
 from starlette.requests import Request
@@ -25,10 +26,13 @@ BROKER_PATH: Final = "/broker"
 FRESH_SECONDS: Final = 5.0
 """How long one look serves all who ask: each sends the Broker an event."""
 PATIENCE_SECONDS: Final = 3.0
-"""How long they wait for it; after that they get the look before."""
+"""How long each part has for its answer: one that hangs is named, and hides none of the others."""
 STARTING_SECONDS: Final = 30.0
 """How long the program for dead letters may take, which starts together with the service."""
 _DEPTHS: Final = ("dlq_depth_gauge", "dlq_poison_depth")
+_SILENT: Final = f"no answer within {PATIENCE_SECONDS:.0f} s"
+
+_T = TypeVar("_T")
 
 
 class Environment:
@@ -48,17 +52,17 @@ class Environment:
         if self._looking is None and time.monotonic() - self._seen_at > FRESH_SECONDS:
             self._looking = asyncio.create_task(self._look())
         if self._looking:
-            await asyncio.wait([self._looking], timeout=PATIENCE_SECONDS)
+            await asyncio.wait([self._looking])  # it goes on for others if this request ends
         return conditions_of(self._seen)
 
     async def _look(self) -> None:
         try:
             states, broker, backlog, rabbitmq, (letters, poison) = await asyncio.gather(
-                self._health.recent_states(),
-                self._automation.try_broker(),
-                self._automation.observations.backlog(),
-                self._rabbitmq(),
-                self._depths(),
+                _in_time(self._health.recent_states(), {}),
+                _in_time(self._automation.try_broker(), _SILENT),
+                _in_time(self._automation.observations.backlog(), {}),
+                _in_time(self._rabbitmq(), self._without_letters(_SILENT)),
+                _in_time(self._depths(), (0, 0)),
             )
             away = {name: state for name, state in {**rabbitmq, **states}.items() if state != "ok"}
             self._seen = Surroundings(
@@ -81,8 +85,10 @@ class Environment:
         try:
             return dict(json.loads(await self._letters.probe("/ready"))["dependencies"])
         except (PlatformError, ValueError, KeyError) as error:
-            is_early = time.monotonic() - self._began < STARTING_SECONDS
-            return {} if is_early else {"dead letters": str(error.__cause__ or error)}
+            return self._without_letters(str(error.__cause__ or error))
+
+    def _without_letters(self, why: str) -> dict[str, str]:
+        return {} if time.monotonic() - self._began < STARTING_SECONDS else {"dead letters": why}
 
     async def _depths(self) -> tuple[int, ...]:
         """Return the numbers of dead letters by that program's metrics: a list hides them from others."""
@@ -103,3 +109,10 @@ class Environment:
             return JSONResponse({"takes_events": not why, "why": why or None})
 
         return [Endpoint("GET", PATH, status), Endpoint("GET", BROKER_PATH, broker)]
+
+
+async def _in_time(looking: Awaitable[_T], instead: _T) -> _T:
+    try:
+        return await asyncio.wait_for(looking, PATIENCE_SECONDS)
+    except TimeoutError:
+        return instead

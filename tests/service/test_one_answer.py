@@ -4,6 +4,7 @@ import asyncio
 import datetime
 import html
 import json
+import threading
 
 import pytest
 
@@ -207,6 +208,21 @@ async def test_who_has_answered_is_told_to_all_and_the_question_is_gone(places):
         await asyncio.sleep(0.01)
 
 
+async def test_runs_that_an_earlier_release_has_ended_hide_no_question(places):
+    ended, notes = await run_asks(places), places.world.parts.open_runs
+    await places.typed("runs", "cancel", ended)
+    while await places.world.automation.durable_runs.asking():
+        await asyncio.sleep(0.01)
+    run = await begin(places.rest, "order-8")
+    while not await places.world.automation.durable_runs.asking():
+        await asyncio.sleep(0.01)
+    for left in (ended, *(f"{number:032}" for number in range(6))):
+        notes.note_asking(REFUNDS, left, asks=True)
+
+    assert "a run waits for an answer" in await places.typed("ls")
+    assert notes.asking() == {REFUNDS: [run]}
+
+
 async def test_a_job_that_no_node_takes_waits_wherever_one_looks(places):
     cause, now = Cause(id="e", source="s", type="job.start"), datetime.datetime.now(datetime.UTC)
     entries = [Entry(kind=kind, function=PRICES, event=cause, at=now, pod="job") for kind in (ASKED, BEGUN)]
@@ -233,6 +249,16 @@ async def test_an_environment_without_its_broker_is_the_same_wherever_one_looks(
     assert one["line"] in await places.typed("ls")
     for path in ("", "/platform"):
         assert "the broker takes no events it answers 500" in await places.page(path)
+
+
+async def test_a_broker_that_hangs_is_named_at_the_first_look(places, monkeypatch):
+    released = threading.Event()
+    monkeypatch.setattr(places.world.starts, "send", lambda message: released.wait(60))
+
+    said = await places.typed("ls")
+    released.set()
+
+    assert "the Broker takes no events: no answer within 3 s" in said
 
 
 async def test_a_deleted_function_comes_back_by_the_command_that_is_advised(places):
