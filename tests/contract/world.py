@@ -35,6 +35,8 @@ class World:
     def hang(self, call: str, name: str) -> None:
         """Have a call wait, before it does anything, until it is released."""
         (self.root / "released" / f"{call}.{name}").unlink(missing_ok=True)
+        # The CLI cancels its plugins at the end of every operation, too.
+        (self.root / "begun" / "cancel.plugin").unlink(missing_ok=True)
         self._fault(call, name, {"kind": "hang"})
 
     def heal(self) -> None:
