@@ -69,7 +69,9 @@ class _Files:
             file = test.nodeid.partition("::")[0]
             folder = file.rpartition("/")[0]
             files[folder if folder in _WHOLE else file].append(test)
-        self._session, self._files = session, list(files.values())
+        # Whole folders first: begun late, one would keep its worker long after the others have ended.
+        names = sorted(files, key=lambda name: name not in _WHOLE)
+        self._session, self._files = session, [files[name] for name in names]
         self._next, self._stopped = _FORK.Value("l"), _FORK.Event()
 
     def take_back(self) -> None:
