@@ -12,6 +12,8 @@ from service.dead_letters.metrics import Metrics
 
 FIRST_WAIT_SECONDS: Final = 0.2
 LONGEST_WAIT_SECONDS: Final = 3.0
+DEPTH_SECONDS: Final = 2.0
+"""Far below the timeout of a scrape: this program is not to look dead while RabbitMQ is away."""
 
 
 class Sink:
@@ -49,6 +51,7 @@ class Sink:
     async def depths(self) -> tuple[float, float]:
         """Return the lengths of the dead letter queue and the poison queue; NaN if unknown."""
         try:
-            return await self._letters.depth(), await self._letters.poison()
-        except DependencyUnavailable:
+            async with asyncio.timeout(DEPTH_SECONDS):
+                return await self._letters.depth(), await self._letters.poison()
+        except (DependencyUnavailable, TimeoutError):
             return math.nan, math.nan

@@ -1,5 +1,7 @@
 """Storing a dead letter: again for some seconds, before its sender gets an error."""
 
+import asyncio
+
 import pytest
 
 from automation.dead_letters.letters import LettersFull, receive
@@ -46,3 +48,11 @@ async def test_a_letter_is_refused_after_the_last_attempt(arrived):
         await sink_of(letters, 0).take(arrived)
 
     assert letters.kept == []
+
+
+async def test_depths_are_unknown_while_the_queue_does_not_answer(monkeypatch):
+    monkeypatch.setattr(sinks, "DEPTH_SECONDS", 0)
+    letters = Letters(full=0)
+    letters.depth = asyncio.Event().wait
+
+    assert str(await sink_of(letters, 10).depths()) == "(nan, nan)"

@@ -12,6 +12,8 @@ CALLS: Final = "knative_lambda:function_calls:increase5m"
 FAILED_CALLS: Final = 'status="error"'
 
 _FEW: Final = 5
+_RESTARTS: Final = 3
+_OF_FUNCTIONS: Final = 'function!=""'
 _SLOW_SECONDS: Final = 30
 _COLD_START_SECONDS: Final = 10
 _SEVERAL: Final = 3
@@ -45,9 +47,14 @@ def _errors(scope: Scope) -> Alert:
     # The service's numbers: a function's own count each delivery, and die with its process.
     failed = _named(scope.service("knative_lambda_failed_calls"))
     succeeded = "2 * " + total(scope.ours(CALLS, 'status="success"'), "function")  # of five minutes
+    # A process that ends at each call starts only every five minutes in the end: few of its calls are known.
+    restarts = increase(scope.ours("kube_pod_container_status_restarts_total"), "1h", "pod")
+    pods = f"group by (pod, function) ({scope.ours('up', _OF_FUNCTIONS)})"
+    crashes = f"({pods} and on (pod) {restarts} >= {_RESTARTS})"
+    many = f"({failed} >= {_FEW} or {failed} and on (function) {crashes})"
     return Alert(
         name="FunctionErrorRateHigh",
-        when=f"{failed} >= {_FEW} unless on (function) {succeeded} >= on (function) 99 * {failed}",
+        when=f"{many} unless on (function) {succeeded} >= on (function) 99 * {failed}",
         lasts="5m",
         summary=f"{{{{ $value }}}} calls of {NAME} failed in ten minutes.",
         command=GET,
@@ -55,7 +62,7 @@ def _errors(scope: Scope) -> Alert:
 
 
 def _unserved(scope: Scope) -> list[Alert]:
-    failing = scope.service(FAILING, 'function!=""')
+    failing = scope.service(FAILING, _OF_FUNCTIONS)
     return [
         Alert(
             name="FunctionDoesNotWork",
@@ -85,7 +92,7 @@ def _unserved(scope: Scope) -> list[Alert]:
 def _backlogs(scope: Scope) -> list[Alert]:
     events = f"sum by (function) ({waiting(scope)})"
     # A queue has the name of the function's objects alone, which may be cut. Its pods have the other one.
-    pods = scope.ours("up", 'name!=""', 'function!=""')
+    pods = scope.ours("up", 'name!=""', _OF_FUNCTIONS)
     names = f"group by (function, name) (max_over_time({pods}[1h]))"
     named = f"{events} * on (function) group_left (name) {names} or on (function) {events}"
     return [
