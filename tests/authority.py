@@ -39,8 +39,16 @@ def _certificate(subject, key, signer, usage=None, *, is_authority=False):
         .not_valid_before(now - datetime.timedelta(minutes=5))
         .not_valid_after(now + datetime.timedelta(days=1))
         .add_extension(x509.BasicConstraints(ca=is_authority, path_length=None), critical=True)
+        # From 3.13 on Python wants these, and an authority's usage.
+        .add_extension(x509.SubjectKeyIdentifier.from_public_key(key), critical=False)
+        .add_extension(
+            x509.AuthorityKeyIdentifier.from_issuer_public_key(signer.public_key()), critical=False
+        )
     )
-    if not is_authority:
+    if is_authority:
+        signs_certificates = x509.KeyUsage(*[False] * 5, True, *[False] * 3)
+        builder = builder.add_extension(signs_certificates, critical=True)
+    else:
         builder = builder.add_extension(x509.SubjectAlternativeName([_named(subject)]), critical=False)
         builder = builder.add_extension(x509.ExtendedKeyUsage([usage]), critical=False)
     return builder.sign(signer, hashes.SHA256())

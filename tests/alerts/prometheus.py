@@ -17,11 +17,32 @@ from emulator.ports import free_port
 
 _SECONDS = {"s": 1, "m": 60, "h": 3600, "d": 86400}
 _DURATION = re.compile(r"(?:^|(?<=\[)|(?<=\d[smhd]:)|(?<=offset ))(\d+)([smhd])\b")
+_AGE = re.compile(r"(time\(\) - .* > )(\d+)$")
+_META = "__meta_kubernetes_"
+_ACCOUNT = "/var/run/secrets/kubernetes.io/serviceaccount"
+START_SECONDS = 45
+"""What a pod may take until Prometheus has found it, at any speed."""
 
 
 def faster(text: str, speed: float) -> str:
     """Return a duration, or a query with its durations, for a time that runs so many times as fast."""
+    text = _AGE.sub(lambda found: f"{found[1]}{int(found[2]) / speed}", text)
     return _DURATION.sub(lambda found: f"{int(1000 * int(found[1]) * _SECONDS[found[2]] / speed)}ms", text)
+
+
+def faster_rules(groups: Sequence[Mapping[str, Any]], speed: float) -> list[dict[str, Any]]:
+    """Return groups of rules for such a time. Those that miss a pod leave it the time to start."""
+
+    def timed(said: Mapping[str, Any]) -> dict[str, Any]:
+        made = {
+            **said,
+            **{key: faster(said[key], speed) for key in said.keys() & {"expr", "for", "interval"}},
+        }
+        if "absent(" in said.get("expr", ""):
+            made["for"] = f"{max(int(made['for'].removesuffix('ms')), 1000 * START_SECONDS)}ms"
+        return made
+
+    return [timed(group) | {"rules": [*map(timed, group["rules"])]} for group in groups]
 
 
 def scrapes(
@@ -46,6 +67,59 @@ def scrapes(
         }
 
 
+def discovered(monitor: Mapping[str, Any], speed: float, authority: Path) -> Iterator[dict[str, Any]]:
+    """Yield the same for a Prometheus in the cluster, whose API server tells it the targets.
+
+    As prometheus-operator has it in pkg/prometheus/promcfg.go.
+    """
+    spec, (namespace, name) = monitor["spec"], (monitor["metadata"][key] for key in ("namespace", "name"))
+    if "endpoints" in spec:
+        endpoints, role, selected, port = spec["endpoints"], "endpoints", "service", "endpoint_port_name"
+        job = {"source_labels": [f"{_META}service_name"]}
+    else:
+        endpoints, role, selected, port = spec["podMetricsEndpoints"], "pod", "pod", "pod_container_port_name"
+        job = {"replacement": f"{namespace}/{name}"}
+    spaces = spec.get("namespaceSelector", {}).get("matchNames", [namespace])
+    labels = spec["selector"]["matchLabels"]
+    kept = {f"{selected}_label_" + re.sub(r"\W", "_", key): text for key, text in labels.items()}
+    copied = {"namespace": "namespace", "pod": "pod_name", "container": "pod_container_name"}
+    for endpoint, scrape in zip(endpoints, scrapes(monitor, speed, authority), strict=True):
+        wanted = kept | {port: endpoint["port"]}
+        found = [
+            {"action": "drop", "source_labels": [f"{_META}pod_phase"], "regex": "Failed|Succeeded"},
+            *({"action": "keep", "source_labels": [_META + key], "regex": wanted[key]} for key in wanted),
+            *({"source_labels": [_META + source], "target_label": key} for key, source in copied.items()),
+            {**job, "target_label": "job"},
+        ]
+        yield scrape | {
+            "file_sd_configs": [],
+            "kubernetes_sd_configs": [{"role": role, "namespaces": {"names": spaces}}],
+            "relabel_configs": [*found, *scrape["relabel_configs"]],
+        }
+
+
+def of_the_cluster(states: str, speed: float) -> list[dict[str, Any]]:
+    """Return the configuration for kube-state-metrics at a URL, and for the kubelets, by the API server."""
+    own = {"scrape_interval": faster("30s", speed), "honor_labels": True}
+    path = {
+        "source_labels": [f"{_META}node_name"],
+        "target_label": "__metrics_path__",
+        # Its /metrics/cadvisor has the same, but no containers unless containerd is at its usual place.
+        "replacement": "/api/v1/nodes/$1/proxy/metrics/resource",
+    }
+    kubelets = {
+        "job_name": "kubelet",
+        "scheme": "https",
+        "tls_config": {"ca_file": f"{_ACCOUNT}/ca.crt"},
+        "bearer_token_file": f"{_ACCOUNT}/token",
+        "honor_timestamps": False,
+        "kubernetes_sd_configs": [{"role": "node"}],
+        "relabel_configs": [path, {"target_label": "__address__", "replacement": "kubernetes.default.svc"}],
+    }
+    targets = [{"targets": [states.removeprefix("http://")]}]
+    return [own | kubelets, own | {"job_name": "kube-state-metrics", "static_configs": targets}]
+
+
 def _in_prometheus_words(relabeling: Mapping[str, Any]) -> dict[str, Any]:
     return {re.sub("[A-Z]", lambda c: f"_{c[0].lower()}", name): value for name, value in relabeling.items()}
 
@@ -68,6 +142,11 @@ class Prometheus:
         """Return the labels of each result of a query."""
         return [one["metric"] for one in self._get("query", query=query).get("result", ())]
 
+    def value(self, query: str) -> float:
+        """Return the only result of a query."""
+        (one,) = self._get("query", query=query)["result"]
+        return float(one["value"][1])
+
     def firing(self) -> list[dict[str, Any]]:
         """Return the alerts that fire, with `labels` and `annotations`."""
         return [one for one in self._get("alerts").get("alerts", ()) if one["state"] == "firing"]
@@ -86,26 +165,38 @@ class Prometheus:
         return dict(response.json()["data"])
 
 
+def configure(
+    folder: Path, scraped: Sequence[Mapping[str, Any]], groups: Sequence[Mapping[str, Any]]
+) -> list[str]:
+    """Write a configuration into a folder; return the command that runs it there."""
+    (folder / "rules.yaml").write_text(yaml.safe_dump({"groups": [*groups]}))
+    config = {"rule_files": ["rules.yaml"], "scrape_configs": [*scraped]}
+    (folder / "prometheus.yaml").write_text(yaml.safe_dump(config))
+    return ["prometheus", "--config.file=prometheus.yaml", "--storage.tsdb.path=data"]
+
+
+@contextlib.contextmanager
+def asked(url: str, folder: Path) -> Iterator[Prometheus]:
+    """Connect to one that runs in a folder."""
+    transport = httpx.HTTPTransport(retries=9)
+    with httpx.Client(base_url=f"{url}/api/v1", transport=transport, timeout=60) as client:
+        yield Prometheus(folder, client)
+
+
 @contextlib.contextmanager
 def running(
     folder: Path, scraped: Sequence[Mapping[str, Any]], groups: Sequence[Mapping[str, Any]] = ()
 ) -> Iterator[Prometheus]:
     """Run a Prometheus in a new folder; without the program the test is skipped."""
-    program = shutil.which("prometheus")
-    if not program:
+    if not shutil.which("prometheus"):
         pytest.skip("prometheus is not installed: apt-get install prometheus")
     folder.mkdir()
-    (folder / "rules.yaml").write_text(yaml.safe_dump({"groups": [*groups]}))
-    config = {"rule_files": ["rules.yaml"], "scrape_configs": [*scraped]}
-    (folder / "prometheus.yaml").write_text(yaml.safe_dump(config))
-    address = f"127.0.0.1:{free_port(0)}"
-    command = [program, "--config.file=prometheus.yaml", "--storage.tsdb.path=data"]
+    command, address = configure(folder, scraped, groups), f"127.0.0.1:{free_port(0)}"
     with (folder / "log").open("w") as log:
         process = subprocess.Popen([*command, f"--web.listen-address={address}"], cwd=folder, stderr=log)
-    transport = httpx.HTTPTransport(retries=9)
     try:
-        with httpx.Client(base_url=f"http://{address}/api/v1", transport=transport, timeout=60) as client:
-            yield Prometheus(folder, client)
+        with asked(f"http://{address}", folder) as made:
+            yield made
     finally:
         process.terminate()
         process.wait()

@@ -1,6 +1,6 @@
 """A real Prometheus watches an environment: silence at rest, and for each fault its alert until the repair.
 
-WATCH_SPEED says how many times as fast Prometheus' time runs; at 1 this takes an hour and a half.
+WATCH_SPEED says how many times as fast Prometheus' time runs; at 1 this takes three hours.
 """
 
 import contextlib
@@ -9,53 +9,66 @@ import os
 import re
 import shutil
 import time
+import uuid
 from collections.abc import Callable, Iterator
 from pathlib import Path
-from typing import Any
+from typing import Any, NamedTuple
 
 import pytest
 
+from components import naming
 from components.manifests.observability.dashboards.panels import LOKI
-from components.manifests.observability.prometheus_rules import groups
-from tests.alerts.environment import SCOPE, SOUND, Environment
-from tests.components import examples
+from components.manifests.observability.promql import DEAD_LETTERS_JOB, SERVICE_JOB
+from tests.alerts import neighbours
+from tests.alerts.environment import SERVICE_MIB, SOUND, Environment
+from tests.cluster.server import Server, eventually
+from tests.components.examples import SCOPE
 from tests.components.manifests.observability.dashboard_queries import dashboard_queries
-from tests.components.manifests.observability.exposed import CADVISOR, KUBE_STATE_METRICS
 from tests.components.manifests.observability.promql import selectors
 from tests.docs.pages import ROOT
+from tests.node import published
+from tests.node.conftest import Make
+from tests.node.images import Images
+from tests.node.test_failing_builds import SLOW, installing
+from tests.registries import Registries
 
 SPEED = float(os.environ.get("WATCH_SPEED", 0))
 ROUNDS_SECONDS = 150
-"""The service's rounds of half a minute, and restarts of functions, take their time at any speed."""
-NO_CLUSTER = {("MetricsMissing", "kube-state-metrics"), ("MetricsMissing", "the kubelet")}
-"""What fires all the time, and rightly: the local platform has neither."""
+"""The service's rounds of half a minute, retries, and restarts of functions take their time at any speed."""
 
 pytestmark = [
-    pytest.mark.skipif(not SPEED, reason="the watch of alerts takes 20 minutes: make test-alerts"),
-    pytest.mark.timeout(1800),
+    pytest.mark.skipif(not SPEED, reason="the watch of alerts takes 40 minutes: make test-alerts"),
+    pytest.mark.timeout(2400),
 ]
 
+REPLACED = "of-a-broker-that-was-replaced"
 THROWS = "def handler(event):\n    raise LookupError('no such order')\n"
 SLEEPS = "import time\ndef handler(event):\n    time.sleep(4)\n"
 GROWS = "import time\ndef handler(event):\n    kept = b'x' * 400_000_000\n    time.sleep(5)\n"
-ASKED = """import time
-def handler(event):
-    time.sleep(event.get("sleep", 0))
-    return 1 / event.get("by", 1)
+DIVIDES = "def handler(event):\n    return 1 / event.get('by', 1)\n"
+HOARDS = """
+import subprocess
+hoard = "import time; kept = b'x' * {}; time.sleep(3600)"
+print(subprocess.Popen(["python", "-c", hoard], stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL).pid)
 """
 
 
 @pytest.fixture(scope="module")
-def environment(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Environment]:
+def environment(
+    server: Server, make: Make, images: Images, names: None, tmp_path_factory: pytest.TempPathFactory
+) -> Iterator[Environment]:
     """One with a function that is called all the time, `sound`, and one to break, `mail`."""
-    if not shutil.which("kubectl"):
-        pytest.skip("kubectl is not installed, which the runbook's commands need")
-    folder = tmp_path_factory.mktemp("watch")
+    if missing := [name for name in ("kubectl", "go", "micromamba") if not shutil.which(name)]:
+        pytest.skip(f"the watch needs {' and '.join(missing)} on the PATH")
+    folder, namespace = tmp_path_factory.mktemp("watch"), f"watch-{uuid.uuid4().hex[:6]}-around"
+    neighbours.install(folder / "programs")
     with contextlib.ExitStack() as stack:
-        made = Environment(folder, SPEED, stack)
-        made.deploy("sound", ASKED, timeoutSeconds=1, on=["order.paid"])
+        around = neighbours.Neighbours(server, namespace, images.base, folder / "programs", stack)
+        made = Environment(server, make, around, folder, stack)
+        made.watch(SPEED)
+        made.deploy("sound", DIVIDES, on=["order.paid"])
         made.deploy("mail")
-        made.dispatch("mail")
+        stack.enter_context(made.busy("sound"))
         yield made
 
 
@@ -69,8 +82,7 @@ def about(labels: dict[str, str]) -> tuple[str, str]:
 
 def firing(environment: Environment) -> dict[tuple[str, str], str]:
     """Return the texts of the alerts that fire."""
-    found = {about(one["labels"]): one["annotations"]["summary"] for one in environment.prometheus.firing()}
-    return {key: text for key, text in found.items() if key not in NO_CLUSTER}
+    return {about(one["labels"]): one["annotations"]["summary"] for one in environment.prometheus.firing()}
 
 
 def fired(environment: Environment, since: float) -> set[tuple[str, str]]:
@@ -79,32 +91,34 @@ def fired(environment: Environment, since: float) -> set[tuple[str, str]]:
     return set(map(about, environment.prometheus.find(query)))
 
 
-def within(minutes: float, probe: Callable[[], Any]) -> Any:
-    """Return the first true answer in so many of Prometheus' minutes, else the last one."""
-    deadline = time.monotonic() + 60 * (minutes + 1) / SPEED + ROUNDS_SECONDS
+def within(minutes: float, probe: Callable[[], Any], seconds: float = ROUNDS_SECONDS) -> Any:
+    """Return the first true answer in so many of Prometheus' minutes and real seconds, else the last one."""
+    deadline = time.monotonic() + 60 * (minutes + 1) / SPEED + seconds
     while not (answer := probe()) and time.monotonic() < deadline:
-        time.sleep(0.5)
+        time.sleep(1)
     return answer
 
 
-def test_nothing_fires_while_nobody_loses(environment: Environment) -> None:
+def test_nothing_fires_while_nobody_loses(
+    environment: Environment, registries: Registries, tmp_path: Path
+) -> None:
+    published.offer(registries, ROOT / "examples" / "refund", tmp_path)
     began = time.monotonic()
-    environment.deploy("wrong", needs="./no-such-package\n", works=False)
+    environment.deploy("wrong", files={"requirements.txt": "no-such-package\n"}, works=False)
     shutil.copytree(ROOT / "examples" / "refund", environment.folder / "refund")
     waits = environment.paste(
         """kn-lambda deploy refund && kn-lambda invoke refund --async '{"order": "18"}'"""
     )
-    environment.queue("mail", events=200, uid="of-a-broker-that-was-replaced")
-    environment.queue("deleted")
-    environment.send("sound", {"by": 0})
-    environment.send("sound", {"sleep": 2})  # It is delivered six times.
+    for trigger, events in (("lambda-acme-mail", 200), ("lambda-acme-deleted", 0)):
+        queue = f"{environment.namespace}.{trigger}.{REPLACED}"
+        environment.rabbit.call("PUT", f"queues/%2F/{queue}", {"durable": True})
+        environment.send("mail", times=events, only=queue)
     environment.send("nobody", type="order.lost")
-    environment.kill_service()
-    environment.start_service()
+    environment.platform.kill_service()
 
     assert waits[0] == 0, waits[1]
-    assert not within(10, lambda: firing(environment))
-    assert fired(environment, began) == NO_CLUSTER
+    assert not within(10, lambda: firing(environment), seconds=60)
+    assert fired(environment, began) == set()
     assert environment.prometheus.troubles() == []
 
 
@@ -112,135 +126,188 @@ Fault = Callable[[Environment], Iterator[None]]
 """Breaks something, yields, and repairs it."""
 
 
+def purge(environment: Environment) -> None:
+    """Throw dead letters away, once no event is on its way to become one."""
+    queues = f'queue=~"{environment.namespace}[.].+",queue!~".+{REPLACED}"'
+    empty = f"sum(rabbitmq_detailed_queue_messages{{{queues}}}) == 0"
+    eventually(lambda: environment.prometheus.find(empty), seconds=ROUNDS_SECONDS)
+    status, said = environment.paste("kn-lambda dead purge --yes")
+    assert status == 0, said
+
+
 def calls_fail(code: str, **spec: Any) -> Fault:
     def fault(environment: Environment) -> Iterator[None]:
         environment.deploy("mail", code, **spec)
-        for _ in range(12):
-            environment.send("mail")
-        yield
+        environment.send("mail", times=12)
+        with environment.busy("mail"):
+            yield
         environment.deploy("mail", SOUND)
 
     return fault
 
 
+def one_event_fails(environment: Environment) -> Iterator[None]:
+    environment.send("sound", {"by": 0})
+    yield
+
+
 def does_not_start(environment: Environment) -> Iterator[None]:
     environment.deploy("new", "import os\nos.no_such_name\n" + SOUND, works=False)
     assert within(1, lambda: environment.prometheus.find("knative_lambda_broken_functions"))
-    queue = environment.queue("new", events=3)
+    environment.send("new", times=3)
     yield
-    environment.rabbit.call("DELETE", f"queues/%2F/{queue}")
     environment.paste("kn-lambda delete new --yes")
 
 
 def no_third_party(environment: Environment) -> Iterator[None]:
-    for _ in range(20):
-        environment.send("", type="order.paid", source="shop", subject="17")
+    environment.send("17", times=20, type="order.paid", source="shop")
     yield
 
 
-def rabbitmq_away(environment: Environment) -> Iterator[None]:
-    with environment.rabbit.away():
-        yield
+def away(name: str) -> Fault:
+    def fault(environment: Environment) -> Iterator[None]:
+        with environment.around.away(name):
+            yield
+
+    return fault
 
 
-def storage_away(environment: Environment) -> Iterator[None]:
-    environment.storage.hold()
-    yield
-    environment.storage.release()
+def scaled_to_zero(deployment: str, component: str) -> Fault:
+    def fault(environment: Environment) -> Iterator[None]:
+        with environment.without(deployment, component):
+            yield
 
-
-def service_away(environment: Environment) -> Iterator[None]:
-    environment.kill_service()
-    yield
-    environment.start_service()
-
-
-def letters_away(environment: Environment) -> Iterator[None]:
-    environment.letters.close()
-    yield
-    environment.start_letters()
+    return fault
 
 
 def slow_function(environment: Environment) -> Iterator[None]:
-    environment.deploy("mail", SLEEPS)
-    environment.queue("mail", events=1400)
+    environment.deploy("mail", SLEEPS, scaling={"maxReplicas": 1, "containerConcurrency": 1})
+    environment.send("mail", times=200, only=environment.broker.queue_of("lambda-acme-mail"))
     yield
     environment.deploy("mail", SOUND)
 
 
 def no_dispatcher(environment: Environment) -> Iterator[None]:
-    environment.queue("sound", events=3)
+    environment.broker.stopped.add("lambda-acme-sound")
     yield
-    environment.dispatch("sound")
+    environment.broker.stopped.clear()
 
 
-def dead_letter(environment: Environment) -> Iterator[None]:
-    environment.letters.keep(knativeerrorcode="422")
-    yield
-    environment.paste("kn-lambda dead purge --yes")
-
-
-def stacks(environment: Environment) -> Path:
-    return environment.session.data / "state" / ".pulumi" / "stacks" / "knative-lambda-functions"
+def lose(environment: Environment, stacks: str) -> dict[str, bytes]:
+    """Delete the stacks whose names begin so from the state's bucket; return them by their keys."""
+    place = {"Bucket": naming.state_bucket("dev")}
+    keys = [one["Key"] for one in environment.storage.list_objects_v2(**place)["Contents"]]
+    lost = {
+        key: environment.storage.get_object(Key=key, **place)["Body"].read()
+        for key in keys
+        if f".pulumi/stacks/knative-lambda-functions/{stacks}" in key
+    }
+    for key in lost:
+        environment.storage.delete_object(Key=key, **place)
+    return lost
 
 
 def empty_state(environment: Environment) -> Iterator[None]:
-    copy = stacks(environment).rename(environment.folder / "copy")
+    lost = lose(environment, "fn-")
     yield
-    shutil.copytree(copy, stacks(environment), dirs_exist_ok=True)
+    for key, data in lost.items():
+        environment.storage.put_object(Bucket=naming.state_bucket("dev"), Key=key, Body=data)
 
 
 def stack_lost_for_good(environment: Environment) -> Iterator[None]:
     environment.deploy("lost", schedules=[{"name": "nightly", "schedule": "0 3 29 2 *"}])
-    (stacks(environment) / "fn-acme-lost.json").unlink()
+    lose(environment, "fn-acme-lost.")
     yield
     (remedy,) = re.findall("kubectl .*", environment.paste("kn-lambda doctor")[1])
     environment.paste(remedy)
     environment.deploy("lost", schedules=[{"name": "nightly", "schedule": "0 3 29 2 *"}])
 
 
+def service_short_of_memory(environment: Environment) -> Iterator[None]:
+    (pod,) = environment.platform.pods("service")
+    used = environment.prometheus.value(
+        f'container_memory_working_set_bytes{{pod="{pod["metadata"]["name"]}"}}'
+    )
+    hoarder = environment.platform.run_in(pod, HOARDS.format(int(0.86 * SERVICE_MIB * 2**20 - used)))
+    yield
+    environment.platform.run_in(pod, f"import os; os.kill({hoarder}, 9); print(0)")
+
+
+def build_out_of_memory(environment: Environment) -> Iterator[None]:
+    environment.deploy("greedy", files=installing("hoard = b'x' * 2**30\n"), works=False)
+    yield
+
+
+def build_hangs(environment: Environment) -> Iterator[None]:
+    environment.deploy("endless", files=SLOW, how="--no-wait")
+    yield
+    environment.paste("kn-lambda delete endless --yes")
+
+
+class Row(NamedTuple):
+    """What is broken, and its alert with what that names."""
+
+    fault: Fault
+    alert: str
+    names: str
+    minutes: int
+    """Until it fires."""
+    told: str
+    """What its command says."""
+    ends: int = 1
+    """Minutes from the repair to its end."""
+
+
 SMALL = {"requests": {"memory": "64Mi"}, "limits": {"memory": "128Mi"}}
-ERRORS = "FunctionErrorRateHigh", "acme/mail"
+ERRORS, LETTERS = "FunctionErrorRateHigh", "DeadLetterQueueNotEmpty"
+SERVICE, HANDLER = scaled_to_zero(SERVICE_JOB, "service"), scaled_to_zero(DEAD_LETTERS_JOB, "dead-letters")
 FAULTS = {
-    # What is broken: the alert with what it names, its minutes to fire and to end, and what its command says.
-    "throws": (calls_fail(THROWS), ERRORS, 5, 1, "no such order"),
-    "times out": (calls_fail(SLEEPS, timeoutSeconds=1), ERRORS, 5, 1, "acme/mail"),
-    "out of memory": (calls_fail(GROWS, resources=SMALL), ERRORS, 5, 1, "out of memory"),
-    "does not start": (does_not_start, ("FunctionDoesNotWork", "acme/new"), 2, 1, "no_such_name"),
-    "no third party": (no_third_party, ("EventsWithheld", "order.paid"), 0, 15, "No resources"),
-    "RabbitMQ away": (rabbitmq_away, ("RabbitMQDown", ""), 2, 1, "rabbitmq-dev"),
-    "storage away": (storage_away, ("DependencyServiceDown", "storage"), 1, 1, "No resources"),
-    "service away": (service_away, ("BuilderServiceDown", ""), 2, 1, "No resources"),
-    "letters away": (letters_away, ("DeliveryPartDown", "dead-letters"), 2, 1, "No resources"),
-    "slow function": (slow_function, ("FunctionBacklog", "acme/mail"), 5, 1, "acme/mail"),
-    "no dispatcher": (no_dispatcher, ("RabbitMQNoConsumers", "lambda-acme-sound"), 2, 1, "lambda-acme-sound"),
-    "dead letter": (dead_letter, ("DeadLetterQueueNotEmpty", ""), 5, 1, "build.start"),
-    "empty state": (empty_state, ("FunctionsUnknown", ""), 2, 1, "acme/mail runs, and the state has lost it"),
-    "stack lost": (stack_lost_for_good, ("FunctionsUnknown", ""), 2, 1, "acme/lost runs"),
+    "throws": Row(calls_fail(THROWS), ERRORS, "acme/mail", 5, "no such order"),
+    "times out": Row(calls_fail(SLEEPS, timeoutSeconds=1), ERRORS, "acme/mail", 5, "acme/mail"),
+    "out of memory": Row(calls_fail(GROWS, resources=SMALL), ERRORS, "acme/mail", 5, "out of memory"),
+    "one event fails": Row(one_event_fails, LETTERS, "", 5, "ZeroDivisionError"),
+    "does not start": Row(does_not_start, "FunctionDoesNotWork", "acme/new", 2, "no_such_name"),
+    "no third party": Row(no_third_party, "EventsWithheld", "order.paid", 0, "shop", ends=15),
+    "RabbitMQ away": Row(away(neighbours.RABBITMQ), "RabbitMQDown", "", 2, "Stopping container"),
+    "storage away": Row(away(neighbours.STORAGE), "DependencyServiceDown", "storage", 1, "minio"),
+    "service away": Row(SERVICE, "BuilderServiceDown", "", 2, "0/0"),
+    "letters away": Row(HANDLER, "DeliveryPartDown", "dead-letters", 2, "0/0"),
+    "slow function": Row(slow_function, "FunctionBacklog", "acme/mail", 10, "acme/mail"),
+    "no dispatcher": Row(no_dispatcher, "RabbitMQNoConsumers", "lambda-acme-sound", 2, "lambda-acme-sound"),
+    "empty state": Row(empty_state, "FunctionsUnknown", "", 2, "acme/mail runs, and the state has lost it"),
+    "stack lost": Row(stack_lost_for_good, "FunctionsUnknown", "", 2, "acme/lost runs"),
+    "little memory": Row(service_short_of_memory, "ConsumerHighMemoryUsage", "", 5, f"{SERVICE_MIB}Mi"),
+    "greedy build": Row(build_out_of_memory, "KanikoOOMKilled", "", 0, "acme/greedy", ends=15),
+    "endless build": Row(build_hangs, "BuildJobStuck", "", 21, "kaniko-build-acme-endless"),
 }
-"""The platform's own programs are no pods here, so kubectl finds none: tests/node has them."""
+BESIDES = {
+    ERRORS: {(LETTERS, "")},
+    "BuilderServiceDown": {(LETTERS, "")},
+    "DependencyServiceDown": {(LETTERS, ""), ("DependencyServiceDown", "state")},
+}
+"""What is just as true then: events that fail become dead letters, and the state is in the same storage."""
 
 
 @pytest.mark.parametrize("name", FAULTS)
 def test_a_fault_has_its_alert_alone_until_the_repair(environment: Environment, name: str) -> None:
-    fault, alert, minutes, ends, told = FAULTS[name]
-    began = time.monotonic()
+    row, began = FAULTS[name], time.monotonic()
 
-    with contextlib.contextmanager(fault)(environment):
-        text = within(minutes, lambda: firing(environment).get(alert)) or ""
+    with contextlib.contextmanager(row.fault)(environment):
+        text = within(row.minutes, lambda: firing(environment).get((row.alert, row.names))) or ""
         _, said = environment.paste(text.partition(" Next: ")[2] or "true")
         logging.getLogger(__name__).warning("after %.0f s: %s\n%s", time.monotonic() - began, text, said)
-    within(ends, lambda: not firing(environment))
+    besides = BESIDES.get(row.alert, set())
+    if row.alert == LETTERS or (LETTERS, "") in besides:
+        purge(environment)
+    within(row.ends, lambda: not firing(environment))
 
-    assert fired(environment, began) - NO_CLUSTER == {alert}
-    assert told in said
+    assert fired(environment, began) - besides == {(row.alert, row.names)}
+    assert row.told in said
     assert firing(environment) == {}
 
 
-NOT_HERE = {*KUBE_STATE_METRICS, *CADVISOR}
 NOT_YET = {
     "duplicate_events_skipped_total",
-    "knative_lambda_drift_checks_total",
     "knative_lambda_failing_events",
     "knative_lambda_gated_plans_total",
 }
@@ -248,10 +315,11 @@ NOT_YET = {
 
 
 def test_all_that_queries_select_was_there(environment: Environment) -> None:
+    spaces = {SCOPE.namespace: environment.namespace, SCOPE.rabbitmq_namespace: environment.around.namespace}
     panels = [query for _, source, query in dashboard_queries() if source != LOKI]
-    queries = [query.replace(examples.SCOPE.namespace, SCOPE.namespace) for query in panels]
-    queries += [rule["expr"] for group in groups(SCOPE) for rule in group["rules"]]
-    wanted = {one for query in queries for one in selectors(query) if one.metric not in NOT_HERE | NOT_YET}
+    queries = [re.sub("|".join(spaces), lambda found: spaces[found[0]], query) for query in panels]
+    queries += [rule["expr"] for group in environment.groups for rule in group["rules"]]
+    wanted = {one for query in queries for one in selectors(query) if one.metric not in NOT_YET}
 
     missing = [str(one) for one in wanted if not environment.prometheus.find(f"count_over_time({one}[1d])")]
 

@@ -30,6 +30,7 @@ class Server:
     """A kubeconfig's API server."""
 
     def __init__(self, kubeconfig: str) -> None:
+        self.kubeconfig = kubeconfig
         self.config: Manifest = yaml.safe_load(Path(kubeconfig).read_text())
         self._server = self.config["clusters"][0]["cluster"]["server"]
         self._token = self.config["users"][0]["user"]["token"]

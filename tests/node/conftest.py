@@ -92,7 +92,7 @@ def programs(server: Server, tmp_path_factory: pytest.TempPathFactory) -> Path:
     if HOST not in {each["address"] for each in node["status"]["addresses"]}:
         pytest.skip("pods get a DNS and databases from this machine's disk, and the node is another one")
     folder = tmp_path_factory.mktemp("programs") / "installed"
-    servers.install(folder)
+    servers.install(folder, *servers.PROGRAMS)
     return folder
 
 

@@ -49,10 +49,10 @@ _SERVERS = {
 }
 
 
-def install(folder: Path) -> None:
-    """Install the programs into a folder of this machine, which the tests' node has, too."""
+def install(folder: Path, *packages: str) -> None:
+    """Install packages into a folder of this machine, which the tests' node has, too."""
     options = ("--quiet", "--yes", "--override-channels", "--channel=conda-forge")
-    subprocess.run(["micromamba", "create", *options, f"--prefix={folder}", *PROGRAMS], check=True)
+    subprocess.run(["micromamba", "create", *options, f"--prefix={folder}", *packages], check=True)
 
 
 @contextmanager
@@ -66,16 +66,16 @@ def resolving(server: Server, image: str, folder: Path) -> Iterator[None]:
         "readinessProbe": {"httpGet": {"path": "/ready", "port": 8181}, "periodSeconds": 1},
         "volumeMounts": [{"name": "config", "mountPath": "/etc/coredns"}],
     }
-    pod = _pod("kube-system", "coredns", image, folder, {"dns": container})
-    pod["metadata"]["labels"] = {"k8s-app": "kube-dns"}
-    pod["spec"] |= {"serviceAccountName": "coredns", "dnsPolicy": "Default"}
-    pod["spec"]["volumes"].append(config)
+    dns = pod("kube-system", "coredns", image, folder, {"dns": container})
+    dns["metadata"]["labels"] = {"k8s-app": "kube-dns"}
+    dns["spec"] |= {"serviceAccountName": "coredns", "dnsPolicy": "Default"}
+    dns["spec"]["volumes"].append(config)
     service = _service("kube-system", "kube-dns", {"k8s-app": "kube-dns"}, 53)
     service["spec"]["clusterIP"] = kubelet["clusterDNS"][0]
     service["spec"]["ports"] = [
         {"name": name.lower(), "port": 53, "protocol": name} for name in ("UDP", "TCP")
     ]
-    with _applied(server, [*yaml.safe_load_all(_DNS), service, pod]):
+    with applied(server, [*yaml.safe_load_all(_DNS), service, dns]):
         yield
 
 
@@ -85,20 +85,21 @@ def running(server: Server, image: str, folder: Path, namespace: str) -> Iterato
     containers = {name: {"command": command} for name, command in _SERVERS.items()}
     for name, port in NAMES.values():
         containers[name]["readinessProbe"] = {"tcpSocket": {"port": port}, "periodSeconds": 1}
-    pod = _pod(namespace, "servers", image, folder, containers)
-    services = [_service(namespace, name, pod["metadata"]["labels"], port) for name, port in NAMES.values()]
+    made = pod(namespace, "servers", image, folder, containers)
+    services = [_service(namespace, name, made["metadata"]["labels"], port) for name, port in NAMES.values()]
     space = {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": namespace}}
-    with _applied(server, [space, *services, pod]):
+    with applied(server, [space, *services, made]):
         yield
 
 
 @contextmanager
-def _applied(server: Server, objects: list[Manifest]) -> Iterator[None]:
-    """Have objects until the end of the block, the last of which is a pod that is to be ready."""
+def applied(server: Server, objects: list[Manifest]) -> Iterator[None]:
+    """Have objects until the end of the block; if the last one is a pod, it is ready."""
     try:
         for each in objects:
             server.apply(each, "tests")
-        eventually(lambda: is_ready(server.call(path_of(objects[-1]))), seconds=120)
+        if objects[-1]["kind"] == "Pod":
+            eventually(lambda: is_ready(server.call(path_of(objects[-1]))), seconds=120)
         yield
     finally:
         for each in reversed(objects):
@@ -106,9 +107,10 @@ def _applied(server: Server, objects: list[Manifest]) -> Iterator[None]:
                 server.delete(path_of(each))
 
 
-def _pod(
+def pod(
     namespace: str, name: str, image: str, folder: Path, containers: dict[str, dict[str, Any]]
 ) -> Manifest:
+    """Return a pod whose containers run programs of a folder."""
     # At its own place: PostgreSQL's programs know theirs.
     mount = {"name": "programs", "mountPath": str(folder), "readOnly": True}
     common = {

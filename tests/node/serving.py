@@ -6,12 +6,14 @@ from contextlib import contextmanager, suppress
 from typing import Any
 
 from components.manifests.metadata import platform_labels
+from components.manifests.observability.monitors import FUNCTION_PORT
 from tests.cluster.server import Refused
 from tests.node.environment import Environment, is_ready
 
 SERVICES = "/apis/serving.knative.dev/v1/namespaces/{}/services"
 ACTIVATOR = "/apis/apps/v1/namespaces/knative-serving/deployments/activator"
 _REVISION = "serving.knative.dev/revision"
+_SERVICE = "serving.knative.dev/service"
 _CONDITIONS = ("ConfigurationsReady", "RoutesReady", "Ready")
 
 
@@ -24,11 +26,10 @@ def serving(environment: Environment) -> Iterator[None]:
     ended = threading.Event()
 
     def play() -> None:
-        while not ended.wait(0.2):
+        while not ended.wait(0.5):
             with suppress(Refused, OSError):  # deleted meanwhile, or a busy API server
                 for service in environment.get(SERVICES)["items"]:
-                    known = service.get("status", {}).get("observedGeneration")
-                    if known != service["metadata"]["generation"]:
+                    if not _is_up(service):
                         _bring_up(environment, service)
 
     _open_the_way(environment)
@@ -63,30 +64,47 @@ def _open_the_way(environment: Environment) -> None:
     environment.server.apply(policy, "tests")
 
 
+def _is_up(service: dict[str, Any]) -> bool:
+    return service.get("status", {}).get("latestReadyRevisionName") == _revision(service)
+
+
+def _revision(service: dict[str, Any]) -> str:
+    return "{name}-{generation:05}".format(**service["metadata"])
+
+
 def _bring_up(environment: Environment, service: dict[str, Any]) -> None:
     """Start the pod of a revision; once it is ready, lead the function's name to it and say so."""
-    name, generation = service["metadata"]["name"], service["metadata"]["generation"]
-    revision = f"{name}-{generation:05}"
+    name, uid, revision = service["metadata"]["name"], service["metadata"]["uid"], _revision(service)
+    owner = {"apiVersion": service["apiVersion"], "kind": "Service", "name": name, "uid": uid}
+    own = f"{revision}-deployment-{uid[:5]}"
     pods = {each["metadata"]["name"]: each for each in environment.pods("function")}
-    if revision not in pods:
-        environment.start(revision, service["spec"]["template"], **{_REVISION: revision})
-        return
-    if not is_ready(pods[revision]):
-        return
-    address = {
-        "apiVersion": "v1",
-        "kind": "Service",
-        "metadata": {"name": name, "namespace": environment.namespace},
-        "spec": {"selector": {_REVISION: revision}, "ports": [{"port": 80, "targetPort": 8080}]},
-    }
-    environment.server.apply(address, "tests")
+    if own not in pods:
+        template = service["spec"]["template"]
+        (container,) = template["spec"]["containers"]
+        container["ports"][0]["name"] = FUNCTION_PORT
+        container["terminationMessagePolicy"] = "FallbackToLogsOnError"
+        environment.start(own, template, **{_REVISION: revision, _SERVICE: name})
+        environment.server.merge(environment.path_of_pod(own), {"metadata": {"ownerReferences": [owner]}})
+        _tell(environment, service, "Unknown")
+    elif is_ready(pods[own]):
+        address = {
+            "apiVersion": "v1",
+            "kind": "Service",
+            "metadata": {"name": name, "namespace": environment.namespace, "ownerReferences": [owner]},
+            "spec": {"selector": {_REVISION: revision}, "ports": [{"port": 80, "targetPort": 8080}]},
+        }
+        environment.server.apply(address, "tests")
+        _tell(environment, service, "True", latestReadyRevisionName=revision)
+        for each in pods:
+            if each.startswith(f"{name}-0") and each != own:
+                environment.server.delete(environment.path_of_pod(each))
+
+
+def _tell(environment: Environment, service: dict[str, Any], ready: str, **more: str) -> None:
     status = {
-        "observedGeneration": generation,
-        "latestCreatedRevisionName": revision,
-        "latestReadyRevisionName": revision,
-        "conditions": [{"type": each, "status": "True"} for each in _CONDITIONS],
+        "observedGeneration": service["metadata"]["generation"],
+        "latestCreatedRevisionName": _revision(service),
+        "conditions": [{"type": each, "status": ready} for each in _CONDITIONS],
     }
-    environment.server.merge(f"{SERVICES}/{name}/status".format(environment.namespace), {"status": status})
-    for each in pods:
-        if each.startswith(f"{name}-0") and each != revision:
-            environment.server.delete(environment.path_of_pod(each))
+    path = f"{SERVICES.format(environment.namespace)}/{service['metadata']['name']}/status"
+    environment.server.merge(path, {"status": status | more})

@@ -1,0 +1,182 @@
+"""What an environment needs around it, as pods in one namespace: storage, RabbitMQ, and who watches."""
+
+import base64
+import contextlib
+import os
+import subprocess
+from collections.abc import Iterator, Sequence
+from pathlib import Path
+from typing import Any
+
+import boto3
+
+from components import naming
+from components.manifests import rabbitmq_cluster, rabbitmq_topology
+from tests import authority
+from tests.cluster.server import Manifest, Server, eventually, path_of
+from tests.node import servers
+from tests.node.conftest import KEY
+from tests.node.connecting import reached
+from tests.rabbitmq.conftest import ARGS, PASSWORD, Operator, Rabbit
+
+STORAGE, RABBITMQ, PROMETHEUS, STATES = "minio", ARGS.cluster, "prometheus", "kube-state-metrics"
+PORTS = {
+    STORAGE: {"s3": 9000},
+    # With TLS its operator leaves out the port `prometheus` (cluster-operator, internal/resource/service.go).
+    RABBITMQ: {"management": 15672, "amqp": 5672, "amqps": 5671, "prometheus-tls": 15691},
+    PROMETHEUS: {"web": 9090},
+    STATES: {"http": 8080},
+}
+"""Each is ready once its first port is open."""
+_RABBITMQ = """\
+loopback_users = none
+listeners.ssl.default = 5671
+prometheus.ssl.port = 15691
+prometheus.ssl.certfile = {0}/metrics/tls.crt
+prometheus.ssl.keyfile = {0}/metrics/tls.key
+ssl_options.certfile = {0}/amqp/tls.crt
+ssl_options.keyfile = {0}/amqp/tls.key
+management.tcp.port = 15672
+management.ssl.port = 15671
+management.ssl.certfile = {0}/amqp/tls.crt
+management.ssl.keyfile = {0}/amqp/tls.key
+"""
+
+
+def install(folder: Path) -> None:
+    """Install their programs. Nobody packages kube-state-metrics: Go builds it, in minutes the first time."""
+    servers.install(folder, "minio-server", "rabbitmq-server>=4", "prometheus")
+    variables = {**os.environ, "GOBIN": str(folder / "bin"), "CGO_ENABLED": "0"}
+    subprocess.run(["go", "install", "k8s.io/kube-state-metrics/v2@v2.16.0"], env=variables, check=True)
+
+
+class Neighbours:
+    """They keep their data in `folder`, and end with `stack`."""
+
+    def __init__(
+        self, server: Server, namespace: str, image: str, programs: Path, stack: contextlib.ExitStack
+    ) -> None:
+        self.namespace, self.folder = namespace, programs / namespace
+        self._server, self._image, self._programs, self._stack = server, image, programs, stack
+        self._pods: dict[str, Manifest] = {}
+        self.folder.mkdir()
+        services = [
+            {
+                "apiVersion": "v1",
+                "kind": "Service",
+                "metadata": {"name": name, "namespace": namespace, "labels": _labels(name)},
+                "spec": {
+                    "selector": _labels(name),
+                    "ports": [{"name": key, "port": port} for key, port in ports.items()],
+                },
+            }
+            for name, ports in PORTS.items()
+        ]
+        space = {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": namespace}}
+        stack.enter_context(servers.applied(server, [space, *_reader(namespace), *services]))
+
+    def address(self, name: str) -> str:
+        """Return the address of one's Service."""
+        return str(
+            self._server.call(f"/api/v1/namespaces/{self.namespace}/services/{name}")["spec"]["clusterIP"]
+        )
+
+    def url(self, name: str, *, inside: bool = False) -> str:
+        """Return the URL of one's first port, for this machine or for pods."""
+        host = f"{name}.{self.namespace}.svc" if inside else self.address(name)
+        return f"http://{host}:{next(iter(PORTS[name].values()))}"
+
+    def start(self, name: str, command: Sequence[str], **variables: str) -> None:
+        """Start one, and wait for it."""
+        probe = {"tcpSocket": {"port": next(iter(PORTS[name].values()))}, "periodSeconds": 2}
+        container = {"command": command, "workingDir": str(self.folder), "readinessProbe": probe}
+        pod = servers.pod(self.namespace, name, self._image, self._programs, {"main": container})
+        pod["metadata"]["labels"] = _labels(name)
+        pod["spec"] |= {"serviceAccountName": "reader", "securityContext": {}}
+        (made,) = pod["spec"]["containers"]
+        made["env"] += [{"name": key, "value": text} for key, text in variables.items()]
+        made["volumeMounts"][0]["readOnly"] = False
+        made["resources"]["requests"]["cpu"] = "50m"
+        self._pods[name] = pod
+        self._begin(name)
+
+    def _begin(self, name: str) -> None:
+        self._server.apply(self._pods[name], "tests")
+        place = self.address(name), next(iter(PORTS[name].values()))
+        eventually(lambda: reached((name, *place)), seconds=300)
+
+    @contextlib.contextmanager
+    def away(self, name: str) -> Iterator[None]:
+        """Kill one for a block, and start it again with what it has on its disk."""
+        self._server.delete(path_of(self._pods[name]))
+        try:
+            yield
+        finally:
+            self._begin(name)
+
+    def storage(self) -> Any:
+        """Start MinIO with an environment's buckets; return its client."""
+        login = {
+            "MINIO_ROOT_USER": KEY["aws_access_key_id"],
+            "MINIO_ROOT_PASSWORD": KEY["aws_secret_access_key"],
+        }
+        self.start(STORAGE, ["minio", "server", "buckets"], MINIO_BROWSER="off", MINIO_UPDATE="off", **login)
+        client = boto3.client("s3", endpoint_url=self.url(STORAGE), **KEY)
+        self._stack.callback(client.close)
+        for bucket in (naming.source_bucket, naming.context_bucket, naming.state_bucket):
+            client.create_bucket(Bucket=bucket("dev"))
+        return client
+
+    def rabbitmq(self) -> Rabbit:
+        """Start RabbitMQ with TLS, and declare an environment's topology in it."""
+        home, host = self.folder, f"{RABBITMQ}.{self.namespace}.svc"
+        for part, name in (("metrics", host), ("amqp", f"{host}.cluster.local")):
+            (home / part).mkdir()
+            authority.issue(home / part, name)
+        (home / "ca.crt").write_text("".join(file.read_text() for file in home.glob("*/ca.crt")))
+        ours = rabbitmq_cluster.configuration(tls=True, size=rabbitmq_cluster.SIZES["dev"])
+        (home / "rabbitmq.conf").write_text(ours + _RABBITMQ.format(home))
+        (home / "plugins").write_text("[rabbitmq_management,rabbitmq_prometheus].\n")
+        files = {"CONFIG_FILE": "rabbitmq", "ENABLED_PLUGINS_FILE": "plugins", "MNESIA_BASE": "mnesia"}
+        places = {f"RABBITMQ_{key}": str(home / file) for key, file in (files | {"LOG_BASE": "log"}).items()}
+        self.start(RABBITMQ, ["rabbitmq-server"], HOME=str(home), LANG="C.UTF-8", **places)
+        trusted = home / "ca.crt"
+        rabbit = Rabbit(
+            5672, 5671, self.url(RABBITMQ), trusted, 0, 15691, trusted, lambda: self.away(RABBITMQ)
+        )
+        for manifest in (rabbitmq_topology.topology(ARGS) | rabbitmq_topology.connections(ARGS)).values():
+            Operator(rabbit, "/").apply(manifest)
+        return rabbit
+
+    def secrets(self, namespace: str) -> None:
+        """Give an environment what cert-manager and RabbitMQ's topology operator would."""
+        user = rabbitmq_topology.HANDLER_USER
+        for name, texts in (
+            (f"{RABBITMQ}-tls", {"ca.crt": (self.folder / "ca.crt").read_text()}),
+            (rabbitmq_topology.credentials(ARGS, user), {"username": user, "password": PASSWORD}),
+        ):
+            data = {key: base64.b64encode(text.encode()).decode() for key, text in texts.items()}
+            secret = {"apiVersion": "v1", "kind": "Secret", "metadata": {"name": name}, "data": data}
+            self._server.call(f"/api/v1/namespaces/{namespace}/secrets", secret)
+
+
+def _labels(name: str) -> dict[str, str]:
+    return {"app.kubernetes.io/name": name, "app.kubernetes.io/component": name.partition("-cluster")[0]}
+
+
+def _reader(namespace: str) -> list[Manifest]:
+    """Return an account that may read what Prometheus and kube-state-metrics do."""
+    kinds = ["endpoints", "jobs", "nodes", "nodes/proxy", "pods", "resourcequotas", "services"]
+    rights = {"apiVersion": "rbac.authorization.k8s.io/v1", "metadata": {"name": namespace}}
+    rule = {"apiGroups": ["", "batch"], "resources": kinds, "verbs": ["get", "list", "watch"]}
+    account = {"name": "reader", "namespace": namespace}
+    return [
+        {"apiVersion": "v1", "kind": "ServiceAccount", "metadata": account},
+        {**rights, "kind": "ClusterRole", "rules": [rule]},
+        {
+            **rights,
+            "kind": "ClusterRoleBinding",
+            "roleRef": {"apiGroup": "rbac.authorization.k8s.io", "kind": "ClusterRole", "name": namespace},
+            "subjects": [{"kind": "ServiceAccount", **account}],
+        },
+    ]
