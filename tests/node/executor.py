@@ -141,7 +141,9 @@ class Build:
         folder = Path(self.settings["WorkingDir"])
         before = {path: path.lstat().st_ctime_ns for path in folder.rglob("*")}
         given = dict(item.split("=", 1) for item in self.settings.get("Env", ()))
-        code = subprocess.run(["sh", "-c", rest], cwd=folder, env={**os.environ, **given}).returncode
+        # Without this program's packages, which pip would take for installed.
+        variables = {**os.environ, "PYTHONPATH": "", **given}
+        code = subprocess.run(["sh", "-c", rest], cwd=folder, env=variables).returncode
         if code:
             how = f"exit status {code}" if code > 0 else "signal: killed"
             sys.exit(
