@@ -47,18 +47,26 @@ def _errors(scope: Scope) -> Alert:
     # The service's numbers: a function's own count each delivery, and die with its process.
     failed = _named(scope.service("knative_lambda_failed_calls"))
     succeeded = "2 * " + total(scope.ours(CALLS, 'status="success"'), "function")  # of five minutes
-    # A process that ends at each call starts only every five minutes in the end: few of its calls are known.
-    restarts = increase(scope.ours("kube_pod_container_status_restarts_total"), "1h", "pod")
-    pods = f"group by (pod, function) ({scope.ours('up', _OF_FUNCTIONS)})"
-    crashes = f"({pods} and on (pod) {restarts} >= {_RESTARTS})"
-    many = f"({failed} >= {_FEW} or {failed} and on (function) {crashes})"
+    many = f"({failed} >= {_FEW} or {_crashes(scope)})"
     return Alert(
         name="FunctionErrorRateHigh",
-        when=f"{many} unless on (function) {succeeded} >= on (function) 99 * {failed}",
+        when=f"{many} unless on (function) {succeeded} >= on (function) 99 * {many}",
         lasts="5m",
         summary=f"{{{{ $value }}}} calls of {NAME} failed in ten minutes.",
         command=GET,
     )
+
+
+def _crashes(scope: Scope) -> str:
+    """Return the restarts in ten minutes of functions that end again and again: each stands for a call.
+
+    A process that is killed logs no call, and its pod waits up to five minutes before it takes the next.
+    """
+    restarts = scope.ours("kube_pod_container_status_restarts_total")
+    lately, often = (increase(restarts, window, "pod") for window in ("10m", "1h"))
+    pods = f"group by (pod, function, name) ({scope.ours('up', _OF_FUNCTIONS)})"
+    ends = _named(f"{pods} * on (pod) group_left () (round({lately}) > 0 and {often} >= {_RESTARTS})")
+    return f"({ends} unless on (function) {scope.service('knative_lambda_broken_functions')})"
 
 
 def _unserved(scope: Scope) -> list[Alert]:

@@ -34,16 +34,14 @@ CASES = cases(r"""
   labels: {function: lambda-a-b, name: a/b}
   fires: ["27 calls of a/b failed in ten minutes."]
 - alert: FunctionErrorRateHigh
-  case: its pod restarts three times in an hour, and takes no calls meanwhile
+  case: its pod restarts three times in an hour, and no call is known
   series:
-    knative_lambda_failed_calls{$service,$ab}: _x9 4x9 stale
     up{$ours,$ab,pod="1"}: 0x40
     kube_pod_container_status_restarts_total{$ours,pod="1"}: 0x9 (2|3)x30
     kube_pod_container_status_restarts_total{$ours,pod="of-another"}: 0+1x40
   at: 15m
-  ends: 19m
   labels: {function: lambda-a-b, name: a/b}
-  fires: ["4 calls of a/b failed in ten minutes."]
+  fires: ["3 calls of a/b failed in ten minutes."]
 - alert: FunctionErrorRateHigh
   case: one event is delivered again and again
   series:
