@@ -18,7 +18,7 @@ import pytest
 
 from components import naming
 from components.manifests.observability.dashboards.panels import LOKI
-from components.manifests.observability.promql import DEAD_LETTERS_JOB, SERVICE_JOB
+from components.manifests.observability.promql import DEAD_LETTERS_JOB, DISPATCHER_PODS, SERVICE_JOB
 from tests.alerts import neighbours
 from tests.alerts.environment import SERVICE_MIB, SOUND, Environment
 from tests.cluster.server import Server, eventually
@@ -320,6 +320,7 @@ def test_all_that_queries_select_was_there(environment: Environment) -> None:
     queries = [re.sub("|".join(spaces), lambda found: spaces[found[0]], query) for query in panels]
     queries += [rule["expr"] for group in environment.groups for rule in group["rules"]]
     wanted = {one for query in queries for one in selectors(query) if one.metric not in NOT_YET}
+    wanted -= {one for one in wanted if DISPATCHER_PODS in str(one)}  # they are played, and no pods
 
     missing = [str(one) for one in wanted if not environment.prometheus.find(f"count_over_time({one}[1d])")]
 
