@@ -47,6 +47,8 @@ logger = logging.getLogger(__name__)
 
 FIRST_WAIT_SECONDS: Final = 0.2
 LONGEST_WAIT_SECONDS: Final = 3.0
+DEPTH_SECONDS: Final = 2.0
+"""Far below the timeout of a scrape: this program is not to look dead while RabbitMQ is away."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -126,8 +128,9 @@ class Sink:
     async def depths(self) -> tuple[float, float]:
         """Return the lengths of the dead letter queue and the poison queue; NaN if unknown."""
         try:
-            return await self._letters.depth(), await self._letters.poison()
-        except DependencyUnavailable:
+            async with asyncio.timeout(DEPTH_SECONDS):
+                return await self._letters.depth(), await self._letters.poison()
+        except (DependencyUnavailable, TimeoutError):
             return math.nan, math.nan
 
 

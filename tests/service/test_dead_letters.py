@@ -161,3 +161,12 @@ def test_letters_are_in_rabbitmq_or_in_a_folder_and_missing_settings_are_all_rep
     with pytest.raises(SettingsError) as refused:
         read({"RABBITMQ_CERT_FILE": "/run/cert"})
     assert not [name for name in (*least, "RABBITMQ_KEY_FILE") if name not in str(refused.value)]
+
+
+async def test_depths_are_unknown_while_the_queue_does_not_answer(monkeypatch):
+    monkeypatch.setattr(app, "DEPTH_SECONDS", 0)
+    sink = app.Sink(
+        AsyncMock(depth=asyncio.Event().wait), AsyncMock(), retries=5, most_replays=3, patience_seconds=1
+    )
+
+    assert str(await sink.depths()) == "(nan, nan)"

@@ -12,6 +12,8 @@ CALLS: Final = "knative_lambda:function_calls:increase5m"
 FAILED_CALLS: Final = 'status="error"'
 
 _FEW: Final = 5
+_RESTARTS: Final = 3
+_OF_FUNCTIONS: Final = 'function!=""'
 _SLOW_SECONDS: Final = 30
 _COLD_START_SECONDS: Final = 10
 _SEVERAL: Final = 3
@@ -45,17 +47,30 @@ def _errors(scope: Scope) -> Alert:
     # The service's numbers: a function's own count each delivery, and die with its process.
     failed = _named(scope.service("knative_lambda_failed_calls"))
     succeeded = "2 * " + total(scope.ours(CALLS, 'status="success"'), "function")  # of five minutes
+    many = f"({failed} >= {_FEW} or {_crashes(scope)})"
     return Alert(
         name="FunctionErrorRateHigh",
-        when=f"{failed} >= {_FEW} unless on (function) {succeeded} >= on (function) 99 * {failed}",
+        when=f"{many} unless on (function) {succeeded} >= on (function) 99 * {many}",
         lasts="5m",
         summary=f"{{{{ $value }}}} calls of {NAME} failed in ten minutes.",
         command=GET,
     )
 
 
+def _crashes(scope: Scope) -> str:
+    """Return the restarts in ten minutes of functions that end again and again: each stands for a call.
+
+    A process that is killed logs no call, and its pod waits up to five minutes before it takes the next.
+    """
+    restarts = scope.ours("kube_pod_container_status_restarts_total")
+    lately, often = (increase(restarts, window, "pod") for window in ("10m", "1h"))
+    pods = f"group by (pod, function, name) ({scope.ours('up', _OF_FUNCTIONS)})"
+    ends = _named(f"{pods} * on (pod) group_left () (round({lately}) > 0 and {often} >= {_RESTARTS})")
+    return f"({ends} unless on (function) {scope.service('knative_lambda_broken_functions')})"
+
+
 def _unserved(scope: Scope) -> list[Alert]:
-    failing = scope.service(FAILING, 'function!=""')
+    failing = scope.service(FAILING, _OF_FUNCTIONS)
     return [
         Alert(
             name="FunctionDoesNotWork",
@@ -85,7 +100,7 @@ def _unserved(scope: Scope) -> list[Alert]:
 def _backlogs(scope: Scope) -> list[Alert]:
     events = f"sum by (function) ({waiting(scope)})"
     # A queue has the name of the function's objects alone, which may be cut. Its pods have the other one.
-    pods = scope.ours("up", 'name!=""', 'function!=""')
+    pods = scope.ours("up", 'name!=""', _OF_FUNCTIONS)
     names = f"group by (function, name) (max_over_time({pods}[1h]))"
     named = f"{events} * on (function) group_left (name) {names} or on (function) {events}"
     return [

@@ -383,6 +383,15 @@
   labels: {function: lambda-a-b, name: a/b}
   fires: ["27 calls of a/b failed in ten minutes."]
 - alert: FunctionErrorRateHigh
+  case: its pod restarts three times in an hour, and no call is known
+  series:
+    up{$ours,$ab,pod="1"}: 0x40
+    kube_pod_container_status_restarts_total{$ours,pod="1"}: 0x9 (2|3)x30
+    kube_pod_container_status_restarts_total{$ours,pod="of-another"}: 0+1x40
+  at: 15m
+  labels: {function: lambda-a-b, name: a/b}
+  fires: ["3 calls of a/b failed in ten minutes."]
+- alert: FunctionErrorRateHigh
   case: one event is delivered again and again
   series:
     knative_lambda_function_invocations_total{$ours,function="lambda-a-b",pod="1",status="error"}: 0+6x40
