@@ -184,10 +184,16 @@ NO_DATA: list[tuple[str, bytes, str]] = [
     ("application/json; charset=iso-8859-1", '"ü"'.encode("latin-1"), "not JSON"),
     ("text/plain", b"\xff", "not UTF-8"),
     ("text/csv; charset=klingon", b"\xff", "as klingon"),
-    ("application/x-www-form-urlencoded", b"a=1", "urlencoded"),
-    *((kind, b"a=1", "content type") for kind in ("multipart/form-data; boundary=x", "json", "/", "text/")),
+    *((kind, b"a=1", "content type") for kind in ("json", "/", "text/", "multipart/", "multipart/;a")),
 ]
 """The same of what is refused, and why."""
+
+FORMS = [
+    "application/x-www-form-urlencoded",
+    "Application/X-WWW-Form-Urlencoded ; a=b",
+    "multipart/form-data; a=b",
+]
+"""Refused in events. A call with one is a request of the web, see test_routes.py."""
 
 OWN_WAYS = [
     (b"1234567890123456789", WHOLE),
@@ -386,10 +392,10 @@ HTTP: list[tuple[str, bytes, int]] = [
     ("3,000 headers", _posted(**{f"a{number}": "1" for number in range(3000)}, **{"ce-ext": "1"}), 200),
     ("a large head", _posted(**{"X-A": "x" * 60_000}), 431),
     ("TLS", b"\x16\x03\x01\x02\x00\x01\x00\x01\xfc\x03\x03\r\n\r\n", 400),
-    *((line, _posted(f"{line} HTTP/1.1"), 405) for line in ("GET /", "HEAD /", "PUT /", "POST /health")),
+    *((line, _posted(f"{line} HTTP/1.1"), 405) for line in ("POST /health", "PUT /metrics")),
     *(
         (line, _posted(f"{line} HTTP/1.1"), 404)
-        for line in ("POST //", "GET /x", "GET /health/", "OPTIONS *")
+        for line in ("GET /favicon.ico", "GET /_knative-lambda/health")
     ),
 ]
 """Requests, and the status of their answers."""
@@ -421,6 +427,8 @@ def _data() -> Iterator[Compared]:
             yield Compared(_named(mode, kind, body), make(kind, body), Data(data))
         for kind, body, why in NO_DATA:
             yield Compared(_named(mode, kind, body), make(kind, body), Refused(400, why))
+        for kind in FORMS if mode != "call" else ():
+            yield Compared(_named(mode, kind), make(kind, b"a=1"), Refused(400, "content type"))
         yield Compared(_named(mode, *SHIFT_JIS), make(*SHIFT_JIS), differs=CHARSET)
 
 

@@ -84,6 +84,14 @@ def call_for_run(function, kind="order.paid", subject=None):
     )
 
 
+@pytest.mark.parametrize(
+    ("method", "path", "status"), [("GET", "/", 405), ("GET", "/a", 404), ("POST", "/", 400)]
+)
+def test_requests_of_the_web_are_refused(function, method, path, status):
+    reply = function.request(method, path, b"a=1", {"content-type": "application/x-www-form-urlencoded"})
+    assert (reply.status, b"http: {}" in reply.body) == (status, False)
+
+
 def test_events_go_back_to_the_platform_as_calls_that_it_keeps(function):
     paid = handed_back(function.send({"order": "grün"}, **PAID, x_correlation_id="c-1"))
     empty = handed_back(function.send(None, **PAID))

@@ -111,10 +111,3 @@ def test_a_function_does_not_start_with_a_guard_that_keeps_nobody_out(web, name,
 
     assert function.exit_status() == 78
     assert function.records()[-1]["message"].startswith(f"{name} cannot guard the public address; allowed: ")
-
-
-@pytest.mark.parametrize(("method", "kind"), [("GET", ""), ("POST", "application/x-www-form-urlencoded")])
-def test_a_handler_for_events_tells_a_browser_how_it_would_answer_the_web(plain, method, kind):
-    answer = plain.request(method, "/", b"a=1" if kind else None, {"content-type": kind})
-
-    assert "add `http: {}` below `spec` in its function.yaml" in answer.body.decode()

@@ -12,7 +12,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 from prometheus_client.openmetrics.parser import text_string_to_metric_families
 
-from tests.runtimes.compared import STRUCTURED
+from tests.runtimes.compared import FORMS, STRUCTURED
 from tests.runtimes.conftest import LANGUAGES
 from tests.runtimes.process import EVENT, JSON, LABELS, PATIENCE_SECONDS, TRACEPARENT
 
@@ -229,9 +229,55 @@ def url(common):
     return common("url", HANDLER="web:parser.handler")
 
 
-def test_a_request_to_a_url_is_an_event_of_version_2_and_an_event_stays_as_it_is(url):
+@pytest.fixture(params=[{"HANDLER": "web:parser.handler"}, {}], ids=["http", "plain"])
+def any_url(common, request):
+    """That handler, with `http:` and without."""
+    return common("url", **request.param)
+
+
+@pytest.mark.parametrize(
+    ("method", "path", "kind", "body", "is_request"),
+    [
+        *((method, "/", "", b"", True) for method in ("GET", "PUT", "DELETE", "OPTIONS")),
+        *(("POST", path, "application/json", b"{}", True) for path in ("/orders", "//", "/health/")),
+        *(("POST", "/", kind, b"a=1", True) for kind in FORMS),
+        *(("POST", "/", kind, b"", False) for kind in ("", *FORMS)),
+        *(("POST", "/", kind, b"{}", False) for kind in ("application/json", "text/csv")),
+    ],
+)
+def test_what_is_no_call_of_a_plain_handler_is_a_request(common, method, path, kind, body, is_request):
+    reply = common("url").request(method, path, body, {"content-type": kind})
+
+    assert reply.data.get("rawPath") == (path if is_request else None)
+    assert ("ce-id" in reply.headers) != is_request
+
+
+def test_a_visit_to_a_plain_handler_is_one_call(run):
+    function = run("url")
+
+    assert [function.request("GET", path).status for path in ("/?a=1", "/favicon.ico")] == [200, 404]
+    assert samples(function)["invocations_total status=success"] == 1
+    function.wait_for_record(http={"method": "GET", "path": "/", "status": 200})
+
+
+@pytest.mark.parametrize(
+    ("language", "file", "code"),
+    [
+        ("python", "parser.py", "import sys\ndef handler(event): return [*sys.modules]"),
+        ("nodejs", "parser.js", "exports.handler = async () => Object.keys(require.cache);"),
+    ],
+)
+def test_a_plain_handler_loads_the_web_at_its_first_request(functions, language, file, code):
+    function = functions.run(language, {file: code})
+
+    answers = (function.send({}), function.request("GET", "/"))
+
+    assert [b"function_urls" in answer.body for answer in answers] == [False, True]
+
+
+def test_a_request_to_a_url_is_an_event_of_version_2_and_an_event_stays_as_it_is(any_url):
     headers = {"host": "f.here", "user-agent": "me", "accept-encoding": "gzip"}
-    event = url.request("GET", "/a%20b?x=1&x=%26&y=", headers=headers | {"Cookie": "a=1; b=2"}).data
+    event = any_url.request("GET", "/a%20b?x=1&x=%26&y=", headers=headers | {"Cookie": "a=1; b=2"}).data
     about = event.pop("requestContext")
     assert event == {
         "version": "2.0",
@@ -248,7 +294,7 @@ def test_a_request_to_a_url_is_an_event_of_version_2_and_an_event_stays_as_it_is
     assert about["domainName"] == "f.here"
     assert about["domainPrefix"] == "f"
     assert re.fullmatch(r"\d\d/[A-Z][a-z]{2}/\d{4}(:\d\d){3} \+0000", about["time"])
-    assert url.send({"a": 1}).data["result"] == {"statusCode": 200, "body": {"a": 1}}
+    assert any_url.send({"a": 1}).data["result"] == {"statusCode": 200, "body": {"a": 1}}
 
 
 @pytest.mark.parametrize(
@@ -284,8 +330,8 @@ def test_the_body_of_a_request_to_a_url_is_a_text_or_base64(url, kind, body, wan
         ({"statusCode": 99}, 500, {}, None),
     ],
 )
-def test_the_result_of_a_url_is_its_answer(url, result, status, headers, body):
-    reply = url.request("POST", "/return", json.dumps(result).encode(), JSON)
+def test_the_result_of_a_url_is_its_answer(any_url, result, status, headers, body):
+    reply = any_url.request("POST", "/return", json.dumps(result).encode(), JSON)
 
     assert (reply.status, {name: reply.headers[name] for name in headers}) == (status, headers)
     assert reply.body == body or (body is None and reply.data["error"].startswith("RUNTIME_ERROR;"))

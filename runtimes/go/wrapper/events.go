@@ -97,11 +97,7 @@ func decode(header http.Header, body []byte, newID func() string) (*event, error
 	if _, isEvent := header["Ce-Specversion"]; isEvent && contentType == "" {
 		contentType = jsonData // eventing-rabbitmq drops a content type that is an AMQP property
 	}
-	mediaType := contentType
-	if contentType != jsonData {
-		mediaType, _, _ = strings.Cut(contentType, ";")
-		mediaType = strings.ToLower(strings.TrimSpace(mediaType))
-	}
+	mediaType := mediaTypeOf(contentType)
 	if packed := header["Content-Encoding"]; packed != nil && (strings.HasPrefix(mediaType, "text/") || isJSON(mediaType)) {
 		plain, err := unpacked(body, packed[0]) // bytes reach the handler as they were sent
 		if err != nil {
@@ -195,7 +191,7 @@ func (e *event) hold(body []byte, mediaType, contentType string) error {
 		e.content = body
 	default:
 		return refuse("content type '%s': a body has to be JSON, as application/json or %s, text, as text/plain, "+
-			"or bytes, as application/octet-stream; for forms %s", mediaType, structuredAs, forTheWeb)
+			"or bytes, as application/octet-stream", mediaType, structuredAs)
 	}
 	e.data, _ = json.Marshal(e.content) // texts and bytes always can be
 	return nil
@@ -207,12 +203,28 @@ func isJSON(mediaType string) bool {
 	return consistsOf(kind, mediaName+"+") && (subtype == "json" || isOne && consistsOf(format, mediaName))
 }
 
-const forTheWeb = "have the function answer the web: add `http: {}` below `spec` in its function.yaml"
-
 // isBytes tells what reaches a handler as bytes; forms are refused, and so is what says no type.
 func isBytes(mediaType string) bool {
 	kind, subtype, _ := strings.Cut(mediaType, "/")
-	return kind != "" && subtype != "" && kind != "multipart" && mediaType != "application/x-www-form-urlencoded"
+	return kind != "" && subtype != "" && !isFormType(mediaType)
+}
+
+func isFormType(mediaType string) bool {
+	kind, subtype, _ := strings.Cut(mediaType, "/")
+	return kind == "multipart" && subtype != "" || mediaType == "application/x-www-form-urlencoded"
+}
+
+// isForm says whether a request holds a form, and is no event.
+func isForm(header http.Header, body []byte) bool {
+	return header["Ce-Specversion"] == nil && len(body) > 0 && isFormType(mediaTypeOf(header.Get("Content-Type")))
+}
+
+func mediaTypeOf(contentType string) string {
+	if contentType == jsonData {
+		return contentType
+	}
+	mediaType, _, _ := strings.Cut(contentType, ";")
+	return strings.ToLower(strings.TrimSpace(mediaType))
 }
 
 func isWhole(number string) bool { return consistsOf(strings.TrimPrefix(number, "-"), digits) }

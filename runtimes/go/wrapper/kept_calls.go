@@ -101,15 +101,20 @@ func (k *keptCalls) begin(c *call) {
 	}
 }
 
+// end says that it has ended, and returns the bytes of the requests that it has sent.
+func (k *keptCalls) end(c *call) int {
+	if k == nil || k.running == nil {
+		return 0
+	}
+	return k.running.end(c)
+}
+
 // add keeps a call if it is its turn.
 func (k *keptCalls) add(request *request, c *call, made outcome) {
 	if k == nil {
 		return
 	}
-	size := min(len(request.body), maxKeptBytes) + min(len(made.result), maxKeptBytes)
-	if k.running != nil {
-		size += k.running.end(c)
-	}
+	size := min(len(request.body), maxKeptBytes) + min(len(made.result), maxKeptBytes) + k.end(c)
 	k.lock.Lock()
 	defer k.lock.Unlock()
 	if since := time.Since(k.filled); since > refillAfter {

@@ -11,7 +11,7 @@
 // (what handlers return, as JSON), invoker (running the function within its time), replies (outcomes to responses, pure),
 // dead_letters (events that are refused for good), metrics, memory (its limit), tracing (spans), kept_calls (a sample of
 // them) with masks and outgoing_requests, routes, http11 (requests and answers), server, shutdown.
-// Web functions add exchanges (answers in pieces), function_urls (requests as AWS's events), applications (an http.Handler
+// The web adds exchanges (answers in pieces), function_urls (requests as AWS's events), applications (an http.Handler
 // as a handler), public_requests (guards) and web_routes. Files of the same name do the same in all languages.
 package wrapper
 

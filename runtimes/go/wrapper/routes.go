@@ -46,16 +46,15 @@ func (a *app) fail(onStuck func()) {
 	onStuck()
 }
 
-// respond answers a request.
+// respond answers a request: events on POST /, health, metrics; the rest is the web.
 func (a *app) respond(request *request, early func(*response)) *response {
 	method, path := request.method, request.path
 	reading := method == http.MethodGet || method == http.MethodHead
 	switch path {
 	case "/":
-		if method == http.MethodPost {
+		if method == http.MethodPost && !isForm(request.header, request.body) {
 			return a.event(request, early)
 		}
-		return problem(http.StatusMethodNotAllowed, method+" / is not served; POST an event, or "+forTheWeb, "POST")
 	case "/health", "/healthz", "/ready", "/readyz", "/metrics":
 		switch {
 		case !reading:
@@ -65,7 +64,11 @@ func (a *app) respond(request *request, early func(*response)) *response {
 		}
 		return a.health()
 	}
-	return problem(http.StatusNotFound, "served are POST / and GET /health, /healthz, /ready, /readyz, /metrics", "")
+	// Browsers ask for an icon unbidden, and the platform for ownPaths while a function changes its kind.
+	if a.settings.web || path == "/favicon.ico" || strings.HasPrefix(path, ownPaths+"/") {
+		return problem(http.StatusNotFound, "this path is not served", "")
+	}
+	return webApp{app: a}.request(request, early)
 }
 
 func (a *app) health() *response {

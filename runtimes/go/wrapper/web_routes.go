@@ -10,7 +10,8 @@ import (
 
 // The routes of a web function: all are its own, but for events and the platform's paths below ownPaths.
 //
-// A request is a call like any other: it waits for a place, has its time, and is counted and logged.
+// A request is a call like any other: it waits for a place, has its time, and is counted and logged. It is not kept, as it
+// holds cookies and keys.
 
 const (
 	ownPaths = "/_knative-lambda"
@@ -54,6 +55,7 @@ func (w webApp) request(request *request, early func(*response)) *response {
 	found := &event{attributes: map[string]string{"specversion": "1.0", "id": newID(), "source": directSource, "type": directType}}
 	c := w.tracer.begin(newCall(&w.settings, request.header, found, w.metrics.begin()), w.tracer.receive())
 	c.exchange = newExchange(request, c)
+	w.kept.begin(c)           // or what it sends would be kept with an event that runs beside it
 	path := request.rawPath() // before an application changes it
 	conclude := func(made outcome) *response { return w.conclude(c, path, made) }
 	if w.refusing.Load() {
@@ -80,6 +82,7 @@ func (w webApp) request(request *request, early func(*response)) *response {
 
 // conclude counts and logs a request, and returns what is left to send.
 func (w webApp) conclude(c *call, path string, made outcome) *response {
+	w.kept.end(c)
 	status, begun, whole := c.exchange.takeAway()
 	rest := &response{isSent: true, last: !whole}
 	switch {

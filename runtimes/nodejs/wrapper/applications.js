@@ -1,5 +1,5 @@
 'use strict';
-// Web applications as handlers. Loaded for web functions only.
+// Web applications as handlers. Loaded for the web only.
 //
 // An application is what a module exports: something with `fetch`, or with GET, POST and so on; one of Express or Koa; a
 // server of node:http; a function of `req` and `res`. Or it is the server that the module has told to listen. An event

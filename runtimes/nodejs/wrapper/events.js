@@ -20,9 +20,8 @@ const BY_HEADER = Object.fromEntries(ATTRIBUTES.map((name) => [`ce-${name}`, nam
 const ATTRIBUTE_NAME = /^[a-z0-9]{1,64}$/;
 const JSON_DATA = 'application/json';
 const JSON_TYPE = /^[\w.!#$&^+-]+\/(?:[\w.!#$&^-]+\+)?json$/;
-// What is refused as data: a caller that meant JSON finds out, and so does one who says nothing.
-const FOR_THE_WEB = 'have the function answer the web: add `http: {}` below `spec` in its function.yaml';
-const FORM_TYPE = /^(?:multipart\/.*|application\/x-www-form-urlencoded|(?!.+\/.).*)$/;
+const FORM_TYPE = /^\s*(?:multipart\/[^;]|application\/x-www-form-urlencoded\s*(?:;|$))/i;
+const MEDIA_TYPE = /.\/./;
 const QUOTED = /^"((?:[^"\\]|\\.)*)"$/;
 const RFC_3339 = /^\d{4}-\d\d-\d\dT(?!24)\d\d:\d\d:\d\d(?:\.\d+)?(?:Z|[+-]\d\d:\d\d)$/i;
 const BASE64 = /^(?:[A-Za-z0-9+/]{4})*(?:[A-Za-z0-9+/]{2}==|[A-Za-z0-9+/]{3}=)?$/;
@@ -64,6 +63,11 @@ function decode(headers, body, newId) {
     return unwrapped(call.envelope, call.data);
   }
   return type === START_TYPE && extensions.invocation !== undefined ? restored(call) : call;
+}
+
+/** Say whether a request holds a form, and is no event. */
+function isForm({ headers, body }) {
+  return !('ce-specversion' in headers) && body.length > 0 && FORM_TYPE.test(headers['content-type']);
 }
 
 /** Return what a request that is refused says of its event, as far as that can be read: it is in the log. */
@@ -165,10 +169,10 @@ function explained(read, prefix = '') {
 /** Return JSON's value, a text, or the bytes of anything else. */
 function content(body, mediaType, contentType) {
   if (!body.length || JSON_TYPE.test(mediaType)) return json(body);
-  if (FORM_TYPE.test(mediaType)) {
+  if (FORM_TYPE.test(mediaType) || !MEDIA_TYPE.test(mediaType)) {
     throw new InvalidEvent(
       `content type '${mediaType}': a body has to be JSON, as application/json or application/cloudevents+json, ` +
-        `text, as text/plain, or bytes, as application/octet-stream; for forms ${FOR_THE_WEB}`,
+        'text, as text/plain, or bytes, as application/octet-stream',
     );
   }
   if (!mediaType.startsWith('text/')) return body;
@@ -260,4 +264,4 @@ function isRecord(value) {
   return value !== null && typeof value === 'object' && !Array.isArray(value);
 }
 
-module.exports = { FOR_THE_WEB, ATTRIBUTES, DIRECT_SOURCE, DIRECT_TYPE, InvalidEvent, decode, described, unquote };
+module.exports = { ATTRIBUTES, DIRECT_SOURCE, DIRECT_TYPE, InvalidEvent, decode, described, isForm, unquote };

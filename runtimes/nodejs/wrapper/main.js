@@ -31,7 +31,8 @@ async function main() {
   process.chdir(code);
   process.env.PATH = [path.join(code, 'node_modules', '.bin'), process.env.PATH].join(path.delimiter);
   // Runs have their journal, and requests of the web hold cookies and keys.
-  const keeping = settings.web || settings.durable !== 'false' ? null : keepingFrom(process.env);
+  const isPlain = !settings.web && settings.durable === 'false';
+  const keeping = isPlain ? keepingFrom(process.env) : null;
   let app = null;
   // Before the function's code takes what sends requests.
   if (keeping?.requests) require('./outgoing_requests').keep(() => app?.invoker.current()?.context);
@@ -48,6 +49,7 @@ async function main() {
   const Routes = settings.web ? require('./web_routes').WebApp : App;
   app = new Routes(settings, handler, stop, tracer);
   app.kept = keeping && new KeptCalls(keeping);
+  if (isPlain) app.web = (request, send) => require('./web_routes').answer(app, request, send); // not loaded for nothing
   const handle = (request, send) => app.handle(request, send);
   const server = new Server(replayed ? replayed.around(handle) : handle, settings.maxBodyBytes);
   const port = await server.listen(settings.host, settings.port);

@@ -1,11 +1,11 @@
 'use strict';
-// The routes: events on POST /, health, metrics. What happens between a request and its reply.
+// The routes: events on POST /, health, metrics; the rest is the web. What happens between a request and its reply.
 
 const { randomUUID } = require('node:crypto');
 const { Context, correlationId, parseTrace } = require('./context');
 const durable = require('./durable');
 const { platformOf } = require('./durable_calls');
-const { FOR_THE_WEB, InvalidEvent, decode, described } = require('./events');
+const { InvalidEvent, decode, described, isForm } = require('./events');
 const failures = require('./call_failures');
 const { Invoker } = require('./invoker');
 const logs = require('./logs');
@@ -16,6 +16,7 @@ const { milliseconds, reply } = require('./replies');
 const { deliverable } = require('./results');
 const { INTERRUPTION } = require('./watchdog');
 
+const OWN = '/_knative-lambda'; // before the paths of health and metrics in a web function
 const HEALTH = new Set(['/health', '/healthz', '/ready', '/readyz']);
 const NO_METADATA = Object.freeze({});
 
@@ -25,6 +26,7 @@ class App {
   invoker;
   tracer;
   kept = null; // what keeps a sample of the calls
+  web = null; // answers requests of the web; null: they are refused
   accepting = true;
   #onStuck;
   #eventOf;
@@ -53,12 +55,13 @@ class App {
   /** Answer a request. */
   handle(request, send) {
     const { method, path } = request;
-    if (path === '/') {
-      const told = this.#settings.reportRefused ? (answer) => send(withEvent(answer, request)) : send;
-      if (method === 'POST') this.#event(request, told);
-      else send(problem(405, `${method} / is not served; POST an event, or ${FOR_THE_WEB}`, 'Allow', 'POST'));
+    if (path === '/' && method === 'POST' && !(this.web && isForm(request))) {
+      this.#event(request, this.#settings.reportRefused ? (answer) => send(withEvent(answer, request)) : send);
     } else if (!HEALTH.has(path) && path !== '/metrics') {
-      send(problem(404, 'served are POST / and GET /health, /healthz, /ready, /readyz, /metrics'));
+      // Browsers ask for an icon unbidden, and the platform for OWN while a function changes its kind.
+      if (this.web && path !== '/favicon.ico' && !path.startsWith(`${OWN}/`)) this.web(request, send);
+      else if (path === '/') send(problem(405, `${method} / is not served; POST an event`, 'Allow', 'POST'));
+      else send(problem(404, 'this path is not served'));
     } else if (method !== 'GET' && method !== 'HEAD') {
       send(problem(405, `${method} ${path} is not served`, 'Allow', 'GET, HEAD'));
     } else if (path === '/metrics') {
@@ -230,4 +233,4 @@ function problem(status, message, ...headers) {
   return { status, headers: ['Content-Type', 'application/json', ...headers], body: JSON.stringify({ error: message }) };
 }
 
-module.exports = { App, logOutcome, problem };
+module.exports = { App, OWN, logOutcome, problem };

@@ -1,7 +1,8 @@
 'use strict';
 // The routes of a web function: all are its own, but for events and the platform's paths below OWN.
 //
-// A request is a call like any other: it waits for a place, has its time, and is counted and logged.
+// A request is a call like any other: it waits for a place, has its time, and is counted and logged. It is not kept, as it
+// holds cookies and keys. Other functions load this at their first request.
 
 const { randomUUID } = require('node:crypto');
 const { IncomingMessage } = require('node:http');
@@ -9,9 +10,8 @@ const { Exchange } = require('./applications');
 const failures = require('./call_failures');
 const { DIRECT_SOURCE, DIRECT_TYPE } = require('./events');
 const functionUrls = require('./function_urls');
-const { App, logOutcome, problem } = require('./routes');
+const { App, OWN, logOutcome, problem } = require('./routes');
 
-const OWN = '/_knative-lambda';
 const GONE = 499; // status in the log of a request whose caller did not wait for one, as nginx has it
 const STRUCTURED = /^application\/cloudevents\+json/i;
 
@@ -37,49 +37,50 @@ class WebApp extends App {
     } else if (path === '/' && method === 'POST' && ('ce-specversion' in headers || STRUCTURED.test(headers['content-type']))) {
       super.handle(request, send);
     } else {
-      this.#request(request, send);
+      answer(this, request, send);
     }
   }
+}
 
-  #request(request, send) {
-    const { headers, body, caller } = request;
-    const { response } = caller;
-    this.tracer?.receive();
-    const envelope = { specversion: '1.0', id: randomUUID(), source: DIRECT_SOURCE, type: DIRECT_TYPE, extensions: {} };
-    const context = this.contextOf(headers, { envelope }, this.metrics.begin());
-    if (!this.accepting) {
-      this.#conclude(request, context, { failure: failures.shuttingDown(), seconds: 0 }, send);
-      return;
-    }
-    const { isApplication } = this.handler;
-    const data = isApplication ? new Exchange(readable(caller, body), response) : functionUrls.eventOf(request, context);
-    this.invoker.call(data, context, Infinity, caller, (outcome) => {
-      try {
-        if (!isApplication && !outcome.failure) functionUrls.answer(response, outcome.result);
-      } catch ({ message }) {
-        outcome.failure = failures.badAnswer(message);
-      }
-      this.#conclude(request, context, outcome, send);
-    });
+/** Answer a request of the web. */
+function answer(app, request, send) {
+  const { headers, body, caller } = request;
+  const { response } = caller;
+  app.tracer?.receive();
+  const envelope = { specversion: '1.0', id: randomUUID(), source: DIRECT_SOURCE, type: DIRECT_TYPE, extensions: {} };
+  const context = app.contextOf(headers, { envelope }, app.metrics.begin());
+  if (!app.accepting) {
+    conclude(app, request, context, { failure: failures.shuttingDown(), seconds: 0 }, send);
+    return;
   }
+  const { isApplication } = app.handler;
+  const data = isApplication ? new Exchange(readable(caller, body), response) : functionUrls.eventOf(request, context);
+  app.invoker.call(data, context, Infinity, caller, (outcome) => {
+    try {
+      if (!isApplication && !outcome.failure) functionUrls.answer(response, outcome.result);
+    } catch ({ message }) {
+      outcome.failure = failures.badAnswer(message);
+    }
+    conclude(app, request, context, outcome, send);
+  });
+}
 
-  /** Count and log a request, and end its answer if it has failed: one that has begun is broken off. */
-  #conclude({ method, path, caller: { response, socket } }, context, outcome, send) {
-    let status = response.headersSent ? response.statusCode : GONE;
-    if (outcome.failure && !response.headersSent) {
-      const answer = refusal(outcome.failure, context);
-      for (const name of response.getHeaderNames()) response.removeHeader(name);
-      status = answer.status;
-      send(answer);
-    } else if (!this.accepting || (outcome.failure && !response.writableEnded)) {
-      socket?.destroySoon();
-    }
-    if (status >= 500) outcome.failure ??= failures.badAnswer(`the answer has the status ${status}`);
-    this.count(context, outcome);
-    logOutcome(context, outcome, { method, path, status });
-    context.recording?.record(outcome);
-    context.recording?.finish();
+/** Count and log a request, and end its answer if it has failed: one that has begun is broken off. */
+function conclude(app, { method, path, caller: { response, socket } }, context, outcome, send) {
+  let status = response.headersSent ? response.statusCode : GONE;
+  if (outcome.failure && !response.headersSent) {
+    const refused = refusal(outcome.failure, context);
+    for (const name of response.getHeaderNames()) response.removeHeader(name);
+    status = refused.status;
+    send(refused);
+  } else if (!app.accepting || (outcome.failure && !response.writableEnded)) {
+    socket?.destroySoon();
   }
+  if (status >= 500) outcome.failure ??= failures.badAnswer(`the answer has the status ${status}`);
+  app.count(context, outcome);
+  logOutcome(context, outcome, { method, path, status });
+  context.recording?.record(outcome);
+  context.recording?.finish();
 }
 
 /** Return a request as the stream that frameworks expect; the server has taken its body from the parser. */
@@ -96,4 +97,4 @@ function refusal({ code, status }, context) {
   return status === 503 ? problem(503, message, 'Retry-After', '1') : problem(status === 504 ? 504 : 500, message);
 }
 
-module.exports = { WebApp };
+module.exports = { WebApp, answer };

@@ -1,4 +1,4 @@
-"""Web applications as handlers. Loaded for web functions only.
+"""Web applications as handlers. Loaded for the web only.
 
 An application is told from a handler by its arguments: three are ASGI's, and `environ` or `start_response`
 WSGI's. An event reaches it as `POST /` with the event's data, and its answer becomes the call's result.

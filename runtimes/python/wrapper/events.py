@@ -34,9 +34,8 @@ _PLAIN = re.compile(r"[ !#$&-~]*")
 _PERCENT = re.compile(r"%([0-9A-Fa-f]{2})")
 _QUOTED = re.compile(r'"((?:[^"\\]|\\.)*)"')
 _ESCAPED = re.compile(r"\\(.)")
-FOR_THE_WEB = "have the function answer the web: add `http: {}` below `spec` in its function.yaml"
-_FORM_TYPE = re.compile(r"multipart/.*|application/x-www-form-urlencoded|(?!.+/.).*")
-"""What is refused as data: a caller that meant JSON finds out, and so does one who says nothing."""
+_FORM_TYPE = re.compile(r"\s*(?:multipart/[^;]|application/x-www-form-urlencoded\s*(?:;|$))", re.IGNORECASE)
+_MEDIA_TYPE = re.compile(r".+/.+")
 _JSON_TYPE = re.compile(r"[\w.!#$&^+-]+/(?:[\w.!#$&^-]+\+)?json", re.ASCII)
 
 
@@ -111,6 +110,13 @@ def decode(headers: Mapping[str, str], body: bytes, *, new_id: Callable[[], str]
     if envelope.type == START_TYPE and "invocation" in envelope.extensions:
         return _restored(envelope, data)
     return Call(envelope, data)
+
+
+def is_form(headers: Mapping[str, str], body: bytes) -> bool:
+    """Return whether a request holds a form, and is no event."""
+    if "ce-specversion" in headers or not body:
+        return False
+    return _FORM_TYPE.match(headers.get("content-type", "")) is not None
 
 
 def described(headers: Mapping[str, str], body: bytes, *, new_id: Callable[[], str]) -> Envelope:
@@ -206,11 +212,10 @@ def _content(body: bytes, media_type: str, content_type: str) -> Any:
     """Return JSON's value, a text, or the bytes of anything else."""
     if not body or media_type == "application/json" or _JSON_TYPE.fullmatch(media_type):
         return _json(body)
-    if _FORM_TYPE.fullmatch(media_type):
+    if _FORM_TYPE.match(media_type) or not _MEDIA_TYPE.fullmatch(media_type):
         raise InvalidEvent(
             f"content type {media_type!r}: a body has to be JSON, as application/json or "
-            "application/cloudevents+json, text, as text/plain, or bytes, as application/octet-stream; "
-            f"for forms {FOR_THE_WEB}"
+            "application/cloudevents+json, text, as text/plain, or bytes, as application/octet-stream"
         )
     if not media_type.startswith("text/"):
         return body

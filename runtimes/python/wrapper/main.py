@@ -14,10 +14,11 @@ import time
 from typing import TYPE_CHECKING
 
 from . import handlers, logs, shutdown
+from .http11 import Request, Response
 from .kept_calls import KeptCalls, keeping_from
 from .main_thread import MainThread
 from .routes import App
-from .server import Limits, Server
+from .server import Connection, Limits, Server
 from .settings import InvalidSettings, Settings, sends_spans, settings_from
 
 if TYPE_CHECKING:
@@ -113,6 +114,7 @@ def _serve(
         main_thread=main_thread,
         platform=_platform(settings),
         kept=kept,
+        web=None if settings.web or settings.durable != "false" else _answer_request,
     )
     app.begin()
     limits = Limits(max_body_bytes=settings.max_body_bytes)
@@ -143,6 +145,12 @@ def _routes(settings: Settings) -> type[App]:
     from .web_routes import WebApp  # not loaded for nothing
 
     return WebApp
+
+
+def _answer_request(app: App, request: Request, connection: Connection) -> Response | None:
+    from .web_routes import answer  # not loaded for nothing
+
+    return answer(app, request, connection)
 
 
 def _kept(settings: Settings) -> KeptCalls | None:

@@ -1,4 +1,4 @@
-"""The routes: events on POST /, health, metrics. What happens between a request and its response."""
+"""The routes: events on POST /, health, metrics; the rest is the web. From a request to its response."""
 
 import json
 import logging
@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any
 from . import call_failures, dead_letters, durable, logs, pending_connections, replies
 from .call_failures import Failure, Outcome
 from .context import Context, correlation_id, current, new_id, parse_trace
-from .events import FOR_THE_WEB, Call, InvalidEvent, decode, described
+from .events import Call, InvalidEvent, decode, described, is_form
 from .handlers import Handler
 from .http11 import Request, Response
 from .invoker import Invoker
@@ -24,6 +24,8 @@ if TYPE_CHECKING:
     from .durable_calls import Platform, Replays
     from .tracing import Tracer
 
+OWN = "/_knative-lambda"
+"""Before the paths of health and metrics in a web function."""
 _log = logging.getLogger("wrapper")
 _JSON = "Content-Type: application/json"
 _HEALTH_PATHS = frozenset({"/health", "/healthz", "/ready", "/readyz"})
@@ -42,19 +44,22 @@ class App:
         tracer: "Tracer | None" = None,
         platform: "Platform | Replays | None" = None,
         kept: KeptCalls | None = None,
+        web: "Callable[[App, Request, Connection], Response | None] | None" = None,
     ) -> None:
+        self._web = web
+        """Answers requests of the web; None: they are refused."""
         self.kept = kept
         self._settings = settings
-        self._handler = handler
+        self.handler = handler
         self._platform = platform
         """Who calls a durable function; None: it is none."""
         self._tracer = tracer
         self._on_stuck = on_stuck
-        self._accepting = True
+        self.accepting = True
         self.stuck = False
         """A handler did not end; the instance has to be replaced."""
         self.metrics = Metrics(settings.function_name, settings.function_namespace)
-        self._invoker = Invoker(
+        self.invoker = Invoker(
             handler,
             timeout_seconds=settings.timeout_seconds,
             max_concurrency=settings.max_concurrency,
@@ -70,22 +75,24 @@ class App:
 
     def watch(self) -> None:
         """Get ready for calls; in another thread than the main one."""
-        self._invoker.watch()
+        self.invoker.watch()
         pending_connections.watch(self.metrics.is_slow)
 
     def __call__(self, request: Request, connection: Connection) -> Response | None:
         """Answer a request; None when it was answered early, because its time was over."""
-        if request.path == "/" and request.method == "POST":
+        path, web = request.path, self._web
+        if path == "/" and request.method == "POST" and not (web and is_form(request.headers, request.body)):
             response = self._event(request, connection)
             if response is None or not self._settings.report_refused:
                 return response
             return dead_letters.with_event(response, request)
-        if request.path == "/":
-            return problem(
-                405, f"{request.method} / is not served; POST an event, or {FOR_THE_WEB}", "Allow: POST"
-            )
-        if request.path not in _HEALTH_PATHS and request.path != "/metrics":
-            return problem(404, "served are POST / and GET /health, /healthz, /ready, /readyz, /metrics")
+        if path not in _HEALTH_PATHS and path != "/metrics":
+            # Browsers ask for an icon unbidden, and the platform for OWN while a function changes its kind.
+            if web and path != "/favicon.ico" and not path.startswith(f"{OWN}/"):
+                return web(self, request, connection)
+            if path == "/":
+                return problem(405, f"{request.method} / is not served; POST an event", "Allow: POST")
+            return problem(404, "this path is not served")
         if request.method not in ("GET", "HEAD"):
             return problem(405, f"{request.method} {request.path} is not served", "Allow: GET, HEAD")
         if request.path == "/metrics":
@@ -94,7 +101,7 @@ class App:
 
     def stop_accepting(self) -> None:
         """Answer further events with 503 and be unready; calls that run go on."""
-        self._accepting = False
+        self.accepting = False
 
     def _fail(self) -> None:
         self.stuck = True
@@ -109,7 +116,7 @@ class App:
         return Response(200, (f"Content-Type: {content_type}", "Vary: Accept"), text.encode())
 
     def _health(self) -> Response:
-        if self._accepting:
+        if self.accepting:
             return Response(200, (_JSON,), b'{"status":"healthy"}')
         return problem(503, "a handler is stuck" if self.stuck else "shutting down")
 
@@ -120,22 +127,22 @@ class App:
         except InvalidEvent as error:
             refused = Call(described(request.headers, request.body, new_id=new_id), None)
             return self._refuse(
-                self._context(request, refused, received),
+                self.context_of(request, refused, received),
                 call_failures.invalid_request(str(error), error.status),
             )
-        if not self._accepting:
-            return self._refuse(self._context(request, call, received), call_failures.shutting_down())
+        if not self.accepting:
+            return self._refuse(self.context_of(request, call, received), call_failures.shutting_down())
         left = float("inf") if call.deadline_at is None else call.deadline_at - time.time()
         if left <= 0:
-            return self._refuse(self._context(request, call, received), call_failures.past_deadline())
+            return self._refuse(self.context_of(request, call, received), call_failures.past_deadline())
         if self._platform and (answer := self._beside_runs(self._platform, request, call, received)):
             return answer
-        context = self._context(request, call, received, self.metrics.begin())
+        context = self.context_of(request, call, received, self.metrics.begin())
 
         def on_late(outcome: Outcome) -> None:
             connection.answer_early(self._end(request, call, context, outcome))
 
-        outcome = self._invoker.call(call.data, context, on_late, connection.is_gone, within_seconds=left)
+        outcome = self.invoker.call(call.data, context, on_late, connection.is_gone, within_seconds=left)
         return None if outcome is None else self._end(request, call, context, outcome)
 
     def _beside_runs(
@@ -147,8 +154,8 @@ class App:
                 return None
         except OSError as error:
             away = call_failures.platform_away(str(error))
-            return self._refuse(self._context(request, call, received), away)
-        return self._pass_on(self._context(request, call, received), call.data)
+            return self._refuse(self.context_of(request, call, received), away)
+        return self._pass_on(self.context_of(request, call, received), call.data)
 
     def _pass_on(self, context: Context, data: Any) -> Response:
         """Hand an event for a durable function to the platform."""
@@ -164,16 +171,18 @@ class App:
         outcome = deliverable(context, outcome)
         if self.kept:
             self.kept.add(request, call.data, context, outcome)
-        self._count(context, outcome)
+        self.count(context, outcome)
         return self._answer(context, outcome)
 
-    def _count(self, context: Context, outcome: Outcome) -> None:
+    def count(self, context: Context, outcome: Outcome) -> None:
+        """Count a call out."""
         trace = context.trace
         sampled = trace.trace_id if trace.trace_id and int(trace.flags, 16) & 1 else ""
         kind = outcome.failure.kind if outcome.failure else None
         self.metrics.end(outcome.duration_seconds, kind, sampled)
 
-    def _context(self, request: Request, call: Call, received: int, cold_start: bool = False) -> Context:
+    def context_of(self, request: Request, call: Call, received: int, cold_start: bool = False) -> Context:
+        """Return the context of a call, and begin its spans."""
         headers, envelope = request.headers, call.envelope
         ids = (headers.get("x-correlation-id"), envelope.extensions.get("correlationid"), call.correlation_id)
         context = Context(

@@ -1,6 +1,7 @@
 """The routes of a web function: all are its own, but for events and the platform's paths below OWN.
 
-A request is a call like any other: it waits for a place, has its time, and is counted and logged.
+A request is a call like any other: it waits for a place, has its time, and is counted and logged. It is
+not kept, as it holds cookies and keys. Other functions load this at their first request.
 """
 
 import logging
@@ -17,14 +18,13 @@ from .events import DIRECT_SOURCE, DIRECT_TYPE, Call, Envelope
 from .exchanges import Connected
 from .handlers import HandlerError
 from .http11 import SENT, Request, Response
-from .routes import App, log_outcome, problem
+from .routes import OWN, App, log_outcome, problem
 from .server import Connection
 
 if TYPE_CHECKING:
     from .asgi import Asgi
     from .public_requests import Guard
 
-OWN = "/_knative-lambda"
 _GONE = 499
 """Status in the log of a request whose caller did not wait for one, as nginx has it."""
 _log = logging.getLogger("wrapper")
@@ -37,7 +37,7 @@ class WebApp(App):
 
     @cached_property
     def _lifespan(self) -> "Asgi | None":
-        return self._handler.lifespan if isinstance(self._handler, Application) else None
+        return self.handler.lifespan if isinstance(self.handler, Application) else None
 
     def begin(self) -> None:
         """See App."""
@@ -47,17 +47,17 @@ class WebApp(App):
             self._guard = Guard(self._settings, os.environ)
         try:
             if self._lifespan:
-                self._invoker.wait_for(self._lifespan.begin())
+                self.invoker.wait_for(self._lifespan.begin())
         except RuntimeError as error:
-            raise HandlerError(f"the start of {self._handler.name} has failed: {error}") from error
+            raise HandlerError(f"the start of {self.handler.name} has failed: {error}") from error
 
     def end(self, seconds: float) -> None:
         """See App."""
-        if isinstance(self._handler, Application) and self._handler.stop:
-            self._handler.stop(seconds)
+        if isinstance(self.handler, Application) and self.handler.stop:
+            self.handler.stop(seconds)
         try:
             if self._lifespan:
-                self._invoker.wait_for(self._lifespan.end(), seconds)
+                self.invoker.wait_for(self._lifespan.end(), seconds)
         except (RuntimeError, TimeoutError) as error:
             _log.error(
                 "the application has not ended well", extra={"error": str(error) or "it took too long"}
@@ -74,48 +74,51 @@ class WebApp(App):
             return refusal
         if request.path == "/" and request.method == "POST" and _is_event(request):
             return super().__call__(request, connection)
-        return self._request(request, connection)
+        return answer(self, request, connection)
 
-    def _request(self, request: Request, connection: Connection) -> Response | None:
-        exchange, received = Connected(request, connection), time.time_ns()
-        call = Call(Envelope(new_id(), DIRECT_SOURCE, DIRECT_TYPE), None)
-        context = self._context(request, call, received, self.metrics.begin())
-        if not self._accepting:
-            return self._conclude(context, exchange, Outcome(None, call_failures.shutting_down(), 0.0))
 
-        def on_late(outcome: Outcome) -> None:
-            exchange.take_away()
-            connection.answer_early(self._conclude(context, exchange, outcome))
+def answer(app: App, request: Request, connection: Connection) -> Response | None:
+    """Answer a request of the web; see App."""
+    exchange, received = Connected(request, connection), time.time_ns()
+    call = Call(Envelope(new_id(), DIRECT_SOURCE, DIRECT_TYPE), None)
+    context = app.context_of(request, call, received, app.metrics.begin())
+    if not app.accepting:
+        return _conclude(app, context, exchange, Outcome(None, call_failures.shutting_down(), 0.0))
 
-        is_application = isinstance(self._handler, Application)
-        data = exchange if is_application else function_urls.event_of(exchange, context)
-        outcome = self._invoker.call(data, context, on_late, connection.is_gone)
-        if outcome is None:
-            return None
-        if not is_application and outcome.result:
-            try:
-                function_urls.answer(exchange, outcome.result)
-            except ValueError as error:
-                outcome = outcome._replace(failure=call_failures.bad_answer(str(error)))
-        return self._conclude(context, exchange, outcome)
+    def on_late(outcome: Outcome) -> None:
+        exchange.take_away()
+        connection.answer_early(_conclude(app, context, exchange, outcome))
 
-    def _conclude(self, context: Context, exchange: Connected, outcome: Outcome) -> Response | None:
-        """Count and log a request; return what is left to send. None breaks off an answer that has begun."""
-        request, failure = exchange.request, outcome.failure
-        if failure and not exchange.begun:
-            rest: Response | None = (refusal := _refusal(failure, context))
-            status = refusal.status
-        else:
-            rest, status = SENT if exchange.ended and not exchange.broken else None, exchange.status or _GONE
-        if not failure and status >= 500:
-            failure = call_failures.bad_answer(f"the answer has the status {status}")
-            outcome = outcome._replace(failure=failure)
-        self._count(context, outcome)
-        log_outcome(context, outcome, {"method": request.method, "path": request.path, "status": status})
-        if recording := context.recording:
-            recording.record(outcome)
-            recording.finish()
-        return rest
+    is_application = isinstance(app.handler, Application)
+    data = exchange if is_application else function_urls.event_of(exchange, context)
+    outcome = app.invoker.call(data, context, on_late, connection.is_gone)
+    if outcome is None:
+        return None
+    if not is_application and outcome.result:
+        try:
+            function_urls.answer(exchange, outcome.result)
+        except ValueError as error:
+            outcome = outcome._replace(failure=call_failures.bad_answer(str(error)))
+    return _conclude(app, context, exchange, outcome)
+
+
+def _conclude(app: App, context: Context, exchange: Connected, outcome: Outcome) -> Response | None:
+    """Count and log a request; return what is left to send. None breaks off an answer that has begun."""
+    request, failure = exchange.request, outcome.failure
+    if failure and not exchange.begun:
+        rest: Response | None = (refusal := _refusal(failure, context))
+        status = refusal.status
+    else:
+        rest, status = SENT if exchange.ended and not exchange.broken else None, exchange.status or _GONE
+    if not failure and status >= 500:
+        failure = call_failures.bad_answer(f"the answer has the status {status}")
+        outcome = outcome._replace(failure=failure)
+    app.count(context, outcome)
+    log_outcome(context, outcome, {"method": request.method, "path": request.path, "status": status})
+    if recording := context.recording:
+        recording.record(outcome)
+        recording.finish()
+    return rest
 
 
 def _is_event(request: Request) -> bool:
