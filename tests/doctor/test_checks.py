@@ -18,8 +18,8 @@ EKS = "https://0123ABCD.gr7.eu-west-1.eks.amazonaws.com"
 
 
 def cluster(*kinds, minor="34", build="", url="https://api", may=lambda **asked: True, seen="", **lists):
-    """Return a cluster that serves these kinds, with lists of objects by their plural."""
-    documents = {"/version": {"minor": minor, "gitVersion": f"v1.{minor}.2{build}"}}
+    """Return a cluster that serves these kinds, with lists by their plural, and objects by their path."""
+    documents = {"/version": {"minor": minor, "gitVersion": f"v1.{minor}.2{build}"}, **lists}
     for group, kind in kinds:
         documents[f"/apis/{group}"] = {
             "resources": [{"kind": kind, "name": f"{kind.lower()}s", "namespaced": True}]

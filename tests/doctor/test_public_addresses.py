@@ -6,12 +6,10 @@ from components.manifests.knative import FOR_DOMAINS, KnativeArgs, serving
 from components.manifests.network_policies import NetworkArgs, network_policies
 from doctor.network import gateway
 from doctor.public_addresses import lacks
-from tests.doctor.clusters import cluster
+from tests.doctor.test_checks import cluster
 
-CONFIGS = "/api/v1/namespaces/knative-serving/configmaps"
+CONFIGS, MAPPINGS, SERVICES = "configmaps", "domainmappings", "services"
 ISSUER = "/apis/cert-manager.io/v1/clusterissuers/letsencrypt"
-MAPPINGS = "/apis/serving.knative.dev/v1beta1/namespaces/own/domainmappings"
-SERVICES = "/api/v1/services"
 THERE = "ok: the gateway is at 192.0.2.1, where *.fn.example.com has to lead"
 
 
@@ -48,7 +46,7 @@ WHOLE = {
 
 def told(changes, manifests):
     documents = {path: found for path, found in (WHOLE | changes).items() if found}
-    there = cluster(documents=documents, kinds=["serving.knative.dev/v1beta1 DomainMapping"])
+    there = cluster(("serving.knative.dev/v1beta1", "DomainMapping"), **documents)
     return [f"{one.state}: {one.found}" for one in lacks(there, manifests)]
 
 
