@@ -51,7 +51,7 @@ def took(run: Mapping[str, Any]) -> str:
     platform_code.use()
     from automation.functions import texts
 
-    return "" if run["duration_ms"] is None else texts.seconds(run["duration_ms"] / 1000)
+    return "" if run.get("duration_ms") is None else texts.seconds(run["duration_ms"] / 1000)
 
 
 def next_command(run: Mapping[str, Any]) -> str:

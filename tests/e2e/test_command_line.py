@@ -193,7 +193,7 @@ async def test_every_result_is_json_for_programs(kn, shown):
         "dead replay",
         "dead purge",
     }
-    changes = {"init", "deploy", "plan", "rollback", "promote", "delete"}
+    changes = {"init", "deploy", "plan", "rollback", "promote", "trial", "delete"}
     builds = {"build logs", "build cancel", "build retry"}
     secrets = {"secret set", "secret ls", "secret rm"}
     contexts = {"context use", "context set", "context rm"}

@@ -82,6 +82,7 @@ def _bring_up(environment: Environment, service: dict[str, Any]) -> None:
         template = service["spec"]["template"]
         (container,) = template["spec"]["containers"]
         container["ports"][0]["name"] = FUNCTION_PORT
+        container["env"].append({"name": "K_REVISION", "value": revision})
         container["terminationMessagePolicy"] = "FallbackToLogsOnError"
         environment.start(own, template, **{_REVISION: revision, _SERVICE: name})
         environment.server.merge(environment.path_of_pod(own), {"metadata": {"ownerReferences": [owner]}})

@@ -256,8 +256,8 @@ def test_a_visit_to_a_plain_handler_is_one_call(run):
     function = run("url")
 
     assert [function.request("GET", path).status for path in ("/?a=1", "/favicon.ico")] == [200, 404]
-    assert samples(function)["invocations_total status=success"] == 1
     function.wait_for_record(http={"method": "GET", "path": "/", "status": 200})
+    assert samples(function)["invocations_total status=success"] == 1
 
 
 @pytest.mark.parametrize(

@@ -36,8 +36,8 @@ LEFT_OUT = {
 @functools.cache
 def imported(room):
     """Return the names of the modules at the top of all that a room imports, inside functions as well."""
-    tests = ROOT / "engine" / "tests"  # are not in the image
-    texts = (path.read_text() for path in (ROOT / room).rglob("*.py") if tests not in path.parents)
+    never_run = {ROOT / "engine" / "tests", ROOT / "console" / "starters"}
+    texts = (path.read_text() for path in (ROOT / room).rglob("*.py") if never_run.isdisjoint(path.parents))
     return {name for text in texts for name in re.findall(r"^ *(?:from|import) (\w+)", text, re.MULTILINE)}
 
 

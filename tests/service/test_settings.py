@@ -254,7 +254,8 @@ def test_values_are_accepted_in_other_spellings(variable, text, name, value):
 
 WRONG_GATE = {"GATE_RULES": '[{"name": "Big", "when": {"kind": "Job"}}]'}
 CONDITIONS = (
-    "steps, kinds, functions, more_than, runs_above, rights, cores_above, gib_above, monthly_usd_above"
+    "steps, kinds, functions, more_than, runs_above, calls_differ_above, rights, cores_above, gib_above, "
+    "monthly_usd_above"
 )
 
 

@@ -226,7 +226,9 @@ async def test_a_retry_builds_the_code_of_the_first_event_unless_it_names_a_plac
 async def test_a_retry_in_another_language_leaves_the_runtime_behind(world):
     await world.send(
         world.build_failed(
-            await world.send(world.function_deploy(code={"index.js": b""}, runtime="nodejs24"))
+            await world.send(
+                world.function_deploy(code={"index.js": b"exports.handler = () => 7"}, runtime="nodejs24")
+            )
         )
     )
     world.store.objects["elsewhere", "code/parser.py"] = CODE

@@ -59,7 +59,7 @@ def ecma_pattern(validator, pattern, instance, schema):
 
 @functools.cache
 def ecma(pattern):
-    return re.compile(pattern.replace("$", r"\Z"))
+    return re.compile(re.sub(r"\$(?![^\[\]]*\])", r"\\Z", pattern))
 
 
 Validator = jsonschema.validators.extend(jsonschema.Draft202012Validator, {"pattern": ecma_pattern})

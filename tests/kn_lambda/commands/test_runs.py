@@ -69,7 +69,7 @@ def test_runs_are_listed_with_their_last_time_calls_state_and_error(sent, capsys
     ]
 
 
-@pytest.mark.parametrize(("words", "asked"), [("", ["hello"]), ("shop/other", ["other"]), ("--all", [])])
+@pytest.mark.parametrize(("words", "asked"), [("", ["hello"]), ("shop/other", ["other"]), ("-A", [])])
 def test_in_a_functions_folder_its_runs_are_listed(server, tmp_path, monkeypatch, capsys, words, asked):
     (tmp_path / "function.yaml").write_text("metadata: {namespace: shop, name: hello}")
     monkeypatch.chdir(tmp_path)
