@@ -1,96 +1,106 @@
-"""What tests of several commands share: a service that answers as they say, and a person's home."""
+"""A person at a terminal: their home, their folder, their service and their command line."""
 
+import io
 import os
-import subprocess
+import shlex
+import socket
+import sys
 from pathlib import Path
+from typing import NamedTuple
 
 import pytest
 
-from kn_lambda import local_platforms, restoration
-from kn_lambda.client import Service
+from kn_lambda import client, local_platforms, restoration, retries, rollout
+from kn_lambda.commands import build, env_restore
+from kn_lambda.main import main
 from kn_lambda.settings import Settings
-from tests.kn_lambda.restored_functions import Functions
-from tests.kn_lambda.running_dev import Dev
-from tests.kn_lambda.scripted_service import serving
+from tests.kn_lambda.world import Clock, serving, written
+
+
+class Ended(NamedTuple):
+    status: int
+    out: str
+    err: str
 
 
 @pytest.fixture
-def server():
+def home(tmp_path, monkeypatch):
+    """A home without settings. Its person is in the empty folder `project/hello`."""
+    home = tmp_path / "home"
+    (home / "project" / "hello").mkdir(parents=True)
+    for name in [name for name in os.environ if name.startswith(("KN_LAMBDA", "XDG_", "GIT_", "CI"))]:
+        monkeypatch.delenv(name)
+    monkeypatch.setenv("HOME", str(home))
+    monkeypatch.setenv("GIT_CONFIG_SYSTEM", os.devnull)
+    monkeypatch.setattr(local_platforms, "_CHECKOUT", home / "checkout")
+    monkeypatch.chdir(home / "project" / "hello")
+    return home
+
+
+@pytest.fixture
+def here(home):
+    return Path.cwd()
+
+
+@pytest.fixture
+def clock(monkeypatch):
+    clock = Clock()
+    for module in (client, retries, rollout, restoration, build, env_restore):
+        monkeypatch.setattr(module, "time", clock)
+    return clock
+
+
+@pytest.fixture
+def server(home, clock, monkeypatch):
+    """The service that the variables name, with the third party `shop`. Waiting for it takes no time."""
     with serving() as server:
+        monkeypatch.setenv("KN_LAMBDA_SERVER", server.url)
+        monkeypatch.setenv("KN_LAMBDA_THIRD_PARTY", "shop")
         yield server
 
 
 @pytest.fixture
 def service(server):
-    return Service(Settings(server=server.url, token="secret"))
+    """A client of the server. `said` has its messages."""
+    said = []
+    service = client.Service(Settings(server=server.url, token="secret"), said.append)
+    service.said = said
+    return service
 
 
 @pytest.fixture
-def dev(tmp_path_factory):
-    """Run a folder, until the test has ended."""
-    place, running = tmp_path_factory.mktemp("dev"), []
-
-    def run(folder: Path, **variables: str) -> Dev:
-        settings = {"XDG_CACHE_HOME": str(place / "cache"), "TMPDIR": str(place), **variables}
-        running.append(Dev(folder, place / f"{len(running)}.txt", **settings))
-        return running[-1]
-
-    yield run
-    for each in running:
-        each.end()
-
-
-@pytest.fixture(params=["git", "no program git", "no repository"])
-def project(request, tmp_path, monkeypatch):
-    """Return a function that writes a project's files and returns its folder."""
-    for name in ("GIT_CONFIG_GLOBAL", "GIT_CONFIG_SYSTEM"):
-        monkeypatch.setenv(name, os.devnull)
-    monkeypatch.setenv("XDG_CONFIG_HOME", str(tmp_path / "config"))
-
-    def made(files):
-        folder = written(tmp_path / "work", files)
-        if request.param != "no repository":
-            subprocess.run(["git", "init", "-q", folder], check=True)
-        if request.param != "git":
-            monkeypatch.setenv("PATH", str(tmp_path))
-        return folder
-
-    return made
-
-
-def written(folder, files):
-    """Write files into a folder, and return it."""
-    for name, text in files.items():
-        (folder / name).parent.mkdir(parents=True, exist_ok=True)
-        (folder / name).write_bytes(text.encode())
-    return folder
+def nobody():
+    """An address at which nobody listens."""
+    with socket.socket() as kept:
+        kept.bind(("127.0.0.1", 0))
+        yield f"http://127.0.0.1:{kept.getsockname()[1]}"
 
 
 @pytest.fixture
-def home(tmp_path, monkeypatch):
-    """A person's home, and the folder that they are in."""
-    for name in [name for name in os.environ if name.startswith(("KN_LAMBDA", "XDG_"))]:
-        monkeypatch.delenv(name)
-    monkeypatch.setenv("HOME", str(tmp_path))
-    monkeypatch.setattr(local_platforms, "_CHECKOUT", tmp_path / "checkout")
-    folder = tmp_path / "project" / "inside"
-    folder.mkdir(parents=True)
-    monkeypatch.chdir(folder)
-    return tmp_path
+def cli(server, monkeypatch, capsys):
+    """Run a command line, which has to take all these answers. With `typed` a person is at a terminal."""
+
+    def run(line, *answers, piped=b"", typed=None):
+        server.answers = list(answers)
+        keys = piped if typed is None else f"{typed}\n".encode()
+        with monkeypatch.context() as patch:
+            patch.setattr(sys, "stdin", io.TextIOWrapper(io.BytesIO(keys)))
+            for stream in () if typed is None else (sys.stdin, sys.stdout, sys.stderr):
+                patch.setattr(stream, "isatty", lambda: True)
+                patch.setenv("NO_COLOR", "1")
+            try:
+                status = main(shlex.split(line))
+            except SystemExit as end:
+                status = end.code
+        ended = Ended(status, *capsys.readouterr())
+        assert not server.answers, ended
+        return ended
+
+    return run
 
 
 @pytest.fixture
-def functions(monkeypatch):
-    monkeypatch.setenv("KN_LAMBDA_SERVER", "http://127.0.0.1:1")
-    monkeypatch.setattr(restoration, "_PAUSE_SECONDS", 0)
-    made = Functions(
-        slow=["build", "wait"],
-        runs=[],
-        quick=["heal", "wait"],
-        short=["build"],
-        lost=["impossible"],
-        late=["heal"],
-    )
-    made.more = {"slow": {"build_seconds": 150.0}, "short": {"build_seconds": 30.0}}
-    monkeypatch.setattr("kn_lambda.client.Service.ask", lambda *given, **named: made.ask(*given, **named))
-    return made
+def kubectl(tmp_path, monkeypatch):
+    """Put a program with this text in the place of kubectl."""
+    monkeypatch.setenv("PATH", str(tmp_path), prepend=":")
+    return lambda text: (written(tmp_path, {"kubectl": text}) / "kubectl").chmod(0o755)

@@ -1,60 +1,254 @@
-"""Requests to a service that is broken, strict, or behind others."""
+"""The way to a service that is strict, slow, full or away, behind a proxy or in a cluster."""
 
+import contextlib
 import socket
+import sys
 import threading
 
 import pytest
 
-from kn_lambda import client
-from kn_lambda.client import Service
-from kn_lambda.errors import CommandError, Exit
-from kn_lambda.main import main
+from kn_lambda import retries
+from kn_lambda.client import Service, event
+from kn_lambda.cluster import Cluster, Conflict
+from kn_lambda.errors import Exit
+from kn_lambda.proxies import Way
 from kn_lambda.settings import Settings
-from tests.kn_lambda.scripted_service import answer
+from service import VERSION
+from service.errors import NotFound, refuse_routing
+from tests.automation.tables import cases
+from tests.kn_lambda.world import CALL, answer, left_by_a_platform, refused, saying, serving, stream, written
+
+DONE, END = answer(status="done"), stream(end={})
+AT_ONCE, HTML = {"retry-after": "0"}, {"content-type": "text/html"}
+WAYS = {
+    "get": (lambda service: service.get("/functions") == {"status": "done"}, DONE),
+    "event": (lambda service: service.send(event("t", {})).json() == {"status": "done"}, DONE),
+    "stream": (lambda service: [name for name, *_ in service.lines("/logs")] == ["end"], END),
+}
+"""Whether a kind of request comes to its end, and the answer for that."""
 
 
-def test_a_stream_is_taken_up_where_it_broke_off(server, service, monkeypatch):
-    monkeypatch.setattr(client.time, "sleep", lambda seconds: None)
-    streams = [b"id: 1\ndata: one\n\nid: 2\ndata: two\n\n", b"id: 3\ndata: three\n\nevent: end\ndata: {}\n\n"]
-    server.answers = [(200, {}, streams[0]), (200, {}, streams[1])]
+@cases(
+    *((status, Exit.UNREACHED) for status in (401, 403, 429, 503)),
+    (400, Exit.MISUSED),
+    (404, Exit.UNKNOWN),
+    (412, Exit.WAITS),
+    (422, Exit.UNKNOWN),
+)
+def test_a_refusal_says_why_and_which(status, meaning, server, service):
+    server.answers = [answer(status, error="no", details=["because", "no"], correlation_id="c-1")]
+    with refused("no") as error:
+        service.get("/functions")
+    correlation = "" if status == 404 else "\n  (correlation id c-1)"
+    assert (error.value.status, error.value.message) == (meaning, f"no\n  because{correlation}")
 
-    assert [data for _, data, _ in service.lines("/logs")] == ["one", "two", "three", "{}"]
 
-    assert server.seen[1][2]["Last-Event-ID"] == "2"
+@cases(
+    ((302, {"location": "https://sign.in/"}, b""), Exit.UNREACHED, "redirects to https://sign.in/"),
+    ((200, HTML, b"<form>"), Exit.UNREACHED, "answers with a page for browsers"),
+    ((401, {}, b""), Exit.UNREACHED, "does not know this token"),
+    ((413, HTML, b"<h1>nginx</h1>"), Exit.MISUSED, "too long"),
+    (answer(403, error="no"), Exit.UNREACHED, "error: no"),
+    (answer(404, error="\x1b[31mred\x1b[0m"), Exit.UNKNOWN, r"error: \x1b[31mred\x1b[0m"),
+)
+def test_other_answers_are_explained_without_a_further_request(found, status, said, cli, server):
+    assert (cli("ls", found), len(server.seen)) == ((status, "", saying(said)), 1)
+
+
+def no_path():
+    """What the service says where it serves nothing."""
+    with pytest.raises(NotFound) as error:
+        refuse_routing(None, Exception())
+    return error.value.message
+
+
+@cases(
+    (400, "unknown field jobs", "0.1.0", True),
+    (404, no_path(), "0.1.0", True),
+    (405, "not here", f"9{VERSION}", True),
+    (400, "unknown field jbos", VERSION, False),
+    (400, "unknown field jbos", f"{VERSION.rpartition('.')[0]}.99", False),
+    (400, "unknown field jbos", "", False),
+)
+def test_what_another_release_does_not_understand_has_both_versions(code, why, version, told, cli, server):
+    err = cli("ls", answer(code, error=why), answer(version=version)).err
+    assert (f"the service has version {version}, kn-lambda {VERSION}" in err) is told
+    assert [one.target for one in server.seen[1:]] == ["/health"]
 
 
 def test_a_service_may_be_behind_a_path(server):
-    server.answers = [answer(), (200, {}, b"event: end\n\n")]
-    service = Service(Settings(server=f"{server.url}/lambda/"))
-
+    server.answers, service = [DONE, END], Service(Settings(server=f"{server.url}/lambda/"))
     service.get("/functions", limit=1)
     list(service.lines("/builds/b/logs"))
-
-    assert [path for _, path, *_ in server.seen] == ["/lambda/functions?limit=1", "/lambda/builds/b/logs"]
-
-
-def test_a_service_that_is_away_is_named_with_what_to_do(capsys):
-    assert main(["ls", "--server", "http://127.0.0.1:1"]) == Exit.UNREACHED
-    told = capsys.readouterr().err
-    assert "http://127.0.0.1:1 does not respond" in told
-    assert "see: kn-lambda doctor" in told
+    assert [one.target for one in server.seen] == ["/lambda/functions?limit=1", "/lambda/builds/b/logs"]
 
 
-def test_the_refusal_of_an_upload_is_read_though_the_connection_breaks(tmp_path):
-    """A proxy answers 413 before it has the body, and closes."""
-    (tmp_path / "code").write_bytes(bytes(20_000_000))
+def test_a_service_that_never_answered_is_named_at_once_with_what_to_do(cli, nobody, clock, monkeypatch):
+    def unknown(*args, **settings):
+        raise socket.gaierror(socket.EAI_NONAME, "Name or service not known")
+
+    told = (Exit.UNREACHED, "", saying(f"{nobody} does not respond…see: kn-lambda doctor"))
+    assert cli(f"ls --server {nobody}") == told
+    monkeypatch.setattr(socket, "create_connection", unknown)
+    assert (cli(f"ls --server {nobody}"), clock.now) == (told, 0)
+
+
+def test_the_refusal_of_an_upload_is_read_though_the_connection_breaks(here):
+    def refuse():
+        with proxy.accept()[0] as connection:
+            connection.recv(1000)
+            connection.sendall(b"HTTP/1.1 413 Too Large\r\ncontent-length: 0\r\nconnection: close\r\n\r\n")
+
+    written(here, {"code": bytes(20_000_000)})
     with socket.create_server(("127.0.0.1", 0)) as proxy:
-
-        def refuse():
-            with proxy.accept()[0] as connection:
-                connection.recv(1000)
-                connection.sendall(
-                    b"HTTP/1.1 413 Too Large\r\ncontent-length: 0\r\nconnection: close\r\n\r\n"
-                )
-
-        thread = threading.Thread(target=refuse)
-        thread.start()
+        (thread := threading.Thread(target=refuse)).start()
         service = Service(Settings(server=f"http://127.0.0.1:{proxy.getsockname()[1]}"))
-        with pytest.raises(CommandError, match="too long"):
-            service.ask("PUT", "/code", tmp_path / "code")
+        with refused("too long"):
+            service.ask("PUT", "/code", here / "code")
         thread.join()
+
+
+def test_a_stream_is_taken_up_where_it_broke_off(server, service):
+    server.answers = [(200, {}, b"id: 1\ndata: one\n\nid: 2\ndata: two\n\n"), stream(message="three", end={})]
+    assert [data for _, data, _ in service.lines("/logs")] == ["one", "two", "three", "{}"]
+    assert server.seen[1].headers["Last-Event-ID"] == "2"
+
+
+@pytest.mark.parametrize(("ends", "last"), WAYS.values(), ids=WAYS)
+@cases(
+    (None, "{} does not respond"),
+    ((502, HTML, b"<h1>Bad Gateway</h1>"), "{} does not respond"),
+    (answer(409, AT_ONCE, error="it is locked"), "it is locked"),
+    (answer(429, AT_ONCE, error="16 logs are being read"), "16 logs are being read"),
+    (answer(503, AT_ONCE, error="busy"), "busy"),
+)
+def test_a_request_is_sent_again_and_why_is_said(first, why, ends, last, server, service, monkeypatch):
+    monkeypatch.setattr(retries, "SILENCE_SECONDS", -1)
+    server.answers = [first, first, last]
+    assert ends(service)
+    assert service.said == [f"{why.format(server.url)}; trying again for 60 s"]
+    assert server.seen == [server.seen[0]] * 3
+    assert server.seen[0].headers["Authorization"] == "Bearer secret"
+
+
+@pytest.mark.parametrize("line", ["invoke a/f", f"send {CALL}"])
+@cases(
+    (None, Exit.UNREACHED, 1),
+    (answer(503, AT_ONCE, error="it is away"), Exit.UNREACHED, 1),
+    (answer(429, AT_ONCE, error="32 calls wait"), Exit.DONE, 2),
+)
+def test_a_call_that_the_function_may_have_taken_is_not_repeated(first, status, tries, line, cli, server):
+    server.handler = lambda request: answer(functionName="f", result={"statusCode": 200, "body": "hi"})
+    assert (cli(line, first).status, len(server.seen)) == (status, tries)
+
+
+@pytest.mark.parametrize("away", [20, 61])
+@cases(**WAYS)
+def test_a_service_that_answered_before_may_be_away_for_a_minute(ends, last, away, clock):
+    with serving() as before:
+        before.answers, said = [DONE], []
+        (service := Service(Settings(server=before.url), said.append)).get("/whoami")
+    with contextlib.ExitStack() as later, refused("does not respond" if away > 60 else ""):
+        clock.events[away] = lambda: later.enter_context(serving(before.server_port)).answers.append(last)
+        assert ends(service)
+    assert min(away, 55) < clock.now <= 60
+    assert said == [f"{before.url} does not respond; trying again for 60 s"]
+
+
+@pytest.fixture
+def proxy(server, monkeypatch):
+    """The server, named as the proxy for HTTP."""
+    for name in ("http_proxy", "HTTP_PROXY", "https_proxy", "HTTPS_PROXY", "no_proxy", "NO_PROXY"):
+        monkeypatch.delenv(name, raising=False)
+    monkeypatch.setenv("http_proxy", server.url.replace("//", "//ann:pass@"))
+    return server
+
+
+def test_a_proxy_of_the_environment_is_used_and_opens_a_tunnel_for_https(proxy, monkeypatch):
+    monkeypatch.setenv("https_proxy", proxy.url)
+    proxy.answers = [DONE, (403, {}, b"")]
+    assert Service(Settings(server="http://lambda.example/a")).get("/functions") == {"status": "done"}
+    with refused("through the proxy 127.0.0.1…403"):
+        Service(Settings(server="https://lambda.example")).get("/functions")
+    assert [*map(str, proxy.seen)] == ["GET http://lambda.example/a/functions", "CONNECT lambda.example:443"]
+    headers = proxy.seen[0].headers
+    assert (headers["Host"], headers["Proxy-Authorization"]) == ("lambda.example", "Basic YW5uOnBhc3M=")
+
+
+@cases(
+    ("http://127.0.0.1:1", "", True),
+    ("http://10.1.2.3", "10.0.0.0/8", True),
+    ("http://10.1.2.3", "192.168.0.0/16", False),
+    ("http://lambda.corp.example", "other, .corp.example", True),
+    ("https://lambda.example.com", "", True),
+)
+def test_no_proxy_names_hosts_and_networks(url, exempt, is_direct, proxy, monkeypatch):
+    monkeypatch.setenv("no_proxy", exempt)
+    assert (Way.to(url).proxy is None) == is_direct
+
+
+IN_A_CLUSTER = Settings(kube={"context": "kind"})
+KUBECTL = f"""#!{sys.executable}
+import http.server, os, sys
+class Handler(http.server.BaseHTTPRequestHandler):
+    def do_GET(self):
+        # It writes before it serves, and hangs while nobody reads.
+        print("Handling connection for 80 " + "." * 5000, flush=True)
+        self.wfile.write(b'HTTP/1.0 200 OK\\r\\ncontent-length: 6\\r\\n\\r\\n"done"')
+        if self.path == "/end":
+            print('E1222 14:06:08.8 988 portforward.go:424] "Unhandled Error" err="an error"')
+            print("error: lost connection to pod", flush=True)
+            server.server_close()
+            os._exit(1)
+is_first = not os.path.exists("calls")
+with open("calls", "a") as calls:
+    print(*sys.argv[1:], file=calls)
+if is_first and os.path.exists("pending"):
+    sys.exit("error: unable to forward port because pod is not running. Current status=Pending")
+server = http.server.HTTPServer(("127.0.0.1", int(sys.argv[-1].partition(":")[0] or 0)), Handler)
+print(f"a warning\\nForwarding from 127.0.0.1:{{server.server_port}} -> 8080", flush=True)
+server.serve_forever()
+"""
+"""Forwards a port as the real one does."""
+
+
+def test_a_tunnel_lasts_longer_than_its_pod_and_ends_with_the_command(kubectl, here):
+    kubectl(KUBECTL)
+    with Service(IN_A_CLUSTER, (said := []).append) as service:
+        assert {service.get(path) for path in [*["/x"] * 40, "/end", "/x"]} == {"done"}
+    call, port = "--context=kind port-forward service/knative-lambda-builder", service.url.rpartition(":")[2]
+    assert (here / "calls").read_text() == f"{call} :80\n{call} {port}:80\n"
+    assert said[0].endswith("is started again: a warning error: lost connection to pod")
+    assert service._tunnel._process.poll() is not None
+
+
+def test_a_tunnel_waits_for_a_pod_that_is_being_replaced(kubectl, here):
+    kubectl(KUBECTL)
+    written(here, "pending")
+    with Service(IN_A_CLUSTER, (said := []).append) as service:
+        assert (service.get("/x"), said) == ("done", ["the service is starting; trying again for 60 s"])
+
+
+def test_a_tunnel_that_never_opens_says_why(kubectl):
+    kubectl("#!/bin/sh\necho 'error: services \"knative-lambda-builder\" not found' >&2\nexit 1\n")
+    with refused("not found") as error:
+        Service(IN_A_CLUSTER)
+    assert error.value.status == Exit.UNREACHED
+
+
+def test_a_local_cluster_is_asked_with_the_users_own_token(server, here):
+    cluster = Cluster({"api": server.url, "kubeconfig": str(left_by_a_platform(here, "", "") / "kubeconfig")})
+    server.answers = [answer(kind="Secret"), answer(404, reason="NotFound"), answer(409, reason="Conflict")]
+    server.answers += [answer(403, reason="Forbidden", message="not yours")]
+    assert (cluster.ask("get", "/a"), cluster.ask("get", "/b")) == ({"kind": "Secret"}, None)
+    with pytest.raises(Conflict):
+        cluster.ask("replace", "/a", {})
+    with refused("the cluster refuses this: not yours"):
+        cluster.ask("create", "/a", {})
+    assert server.seen[0].headers["Authorization"] == "Bearer own"
+
+
+def test_another_cluster_needs_kubectl(monkeypatch):
+    monkeypatch.setenv("PATH", "")
+    with refused("kubectl is not installed"):
+        Cluster({"context": "kind"}).ask("get", "/a")

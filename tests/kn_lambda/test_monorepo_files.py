@@ -1,323 +1,150 @@
 """What a function needs of the monorepo around its folder is found, in every language, and sent with it."""
 
 import json
-import os
-import subprocess
 
 import pytest
 
 from kn_lambda.monorepo_files import beside, joined
 from kn_lambda.project_files import contents_of
-
-UV = '[project]\nname = "shop"\nversion = "1"\n[tool.uv.workspace]\nmembers = ["apps/*", "libs/*"]\n'
-PRICES = '[project]\nname = "Tea-Prices"\nversion = "1"\n'
-ORDERS = '[project]\nname = "orders"\ndependencies = ["tea_prices"]\n[tool.uv.sources]\ntea_prices = '
-OF_NODE = {
-    "libs/prices/package.json": '{"name": "@shop/prices"}',
-    "libs/tools/package.json": '{"name": "@shop/tools"}',
-}
-
-
-def node(said):
-    return json.dumps({"dependencies": {"@shop/prices": said}})
+from tests.automation.tables import cases
+from tests.kn_lambda.world import PYTHON, git, tree, written
 
 
 @pytest.fixture
-def repository(tmp_path):
-    """Makes a repository with packages, and a function in `apps/orders`; returns the function's folder."""
-
-    def make(files, git=".git"):
-        (tmp_path / git).mkdir()
-        for name, text in {
-            "apps/orders/notes": "",
-            "libs/prices/notes": "",
-            "libs/tools/notes": "",
-            **files,
-        }.items():
-            (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
-            (tmp_path / name).write_text(text)
-        return tmp_path / "apps" / "orders"
-
-    return make
+def shop(here):
+    """A repository with the function `apps/orders`, and the packages `libs/prices` and `libs/tools`."""
+    (here / ".git").mkdir()
+    return written(here, "apps/orders/notes libs/prices/notes libs/tools/notes")
 
 
-def found(folder):
-    """Return the paths of packages and single files, from the function's folder."""
+def needed(shop, own, above):
+    """Return the packages, with a slash, and the single files that a function with these files needs."""
+    folder = written(written(shop, above) / "apps/orders", own)
     around = beside(folder, contents_of(folder).files.values())
-    return tuple({os.path.relpath(path, folder) for path in each} for each in (around.packages, around.files))
+    packages = {f"{path.relative_to(shop)}/" for path in around.packages}
+    return packages | {str(path.relative_to(shop)) for path in around.files}
 
 
-@pytest.mark.parametrize(
-    ("files", "shared"),
-    [
-        ({"apps/orders/requirements.txt": "idna\n-e ../../libs/prices\n"}, set()),
-        ({"apps/orders/pyproject.toml": ORDERS + '{ path = "../../libs/prices" }\n'}, set()),
-        (
-            {"apps/orders/pyproject.toml": '[tool.poetry.dependencies]\nx = {path = "../../libs/prices"}\n'},
-            set(),
-        ),
-        (
-            {
-                "apps/orders/pyproject.toml": ORDERS + "{ workspace = true }\n",
-                "libs/prices/pyproject.toml": PRICES,
-                "libs/tools/pyproject.toml": '[project]\nname = "tools"\n',
-                "pyproject.toml": UV,
-                "uv.lock": "",
-            },
-            {
-                *("../../pyproject.toml", "../../uv.lock", "pyproject.toml"),
-                *("../../libs/prices/pyproject.toml", "../../libs/tools/pyproject.toml"),
-            },
-        ),
-        ({"apps/orders/package.json": node("file:../../libs/prices")}, set()),
-        (
-            {
-                "apps/orders/package.json": node("*"),
-                "package.json": '{"workspaces": {"packages": ["./apps/*", "libs/*", "!libs/tools"]}}',
-                **OF_NODE,
-            },
-            {"../../package.json", "../../libs/prices/package.json", "package.json"},
-        ),
-        (
-            {
-                "apps/orders/package.json": node("workspace:*"),
-                "pnpm-workspace.yaml": "packages: [apps/*, libs/prices/]",
-                **OF_NODE,
-            },
-            {"../../pnpm-workspace.yaml", "../../libs/prices/package.json", "package.json"},
-        ),
-        ({"apps/orders/go.mod": "module a\nreplace b => ../../libs/prices\n"}, set()),
-        (
-            {
-                "apps/orders/go.mod": "module a\n",
-                "go.work": "go 1.24\nuse (\n\t./apps/orders\n\t./libs/prices\n)\n",
-            },
-            {"../../go.work"},
-        ),
-    ],
-    ids=["pip", "uv-path", "poetry", "uv", "npm-path", "npm", "pnpm", "go", "go-work"],
-)
-def test_a_package_beside_the_folder_is_found_with_what_its_tool_reads(repository, files, shared):
-    assert found(repository(files)) == ({"../../libs/prices"}, shared)
+def npm(**fields):
+    return {"package.json": json.dumps(fields)}
 
 
-@pytest.mark.parametrize(
-    ("own", "sent"),
-    [
-        ({"apps/orders/package.json": '{"dependencies": {"ms": "2"}}'}, True),
-        ({"apps/orders/package.json": "{}"}, False),
-        (
-            {"apps/orders/package.json": '{"dependencies": {"ms": "2"}}', "apps/orders/yarn.lock": ""},
-            False,
-        ),
-    ],
-    ids=["packages", "none", "own-lock"],
-)
-def test_a_member_that_needs_no_other_gets_the_versions_of_its_workspace(repository, own, sent):
-    folder = repository({**own, "package.json": '{"workspaces": ["apps/*"]}', "package-lock.json": "{}"})
-
-    lock = {"../../package.json", "../../package-lock.json", "package.json"}
-    assert found(folder) == (set(), lock if sent else set())
+def prices(version):
+    return npm(dependencies={"@shop/prices": version})
 
 
-def test_packages_of_packages_are_found_and_those_of_nobody_are_not(repository):
-    folder = repository(
-        {
-            "apps/orders/requirements.txt": "../../libs/prices\n-e .\n-e ./inner\n../../gone\n",
-            "libs/prices/requirements.txt": "-e ../tools\n-e ../../apps/orders\n",
-        }
-    )
-
-    assert found(folder) == ({"../../libs/prices", "../../libs/tools"}, set())
+def uv(source):
+    project = '[project]\nname = "orders"\ndependencies = ["tea_prices"]'
+    return {"pyproject.toml": f"{project}\n[tool.uv.sources]\ntea_prices = {{ {source} }}\n"}
 
 
-@pytest.mark.parametrize(
-    ("files", "git"),
-    [
-        ({"apps/orders/requirements.txt": "-e ../../libs/prices"}, "no-repository"),
-        ({"apps/orders/requirements.txt": "-e ../../libs/prices"}, "apps/.git"),
-        ({"apps/orders/pyproject.toml": "[this is no TOML"}, ".git"),
-        ({"apps/orders/package.json": "{"}, ".git"),
-        (
-            {
-                "apps/orders/package.json": '{"dependencies": {"ms": "2"}}',
-                "package.json": '{"workspaces": ["*"]}',
-            },
-            ".git",
-        ),
-    ],
-    ids=["no-repository", "other-repository", "no-toml", "no-json", "no-member"],
-)
-def test_files_of_other_functions_are_not_sent(repository, tmp_path, files, git):
-    (tmp_path / git).parent.mkdir(exist_ok=True)
-
-    assert found(repository(files, git)) == (set(), set())
+def go(package, file="main.go"):
+    return {file: f'package orders\n\nimport (\n\t"fmt"\n\t"{package}"\n)\n'}
 
 
-GO = 'package orders\n\nimport (\n\t"fmt"\n\t"example.com/shop/%s"\n)\n'
-PATHS = """{ // of Nx
-  "compilerOptions": {"baseUrl": ".", "paths": {"@shop/*": ["libs/*/index"],}}}"""
-ROOT = '{"dependencies": {"ms": "2"}}'
-IMPORTS = {
-    "go": (
-        {
-            "apps/orders/main.go": GO % "libs/prices",
-            "libs/prices/prices.go": GO % "libs/tools",
-            "libs/tools/tools.go": "package tools",
-            "libs/other/other.go": "package other",
-            "go.mod": "module example.com/shop\n",
-            "go.sum": "",
-        },
-        {"../../libs/prices", "../../libs/tools"},
-        {"../../go.mod", "../../go.sum"},
-    ),
-    "go-top": (
-        {
-            "apps/orders/main.go": GO % "",
-            "shop.go": "package shop\n//go:embed rate.txt pages/*.html\n",
-            "rate.txt": "3",
-            "pages/a.html": "",
-            "go.mod": "module example.com/shop\n",
-        },
-        {"../../pages"},
-        {"../../go.mod", "../../shop.go", "../../rate.txt"},
-    ),
-    "go-standard-library": (
-        {"apps/orders/main.go": 'package orders\n\nimport "encoding/json"\n', "go.mod": "module shop\n"},
-        set(),
-        set(),
-    ),
-    "go-other-module": (
-        {
-            "apps/orders/main.go": 'package orders\n\nimport "github.com/a/b"\n',
-            "go.mod": "module shop\n",
-            "vendor/modules.txt": "",
-        },
-        {"../../vendor"},
-        {"../../go.mod"},
-    ),
-    "npm": (
-        {
-            "apps/orders/index.js": "require('ms')",
-            "package.json": ROOT,
-            "package-lock.json": "{}",
-            ".env": "",
-        },
-        set(),
-        {"../../package.json", "../../package-lock.json"},
-    ),
-    "npm-no-json": ({"apps/orders/index.js": "require('ms')", "package.json": "{"}, set(), set()),
-    "npm-no-yaml": (
-        {"apps/orders/index.js": "require('x')", "package.json": ROOT, "pnpm-workspace.yaml": "{"},
-        set(),
-        set(),
-    ),
-    "npm-other-package": ({"apps/orders/index.js": "require('fs')", "package.json": ROOT}, set(), set()),
-    "npm-its-own": (
-        {"apps/orders/index.js": "require('ms')", "apps/orders/package.json": ROOT, "package.json": ROOT},
-        set(),
-        set(),
-    ),
-    "script": (
-        {
-            "apps/orders/index.js": "require('../../libs/prices/tea'); require('../tax')",
-            "apps/tax.js": "",
-            "libs/prices/tea.js": "import ms from 'ms'",
-            "package.json": ROOT,
-        },
-        {"../../libs/prices"},
-        {"../../package.json", "../tax.js"},
-    ),
-    "typescript-paths": (
-        {
-            "apps/orders/main.ts": "import { tea } from '@shop/prices';",
-            "apps/orders/tsconfig.json": '{"extends": "../../tsconfig.base"}',
-            "tsconfig.base.json": PATHS,
-            "libs/prices/index.ts": "import '../tools/a.js'",
-            "libs/tools/a.ts": "",
-        },
-        {"../../libs/prices", "../../libs/tools"},
-        {"../../tsconfig.base.json"},
-    ),
-    "pip": (
-        {"apps/orders/main.py": "import json, six", "requirements.txt": "six", "apps/requirements.md": ""},
-        set(),
-        {"../../requirements.txt"},
-    ),
-    "pip-optional": (
-        {
-            "apps/orders/main.py": "try:\n    import orjson\nexcept ImportError:\n    import json",
-            "requirements.txt": "six",
-        },
-        set(),
-        set(),
-    ),
-    "pip-its-own": (
-        {"apps/orders/main.py": "import six", "apps/orders/requirements.txt": "six", "requirements.txt": ""},
-        set(),
-        set(),
-    ),
-    "python": (
-        {
-            "apps/orders/main.py": "from common.prices import tea\nimport tax, own",
-            "apps/orders/own.py": "",
-            "common/prices.py": "import six",
-            "apps/tax.py": "",
-            "pyproject.toml": '[project]\nname = "shop"\ndependencies = ["six"]',
-        },
-        {"../../common"},
-        {"../tax.py", "../../pyproject.toml"},
-    ),
+PRICES, MS = "../../libs/prices", npm(dependencies={"ms": "2"})
+UV = {
+    "pyproject.toml": '[project]\nname = "shop"\n[tool.uv.workspace]\nmembers = ["apps/*", "libs/*"]\n',
+    "libs/prices/pyproject.toml": '[project]\nname = "Tea-Prices"\nversion = "1"\n',
+    "libs/tools/pyproject.toml": '[project]\nname = "tools"\n',
+    "uv.lock": "",
 }
+OF_NODE = {f"libs/{name}/package.json": f'{{"name": "@shop/{name}"}}' for name in ("prices", "tools")}
+NPM = OF_NODE | npm(workspaces={"packages": ["./apps/*", "libs/*", "!libs/tools"]})
+PNPM = OF_NODE | {"pnpm-workspace.yaml": "packages: [apps/*, libs/prices/]"}
+MEMBERS = "libs/prices/package.json apps/orders/package.json"
+GO_WORK = {"go.work": "go 1.24\nuse (\n\t./apps/orders\n\t./libs/prices\n)\n"}
+FURTHER = {"libs/prices/requirements.txt": "-e ../tools\n-e ../../apps/orders\n"}
 
 
-@pytest.mark.parametrize(("files", "packages", "shared"), IMPORTS.values(), ids=IMPORTS)
-def test_what_the_sources_import_from_above_is_found_with_its_manifest(repository, files, packages, shared):
-    assert found(repository(files)) == (packages, shared)
+@cases(
+    pip=({"requirements.txt": f"idna\n-e {PRICES}\n"}, {}, ""),
+    pip_further=({"requirements.txt": f"{PRICES}\n-e .\n-e ./inner\n../../gone\n"}, FURTHER, "libs/tools/"),
+    poetry=({"pyproject.toml": f'[tool.poetry.dependencies]\nx = {{path = "{PRICES}"}}\n'}, {}, ""),
+    uv_path=(uv(f'path = "{PRICES}"'), {}, ""),
+    uv=(uv("workspace = true"), UV, " ".join([*UV, "apps/orders/pyproject.toml"])),
+    npm_path=(prices(f"file:{PRICES}"), {}, ""),
+    npm=(prices("*"), NPM, f"package.json {MEMBERS}"),
+    pnpm=(prices("workspace:*"), PNPM, f"pnpm-workspace.yaml {MEMBERS}"),
+    go=({"go.mod": f"module a\nreplace b => {PRICES}\n"}, {}, ""),
+    go_work=({"go.mod": "module a\n"}, GO_WORK, "go.work"),
+)
+def test_a_package_beside_the_folder_is_found_with_what_its_tool_reads(own, above, more, shop):
+    assert needed(shop, own, above) == {"libs/prices/", *more.split()}
 
 
-@pytest.mark.parametrize("place", ["home", "ignored", "elsewhere"])
-def test_nothing_is_sent_from_the_users_home_or_what_is_not_shared(
-    repository, tmp_path, tmp_path_factory, monkeypatch, place
-):
-    folder = repository(
-        {
-            "apps/orders/index.js": "require('ms'); require('../keys')",
-            "apps/keys.js": "",
-            "package.json": ROOT,
-            ".npmrc": "//npm.example.com/:_authToken=abc",
-        }
-    )
+LOCKED = npm(workspaces=["apps/*"]) | {"package-lock.json": "{}"}
+MODULE = {"go.mod": "module example.com/shop\n"}
+GO_LIBRARIES = tree(MODULE, "go.sum", go("example.com/shop/libs/tools", "libs/prices/prices.go"))
+GO_LIBRARIES |= {"libs/tools/tools.go": "package tools", "libs/other/other.go": "package other"}
+GO_TOP = tree(MODULE, {"shop.go": "package shop\n//go:embed rate pages/*.html\n"}, "rate pages/a.html")
+REQUIRES = {"index.js": "require('ms')"}
+SCRIPT = {"index.js": "require('../../libs/prices/tea'); require('../tax')"}
+SCRIPTS = tree(MS, "apps/tax.js", {"libs/prices/tea.js": "import ms from 'ms'"})
+TYPESCRIPT = {
+    "main.ts": "import { tea } from '@shop/prices';",
+    "tsconfig.json": '{"extends": "../../nx.base"}',
+}
+NX = '{ // of Nx\n"compilerOptions": {"baseUrl": ".", "paths": {"@shop/*": ["libs/*/index"],}}}'
+PATHS = {"nx.base.json": NX, "libs/prices/index.ts": "import '../tools/a.js'", "libs/tools/a.ts": ""}
+SIX = {"requirements.txt": "six"}
+IMPORTS = {"main.py": "from common.prices import tea\nimport tax, own", "own.py": ""}
+COMMON = {"common/prices.py": "import six", "apps/tax.py": ""}
+COMMON |= {"pyproject.toml": '[project]\nname = "shop"\ndependencies = ["six"]'}
+
+
+@cases(
+    member=(MS, LOCKED, "package.json package-lock.json apps/orders/package.json"),
+    member_without_packages=(npm(), LOCKED, ""),
+    member_with_its_own_lock=(tree(MS, "yarn.lock"), LOCKED, ""),
+    no_member=(MS, npm(workspaces=["*"]), ""),
+    no_toml=({"pyproject.toml": "[this is no TOML"}, {}, ""),
+    no_json=({"package.json": "{"}, {}, ""),
+    go=(go("example.com/shop/libs/prices"), GO_LIBRARIES, "libs/prices/ libs/tools/ go.mod go.sum"),
+    go_top=(go("example.com/shop/"), GO_TOP, "pages/ go.mod shop.go rate"),
+    go_standard=({"main.go": 'package a\n\nimport "encoding/json"\n'}, {"go.mod": "module shop\n"}, ""),
+    go_other_module=(go("github.com/a/b"), tree(MODULE, "vendor/modules.txt"), "vendor/ go.mod"),
+    npm=(REQUIRES, MS | {"package-lock.json": "{}", ".env": ""}, "package.json package-lock.json"),
+    npm_no_json=(REQUIRES, {"package.json": "{"}, ""),
+    npm_no_yaml=({"index.js": "require('x')"}, MS | {"pnpm-workspace.yaml": "{"}, ""),
+    npm_other_package=({"index.js": "require('fs')"}, MS, ""),
+    npm_its_own=(REQUIRES | MS, MS, ""),
+    script=(SCRIPT, SCRIPTS, "libs/prices/ package.json apps/tax.js"),
+    typescript_paths=(TYPESCRIPT, PATHS, "libs/prices/ libs/tools/ nx.base.json"),
+    pip=({"main.py": "import json, six"}, tree(SIX, "apps/requirements.md"), "requirements.txt"),
+    pip_optional=({"main.py": "try:\n    import orjson\nexcept ImportError:\n    import json"}, SIX, ""),
+    pip_its_own=({"main.py": "import six"} | SIX, "requirements.txt", ""),
+    python=(IMPORTS, COMMON, "common/ apps/tax.py pyproject.toml"),
+)
+def test_what_the_sources_and_their_workspace_need_from_above_is_found(own, above, expected, shop):
+    assert needed(shop, own, above) == {*expected.split()}
+
+
+@cases("no-repository", "apps/.git")
+def test_nothing_is_sent_from_outside_of_the_functions_repository(moved_to, shop):
+    (shop / ".git").rename(shop / moved_to)
+    assert needed(shop, {"requirements.txt": f"-e {PRICES}"}, {}) == set()
+
+
+@cases(("home", "apps/keys.js"), ("ignored", "package.json"), ("elsewhere", "package.json"))
+def test_nothing_is_sent_from_the_users_home_or_what_is_not_shared(place, sent, shop, monkeypatch):
+    private = {".npmrc": "//npm.example.com/:_authToken=abc", "apps/keys.js": ""}
+    written(shop.parent if place == "elsewhere" else shop, private)
     if place == "home":
-        monkeypatch.setenv("HOME", str(tmp_path))
+        monkeypatch.setenv("HOME", str(shop))
     elif place == "elsewhere":
-        for name in (".npmrc", "apps/keys.js"):
-            (tmp_path / name).rename(other := tmp_path_factory.mktemp("other") / "file")
-            (tmp_path / name).symlink_to(other)
+        for name in private:
+            (shop / name).symlink_to(shop.parent / name)
     else:
-        subprocess.run(["git", "init", "-q", tmp_path], check=True)
-        (tmp_path / ".gitignore").write_text(".npmrc\nkeys.js\n")
-
-    assert found(folder)[1] == ({"../keys.js"} if place == "home" else {"../../package.json"})
+        git(written(shop, {".gitignore": ".npmrc\nkeys.js\n"}), "init")
+    assert needed(shop, {"index.js": "require('ms'); require('../keys')"}, MS) == {sent}
 
 
-def test_monorepos_keep_their_folders(repository, tmp_path):
-    folder = repository(
-        {
-            "apps/orders/requirements.txt": "-e ../../libs/prices",
-            "libs/prices/.env": "KEY=1",
-            "libs/prices/web/main.py": "def handler(event): ...\n",
-        }
-    )
-
-    whole = joined(folder, contents_of(folder), beside(folder), tmp_path)
-
-    assert {name: path.read_text() for name, path in whole.files.items()} == {
-        ".funcfolder": "apps/orders\n",
-        "apps/orders/notes": "",
-        "apps/orders/requirements.txt": "-e ../../libs/prices",
-        "libs/prices/notes": "",
-        "libs/prices/web/main.py": "def handler(event): ...\n",
-    }
-    assert whole.linked == ["../../libs/prices"]
-    assert whole.told_beside == ["../../libs/prices: left out: .env (a line !NAME in .funcignore sends one)"]
+def test_monorepos_keep_their_folders(shop, home):
+    files = {"apps/orders/requirements.txt": f"-e {PRICES}", "libs/prices/web/main.py": PYTHON}
+    folder = written(shop, files, "libs/prices/.env") / "apps/orders"
+    whole = joined(folder, contents_of(folder), beside(folder), home)
+    expected = tree(files, {".funcfolder": "apps/orders\n"}, "apps/orders/notes libs/prices/notes")
+    assert {name: path.read_text() for name, path in whole.files.items()} == expected
+    assert whole.linked == [PRICES]
+    assert whole.told_beside == [f"{PRICES}: left out: .env (a line !NAME in .funcignore sends one)"]

@@ -9,11 +9,15 @@ import subprocess
 import sys
 import sysconfig
 import time
+from importlib.metadata import PathDistribution
 from pathlib import Path
 
 import pytest
 
-ROOT = Path(__file__).parents[2]
+from kn_lambda import installation, platform_code
+from tests.automation.tables import cases
+from tests.kn_lambda.world import ROOT, written
+
 UV = Path(sys.executable).with_name("uv")
 
 
@@ -107,3 +111,27 @@ def test_a_git_url_gives_the_same(tmp_path):
 
     assert installed.run("--version")[0] == 0
     assert installed.run("init", "hello", "--language", "go") == (0, "hello\n")
+
+
+PIP, WHEEL, URL = f"{sys.executable} -m pip install", {"url": "file:///a.whl"}, "https://git.test/lambda.git"
+COMMIT = {"url": URL, "vcs_info": {"vcs": "git", "requested_revision": "main", "commit_id": "a" * 40}}
+
+
+@cases(
+    ("pip", "", WHEEL, PIP, " @ file:///a.whl"),
+    ("uv", "", WHEEL, f"uv pip install --python {sys.executable}", " @ file:///a.whl"),
+    ("uv", "uv-receipt.toml", WHEEL, "uv tool install", " @ file:///a.whl"),
+    ("pip", "pipx_metadata.json", WHEEL, "pipx install --force", " @ file:///a.whl"),
+    ("pip", "", COMMIT, PIP, f" @ git+{URL}@{'a' * 40}"),
+    ("pip", "", None, PIP, ""),
+)
+def test_the_platform_is_added_as_the_client_was(tool, file, origin, command, source, tmp_path, monkeypatch):
+    monkeypatch.setattr(platform_code, "IS_CHECKOUT", False)
+    monkeypatch.setattr(installation, "distribution", lambda name: PathDistribution(tmp_path))
+    recorded = {"direct_url.json": json.dumps(origin)} if origin else {}
+    written(tmp_path, {"INSTALLER": f"{tool}\n"}, file, recorded)
+    assert installation.platform_command(tmp_path) == f"{command} 'knative-lambda[platform]{source}'"
+
+
+def test_an_editable_checkout_stays_editable():
+    assert installation.platform_command().endswith(f" -m pip install -e '{platform_code.ROOT}[platform]'")

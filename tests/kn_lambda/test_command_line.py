@@ -1,0 +1,286 @@
+"""What all commands share: how they are found, their help, flags, names, data, questions and texts."""
+
+import re
+import shlex
+import subprocess
+import sys
+from importlib import import_module
+
+import pytest
+
+from kn_lambda import prompts
+from kn_lambda.command_list import ALIASES, COMMANDS
+from kn_lambda.current_folder import complete
+from kn_lambda.errors import Exit
+from kn_lambda.flags import EXAMPLES, FLAGS, parser, seconds
+from kn_lambda.function_names import named, of_folder
+from kn_lambda.hints import copyable
+from kn_lambda.output import pairs, shown, shown_lines, table
+from kn_lambda.settings import Settings
+from service import VERSION
+from tests.automation.tables import cases
+from tests.kn_lambda.world import ROOT, answer, handlers, refused, saying, written
+
+PAGE = (ROOT / "docs" / "kn-lambda.md").read_text()
+GROUPS = {name.split()[0] for name in COMMANDS}
+IN_TABLES = [one for row in re.findall(r"(?m)^\| .+ \| (.+) \|$", PAGE) for one in row.split("`")[1::2]]
+DOCUMENTED = re.findall(r"(?m)^kn-lambda (.+?)(?: +#.*| < .*)?$", PAGE)
+DOCUMENTED += [line for line in IN_TABLES if line.split()[0] in GROUPS]
+SHOWN_BY_HELP = [re.split(" [<>]", line)[0] for lines in EXAMPLES.values() for line in lines]
+OWN = ".venv/bin/kn-lambda"
+
+
+def parsed(line):
+    words = shlex.split(line)
+    length = 2 if " ".join(words[:2]) in COMMANDS else 1
+    command = " ".join(words[:length])
+    assert COMMANDS[command][1]
+    return command == "env" or parser(command).parse_intermixed_args(words[length:])
+
+
+@cases(*sorted(name for name, (_, does) in COMMANDS.items() if does and name != "env"))
+def test_every_command_has_help_the_common_flags_and_somebody_who_carries_it_out(command, cli):
+    about, does = COMMANDS[command]
+    module, _, function = does.partition(":")
+    assert callable(getattr(import_module(f"kn_lambda.commands.{module}"), function))
+    status, out, _ = cli(f"{command} --help")
+    assert (status, out.replace("\n", " ")) == (0, saying(about[1:]))
+    common = {"--output", "--context", "--server", "--quiet", "--verbose", "--no-input", "--color"}
+    assert common <= parser(command)._option_string_actions.keys()
+
+
+def test_texts_and_the_documentation_have_the_commands_and_exit_statuses_that_there_are():
+    assert {*FLAGS, *EXAMPLES, *ALIASES.values()} <= {*COMMANDS}
+    assert GROUPS - {line.split()[0] for line in DOCUMENTED} <= {"login"}
+    listed = {int(number) for number in re.findall(r"(?m)^\| (\d) \|", PAGE)}
+    assert listed == {status for status in Exit if status < Exit.INTERRUPTED}
+
+
+@cases(*DOCUMENTED, *SHOWN_BY_HELP)
+def test_examples_are_understood(line):
+    assert parsed(line)
+
+
+@cases("up --help", "help up")
+def test_an_alias_means_the_same(line, cli):
+    assert cli(line) == (0, saying("kn-lambda deploy"), "")
+
+
+def test_help_imports_nothing_that_takes_time():
+    code = "from kn_lambda.main import main; import sys; main(['--help']); print(*sorted(sys.modules))"
+    imported = subprocess.check_output([sys.executable, "-c", code], text=True).splitlines()[-1].split()
+    assert not {"argparse", "json", "ssl", "yaml", "rich", "typing", "dataclasses"} & {*imported}
+
+
+@cases(
+    ("deploi", "there is no command deploi; did you mean deploy?"),
+    ("build lgs", "there is no command build lgs; did you mean logs?"),
+    ("deploy --plann", "did you mean --plan?"),
+    ("-o json ls", "-o comes after the command"),
+    ("get", "the following arguments are required: NAME"),
+    ("get 'demo/My Function'", "'My Function' is no function's name"),
+    ("ls --server 127.0.0.1:1", "'127.0.0.1:1' is not an address"),
+    ("ls --server lambda.example.com", "'lambda.example.com' is not an address"),
+    ("ls --server http://host:port", "'http://host:port' is not an address"),
+    ("ls --server https://", "'https://' is not an address"),
+    ("promote hello 30 --all", "not both"),
+    ("rollback hello 3 --event e-1", "not both"),
+    ("dead purge abc1 --cause timeout --yes", "not both"),
+    ("logs --correlation order-17 --follow", "--since and --grep only"),
+    ("logs --correlation order-17 --tail 3", "--since and --grep only"),
+    ("logs --correlation order-17 --revision 2", "--since and --grep only"),
+    ("runs retry", "either a run, or --all"),
+    ("runs retry --all prices --yes abc123", "either a run, or --all"),
+    ("runs callback abc123 yes", "kn-lambda runs callback abc123 true"),
+    ("runs callback abc123 boss No", "kn-lambda runs callback abc123 boss false"),
+    ("secret set a/f KEY", "give --kube-context NAME"),
+    ("secret ls a/f", "give --kube-context NAME"),
+    ("secret rm a/f KEY", "give --kube-context NAME"),
+    ("deploy --image f:1 --secret =x", "--secret"),
+    ("env up", "see: kn-lambda env new"),
+    ("login", "needs no token"),
+    ("invoke a/f Ada", "is no JSON"),
+    ("invoke a/f @nofile", "nofile cannot be read"),
+    ("invoke a/f @order.json", "order.json is no JSON"),
+    ("invoke a/f Ada --text --bytes", "leave one out"),
+)
+def test_a_mistake_is_named_before_the_service_is_asked(line, said, cli, server):
+    written(".", {"order.json": "name: Ada"})
+    assert (cli(line), server.seen) == ((Exit.MISUSED, "", saying(said)), [])
+
+
+def test_flags_may_stand_between_other_words(cli, server):
+    assert cli(f"send some.type --server {server.url} --show-curl {{}}")[:2] == (0, saying('"data": {}'))
+
+
+@cases(("90", 90), ("90s", 90), ("5m", 300), ("2h", 7200), *((t, 0) for t in ("", "m", "1.5h", "5 m", "-1s")))
+def test_a_duration_has_a_unit_or_is_in_seconds(text, expected):
+    with refused("" if expected else "is not a duration; give 90s, 5m or 2h"):
+        assert seconds(text) == expected
+
+
+@cases(
+    ("get", {"name": "hello"}),
+    ("history", {"name": "hello"}),
+    ("why @4", {"name": "hello@4"}),
+    ("logs --follow", {"name": "hello"}),
+    ("logs --correlation order-42", {"name": ""}),
+    ("invoke", {"name": "hello", "data": ""}),
+    ("""invoke '{"name": "Eve"}'""", {"name": "hello", "data": '{"name": "Eve"}'}),
+    ("invoke @event.json", {"name": "hello", "data": "@event.json"}),
+    ("invoke -", {"name": "hello", "data": "-"}),
+    ("invoke other", {"name": "other", "data": ""}),
+    ("invoke other {}", {"name": "other", "data": "{}"}),
+    ("invoke 12", {"name": "hello", "data": "12"}),
+    ("invoke --text Ada", {"name": "hello", "data": "Ada"}),
+    ("invoke --bytes Ada", {"name": "hello", "data": "Ada"}),
+    ("rollback 3", {"name": "hello", "revision": 3}),
+    ("rollback other 3", {"name": "other", "revision": "3"}),
+    ("rollback 12 3", {"name": "12", "revision": "3"}),
+    ("promote 50", {"name": "hello", "percent": 50}),
+    ("diff 3 4", {"name": "hello", "revisions": [3, 4]}),
+    ("diff other 3 4", {"name": "other", "revisions": [3, 4]}),
+    *((f"build {command}", {"build": "hello"}) for command in ("logs", "cancel", "retry")),
+)
+def test_in_a_functions_folder_that_function_is_meant(line, expected, here):
+    written(here, handlers("parser.py"))
+    complete(given := parsed(line))
+    assert {name: vars(given)[name] for name in expected} == expected
+
+
+@cases(("promote 50", "", "50"), ("get", "metadata: {namespace: acme, name: greeter}", "acme/greeter"))
+def test_function_yaml_names_it_and_elsewhere_a_number_is_a_name(line, manifest, name, here):
+    written(here, {"function.yaml": manifest} if manifest else "")
+    complete(given := parsed(line))
+    assert given.name == name
+
+
+@cases(
+    ("hello", "hello"),
+    ("My_Function.v2", "My_Function.v2"),
+    ("My Function", "my-function"),
+    ("Grüße", "grusse"),
+    ("orders (copy) ", "orders-copy"),
+    ("_private", "private"),
+    *((folder, "") for folder in ("x" * 80, "заказы 2", "---")),
+)
+def test_a_folder_gives_its_function_a_name_unless_letters_would_be_lost(folder, name, here):
+    with refused("" if name else "is no function's name; allowed are 1 to 63") as error:
+        assert of_folder(here / folder) == name
+    assert name or "--name NAME" in error.value.hint
+
+
+@cases(("hello", "demo", "demo"), ("acme/hello", "demo", "acme"), ("hello", "", ""))
+def test_a_name_without_a_third_party_takes_that_of_the_settings(name, default, third_party):
+    with refused("" if third_party else "has no third party"):
+        assert named(name, Settings(third_party=default)) == (third_party, "hello")
+
+
+RESULT = answer(functionName="f", result={"statusCode": 200, "body": "hi"})
+
+
+@pytest.mark.parametrize("source", ["-", "@data"])
+@cases(
+    ('{"name": "Ada"}\n', {"name": "Ada"}),
+    ("12\n", 12),
+    ("hello\n", "hello"),
+    ("two\nlines\n\n", "two\nlines\n"),
+    ('// paid\n{"name": "Ada"}\n', {"name": "Ada"}),
+    ('{"name": "//Ada" /* hers */}', {"name": "//Ada"}),
+    ("```json\n[1]\n```\n", [1]),
+    ("```\nhello\n```", "```\nhello\n```"),
+    ("// hello", "// hello"),
+    *((mistake, None) for mistake in ('{"name": "Ada"', "[1, 2,]", '"Ada', "\n", "// a\n{")),
+)
+def test_data_is_json_or_a_text_but_no_json_with_a_mistake(content, expected, source, cli, server):
+    written(".", {"data": content})
+    server.handler = lambda request: RESULT
+    ended = cli(f"invoke a/f {source}", piped=content.encode())
+    assert [one.json()["data"]["payload"] for one in server.seen] == ([expected] if expected else [])
+    assert expected or ended == (Exit.MISUSED, "", saying("is no JSON"))
+
+
+@cases(
+    ("""'"Ada"'""", b"", "Ada", False),
+    ("""--text '{"a": 1}'""", b"", '{"a": 1}', False),
+    ("@data", b"\x89PNG\r\n\x1a\n", "iVBORw0KGgo=", True),
+    ("--bytes @data", b"<p>Ada</p>", "PHA+QWRhPC9wPg==", True),
+    ("--bytes @data", b'{"a": 1}', "eyJhIjogMX0=", True),
+    ("--bytes @data", b"a\n", "YQo=", True),
+)
+def test_texts_and_bytes_may_look_like_anything(words, content, payload, is_bytes, cli, server):
+    written(".", {"data": content})
+    assert cli(f"invoke a/f {words}", RESULT)[:2] == (0, "hi\n")
+    sent = server.seen[0].json()["data"]
+    assert (sent["payload"], sent.get("isBase64Encoded", False)) == (payload, is_bytes)
+
+
+@cases((b"abc\r\n", b"abc"), (b"a\nb\n", b"a\nb"), (b" \n", None))
+def test_a_hidden_value_is_all_but_the_end_of_its_last_line(sent, found, here, monkeypatch):
+    with (written(here, {"input": sent}) / "input").open() as piped:
+        monkeypatch.setattr(sys, "stdin", piped)
+        with refused("" if found else "no token was given"):
+            assert prompts.hidden("token") == found
+
+
+@cases(
+    ("", [answer(version="0.1.0")], "service 0.1.0 at URL\n"),
+    ("", [answer(version="\x1b[31m")], "service \\x1b[31m at URL\n"),
+    ("", [(200, {}, b"<html>")], ""),
+    ("", [None], ""),
+    (None, [], ""),
+)
+def test_only_a_terminal_is_told_the_services_version_too(typed, answers, more, cli, server):
+    assert cli("--version", *answers, typed=typed)[:2] == (0, f"{VERSION}\n{more.replace('URL', server.url)}")
+    assert len(server.seen) == len(answers)
+
+
+@cases(
+    (OWN, None, "  next: kn-lambda ls", f"  next: {OWN} ls"),
+    (OWN, None, "no: kn-lambda init a && kn-lambda ls", f"no: {OWN} init a && {OWN} ls"),
+    (OWN, "/usr/bin/kn-lambda", "`kn-lambda run`", f"`{OWN} run`"),
+    (OWN, OWN, "kn-lambda ls", "kn-lambda ls"),
+    ("'/my files/kn-lambda'", None, "kn-lambda --help", "'/my files/kn-lambda' --help"),
+    (OWN, None, "kn-lambda is in /bin/kn-lambda ls", "kn-lambda is in /bin/kn-lambda ls"),
+    ("pytest", None, "kn-lambda ls", "kn-lambda ls"),
+    ("kn-lambda -c prd", None, "kn-lambda runs show 1", "kn-lambda runs show --context prd 1"),
+    ("kn-lambda --server=http://a", None, "kn-lambda get f", "kn-lambda get --server http://a f"),
+    ("kn-lambda -c prd", None, "kn-lambda init f", "kn-lambda init f"),
+    ("kn-lambda -c prd", None, "kn-lambda ls --context b", "kn-lambda ls --context b"),
+)
+def test_a_hint_has_the_program_and_the_platform_that_were_typed(typed, on_path, text, told, monkeypatch):
+    monkeypatch.setattr("sys.argv", shlex.split(typed))
+    monkeypatch.setattr("shutil.which", lambda name: on_path)
+    assert copyable(text) == told
+
+
+@cases(
+    ("\x1b[2J", r"\x1b[2J"),
+    ("\x9b2J\r\x07\x7f", r"\x9b2J\r\x07\x7f"),
+    ("ok\N{RIGHT-TO-LEFT OVERRIDE}ko", r"ok\u202eko"),
+    ("a\nb\N{LINE SEPARATOR}c", r"a\nb\u2028c"),
+    ("\ud800", r"\ud800"),
+    emoji=("👩‍👩‍👧 🏴󠁧󠁢󠁳󠁣󠁴󠁿 🫨", None),
+    persian=("می‌خواهم", None),
+    sinhala=("ක්‍ෂ", None),
+    spaces=("Ça va\N{NO-BREAK SPACE}? 東京\N{IDEOGRAPHIC SPACE}都", None),
+    tab=("a\tb", None),
+)
+def test_control_characters_are_escaped_and_all_scripts_stay(text, escaped):
+    assert shown(text) == (escaped or text)
+
+
+def test_lines_stay_lines_and_keep_to_their_column():
+    assert shown_lines("# hello\n./a.go:12:8: error\x1b[0m") == "# hello\n./a.go:12:8: error\\x1b[0m"
+    assert pairs({"name": "a", "why": "one\nname  b", "url": ""}) == "name  a\nwhy   one\n      name  b"
+
+
+@cases(
+    ("a", False, ["a  " + "word " * 9 + "word"]),
+    ("a", True, ["a  " + "word " * 6 + "word", "   word word word"]),
+    ("a" * 20, True, ["a" * 20, "  " + "word " * 6 + "word", "  word word word"]),
+)
+def test_the_last_column_goes_on_below_itself_on_a_terminal(name, is_terminal, lines, monkeypatch):
+    monkeypatch.setenv("COLUMNS", "40")
+    monkeypatch.setattr("sys.stdout.isatty", lambda: is_terminal)
+    assert table(("N", "WHY"), [(name, " ".join(["word"] * 10))]).splitlines()[1:] == lines

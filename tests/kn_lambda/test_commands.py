@@ -1,0 +1,281 @@
+"""Commands about functions, builds, plans and logs: what they send, print and say, and how they end."""
+
+import json
+from dataclasses import replace
+
+from automation.functions.description import describe
+from automation.functions.state import BuildStatus
+from kn_lambda.errors import Exit
+from tests.automation import worlds
+from tests.automation.tables import cases
+from tests.kn_lambda.world import CALL, Like, answer, archive, page, saying, stream
+
+AT, LATER = "2026-01-01T00:00:01Z", "2026-01-01T00:00:02Z"
+COMMAND = "io.knative.lambda.command."
+HELLO = {"third_party_id": "shop", "parser_id": "hello"}
+DONE, NONE = answer(status="done", message="it is done"), answer(404, error="there is none")
+LATEST, CANARY = answer(build={"build_id": "build-7"}), answer(rollout={"percent": 10, "steps": [50, 80]})
+PROMOTION = {"type": f"{COMMAND}function.promote", "subject": "shop/hello"}
+
+
+@cases(
+    ("approve plan-1", [], "/plans/plan-1/approve", {}),
+    ("reject plan-1 --reason 'too dear'", [], "/plans/plan-1/reject", {"reason": "too dear"}),
+    ("build cancel hello", [LATEST], "/builds/build-7/cancel", {}),
+    ("build retry hello", [LATEST], "/builds/build-7/retry", {}),
+    ("promote hello", [CANARY], "/events", PROMOTION | {"data": {"percent": 50}}),
+    ("promote hello", [answer(rollout={"percent": 10, "steps": []})], "/events", {"data": {"percent": 100}}),
+    ("promote hello", [answer(rollout=None)], "/events", {"data": {"percent": 100}}),
+    ("promote hello --all", [CANARY], "/events", {"data": {"percent": 100}}),
+    ("promote hello 30", [CANARY], "/events", {"data": {"percent": 30}}),
+    ("promote hello 5 --reason slow", [CANARY], "/events", {"data": {"percent": 5, "reason": "slow"}}),
+    ("promote hello --id e-1 --plan-id plan-1", [CANARY], "/events", {"id": "e-1", "planid": "plan-1"}),
+    ("send order.paid {} --subject 17 --source till", [], "/events", {"subject": "17", "source": "till"}),
+    ("send order.paid {}", [], "/events", {"thirdpartyid": "shop"}),
+)
+def test_a_change_is_one_request(line, before, path, fields, cli, server):
+    assert cli(line, *before, DONE)[:2] == (0, "it is done\n")
+    (sent,) = server.asked("POST")
+    assert (sent.target, {name: sent.json()[name] for name in fields}) == (path, fields)
+
+
+@cases(("", {}), ("3", {"revision": "3"}), ("--event e-1", {"revision": "e-1"}))
+def test_a_rollback_names_a_revision_by_its_number_or_its_event(words, data, cli, server):
+    done = answer(status="rolled_back", message="done", revision=4)
+    assert cli(f"rollback hello {words} --no-wait", answer(), done).status == 0
+    assert server.seen[1].json()["data"] == data
+
+
+PENDING = HELLO | {"plan_id": "plan-1", "gates": ["cost"], "type": "t", "parked_by": "Ben", "parked_at": AT}
+PLANS = answer(plans=[PENDING | {"summary": ["2 more instances"]}])
+BUILD = HELLO | {"build_id": "build-1", "status": "failed", "duration": 12.4, "requested_at": AT}
+BUILDS = answer(builds=[BUILD | {"message": "no module tea"}])
+KNOWN = HELLO | {"revision": 3, "build_status": "succeeded", "desired_at": ""}
+FUNCTIONS = page("functions", [KNOWN | {"parser_id": one, "phase": one} for one in ("deleted", "ready")], "")
+EVENT = {"source": "ci", "id": "e-1", "type": f"{COMMAND}service.update", "status": "done", "reason": ""}
+RUN = {"id": "f00", "event": {"source": "shop", "id": "e-2", "type": "order.paid"}, "state": "failed"}
+EVENTS = [answer(events=[EVENT | {"handled_at": LATER}])]
+EVENTS += [answer(runs=[RUN | {"error": {"message": "KeyError: 'vat'\nmore"}, "ended_at": AT}])]
+PROVENANCE = answer(event={"id": "e-1", "source": "ci"}, build=None)
+ORIGIN = [answer(revisions=[{"revision": 4, "by": "Ada"}]), PROVENANCE]
+CHANGED = {"change": "changed", "kind": "Service", "name": "hello"}
+DRIFT = {"resources": [CHANGED | {"properties": [{"path": "spec.replicas", "recorded": 1, "found": 5}]}]}
+
+
+@cases(
+    ("approve", [PLANS], f"…\nplan-1  shop/hello  cost   Ben  {AT}  2 more instances\n"),
+    ("build ls hello", [BUILDS], f"…\nbuild-1  shop/hello  failed  12s   {AT}  no module tea\n"),
+    ("events hello", EVENTS, f"{AT}  failed…e-2  (KeyError: 'vat')\n{LATER}…e-1\n"),
+    ("why hello@4", ORIGIN, "by            Ada\nevent.id      e-1\nevent.source  ci\n"),
+    ("diff hello --drift", [answer(drift=DRIFT)], "changed Service hello\n    spec.replicas: 1 → 5\n"),
+    ("console hello", [(401, {}, b"<!doctype html>")], "http://…/console/functions/shop/hello\n"),
+)
+def test_what_the_service_knows_is_printed(line, answers, printed, cli, monkeypatch):
+    monkeypatch.setenv("KN_LAMBDA_TOKEN", "secret")
+    status, out, err = cli(line, *answers)
+    assert (status, out) == (0, Like(printed))
+    assert "ticket" not in out + err, "a script's log gets no link that signs in"
+
+
+@cases(
+    ("build ls hello", [BUILDS], "/builds?third_party_id=shop&parser_id=hello&limit=20"),
+    ("why hello@4", ORIGIN, "/functions/shop/hello/revisions/4/provenance"),
+)
+def test_it_is_asked_for_what_was_named(line, answers, target, cli, server):
+    assert (cli(line, *answers).status, server.seen[-1].target) == (0, target)
+
+
+def test_functions_are_listed_without_those_that_were_deleted(cli):
+    status, out, _ = cli("ls", FUNCTIONS, NONE)
+    assert (status, [line.split()[0] for line in out.splitlines()]) == (0, ["NAME", "shop/ready"])
+
+
+def test_revisions_are_listed_with_their_builds(cli):
+    status, out, _ = cli("history hello", answer(**describe(state := worlds.grown())))
+    head, newest, *older = out.splitlines()
+    assert (status, head.split()) == (0, ["REVISION", "DEPLOYED", "BY", "BUILD", "CHANGE", "STATE"])
+    assert (newest, len(older)) == (saying(state.deployment.build_id), len(state.previous))
+
+
+@cases(
+    ({}, BuildStatus.SUCCEEDED, worlds.grown().deployment.build_id),
+    ({"build_id": "build-older", "restored": 1}, BuildStatus.SUCCEEDED, "build-older succeeded"),
+    ({}, BuildStatus.RUNNING, "running"),
+)
+def test_the_build_of_a_function_is_that_of_the_revision_that_runs(newest, status, told, cli):
+    state = replace(worlds.grown(), build=worlds.build("v3", status))
+    older = replace(state.deployment, number=1, build_id="build-older")
+    state = replace(state, deployment=replace(state.deployment, **newest), previous=(older,))
+    lines = cli("get hello", answer(**describe(state))).out.splitlines()
+    assert told in next(line for line in lines if line.startswith("build "))
+
+
+def test_the_last_two_revisions_are_compared_line_by_line(cli):
+    revisions = [{"revision": n, "image_uri": "i", "handler": "h", "configuration": {"N": n}} for n in (2, 1)]
+    code = [archive({"parser.py": f"same\n{word}\n"}) for word in ("old", "new")]
+    status, out, _ = cli("diff hello", answer(revisions=revisions), *code)
+    assert (status, out) == (0, saying("--- parser.py (revision 1)\n"))
+    changed = [line for line in out.splitlines() if line[0] in "+-" and line[1] not in "+-"]
+    assert changed == ["-old", "+new", '-  "N": 1', '+  "N": 2']
+
+
+def missing(name):
+    unknown = answer(404, error=f"there is no function shop/{name}; GET /functions lists all")
+    return [unknown, answer(functions=[HELLO])]
+
+
+@cases(
+    *(
+        (f"{line} nope", [NONE], "see: kn-lambda ls")
+        for line in ("get", "promote", "rollback", "delete --yes")
+    ),
+    ("get helo", missing("helo"), "there is no function shop/helo (did you mean shop/hello?)\n"),
+    ("get x", missing("x"), "there is no function shop/x\n"),
+    ("why hello", [answer(revision=None)], "has no revision yet"),
+    ("console hello", [(404, {}, b"<!doctype html>")], "CONSOLE is off"),
+)
+def test_what_is_not_there_leads_to_what_is(line, answers, said, cli, server):
+    assert cli(line, *answers) == (Exit.UNKNOWN, "", saying(said))
+    assert [one.method for one in server.seen] == ["GET"] * len(answers)
+
+
+LINES = [("code", "2 lines differ", False), ("cost", "$3 more a month", True), ("cost", "of 5 pods", False)]
+SUMMARY = [{"about": about, "text": text, "attention": attention} for about, text, attention in LINES]
+PLAN = {"plan_id": "plan-1", "message": "m", "summary": SUMMARY, "status": "planned", "changes": ["f"]}
+
+
+@cases(
+    ("plan", {}, Exit.DONE, "to make just this change: --plan-id plan-1"),
+    ("plan --expect-no-changes", {}, Exit.CHANGES, "to make just this change: --plan-id plan-1"),
+    ("deploy", {"status": "parked", "gates": ["cost"]}, Exit.WAITS, "else: kn-lambda approve plan-1\n"),
+)
+def test_a_change_that_was_not_made_is_shown_with_how_to_make_it(line, more, status, said, cli, server):
+    printed = "code  2 lines differ\ncost  $3 more a month\n      of 5 pods\n"
+    assert cli(f"{line} --image f:1 --name f", answer(**PLAN | more)) == (status, printed, saying(said))
+    (sent,) = server.seen
+    assert (sent.target, sent.json().get("dryrun", False)) == ("/events", line != "deploy")
+
+
+def built(status):
+    return stream(message="COPY code", end={"status": status, "message": "", "reason": "no space"})
+
+
+FULL = {"functionName": "f", "error": {"code": "SYSTEM_ERROR", "message": "full"}}
+OF_THE_FUNCTION = answer(429, {"ce-type": "io.knative.lambda.response.error", "retry-after": "0"}, **FULL)
+NO_CHANGES = answer(**PLAN | {"summary": [], "changes": []})
+
+
+@cases(
+    ("build logs build-1", built("succeeded"), Exit.DONE, "COPY code\n|"),
+    ("build logs build-1", built("failed"), Exit.FAILED, "COPY code\n|failed: no space\n"),
+    ("plan --image f:1 --name f --expect-no-changes", NO_CHANGES, Exit.DONE, "nothing would change: m\n|"),
+    ("send order.paid {}", answer(status="acknowledged", message="2 take it"), Exit.DONE, "2 take it\n|…"),
+    ("send order.paid {}", answer(status="parked", message="it waits"), Exit.WAITS, "it waits\n|…"),
+    ("invoke a/f", OF_THE_FUNCTION, Exit.FAILED, "…SYSTEM_ERROR…"),
+    (f"send {CALL}", OF_THE_FUNCTION, Exit.FAILED, "…SYSTEM_ERROR…"),
+)
+def test_the_exit_status_is_that_of_the_result(line, found, status, out_and_err, cli):
+    ended = cli(line, found)
+    assert (ended.status, f"{ended.out}|{ended.err}") == (status, Like(out_and_err))
+
+
+@cases(
+    (answer(422, {"ce-type": "x"}, **FULL), Exit.FAILED, "SYSTEM_ERROR"),
+    (answer(404, error="there is no function a/f", error_type="not_found"), Exit.UNKNOWN, "not_found"),
+)
+def test_a_failed_call_is_json_too(found, status, code, cli):
+    ended = cli("invoke a/f -o json", found)
+    assert (ended.status, json.loads(ended.out)["error"]["code"]) == (status, code)
+
+
+QUESTION = "delete shop/a (2 runs stopped, 1 run left to end)"
+
+
+@cases(
+    ("", None, Exit.MISUSED, f"{QUESTION}: there is no terminal for the confirmation; give --yes"),
+    ("--yes", None, Exit.DONE, "…"),
+    *(("", typed, Exit.DONE, f"{QUESTION}? [y/N]") for typed in ("y", "YES")),
+    *(("", typed, Exit.MISUSED, "nothing was changed") for typed in ("", "no")),
+)
+def test_a_function_is_deleted_after_a_question_that_names_its_runs(flag, typed, status, said, cli, server):
+    runs = [{"kind": kind, "state": "running"} for kind in ("durable", "job", "durable")]
+    server.handler = lambda request: DONE
+    assert cli(f"delete a {flag}", answer(), answer(runs=runs), typed=typed)[::2] == (status, saying(said))
+    assert len(server.asked("POST")) == (status == Exit.DONE)
+
+
+def test_all_that_are_named_are_deleted(cli, server):
+    assert cli("delete a b --yes", *[answer(runs=[])] * 4, DONE, DONE).status == 0
+    assert [one.target for one in server.asked("POST")] == ["/events", "/events"]
+
+
+def logged(text, second=1, function="orders"):
+    where = {"third_party_id": "shop", "parser_id": function, "pod": "pod-a", "revision": 1}
+    return where | {"time": f"2026-01-01T10:00:0{second}+00:00", "text": text}
+
+
+def entry(**fields):
+    hidden = {"timestamp": "t", "logger": "wrapper", "parser_id": "orders"}
+    return json.dumps(hidden | {"level": "error", "message": "it failed"} | fields)
+
+
+@cases(
+    *((text, text) for text in ("printed\tby code", '{"an": "answer"}', "[1]")),
+    ("\x1b[31mred", "\\x1b[31mred"),
+    (entry(stack="Trace\n  there"), "error: it failed\nTrace\n  there"),
+    (entry(level="info", stack=None), "info: it failed"),
+    (entry(stack="Trace\n  there", error="Trace", order=17), "error: it failed order=17\nTrace\n  there"),
+    (entry(error="no time", stack=""), 'error: it failed error="no time"'),
+)
+def test_a_log_line_says_what_a_person_reads_beside_what_cannot_be_read(text, printed, cli):
+    lines = stream(unread={"message": "no route to host"}, message=logged(text), end={})
+    assert cli("logs orders", lines) == (0, f"10:00:01 pod-a  {printed}\n", "no route to host\n")
+
+
+def test_fields_are_found_as_they_are_printed(cli):
+    lines = stream(message=[logged(entry(order=order)) for order in (17, 18)], end={})
+    assert cli("logs orders --grep order=17", lines)[:2] == (0, "10:00:01 pod-a  error: it failed order=17\n")
+
+
+@cases(("--since 2h", 3, "&since=7200"), ("orders", 2, ""), ("orders --grep 17", 1, ""))
+def test_an_events_way_is_printed_with_its_functions(words, count, query, cli, server):
+    lines = [logged("order 17"), logged(entry(), 2), logged("no vat", 3, "prices")]
+    printed = ["01 shop/orders  order 17", "02 shop/orders  error: it failed", "03 shop/prices  no vat"]
+    ended = cli(f"logs --correlation c-1 {words}", answer(lines=lines, complete=True))
+    assert ended == (0, "".join(f"10:00:{line}\n" for line in printed[:count]), "")
+    assert [one.target for one in server.seen] == [f"/logs?correlation_id=c-1{query}"]
+
+
+def test_a_way_that_is_not_found_is_told_with_how_to_look_further(cli):
+    said = "no function has told of c-1 in the last hour…--since 12h…not all lines could be searched"
+    assert cli("logs --correlation c-1", answer(lines=[], complete=False)) == (0, "", saying(said))
+
+
+TAKEN, KEPT, LOST = answer(why=None), answer(functions=[]), answer(functions=[HELLO])
+
+
+@cases(
+    (TAKEN, KEPT, Exit.DONE, "ok    events    the Broker takes them"),
+    (answer(why="500"), KEPT, Exit.UNREACHED, "the Broker takes no events: 500"),
+    (TAKEN, LOST, Exit.UNREACHED, "shop/hello runs, and the state has lost it…kubectl -n ns delete ksvc,"),
+    an_older_service=(answer(404), answer(404), Exit.DONE, "ok    events"),
+)
+def test_the_doctor_tells_what_the_service_finds(broker, unknown, status, said, cli, server, monkeypatch):
+    monkeypatch.setenv("KN_LAMBDA_TOKEN", "0123456789abcdef")
+    health = answer(ready=True, version="", dependencies={})
+    caller = answer(name="ann", rights=["read", "deploy"], namespace="ns")
+    server.handler = lambda request: answer(functions=[], conditions=[], **{"continue": None})
+    assert cli("doctor", health, caller, broker, unknown)[:2] == (status, saying(said))
+
+
+@cases(
+    ("", "event.json parser.py requirements.txt"),
+    ("--language go", "event.json go.mod parser.go"),
+    ("--template clock --language nodejs", "event.json function.yaml parser.js"),
+    ("--template steps --language typescript", "event.json function.yaml package.json parser.ts"),
+    ("--template steps --language go", ""),
+)
+def test_a_new_folder_has_the_files_of_its_template_and_says_how_to_deploy_it(flags, files, cli, here):
+    expected = (Exit.DONE, saying("kn-lambda deploy 'My Function'")) if files else (Exit.MISUSED, Like("…"))
+    assert cli(f"init 'My Function' {flags}")[::2] == expected
+    assert sorted(path.name for path in here.glob("My Function/*")) == files.split()

@@ -1,0 +1,229 @@
+"""An environment: its program, the way back after a loss, and the secret values in its cluster."""
+
+# ruff: noqa: F811
+
+import base64
+import json
+import os
+import subprocess
+import sys
+
+import pytest
+
+from kn_lambda.commands import env
+from kn_lambda.errors import Exit
+from tests.automation.tables import cases
+from tests.emulator.apiserver.conftest import kubeconfig, local_api, pool, running  # noqa: F401
+from tests.kn_lambda.world import ROOT, answer, ctrl_c, left_by_a_platform, page, saying, written
+from tests.on_the_path import needs
+
+SECRET = "function-shop-hello"
+
+
+def printed(line):
+    """Run `env` in a process that it can take over."""
+    variables = {"PYTHONPATH": str(ROOT), "PULUMI_BACKEND_URL": f"file://{os.getcwd()}"}
+    variables |= {"PULUMI_CONFIG_PASSPHRASE": "x", "PULUMI_HOME": f"{os.getcwd()}/home"}
+    command = [sys.executable, "-m", "kn_lambda", "env", *line.split()]
+    return subprocess.check_output(command, env=os.environ | variables, text=True)
+
+
+@pytest.mark.long
+def test_a_new_folder_has_the_program_of_an_environment(home):
+    assert printed("new mine") == "mine\n"
+    printed("-C mine stack init dev")
+    printed("-C mine config set registryAddress r.example.com")
+    assert "to create" in printed("-C mine preview")
+
+
+@cases(("engine", ""), ("doctor", " doctor"))
+def test_help_has_the_name_that_was_typed_and_no_module_of_the_folder_runs(module, words, here):
+    written(here, {f"{module}.py": "print('theirs')"})
+    assert f"usage: kn-lambda env{words}" in printed(f"{words} --help")
+
+
+@cases("run", "demo")
+def test_without_the_platform_it_says_how_to_install_it(line, cli, monkeypatch):
+    monkeypatch.setattr(env, "find_spec", lambda package: None)
+    assert cli(line) == (Exit.MISUSED, "", saying("install it: "))
+
+
+class Environment:
+    """A service whose functions need one thing after the other until they run, and its engine."""
+
+    def __init__(self):
+        self.needs = {"slow": ["build", "wait"], "runs": [], "quick": ["heal", "wait"], "short": ["build"]}
+        self.needs |= {"lost": ["impossible"], "late": ["heal"]}
+        self.more = {"slow": {"build_seconds": 150.0}, "short": {"build_seconds": 30.0}}
+        self.refusals = {}
+        """Statuses with which requests for a function are refused first."""
+        self.broker = []
+        """Why the Broker takes no events, for one request after the other."""
+        self.asked, self.ran, self.is_away = [], [], False
+
+    def plan(self, name):
+        action = next(iter(self.needs[name]), "none")
+        if action == "wait":
+            self.needs[name].pop(0)
+        known = {"third_party_id": "acme", "parser_id": name, "action": action, "why": f"{action} it is"}
+        known |= {"revision": None, "build_seconds": None, "has_image": True, "objects": [], "secrets": []}
+        return known | self.more.get(name, {})
+
+    def engine(self, *words):
+        self.ran.append(" ".join(words))
+        self.is_away &= words[0] != "up"
+        return 0
+
+    def handle(self, request):
+        if self.is_away:
+            return None
+        if request.target == "/broker":
+            return answer(why=self.broker.pop(0) if self.broker else None)
+        if request.target.startswith("/functions?"):
+            phases = dict.fromkeys(self.needs, "ready") | {"gone": "deleted"}
+            listed = [{"third_party_id": "acme", "parser_id": one, "phase": phases[one]} for one in phases]
+            is_first = "continue" not in request.target
+            return page("functions", listed[:1], "more") if is_first else page("functions", listed[1:])
+        name = request.target.split("/")[3]
+        if request.method == "POST":
+            self.asked.append(name)
+            if self.refusals.get(name):
+                return answer(self.refusals[name].pop(0), error=f"{name} has no room")
+            self.needs[name].pop(0)
+            return answer()
+        return answer(**self.plan(name))
+
+
+@pytest.fixture
+def lost(server, monkeypatch):
+    made = Environment()
+    server.handler = made.handle
+    monkeypatch.setattr(env, "engine", made.engine)
+    return made
+
+
+def test_a_plan_says_what_comes_back_and_changes_nothing(lost, cli):
+    status, out, _ = cli("env restore --plan")
+    assert (status, lost.asked) == (0, [])
+    assert out.splitlines() == [
+        "6 functions",
+        "      1  run, and stay as they are",
+        "      2  put back at once",
+        "      2  built again from the kept code, which took 3 min",
+        "         acme/short: build it is",
+        "         acme/slow: build it is",
+        "      1  cannot come back by themselves",
+        "         acme/lost: impossible it is",
+    ]
+
+
+def test_quick_functions_come_first_and_failures_are_listed(lost, cli):
+    status, out, err = cli("env restore")
+    assert (status, out.splitlines()[1:]) == (Exit.FAILED, ["acme/lost  impossible it is"])
+    assert err == saying("1 of 4  acme/late runs…4 of 4  acme/slow runs")
+    assert sorted(lost.asked) == ["late", "quick", "short", "slow"]
+
+
+@cases(
+    it_runs=([], [], 0, ""),
+    a_build_that_fails_is_not_repeated=(["build", "wait", "build"], [], 1, "build it is"),
+    a_full_queue_is_waited_for=(["build"], [429] * 30, 31, ""),
+    other_errors_only_for_a_while=(["heal"], [500] * 99, 10, "it has no room"),
+)
+def test_a_function_is_asked_for_as_long_as_that_may_help(actions, refusals, times, why, lost, cli):
+    lost.needs, lost.refusals = {"a": [], "it": list(actions)}, {"it": list(refusals)}
+    status, out, err = cli("env restore -o json")
+    assert (status, lost.asked) == (Exit.FAILED if why else Exit.DONE, ["it"] * times)
+    assert [one["why"] for one in json.loads(out)] == ([why] if why else [])
+    assert ("all functions run" in err) == (not why)
+
+
+def test_scripts_get_the_names_of_those_that_are_not_back(lost, cli):
+    assert cli("env restore -o name")[:2] == (Exit.FAILED, "acme/lost\n")
+
+
+def test_ctrl_c_says_how_to_go_on(lost, cli, clock):
+    clock.events[0] = ctrl_c
+    assert cli("env restore") == (Exit.INTERRUPTED, "", saying("for the rest: kn-lambda env restore"))
+
+
+NO_EVENTS = "the Broker takes no events: 500"
+
+
+@cases(
+    ("service", "", "", Exit.UNREACHED, "run this in the folder of its program", [], []),
+    ("service", "Pulumi.yaml", "--plan", 0, "waits for KEY in the Secret own", ["preview --refresh"], []),
+    ("service", "Pulumi.yaml", "--yes", 0, "comes first", ["up --refresh --yes"], ["quick"]),
+    ("broker", "Pulumi.yaml", "", 0, f"{NO_EVENTS}…waiting…{NO_EVENTS}", ["up --refresh"], ["quick"]),
+    ("broker", "Pulumi.yaml", "--plan", 0, NO_EVENTS, [], []),
+    ("broker", "", "", 0, NO_EVENTS, [], ["quick"]),
+)
+def test_the_environment_comes_first_where_its_program_is(
+    gone, file, flag, status, said, ran, asked, lost, cli, monkeypatch
+):
+    lost.needs, lost.is_away = {"a": [], "quick": ["heal"]}, gone == "service"
+    lost.broker = ["500"] * 2 if gone == "broker" else []
+    stored = [lost.plan("quick") | {"secrets": [{"secret": "own", "key": "KEY"}]}]
+    monkeypatch.setattr(env, "lost_functions", lambda: stored)
+    written(".", file)
+    ended = cli(f"env restore {flag}")
+    assert (ended.status, ended.out + ended.err, lost.ran, lost.asked) == (status, saying(said), ran, asked)
+    assert not (ran and lost.broker), "functions come back once events are taken"
+
+
+def test_a_platform_on_this_machine_is_no_reason_to_update_a_stack(lost, cli, home, nobody, monkeypatch):
+    left_by_a_platform(home / "checkout/.local/run", nobody, nobody)
+    written(".", "Pulumi.yaml")
+    monkeypatch.delenv("KN_LAMBDA_SERVER")
+    assert (cli("env restore --yes"), lost.ran) == ((Exit.UNREACHED, "", saying("see: kn-lambda run")), [])
+
+
+def test_secrets_that_only_people_can_bring_back_are_named(lost, cli, kubectl):
+    secrets = [{"secret": "function-acme-quick", "key": "KEY"}, {"secret": "all", "key": "TOKEN"}]
+    lost.more["quick"] = lost.more["runs"] = {"secrets": secrets}
+    kubectl("""#!/bin/sh
+        [ "$4" = /api/v1/namespaces/ns/secrets/all ] && exec echo '{"data": {"TOKEN": "eA=="}}'
+        echo 'Error from server (NotFound)' >&2; exit 1""")
+    status, out, _ = cli("env restore --plan --kube-context c --namespace ns")
+    named = "acme/quick waits for KEY in the Secret function-acme-quick: kn-lambda secret set acme/quick KEY"
+    assert (status, [line.strip() for line in out.splitlines() if "Secret" in line]) == (0, [named])
+
+
+@pytest.fixture(params=["directly", pytest.param("by kubectl", marks=needs("kubectl"))])
+def secret(request, kubeconfig, local_api, home, cli, server, monkeypatch):
+    """Run `secret` with the API server of a local platform. The function uses the key USED."""
+    data = left_by_a_platform(home / "checkout/.local/run", server.url, local_api.url)
+    context = json.loads(kubeconfig.read_text())["current-context"]
+    monkeypatch.setenv("KUBECONFIG", str(kubeconfig.rename(data / "kubeconfig")))
+    monkeypatch.delenv("KN_LAMBDA_SERVER")
+    used = {"secrets": [{"name": "USED", "secret": SECRET, "key": "USED"}]}
+    server.handler = lambda request: answer(namespace=local_api.namespace, configuration=used)
+    flags = "" if request.param == "directly" else f"--kube-context {context}"
+    return lambda line, value=b"x": cli(f"secret {line} {flags}", piped=value)
+
+
+def stored(local_api):
+    data = local_api.get(f"secrets/{SECRET}").body["data"]
+    return {key: base64.b64decode(value) for key, value in data.items()}
+
+
+def test_values_are_stored_listed_and_deleted(secret, local_api):
+    for key, value in (("ONE", b"first\n"), ("TWO", b"-----\nkey\n-----\n\n"), ("ONE", b"changed")):
+        assert secret(f"set hello {key}", value).status == 0
+    assert stored(local_api) == {"ONE": b"changed", "TWO": b"-----\nkey\n-----\n"}
+    assert secret("ls hello")[:2] == (0, "ONE\nTWO\n")
+    assert [secret(f"rm hello {key}").status for key in ("ONE", "TWO")] == [0, 0]
+    assert local_api.get(f"secrets/{SECRET}").status == 404
+
+
+def test_a_value_that_the_function_needs_stays_and_another_namespace_is_refused(secret, local_api):
+    assert secret("set hello USED").status == 0
+    assert secret("rm hello USED") == (Exit.MISUSED, "", saying("--unset USED"))
+    assert secret("set hello ONE --namespace nowhere") == (Exit.UNREACHED, "", saying("nowhere"))
+    assert stored(local_api) == {"USED": b"x"}
+
+
+@cases("ONE=secret", "A-B", "''")
+def test_a_value_among_the_arguments_is_not_taken_and_not_repeated(key, cli):
+    status, _, err = cli(f"secret set hello {key}")
+    assert (status, "=secret" in err, "--kube-context" in err) == (Exit.MISUSED, False, False)

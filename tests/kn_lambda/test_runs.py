@@ -1,0 +1,174 @@
+"""Runs and dead letters: which are listed, sent again, moved and deleted, and what is asked before."""
+
+import datetime
+import json
+import re
+
+import pytest
+
+from kn_lambda.errors import Exit
+from kn_lambda.output import Output
+from kn_lambda.run_texts import lines_of
+from tests.automation.tables import cases
+from tests.kn_lambda.world import Like, answer, handlers, page, saying, written
+
+PRICES = {"third_party_id": "shop", "parser_id": "prices"}
+AT = "2026-01-01T00:00:0{}+00:00"
+
+
+def run(number, **more):
+    known = PRICES | {"id": str(number) * 16, "state": "failed", "kind": "call", "revision": 2, "more": 0}
+    known |= {"attempts": 1, "ended_at": AT.format(number), "error": {"message": "no vat", "frames": []}}
+    return known | {"event": {"subject": f"order {number}" if number > 1 else None}} | more
+
+
+@pytest.fixture
+def repeated(server):
+    """Serve three failed calls, newest first, on two pages; return what tells those that were sent again."""
+    first = page("runs", [run(5), run(4, state="succeeded"), run(3, kind="job")], "2")
+    failed = {"error": {"code": "RUNTIME_ERROR", "message": "no vat"}}
+    results = {
+        "1": answer(run_id="1" * 16, status="succeeded", result={}),
+        "2": answer(409, {"retry-after": "0"}, error="its event is not kept"),
+        "5": answer(run_id="5" * 16, status="failed", result=failed),
+    }
+
+    def handle(request):
+        if request.method == "POST":
+            return results[request.target.split("/")[2][0]]
+        assert request.target == saying("/runs?…third_party_id=shop&parser_id=prices")
+        return page("runs", [run(2), run(1)]) if "continue=2" in request.target else first
+
+    server.handler = handle
+    return lambda: "".join(one.target.split("/")[2][0] for one in server.asked("POST"))
+
+
+def test_runs_are_listed_with_their_last_time_calls_state_and_error(repeated, cli):
+    status, out, _ = cli("runs ls prices --limit 2")
+    assert status == 0
+    assert [" ".join(line.split()) for line in out.splitlines()] == [
+        "RUN FUNCTION KIND REVISION LAST CALLS STATE PLACE WHY",
+        f"55555555 shop/prices call 2 {AT.format(5)} 1 failed - no vat",
+        f"44444444 shop/prices call 2 {AT.format(4)} 1 succeeded - no vat",
+    ]
+
+
+@cases(("", ["mine"]), ("shop/other", ["other"]), ("-A", []))
+def test_in_a_functions_folder_its_runs_are_listed(words, asked, cli, server):
+    written(".", {"function.yaml": "metadata: {namespace: shop, name: mine}"})
+    assert cli(f"runs ls {words}", page("runs", [])) == (0, "", saying("kn-lambda dead ls"))
+    assert re.findall(r"parser_id=(\w+)", server.seen[0].target) == asked
+
+
+@cases("", "--all")
+def test_a_call_that_is_still_tried_is_listed_with_its_next_try(flag, cli):
+    soon = datetime.datetime.now(datetime.UTC) + datetime.timedelta(minutes=5, seconds=30)
+    listed = page("runs", [run(2, next_try_at=soon.isoformat(), duration_ms=None)])
+    assert "next try in 5 min: no vat" in cli(f"runs ls {flag}", listed).out
+
+
+@cases(
+    ({"state": "waiting", "attempts": 0}, "waiting, not begun yet, last change at 2026-01-01T00:00:01Z\n…"),
+    ({"state": "running", "obstacle": "no node is free"}, "running, begun once…\nno node is free\n…"),
+)
+def test_a_job_without_a_pod_says_why(fields, told):
+    job = run(1, kind="job", event={"type": "job.start", "id": "e-1", "source": "shop"}, lines=[], **fields)
+    job["error"]["message"] = ""
+    assert "\n".join(lines_of(job, Output())) == Like(f"shop/prices, revision 2: {told}")
+
+
+@cases(
+    ("prices --yes", None, Exit.FAILED, "1 of 3 failed calls of shop/prices done", "125"),
+    ("--yes", None, Exit.FAILED, "1 of 3 failed calls of shop/prices done", "125"),
+    ("prices --plan", None, Exit.DONE, "3 failed calls of shop/prices would be sent again", ""),
+    ("prices", None, Exit.MISUSED, "send 3 failed calls of shop/prices again: there is no terminal", ""),
+    ("prices", "n", Exit.MISUSED, "send 3 failed calls of shop/prices again? [y/N]", ""),
+    ("prices", "y", Exit.FAILED, "send 3 failed calls of shop/prices again? [y/N]", "125"),
+)
+def test_calls_are_repeated_with_consent_once_and_the_oldest_first(
+    words, typed, status, said, sent, repeated, cli, monkeypatch
+):
+    monkeypatch.chdir(written("other" if "prices" in words else "prices", handlers("parser.py")))
+    assert (cli(f"runs retry --all {words}", typed=typed)[::2], repeated()) == ((status, saying(said)), sent)
+
+
+def test_people_and_programs_get_a_line_for_each_repeated_call(repeated, cli):
+    assert cli("runs retry --all prices --yes").out.splitlines() == [
+        "11111111  call at 00:00:01: succeeded",
+        "22222222  order 2: not sent: its event is not kept",
+        "55555555  order 5: failed again: RUNTIME_ERROR: no vat",
+    ]
+    lines = cli("runs retry --all prices --yes -o json").out.splitlines()
+    assert [json.loads(line)["status"] for line in lines] == ["succeeded", "refused", "failed"]
+
+
+@cases(
+    ("check", ["continues 2", "differs 1"], "next: kn-lambda runs move shop/hello"),
+    ("move", ["differs 1"], "moved to revision 3: 2 of 3 runs"),
+)
+def test_runs_that_wait_are_told_apart_by_what_becomes_of_them(command, rows, said, cli):
+    goes_on = {"verdict": "continues", "count": 2, "revisions": [1, 2], "runs": ["f00f00f00"], "why": "pay"}
+    ends = {"verdict": "differs", "count": 1, "revisions": [1], "runs": ["ba4ba4ba4"], "why": "no step pay"}
+    verdicts = [one | {"mixed_up": False} for one in (goes_on, ends)]
+    found = answer(revision=3, count=3, replayed=3, moved=2, verdicts=verdicts)
+    status, out, err = cli(f"runs {command} hello", found)
+    assert (status, err) == (0, saying(said))
+    assert [" ".join(line.split()[:2]) for line in out.splitlines()[1:]] == rows
+
+
+KEPT = AT.format(0)
+LETTER = {"id": "abc1", "type": "network.notifi.lambda.parser.start", "subject": "prices", "replays": 0}
+LETTER |= {"cause": "runtime_error", "kept_at": KEPT, "data": '{"order": 17}'}
+LETTER |= {"error_data": '{"error": {"message": "no vat"}}'}
+QUESTION = "send 2 dead letters of cause timeout again? [y/N]"
+
+
+@pytest.fixture
+def letters(server):
+    """Serve the dead letters abc1 and abc2."""
+    listed = answer(letters=[LETTER | {"id": id, "kept_at": None} for id in ("abc1", "abc2")], total=2)
+    done = answer(purged=1, replayed=2, failures=[], stopped=None)
+    server.handler = lambda asked: done if asked.body else listed if "?" in asked.target else answer(404)
+
+
+@cases(
+    ("purge nope --yes", None, Exit.UNKNOWN, "kn-lambda dead ls"),
+    ("purge abc --yes", None, Exit.MISUSED, "kn-lambda dead ls"),
+    ("purge", None, Exit.MISUSED, "delete 2 dead letters: there is no terminal"),
+    ("purge --plan", None, Exit.DONE, "2 of 2 would be deleted"),
+    ("replay --plan", None, Exit.DONE, "2 of 2 would be sent again"),
+    ("replay --cause timeout", "", Exit.MISUSED, QUESTION),
+    ("replay --cause timeout", "n", Exit.MISUSED, QUESTION),
+)
+def test_unclear_commands_plans_and_a_no_change_no_letter(words, typed, status, said, letters, cli, server):
+    assert (cli(f"dead {words}", typed=typed)[::2], server.asked("POST")) == ((status, saying(said)), [])
+
+
+@cases(
+    ("replay abc1", None, "letters/abc1/replay", {}),
+    ("replay", None, "replay", {"count": 2}),
+    ("replay --yes", None, "replay", {"count": 2}),
+    ("replay --yes --cause timeout", None, "replay", {"filter": "cause=timeout", "count": 2}),
+    ("replay --cause timeout", "y", "replay", {"filter": "cause=timeout", "count": 2}),
+    ("purge --yes", None, "purge", {"count": 2, "confirm": True}),
+)
+def test_the_letters_that_are_meant_are_taken(words, typed, path, fields, letters, cli, server):
+    assert cli(f"dead {words}", typed=typed).status == 0
+    (sent,) = server.asked("POST")
+    assert (sent.target, {name: sent.json()[name] for name in fields}) == (f"/api/dlq/{path}", fields)
+
+
+@cases(
+    ("ls", answer(runs=[run(1)]), f"shop/prices order 17 11111111 {KEPT} 0 runtime_error no vat", True),
+    ("ls", answer(runs=[]), "0 runtime_error the function's code failed", False),
+    ("show abc", answer(**run(1)), 'answer no vat data {"order": 17} run 11111111', True),
+    ("show abc", answer(404), "function shop/prices call order.paid, order 17 given up", False),
+)
+def test_people_get_words_and_the_run_and_programs_the_letter(words, last, told, is_led, cli):
+    call = {"function": "shop/prices", "type": "order.paid", "subject": "order 17", "run_id": "1" * 16}
+    whole = [] if words == "ls" else [answer(**LETTER, call=call)]
+    answers = answer(letters=[LETTER | {"call": call}], total=1), *whole, last
+    status, out, err = cli(f"dead {words}", *answers)
+    assert (status, " ".join(out.split()), "runs show 11111111" in err) == (0, saying(told), is_led)
+    status, out, _ = cli(f"dead {words} -o json", *answers)
+    assert (status, json.loads(out)) == (0, LETTER if whole else [LETTER])
