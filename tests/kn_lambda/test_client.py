@@ -48,6 +48,7 @@ def test_a_refusal_says_why_and_which(status, meaning, server, service):
     ((200, HTML, b"<form>"), Exit.UNREACHED, "answers with a page for browsers"),
     ((401, {}, b""), Exit.UNREACHED, "does not know this token"),
     ((413, HTML, b"<h1>nginx</h1>"), Exit.MISUSED, "too long"),
+    (answer(), Exit.DEFECT, "KeyError: 'functions'\n  this is a bug in kn-lambda"),
     (answer(403, error="no"), Exit.UNREACHED, "error: no"),
     (answer(404, error="\x1b[31mred\x1b[0m"), Exit.UNKNOWN, r"error: \x1b[31mred\x1b[0m"),
 )
@@ -77,10 +78,11 @@ def test_what_another_release_does_not_understand_has_both_versions(code, why, v
 
 
 def test_a_service_may_be_behind_a_path(server):
-    server.answers, service = [DONE, END], Service(Settings(server=f"{server.url}/lambda/"))
+    server.answers = [answer(503, {"retry-after": "10"}), DONE, END]
+    service = Service(Settings(server=f"{server.url}/lambda/"))
     service.get("/functions", limit=1)
     list(service.lines("/builds/b/logs"))
-    assert [one.target for one in server.seen] == ["/lambda/functions?limit=1", "/lambda/builds/b/logs"]
+    assert [one.target for one in server.seen[1:]] == ["/lambda/functions?limit=1", "/lambda/builds/b/logs"]
 
 
 def test_a_service_that_never_answered_is_named_at_once_with_what_to_do(cli, nobody, clock, monkeypatch):

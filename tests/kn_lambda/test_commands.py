@@ -232,6 +232,12 @@ def test_a_log_line_says_what_a_person_reads_beside_what_cannot_be_read(text, pr
     assert cli("logs orders", lines) == (0, f"10:00:01 pod-a  {printed}\n", "no route to host\n")
 
 
+@cases(("never", "", False), ("always", None, True))
+def test_a_flag_decides_on_colours_whatever_the_output_is(when, typed, is_coloured, cli):
+    out = cli(f"logs orders --color {when}", stream(message=logged(entry()), end={}), typed=typed).out
+    assert ("\x1b[" in out) is is_coloured
+
+
 def test_fields_are_found_as_they_are_printed(cli):
     lines = stream(message=[logged(entry(order=order)) for order in (17, 18)], end={})
     assert cli("logs orders --grep order=17", lines)[:2] == (0, "10:00:01 pod-a  error: it failed order=17\n")

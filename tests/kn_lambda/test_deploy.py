@@ -279,10 +279,10 @@ def steps(server):
             return STORED
         if request.method == "GET":
             name = request.target.split("/")[3]
-            if request.target.endswith("/waiting-runs"):  # asked for once a function is ready
+            if request.target.endswith("/waiting-runs"):  # asked for once a later revision is ready
                 steps.append(f"ready:{name}")
                 return NEW
-            return told(GIVEN_UP if name == "broken" else SECOND)
+            return told({"broken": GIVEN_UP, "first": look(FIRST, 50)}.get(name, SECOND))
         if (name := request.json()["data"]["metadata"]["name"]) == "refused":
             return answer(413)
         if request.json().get("dryrun"):
@@ -297,6 +297,7 @@ def steps(server):
 
 @cases(
     ("apps/new apps/same", Exit.DONE, "sent:new sent:same ready:new ready:same", "ready ready"),
+    ("first apps/new", Exit.DONE, "sent:first sent:new ready:new", "ready ready"),
     ("apps/new ./apps/new/", Exit.DONE, "sent:new ready:new", "ready"),
     ("apps/new apps/same --no-wait", Exit.DONE, "sent:new sent:same", "started started"),
     ("apps --changed", Exit.DONE, "sent:new ready:new", "ready unchanged"),
@@ -312,7 +313,7 @@ def steps(server):
 )
 def test_all_folders_are_sent_before_any_is_waited_for(words, status, done, results, steps, cli):
     apps = [f"apps/{name}" for name in ("new", "same", "new/inner", "node_modules/x", ".old/y")]
-    for folder in (*apps, "other/new", "refused", "broken", "gated"):
+    for folder in (*apps, "other/new", "first", "refused", "broken", "gated"):
         written(folder, handlers("parser.py"))
     ended = cli(f"deploy {words} -o json")
     assert (ended.status, steps) == (status, done.split())

@@ -53,7 +53,7 @@ def test_runs_are_listed_with_their_last_time_calls_state_and_error(repeated, cl
     ]
 
 
-@cases(("", ["mine"]), ("shop/other", ["other"]), ("-A", []))
+@cases(("", ["mine"]), ("shop/other", ["other"]), ("-A", []), ("--all", ["mine"]))
 def test_in_a_functions_folder_its_runs_are_listed(words, asked, cli, server):
     written(".", {"function.yaml": "metadata: {namespace: shop, name: mine}"})
     assert cli(f"runs ls {words}", page("runs", [])) == (0, "", saying("kn-lambda dead ls"))

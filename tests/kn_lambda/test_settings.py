@@ -188,8 +188,9 @@ def test_a_home_that_cannot_be_written_to_is_named(variable, context, home, cli,
     assert cli(f"context set {context} --server {URL}") == (Exit.MISUSED, "", said)
 
 
-def test_the_doctor_tells_a_context_of_a_cluster_in_words(cli, monkeypatch):
+def test_the_doctor_tells_a_context_of_a_cluster_in_words_and_of_a_file_that_others_read(cli, monkeypatch):
     monkeypatch.setenv("PATH", "")  # No kubectl: it ends at the cluster.
     cli("context set dev --kube-context kind --namespace ns")
+    config_file(os.environ).chmod(0o644)
     remedy = "kubectl --context kind --namespace ns get deployments,pods -l "
-    assert cli("doctor").out == saying(f"dev: context kind namespace ns (…{remedy}")
+    assert cli("doctor").out == saying(f"dev: context kind namespace ns (…other users can read it…{remedy}")
