@@ -52,6 +52,7 @@ def secret(name, place, key):
     ("--runtime python3.10", "runtime", {"language": "python", "version": "3.10"}),
     ("--runtime nodejs20.x", "runtime", {"language": "nodejs", "version": "20"}),
     ("--runtime go", "runtime", {"language": "go", "version": ""}),
+    ("--force", "build", {"forceRebuild": True}),
     ("--secret A --secret B=s/k", "env", [secret("A", "function-shop-hello", "A"), secret("B", "s", "k")]),
 )
 def test_flags_become_settings(flags, field, expected, deploy, server):
