@@ -38,7 +38,7 @@ def promote(given: Namespace, output: Output) -> int:
 def _roll_out(service: Service, name: str, given: Namespace, output: Output) -> int:
     """Roll out what waits after a trial."""
     answer = change(service, "function.promote", {"trial": given.trial}, given, name)
-    status = told(answer, output, [name])
+    status = told(answer, output, [name], service)
     if answer["status"] == "service_created":
         output.say(f"  next: kn-lambda get {name} --watch")
     return status
