@@ -15,6 +15,13 @@ from tests.trials.workbench import verdict
 pytestmark = pytest.mark.long
 
 CHANGES = [json.loads(line) for line in Path(__file__).with_name("changes.jsonl").read_text().splitlines()]
+MISSED = {
+    "seats from 0": pytest.mark.xfail(
+        reason="one new value among 100 random ones is too rare to be told from chance",
+        raises=AssertionError,
+        strict=True,
+    )
+}
 
 
 @pytest.fixture(scope="module")
@@ -29,13 +36,15 @@ def calls_of(workbench):
 
 
 @pytest.mark.parametrize(
-    ("name", "_", "expected", "change"), CHANGES, ids=[": ".join(c[:2]) for c in CHANGES]
+    ("name", "expected", "change"),
+    [
+        pytest.param(name, expected, change, id=f"{name}: {what}", marks=MISSED.get(what, ()))
+        for name, what, expected, change in CHANGES
+    ],
 )
-def test_a_trial_says_what_a_change_does(workbench, calls_of, bank, monkeypatch, name, _, expected, change):
+def test_a_trial_says_what_a_change_does(workbench, calls_of, bank, monkeypatch, name, expected, change):
     if missing := workbench.missing(name):
         pytest.skip(missing)
-    if (name, _) == ("ticket", "seats from 0"):
-        pytest.skip("a known miss: a trial does not find that the range of a random number is shifted")
     monkeypatch.setattr(caller, "START_SECONDS", 1)  # nobody starts a process again here
     calls, asked = calls_of(name), len(bank.asked)
 
