@@ -316,7 +316,7 @@ class Automation:
         try:
             await self.foreign_events.take_answer(call, answer)
         except PlatformError as error:
-            name = naming.function_name(call.function.third_party_id, call.function.parser_id)
+            name = call.function.name
             why = f"the events of its answer started nobody: {error.message}"
             await self._keep_failed_call(call, withheld(call, name, why, datetime.datetime.now(datetime.UTC)))
 

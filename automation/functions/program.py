@@ -74,7 +74,7 @@ def summary(state: FunctionState, settings: AutomationSettings) -> dict[str, str
 
 def function_name(state: FunctionState) -> str:
     """Return the name of the function's objects."""
-    return naming.function_name(state.function.third_party_id, state.function.parser_id)
+    return state.function.name
 
 
 def with_url(reply: Reply, state: FunctionState, settings: AutomationSettings) -> Reply:

@@ -8,7 +8,6 @@ from automation.events.configuration import Configuration
 from automation.functions.state import Deployment, FunctionState
 from automation.settings import AutomationSettings
 from automation.source.languages import DOCKERFILE
-from components import naming
 from components.manifests.function import FunctionArgs
 
 INSTANCES: Final = "public_instances"
@@ -26,8 +25,7 @@ def url(state: FunctionState, settings: AutomationSettings) -> str:
     first = rollout.stable if rollout and not rollout.has_arrived else newest.number
     if not all(is_guarded(one) for one in state.deployments if one.number >= first):
         return ""
-    function = state.function
-    return settings.public_url_of(naming.function_name(function.third_party_id, function.parser_id))
+    return settings.public_url_of(state.function.name)
 
 
 def is_guarded(deployment: Deployment) -> bool:

@@ -161,9 +161,10 @@ class KeptCalls:
     def _store(self, state: FunctionState, new: Iterable[Call]) -> bool:
         known = calls.loads(self._objects.get(_key(state.function)))
         kept = self._merged(state, [*known, *new])
-        if kept != known:
-            self._objects.put(_key(state.function), calls.dumps(kept), "application/gzip")
-        return bool(kept) and kept != known
+        if kept == known:
+            return False
+        self._objects.put(_key(state.function), calls.dumps(kept), "application/gzip")
+        return bool(kept)
 
     def _merged(self, state: FunctionState, found: Iterable[Call]) -> list[Call]:
         return calls.merged(found, keeping_of(state.deployment, self._settings), self._now())

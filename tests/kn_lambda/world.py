@@ -7,12 +7,12 @@ import json
 import re
 import subprocess
 import tarfile
-import threading
 from pathlib import Path
 from typing import NamedTuple
 
 from kn_lambda.errors import CommandError
 from tests.automation import tables
+from tests.servers import answering
 
 ROOT = Path(__file__).parents[2]
 PYTHON = "def handler(event): ...\n"
@@ -55,17 +55,11 @@ class _Scripted(http.server.BaseHTTPRequestHandler):
 @contextlib.contextmanager
 def serving(port=0):
     """Serve `answers`, then by `handler`: status, headers and body, or None to break the connection off."""
-    with http.server.ThreadingHTTPServer(("127.0.0.1", port), _Scripted) as server:
+    with answering(http.server.ThreadingHTTPServer(("127.0.0.1", port), _Scripted)) as server:
         server.seen, server.answers, server.handler = [], [], lambda request: None
         server.url = f"http://127.0.0.1:{server.server_port}"
         server.asked = lambda method: [one for one in server.seen if one.method == method]
-        thread = threading.Thread(target=server.serve_forever, kwargs={"poll_interval": 0.01})
-        thread.start()
-        try:
-            yield server
-        finally:
-            server.shutdown()
-            thread.join()
+        yield server
 
 
 def answer(code=200, headers=None, /, **body):
