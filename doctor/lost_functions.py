@@ -30,7 +30,7 @@ from engine import EngineError
 from engine.cli import terminal
 from engine.cli.main import reported
 from engine.cli.session import Given, Session
-from service.rest.restoring import shown
+from service.rest.functions import shown
 from service.settings import read
 
 _TOGETHER: Final = 8

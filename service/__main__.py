@@ -10,19 +10,17 @@ import gc
 gc.disable()
 
 import sys
-from dataclasses import fields
 from typing import Final
 
+from starlette.applications import Starlette
+
 from automation.assembly import create
-from automation.parts import utc_now
 from automation.tracing import OFF, Tracer
-from service import logs
-from service.app import AppSettings, create_app
-from service.collectors import ApprovalMetrics, DriftMetrics, DurableMetrics, OutboxMetrics
-from service.http_settings import RequestSettings, SettingsError
-from service.server import Server, run
+from service.app import create_app
+from service.collectors import Scraped, of_drift, of_durable_runs, of_gates, of_outbox, of_troubles
+from service.server import run
 from service.settings import Settings, TracingSettings, read
-from service.trouble_metrics import TroubleMetrics
+from service.variables import SettingsError
 
 gc.enable()
 
@@ -32,33 +30,33 @@ _YOUNG_OBJECTS: Final = 20_000
 
 def main() -> int:
     """Serve until a signal; return the exit status."""
-    return run(read, server)
+    return run(read, application)
 
 
-def server(settings: Settings) -> Server:
-    """Return the service, ready to run. Raises SettingsError and CertificateUnusable."""
-    logs.configure(settings.log_level)
+def application(settings: Settings) -> Starlette:
+    """Return the service, ready to run. Raises SettingsError."""
     tracer = tracer_of(settings.tracing)
     try:
         automation = create(settings.automation, tracer)
     except ValueError as error:  # an engine or a state backend that is not implemented
         raise SettingsError((str(error),)) from error
-    app = create_app(automation, app_settings(settings), tracer)
-    app.state.metrics.watch_state(automation.parts.stacks.is_unsafe)
-    app.state.metrics.named.register(TroubleMetrics(automation.troubles))
+    app = create_app(automation, settings.http, tracer)
+    metrics = app.state.metrics
+    metrics.watch_state(automation.parts.stacks.is_unsafe)
+    metrics.named.register(Scraped(of_troubles, lambda: automation.troubles))
     if automation.outbox:
-        app.state.metrics.registry.register(OutboxMetrics(automation.outbox.numbers, utc_now))
-    app.state.metrics.registry.register(DurableMetrics(automation.durable_runs.numbers))
+        metrics.registry.register(Scraped(of_outbox, automation.outbox.numbers))
+    metrics.registry.register(Scraped(of_durable_runs, automation.durable_runs.numbers))
     if settings.automation.gates.rules:
-        app.state.metrics.registry.register(ApprovalMetrics(automation.gate_counts))
+        metrics.registry.register(Scraped(of_gates, automation.gate_counts))
     if settings.automation.drift.checks_per_minute:
-        app.state.metrics.registry.register(DriftMetrics(automation.drift_counts))
+        metrics.registry.register(Scraped(of_drift, automation.drift_counts))
     if settings.http.console_program:
         from console.rendering import name_program
 
         name_program(settings.http.console_program)
     settle_memory()
-    return Server(app, settings.http, settings.automation.environment)
+    return app
 
 
 def settle_memory() -> None:
@@ -83,18 +81,6 @@ def tracer_of(settings: TracingSettings | None) -> Tracer:
     from service import tracing  # loads the exporters, which only tracing needs
 
     return tracing.create(settings)
-
-
-def app_settings(settings: Settings) -> AppSettings:
-    """Select the settings of the application."""
-    return AppSettings(
-        source=settings.source,
-        environment=settings.automation.environment,
-        namespace=settings.automation.namespace,
-        refused_events_url=settings.automation.refused_events_url,
-        dead_letters_url=settings.dead_letters_url,
-        **{one.name: getattr(settings.http, one.name) for one in fields(RequestSettings)},
-    )
 
 
 if __name__ == "__main__":

@@ -1,21 +1,21 @@
-"""CloudEvents HTTP binding: decodes messages into attributes and data, and encodes replies.
+"""CloudEvents HTTP binding: decodes messages, parses them into typed events, and encodes replies.
 
-Pure and without a web framework. The cloudevents package makes up missing attributes and passes malformed
-JSON on as text; here both are errors.
+Pure and without a web framework, so that long messages can be parsed in another process. The cloudevents
+package makes up missing attributes and passes malformed JSON on as text; here both are errors.
 """
 
 import base64
 import binascii
+import contextlib
 import datetime
 import json
 import re
 import uuid
 from collections import Counter
-from collections.abc import Iterable, Mapping
-from dataclasses import dataclass
+from collections.abc import Iterable, Iterator, Mapping
+from dataclasses import dataclass, replace
 from typing import Any, Final, Literal
 
-from cloudevents.core.base import BaseCloudEvent
 from cloudevents.core.bindings.http import HTTPMessage
 from cloudevents.core.exceptions import (
     BaseCloudEventException,
@@ -27,16 +27,19 @@ from cloudevents.core.v1.event import CloudEvent
 from automation.errors import InvalidEvent
 from automation.events.field_readers import header_attributes, header_text, refusal
 from automation.events.http_binding import BATCH, REQUIRED, STRUCTURED, as_headers, media_type
-from automation.events.model import EventMeta, Reply
+from automation.events.model import Event, EventMeta, Reply
+from automation.events.parser import foreign, is_foreign, parse
 from components.manifests.function import START_EVENT
 from service import strict_json
+from service.request_context import RequestContext
 from service.strict_json import InvalidJson
 
 Mode = Literal["binary", "structured", "batch"]
 
 MAX_BATCH: Final = 100
 """Events in one batch: the default size of the event queue."""
-
+AS_STRUCTURED: Final = (("content-type", STRUCTURED),)
+"""Headers of the events that the service sends itself."""
 
 _CALL: Final = START_EVENT
 """The service only sees these events go by. Their data is for the function, and may be texts or bytes."""
@@ -51,6 +54,9 @@ _ALLOWED: Final = {
     "datacontenttype": "application/json",
 }
 
+_LOGGED: Final = ("id", "source", "type", "subject", "correlationid", "traceparent", "tracestate")
+"""Attributes that logs, traces and metrics use; an event may have any number of others."""
+
 
 @dataclass(frozen=True)
 class Received:
@@ -61,30 +67,37 @@ class Received:
     mode: Mode
 
 
-class StrictEvent(CloudEvent):
-    """A CloudEvent 1.0 that must have every required attribute; the package's own class makes them up."""
-
-    def __init__(self, attributes: dict[str, Any], data: Any = None) -> None:
-        if isinstance(attributes.get("time"), str):
-            attributes["time"] = _parsed_time(attributes["time"])
-        self._validate_attribute(attributes)
-        self._attributes = attributes
-        self._data = data
-
-
 def decode(headers: Iterable[tuple[str, str]], body: bytes) -> Received:
     """Decode an HTTP message with lower-case header names. Raises InvalidEvent with every problem."""
     fields = list(headers)
-    message = HTTPMessage(headers=dict(fields), body=body)
-    if message.headers.get("ce-type") == _CALL and not _is_json(message.headers.get("content-type", "")):
-        kept = {name: value for name, value in message.headers.items() if name != "content-type"}
-        message = HTTPMessage(headers=kept, body=b"")
-    problems = _repeated(fields) if len(message.headers) < len(fields) else []
-    structured = _checked_type(message.headers, problems).startswith("application/cloudevents")
-    event = _structured(message, problems) if structured else _binary(message, problems)
-    if event is None or problems:
+    named = dict(fields)
+    if named.get("ce-type") == _CALL and not _is_json(named.get("content-type", "")):
+        named.pop("content-type", None)
+        body = b""
+    problems = _repeated(fields) if len(named) < len(fields) else []
+    if _checked_type(named, problems).startswith("application/cloudevents"):
+        with _noting(problems, "body"):
+            received = _structured(strict_json.loads(body), "structured")
+    else:
+        data = None
+        with _noting(problems, "data"):
+            data = strict_json.loads(body) if body else None
+        with _noting(problems, "data"):
+            received = _binary(named, data)
+    if problems:
         raise refusal(problems)
-    return Received(event.get_attributes(), event.get_data(), "structured" if structured else "binary")
+    return received
+
+
+@contextlib.contextmanager
+def _noting(problems: list[str], part: str) -> Iterator[None]:
+    """Add what a block finds wrong to the problems; `part` is where its JSON is."""
+    try:
+        yield
+    except InvalidJson as error:
+        problems.append(f"{part}: {error}")
+    except CloudEventValidationError as error:
+        problems += [_problem(name, str(reasons[0])) for name, reasons in error.errors.items()]
 
 
 def _repeated(fields: list[tuple[str, str]]) -> list[str]:
@@ -104,42 +117,45 @@ def decode_batch(headers: Iterable[tuple[str, str]], body: bytes) -> list[Receiv
     """Decode a batch in order; an invalid event becomes an error in the list. Raises InvalidEvent."""
     problems: list[str] = []
     _checked_type(dict(headers), problems)
-    documents = _documents(body, problems)
+    with _noting(problems, "body"):
+        documents = strict_json.loads(body)
+        if not isinstance(documents, list) or len(documents) > MAX_BATCH:
+            raise InvalidJson(f"a batch is a JSON list of at most {MAX_BATCH} structured events")
     if problems:
         raise refusal(problems)
     return [_of_batch(document) for document in documents]
 
 
-def _documents(body: bytes, problems: list[str]) -> list[Any]:
-    try:
-        documents = strict_json.loads(body)
-    except InvalidJson as error:
-        problems.append(f"body: {error}")
-        return []
-    if not isinstance(documents, list) or len(documents) > MAX_BATCH:
-        problems.append(f"body: a batch is a JSON list of at most {MAX_BATCH} structured events")
-        return []
-    return documents
-
-
 def _of_batch(document: Any) -> Received | InvalidEvent:
-    try:
-        event = _event(document)
-    except InvalidJson as error:
-        return refusal([f"body: {error}"])
-    except CloudEventValidationError as error:
-        return refusal(_problems(error))
-    return Received(event.get_attributes(), event.get_data(), "batch")
+    problems: list[str] = []
+    with _noting(problems, "body"):
+        return _structured(document, "batch")
+    return refusal(problems)  # type: ignore[unreachable] # it is, after an error
 
 
-def _event(document: Any) -> BaseCloudEvent:
+def _binary(headers: Mapping[str, str], data: Any) -> Received:
+    attributes: dict[str, Any] = header_attributes(headers)
+    if "content-type" in headers:
+        attributes["datacontenttype"] = header_text(headers["content-type"])
+    return Received(_validated(attributes), data, "binary")
+
+
+def _structured(document: Any, mode: Mode) -> Received:
     """Return the event of a JSON document. Raises InvalidJson or CloudEventValidationError."""
     if not isinstance(document, dict):
         raise InvalidJson("a structured event is a JSON object")
     payload = _payload(document)
     attributes = {name: value for name, value in document.items() if value is not None}
     _check_values(attributes)
-    return StrictEvent(attributes, payload)
+    return Received(_validated(attributes), payload, mode)
+
+
+def _validated(attributes: dict[str, Any]) -> dict[str, Any]:
+    """Return attributes with their time parsed. The package's constructor would make up missing ones."""
+    with contextlib.suppress(KeyError, TypeError, ValueError):
+        attributes["time"] = datetime.datetime.fromisoformat(attributes["time"])
+    CloudEvent._validate_attribute(attributes)
+    return attributes
 
 
 def encode_reply(
@@ -165,19 +181,19 @@ def encode_reply(
         "tracestate": meta.tracestate,
     }
     headers = as_headers({name: value for name, value in attributes.items() if value})
-    body = answer_body(meta, reply, trace_id=trace_id, now=now)
+    body = answer_body(meta, reply, trace_id, now)
     return HTTPMessage({**headers, "content-type": _DEFAULT_TYPE}, json.dumps(body).encode())
 
 
 def answer_body(
-    meta: EventMeta, reply: Reply, *, trace_id: str | None, now: datetime.datetime
+    meta: EventMeta, reply: Reply, trace_id: str | None, now: datetime.datetime | None = None
 ) -> dict[str, Any]:
     """Return the JSON body of the reply to one event."""
     return {
         **reply.fields,
         "status": reply.status,
         "message": reply.message,
-        "timestamp": now.isoformat(),
+        "timestamp": (now or datetime.datetime.now(datetime.UTC)).isoformat(),
         "event_id": meta.id,
         "correlation_id": meta.correlation_id,
         **({"trace_id": trace_id} if trace_id else {}),
@@ -197,33 +213,6 @@ def _checked_type(headers: Mapping[str, str], problems: list[str]) -> str:
     if charset and charset[1] not in ("utf-8", "utf8", "us-ascii"):
         problems.append(f"content-type: charset {charset[1][:40]!a} is not allowed; allowed: utf-8")
     return kind
-
-
-def _binary(message: HTTPMessage, problems: list[str]) -> BaseCloudEvent | None:
-    attributes: dict[str, Any] = header_attributes(message.headers)
-    if "content-type" in message.headers:
-        attributes["datacontenttype"] = header_text(message.headers["content-type"])
-    data = None
-    if message.body:
-        try:
-            data = strict_json.loads(message.body)
-        except InvalidJson as error:
-            problems.append(f"data: {error}")
-    try:
-        return StrictEvent(attributes, data)
-    except CloudEventValidationError as error:
-        problems.extend(_problems(error))
-        return None
-
-
-def _structured(message: HTTPMessage, problems: list[str]) -> BaseCloudEvent | None:
-    try:
-        return _event(strict_json.loads(message.body))
-    except InvalidJson as error:
-        problems.append(f"body: {error}")
-    except CloudEventValidationError as error:
-        problems.extend(_problems(error))
-    return None
 
 
 def _payload(document: dict[str, Any]) -> Any:
@@ -258,10 +247,6 @@ def _check_values(attributes: Mapping[str, Any]) -> None:
         raise CloudEventValidationError(wrong)
 
 
-def _problems(error: CloudEventValidationError) -> list[str]:
-    return [_problem(name, str(reasons[0])) for name, reasons in error.errors.items()]
-
-
 def _problem(name: str, reason: str) -> str:
     if reason.startswith("Missing"):
         return f"{name}: missing; {_SEND}"
@@ -274,8 +259,54 @@ def _problem(name: str, reason: str) -> str:
     )
 
 
-def _parsed_time(text: str) -> datetime.datetime | str:
+@dataclass(frozen=True)
+class IncomingEvent:
+    """A received event, parsed or refused."""
+
+    attributes: Mapping[str, Any]
+    """Attributes for logs, traces and metrics."""
+    mode: Mode
+    event: Event | InvalidEvent
+    """The typed event, or the error with its problems."""
+
+
+def read(headers: Iterable[tuple[str, str]], body: bytes, context: RequestContext) -> IncomingEvent:
+    """Parse a message with lower-case header names. Raises InvalidEvent if it is no CloudEvent."""
+    return parse_received(decode(headers, body), context)
+
+
+def read_batch(
+    headers: Iterable[tuple[str, str]], body: bytes, context: RequestContext
+) -> list[IncomingEvent | InvalidEvent]:
+    """Parse a batch in order; an invalid event becomes an error in the list. Raises InvalidEvent."""
+    return [
+        each if isinstance(each, InvalidEvent) else parse_received(each, context)
+        for each in decode_batch(headers, body)
+    ]
+
+
+def pack(headers: Iterable[tuple[str, str]], body: bytes) -> bytes:
+    """Serialize a message for storage, with only the headers that belong to its event."""
+    own = {name: text for name, text in headers if name == "content-type" or name.startswith("ce-")}
+    return json.dumps({"headers": own, "body": base64.b64encode(body).decode()}).encode()
+
+
+def read_packed(message: bytes, extensions: Mapping[str, Any], context: RequestContext) -> IncomingEvent:
+    """Parse a stored message, with additional attributes."""
+    kept = json.loads(message)
+    received = decode(kept["headers"].items(), base64.b64decode(kept["body"]))
+    return parse_received(replace(received, attributes={**received.attributes, **extensions}), context)
+
+
+def parse_received(received: Received, context: RequestContext) -> IncomingEvent:
+    """Return the typed event of a decoded one; the request's context is not changed."""
+    own = replace(context, log={})
+    own.use_attributes(received.attributes)
+    attributes = {name: received.attributes[name] for name in _LOGGED if name in received.attributes}
+    read_as = foreign if is_foreign(received.attributes["type"]) else parse
     try:
-        return datetime.datetime.fromisoformat(text)
-    except ValueError:
-        return text
+        return IncomingEvent(
+            attributes, received.mode, read_as(received.attributes, received.data, **own.ids)
+        )
+    except InvalidEvent as error:
+        return IncomingEvent(attributes, received.mode, error)

@@ -1,96 +1,91 @@
-"""Metrics of the outbox, durable runs, plans and drift, which are read at each scrape."""
+"""Metrics that are read at each scrape: of the outbox, durable runs, plans, drift and functions' troubles."""
 
-import datetime
+import time
+from collections import Counter, OrderedDict
 from collections.abc import Callable, Iterable, Mapping
+from itertools import islice
+from typing import Final, NamedTuple, TypeVar
 
 from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily
 from prometheus_client.metrics_core import Metric
 from prometheus_client.registry import Collector
 
+from automation.background.troubles import Troubles
 from automation.durable.runs import Numbers
-from automation.events.model import Kind
+from automation.events.model import FunctionId
+from automation.events.model import Kind as EventKind
 from automation.outbox.outbox import OutboxStats
 from automation.outbox.sinks import OUTCOMES
 
+MAX_NAMED: Final = 200
+"""Series of one metric. Where more functions are in trouble, it is not their own."""
+FAILING_SECONDS: Final = 300.0
+"""How long an event counts as failing after its last try; a success may have gone to another replica."""
 
-class OutboxMetrics(Collector):
-    """Collects the outbox's numbers; `clock` returns the time with a time zone."""
-
-    def __init__(self, numbers: Callable[[], OutboxStats], clock: Callable[[], datetime.datetime]) -> None:
-        self._numbers = numbers
-        self._clock = clock
-
-    def collect(self) -> Iterable[Metric]:
-        """Return the current metrics; every series of the counter exists from the start."""
-        numbers = self._numbers()
-        sent = CounterMetricFamily(
-            "knative_lambda_outbox_events",
-            "Attempts to send an event, by outcome: sent, failed (will be repeated), refused (given up).",
-            labels=("kind", "outcome"),
-        )
-        for kind in Kind:
-            for outcome in OUTCOMES:
-                sent.add_metric((kind.value, outcome), numbers.counts.get((kind.value, outcome), 0))
-        age = (self._clock() - numbers.oldest).total_seconds() if numbers.oldest else 0.0
-        yield sent
-        yield GaugeMetricFamily(
-            "knative_lambda_outbox_functions",
-            "Functions with events that could not be sent yet.",
-            value=numbers.waiting,
-        )
-        yield GaugeMetricFamily(
-            "knative_lambda_outbox_age_seconds", "Age of the oldest event among them.", value=max(0.0, age)
-        )
+_Numbers = TypeVar("_Numbers")
+_REMEMBERED: Final = 2000
+_LABELS: Final = ("function", "name")
+"""The name of a function's objects, as its own metrics have it, and the one that people use."""
 
 
-class DurableMetrics(Collector):
-    """Collects the numbers of durable runs."""
+class Scraped(Collector):
+    """Collects what one of the functions below makes of the numbers that `read` returns."""
 
-    def __init__(self, numbers: Callable[[], Numbers]) -> None:
-        self._numbers = numbers
+    def __init__(self, metrics: Callable[[_Numbers], Iterable[Metric]], read: Callable[[], _Numbers]) -> None:
+        self._collect: Callable[[], Iterable[Metric]] = lambda: metrics(read())
 
     def collect(self) -> Iterable[Metric]:
         """Return the current metrics."""
-        numbers = self._numbers()
-        text = "Runs of durable functions, by outcome: begun, succeeded, failed, timed_out, stopped."
-        yield _by_outcome("knative_lambda_durable_runs", text, numbers.outcomes)
-        yield GaugeMetricFamily(
-            "knative_lambda_durable_overdue_runs",
-            "Runs that were to go on a minute ago or earlier, and have not.",
-            value=numbers.overdue,
-        )
-        yield GaugeMetricFamily(
-            "knative_lambda_durable_storage_unsafe",
-            "1: the storage lets several writers create the same object, so that runs may lose steps.",
-            value=numbers.is_storage_unsafe,
-        )
+        return self._collect()
 
 
-class _Counted(Collector):
-    """Collects numbers by outcome, as `counts` returns them; every series exists from the start."""
+def of_outbox(numbers: OutboxStats) -> Iterable[Metric]:
+    """Yield the outbox's metrics; every series of the counter exists from the start."""
+    text = "Attempts to send an event, by outcome: sent, failed (will be repeated), refused (given up)."
+    sent = CounterMetricFamily("knative_lambda_outbox_events", text, labels=("kind", "outcome"))
+    for kind in EventKind:
+        for outcome in OUTCOMES:
+            sent.add_metric((kind.value, outcome), numbers.counts.get((kind.value, outcome), 0))
+    age = max(0.0, time.time() - numbers.oldest.timestamp()) if numbers.oldest else 0.0
+    yield sent
+    yield _gauge("outbox_functions", "Functions with events that could not be sent yet.", numbers.waiting)
+    yield _gauge("outbox_age_seconds", "Age of the oldest event among them.", age)
 
-    name: str
-    text: str
 
-    def __init__(self, counts: Callable[[], Mapping[str, int]]) -> None:
-        self._counts = counts
+def of_durable_runs(numbers: Numbers) -> Iterable[Metric]:
+    """Yield the metrics of durable runs."""
+    text = "Runs of durable functions, by outcome: begun, succeeded, failed, timed_out, stopped."
+    yield _by_outcome("knative_lambda_durable_runs", text, numbers.outcomes)
+    text = "Runs that were to go on a minute ago or earlier, and have not."
+    yield _gauge("durable_overdue_runs", text, numbers.overdue)
+    text = "1: the storage lets several writers create the same object, so that runs may lose steps."
+    yield _gauge("durable_storage_unsafe", text, numbers.is_storage_unsafe)
 
-    def collect(self) -> Iterable[Metric]:
-        yield _by_outcome(self.name, self.text, self._counts())
 
-
-class ApprovalMetrics(_Counted):
-    """Collects the number of plans that needed approval."""
-
-    name = "knative_lambda_gated_plans"
+def of_gates(counts: Mapping[str, int]) -> Iterable[Metric]:
+    """Yield the number of plans that needed approval."""
     text = "Plans that tripped a gate, by outcome: parked, approved, expired, rejected."
+    yield _by_outcome("knative_lambda_gated_plans", text, counts)
 
 
-class DriftMetrics(_Counted):
-    """Collects the number of drift checks."""
-
-    name = "knative_lambda_drift_checks"
+def of_drift(counts: Mapping[str, int]) -> Iterable[Metric]:
+    """Yield the number of drift checks."""
     text = "Drift checks of functions, by outcome: clean, drifted, healed (after drifted), failed."
+    yield _by_outcome("knative_lambda_drift_checks", text, counts)
+
+
+def of_troubles(found: Troubles) -> Iterable[Metric]:
+    """Yield the metrics that name functions in trouble. Others have no series."""
+    yield _named("failed_calls", "Calls that failed in the last ten minutes.", found.failed_calls)
+    for name, text, functions in (
+        ("broken_functions", "1: its revision does not start.", found.broken),
+        ("unknown_functions", "1: it is in the cluster, and not in the state.", found.unknown),
+    ):
+        yield _named(name, text, dict.fromkeys(sorted(functions), 1))
+
+
+def _gauge(name: str, text: str, value: float) -> Metric:
+    return GaugeMetricFamily(f"knative_lambda_{name}", text, value=value)
 
 
 def _by_outcome(name: str, text: str, counts: Mapping[str, int]) -> Metric:
@@ -98,3 +93,59 @@ def _by_outcome(name: str, text: str, counts: Mapping[str, int]) -> Metric:
     for outcome, count in counts.items():
         found.add_metric((outcome,), count)
     return found
+
+
+def _named(name: str, text: str, values: Mapping[FunctionId, int]) -> Metric:
+    family = GaugeMetricFamily(f"knative_lambda_{name}", text, labels=_LABELS)
+    for function, value in islice(values.items(), MAX_NAMED):
+        family.add_metric((function.name, str(function)), value)
+    return family
+
+
+class Kind(NamedTuple):
+    """Events of one type for one function."""
+
+    event_type: str
+    function: FunctionId | None
+
+
+class FailingEvents(Collector):
+    """Remembers events that failed by the platform's fault, which come again. For one event loop."""
+
+    def __init__(self, clock: Callable[[], float] = time.monotonic) -> None:
+        self._clock = clock
+        self._failed: OrderedDict[int, tuple[Kind, float]] = OrderedDict()
+        """Kind and time of the last try, by the hash of source and id; the oldest first."""
+        self._kinds: set[Kind] = set()
+        """Those whose last event has failed."""
+
+    def fail(self, event: tuple[str, str], kind: Kind) -> bool:
+        """Note a failed try of the event with this source and id; return whether it is its first."""
+        key = hash((event, kind))
+        is_first = self._failed.pop(key, None) is None
+        self._failed[key] = kind, self._clock()
+        self._kinds.add(kind)
+        if len(self._failed) > _REMEMBERED:
+            self._failed.popitem(last=False)
+        if len(self._kinds) > 2 * _REMEMBERED:
+            self._kinds &= {kind for kind, _ in self._failed.values()}
+        return is_first
+
+    def succeed(self, kind: Kind) -> None:
+        """Note that events of a kind are carried out."""
+        self._kinds.discard(kind)
+
+    def collect(self) -> Iterable[Metric]:
+        """Return the current metric."""
+        family = GaugeMetricFamily(
+            "knative_lambda_failing_events",
+            "Events that failed in the last five minutes, unless a later one of the kind has succeeded.",
+            labels=("event_type", *_LABELS),
+        )
+        since = self._clock() - FAILING_SECONDS
+        counts = Counter(kind for kind, at in self._failed.values() if at > since and kind in self._kinds)
+        for (event_type, function), count in counts.most_common(MAX_NAMED):
+            family.add_metric(
+                (event_type, *((function.name, str(function)) if function else ("", ""))), count
+            )
+        yield family

@@ -32,7 +32,7 @@ NOTHING: Final = "nothing"
 BROKER: Final = "nothing, as the Broker cannot sign"
 """The port has to keep others out. A token with a name counts."""
 SENDER: Final = "a signature, or the right for the event"
-"""See `service.event_authorization`: most events need `deploy`."""
+"""See `service.authorization`: most events need `deploy`."""
 SECRET: Final = "a secret of the run"  # noqa: S105 - a kind of secret
 """A checkpoint token, or the id of a callback."""
 

@@ -20,8 +20,7 @@ from automation.errors import PlatformError
 from service.doors import Door
 from service.errors import error_body, error_headers
 from service.request_body import ReadBody
-from service.request_context import RequestContext
-from service.routing import Admit, Endpoint, Handle
+from service.routing import Admit, Endpoint
 from service.tokens import RIGHTS, Tokens
 
 _PREFIX: Final = "/2025-12-01"
@@ -29,6 +28,7 @@ _RUN: Final = _PREFIX + "/durable-executions/{arn:path}"
 _CALLBACK: Final = _PREFIX + "/durable-execution-callbacks/{callback:path}"
 MAX_BYTES: Final = 8 * 1024 * 1024
 """Largest request: a checkpoint with a result of 6 MiB."""
+_DATA: Final = ("Input", "Result", "Error")
 _DENIED: Final = (401, 403)
 _SIGNED: Final = re.compile(r"AWS4-HMAC-SHA256 +Credential=(.+?)/[0-9]{8}/")
 
@@ -46,7 +46,7 @@ def endpoints(runs: Callable[[], DurableRuns], read: ReadBody) -> list[Endpoint]
                 told = {"Type": "User", "message": str(error)}
                 return JSONResponse(told, error.status, headers={"X-Amzn-ErrorType": error.kind})
 
-        return Endpoint(method, path, answer, _refusing)
+        return Endpoint(method, path, answer, _refusal)
 
     async def checkpoint(request: Request, raw: bytes) -> Response:
         body = _object(raw)
@@ -132,19 +132,10 @@ def admitting(tokens: Tokens) -> Admit:
     return admit
 
 
-def _refusing(handle: Handle) -> Handle:
-    """Answer errors also in the fields that AWS's clients read."""
-
-    async def answer(request: Request) -> Response:
-        request.scope["refuse"] = _refusal
-        return await handle(request)
-
-    return answer
-
-
-def _refusal(error: PlatformError, context: RequestContext) -> Response:
+def _refusal(request: Request, error: PlatformError) -> Response:
+    """Answer an error also in the fields that AWS's clients read."""
     whose = "User" if error.status < 500 else "Service"
-    told = {**error_body(error, context), "Type": whose, "message": error.message}
+    told = {**error_body(error, request.state.context), "Type": whose, "message": error.message}
     kind = {"X-Amzn-ErrorType": "AccessDeniedException"} if error.status in _DENIED else {}
     return JSONResponse(told, error.status, headers={**error_headers(error), **kind})
 
@@ -183,6 +174,3 @@ def _without_data(event: dict[str, Any]) -> dict[str, Any]:
     kind = f"{event['EventType']}Details"
     kept = {name: {} if name in _DATA else value for name, value in event[kind].items()}
     return {**event, kind: kept}
-
-
-_DATA: Final = ("Input", "Result", "Error")

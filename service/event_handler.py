@@ -4,6 +4,7 @@ import asyncio
 import datetime
 import logging
 import math
+import time
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 
@@ -26,14 +27,14 @@ from automation.functions import replies
 from automation.functions.approvals import PARKED
 from automation.functions.replies import ACCEPTED
 from automation.tracing import OFF, Span, Tracer
-from service.cloudevents import answer_body, encode_reply, is_batch
+from service.authorization import admitted
+from service.cloudevents import IncomingEvent, answer_body, encode_reply, is_batch, pack, read, read_batch
 from service.errors import StillProcessing, error_body
-from service.event_authorization import admitted
 from service.logs import current_request, fields, level_of
 from service.metrics import Metrics
 from service.rate_limits import RateLimited, RateLimits
-from service.received_events import IncomingEvent, pack, read, read_batch
 from service.request_context import RequestContext
+from service.settings import AppSettings
 
 logger = logging.getLogger(__name__)
 
@@ -74,21 +75,15 @@ class CloudEventHandler:
     """
 
     def __init__(
-        self,
-        automation: Automation,
-        metrics: Metrics,
-        limits: RateLimits,
-        *,
-        source: str,
-        timeout_seconds: float,
-        tracer: Tracer = OFF,
+        self, automation: Automation, metrics: Metrics, settings: AppSettings, tracer: Tracer
     ) -> None:
         self._automation = automation
         self._metrics = metrics
-        self._limits = limits
-        self._source = source
-        self._timeout_seconds = timeout_seconds
+        self._settings = settings
         self._tracer = tracer
+        self._limits = RateLimits(
+            settings.build_rate, settings.third_party_build_rate, time.monotonic, settings.source_rate
+        )
         self._running: set[asyncio.Task[Reply]] = set()
 
     async def handle(
@@ -106,7 +101,8 @@ class CloudEventHandler:
             await self.keep(reply, pack(pairs, body))
         if reply.answer:
             return Answer(reply.answer.status, dict(reply.answer.headers), reply.answer.body)
-        message = encode_reply(event.meta, reply, source=self._source, trace_id=context.trace_id, now=_now())
+        now, source = datetime.datetime.now(datetime.UTC), self._settings.source
+        message = encode_reply(event.meta, reply, source=source, trace_id=context.trace_id, now=now)
         return Answer(_status(reply), message.headers, message.body)
 
     async def carry_out(
@@ -178,15 +174,16 @@ class CloudEventHandler:
     async def _reply(self, event: Event) -> Reply:
         """Have automation process an event, and wait until the request's timeout. Raises PlatformError."""
         task = asyncio.create_task(self._automation.handle(event))
+        seconds = self._settings.request_timeout_seconds
         self._running.add(task)
         task.add_done_callback(self._running.discard)
-        done, _ = await asyncio.wait((task,), timeout=self._timeout_seconds)
+        done, _ = await asyncio.wait((task,), timeout=seconds)
         try:
             if not done:
                 task.add_done_callback(_log_late_outcome)
                 self._metrics.count_timeout(event)
                 raise StillProcessing(
-                    f"no result within {self._timeout_seconds:g} seconds; the work goes on, "
+                    f"no result within {seconds:g} seconds; the work goes on, "
                     "send the same event again to learn how it ended"
                 )
             reply = task.result()
@@ -237,7 +234,7 @@ class CloudEventHandler:
         if reply.answer:
             text = await long_messages.run(len(reply.answer.body), _shown, reply.answer)
             return _Result(reply.answer.status, text)
-        return _result(_status(reply), answer_body(event.meta, reply, trace_id=context.trace_id, now=_now()))
+        return _result(_status(reply), answer_body(event.meta, reply, context.trace_id))
 
 
 def _result(status: int, body: Mapping[str, object], retry_after: float | None = None) -> _Result:
@@ -283,7 +280,3 @@ def _worst(results: Sequence[_Result]) -> tuple[int, dict[str, str]]:
     if worst.retry_after is not None:
         headers["retry-after"] = str(math.ceil(worst.retry_after))
     return worst.status, headers
-
-
-def _now() -> datetime.datetime:
-    return datetime.datetime.now(datetime.UTC)

@@ -1,6 +1,6 @@
 """Serves the JSON Schemas of all event types, and converts `build.start` data between versions."""
 
-from typing import Any, Final
+from typing import Final
 
 from starlette.requests import Request
 from starlette.responses import JSONResponse, Response
@@ -10,19 +10,16 @@ from automation.errors import InvalidEvent
 from automation.events.field_readers import shown
 from automation.events.model import text_of
 from automation.events.types import BUILD_START, TYPES, convert
-from service import asyncapi, strict_json
+from service import asyncapi, openapi, strict_json
 from service.errors import NotFound
-from service.request_body import ReadBody
+from service.parts import Service
 from service.routing import Endpoint
 
 DOCUMENT_PATH: Final = schemas.PATH + "/{event_type}/{version}"
 
 
-_MEDIA_TYPE: Final = "application/schema+json"
-
-
-def endpoints(read: ReadBody) -> list[Endpoint]:
-    """Return the endpoints; `read` reads a request's body within limits."""
+def endpoints(service: Service) -> list[Endpoint]:
+    """Return the endpoints."""
 
     async def convert_data(request: Request) -> Response:
         """Convert `build.start` data from the version in the query to the one in the path."""
@@ -34,7 +31,7 @@ def endpoints(read: ReadBody) -> list[Endpoint]:
             raise InvalidEvent(
                 f"from: {shown(source)} is not allowed; allowed: {', '.join(TYPES[BUILD_START].versions)}"
             )
-        body = await read(request)
+        body = await service.read(request)
         long_messages.admit(len(body))
         return Response(
             await long_messages.run(len(body), _converted, body, source, target),
@@ -44,6 +41,7 @@ def endpoints(read: ReadBody) -> list[Endpoint]:
     return [
         Endpoint("GET", schemas.PATH, _listed),
         Endpoint("GET", "/asyncapi.json", _asyncapi),
+        Endpoint("GET", "/openapi.json", openapi.serve),
         Endpoint("GET", DOCUMENT_PATH, _document),
         Endpoint("POST", DOCUMENT_PATH, convert_data),
     ]
@@ -70,7 +68,7 @@ async def _asyncapi(request: Request) -> Response:
 async def _document(request: Request) -> Response:
     """Answer with the schema of the type and version in the path."""
     event_type, version = _named(request)
-    return JSONResponse(schemas.document(event_type, version), media_type=_MEDIA_TYPE)
+    return JSONResponse(schemas.document(event_type, version), media_type="application/schema+json")
 
 
 def _named(request: Request) -> tuple[str, str]:
@@ -84,14 +82,10 @@ def _named(request: Request) -> tuple[str, str]:
 
 
 def _converted(body: bytes, source: str, target: str) -> bytes:
-    return text_of(convert(_object(body), source, target))
-
-
-def _object(body: bytes) -> dict[str, Any]:
     try:
         data = strict_json.loads(body)
     except strict_json.InvalidJson as error:
         raise InvalidEvent(f"data: {error}") from None
     if not isinstance(data, dict):
         raise InvalidEvent(f"data: {shown(data)} is not allowed; allowed: a JSON object")
-    return data
+    return text_of(convert(data, source, target))

@@ -11,12 +11,10 @@ from components.event_paths import EVENT_PATHS
 from components.settings.identity import IdentitySettings as IdentityOptions
 from components.settings.identity import rights_of
 from components.settings.service import ServiceSettings
-from service import variable_syntax
 from service.event_signatures import UNSIGNED, SignatureSettings
 from service.rate_limits import DEFAULT_RATES, UNLIMITED, Rate
 from service.request_body import DEFAULT_MAX_BODY_BYTES
-from service.tls import TlsSettings
-from service.variables import Variables
+from service.variables import HOST, PATH, Variables
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -33,18 +31,31 @@ class IdentitySettings:
     """IDENTITY_SIGN_OUT: URL at which the proxy ends its session; empty: none."""
 
 
-class SettingsError(Exception):
-    """The settings are wrong; `problems` lists all mistakes."""
+@dataclass(frozen=True, kw_only=True)
+class TlsSettings:
+    """Port and certificate of HTTPS."""
 
-    def __init__(self, problems: tuple[str, ...]) -> None:
-        super().__init__("the settings are wrong:\n" + "\n".join(f"- {problem}" for problem in problems))
-        self.problems = problems
+    port: int
+    """TLS_PORT; 0 takes any free one."""
+    certificate: Path
+    """TLS_CERT_FILE: the certificate with its intermediate certificates, PEM."""
+    key: Path
+    """TLS_KEY_FILE: its private key, PEM without a passphrase."""
 
 
 @dataclass(frozen=True, kw_only=True)
-class RequestSettings:
-    """Timeouts, limits and credentials of requests, and the ports that not everybody reaches."""
+class HttpSettings:
+    """Ports of an HTTP server, and timeouts, limits and credentials of its requests."""
 
+    environment: str = "dev"
+    host: str = "127.0.0.1"
+    """HOST: address to listen on; by default loopback for local, else every address."""
+    port: int = 0
+    """PORT; 0 takes any free one."""
+    tls: TlsSettings | None = None
+    """TLS_*: port and certificate of HTTPS; None: HTTP only."""
+    drain_delay_seconds: float = 0
+    """DRAIN_DELAY_SECONDS: how long the unready server still accepts connections after SIGTERM."""
     max_body_bytes: int
     """MAX_BODY_BYTES: longest request body."""
     body_timeout_seconds: float
@@ -80,27 +91,23 @@ class RequestSettings:
 
 
 @dataclass(frozen=True, kw_only=True)
-class HttpSettings(RequestSettings):
-    """Settings of an HTTP server."""
+class ProgramSettings:
+    """What every program is told."""
 
-    host: str
-    """HOST: address to listen on; by default loopback for local, else every address."""
-    port: int
-    """PORT; 0 takes any free one."""
-    tls: TlsSettings | None = None
-    """TLS_*: port and certificate of HTTPS; None: HTTP only."""
-    drain_delay_seconds: float
-    """DRAIN_DELAY_SECONDS: how long the unready server still accepts connections after SIGTERM."""
+    log_level: str
+    """LOG_LEVEL: debug, info, warn or error."""
+    http: HttpSettings
 
 
 def read_http(
-    variables: Variables, *, local: bool, max_body_bytes: int = DEFAULT_MAX_BODY_BYTES
+    variables: Variables, environment: str, max_body_bytes: int = DEFAULT_MAX_BODY_BYTES
 ) -> HttpSettings:
     """Return the settings of an HTTP server; `variables` collects the problems."""
-    tokens = variables.path("API_TOKENS_FILE")
+    tokens, local = variables.path("API_TOKENS_FILE"), environment == "local"
     everywhere = "0.0.0.0"  # noqa: S104 in a pod, the network policy restricts access
     return HttpSettings(
-        host=variables.text("HOST", variable_syntax.HOST) or ("127.0.0.1" if local else everywhere),
+        environment=environment,
+        host=variables.text("HOST", HOST) or ("127.0.0.1" if local else everywhere),
         port=variables.integer("PORT", 8080, minimum=0, maximum=65535),
         max_body_bytes=variables.integer(
             "MAX_BODY_BYTES", max_body_bytes, minimum=1024, maximum=64 * 1024 * 1024
@@ -109,7 +116,7 @@ def read_http(
         request_timeout_seconds=variables.seconds("REQUEST_TIMEOUT_SECONDS", 30),
         api_tokens_file=tokens,
         console=bool(variables.option(ServiceSettings, "console")),
-        console_program=variables.text("CONSOLE_PROGRAM", variable_syntax.PATH),
+        console_program=variables.text("CONSOLE_PROGRAM", PATH) or None,
         identity=read_identity(variables),
         signatures=_signatures(variables),
         webhook_origins=variables.option(ServiceSettings, "webhook_origins") or (),
@@ -135,7 +142,7 @@ def read_identity(variables: Variables) -> IdentitySettings | None:
             issuer=issuer, audience=audience, rights=rights_of(rights), sign_out=sign_out or ""
         )
     if (issuer or audience or rights or sign_out) and len(variables.problems) == earlier:
-        variables.add_problem(
+        variables.problems.append(
             "IDENTITY_ISSUER, IDENTITY_AUDIENCE and IDENTITY_RIGHTS: set all of them or none"
         )
     return None
@@ -147,7 +154,7 @@ def _tls(variables: Variables) -> TlsSettings | None:
     if certificate and key:
         return TlsSettings(port=port, certificate=certificate, key=key)
     if certificate or key:
-        variables.add_problem("TLS_CERT_FILE and TLS_KEY_FILE: one is set; set both or none")
+        variables.problems.append("TLS_CERT_FILE and TLS_KEY_FILE: one is set; set both or none")
     return None
 
 

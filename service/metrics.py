@@ -1,8 +1,8 @@
 """Prometheus metrics of the service. Labels have fixed sets of values.
 
 A label never holds an id, a requested path or any other text of a sender, so that the number of series is
-bounded. Counters of alerts and objectives exist from the start: a series that appears with its first error
-has a rate of zero. The few metrics that name functions and senders' types are kept apart, and have limits.
+bounded. Counters of alerts and objectives exist from the start. The few metrics that name functions and
+senders' types are kept apart, and have limits.
 """
 
 import contextlib
@@ -29,10 +29,10 @@ from automation.functions.approvals import PARKED
 from automation.functions.replies import REFUSED
 from service import VERSION
 from service.cloudevents import Mode
+from service.collectors import MAX_NAMED, FailingEvents, Kind
 from service.errors import UnexpectedError
+from service.middleware import RequestMetrics
 from service.rate_limits import LIMITS, RateLimited
-from service.request_metrics import RequestMetrics
-from service.trouble_metrics import MAX_NAMED, FailingEvents, Kind
 
 EVENT_BUCKETS: Final = (0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 3, 5, 10, 15, 30)
 """Seconds; objectives and alerts use 3, 5, 10 and 15."""
@@ -61,50 +61,45 @@ def _asks_for_a_build(event: Event) -> bool:
 
 
 class Metrics(RequestMetrics):
-    """All metrics of one application."""
+    """All metrics of one application; `stats` tells of its queue of events."""
 
-    def __init__(self) -> None:
-        super().__init__()
-        self._event_metrics()
+    def __init__(self, stats: Callable[[], Stats]) -> None:
+        super().__init__(error.error_type for error in (DependencyUnavailable, Saturated, UnexpectedError))
+        self._event_metrics(stats)
         self._build_metrics()
         self._named_metrics()
-        self._begin_at_zero()
 
-    def _event_metrics(self) -> None:
-        self.received = self._counter("cloudevents_received_total", "CloudEvents decoded.", "type", "mode")
-        self.events = self._counter(
-            "knative_lambda_events_total", "CloudEvents answered, by outcome.", "event_type", "outcome"
-        )
+    def _event_metrics(self, stats: Callable[[], Stats]) -> None:
+        self.received = self._counter("cloudevents_received_total", "CloudEvents decoded.", type=(), mode=())
+        text = "CloudEvents answered, by outcome."
+        self.events = self._counter("knative_lambda_events_total", text, event_type=SERVED, outcome=OUTCOMES)
+        text = "CloudEvents that were carried out or failed, by time until the answer."
         self.event_seconds = self._histogram(
-            "knative_lambda_event_processing_time_seconds",
-            "CloudEvents that were carried out or failed, by time until the answer.",
-            EVENT_BUCKETS,
-            "event_type",
+            "knative_lambda_event_processing_time_seconds", text, EVENT_BUCKETS, event_type=SERVED
         )
-        self.event_timeouts = self._counter(
-            "knative_lambda_event_timeouts_total", "Events answered before their work was done.", "event_type"
-        )
-        self.duplicates = self._counter(
-            "duplicate_events_skipped_total", "Events that had been carried out before.", "event_type"
-        )
-        self.dependencies = self._gauge(
-            "knative_lambda_dependency_up",
-            "Whether a dependency answered when readiness was last asked for.",
-            "dependency",
-        )
+        text = "Events answered before their work was done."
+        self.event_timeouts = self._counter("knative_lambda_event_timeouts_total", text, event_type=SERVED)
+        text = "Events that had been carried out before."
+        self.duplicates = self._counter("duplicate_events_skipped_total", text, event_type=())
+        text = "Whether a dependency answered when readiness was last asked for."
+        self.dependencies = self._gauge("knative_lambda_dependency_up", text, "dependency")
+        self.watch("async_job_queue_depth", "Events accepted and waiting.", lambda: stats().queue_depth)
+        self.watch("async_jobs_active", "Events being worked on.", lambda: stats().active)
+        text = "Events that may be waiting or worked on at one time."
+        self.watch("knative_lambda_queue_limit", text, lambda: stats().limit)
 
     def _build_metrics(self) -> None:
-        self.build_requests = self._counter(
-            "build_requests_total", "Events that ask for a build, by outcome.", "status"
+        text = "Events that ask for a build, by outcome."
+        self.build_requests = self._counter("build_requests_total", text, status=("success", "error"))
+        self.rate_limited = self._counter(
+            "rate_limit_rejected_total", "Events beyond a rate.", limit_type=LIMITS
         )
-        self.rate_limited = self._counter("rate_limit_rejected_total", "Events beyond a rate.", "limit_type")
-        self.builds = self._counter("builds_total", "Builds that ended.", "status")
-        self.build_failures = self._counter("build_failures_total", "Builds that failed.", "reason")
-        self.build_seconds = self._histogram(
-            "build_duration_seconds", "Builds that ended, by duration.", BUILD_BUCKETS, "status"
-        )
-        info = self._gauge("knative_lambda_build_info", "The running version.", "version")
-        info.labels(VERSION).set(1)
+        self.builds = self._counter("builds_total", "Builds that ended.", status=("success", "failed"))
+        reasons = (*FAILURE_REASONS, OTHER_REASON)
+        self.build_failures = self._counter("build_failures_total", "Builds that failed.", reason=reasons)
+        text = "Builds that ended, by duration."
+        self.build_seconds = self._histogram("build_duration_seconds", text, BUILD_BUCKETS, status=())
+        self._gauge("knative_lambda_build_info", "The running version.", "version").labels(VERSION).set(1)
 
     def _named_metrics(self) -> None:
         self.named = CollectorRegistry()
@@ -122,41 +117,12 @@ class Metrics(RequestMetrics):
             registry=self.named,
         )
 
-    def _begin_at_zero(self) -> None:
-        for event_type in SERVED:
-            self.event_timeouts.labels(event_type)
-            self.event_seconds.labels(event_type)
-            for outcome in OUTCOMES:
-                self.events.labels(event_type, outcome)
-        for status in ("success", "error"):
-            self.build_requests.labels(status)
-        for status in ("success", "failed"):
-            self.builds.labels(status)
-        for reason in (*FAILURE_REASONS, OTHER_REASON):
-            self.build_failures.labels(reason)
-        for limit in LIMITS:
-            self.rate_limited.labels(limit)
-        for error in (DependencyUnavailable, Saturated, UnexpectedError):
-            self.errors.labels(error.error_type)
-
-    def watch(self, stats: Callable[[], Stats]) -> None:
-        """Read queue depth, its limit and active work from automation whenever metrics are scraped."""
-        depth = self._gauge("async_job_queue_depth", "Events accepted and waiting.")
-        depth.set_function(lambda: stats().queue_depth)
-        limit = self._gauge(
-            "knative_lambda_queue_limit", "Events that may be waiting or worked on at one time."
-        )
-        limit.set_function(lambda: stats().limit)
-        active = self._gauge("async_jobs_active", "Events being worked on.")
-        active.set_function(lambda: stats().active)
-
     def watch_state(self, is_unsafe: Callable[[], bool]) -> None:
         """Ask whether the storage of functions' stacks is safe, whenever metrics are scraped."""
-        unsafe = self._gauge(
-            "knative_lambda_state_storage_unsafe",
-            "1: the storage lets several writers be first, so that only locks keep functions' records apart.",
+        text = (
+            "1: the storage lets several writers be first, so that only locks keep functions' records apart."
         )
-        unsafe.set_function(is_unsafe)
+        self.watch("knative_lambda_state_storage_unsafe", text, is_unsafe)
 
     def count_event(self, event_type: str, mode: Mode) -> None:
         """Count a decoded event, before its data is validated."""
@@ -217,15 +183,12 @@ class Metrics(RequestMetrics):
         elif _asks_for_a_build(event):
             self.build_requests.labels("success").inc()
         elif isinstance(event, BuildComplete) and reply.status == REFUSED:
-            self._count_build("failed", event.duration_seconds)
-            self.build_failures.labels(reply.fields["reason"]).inc()
+            self._count_build(event.duration_seconds, str(reply.fields["reason"]))
         elif isinstance(event, BuildComplete):
-            self._count_build("success", event.duration_seconds)
+            self._count_build(event.duration_seconds)
         elif isinstance(event, BuildFailed):
-            self._count_build("failed", event.duration_seconds)
-            self.build_failures.labels(
-                event.reason if event.reason in FAILURE_REASONS else OTHER_REASON
-            ).inc()
+            reason = event.reason if event.reason in FAILURE_REASONS else OTHER_REASON
+            self._count_build(event.duration_seconds, reason)
 
     def count_failure(self, event: Event) -> None:
         """Count an event that failed; dry runs do not count."""
@@ -241,7 +204,10 @@ class Metrics(RequestMetrics):
                     counted[sample.labels["outcome"]] += int(sample.value)
         return counted
 
-    def _count_build(self, status: str, seconds: float | None) -> None:
+    def _count_build(self, seconds: float | None, failure: str = "") -> None:
+        status = "failed" if failure else "success"
         self.builds.labels(status).inc()
+        if failure:
+            self.build_failures.labels(failure).inc()
         if seconds is not None:
             self.build_seconds.labels(status).observe(seconds)

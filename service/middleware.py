@@ -6,14 +6,17 @@ It wraps the whole ASGI application, and is the only place that catches all exce
 import asyncio
 import logging
 import time
-from collections.abc import Callable, Collection, Sequence
-from typing import Final
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
+from itertools import product
+from typing import Final, TypeVar
 
+from prometheus_client import CollectorRegistry, Counter, Gauge, Histogram, ProcessCollector
+from prometheus_client.exposition import choose_encoder
 from starlette.applications import Starlette
 from starlette.datastructures import Headers, MutableHeaders
 from starlette.exceptions import HTTPException
 from starlette.middleware import Middleware
-from starlette.requests import ClientDisconnect
+from starlette.requests import ClientDisconnect, Request
 from starlette.responses import Response
 from starlette.routing import Route
 from starlette.types import ASGIApp, Lifespan, Message, Receive, Scope, Send
@@ -21,20 +24,87 @@ from starlette.types import ASGIApp, Lifespan, Message, Receive, Scope, Send
 from automation.errors import PlatformError
 from automation.events.http_binding import TRACE
 from service.errors import ShuttingDown, UnexpectedError, error_response, refuse_routing
-from service.liveness import Lifecycle
+from service.health import Health
 from service.logs import current_request, fields, level_of
 from service.request_body import has_body, linger
 from service.request_context import CORRELATION_HEADER, TRACE_HEADER, RequestContext, begin
-from service.request_metrics import METHODS, RequestMetrics
-from service.security_headers import SECURITY_HEADERS
+
+REQUEST_BUCKETS: Final = (0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10, 30)
+"""Seconds; finest around 100 ms, the objective for a reply."""
+
+METHODS: Final = frozenset(("GET", "HEAD", "POST", "PUT", "PATCH", "DELETE", "OPTIONS"))
+"""Values of the label `method`; any other method is `other`."""
+
+_Metric = TypeVar("_Metric", Counter, Histogram)
+
 
 CLIENT_GONE: Final = 499
 """Status in metrics of a request whose client disconnected before the response."""
 
-Refuse = Callable[[PlatformError, RequestContext], Response]
-"""Returns the response to an error. Endpoints whose errors are not JSON set `refuse` in their scope."""
+SECURITY_HEADERS: Final = (
+    (b"x-content-type-options", b"nosniff"),
+    (b"x-frame-options", b"DENY"),
+    (b"strict-transport-security", b"max-age=31536000; includeSubDomains"),
+    (b"content-security-policy", b"default-src 'self'"),
+    (b"referrer-policy", b"strict-origin-when-cross-origin"),
+    (b"cache-control", b"no-store"),
+)
+"""Headers of every response that does not set them itself."""
 
 logger = logging.getLogger(__name__)
+
+
+class RequestMetrics:
+    """Metrics of the process, its requests and errors, in a registry to which each server adds its own.
+
+    A metric names its labels with the values whose series exist from the start, as `errors` do: a series that
+    appears with its first error has a rate of zero.
+    """
+
+    def __init__(self, errors: Iterable[str] = ()) -> None:
+        self.registry = CollectorRegistry()
+        ProcessCollector(registry=self.registry)
+        self.requests = self._counter("http_requests_total", "HTTP requests.", method=(), path=(), status=())
+        self.request_seconds = self._histogram(
+            "http_request_duration_seconds",
+            "HTTP requests, by duration.",
+            REQUEST_BUCKETS,
+            method=(),
+            path=(),
+        )
+        """Without long-lived responses, which have `untimed` in their scope."""
+        self.errors = self._counter("errors_total", "Requests answered with an error.", error_type=errors)
+
+    def render(self, accept: str, registry: CollectorRegistry | None = None) -> tuple[bytes, str]:
+        """Return the metrics and their content type, in the format that an Accept header asks for."""
+        encode, content_type = choose_encoder(accept)
+        return encode(registry or self.registry), content_type
+
+    async def scrape(self, request: Request, registry: CollectorRegistry | None = None) -> Response:
+        """Answer Prometheus."""
+        body, content_type = self.render(request.headers.get("accept", ""), registry)
+        return Response(body, headers={"content-type": content_type})
+
+    def watch(self, name: str, text: str, read: Callable[[], float]) -> None:
+        """Add a gauge that is read at each scrape."""
+        self._gauge(name, text).set_function(read)
+
+    def _counter(self, name: str, text: str, **labels: Iterable[str]) -> Counter:
+        return _begun(Counter(name, text, labels, registry=self.registry), labels)
+
+    def _histogram(
+        self, name: str, text: str, buckets: Sequence[float], **labels: Iterable[str]
+    ) -> Histogram:
+        return _begun(Histogram(name, text, labels, buckets=buckets, registry=self.registry), labels)
+
+    def _gauge(self, name: str, text: str, *labels: str) -> Gauge:
+        return Gauge(name, text, labels, registry=self.registry)
+
+
+def _begun(metric: _Metric, labels: Mapping[str, Iterable[str]]) -> _Metric:
+    for values in product(*labels.values()) if labels else ():
+        metric.labels(*values)
+    return metric
 
 
 class ErrorMiddleware:
@@ -76,8 +146,8 @@ class ErrorMiddleware:
         self._metrics.errors.labels(error.error_type).inc()
         exchange.context.add_error(error)
         if exchange.status is None:
-            refuse: Refuse = exchange.scope.get("refuse", error_response)
-            response = refuse(error, exchange.context)
+            refuse = exchange.scope.get("refuse")  # see `Endpoint`
+            response = refuse(error) if refuse else error_response(error, exchange.context)
             await response(exchange.scope, exchange.receive, exchange.send)
 
     def _record(self, exchange: "_Exchange") -> None:
@@ -96,7 +166,7 @@ class ErrorMiddleware:
 def application(
     routes: Sequence[Route],
     metrics: RequestMetrics,
-    health: Lifecycle,
+    health: Health,
     lifespan: Lifespan[Starlette],
     *before: Middleware,
 ) -> Starlette:

@@ -10,7 +10,7 @@ import time
 from collections import OrderedDict
 from collections.abc import Callable, Hashable
 from dataclasses import dataclass
-from typing import Final
+from typing import Any, Final, TypeVar
 
 from automation.errors import Saturated
 from automation.events.field_readers import shown
@@ -22,6 +22,7 @@ As many events are known to have been let in.
 """
 
 _ROUNDING: Final = 1e-9
+_Value = TypeVar("_Value")
 
 TOTAL: Final = "total"
 THIRD_PARTY: Final = "third_party"
@@ -128,31 +129,30 @@ class RateLimits:
         self._source = source
         self._clock = clock
         self._everybody = Bucket()
-        self._own = _Buckets()
-        self._sources = _Buckets()
-        self._admitted = _Admitted()
-        self._received = _Admitted()
+        self._own, self._sources = OrderedDict[str, Bucket](), OrderedDict[str, Bucket]()
+        self._admitted, self._received = OrderedDict[int, None](), OrderedDict[int, None]()
+        """Events by their hashes: the names may be kilobytes each."""
 
     def receive(self, source: str, event: Hashable = None) -> None:
         """Count one event of a source; one that was counted lately costs nothing.
 
         Raises RateLimited, and has counted nothing then.
         """
-        if not self._source.per_second or (event is not None and event in self._received):
+        if not self._source.per_second or (event is not None and hash(event) in self._received):
             return
-        if wait := self._sources.of(source).take(self._source, self._clock()):
+        if wait := _used(self._sources, source, Bucket()).take(self._source, self._clock()):
             raise RateLimited(SOURCE, self._source, wait, f"source {shown(source)}")
         if event is not None:
-            self._received.add(event)
+            _used(self._received, hash(event), None)
 
     def admit(self, third_party_id: str, event: Hashable = None) -> None:
         """Count one build of a third party; one of an event that was counted lately costs nothing.
 
         Raises RateLimited, and has counted nothing then.
         """
-        if event is not None and event in self._admitted:
+        if event is not None and hash(event) in self._admitted:
             return
-        now, own = self._clock(), self._own.of(third_party_id)
+        now, own = self._clock(), _used(self._own, third_party_id, Bucket())
         if wait := own.wait(self._third_party, now):
             raise RateLimited(THIRD_PARTY, self._third_party, wait, f"third party {third_party_id}")
         if wait := self._everybody.wait(self._total, now):
@@ -160,41 +160,13 @@ class RateLimits:
         own.level += 1
         self._everybody.level += 1
         if event is not None:
-            self._admitted.add(event)
+            _used(self._admitted, hash(event), None)
 
 
-class _Buckets:
-    """One bucket for each of the latest senders."""
-
-    def __init__(self) -> None:
-        self._buckets: OrderedDict[str, Bucket] = OrderedDict()
-
-    def __len__(self) -> int:
-        return len(self._buckets)
-
-    def of(self, sender: str) -> Bucket:
-        """Return the bucket of a sender."""
-        bucket = self._buckets.setdefault(sender, Bucket())
-        self._buckets.move_to_end(sender)
-        if len(self._buckets) > MAX_KEYS:
-            self._buckets.popitem(last=False)
-        return bucket
-
-
-class _Admitted:
-    """The latest admitted events."""
-
-    def __init__(self) -> None:
-        self._hashes: OrderedDict[int, None] = OrderedDict()  # the names may be kilobytes each
-
-    def __len__(self) -> int:
-        return len(self._hashes)
-
-    def __contains__(self, event: Hashable) -> bool:
-        return hash(event) in self._hashes
-
-    def add(self, event: Hashable) -> None:
-        """Add an event."""
-        self._hashes[hash(event)] = None
-        if len(self._hashes) > MAX_KEYS:
-            self._hashes.popitem(last=False)
+def _used(latest: OrderedDict[Any, _Value], key: Hashable, new: _Value) -> _Value:
+    """Return the value of a key, `new` if it has none; only the latest MAX_KEYS keys are kept."""
+    value = latest.setdefault(key, new)
+    latest.move_to_end(key)
+    if len(latest) > MAX_KEYS:
+        latest.popitem(last=False)
+    return value

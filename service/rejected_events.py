@@ -9,8 +9,10 @@ queue with them.
 """
 
 import asyncio
+import contextlib
 import json
 import logging
+from collections.abc import AsyncIterator
 from concurrent.futures import ThreadPoolExecutor
 from typing import Final
 
@@ -33,20 +35,29 @@ logger = logging.getLogger(__name__)
 
 
 class RejectedEvents:
-    """Posts rejected events to the dead letter sink; shared by all requests."""
+    """Posts rejected events to the dead letter sink; without its URL none are kept."""
 
     def __init__(self, sink_url: str) -> None:
-        self._sink = HttpDeadLetterSink(sink_url, connections=_AT_ONCE)
+        self._sink = HttpDeadLetterSink(sink_url, connections=_AT_ONCE) if sink_url else None
         self._threads = ThreadPoolExecutor(_AT_ONCE, thread_name_prefix="refused")
 
-    async def keep(self, request: Request, body: bytes, error: PlatformError) -> None:
+    @contextlib.asynccontextmanager
+    async def kept(self, request: Request, body: bytes) -> AsyncIterator[None]:
+        """Keep the event of a request if the block refuses it."""
+        try:
+            yield
+        except PlatformError as error:
+            await self._keep(request, body, error)
+            raise
+
+    async def _keep(self, request: Request, body: bytes, error: PlatformError) -> None:
         """Post an event, if it is to be kept. Raises DependencyUnavailable.
 
         Only the Broker's are. Other senders see the error themselves, and a replay would carry out what they
         have no right to send. So nothing is kept from another door, with a token, or that is no event.
         """
         is_brokers = request.scope["door"].wants == BROKER and not request.state.context.reads
-        if not is_brokers or is_worth_a_retry(error.status):
+        if not (self._sink and is_brokers) or is_worth_a_retry(error.status):
             return
         answer = {"error_type": error.error_type, "error": "; ".join((error.message, *error.details))}
         try:
@@ -62,4 +73,5 @@ class RejectedEvents:
     def close(self) -> None:
         """Release threads and connections."""
         self._threads.shutdown(wait=False, cancel_futures=True)
-        self._sink.close()
+        if self._sink:
+            self._sink.close()

@@ -19,8 +19,8 @@ from service.strict_json import InvalidJson, loads
 DEFAULT_MAX_BODY_BYTES: Final = 2 * 1024 * 1024 + 64 * 1024
 """Longest body, if MAX_BODY_BYTES sets no other: 2 MiB of data, and 64 KiB for the attributes of an event."""
 
-ReadBody = Callable[[Request], Awaitable[bytes]]
-"""Reads a request's body within limits."""
+ReadBody = Callable[..., Awaitable[bytes]]
+"""Reads a request's body within the usual limits, or within `limit_bytes`."""
 
 MAX_ARRIVING_BYTES: Final = 64 * 2**20
 """Limit for all request bodies that a port is reading at one time; they are read before authentication."""

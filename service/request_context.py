@@ -35,11 +35,6 @@ def correlation_id(*candidates: Any) -> str | None:
     )
 
 
-def traceparent(*candidates: Any) -> str | None:
-    """Return the first candidate that is a valid W3C traceparent."""
-    return next((text for text in candidates if isinstance(text, str) and _TRACEPARENT.fullmatch(text)), None)
-
-
 @dataclass
 class RequestContext:
     """Ids, trace, sender and log fields of one request."""
@@ -67,6 +62,11 @@ class RequestContext:
     def trace_id(self) -> str | None:
         """The 32 hex digits of the trace id; None without a trace."""
         return self.traceparent[3:35] if self.traceparent else None
+
+    @property
+    def ids(self) -> dict[str, Any]:
+        """Correlation id and trace, by their names in `EventMeta`."""
+        return {name: getattr(self, name) for name in ("correlation_id", "traceparent", "tracestate")}
 
     def set_sender(self, sender: Sender) -> None:
         """Set the holder of the request's token."""
@@ -101,10 +101,11 @@ class RequestContext:
 
 
 def _trace(attributes: Mapping[str, Any]) -> tuple[str | None, str]:
-    """Return traceparent and tracestate; a state without a valid parent is dropped."""
-    parent, state = traceparent(attributes.get("traceparent")), attributes.get("tracestate")
-    kept = parent and isinstance(state, str) and _TRACESTATE.fullmatch(state)
-    return parent, str(state) if kept else ""
+    """Return W3C's traceparent and tracestate; a state without a valid parent is dropped."""
+    parent, state = attributes.get("traceparent"), attributes.get("tracestate")
+    if not (isinstance(parent, str) and _TRACEPARENT.fullmatch(parent)):
+        return None, ""
+    return parent, state if isinstance(state, str) and _TRACESTATE.fullmatch(state) else ""
 
 
 def begin(headers: Mapping[str, str], traces: Mapping[str, str] | None = None) -> RequestContext:

@@ -3,6 +3,7 @@
 import time
 from collections.abc import AsyncIterable, AsyncIterator, Awaitable, Callable, Iterable, Sequence
 from dataclasses import dataclass
+from functools import partial
 from typing import Final, TypeVar
 
 from starlette.requests import Request
@@ -11,6 +12,7 @@ from starlette.routing import Route
 from starlette.types import Scope
 
 from automation.durable.run_state import hidden
+from automation.errors import PlatformError
 from service.doors import Door, Port
 from service.errors import AccessDenied, NotFound
 from service.tokens import OPERATE, Holder
@@ -38,8 +40,8 @@ class Endpoint:
     path: str
     """A template, with parameters in braces."""
     handle: Handle
-    wrap: Callable[[Handle], Handle] = lambda handle: handle
-    """Returns the handler with what goes around its checks, too, such as pages for their errors."""
+    refuse: Callable[[Request, PlatformError], Response] | None = None
+    """Returns the response to an error, also of the door's checks, where that is not the usual JSON."""
 
 
 @dataclass(frozen=True)
@@ -63,10 +65,6 @@ class Ports:
 ONE_PORT: Final = Ports()
 
 
-async def nobody_asks(request: Request, door: Door) -> None:
-    """Check nothing, for programs whose doors want nothing."""
-
-
 async def _as_long_as(is_admitted: StillAdmitted, pieces: AsyncIterable[_Content]) -> AsyncIterator[_Content]:
     """Yield the pieces of a long answer for as long as its reader may have them."""
     async for piece in pieces:
@@ -75,17 +73,14 @@ async def _as_long_as(is_admitted: StillAdmitted, pieces: AsyncIterable[_Content
 
 
 def routes(
-    doors: Iterable[Door], endpoints: Iterable[Endpoint], admit: Admit, ports: Ports = ONE_PORT
+    doors: Iterable[Door], endpoints: Iterable[Endpoint], admit: Admit | None = None, ports: Ports = ONE_PORT
 ) -> list[Route]:
-    """Return the routes. Raises UnlistedDoor."""
+    """Return the routes; doors that want nothing need no `admit`. Raises UnlistedDoor."""
     listed = tuple(doors)
-    return [
-        Route(one.path, one.wrap(_behind(listed, one, admit, ports)), methods=[one.method])
-        for one in endpoints
-    ]
+    return [Route(one.path, _behind(listed, one, admit, ports), methods=[one.method]) for one in endpoints]
 
 
-def _behind(doors: Sequence[Door], endpoint: Endpoint, admit: Admit, ports: Ports) -> Handle:
+def _behind(doors: Sequence[Door], endpoint: Endpoint, admit: Admit | None, ports: Ports) -> Handle:
     """Return the endpoint behind its door."""
     ours = [door for door in doors if (door.method, door.path) == (endpoint.method, endpoint.path)]
     if not ours:
@@ -97,12 +92,14 @@ def _behind(doors: Sequence[Door], endpoint: Endpoint, admit: Admit, ports: Port
 
     async def answer(request: Request) -> Response:
         request.scope["template"] = endpoint.path  # metrics count by it
+        if endpoint.refuse:
+            request.scope["refuse"] = partial(endpoint.refuse, request)
         here = ports.of(request.scope)
         door = next((found[port] for port in here if port in found), None)
         if door is None:
             raise _elsewhere(here)
         request.scope["door"], request.scope["ports"] = door, here
-        began, check = time.monotonic(), await admit(request, door)
+        began, check = time.monotonic(), await admit(request, door) if admit else None
         response = await endpoint.handle(request)
         if holder := getattr(request.state, "holder", None):
             response = shown_to(holder, response)

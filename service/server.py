@@ -1,4 +1,7 @@
-"""uvicorn with a graceful shutdown: unready first, then no new connections, then time to finish requests."""
+"""uvicorn with a graceful shutdown: unready first, then no new connections, then time to finish requests.
+
+Its certificate for HTTPS can be renewed while the process runs.
+"""
 
 import asyncio
 import logging
@@ -9,20 +12,91 @@ import ssl
 import sys
 from collections.abc import Callable, Mapping
 from types import FrameType
-from typing import Final, TypeVar
+from typing import Any, Final, TypeVar
 
 import uvicorn
 from starlette.applications import Starlette
 from uvicorn.config import STARTUP_FAILURE
 
-from service import VERSION
+from service import VERSION, logs
 from service.connections import HEAD_SECONDS, Connection
-from service.http_settings import HttpSettings, SettingsError
-from service.liveness import Lifecycle
+from service.health import Health
+from service.http_settings import HttpSettings, ProgramSettings, TlsSettings
 from service.logs import fields
-from service.tls import Certificate, CertificateUnusable
+from service.variables import SettingsError
+
+_Version = tuple[int, int]
+"""Modification times of both files, in nanoseconds."""
+
+
+_KEPT_SECONDS: Final = 120
+"""How long idle connections stay open: longer than load balancers use them (60 s, some 90 s).
+
+Otherwise they send requests to connections that are just being closed, and answer 502.
+"""
+WRONG_SETTINGS: Final = 2
+_Settings = TypeVar("_Settings", bound=ProgramSettings)
 
 logger = logging.getLogger(__name__)
+
+
+class CertificateUnusable(Exception):
+    """The certificate or its key cannot be used; the message names the files and the reason."""
+
+
+class Certificate:
+    """A certificate that is reloaded when its files change, without a restart.
+
+    While the new files cannot be used, such as half-written ones, the last valid certificate stays.
+    """
+
+    def __init__(self, settings: TlsSettings) -> None:
+        self._settings = settings
+        self._seen: _Version = self._version()
+        self._newest = self._load()
+        self.context: Final = self._load()
+        """For a server; it uses the newest certificate for each handshake."""
+        self.context.sni_callback = self._choose
+
+    def _choose(self, connection: Any, name: str | None, context: ssl.SSLContext) -> None:
+        """Use the newest certificate; also called for clients that send no server name."""
+        connection.context = self._current()
+
+    def _current(self) -> ssl.SSLContext:
+        try:
+            version = self._version()
+            if version != self._seen:
+                self._newest, self._seen = self._load(), version
+                logger.info("certificate renewed")
+        except CertificateUnusable as error:
+            logger.warning("certificate not renewed", extra=fields(error=str(error)))
+        return self._newest
+
+    def _version(self) -> _Version:
+        try:
+            certificate, key = (
+                path.stat().st_mtime_ns for path in (self._settings.certificate, self._settings.key)
+            )
+        except OSError as error:
+            raise CertificateUnusable(f"{error.filename}: {error.strerror}") from error
+        return certificate, key
+
+    def _load(self) -> ssl.SSLContext:
+        context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+        context.minimum_version = ssl.TLSVersion.TLSv1_2
+        try:
+            context.load_cert_chain(self._settings.certificate, self._settings.key, password=_no_passphrase)
+        except (OSError, ValueError) as error:
+            places = f"TLS_CERT_FILE {self._settings.certificate} and TLS_KEY_FILE {self._settings.key}"
+            raise CertificateUnusable(
+                f"{places} are not a certificate and its key: {error}; set two PEM files that belong together"
+            ) from error
+        return context
+
+
+def _no_passphrase() -> str:
+    """Refuse an encrypted key; OpenSSL would ask for the passphrase on the terminal."""
+    raise ValueError("the key is encrypted")
 
 
 class Server(uvicorn.Server):
@@ -31,14 +105,11 @@ class Server(uvicorn.Server):
     Raises CertificateUnusable.
     """
 
-    def __init__(self, app: Starlette, settings: HttpSettings, environment: str) -> None:
+    def __init__(self, app: Starlette, settings: HttpSettings) -> None:
         super().__init__(_config(app, settings))
-        self._tls_port = settings.tls.port if settings.tls else 0
-        self._inner_ports = (settings.durable_port, settings.broker_port)
+        self._settings = settings
         self._certificate = Certificate(settings.tls) if settings.tls else None
-        self._health: Lifecycle = app.state.health
-        self._drain_delay_seconds = settings.drain_delay_seconds
-        self._environment = environment
+        self._health: Health = app.state.health
         self._loop: asyncio.AbstractEventLoop | None = None
 
     @property
@@ -51,15 +122,16 @@ class Server(uvicorn.Server):
         """Start, and log the addresses."""
         self._loop = asyncio.get_running_loop()
         await super().startup(sockets)
-        if self._certificate:
-            await self._listen(self._tls_port, self._certificate.context)
-        for port in filter(None, self._inner_ports):
+        settings = self._settings
+        if settings.tls and self._certificate:
+            await self._listen(settings.tls.port, self._certificate.context)
+        for port in filter(None, (settings.durable_port, settings.broker_port)):
             await self._listen(port)
         address, *secure = self.addresses
         also = {"secure_address": secure[0]} if secure else {}
         logger.info(
             "listening",
-            extra=fields(address=address, **also, version=VERSION, environment=self._environment),
+            extra=fields(address=address, **also, version=VERSION, environment=settings.environment),
         )
 
     async def _listen(self, port: int, context: ssl.SSLContext | None = None) -> None:
@@ -92,19 +164,13 @@ class Server(uvicorn.Server):
 
     def _stop_listening_soon(self) -> None:
         logger.info("draining")
-        asyncio.get_running_loop().call_later(self._drain_delay_seconds, setattr, self, "should_exit", True)
+        seconds = self._settings.drain_delay_seconds
+        asyncio.get_running_loop().call_later(seconds, setattr, self, "should_exit", True)
 
 
 def _url(scheme: str, server: asyncio.base_events.Server) -> str:
     host, port = server.sockets[0].getsockname()[:2]
     return f"{scheme}://[{host}]:{port}" if ":" in host else f"{scheme}://{host}:{port}"
-
-
-_KEPT_SECONDS: Final = 120
-"""How long idle connections stay open: longer than load balancers use them (60 s, some 90 s).
-
-Otherwise they send requests to connections that are just being closed, and answer 502.
-"""
 
 
 def _config(app: Starlette, settings: HttpSettings) -> uvicorn.Config:
@@ -125,19 +191,15 @@ def _config(app: Starlette, settings: HttpSettings) -> uvicorn.Config:
     )
 
 
-WRONG_SETTINGS: Final = 2
-
-_Settings = TypeVar("_Settings")
-
-
-def run(read: Callable[[Mapping[str, str]], _Settings], build: Callable[[_Settings], Server]) -> int:
+def run(read: Callable[[Mapping[str, str]], _Settings], build: Callable[[_Settings], Starlette]) -> int:
     """Serve until the process is told to stop; return 0, or WRONG_SETTINGS with the reason on stderr.
 
-    `read` and `build` may raise SettingsError, and `build` CertificateUnusable. If the port is in use,
-    uvicorn ends the process with status 3.
+    `read` and `build` may raise SettingsError. If the port is in use, uvicorn ends the process with status 3.
     """
     try:
-        server = build(read(os.environ))
+        settings = read(os.environ)
+        logs.configure(settings.log_level)
+        server = Server(build(settings), settings.http)
     except (SettingsError, CertificateUnusable) as error:
         sys.stderr.write(f"{error}\n")
         return WRONG_SETTINGS

@@ -1,11 +1,9 @@
-"""The pages of the console, one a module: their requests, data and limits.
-
-The HTML of a page is the template of the same name in `console/templates`.
-"""
+"""The pages of the console: their requests, data and limits. Their HTML is in `console/templates`."""
 
 import asyncio
 import contextlib
 from dataclasses import replace
+from functools import partial
 from typing import Final
 
 from starlette.requests import Request
@@ -13,30 +11,24 @@ from starlette.responses import RedirectResponse, Response
 
 from automation.errors import PlatformError
 from automation.pending_plans import MAX_LIMIT, Query
+from console.rendering import ASSETS, PREFIX
 from service.console_pages import (
-    build,
-    call,
     change,
     code,
     dead_letters,
     events,
-    failed_calls,
     function,
     functions,
-    new_function,
     plans,
     platform,
     runs,
     sign_in,
-    static_files,
-    trial,
 )
 from service.console_pages.responses import Console as Console
-from service.console_pages.responses import is_opened, refusing
-from service.console_pages.shared_queries import Shared
+from service.console_pages.responses import Shared, is_opened, refusal
 from service.errors import NotFound
 from service.rate_limits import ReadRate
-from service.rest.authorization import Endpoint
+from service.routing import Endpoint
 from service.sessions import Sessions
 
 _PATIENCE_SECONDS: Final = 0.5
@@ -44,18 +36,15 @@ _PATIENCE_SECONDS: Final = 0.5
 
 def endpoints(console: Console, sessions: Sessions, rate: ReadRate) -> list[Endpoint]:
     """Return the endpoints. Errors are answered with pages."""
-    modules = (
-        *(build, call, change, code, dead_letters, events, failed_calls, function, functions, new_function),
-        *(plans, platform, runs, trial),
-    )
+    modules = (change, code, dead_letters, events, function, functions, plans, platform, runs)
     waiting = Shared(lambda: _undecided(console))
     found = [
         *(_counting(waiting, one) for module in modules for one in module.endpoints(console)),
-        *sign_in.endpoints(sessions, rate, console.read),
-        *static_files.endpoints(),
+        *sign_in.endpoints(console, sessions, rate),
+        Endpoint("GET", f"{PREFIX}{{name}}", _static_file),
         Endpoint("GET", "/console/{rest:path}", _not_found),
     ]
-    return [replace(one, wrap=refusing) for one in found]
+    return [replace(one, refuse=partial(refusal, console)) for one in found]
 
 
 def _counting(waiting: Shared[int], endpoint: Endpoint) -> Endpoint:
@@ -85,3 +74,12 @@ async def _not_found(request: Request) -> Response:
     if not request.path_params["rest"]:
         return RedirectResponse(functions.PATH)
     raise NotFound("the console has no such page")
+
+
+async def _static_file(request: Request) -> Response:
+    found = ASSETS.get(request.path_params["name"])
+    if found is None:
+        raise NotFound("the console has no such file")
+    # A URL with `v` holds the content's digest and may be cached for good.
+    kept = "public, max-age=31536000, immutable" if "v" in request.query_params else "no-store"
+    return Response(found.content, media_type=found.media_type, headers={"cache-control": kept})

@@ -18,11 +18,10 @@ from automation.events.field_readers import shown
 from automation.events.model import text_of
 from automation.events.types import TYPES
 from service import strict_json
+from service.cloudevents import AS_STRUCTURED
 from service.console_pages.responses import Console, redirect_to
 from service.event_handler import Answer
-from service.rest.authorization import Endpoint
-
-PATH: Final = "/console/changes"
+from service.routing import Endpoint
 
 SOURCE: Final = "console"
 """`source` of events from the console."""
@@ -31,7 +30,6 @@ _SHOWN_ON_PAGE: Final = frozenset(
     {"service_created", "updated", "rolled_back", "promoted", "deleted", "cancelled", "held"}
 )
 """Replies whose result is shown on the function's page."""
-_HEADERS: Final = (("content-type", "application/cloudevents+json"),)
 
 
 def endpoints(console: Console) -> list[Endpoint]:
@@ -44,12 +42,12 @@ def endpoints(console: Console) -> list[Endpoint]:
             return await planned(console, request, event)
         plan_id = fields.get("plan")
         try:
-            answer = await _answer(console, request, {**event, **({"planid": plan_id} if plan_id else {})})
+            answer = await answer_to(console, request, {**event, **({"planid": plan_id} if plan_id else {})})
         except PlanOutdated:
             return await planned(console, request, event, outdated=True)
         return result_page(console, request, event, answer)
 
-    return [Endpoint("POST", PATH, change)]
+    return [Endpoint("POST", "/console/changes", change)]
 
 
 def event_of(fields: Mapping[str, str]) -> dict[str, Any]:
@@ -70,12 +68,7 @@ def event_of(fields: Mapping[str, str]) -> dict[str, Any]:
 
 
 async def planned(
-    console: Console,
-    request: Request,
-    event: dict[str, Any],
-    *,
-    edited: bool = False,
-    outdated: bool = False,
+    console: Console, request: Request, event: dict[str, Any], *, edited: bool = False, outdated: bool = False
 ) -> Response:
     """Answer with the plan of an event, and a button that sends it. Raises PlatformError.
 
@@ -83,18 +76,11 @@ async def planned(
     """
     if event["type"] not in TYPES:
         raise InvalidEvent(f"type: {shown(event['type'])} is not known")
-    plan = await _answer(console, request, {**event, "dryrun": True})
-    return console.page(
-        request,
-        "change",
-        event=event,
-        plan=plan,
-        edited=edited,
-        outdated=outdated,
-    )
+    plan = await answer_to(console, request, {**event, "dryrun": True})
+    return console.page(request, "change", event=event, plan=plan, edited=edited, outdated=outdated)
 
 
-async def _answer(console: Console, request: Request, event: Mapping[str, Any]) -> dict[str, Any]:
+async def answer_to(console: Console, request: Request, event: Mapping[str, Any]) -> dict[str, Any]:
     """Send an event, and return the reply's data. Raises PlatformError."""
     return said(await sent(console, request, event))
 
@@ -112,7 +98,7 @@ async def sent(console: Console, request: Request, event: Mapping[str, Any]) -> 
     """Send an event for the signed-in user, and return the reply. Raises PlatformError."""
     now = datetime.datetime.now(datetime.UTC).isoformat()
     message = text_of({**event, "time": now})
-    return await console.cloud_events.handle(_HEADERS, message, request.state.context)
+    return await console.cloud_events.handle(AS_STRUCTURED, message, request.state.context)
 
 
 def result_page(

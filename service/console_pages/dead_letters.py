@@ -26,8 +26,7 @@ from automation.runs.list import MAX_LIMIT, Query
 from automation.runs.record import CALL, FAILED
 from service.console_pages.responses import Console, redirect_to
 from service.errors import AccessDenied, NotFound
-from service.rest.authorization import Endpoint
-from service.rest.dead_letter_forwarding import DeadLetters
+from service.routing import Endpoint
 from service.sessions import SCHEME
 
 Json = Mapping[str, Any]
@@ -112,14 +111,13 @@ def endpoints(console: Console) -> list[Endpoint]:
             for where in DeadLetterQueue if console.letters.are_kept else ():
                 found[where] = await _letters(console, request, where, count=MAX_COUNT)
         except PlatformError as error:  # failed calls are worth showing without their letters
-            request.state.context.add_error(error)
             problem = error
         letters = [one for each in found.values() for one in each["letters"]]
         rows = sorted(rows_of(runs, letters), key=lambda row: row.at, reverse=True)
         return page(
             request,
             "failed",
-            status=problem.status if problem else 200,
+            error=problem,
             problem=problem and problem.message,
             rows=rows[:LISTED],
             more=len(rows) > LISTED,
@@ -137,7 +135,7 @@ def endpoints(console: Console) -> list[Endpoint]:
     async def show(request: Request) -> Response:
         _, letter = _filter_of(request.path_params)
         where = _place(request.query_params)
-        found = await DeadLetterRequests(console.letters, request).get(f"/letters/{letter}", place=where)
+        found = await _ask(console, request, "GET", f"/letters/{letter}", place=where)
         run = await console.automation.runs.find(texts.run_of(found)) if texts.run_of(found) else None
         # Only the page of a call that has failed offers what can be done with its letter.
         if run and (run.kind, run.state, run.has_event, run.next_try_at) == (CALL, FAILED, False, None):
@@ -151,8 +149,7 @@ def endpoints(console: Console) -> list[Endpoint]:
             """Show the number of dead letters, and ask for confirmation."""
             key, value = _filter_of(request.query_params)
             where, looked = _place(request.query_params), math.ceil(time.time())
-            requests = DeadLetterRequests(console.letters, request)
-            found = await requests.get("/letters", place=where, filter=f"{key}={value}", count=1)
+            found = await _letters(console, request, where, filter=f"{key}={value}", count=1)
             count = min(found["total"], MOST[action])
             chosen = {"action": action, "key": key, "value": value, "looked": looked, "count": count}
             return page(request, "dead_letters_confirmation", where, **chosen, total=found["total"])
@@ -168,14 +165,11 @@ def endpoints(console: Console) -> list[Endpoint]:
                 meant["minAge"] = f"{_seconds_since(fields.get('looked', ''))}s"
             if action == "purge":
                 meant["confirm"] = True
-            report = await DeadLetterRequests(console.letters, request).post(f"/{action}", **meant)
+            report = await _ask(console, request, "POST", f"/{action}", **meant)
             done = {"action": action, "key": key, "value": value, "report": report}
             return page(request, "dead_letters_report", where, **done)
 
-        return [
-            Endpoint("GET", path, ask),
-            Endpoint("POST", path, act),
-        ]
+        return [Endpoint("GET", path, ask), Endpoint("POST", path, act)]
 
     return [
         Endpoint("GET", PATH, look),
@@ -186,7 +180,7 @@ def endpoints(console: Console) -> list[Endpoint]:
 
 async def _letters(console: Console, request: Request, where: DeadLetterQueue, **query: object) -> Json:
     """Return a page of a queue's letters, each with its `place`. Raises PlatformError."""
-    found = await DeadLetterRequests(console.letters, request).get("/letters", place=where, **query)
+    found = await _ask(console, request, "GET", "/letters", place=where, **query)
     return {**found, "letters": [{**one, "place": where} for one in found["letters"]]}
 
 
@@ -201,42 +195,29 @@ def _filter_of(fields: Mapping[str, Any]) -> tuple[str, str]:
 
 
 def _place(fields: Mapping[str, str]) -> DeadLetterQueue:
-    return (
-        DeadLetterQueue.POISON if fields.get("place") == DeadLetterQueue.POISON else DeadLetterQueue.WAITING
-    )
+    is_poison = fields.get("place") == DeadLetterQueue.POISON
+    return DeadLetterQueue.POISON if is_poison else DeadLetterQueue.WAITING
 
 
 def _seconds_since(moment: str) -> int:
     return max(0, int(time.time()) - int(moment)) if re.fullmatch("[0-9]{1,12}", moment) else 0
 
 
-class DeadLetterRequests:
-    """Sends requests on behalf of one browser request."""
-
-    def __init__(self, letters: DeadLetters, request: Request) -> None:
-        self._letters = letters
-        self._request = request
-        if request.state.handed_on == SCHEME:
-            raise AccessDenied(
-                "the dead letter service requires a token, and no token in API_TOKENS_FILE has this right"
-            )
-        self._headers = {"authorization": request.state.handed_on, "content-type": "application/json"}
-
-    async def get(self, path: str, **query: object) -> Any:
-        """Return the JSON at a path. Raises PlatformError."""
-        return await self._send("GET", f"{path}?{urllib.parse.urlencode(query)}", b"")
-
-    async def post(self, path: str, **fields: object) -> Any:
-        """Post fields as JSON, and return the response's JSON. Raises PlatformError."""
-        return await self._send("POST", path, json.dumps(fields).encode())
-
-    async def _send(self, method: str, target: str, body: bytes) -> Any:
-        answer = await self._letters.ask(self._request, method, _API + target, self._headers, body)
-        try:
-            said = json.loads(answer.body)
-        except ValueError:
-            said = {}
-        if answer.status == 200 and said:
-            return said
-        message = said.get("error") or f"it answered {answer.status}"
-        raise _REFUSALS.get(answer.status, DependencyUnavailable)(f"the dead letter service: {message}")
+async def _ask(console: Console, request: Request, method: str, path: str, **fields: object) -> Any:
+    """Return what the dead letter service answers the user of a request. Raises PlatformError."""
+    if request.state.handed_on == SCHEME:
+        raise AccessDenied(
+            "the dead letter service requires a token, and no token in API_TOKENS_FILE has this right"
+        )
+    if method == "GET":
+        answer = await console.letters.ask(request, method, f"{_API}{path}?{urllib.parse.urlencode(fields)}")
+    else:
+        answer = await console.letters.ask(request, method, _API + path, json.dumps(fields).encode())
+    try:
+        said = json.loads(answer.body)
+    except ValueError:
+        said = {}
+    if answer.status == 200 and said:
+        return said
+    message = said.get("error") or f"it answered {answer.status}"
+    raise _REFUSALS.get(answer.status, DependencyUnavailable)(f"the dead letter service: {message}")

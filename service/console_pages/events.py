@@ -1,12 +1,12 @@
-"""Pages that send events: one's own, and those of the platform.
+"""Pages that send events: a call of a function, one's own, and those of the platform.
 
 Each of these has a form that is made from its schema, and its plan is shown before it is sent.
 """
 
 import json
+import time
 import uuid
-from collections.abc import Iterable, Iterator, Mapping
-from dataclasses import dataclass
+from collections.abc import Iterable, Mapping, Sequence
 from typing import Any, Final
 
 from starlette.requests import Request
@@ -20,30 +20,18 @@ from automation.events.model import FunctionId
 from automation.events.parser import SERVED, is_foreign
 from automation.events.types import LEGACY, NEWER, TYPES
 from automation.function_stacks.function_list import MAX_LIMIT, Query
-from console.event_form import Form, fields_of
+from automation.runs.record import run_id
+from console.event_form import Form, call_data, fields_of
 from service import strict_json
-from service.console_pages.change import event_of, planned, said, sent
-from service.console_pages.responses import Console
-from service.errors import NotFound, error_headers
-from service.rest.authorization import Endpoint
+from service.console_pages.change import answer_to, event_of, planned, said, sent
+from service.console_pages.responses import Console, problems_of
+from service.errors import NotFound
+from service.routing import Endpoint
 
 PATH: Final = "/console/events"
 FIELDS: Final = "fields"
 JSON: Final = "json"
 """Values of the field `as`: show the data as form fields or as JSON, instead of planning."""
-
-
-@dataclass(frozen=True)
-class Group:
-    """A group of event types."""
-
-    title: str
-    types: tuple[str, ...]
-
-    def titled(self) -> Iterator[tuple[str, str]]:
-        """Yield each type with its description."""
-        for event_type in self.types:
-            yield event_type, title_of(event_type)
 
 
 def title_of(event_type: str) -> str:
@@ -68,13 +56,13 @@ _CALLS: Final = _newer("invoke.sync", "invoke.async")
 _BUILDS: Final = _newer("command.build.retry", "command.build.cancel")
 _LATER: Final = [name for name in SERVED if name not in {*_FUNCTIONS, *_CALLS, *_BUILDS}]
 
-GROUPS: Final = (
-    Group("Functions", _FUNCTIONS),
-    Group("Calls", _CALLS),
-    Group("Builds", _BUILDS),
-    Group("Sent by programs", tuple(name for name in _LATER if not name.startswith(LEGACY))),
-    Group("Older names", tuple(name for name in _LATER if name.startswith(LEGACY))),
-)
+_GROUPS: Final[Mapping[str, Sequence[str]]] = {
+    "Functions": _FUNCTIONS,
+    "Calls": _CALLS,
+    "Builds": _BUILDS,
+    "Sent by programs": [name for name in _LATER if not name.startswith(LEGACY)],
+    "Older names": [name for name in _LATER if name.startswith(LEGACY)],
+}
 """All accepted event types."""
 
 
@@ -96,14 +84,34 @@ def endpoints(console: Console) -> list[Endpoint]:
         try:
             return await planned(console, request, event_of({**given, "data": _data(given)}))
         except PlatformError as error:
-            request.state.context.add_error(error)
-            answer = await _form(console, request, given, error.details or (error.message,), error.status)
-            answer.headers.update(error_headers(error))
-            return answer
+            return await _form(console, request, given, error)
+
+    def call_form(request: Request, given: Mapping[str, str], **values: Any) -> Response:
+        typed = {name: given.get(name, "") for name in ("function", "payload")}
+        return console.page(request, "call", **{"answer": None, **typed, **values})
+
+    async def show_call(request: Request) -> Response:
+        return call_form(request, request.query_params)
+
+    async def call(request: Request) -> Response:
+        given = await console.form(request)
+        try:
+            data = call_data(given.get("payload", "null"), strict_json.loads)
+            event = event_of(
+                {"type": f"{NEWER}invoke.sync", "subject": given.get("function", ""), "data": data}
+            )
+            began = time.perf_counter()
+            answer = await sent(console, request, event)
+        except PlatformError as error:
+            return call_form(request, given, error=error)
+        told = {"status_code": answer.status, "milliseconds": 1000 * (time.perf_counter() - began)}
+        return call_form(request, given, answer=said(answer), event=event, run=_run_of(event), **told)
 
     return [
         Endpoint("GET", PATH, show),
         Endpoint("POST", PATH, send),
+        Endpoint("GET", "/console/call", show_call),
+        Endpoint("POST", "/console/call", call),
     ]
 
 
@@ -113,20 +121,15 @@ async def _send_own(console: Console, request: Request, given: Mapping[str, str]
         if not is_foreign(own := given.get("own", "").strip()):
             raise InvalidEvent("this is a type of the platform: those have forms of their own, below")
         event = event_of({**given, "type": own}) | {OWNER: given.get("team", "").strip()}
-        answer = said(await sent(console, request, event))
+        answer = await answer_to(console, request, event)
     except PlatformError as error:
-        request.state.context.add_error(error)
-        page = _own_form(console, request, given, error.status, problems=error.details or (error.message,))
-        page.headers.update(error_headers(error))
-        return page
+        return _own_form(console, request, given, error=error)
     return _own_form(
         console, request, given, answer=answer, correlation_id=request.state.context.correlation_id
     )
 
 
-def _own_form(
-    console: Console, request: Request, given: Mapping[str, str], status: int = 200, **values: Any
-) -> Response:
+def _own_form(console: Console, request: Request, given: Mapping[str, str], **values: Any) -> Response:
     """Answer with the form as it was filled in, and who takes which type."""
     takers: dict[tuple[str, str], list[FunctionId]] = {}
     for function, says in sorted(console.automation.subscribers.said.items()):
@@ -136,12 +139,12 @@ def _own_form(
         request,
         "events",
         place="events",
-        status=status,
-        groups=GROUPS,
+        groups=_GROUPS,
+        title_of=title_of,
         takers=sorted(takers.items()),
         given={"team": next((team for _, team in takers), ""), **given},
         event_id=uuid.uuid4(),  # so that a second click is recognised
-        **{"answer": None, "problems": (), **values},
+        **{"answer": None, **values},
     )
 
 
@@ -165,14 +168,11 @@ def _data(given: Mapping[str, str]) -> str:
 
 
 async def _form(
-    console: Console,
-    request: Request,
-    given: Mapping[str, str],
-    problems: Iterable[str] = (),
-    status: int = 200,
+    console: Console, request: Request, given: Mapping[str, str], error: PlatformError | None = None
 ) -> Response:
     """Answer with the form as it was filled in, or with its data converted to JSON or to fields."""
     form = _form_of(given)
+    problems: Iterable[str] = problems_of(error)
     texts: Mapping[str, str] | None = given
     text = given.get("data")
     if given.get("as") == JSON and text is None:
@@ -184,8 +184,8 @@ async def _form(
     return console.page(
         request,
         "event_form",
+        error,
         place="events",
-        status=status,
         type=given["type"],
         title=title_of(given["type"]),
         subject=given.get("subject", ""),
@@ -214,3 +214,9 @@ def _written(form: Form, text: str) -> tuple[dict[str, str] | None, list[str]]:
         return None, [f"data: {error}"]
     texts = form.written(data)
     return texts, [] if texts is not None else ["data: it holds what no field of the form can say"]
+
+
+def _run_of(event: Mapping[str, Any]) -> str:
+    """Return the id of the run that a failed call is kept as; empty if its function has no third party."""
+    names = event["subject"].split("/")
+    return run_id(FunctionId(*names), event["source"], event["id"]) if len(names) == 2 else ""

@@ -1,4 +1,4 @@
-"""The page of a function: what is wrong, its calls and log, who deployed what, and its neighbours."""
+"""The page of a function, with what is wrong, calls, log and neighbours; those of its trial and builds."""
 
 import asyncio
 import datetime
@@ -11,13 +11,14 @@ from starlette.requests import Request
 from starlette.responses import Response
 
 from automation.app import Automation
-from automation.calls.statistics import HOURS, History
+from automation.calls.statistics import HOURS
 from automation.calls.subscribers import Way
 from automation.errors import PlatformError
 from automation.events.model import FunctionId
 from automation.functions import texts
 from automation.functions.failures import grouped
 from automation.functions.settings_texts import settings_of
+from automation.functions.status import Reason, status_of
 from automation.runs.record import DURABLE, JOB
 from console.graphs import Calls, Pin, count, pins_of
 from service.console_pages.failed_code import lines_at
@@ -25,9 +26,10 @@ from service.console_pages.function_log import RecentLines
 from service.console_pages.functions import day_of
 from service.console_pages.responses import Console, redirect_to
 from service.console_pages.runs import SHOWN, runs_of
-from service.rest.authorization import Endpoint
-from service.rest.functions import described
+from service.rest.builds import the_build
+from service.rest.functions import described, trial_of
 from service.rest.parameters import function_of
+from service.routing import Endpoint
 
 FUNCTION_PATH: Final = "/console/functions/{third_party_id}/{parser_id}"
 
@@ -80,9 +82,27 @@ def endpoints(console: Console) -> list[Endpoint]:
         await described(asked, automation.check_drift)
         return redirect_to(f"/console/functions/{asked}?looked")
 
+    async def trial(request: Request) -> Response:
+        asked = function_of(request)
+        found = await described(asked, automation.describe)
+        waits = status_of(found).first(Reason.TRIED)
+        return console.page(
+            request,
+            "trial",
+            name=str(asked),
+            trial=await trial_of(automation, request, found),
+            ways=[one for one in waits.remedies if one.event] if waits else [],
+        )
+
+    async def build(request: Request) -> Response:
+        found = await the_build(automation, request, preview=True)
+        return console.page(request, "build", build=found)
+
     return [
         Endpoint("GET", FUNCTION_PATH, function),
         Endpoint("POST", f"{FUNCTION_PATH}/drift", drift),
+        Endpoint("GET", f"{FUNCTION_PATH}/trial", trial),
+        Endpoint("GET", "/console/builds/{build_id}", build),
     ]
 
 
@@ -123,7 +143,7 @@ async def _calls(automation: Automation, function: FunctionId) -> str:
         history = await automation.calls.of(function)
     except PlatformError:
         return ""
-    return count(sum(value for value in history.calls if math.isfinite(value)))
+    return count(_sum(history.calls))
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -151,7 +171,16 @@ async def drawn(automation: Automation, function: FunctionId, found: Mapping[str
         began = day.since if day and day.since and day.since > hour_ago else None
         told = f"None since {began:%H:%M} UTC, when counting began." if began else "None in the last hour."
         return Drawn(instead=told, quiet=True)
-    return _drawn(history, found)
+    slow = [value for value in history.slow if math.isfinite(value)]
+    errors = int(_sum(history.errors))
+    figures = {
+        "Calls": count(_sum(history.calls)),
+        "Failed": count(errors),
+        **({"95 % answered within": "about " + texts.seconds(max(slow))} if slow else {}),
+        "Instances now": count(history.instances[-1]) if history.instances else "0",
+    }
+    chart = Calls.of(history.calls, history.errors, _pins(found, _HOUR))
+    return Drawn(chart=chart, figures=figures, errors=errors)
 
 
 async def drawn_day(automation: Automation, function: FunctionId, found: Mapping[str, Any]) -> Drawn:
@@ -172,19 +201,6 @@ async def drawn_day(automation: Automation, function: FunctionId, found: Mapping
 def _pins(found: Mapping[str, Any], length: datetime.timedelta) -> Sequence[Pin]:
     revisions = [(one["revision"], one["deployed_at"]) for one in found["revisions"]]
     return pins_of(revisions, datetime.datetime.now(datetime.UTC), length.total_seconds())
-
-
-def _drawn(history: History, found: Mapping[str, Any]) -> Drawn:
-    slow = [value for value in history.slow if math.isfinite(value)]
-    errors = int(_sum(history.errors))
-    figures = {
-        "Calls": count(_sum(history.calls)),
-        "Failed": count(errors),
-        **({"95 % answered within": "about " + texts.seconds(max(slow))} if slow else {}),
-        "Instances now": count(history.instances[-1]) if history.instances else "0",
-    }
-    chart = Calls.of(history.calls, history.errors, _pins(found, _HOUR))
-    return Drawn(chart=chart, figures=figures, errors=errors)
 
 
 def _sum(values: Any) -> float:

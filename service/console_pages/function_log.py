@@ -13,7 +13,7 @@ from automation.logs import messages
 from automation.logs.lines import SECOND, PodLine
 from automation.logs.queries import Query
 from automation.runs.record import run_id
-from service.console_pages.shared_queries import Shared
+from service.console_pages.responses import Shared
 
 SHOWN: Final = 100
 """Lines on a page; `kn-lambda logs` has all."""

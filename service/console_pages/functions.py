@@ -15,10 +15,9 @@ from automation.errors import PlatformError
 from automation.function_stacks.function_list import Query
 from automation.functions.status import Level
 from components import naming
-from service.console_pages.responses import Console, filled, page_after
-from service.console_pages.shared_queries import Shared
+from service.console_pages.responses import Console, Shared, filled, page_after
 from service.rest import functions
-from service.rest.authorization import Endpoint
+from service.routing import Endpoint
 
 PATH: Final = "/console"
 SHOWN: Final = 100
@@ -85,12 +84,7 @@ class Listed:
 
     @classmethod
     def of(
-        cls,
-        summaries: Iterable[Mapping[str, Any]],
-        *,
-        text: str = "",
-        after: str = "",
-        limit: int,
+        cls, summaries: Iterable[Mapping[str, Any]], *, text: str = "", after: str = "", limit: int
     ) -> Self:
         """Return what fits to a text."""
         rows = sorted((row for row in map(Row, summaries) if row.has(text)), key=lambda row: row.name)
@@ -139,10 +133,7 @@ def endpoints(console: Console) -> list[Endpoint]:
             console.conditions(),
         )
         found = Listed.of(
-            summaries,
-            text=asked.text,
-            after=after,
-            limit=asked.limit if "limit" in given else SHOWN,
+            summaries, text=asked.text, after=after, limit=asked.limit if "limit" in given else SHOWN
         )
         return console.page(
             request,

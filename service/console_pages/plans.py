@@ -11,7 +11,7 @@ from automation.pending_plans import Query
 from service.console_pages.responses import Console, filled, page_after, redirect_to
 from service.errors import NotFound
 from service.rest import plans
-from service.rest.authorization import Endpoint
+from service.routing import Endpoint
 
 LIST_PATH: Final = "/console/plans"
 PLAN_PATH: Final = "/console/plans/{plan_id}"
@@ -19,13 +19,12 @@ PLAN_PATH: Final = "/console/plans/{plan_id}"
 
 def endpoints(console: Console) -> list[Endpoint]:
     """Return the endpoints."""
-    automation, cloud_events = console.automation, console.cloud_events
+    automation = console.automation
 
     async def waiting(request: Request) -> Response:
         given = filled(request.query_params)
         asked = plans.query_of(given)
         found = await automation.list_plans(asked)
-        following = page_after(LIST_PATH, given, found.after)
         return console.page(
             request,
             "plans",
@@ -33,7 +32,7 @@ def endpoints(console: Console) -> list[Endpoint]:
             plans=found.plans,
             after=found.after,
             asked=asked,
-            following=following,
+            following=page_after(LIST_PATH, given, found.after),
         )
 
     async def one(request: Request) -> Response:
@@ -54,16 +53,14 @@ def endpoints(console: Console) -> list[Endpoint]:
     async def changed(request: Request, plan_id: str) -> tuple[dict[str, Any] | None, str]:
         """Return the changes that the plan's event would make now, or the reason why they are unknown."""
         try:
-            _, reply = await plans.resend_event(
-                automation, cloud_events, request.state.context, plan_id, {"dryrun": True}
-            )
+            _, reply = await plans.resend_event(console, request.state.context, plan_id, {"dryrun": True})
         except PlatformError as error:
             return None, error.message
         return reply.fields, ""
 
     async def approve(request: Request) -> Response:
         try:
-            event, _ = await plans.approve_plan(automation, cloud_events, request)
+            event, _ = await plans.approve_plan(console, request)
         except PlanOutdated as error:
             if not error.details:
                 raise

@@ -1,7 +1,5 @@
 """Page with the platform's state: event queue, builds and dependencies."""
 
-from typing import Final
-
 from starlette.requests import Request
 from starlette.responses import Response
 
@@ -10,9 +8,7 @@ from automation.functions.build_queue import BuildQueue
 from service import VERSION
 from service.console_pages.functions import day_of
 from service.console_pages.responses import Console
-from service.rest.authorization import Endpoint
-
-PATH: Final = "/console/platform"
+from service.routing import Endpoint
 
 
 def endpoints(console: Console) -> list[Endpoint]:
@@ -36,7 +32,7 @@ def endpoints(console: Console) -> list[Endpoint]:
             line_problem=problem,
         )
 
-    return [Endpoint("GET", PATH, platform)]
+    return [Endpoint("GET", "/console/platform", platform)]
 
 
 async def _builds(console: Console) -> tuple[BuildQueue | None, str]:

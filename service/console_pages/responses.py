@@ -1,31 +1,36 @@
-"""Answers of all pages: error pages, the form to sign in, redirects, and links within lists."""
+"""What all pages share: their frame, error pages, the form to sign in, redirects, links, and queries."""
 
+import asyncio
+import time
 import urllib.parse
-from collections.abc import Awaitable, Callable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Hashable, Mapping, Sequence
 from dataclasses import dataclass
-from typing import Any, Final
+from typing import Any, Final, Generic, TypeVar
 
 from starlette.datastructures import QueryParams
 from starlette.requests import Request
 from starlette.responses import HTMLResponse, RedirectResponse, Response
 
-from automation.app import Automation
 from automation.errors import PlatformError
 from automation.functions.status import Condition
 from console.rendering import render
 from service.errors import NotIdentified, Unauthorized, error_headers
-from service.event_handler import CloudEventHandler
-from service.metrics import Metrics
-from service.readiness import Health
-from service.request_context import RequestContext
-from service.rest.authorization import Handle
-from service.rest.dead_letter_forwarding import DeadLetters
-from service.security_headers import CONSOLE_HEADERS
+from service.parts import Service
 
 _LOCAL: Final = ("localhost", "127.0.0.1", "::1")
 _TITLES: Final = {403: "Not allowed", 404: "Not found", 429: "Too many requests"}
 
-ReadBody = Callable[[Request], Awaitable[bytes]]
+CONSOLE_HEADERS: Final[Mapping[str, str]] = {
+    "content-security-policy": "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; "
+    "connect-src 'self'; form-action 'self'; frame-ancestors 'none'; base-uri 'none'",
+    "referrer-policy": "same-origin",
+}
+"""Headers of the console's pages, in place of those of all responses."""
+
+Found = TypeVar("Found")
+
+SHARED_SECONDS: Final = 1.0
+"""How long a result is reused; tabs refresh every five seconds."""
 
 
 def page(template: str, status: int = 200, **values: Any) -> Response:
@@ -33,31 +38,17 @@ def page(template: str, status: int = 200, **values: Any) -> Response:
     return HTMLResponse(render(template, **values), status, headers=CONSOLE_HEADERS)
 
 
-def refusing(handle: Handle) -> Handle:
-    """Answer errors of an endpoint with a page; without a session it is the sign-in page."""
-
-    async def answer(request: Request) -> Response:
-        def refuse(error: PlatformError, context: RequestContext) -> Response:
-            if isinstance(error, Unauthorized):
-                address = request.url.path + (f"?{request.url.query}" if request.url.query else "")
-                if not isinstance(error, NotIdentified):
-                    return form(request, address, status=error.status)
-                again = request.app.state.sign_out
-                return form(request, address, problem=error.message, status=error.status, again=again)
-            title = _TITLES.get(error.status, "This did not work")
-            answer = page(
-                "error",
-                error.status,
-                title=title,
-                message=error.message,
-                correlation_id="" if error.status == 404 else context.correlation_id,
-            )
-            answer.headers.update(error_headers(error))
-            return answer
-
-        request.scope["refuse"] = refuse
-        return await handle(request)
-
+def refusal(console: "Console", request: Request, error: PlatformError) -> Response:
+    """Answer an error with a page; without a session it is the sign-in page."""
+    if isinstance(error, Unauthorized):
+        address = request.url.path + (f"?{request.url.query}" if request.url.query else "")
+        if not isinstance(error, NotIdentified):
+            return form(request, address, status=error.status)
+        return form(request, address, problem=error.message, status=error.status, again=console.sign_out)
+    title = _TITLES.get(error.status, "This did not work")
+    correlation_id = "" if error.status == 404 else request.state.context.correlation_id
+    answer = page("error", error.status, title=title, message=error.message, correlation_id=correlation_id)
+    answer.headers.update(error_headers(error))
     return answer
 
 
@@ -98,47 +89,65 @@ def page_after(path: str, given: Mapping[str, str], after: str, name: str = "con
 
 
 @dataclass(frozen=True, kw_only=True)
-class Console:
-    """Parts of the service that the pages use."""
+class Console(Service):
+    """The service, as its pages use it."""
 
-    automation: Automation
-    cloud_events: CloudEventHandler
-    letters: DeadLetters
-    read: ReadBody
-    environment: str
-    health: Health
     conditions: Callable[[], Awaitable[Sequence[Condition]]]
     """Returns what is wrong with the environment."""
-    metrics: Metrics
-    sign_out: str = ""
-    """URL at which users of an identity provider sign out; empty: none."""
+
+    @property
+    def sign_out(self) -> str:
+        """URL at which users of an identity provider sign out; empty: none."""
+        return self.settings.identity.sign_out if self.settings.identity else ""
 
     def page(
-        self, request: Request, template: str, *, place: str = "functions", status: int = 200, **values: Any
+        self, request: Request, template: str, error: PlatformError | None = None, **values: Any
     ) -> Response:
-        """Answer with a page; `place` is its entry in the navigation."""
-        return page(
-            template,
-            status,
-            place=place,
-            holder=request.state.holder,
-            environment=self.environment,
-            sign_out=self.sign_out,
-            undecided=request.state.undecided,
-            **values,
-        )
+        """Answer with a page. After an error it has that one's status, and tells of it as `problems`."""
+        usual = {
+            "place": "functions",  # its entry in the navigation
+            "holder": request.state.holder,
+            "environment": self.settings.environment,
+            "sign_out": self.sign_out,
+            "undecided": request.state.undecided,
+            "problems": problems_of(error),
+        }
+        answer = page(template, error.status if error else 200, **usual | values)
+        if error:
+            request.state.context.add_error(error)
+            answer.headers.update(error_headers(error))
+        return answer
 
     async def form(self, request: Request) -> Mapping[str, str]:
-        """Return the fields of a submitted form that are not empty."""
-        return form_of(await self.read(request))
+        """Return the fields of a form that are not empty, with LF in place of browsers' CR LF."""
+        fields = urllib.parse.parse_qsl((await self.read(request)).decode("utf-8", "replace"))
+        return {name: text.replace("\r\n", "\n") for name, text in fields}
 
 
-def form_of(body: bytes) -> dict[str, str]:
-    """Return the fields of a form, with LF in place of the CR LF that browsers send."""
-    fields = urllib.parse.parse_qsl(body.decode("utf-8", "replace"))
-    return {name: text.replace("\r\n", "\n") for name, text in fields}
+def problems_of(error: PlatformError | None) -> tuple[str, ...]:
+    """Return what a form says of an error."""
+    return (error.details or (error.message,)) if error else ()
 
 
 def redirect_to(address: str) -> Response:
     """Redirect the browser after a form, so that reloading the page does not send the form again."""
     return RedirectResponse(address, status_code=303, headers=CONSOLE_HEADERS)
+
+
+class Shared(Generic[Found]):
+    """Shares one query between tabs that ask for a page at about the same time. For one event loop."""
+
+    def __init__(self, read: Callable[..., Awaitable[Found]]) -> None:
+        self._read = read
+        self._known: dict[Hashable, tuple[float, asyncio.Future[Found]]] = {}
+
+    async def get(self, *asked: Hashable) -> Found:
+        """Return the result of `read`, reused for a second. Raises its errors."""
+        now = time.monotonic()
+        for key, (began, reading) in list(self._known.items()):
+            if now - began > SHARED_SECONDS and reading.done():
+                del self._known[key]
+        if asked not in self._known:
+            self._known[asked] = now, asyncio.ensure_future(self._read(*asked))
+        # A client that disconnects must not cancel the query for the others.
+        return await asyncio.shield(self._known[asked][1])

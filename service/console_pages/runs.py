@@ -1,8 +1,12 @@
-"""Pages of runs: of all of a function, and of one, with what happened, in which code, and how to go on."""
+"""Pages of runs: all of a function; one, with what happened in which code; and sending failed ones again."""
 
+import asyncio
 import datetime
 import json
 import math
+import time
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field, replace
 from typing import Any, Final
 
 from starlette.datastructures import QueryParams
@@ -18,18 +22,19 @@ from automation.functions.failures import grouped, message_of, place_of
 from automation.functions.texts import with_subject
 from automation.logs.lines import SECOND
 from automation.logs.messages import QUIET
-from automation.runs.list import Query
-from automation.runs.record import ANSWERED, DURABLE, FAILED, JOB, RUNNING, WAITING, Run
+from automation.runs.list import MAX_LIMIT, Query
+from automation.runs.record import ANSWERED, CALL, DURABLE, FAILED, JOB, RUNNING, WAITING, Run, milliseconds
 from console.run_steps import Times, tree
 from service.console_pages import dead_letters
 from service.console_pages.failed_code import failed_lines, named_lines
 from service.console_pages.function_log import LogLine, line_of
 from service.console_pages.responses import Console, is_opened, page_after, redirect_to
-from service.errors import NotFound, error_headers
-from service.rest import durable_runs, run_events
-from service.rest.authorization import Endpoint
+from service.dead_letter_client import letter_of
+from service.errors import NotFound, StateConflict
+from service.rest.functions import described
 from service.rest.parameters import function_of
-from service.rest.runs import latest_lines, listed, send_again, stop, the_run, whole
+from service.rest.runs import answer_step, latest_lines, listed, send_again, stop, the_run, whole
+from service.routing import Endpoint
 
 LIST_PATH: Final = "/console/functions/{third_party_id}/{parser_id}/runs"
 RUN_PATH: Final = "/console/runs/{run_id}"
@@ -43,6 +48,16 @@ _FRESH: Final = datetime.timedelta(minutes=2)
 _BEFORE: Final = datetime.timedelta(minutes=10)
 _AFTER: Final = datetime.timedelta(hours=1)
 """Time around a run in which its event's way is looked for."""
+
+RETRY_PATH: Final = "/console/functions/{third_party_id}/{parser_id}/retry"
+
+MOST: Final = 100
+"""Failed calls that are sent again at one time."""
+SEARCHED: Final = 1000
+"""Latest runs among which failed calls are looked for."""
+RETRY_SECONDS: Final = 20.0
+"""Time after which no further call begins, as a browser waits for the page."""
+AT_ONCE: Final = 4
 
 
 def endpoints(console: Console) -> list[Endpoint]:
@@ -69,7 +84,9 @@ def endpoints(console: Console) -> list[Endpoint]:
     async def show(request: Request) -> Response:
         return await page(request, await the_run(automation, request))
 
-    async def page(request: Request, found: Run, status: int = 200, problem: str = "") -> Response:
+    async def page(
+        request: Request, found: Run, error: PlatformError | None = None, what: str = ""
+    ) -> Response:
         run = await whole(automation, found)
         described = await automation.describe(found.function) or {"revisions": [], "revision": None}
         numbers = [one["revision"] for one in described["revisions"]]
@@ -77,8 +94,8 @@ def endpoints(console: Console) -> list[Endpoint]:
         return console.page(
             request,
             "durable_run" if is_durable else "run",
-            status=status,
-            problem=problem,
+            error,
+            problem=error and f"{what}: {error.message}",
             name=str(found.function),
             running=described["revision"],
             revisions=described["revisions"],
@@ -98,7 +115,7 @@ def endpoints(console: Console) -> list[Endpoint]:
         # A page that refreshes itself would hide the letters from others again and again.
         reads = not fresh or "data" in request.query_params
         looks = reads or (is_opened(request) and found.state == FAILED)
-        letter = await run_events.letter_of(console.letters, request, found) if looks else None
+        letter = await letter_of(console.letters, request, found) if looks else None
         return {
             "run": with_subject(run, letter),
             "message": message_of(run),
@@ -132,35 +149,27 @@ def endpoints(console: Console) -> list[Endpoint]:
     async def retry(request: Request) -> Response:
         found = await the_run(automation, request)
         try:
-            told = await send_again(automation, console.cloud_events, console.letters, request, found)
+            told = await send_again(console, request, found)
         except PlatformError as error:
-            return await refused(request, found, error, "It was not sent again")
+            return await page(request, found, error, "It was not sent again")
         return redirect_to(f"/console/runs/{told['run_id']}")
-
-    async def refused(request: Request, found: Run, error: PlatformError, what: str) -> Response:
-        request.state.context.add_error(error)
-        answer = await page(request, found, error.status, f"{what}: {error.message}")
-        answer.headers.update(error_headers(error))
-        return answer
 
     async def cancel(request: Request) -> Response:
         found = await the_run(automation, request)
         try:
             await stop(automation, found, request.state.holder.name)
         except PlatformError as error:
-            return await refused(request, found, error, "It was not cancelled")
+            return await page(request, found, error, "It was not cancelled")
         return redirect_to(f"/console/runs/{found.id}")
 
     async def answer(request: Request) -> Response:
         found, said = await the_run(automation, request), await console.form(request)
-        text = said.get("result", "").strip()
+        step, text = said.get("step", ""), said.get("result", "").strip()
         error = text if "is_error" in said else None
         try:
-            await durable_runs.answer_step(
-                automation, found, said.get("step", ""), _value(text), error, request.state.holder.name
-            )
+            await answer_step(automation, found, step, _value(text), error, request.state.holder.name)
         except PlatformError as problem:
-            return await refused(request, found, problem, "It was not answered")
+            return await page(request, found, problem, "It was not answered")
         return redirect_to(f"/console/runs/{found.id}")
 
     async def way(request: Request) -> Response:
@@ -176,6 +185,31 @@ def endpoints(console: Console) -> list[Endpoint]:
             request, "event_way", run=found.as_json(), lines=lines, complete=passed.complete, hours=hours
         )
 
+    async def confirm_all(request: Request) -> Response:
+        function, like = function_of(request), request.query_params.get("like", "")
+        found, looked = await described(function, automation.describe), int(time.time() * 1000)
+        calls = await failed_calls(automation, function, looked, like)
+        return console.page(
+            request,
+            "failed_calls_confirmation",
+            name=str(function),
+            running=found["revision"],
+            count=len(calls),
+            more=len(calls) == MOST,
+            message=message_of(calls[0].as_json()) if like and calls else "",
+            fields={"looked": looked, "like": like},
+        )
+
+    async def retry_all(request: Request) -> Response:
+        function, given = function_of(request), await console.form(request)
+        # Calls that have failed since the number was shown are not meant.
+        looked = given.get("looked", "")
+        before = int(looked) if looked.isdecimal() else 0
+        report = await send_all(
+            console, request, await failed_calls(automation, function, before, given.get("like", ""))
+        )
+        return console.page(request, "failed_calls_report", name=str(function), report=report)
+
     return [
         Endpoint("GET", f"{RUN_PATH}/way", way),
         Endpoint("GET", LIST_PATH, list_runs),
@@ -183,6 +217,8 @@ def endpoints(console: Console) -> list[Endpoint]:
         Endpoint("GET", RUN_PATH, show),
         Endpoint("POST", f"{RUN_PATH}/retry", retry),
         Endpoint("POST", f"{RUN_PATH}/answer", answer),
+        Endpoint("GET", RETRY_PATH, confirm_all),
+        Endpoint("POST", RETRY_PATH, retry_all),
     ]
 
 
@@ -212,3 +248,71 @@ async def runs_of(automation: Automation, function: FunctionId) -> tuple[list[di
     except PlatformError as error:
         return [], f"Not known: {error.message}"
     return await automation.observations.runs(page.runs, SHOWN), ""
+
+
+@dataclass
+class Report:
+    """What came of failed calls that were sent again."""
+
+    sent: int = 0
+    failures: list[tuple[Mapping[str, Any], str]] = field(default_factory=list)
+    """Those that failed again or could not be sent, with the error."""
+    left: int = 0
+    """Those that were not tried."""
+    stopped: str = ""
+    """Why not, if it was not for want of time."""
+
+
+async def failed_calls(
+    automation: Automation, function: FunctionId, before: int, like: str = ""
+) -> Sequence[Run]:
+    """Return a function's latest failed calls until a time in milliseconds, the oldest first.
+
+    Jobs take long, and a durable run that is repeated still has failed: neither is among them. `like` is the
+    id of a run: then only those with its error are returned.
+    """
+    query = Query(third_party_id=function.third_party_id, parser_id=function.parser_id, limit=MAX_LIMIT)
+    found = list[Run]()
+    for _ in range(SEARCHED // MAX_LIMIT):
+        page = await automation.runs.list(query)
+        found += [
+            run
+            for run in page.runs
+            if (run.kind, run.state) == (CALL, FAILED) and milliseconds(run.ended_at) <= before
+        ]
+        if len(found) >= MOST or not page.after:
+            break
+        query = replace(query, after=page.after)
+    if like:
+        groups = grouped(run.as_json() for run in found)
+        same = {one["id"] for group in groups for one in group.runs if group.has(like)}
+        found = [run for run in found if run.id in same]
+    return found[:MOST][::-1]
+
+
+async def send_all(console: Console, request: Request, runs: Sequence[Run]) -> Report:
+    """Send the events of runs again, a few at a time."""
+    report, end = Report(), time.monotonic() + RETRY_SECONDS
+    # Runs without an event are looked for among the dead letters, which are open to one reader at a time.
+    turns = {True: asyncio.Semaphore(AT_ONCE), False: asyncio.Semaphore(1)}
+
+    async def send(run: Run) -> None:
+        async with turns[run.has_event]:
+            if report.stopped or time.monotonic() > end:
+                report.left += 1
+                return
+            context = replace(request.state.context, log={})
+            try:
+                told = await send_again(console, request, run, context)
+            except PlatformError as error:
+                report.failures.append((run.as_json(), error.message))
+                if not isinstance(error, StateConflict):
+                    report.stopped = error.message
+                return
+            report.sent += 1
+            if told["status"] == "failed":
+                message = (told["result"].get("error") or {}).get("message", "")
+                report.failures.append((run.as_json(), message))
+
+    await asyncio.gather(*map(send, runs))
+    return report

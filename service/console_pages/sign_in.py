@@ -7,10 +7,10 @@ from typing import Final
 from starlette.requests import Request
 from starlette.responses import Response
 
-from service.console_pages.responses import ReadBody, form, form_of, redirect_to
+from service.console_pages.responses import Console, form, redirect_to
 from service.errors import AccessDenied, Unauthorized
 from service.rate_limits import ReadRate
-from service.rest.authorization import Endpoint
+from service.routing import Endpoint
 from service.sessions import COOKIE, SECONDS, Sessions, require_own_page
 from service.tokens import READ
 
@@ -22,7 +22,7 @@ _OURS: Final = re.compile(r"/console([/?][\x21-\x7e]*)?")
 """Allowed targets of the redirect after sign-in."""
 
 
-def endpoints(sessions: Sessions, rate: ReadRate, read: ReadBody) -> list[Endpoint]:
+def endpoints(console: Console, sessions: Sessions, rate: ReadRate) -> list[Endpoint]:
     """Return the endpoints."""
 
     def is_signed_in(request: Request) -> bool:
@@ -42,7 +42,7 @@ def endpoints(sessions: Sessions, rate: ReadRate, read: ReadBody) -> list[Endpoi
 
     async def sign_in(request: Request) -> Response:
         require_own_page(request.headers)
-        given = form_of(await read(request))
+        given = await console.form(request)
         address = _address(given.get("next", HOME))
         ticket = given.get("ticket")
         try:

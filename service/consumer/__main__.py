@@ -1,42 +1,99 @@
-"""Runs the consumer: `python -m service.consumer`.
+"""Runs the consumer: `python -m service.consumer`. `POST /` publishes an event to RabbitMQ.
 
 Exit status: 0 after a graceful shutdown, 2 for wrong settings, 3 if the port is in use.
 """
 
+import asyncio
+import contextlib
 import sys
+from collections.abc import AsyncIterator
+from typing import Final
 
-from automation.consumer import Dispatcher, Ingress
+from starlette.applications import Starlette
+from starlette.requests import Request
+from starlette.responses import Response
+
+from automation import long_messages
+from automation.consumer import DEAD, DELIVERED, DROPPED, FUNCTION, NOBODY, SERVICE, Dispatcher, Ingress
+from automation.dead_letters.letters import receive
 from automation.dead_letters.rabbitmq import Link, RabbitmqLetters
-from service import logs
-from service.consumer.app import AppSettings, create_app
-from service.consumer.metrics import Metrics
 from service.consumer.settings import Settings, read
-from service.server import Server, run
+from service.doors import CONSUMER
+from service.health import Health
+from service.middleware import RequestMetrics, application
+from service.request_body import ByteBudget
+from service.routing import Endpoint, routes
+from service.server import run
+
+DELIVERY_BUCKETS: Final = (0.01, 0.05, 0.25, 1, 5, 30, 120, 600)
+"""Seconds, including retries and the pauses between them."""
 
 
-def main() -> int:
-    """Deliver until a signal; return the exit status."""
-    return run(read, server)
+class Metrics(RequestMetrics):
+    """All metrics of one consumer. Labels have fixed sets of values."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        receivers, ends = (SERVICE, FUNCTION), (DELIVERED, DEAD)
+        text = "Events from RabbitMQ that were delivered, dead-lettered or dropped, by receiver."
+        self.deliveries = self._counter(
+            "knative_lambda_deliveries_total", text, receiver=receivers, outcome=ends
+        )
+        self.deliveries.labels(NOBODY, DROPPED)
+        text = "Deliveries that failed and were repeated."
+        self.retries = self._counter("knative_lambda_delivery_retries_total", text, receiver=receivers)
+        text = "Events delivered or dead-lettered, by duration including retries."
+        self.seconds = self._histogram("knative_lambda_delivery_seconds", text, DELIVERY_BUCKETS, receiver=())
+
+    def count_delivery(self, receiver: str, outcome: str, seconds: float) -> None:
+        """Count an event that was delivered, dead-lettered or dropped."""
+        self.deliveries.labels(receiver, outcome).inc()
+        if receiver != NOBODY:
+            self.seconds.labels(receiver).observe(seconds)
+
+    def count_retry(self, receiver: str) -> None:
+        """Count a delivery that failed and will be repeated."""
+        self.retries.labels(receiver).inc()
 
 
-def server(settings: Settings) -> Server:
-    """Return the consumer, ready to run. Raises CertificateUnusable."""
-    logs.configure(settings.log_level)
-    metrics, broker = Metrics(), settings.letters.server
+def create_app(settings: Settings) -> Starlette:
+    """Return the application, which delivers events while it runs."""
+    metrics, broker, http = Metrics(), settings.letters.server, settings.http
     dispatcher = Dispatcher(broker, RabbitmqLetters(settings.letters), settings.route, metrics)
-    app = create_app(dispatcher, Ingress(Link(broker), settings.exchange), metrics, app_settings(settings))
-    return Server(app, settings.http, settings.environment)
-
-
-def app_settings(settings: Settings) -> AppSettings:
-    """Select the settings of the application."""
-    return AppSettings(
-        max_body_bytes=settings.http.max_body_bytes,
-        body_timeout_seconds=settings.http.body_timeout_seconds,
-        in_flight_bytes=settings.in_flight_bytes,
-        grace_seconds=settings.http.shutdown_grace_seconds,
+    ingress, memory = Ingress(Link(broker), settings.exchange), ByteBudget(settings.in_flight_bytes)
+    metrics.watch(
+        "knative_lambda_deliveries_under_way", "Events being delivered.", lambda: dispatcher.under_way
     )
+    text = "1: events are consumed from RabbitMQ; 0: it is not reachable."
+    metrics.watch("knative_lambda_consuming", text, lambda: dispatcher.consuming)
+
+    async def check() -> dict[str, str]:
+        return {
+            "rabbitmq": "ok" if dispatcher.consuming else "no events from RabbitMQ; the log has the reason"
+        }
+
+    async def take(request: Request) -> Response:
+        """Answer 202 once the event is in RabbitMQ. The body is empty, because one would be a reply event."""
+        async with memory.body(request, http.max_body_bytes, http.body_timeout_seconds) as body:
+            event = await long_messages.run(len(body), receive, request.headers.items(), body)
+            request.state.context.describe_unread(event.attributes)
+            await ingress.take(event)
+        return Response(status_code=202)
+
+    @contextlib.asynccontextmanager
+    async def lifespan(app: Starlette) -> AsyncIterator[None]:
+        running = asyncio.create_task(dispatcher.run(grace_seconds=http.shutdown_grace_seconds))
+        try:
+            yield
+        finally:
+            dispatcher.end()
+            await running
+            await ingress.close()
+
+    health = Health(check)
+    endpoints = [Endpoint("POST", "/", take), *health.endpoints(metrics.scrape)]
+    return application(routes(CONSUMER, endpoints), metrics, health, lifespan)
 
 
 if __name__ == "__main__":
-    sys.exit(main())
+    sys.exit(run(read, create_app))

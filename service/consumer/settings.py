@@ -27,26 +27,19 @@ Its RabbitMQ user reads `EVENTS_QUEUE` and writes the three exchanges. Its varia
 
 from collections.abc import Mapping
 from dataclasses import dataclass
-from typing import Final
 
 from automation.consumer import DispatcherConfig, Routes
 from automation.dead_letters.rabbitmq import RabbitmqSettings
 from components import naming
-from service import variable_syntax
-from service.dead_letters.settings import MAX_BODY_BYTES, read_server
-from service.http_settings import HttpSettings, SettingsError, read_http
-from service.variables import Variables
-
-IN_FLIGHT_BYTES: Final = 16 * 1024 * 1024
+from service.dead_letters.settings import IN_FLIGHT_BYTES, MAX_BODY_BYTES, read_server
+from service.http_settings import ProgramSettings, read_http
+from service.variables import EVENT_TYPES, FUNCTION_URL, LABEL, QUEUE, WEB_URL, Variables
 
 
 @dataclass(frozen=True, kw_only=True)
-class Settings:
+class Settings(ProgramSettings):
     """The settings of the process."""
 
-    environment: str
-    log_level: str
-    http: HttpSettings
     letters: RabbitmqSettings
     route: DispatcherConfig
     exchange: str
@@ -58,13 +51,13 @@ class Settings:
 def read(environ: Mapping[str, str]) -> Settings:
     """Return the settings. Raises SettingsError with every mistake."""
     variables = Variables(environ)
-    environment = variables.text("ENVIRONMENT", variable_syntax.LABEL) or "dev"
+    environment = variables.text("ENVIRONMENT", LABEL) or "dev"
     log_level = variables.log_level()
-    http = read_http(variables, local=environment == "local", max_body_bytes=MAX_BODY_BYTES)
+    http = read_http(variables, environment, MAX_BODY_BYTES)
     route = DispatcherConfig(
-        queue=variables.required("EVENTS_QUEUE", variable_syntax.QUEUE) or "",
+        queue=variables.required("EVENTS_QUEUE", QUEUE),
         routes=_routes(variables, environment),
-        reply_exchange=variables.text("REPLY_EXCHANGE", variable_syntax.QUEUE) or "",
+        reply_exchange=variables.text("REPLY_EXCHANGE", QUEUE),
         prefetch=variables.integer("PREFETCH", 10, minimum=1, maximum=1000),
         retries=variables.integer("DELIVERY_RETRIES", 5, minimum=0, maximum=100),
         first_wait_seconds=variables.seconds("DELIVERY_FIRST_WAIT_SECONDS", 1, minimum=0),
@@ -72,18 +65,16 @@ def read(environ: Mapping[str, str]) -> Settings:
     )
     letters = RabbitmqSettings(
         server=read_server(variables),
-        exchange=variables.required("DLQ_EXCHANGE", variable_syntax.QUEUE) or "",
+        exchange=variables.required("DLQ_EXCHANGE", QUEUE),
         queue="",
         poison_queue="",
         target_exchange="",
         target_queue="",
     )
-    exchange = variables.text("EVENTS_EXCHANGE", variable_syntax.QUEUE) or "cloud-events"
+    exchange = variables.text("EVENTS_EXCHANGE", QUEUE) or "cloud-events"
     in_flight = variables.integer("IN_FLIGHT_BYTES", IN_FLIGHT_BYTES, minimum=1024, maximum=1024**3)
-    if variables.problems:
-        raise SettingsError(tuple(variables.problems))
+    variables.check()
     return Settings(
-        environment=environment,
         log_level=log_level,
         http=http,
         letters=letters,
@@ -94,13 +85,13 @@ def read(environ: Mapping[str, str]) -> Settings:
 
 
 def _routes(variables: Variables, environment: str) -> Routes:
-    types = variables.text("SUBSCRIBER_TYPES", variable_syntax.EVENT_TYPES) or ""
+    types = variables.text("SUBSCRIBER_TYPES", EVENT_TYPES)
     return Routes(
-        service_url=variables.required("SUBSCRIBER_URL", variable_syntax.WEB_URL) or "",
+        service_url=variables.required("SUBSCRIBER_URL", WEB_URL),
         service_types=frozenset(filter(None, types.split(","))),
-        foreign_events_url=variables.text("FOREIGN_EVENTS_URL", variable_syntax.WEB_URL) or "",
+        foreign_events_url=variables.text("FOREIGN_EVENTS_URL", WEB_URL),
         service_timeout_seconds=variables.seconds("DELIVERY_TIMEOUT_SECONDS", 30),
-        function_url=variables.text("FUNCTION_URL", variable_syntax.FUNCTION_URL) or "",
-        namespace=variables.text("NAMESPACE", variable_syntax.LABEL) or naming.namespace(environment),
+        function_url=variables.text("FUNCTION_URL", FUNCTION_URL),
+        namespace=variables.text("NAMESPACE", LABEL) or naming.namespace(environment),
         function_timeout_seconds=variables.seconds("FUNCTION_TIMEOUT_SECONDS", 330),
     )

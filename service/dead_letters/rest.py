@@ -27,10 +27,11 @@ from automation.errors import InvalidEvent
 from automation.events.http_binding import PREFIX, is_structured
 from automation.events.parser import CHANGING
 from components.settings.token_rules import DEPLOY, OPERATE
-from service import event_authorization, routing
+from service import routing
+from service.authorization import needed
+from service.cloudevents import read as read_event
 from service.doors import Door
 from service.errors import AccessDenied, NotFound
-from service.received_events import read as read_event
 from service.request_body import read_object
 from service.request_context import begin
 from service.routing import Endpoint
@@ -39,80 +40,68 @@ from service.tokens import RIGHTS, Holder
 
 _LISTED: Final = 50
 _REPLAYED: Final = 10
+_EXAMPLE: Final = '{"count": 10}'
+_NO_LETTER: Final = "there is no such letter in this queue; GET /api/dlq/letters lists them"
 
 _EVENTS: Final = "application/cloudevents"
 """How the content types of events begin, alone and in batches."""
 
 
-class DeadLetterApi:
-    """Endpoints of the API."""
+def endpoints(manager: DeadLetterManager) -> list[Endpoint]:
+    """Return the endpoints."""
 
-    def __init__(self, manager: DeadLetterManager) -> None:
-        self._manager = manager
+    async def status(request: Request) -> Response:
+        return JSONResponse(await manager.status(_place(request.query_params)))
 
-    async def status(self, request: Request) -> Response:
-        """Return the number of dead letters, and the state of the replays' receivers."""
-        return JSONResponse(await self._manager.status(_place(request.query_params)))
-
-    async def list(self, request: Request) -> Response:
-        """List dead letters."""
+    async def listed(request: Request) -> Response:
         fields = dict(request.query_params)
         query = read(fields, count=_LISTED, also=frozenset(("place", "after")))
-        return JSONResponse(await self._manager.list(_place(fields), query, after=fields.get("after", "")))
+        return JSONResponse(await manager.list(_place(fields), query, after=fields.get("after", "")))
 
-    async def show(self, request: Request) -> Response:
-        """Show one dead letter."""
-        found = await self._manager.show(_place(request.query_params), request.path_params["letter"])
+    async def show(request: Request) -> Response:
+        found = await manager.show(_place(request.query_params), request.path_params["letter"])
         if found is None:
-            raise _not_found()
+            raise NotFound(_NO_LETTER)
         return JSONResponse(found)
 
-    async def replay(self, request: Request) -> Response:
-        """Replay dead letters."""
-        fields = await _fields(request)
+    async def replay(request: Request) -> Response:
+        fields = await read_object(request, _EXAMPLE)
         query = read(fields, count=_REPLAYED, also=frozenset(("place", "force")))
-        return JSONResponse((await self._replayed(request, fields, query)).document())
+        return JSONResponse((await replayed(request, fields, query)).document())
 
-    async def replay_one(self, request: Request) -> Response:
-        """Replay one dead letter."""
-        fields = await _fields(request)
+    async def replay_one(request: Request) -> Response:
+        fields = await read_object(request, _EXAMPLE)
         read(fields, count=1, also=frozenset(("place", "force")))
         wanted = Query(wanted={"letter": request.path_params["letter"]}, count=1)
-        report = await self._replayed(request, fields, wanted)
+        report = await replayed(request, fields, wanted)
         if report.denied:
             raise AccessDenied(report.denied[0]["error"])
         if report.is_empty:
-            raise _not_found()
+            raise NotFound(_NO_LETTER)
         return JSONResponse(report.document())
 
-    async def purge(self, request: Request) -> Response:
-        """Delete dead letters; the request must confirm it."""
-        fields = await _fields(request)
+    async def purge(request: Request) -> Response:
+        fields = await read_object(request, _EXAMPLE)
         query = read(fields, count=MAX_COUNT, also=frozenset(("place", "confirm")))
         if fields.get("confirm") is not True:
             raise InvalidEvent('purged dead letters cannot be restored; confirm with "confirm": true')
-        return JSONResponse(await self._manager.purge(_place(fields), query))
+        return JSONResponse(await manager.purge(_place(fields), query))
 
-    async def process(self, request: Request) -> Response:
-        """Run the scheduled replay now."""
-        return JSONResponse((await self._manager.pass_schedule(_admission(request))).document())
+    async def process(request: Request) -> Response:
+        return JSONResponse((await manager.pass_schedule(_admission(request))).document())
 
-    async def _replayed(self, request: Request, fields: Mapping[str, Any], query: Query) -> Report:
+    async def replayed(request: Request, fields: Mapping[str, Any], query: Query) -> Report:
         force = fields.get("force") is True
-        return await self._manager.replay(_place(fields), query, admit=_admission(request), force=force)
+        return await manager.replay(_place(fields), query, admit=_admission(request), force=force)
 
-
-def endpoints(manager: DeadLetterManager) -> list[Endpoint]:
-    """Return the endpoints."""
-    api = DeadLetterApi(manager)
     return [
-        Endpoint("GET", "/api/dlq", api.status),
-        Endpoint("GET", "/api/dlq/letters", api.list),
-        Endpoint("GET", "/api/dlq/letters/{letter}", api.show),
-        Endpoint("POST", "/api/dlq/letters/{letter}/replay", api.replay_one),
-        Endpoint("POST", "/api/dlq/replay", api.replay),
-        Endpoint("POST", "/api/dlq/purge", api.purge),
-        Endpoint("POST", "/dlq/process", api.process),
+        Endpoint("GET", "/api/dlq", status),
+        Endpoint("GET", "/api/dlq/letters", listed),
+        Endpoint("GET", "/api/dlq/letters/{letter}", show),
+        Endpoint("POST", "/api/dlq/letters/{letter}/replay", replay_one),
+        Endpoint("POST", "/api/dlq/replay", replay),
+        Endpoint("POST", "/api/dlq/purge", purge),
+        Endpoint("POST", "/dlq/process", process),
     ]
 
 
@@ -152,14 +141,6 @@ def _place(fields: Mapping[str, Any]) -> DeadLetterQueue:
     return DeadLetterQueue(text)
 
 
-async def _fields(request: Request) -> dict[str, Any]:
-    return await read_object(request, '{"count": 10}')
-
-
-def _not_found() -> NotFound:
-    return NotFound("there is no such letter in this queue; GET /api/dlq/letters lists them")
-
-
 def right_for(event: Message) -> str:
     """Return the right that it takes to replay an event, as the service will read it.
 
@@ -178,4 +159,4 @@ def right_for(event: Message) -> str:
     except InvalidEvent as error:
         found = error
     # What cannot be read here may be carried out by a service of another version.
-    return DEPLOY if isinstance(found, InvalidEvent) else event_authorization.needed(found, again=True)
+    return DEPLOY if isinstance(found, InvalidEvent) else needed(found, again=True)

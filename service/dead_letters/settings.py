@@ -36,9 +36,8 @@ from typing import Final
 from automation.dead_letters.local_folder import FolderSettings
 from automation.dead_letters.rabbitmq import RabbitmqSettings, Server
 from automation.dead_letters.replays import Rules
-from service import variable_syntax
-from service.http_settings import HttpSettings, SettingsError, read_http
-from service.variables import Variables
+from service.http_settings import ProgramSettings, read_http
+from service.variables import AMQP_URL, LABEL, PATH, QUEUE, WEB_URL, Variables
 
 MAX_PATIENCE_SECONDS: Final = 25.0
 """How long storing an event is retried before its sender gets an error.
@@ -55,59 +54,36 @@ IN_FLIGHT_BYTES: Final = 16 * 1024 * 1024
 
 
 @dataclass(frozen=True, kw_only=True)
-class Settings:
-    """The settings of the process."""
+class Settings(ProgramSettings):
+    """The settings of the process; see the variables above."""
 
-    environment: str
-    """ENVIRONMENT: for the log."""
-    log_level: str
-    """LOG_LEVEL: debug, info, warn or error."""
-    http: HttpSettings
-    """The same variables as for the automation service."""
-    folder: FolderSettings | None = None
-    """DLQ_FOLDER and TARGET_URL: dead letters are files in a folder; None: they are in RabbitMQ."""
+    folder: FolderSettings | None
+    """Where dead letters are files; None: they are in RabbitMQ."""
     rabbitmq: RabbitmqSettings | None
-    """RABBITMQ_URL, RABBITMQ_{USERNAME,PASSWORD,CA}_FILE, DLQ_EXCHANGE, DLQ_NAME, DLQ_POISON_NAME,
-    TARGET_EXCHANGE, TARGET_QUEUE. None: dead letters are in a folder."""
     rules: Rules
-    """REPLAY_{BATCH_SIZE,DELAY_MS,MAX_REPLAYS,MAX_WAITING,FIRST_WAIT_SECONDS}."""
     replay_seconds: float
-    """REPLAY_INTERVAL_SECONDS: interval of scheduled replays; 0: none."""
     retries: int
-    """DELIVERY_RETRIES: retries of a delivery before its event becomes a dead letter."""
     patience_seconds: float
-    """PATIENCE_SECONDS: see MAX_PATIENCE_SECONDS."""
     in_flight_bytes: int
-    """IN_FLIGHT_BYTES: memory for events that are being received; further requests wait unread."""
 
 
 def read(environ: Mapping[str, str]) -> Settings:
     """Return the settings. Raises SettingsError with every mistake."""
     variables = Variables(environ)
-    environment = variables.text("ENVIRONMENT", variable_syntax.LABEL) or "dev"
-    log_level = variables.log_level()
-    http = read_http(variables, local=environment == "local", max_body_bytes=MAX_BODY_BYTES)
-    rules = _rules(variables)
-    folder = _folder(variables, rules)
-    rabbitmq = _rabbitmq(variables) if folder is None else None
-    interval = variables.seconds("REPLAY_INTERVAL_SECONDS", 0, minimum=0)
-    retries = variables.integer("DELIVERY_RETRIES", 5, minimum=0, maximum=1000)
-    patience = variables.seconds("PATIENCE_SECONDS", MAX_PATIENCE_SECONDS, minimum=0)
-    in_flight = variables.integer("IN_FLIGHT_BYTES", IN_FLIGHT_BYTES, minimum=1024, maximum=1024**3)
-    if variables.problems:
-        raise SettingsError(tuple(variables.problems))
-    return Settings(
-        environment=environment,
-        log_level=log_level,
-        http=http,
-        folder=folder,
-        rabbitmq=rabbitmq,
-        rules=rules,
-        replay_seconds=interval,
-        retries=retries,
-        patience_seconds=patience,
-        in_flight_bytes=in_flight,
+    environment = variables.text("ENVIRONMENT", LABEL) or "dev"
+    settings = Settings(
+        log_level=variables.log_level(),
+        http=read_http(variables, environment, MAX_BODY_BYTES),
+        rules=(rules := _rules(variables)),
+        folder=(folder := _folder(variables, rules)),
+        rabbitmq=None if folder else _rabbitmq(variables),
+        replay_seconds=variables.seconds("REPLAY_INTERVAL_SECONDS", 0, minimum=0),
+        retries=variables.integer("DELIVERY_RETRIES", 5, minimum=0, maximum=1000),
+        patience_seconds=variables.seconds("PATIENCE_SECONDS", MAX_PATIENCE_SECONDS, minimum=0),
+        in_flight_bytes=variables.integer("IN_FLIGHT_BYTES", IN_FLIGHT_BYTES, minimum=1024, maximum=1024**3),
     )
+    variables.check()
+    return settings
 
 
 def read_server(variables: Variables) -> Server:
@@ -115,11 +91,11 @@ def read_server(variables: Variables) -> Server:
     names = ("RABBITMQ_CA_FILE", "RABBITMQ_CERT_FILE", "RABBITMQ_KEY_FILE")
     authority, certificate, key = map(variables.path, names)
     if bool(certificate) != bool(key):
-        variables.add_problem(f"{names[1]} and {names[2]}: only one is set; set both, or neither")
+        variables.problems.append(f"{names[1]} and {names[2]}: only one is set; set both, or neither")
     return Server(
-        url=variables.required("RABBITMQ_URL", variable_syntax.AMQP_URL) or "",
-        username_file=Path(variables.required("RABBITMQ_USERNAME_FILE", variable_syntax.PATH) or ""),
-        password_file=Path(variables.required("RABBITMQ_PASSWORD_FILE", variable_syntax.PATH) or ""),
+        url=variables.required("RABBITMQ_URL", AMQP_URL),
+        username_file=Path(variables.required("RABBITMQ_USERNAME_FILE", PATH)),
+        password_file=Path(variables.required("RABBITMQ_PASSWORD_FILE", PATH)),
         ca_file=authority,
         certificate_file=certificate,
         key_file=key,
@@ -130,21 +106,21 @@ def _folder(variables: Variables, rules: Rules) -> FolderSettings | None:
     folder = variables.path("DLQ_FOLDER")
     if folder is None:
         return None
-    target = variables.required("TARGET_URL", variable_syntax.WEB_URL) or ""
+    target = variables.required("TARGET_URL", WEB_URL)
     return FolderSettings(folder=folder, target_url=target, most_replays=rules.most_replays)
 
 
 def _rabbitmq(variables: Variables) -> RabbitmqSettings:
     server = read_server(variables)
-    exchange = variables.required("DLQ_EXCHANGE", variable_syntax.QUEUE) or ""
-    queue = variables.required("DLQ_NAME", variable_syntax.QUEUE) or ""
+    exchange = variables.required("DLQ_EXCHANGE", QUEUE)
+    queue = variables.required("DLQ_NAME", QUEUE)
     return RabbitmqSettings(
         server=server,
         exchange=exchange,
         queue=queue,
-        poison_queue=variables.text("DLQ_POISON_NAME", variable_syntax.QUEUE) or f"{queue}-poison",
-        target_exchange=variables.text("TARGET_EXCHANGE", variable_syntax.QUEUE) or "cloud-events",
-        target_queue=variables.required("TARGET_QUEUE", variable_syntax.QUEUE) or "",
+        poison_queue=variables.text("DLQ_POISON_NAME", QUEUE) or f"{queue}-poison",
+        target_exchange=variables.text("TARGET_EXCHANGE", QUEUE) or "cloud-events",
+        target_queue=variables.required("TARGET_QUEUE", QUEUE),
     )
 
 

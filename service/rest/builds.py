@@ -1,9 +1,9 @@
-"""Endpoints that list, show, cancel and retry builds, and stream their logs."""
+"""Endpoints of builds: their list, cancellation, retry and log; attestations, SBOMs, and provenance."""
 
 import datetime
 import time
 import uuid
-from collections.abc import Callable, Mapping
+from collections.abc import Mapping
 from typing import Any, Final
 
 from starlette.datastructures import QueryParams
@@ -14,14 +14,18 @@ from automation.app import Automation
 from automation.builds.archive import STATUSES, Entry
 from automation.builds.logs import Piece
 from automation.builds.queries import DEFAULT_LIMIT, MAX_LIMIT, Query
-from automation.events.field_readers import BUILD_ID, NAME, Syntax
-from service.cloudevents import Received, answer_body
+from automation.errors import InvalidEvent
+from automation.events.field_readers import ATTRIBUTE, BUILD_ID, NAME, Syntax
+from automation.events.types import NEWER
+from automation.provenance import attestations as envelope
+from automation.provenance.chains import hex_of
+from service.cloudevents import Received, answer_body, parse_received
 from service.errors import NotFound, StateConflict
-from service.event_handler import CloudEventHandler
-from service.received_events import parse_received
+from service.parts import Service
 from service.rest import parameters
-from service.rest.authorization import Endpoint
-from service.rest.log_stream import END, EVENTS, LogResponse, event, form_of, last_of
+from service.rest.logs import END, EVENTS, LogResponse, event, form_of, last_of
+from service.rest.parameters import function_of, problems_of, revision_of
+from service.routing import Endpoint
 
 _LONG: Final = frozenset({"logs_preview", "pod_events", "scan"})
 
@@ -35,15 +39,20 @@ _PARAMETERS: Final[Mapping[str, Syntax]] = {
 
 _DIGITS: Final = 12
 
+_DIGEST: Final = Syntax(
+    "64 hex digits, with or without `sha256:` before them", lambda text: hex_of(text) is not None
+)
+_SEARCH: Final = {"digest": _DIGEST, "event": ATTRIBUTE}
 
-def endpoints(
-    automation: Automation, cloud_events: CloudEventHandler, source: str, draining: Callable[[], bool]
-) -> list[Endpoint]:
-    """Return the endpoints; `source` is that of the events that they create, `draining` ends a stream."""
+
+def endpoints(service: Service) -> list[Endpoint]:
+    """Return the endpoints."""
+    automation = service.automation
 
     async def builds(request: Request) -> Response:
         began = time.monotonic()
-        query = _query(request.query_params)
+        given: dict[str, Any] = parameters.checked(request.query_params, _PARAMETERS)
+        query = Query(**given | {"limit": int(given.get("limit", DEFAULT_LIMIT))})
         found = await automation.builds.list(query)
         return JSONResponse(
             {
@@ -51,7 +60,7 @@ def endpoints(
                 "builds": [_shown(build) for build in found],
                 "count": len(found),
                 "limit": query.limit,
-                "timestamp": _now().isoformat(),
+                "timestamp": datetime.datetime.now(datetime.UTC).isoformat(),
                 "duration": round(time.monotonic() - began, 6),
             }
         )
@@ -61,14 +70,14 @@ def endpoints(
 
     async def cancel(request: Request) -> Response:
         build = await the_build(automation, request)
-        if build.ended:
-            raise _already_ended(build)
-        # The id depends on the build only: a repeated request is recognised as a duplicate.
-        attributes = _attributes("command.build.cancel", f"{build.job_name}/cancel", source, build)
-        reply = await _process(cloud_events, request, attributes, build, build_id=build.build_id)
-        if reply["status"] == "skipped" and (await the_build(automation, request)).reason != "cancelled":
-            raise _already_ended(build)
-        return JSONResponse(reply)
+        if not build.ended:
+            # The id depends on the build only: a repeated request is recognised as a duplicate.
+            reply = await _command(
+                service, request, "cancel", f"{build.job_name}/cancel", build, build_id=build.build_id
+            )
+            if reply["status"] != "skipped" or (await the_build(automation, request)).reason == "cancelled":
+                return JSONResponse(reply)
+        raise StateConflict(f"build {build.build_id} has already ended; there is nothing to cancel")
 
     async def retry(request: Request) -> Response:
         build = await the_build(automation, request)
@@ -77,8 +86,7 @@ def endpoints(
         latest = await automation.builds.latest(build.function)
         if latest is None or latest.job_name != build.job_name:
             raise StateConflict(f"{build.function} has a newer build; only the latest one can be retried")
-        attributes = _attributes("command.build.retry", str(uuid.uuid4()), source, build)
-        reply = await _process(cloud_events, request, attributes, build)
+        reply = await _command(service, request, "retry", str(uuid.uuid4()), build)
         return JSONResponse(reply, status_code=200 if reply["status"] == "skipped" else 202)
 
     async def logs(request: Request) -> Response:
@@ -90,7 +98,37 @@ def endpoints(
         if request.method == "HEAD":
             return Response(media_type=form)
         log = automation.builds.log(build, after=after)
-        return LogResponse(log, form, _events if form == EVENTS else _text, draining)
+        return LogResponse(log, form, _events if form == EVENTS else _text, service.health)
+
+    async def revision(request: Request) -> Response:
+        found = await automation.evidence.of_revision(function_of(request), revision_of(request))
+        if found is None:
+            raise NotFound(
+                "the function has no such revision, or only an expired one; GET /provenance finds older ones"
+            )
+        return JSONResponse(dict(found))
+
+    async def search(request: Request) -> Response:
+        name, value = _asked(request.query_params)
+        evidence = automation.evidence
+        found = await (evidence.by_digest(value) if name == "digest" else evidence.by_event(value))
+        return JSONResponse({"revisions": [dict(chain) for chain in found], "count": len(found)})
+
+    async def attestation(request: Request) -> Response:
+        build = await the_build(automation, request)
+        found = await automation.evidence.attestation(build)
+        if found is None:
+            raise NotFound(
+                f"build {build.build_id} has no attestation: its image does not exist, or has no digest"
+            )
+        return Response(found, media_type=_media_type(found))
+
+    async def sbom(request: Request) -> Response:
+        build = await the_build(automation, request)
+        found = await automation.evidence.sbom(build)
+        if found is None:
+            raise NotFound(f"build {build.build_id} has no SBOM: its image was not scanned")
+        return Response(found, media_type="application/vnd.cyclonedx+json")
 
     return [
         Endpoint("GET", "/builds", builds),
@@ -98,6 +136,10 @@ def endpoints(
         Endpoint("POST", "/builds/{build_id}/cancel", cancel),
         Endpoint("POST", "/builds/{build_id}/retry", retry),
         Endpoint("GET", "/builds/{build_id}/logs", logs),
+        Endpoint("GET", "/functions/{third_party_id}/{parser_id}/revisions/{revision}/provenance", revision),
+        Endpoint("GET", "/provenance", search),
+        Endpoint("GET", "/builds/{build_id}/attestation", attestation),
+        Endpoint("GET", "/builds/{build_id}/sbom", sbom),
     ]
 
 
@@ -110,48 +152,29 @@ async def the_build(automation: Automation, request: Request, *, preview: bool =
     return found
 
 
-async def _process(
-    cloud_events: CloudEventHandler,
-    request: Request,
-    attributes: Mapping[str, Any],
-    build: Entry,
-    **data: str,
+async def _command(
+    service: Service, request: Request, kind: str, event_id: str, build: Entry, **data: str
 ) -> dict[str, Any]:
     """Process an event as if a client had sent it, and return the body of the reply."""
-    ids = {"third_party_id": build.third_party_id, "parser_id": build.parser_id}
-    context = request.state.context
-    incoming = parse_received(Received(attributes, {**ids, **data}, "binary"), context)
-    sent, reply = await cloud_events.carry_out(incoming, context)
-    return answer_body(sent.meta, reply, trace_id=context.trace_id, now=_now())
-
-
-def _attributes(kind: str, event_id: str, source: str, build: Entry) -> dict[str, Any]:
-    return {
+    attributes = {
         "specversion": "1.0",
         "id": event_id,
-        "type": f"io.knative.lambda.{kind}",
-        "source": source,
+        "type": f"{NEWER}command.build.{kind}",
+        "source": service.settings.source,
         "subject": f"{build.third_party_id}/{build.parser_id}",
     }
-
-
-def _query(asked: QueryParams) -> Query:
-    """Return the query of the parameters. Raises InvalidEvent."""
-    given: dict[str, Any] = parameters.checked(asked, _PARAMETERS)
-    return Query(**{**given, "limit": int(given.get("limit", DEFAULT_LIMIT))})
+    ids, context = (
+        {"third_party_id": build.third_party_id, "parser_id": build.parser_id},
+        request.state.context,
+    )
+    incoming = parse_received(Received(attributes, {**ids, **data}, "binary"), context)
+    sent, reply = await service.cloud_events.carry_out(incoming, context)
+    return answer_body(sent.meta, reply, context.trace_id)
 
 
 def _shown(build: Entry) -> dict[str, Any]:
     """Return a build as lists show it, without its long fields."""
     return {name: value for name, value in vars(build).items() if name not in _LONG}
-
-
-def _already_ended(build: Entry) -> StateConflict:
-    return StateConflict(f"build {build.build_id} has already ended; there is nothing to cancel")
-
-
-def _now() -> datetime.datetime:
-    return datetime.datetime.now(datetime.UTC)
 
 
 def _events(piece: Piece) -> str:
@@ -167,3 +190,21 @@ def _text(piece: Piece) -> str:
 def _outcome(build: Entry) -> dict[str, object]:
     names = ("build_id", "status", "reason", "message", "exit_code", "image_uri", "duration")
     return {name: getattr(build, name) for name in names}
+
+
+def _media_type(attestation: bytes) -> str:
+    """Return the content type: a signed envelope, which begins with `payloadType`, or a plain statement."""
+    signed = attestation.startswith(b'{"payloadType"')
+    return "application/vnd.dsse.envelope.v1+json" if signed else envelope.PAYLOAD_TYPE
+
+
+def _asked(asked: QueryParams) -> tuple[str, str]:
+    """Return the only parameter of the query. Raises InvalidEvent with every problem."""
+    pairs = asked.multi_items()
+    unknown_first = sorted(pairs, key=lambda pair: pair[0] in _SEARCH)
+    problems = [text for pair in unknown_first for text in problems_of(*pair, _SEARCH)]
+    if len(pairs) != 1 and not problems:
+        problems.append("give exactly one of digest and event")
+    if problems:
+        raise InvalidEvent(f"the query is wrong: {'; '.join(problems)}", details=tuple(problems))
+    return pairs[0]

@@ -10,15 +10,15 @@ from typing import IO, Final
 from starlette.requests import Request
 from starlette.responses import JSONResponse, Response, StreamingResponse
 
-from automation.app import Automation
 from automation.builds.kept_code import MOVED
 from automation.errors import DependencyUnavailable, InvalidEvent, Saturated
 from automation.events.field_readers import shown
 from automation.ports import Source
 from automation.source import archives
 from service.errors import BodyTimeout, NotFound, PayloadTooLarge
-from service.rest.authorization import Endpoint
+from service.parts import Service
 from service.rest.parameters import function_of, revision_of
+from service.routing import Endpoint
 
 CODE_PATH: Final = "/functions/{third_party_id}/{parser_id}/code/{sha256}"
 
@@ -28,8 +28,9 @@ PIECE_BYTES: Final = 1024 * 1024
 _SHA256: Final = re.compile(r"[0-9a-f]{64}")
 
 
-def endpoints(automation: Automation, piece_seconds: float) -> list[Endpoint]:
-    """Return the endpoints; `piece_seconds` is the timeout for each piece of an archive."""
+def endpoints(service: Service) -> list[Endpoint]:
+    """Return the endpoints."""
+    automation, piece_seconds = service.automation, service.settings.body_timeout_seconds
     arriving = asyncio.Semaphore(MOVED)
 
     def place(request: Request) -> Source:

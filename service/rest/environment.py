@@ -1,7 +1,8 @@
-"""Endpoints that tell how the environment is: its objects may be there, and RabbitMQ away."""
+"""Endpoints that tell of the replica that answers, and how the environment is: RabbitMQ may be away."""
 
 import asyncio
 import contextlib
+import datetime
 import json
 import math
 import time
@@ -12,16 +13,12 @@ from prometheus_client.parser import text_string_to_metric_families
 from starlette.requests import Request
 from starlette.responses import JSONResponse, Response
 
-from automation.app import Automation
 from automation.errors import PlatformError
 from automation.functions.environment_status import Surroundings, conditions_of
 from automation.functions.status import Condition
-from service.readiness import Health
-from service.rest.authorization import Endpoint
-from service.rest.dead_letter_forwarding import DeadLetters
-
-PATH: Final = "/status"
-BROKER_PATH: Final = "/broker"
+from service import VERSION
+from service.parts import Service
+from service.routing import Endpoint
 
 FRESH_SECONDS: Final = 5.0
 """How long one look serves all who ask: each sends the Broker an event."""
@@ -38,10 +35,10 @@ _T = TypeVar("_T")
 class Environment:
     """Looks at what all functions depend on. For one event loop."""
 
-    def __init__(self, automation: Automation, health: Health, letters: DeadLetters) -> None:
-        self._automation = automation
-        self._health = health
-        self._letters = letters
+    def __init__(self, service: Service) -> None:
+        self._automation = service.automation
+        self._health = service.health
+        self._letters = service.letters
         self._began = time.monotonic()
         self._seen = Surroundings()
         self._seen_at = -math.inf
@@ -98,17 +95,48 @@ class Environment:
             found = {one.name: one.samples[0].value for one in families if one.name in _DEPTHS}
         return tuple(int(count) if math.isfinite(count := found.get(name, 0)) else 0 for name in _DEPTHS)
 
-    def endpoints(self) -> list[Endpoint]:
-        """Return the endpoints."""
 
-        async def status(request: Request) -> Response:
-            return JSONResponse({"conditions": [one.as_json() for one in await self.conditions()]})
+def endpoints(service: Service, environment: Environment) -> list[Endpoint]:
+    """Return the endpoints."""
 
-        async def broker(request: Request) -> Response:
-            why = await self._automation.try_broker()
-            return JSONResponse({"takes_events": not why, "why": why or None})
+    async def status(request: Request) -> Response:
+        return JSONResponse({"conditions": [one.as_json() for one in await environment.conditions()]})
 
-        return [Endpoint("GET", PATH, status), Endpoint("GET", BROKER_PATH, broker)]
+    async def broker(request: Request) -> Response:
+        why = await service.automation.try_broker()
+        return JSONResponse({"takes_events": not why, "why": why or None})
+
+    async def whoami(request: Request) -> Response:
+        holder = request.state.holder
+        return JSONResponse(
+            {
+                "name": holder.name or None,
+                "rights": holder.sorted_rights,
+                "environment": service.settings.environment,
+                "namespace": service.settings.namespace,
+                "version": VERSION,
+            }
+        )
+
+    async def stats(request: Request) -> Response:
+        numbers = service.automation.stats
+        return JSONResponse(
+            {
+                "worker_count": numbers.workers,
+                "queue_size": numbers.queue_depth,
+                "max_queue_size": numbers.limit,
+                "results_count": numbers.active,
+                "is_shutdown": service.health.draining,
+                "timestamp": datetime.datetime.now(datetime.UTC).isoformat(),
+            }
+        )
+
+    return [
+        Endpoint("GET", "/status", status),
+        Endpoint("GET", "/broker", broker),
+        Endpoint("GET", "/whoami", whoami),
+        Endpoint("GET", "/async-jobs/stats", stats),
+    ]
 
 
 async def _in_time(looking: Awaitable[_T], instead: _T) -> _T:

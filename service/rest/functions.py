@@ -1,8 +1,9 @@
-"""Endpoints for functions: their list, one of them, also as soon as it changes, its drift and its trial."""
+"""Endpoints for functions: their list; one of them, also as soon as it changes; its drift, trial and loss."""
 
 import asyncio
 import hashlib
 import time
+import uuid
 from collections.abc import Awaitable, Callable, Container, Mapping
 from typing import Any, Final
 
@@ -12,17 +13,17 @@ from starlette.responses import JSONResponse, Response
 
 from automation.app import Automation
 from automation.events.field_readers import NAME, OBJECT_NAME, Syntax
-from automation.events.model import FunctionId
+from automation.events.model import EventMeta, FunctionId
 from automation.function_stacks.function_list import DEFAULT_LIMIT, MAX_LIMIT, Query
+from automation.functions.restoration import Restoration
 from automation.functions.state import Phase
 from service.errors import NotFound
+from service.parts import Service
 from service.rest import parameters
-from service.rest.authorization import Endpoint
 from service.rest.parameters import function_of
+from service.routing import Endpoint
 
 FUNCTION_PATH: Final = "/functions/{third_party_id}/{parser_id}"
-TRIAL_PATH: Final = f"{FUNCTION_PATH}/trial"
-DRIFT_PATH: Final = f"{FUNCTION_PATH}/drift"
 
 LONGEST_WAIT: Final = 30
 """Seconds: proxies end connections that are quiet for a minute."""
@@ -44,20 +45,19 @@ _WAIT_PARAMETERS: Final = {"wait": parameters.up_to(LONGEST_WAIT, least=0)}
 
 Describe = Callable[[FunctionId], Awaitable[Mapping[str, Any] | None]]
 
+RESTORE_PATH: Final = f"{FUNCTION_PATH}/restore"
 
-def endpoints(automation: Automation, draining: Callable[[], bool]) -> list[Endpoint]:
-    """Return the endpoints; `draining` returns whether the process is shutting down."""
-    waiting = Waiting(lambda function: automation.describe(function), draining)
+_RENEWING: Final = {"renew": Syntax("true, false", {"true", "false"}.__contains__)}
+
+
+def endpoints(service: Service) -> list[Endpoint]:
+    """Return the endpoints."""
+    automation = service.automation
+    waiting = Waiting(lambda function: automation.describe(function), lambda: service.health.draining)
 
     async def functions(request: Request) -> Response:
         page = await automation.list_functions(query_of(request.query_params))
-        return JSONResponse(
-            {
-                "functions": list(page.functions),
-                "count": len(page.functions),
-                "continue": page.after or None,
-            }
-        )
+        return parameters.page("functions", page.functions, page.after)
 
     async def function(request: Request) -> Response:
         # Other parameters have always been ignored; clients may use them to bypass a cache.
@@ -71,31 +71,49 @@ def endpoints(automation: Automation, draining: Callable[[], bool]) -> list[Endp
         found = await waiting.changed(function_of(request), known, seconds)
         if _etag(found) in known:
             return Response(status_code=304, headers={"etag": _etag(found)})
-        return await shown(found)
+        return await with_status(found)
 
     async def drift(request: Request) -> Response:
-        return await shown(await described(function_of(request), automation.check_drift))
+        return await with_status(await described(function_of(request), automation.check_drift))
 
     async def trial(request: Request) -> Response:
         found = await described(function_of(request), automation.describe)
         return JSONResponse(await trial_of(automation, request, found))
 
-    async def shown(found: Mapping[str, Any]) -> Response:
+    async def with_status(found: Mapping[str, Any]) -> Response:
         status = await automation.status(found)
         return JSONResponse({**found, "status": status.as_json()}, headers={"etag": _etag(found)})
 
     async def unknown(request: Request) -> Response:
         """Name the functions that are in the cluster, while the state does not know them."""
-        found = sorted(automation.troubles.unknown)
-        ids = [{"third_party_id": one.third_party_id, "parser_id": one.parser_id} for one in found]
-        return JSONResponse({"functions": ids})
+        return JSONResponse({"functions": [vars(one) for one in sorted(automation.troubles.unknown)]})
+
+    async def plan_restoration(request: Request) -> Response:
+        function = function_of(request)
+        return JSONResponse(shown(function, await automation.plan_restoration(function)))
+
+    async def restore(request: Request) -> Response:
+        """Bring one function back: so a restoration can be interrupted, repeated, and shared by replicas."""
+        function, context = function_of(request), request.state.context
+        meta = EventMeta(
+            id=str(uuid.uuid4()),
+            source=service.settings.source,
+            type="io.knative.lambda.command.build.retry",
+            subject=str(function),
+            sender=context.sender,
+            **context.ids,
+        )
+        renew = parameters.checked(request.query_params, _RENEWING).get("renew") == "true"
+        return JSONResponse(shown(function, await automation.restore(function, meta, renew=renew)))
 
     return [
         Endpoint("GET", "/functions", functions),
         Endpoint("GET", FUNCTION_PATH, function),
-        Endpoint("GET", TRIAL_PATH, trial),
-        Endpoint("POST", DRIFT_PATH, drift),
+        Endpoint("GET", f"{FUNCTION_PATH}/trial", trial),
+        Endpoint("POST", f"{FUNCTION_PATH}/drift", drift),
         Endpoint("GET", "/unknown-functions", unknown),
+        Endpoint("GET", RESTORE_PATH, plan_restoration),
+        Endpoint("POST", RESTORE_PATH, restore),
     ]
 
 
@@ -110,10 +128,8 @@ async def trial_of(automation: Automation, request: Request, found: Mapping[str,
 
 def query_of(asked: QueryParams) -> Query:
     """Return the query of the parameters. Raises InvalidEvent."""
-    given: dict[str, Any] = parameters.checked(asked, _LIST_PARAMETERS)
-    text = given.pop("q", "")
-    after, limit = given.pop("continue", ""), int(given.pop("limit", DEFAULT_LIMIT))
-    return Query(**given, text=text, limit=limit, after=after)
+    given = parameters.paged(asked, _LIST_PARAMETERS, DEFAULT_LIMIT)
+    return Query(text=given.pop("q", ""), **given)
 
 
 class Waiting:
@@ -157,3 +173,8 @@ def _etag(found: Mapping[str, Any]) -> str:
     """Return a function's ETag. Replicas may learn at different times, or never, that a process ended."""
     body = JSONResponse({name: value for name, value in found.items() if name != "ended"}).body
     return f'"{hashlib.sha256(body).hexdigest()[:32]}"'
+
+
+def shown(function: FunctionId, found: Restoration) -> dict[str, Any]:
+    """Return what brings a function back after a loss, as JSON."""
+    return {**vars(function), **found.as_json()}

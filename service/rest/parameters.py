@@ -1,10 +1,11 @@
-"""Reads parameters of requests: those of the query, and function and revision in the path."""
+"""Reads parameters of requests: those of the query and of lists' pages, function and revision in the path."""
 
-from collections.abc import Mapping
-from typing import Final
+from collections.abc import Mapping, Sequence
+from typing import Any, Final
 
 from starlette.datastructures import QueryParams
 from starlette.requests import Request
+from starlette.responses import JSONResponse
 
 from automation.errors import InvalidEvent
 from automation.events.field_readers import NAME, Syntax, shown
@@ -37,6 +38,18 @@ def checked(parameters: QueryParams, allowed: Mapping[str, Syntax]) -> dict[str,
     if problems:
         raise InvalidEvent(f"the query is wrong: {'; '.join(problems)}", details=tuple(problems))
     return dict(pairs)
+
+
+def paged(parameters: QueryParams, allowed: Mapping[str, Syntax], limit: int) -> dict[str, Any]:
+    """Return the parameters of a list likewise, with its `limit`, and `continue` as `after`."""
+    given = checked(parameters, allowed)
+    after = given.pop("continue", "")
+    return {**given, "after": after, "limit": int(given.get("limit", limit))}
+
+
+def page(name: str, items: Sequence[Any], after: str) -> JSONResponse:
+    """Answer with a page of a list."""
+    return JSONResponse({name: list(items), "count": len(items), "continue": after or None})
 
 
 def problems_of(name: str, value: str, allowed: Mapping[str, Syntax]) -> list[str]:

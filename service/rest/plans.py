@@ -1,6 +1,5 @@
 """Endpoints that list, approve and reject plans waiting for approval."""
 
-import datetime
 import re
 from collections.abc import Mapping
 from typing import Any, Final
@@ -16,18 +15,13 @@ from automation.events.field_readers import NAME, PLAN_ID, Fields, Syntax, shown
 from automation.events.model import Event, Reply, Sender
 from automation.functions.approvals import PARKED, Ending
 from automation.pending_plans import DEFAULT_LIMIT, MAX_LIMIT, PLACE, Query
-from service.cloudevents import answer_body
+from service.cloudevents import answer_body, read_packed
 from service.errors import NotFound
-from service.event_handler import CloudEventHandler
-from service.received_events import read_packed
+from service.parts import Service
 from service.request_body import read_object
 from service.request_context import RequestContext
 from service.rest import parameters
-from service.rest.authorization import Endpoint
-
-LIST_PATH: Final = "/plans"
-APPROVE_PATH: Final = "/plans/{plan_id}/approve"
-REJECT_PATH: Final = "/plans/{plan_id}/reject"
+from service.routing import Endpoint
 
 MAX_REASON_CHARACTERS: Final = 2048
 
@@ -39,27 +33,26 @@ _PARAMETERS: Final[Mapping[str, Syntax]] = {
 }
 
 
-def endpoints(automation: Automation, cloud_events: CloudEventHandler) -> list[Endpoint]:
+def endpoints(service: Service) -> list[Endpoint]:
     """Return the endpoints; an approval sends the plan's event again."""
+    automation = service.automation
 
     async def plans(request: Request) -> Response:
         page = await automation.list_plans(query_of(request.query_params))
-        found = {"plans": list(page.plans), "count": len(page.plans), "continue": page.after or None}
-        return JSONResponse(found)
+        return parameters.page("plans", page.plans, page.after)
 
     async def approve(request: Request) -> Response:
-        event, reply = await approve_plan(automation, cloud_events, request)
-        now = datetime.datetime.now(datetime.UTC)
-        return JSONResponse(answer_body(event.meta, reply, trace_id=request.state.context.trace_id, now=now))
+        event, reply = await approve_plan(service, request)
+        return JSONResponse(answer_body(event.meta, reply, request.state.context.trace_id))
 
     async def reject(request: Request) -> Response:
         reason = _reason(await read_object(request, '{"reason": "too expensive"}'))
         return JSONResponse(await reject_plan(automation, request, reason))
 
     return [
-        Endpoint("GET", LIST_PATH, plans),
-        Endpoint("POST", APPROVE_PATH, approve),
-        Endpoint("POST", REJECT_PATH, reject),
+        Endpoint("GET", "/plans", plans),
+        Endpoint("POST", "/plans/{plan_id}/approve", approve),
+        Endpoint("POST", "/plans/{plan_id}/reject", reject),
     ]
 
 
@@ -82,26 +75,25 @@ async def plan_id_of(automation: Automation, request: Request) -> str:
     return said
 
 
-async def approve_plan(
-    automation: Automation, cloud_events: CloudEventHandler, request: Request
-) -> tuple[Event, Reply]:
+async def approve_plan(service: Service, request: Request) -> tuple[Event, Reply]:
     """Approve the plan of the path, and return its event with the reply. Raises PlatformError.
 
     The event of an outdated plan is planned again, so that its sender need not send it again.
     """
-    plan_id, context = await plan_id_of(automation, request), request.state.context
+    automation, context = service.automation, request.state.context
+    plan_id = await plan_id_of(automation, request)
     try:
-        return await resend_event(automation, cloud_events, context, plan_id, {"planid": plan_id})
+        return await resend_event(service, context, plan_id, {"planid": plan_id})
     except PlanOutdated:
         waiting = (await automation.list_plans(Query(plan_id=plan_id, limit=1))).plans
         if not waiting:
             raise
         sender, message = waiting[0]["parked_by"], await automation.event_of_plan(plan_id)
         context.sender = Sender(name=sender) if sender else None
-        event, reply = await resend_event(automation, cloud_events, context, plan_id, {})
+        event, reply = await resend_event(service, context, plan_id, {})
         if reply.status != PARKED or message is None:
             return event, reply  # it trips no gate by now
-        await cloud_events.keep(reply, message)
+        await service.cloud_events.keep(reply, message)
         raise PlanOutdated(
             f"{plan_id} would change something else by now, and waits as {reply.fields['plan_id']} instead: "
             "look at that one, and approve it",
@@ -110,23 +102,19 @@ async def approve_plan(
 
 
 async def resend_event(
-    automation: Automation,
-    cloud_events: CloudEventHandler,
-    context: RequestContext,
-    plan_id: str,
-    extensions: Mapping[str, Any],
+    service: Service, context: RequestContext, plan_id: str, extensions: Mapping[str, Any]
 ) -> tuple[Event, Reply]:
     """Process the event of a plan again, with additional attributes. Raises NotFound."""
-    message = await automation.event_of_plan(plan_id)
+    message = await service.automation.event_of_plan(plan_id)
     if message is None:
         raise NotFound(
-            await automation.end_of_plan(plan_id)
+            await service.automation.end_of_plan(plan_id)
             or "there is no event for this plan; GET /plans lists the plans that wait for approval. To "
             "approve an event of a batch, send it again with the attribute planid"
         )
     incoming = await long_messages.run(len(message), read_packed, message, extensions, context)
     # Whoever may read sees what a plan that waits would change.
-    return await cloud_events.carry_out(incoming, context, again="dryrun" in extensions)
+    return await service.cloud_events.carry_out(incoming, context, again="dryrun" in extensions)
 
 
 async def reject_plan(automation: Automation, request: Request, reason: str) -> dict[str, Any]:
@@ -143,8 +131,7 @@ async def reject_plan(automation: Automation, request: Request, reason: str) -> 
     return {
         "status": ending.status,
         "message": f"{parked.type} {parked.id} will not be carried out",
-        "third_party_id": function.third_party_id,
-        "parser_id": function.parser_id,
+        **vars(function),
         "plan_id": plan_id,
         "event_id": parked.id,
         "reason": reason or None,
@@ -154,9 +141,7 @@ async def reject_plan(automation: Automation, request: Request, reason: str) -> 
 
 def query_of(asked: QueryParams) -> Query:
     """Return the query of the parameters. Raises InvalidEvent."""
-    given: dict[str, Any] = parameters.checked(asked, _PARAMETERS)
-    after, limit = given.pop("continue", ""), int(given.pop("limit", DEFAULT_LIMIT))
-    return Query(**given, limit=limit, after=after)
+    return Query(**parameters.paged(asked, _PARAMETERS, DEFAULT_LIMIT))
 
 
 def _reason(body: dict[str, Any]) -> str:

@@ -1,12 +1,13 @@
-"""Endpoints for runs and kept calls, with what is known of them, and a way to send their events again."""
+"""Endpoints for runs and kept calls: what is known of them, answers to durable ones, and a second try."""
 
 import contextlib
 import datetime
 import json
 import re
-from collections.abc import Callable, Mapping
+from collections import Counter
+from collections.abc import Awaitable, Mapping
 from dataclasses import replace
-from typing import Any, Final
+from typing import Any, Final, TypeVar
 
 from starlette.datastructures import QueryParams
 from starlette.requests import Request
@@ -16,29 +17,26 @@ from automation import long_messages
 from automation.app import Automation
 from automation.calls.messages import FAILS, as_entry, shown
 from automation.dead_letters import texts
-from automation.errors import PlatformError
+from automation.durable.checks import MAX_BYTES, REPLAYS, Replays
+from automation.durable.operations import Refused
+from automation.errors import InvalidEvent, PlatformError
 from automation.events.field_readers import NAME, Syntax
-from automation.events.http_binding import STRUCTURED
 from automation.events.model import Invocation
 from automation.logs.lines import SECOND, PodLine, progress
 from automation.logs.queries import Query as LogQuery
 from automation.runs.kept_calls import Filter
 from automation.runs.list import DEFAULT_LIMIT, MAX_LIMIT, Page, Query
 from automation.runs.record import DURABLE, JOB, RUNNING, SENT_AGAIN, WAITING, Run
+from service import dead_letter_client
+from service.cloudevents import AS_STRUCTURED, read
 from service.errors import NotFound, StateConflict
-from service.event_handler import CloudEventHandler
-from service.received_events import read
+from service.parts import Service
+from service.request_body import read_object
 from service.request_context import RequestContext
-from service.rest import durable_runs, parameters, run_events
-from service.rest.authorization import Endpoint
-from service.rest.dead_letter_forwarding import DeadLetters
-from service.rest.function_logs import log_of
-
-LIST_PATH: Final = "/runs"
-RUN_PATH: Final = "/runs/{run_id}"
-RETRY_PATH: Final = "/runs/{run_id}/retry"
-CANCEL_PATH: Final = "/runs/{run_id}/cancel"
-LOGS_PATH: Final = "/runs/{run_id}/logs"
+from service.rest import parameters
+from service.rest.logs import log_of
+from service.rest.parameters import function_of
+from service.routing import Endpoint
 
 _ID: Final = re.compile(r"[0-9a-f]{6,16}")
 _LINES: Final = 200
@@ -62,29 +60,35 @@ _PARAMETERS: Final[Mapping[str, Syntax]] = {
     "text": Syntax("up to 200 characters", lambda text: 0 < len(text) <= 200),
 }
 
+WAITING_PATH: Final = "/functions/{third_party_id}/{parser_id}/waiting-runs"
 
-def endpoints(
-    automation: Automation,
-    cloud_events: CloudEventHandler,
-    letters: DeadLetters,
-    draining: Callable[[], bool],
-) -> list[Endpoint]:
+_ANSWERS: Final = '{"answers": [{"run": "...", "entries": 3, "replays": [...]}]}'
+
+
+_EXAMPLE: Final = '{"step": "approval", "result": true}'
+_ENDS: Final = ("state", "ended_at", "duration_ms", "result", "error")
+"""What the record of a run's end has, too, and more of it: the place in the code."""
+
+_T = TypeVar("_T")
+
+
+def endpoints(service: Service) -> list[Endpoint]:
     """Return the endpoints."""
+    automation = service.automation
 
     async def runs(request: Request) -> Response:
         page = await listed(automation, request.query_params, with_data=request.state.holder.sees_data)
-        found = await automation.observations.runs(page.runs)
-        return JSONResponse({"runs": found, "count": len(found), "continue": page.after or None})
+        return parameters.page("runs", await automation.observations.runs(page.runs), page.after)
 
     async def run(request: Request) -> Response:
         found = await the_run(automation, request)
         told = await whole(automation, found)
-        letter = await run_events.letter_of(letters, request, found)
+        letter = await dead_letter_client.letter_of(service.letters, request, found)
         return JSONResponse({**told, "data": texts.data_of(letter)} if letter else told)
 
     async def retry(request: Request) -> Response:
         found = await the_run(automation, request)
-        return JSONResponse(await send_again(automation, cloud_events, letters, request, found))
+        return JSONResponse(await send_again(service, request, found))
 
     async def cancel(request: Request) -> Response:
         found = await the_run(automation, request)
@@ -93,28 +97,51 @@ def endpoints(
 
     async def answer(request: Request) -> Response:
         found = await the_run(automation, request)
-        return JSONResponse(await durable_runs.answer(automation, request, found))
+        return JSONResponse(await _answered(automation, request, found))
 
     async def logs(request: Request) -> Response:
         found = await the_run(automation, request)
-        return log_of(automation, request, found.function, draining, log_query(found))
+        return log_of(service, request, found.function, log_query(found))
+
+    async def waiting(request: Request) -> Response:
+        runs = await automation.durable_runs.open(function_of(request))
+        return JSONResponse({"count": len(runs), "revisions": Counter(one.revision for one in runs)})
+
+    async def check(request: Request) -> Response:
+        return JSONResponse(await automation.durable_checks.check(function_of(request)))
+
+    async def move(request: Request) -> Response:
+        by = request.state.holder.name
+        return JSONResponse(await automation.durable_checks.move(function_of(request), by))
+
+    async def questions(request: Request) -> Response:
+        """For code that is not deployed: whoever has it is asked what it would do."""
+        return JSONResponse({"questions": await automation.durable_checks.questions(function_of(request))})
+
+    async def answers(request: Request) -> Response:
+        replays = _replays(await read_object(request, _ANSWERS, MAX_BYTES))
+        return JSONResponse(await automation.durable_checks.judge(function_of(request), replays))
 
     return [
-        Endpoint("GET", LIST_PATH, runs),
-        Endpoint("POST", CANCEL_PATH, cancel),
-        Endpoint("POST", durable_runs.ANSWER_PATH, answer),
-        Endpoint("GET", LOGS_PATH, logs),
-        Endpoint("GET", RUN_PATH, run),
-        Endpoint("POST", RETRY_PATH, retry),
+        Endpoint("GET", "/runs", runs),
+        Endpoint("POST", "/runs/{run_id}/cancel", cancel),
+        Endpoint("POST", "/runs/{run_id}/answer", answer),
+        Endpoint("GET", "/runs/{run_id}/logs", logs),
+        Endpoint("GET", "/runs/{run_id}", run),
+        Endpoint("POST", "/runs/{run_id}/retry", retry),
+        Endpoint("GET", WAITING_PATH, waiting),
+        Endpoint("GET", f"{WAITING_PATH}/questions", questions),
+        Endpoint("POST", f"{WAITING_PATH}/answers", answers),
+        Endpoint("POST", f"{WAITING_PATH}/check", check),
+        Endpoint("POST", f"{WAITING_PATH}/move", move),
     ]
 
 
 async def listed(automation: Automation, asked: QueryParams, *, with_data: bool) -> Page:
     """Return the page that parameters ask for; with any filter it has kept calls. Raises PlatformError."""
-    given: dict[str, Any] = parameters.checked(asked, _PARAMETERS)
-    after, limit = given.pop("continue", ""), int(given.pop("limit", DEFAULT_LIMIT))
+    given = parameters.paged(asked, _PARAMETERS, DEFAULT_LIMIT)
     every, slowest, text = (given.pop(name, "") for name in ("all", "slowest", "text"))
-    query = Query(**given, limit=limit, after=after)
+    query = Query(**given)
     if not (every or slowest or text):
         return await automation.runs.list(query)
     return await automation.list_calls(query, Filter(with_data=with_data, text=text, slowest=bool(slowest)))
@@ -135,7 +162,7 @@ async def the_run(automation: Automation, request: Request) -> Run:
 async def whole(automation: Automation, run: Run) -> dict[str, Any]:
     """Return all that is known of a run as JSON, but for data that only its dead letter has."""
     if run.kind == DURABLE:
-        return {**run.as_json(whole=True), **await durable_runs.details(automation, run)}
+        return {**run.as_json(whole=True), **await _steps_of(automation, run)}
     (told,) = await automation.observations.runs([run])
     more = {"data": await data_of(automation, run), "progress": await progress_of(automation, run)}
     return {"obstacle": None, **told, **run.as_json(whole=True), "state": told["state"], **more}
@@ -182,31 +209,28 @@ def log_query(run: Run) -> LogQuery:
 async def stop(automation: Automation, run: Run, by: str) -> None:
     """Cancel a run. Raises StateConflict if it has ended."""
     if run.kind == DURABLE and run.state == RUNNING:
-        await durable_runs.stop(automation, run, by)
+        why = f"cancelled by {by}" if by else "cancelled"
+        await _allowed(automation.durable_runs.stop(run.id, {"ErrorMessage": why}))
     elif not await automation.cancel_run(run, by):
         raise StateConflict(f"this run is {run.state}: there is nothing to cancel")
 
 
 async def send_again(
-    automation: Automation,
-    cloud_events: CloudEventHandler,
-    letters: DeadLetters,
-    request: Request,
-    run: Run,
-    context: RequestContext | None = None,
+    service: Service, request: Request, run: Run, context: RequestContext | None = None
 ) -> dict[str, Any]:
     """Send a run's event again, to the revision that runs now; return what came of it.
 
     Its sender's event is kept if the sender waited for the answer; else the broker has it as a dead letter.
     A request that sends several events has a context for each. Raises PlatformError.
     """
+    automation = service.automation
     if run.kind == JOB:
         if run.state in (WAITING, RUNNING):
             raise StateConflict(f"this run is {run.state}: wait for its end, or cancel it first")
         await automation.repeat_run(run, request.state.holder.name)
         return {"run_id": run.id, "status": "accepted", "message": "it runs again", "result": None}
     if run.kind == DURABLE:
-        return await durable_runs.repeat(automation, request, run)
+        return await _repeated(automation, request, run)
     if run.went_well:
         raise StateConflict("this call went well: to make it once more, send its data as a new call")
     if run.next_try_at:
@@ -221,14 +245,88 @@ async def send_again(
         run.entry, kind=SENT_AGAIN, at=now, pod="", lines=(), more=0, by=request.state.holder.name
     )
     if message is None:
-        await run_events.replay(letters, request, run)
+        await dead_letter_client.replay(service.letters, request, run)
         await automation.runs.add(again)
         return {"run_id": run.id, "status": "accepted", "message": "its event was sent again", "result": None}
-    incoming = await long_messages.run(len(message), read, [("content-type", STRUCTURED)], message, context)
+    incoming = await long_messages.run(len(message), read, AS_STRUCTURED, message, context)
     await automation.runs.add(again)
-    event, reply = await cloud_events.carry_out(incoming, context, again=True)
+    event, reply = await service.cloud_events.carry_out(incoming, context, again=True)
     if reply.answer is None or not isinstance(event, Invocation):
         return {"run_id": run.id, "status": "accepted", "message": reply.message, "result": None}
     await automation.runs.add(as_entry(event, reply.answer, datetime.datetime.now(datetime.UTC)))
     status = "failed" if reply.answer.status >= FAILS else "succeeded"
     return {"run_id": run.id, "status": status, "message": reply.message, "result": shown(reply.answer)}
+
+
+def _replays(said: Mapping[str, Any]) -> dict[str, Replays]:
+    """Read the answers to questions. Raises InvalidEvent."""
+    answers = said.get("answers")
+    if not isinstance(answers, list) or not all(map(_is_answer, answers)):
+        raise InvalidEvent(f"body: send {_ANSWERS}, with the replays that the function's wrapper returns")
+    return {one["run"]: Replays(one["entries"], one["replays"]) for one in answers}
+
+
+def _is_answer(said: Any) -> bool:
+    return (
+        isinstance(said, dict)
+        and isinstance(said.get("run"), str)
+        and isinstance(said.get("replays"), list)
+        and len(said["replays"]) == REPLAYS
+        and all(map(_is_replay, said["replays"]))
+    )
+
+
+def _is_replay(said: Any) -> bool:
+    return (
+        isinstance(said, dict)
+        and isinstance(said.get("status"), str)
+        and isinstance(said.get("error") or {}, dict)
+        and isinstance(said.get("next"), list)
+        and all(isinstance(one, dict) and {"type", "name"} <= one.keys() for one in said["next"])
+    )
+
+
+async def _steps_of(automation: Automation, run: Run) -> Mapping[str, Any]:
+    """Return the data and steps of a durable run, and its end if that is not recorded yet."""
+    try:
+        found = await automation.durable_runs.describe_steps(run.id)
+    except Refused:  # its steps were deleted, some days after its end
+        return {"data": None, "steps": []}
+    return {name: value for name, value in found.items() if run.state == RUNNING or name not in _ENDS}
+
+
+async def _answered(automation: Automation, request: Request, run: Run) -> dict[str, Any]:
+    """Answer a callback that a run waits for, as the body says. Raises InvalidEvent and StateConflict."""
+    said = await read_object(request, _EXAMPLE)
+    if not said.keys() <= {"step", "result", "error"} or ("result" in said) is ("error" in said):
+        raise InvalidEvent(f"body: `result` or `error` is required, `step` is allowed; send {_EXAMPLE}")
+    step, error = said.get("step") or "", said.get("error")
+    if not (isinstance(step, str) and isinstance(error or "", str)):
+        raise InvalidEvent("body: `step` and `error` are texts")
+    await answer_step(automation, run, step, said.get("result"), error, request.state.holder.name)
+    return {"run_id": run.id, "status": "answered", "message": "the run goes on"}
+
+
+async def answer_step(
+    automation: Automation, run: Run, step: str, result: Any, error: str | None, by: str
+) -> None:
+    """Answer a callback with a result, or with an error unless that is None. Raises StateConflict."""
+    if run.kind != DURABLE:
+        raise StateConflict("this run waits for no answer: its function is not durable")
+    payload = json.dumps(result, ensure_ascii=False) if error is None else None
+    told = None if error is None else {"ErrorMessage": error}
+    await _allowed(automation.durable_runs.answer_step(run.id, step, payload, told, by))
+
+
+async def _repeated(automation: Automation, request: Request, run: Run) -> dict[str, Any]:
+    """Begin a run with the data of one that has ended, `from` a step on. Raises StateConflict."""
+    step, by = request.query_params.get("from", ""), request.state.holder.name
+    again = await _allowed(automation.durable_runs.repeat(run.id, step, by))
+    return {"run_id": again, "status": "accepted", "message": f"it runs again as {again}", "result": None}
+
+
+async def _allowed(doing: Awaitable[_T]) -> _T:
+    try:
+        return await doing
+    except Refused as error:
+        raise StateConflict(str(error)) from error

@@ -11,6 +11,7 @@ from runtimes.python.wrapper import tracing
 from service import settings as service_settings
 from service.consumer import settings as consumer_settings
 from service.dead_letters import settings as dead_letter_settings
+from service.variables import SettingsError
 from tests.docs.pages import ROOT, first_cells, named, rows, section
 
 SETTINGS = (ROOT / "docs" / "settings.md").read_text()
@@ -46,9 +47,9 @@ def function_settings(environ):
 
 COLLECTOR = {"OTEL_EXPORTER_OTLP_ENDPOINT": "http://collector.test:4318"}
 READERS = {
-    "## The service": (service_settings.read, service_settings.SettingsError),
-    "## The dead letter sink": (dead_letter_settings.read, service_settings.SettingsError),
-    "## The consumer": (consumer_settings.read, service_settings.SettingsError),
+    "## The service": (service_settings.read, SettingsError),
+    "## The dead letter sink": (dead_letter_settings.read, SettingsError),
+    "## The consumer": (consumer_settings.read, SettingsError),
     "## A function": (function_settings, wrapper_settings.InvalidSettings),
     "## A build's monitor": (monitor_settings.settings_from, monitor_settings.InvalidSettings),
 }
@@ -99,7 +100,7 @@ def test_the_settings_that_are_said_to_be_required_are():
     required = {
         row[0].strip("`") for row in rows(section(SETTINGS, "## The service")) if row[1] == "required"
     }
-    with pytest.raises(service_settings.SettingsError) as caught:
+    with pytest.raises(SettingsError) as caught:
         service_settings.read({})
 
     assert required == {problem.partition(":")[0] for problem in caught.value.problems}

@@ -15,7 +15,7 @@ from automation.consumer import Dispatcher
 from automation.dead_letters import rabbitmq
 from automation.dead_letters.rabbitmq import RabbitmqLetters
 from components.manifests import rabbitmq_topology
-from service.consumer.metrics import Metrics
+from service.consumer.__main__ import Metrics
 from service.consumer.settings import read
 from tests.rabbitmq.conftest import ARGS, Operator, eventually
 from tests.rabbitmq.proxy import Proxy

@@ -1,24 +1,24 @@
 """The dead letters' own program over a folder, on loopback, and a broker that takes the replayed events."""
 
-import asyncio
 import contextlib
 import json
+from types import SimpleNamespace
 
-import uvicorn
 from starlette.requests import Request
 from starlette.responses import Response
 
-from automation.dead_letters.local_folder import FolderLetters, FolderSessions, FolderSettings
-from automation.dead_letters.replays import Rules
-from service.dead_letters.app import AppSettings, create_app
+from service.dead_letters.app import create_app
+from service.dead_letters.settings import read
+from tests.service.rest_world import serving
 
 TYPE = "io.knative.lambda.invoke.async"
+QUICK = {"MAX_BODY_BYTES": "65536", "PATIENCE_SECONDS": "0", "REPLAY_DELAY_MS": "0"}
 
 
-class Program(uvicorn.Server):
-    """Serves in the loop of the test."""
+class Program:
+    """The program's `app` at a `url`."""
 
-    def __init__(self, folder, tokens):
+    def __init__(self, folder):
         self.folder = folder
         self.sent = []
         """Events that the broker was sent."""
@@ -27,39 +27,8 @@ class Program(uvicorn.Server):
         self.refusing = False
         """Whether the broker takes nothing."""
         folder.mkdir()
-        super().__init__(
-            uvicorn.Config(self._take, interface="asgi3", port=0, lifespan="off", log_config=None)
-        )
-        self._tokens = tokens
 
-    @contextlib.contextmanager
-    def capture_signals(self):
-        yield
-
-    @property
-    def url(self):
-        return f"http://127.0.0.1:{self.servers[0].sockets[0].getsockname()[1]}"
-
-    async def run(self):
-        """Start, and return the task that ends with it."""
-        task = asyncio.create_task(self.serve())
-        while not self.started:
-            await asyncio.sleep(0.01)
-        folder = FolderSettings(folder=self.folder, target_url=f"{self.url}/broker", most_replays=3)
-        settings = AppSettings(
-            max_body_bytes=65536,
-            body_timeout_seconds=5,
-            retries=5,
-            patience_seconds=0,
-            in_flight_bytes=65536,
-            api_tokens_file=self._tokens,
-            rules=Rules(gap_seconds=0),
-            replay_seconds=0,
-        )
-        self.app = create_app(FolderLetters(folder), FolderSessions(folder), settings)
-        return task
-
-    async def _take(self, scope, receive, send):
+    async def take(self, scope, receive, send):
         if scope["path"] != "/broker":
             self.asked.append(f"{scope['method']} {scope['path']}")
             return await self.app(scope, receive, send)
@@ -84,10 +53,15 @@ class Program(uvicorn.Server):
 
 
 @contextlib.asynccontextmanager
-async def keeping(folder, tokens):
+async def keeping(folder, tokens, **variables):
     """Run the program over a new folder, for holders of the tokens in a file."""
-    program = Program(folder, tokens)
-    task = await program.run()
-    yield program
-    program.should_exit = program.force_exit = True
-    await task
+    program = Program(folder)
+    async with serving(SimpleNamespace(app=program.take)) as server:
+        program.url = server.address
+        places = {
+            "DLQ_FOLDER": str(folder),
+            "TARGET_URL": f"{program.url}/broker",
+            "API_TOKENS_FILE": str(tokens),
+        }
+        program.app = create_app(read(QUICK | places | variables))
+        yield program

@@ -11,7 +11,7 @@ from components.settings.approval_rules import GateSettings
 from components.settings.functions import FunctionSettings
 from service.app import create_app
 from tests.automation.conftest import World
-from tests.service.clients import Client, settings_of_app
+from tests.service.clients import Client, eventually, settings_of_app
 
 TOKEN, OTHER = "0123456789abcdef", "fedcba9876543210"
 LINES = {
@@ -82,11 +82,22 @@ def bearer(who):
 
 
 class Server(uvicorn.Server):
-    """Serves a world on loopback, in the loop of the test."""
+    """Serves an application on loopback, in the loop of the test."""
 
     @contextlib.contextmanager
     def capture_signals(self):
         yield
+
+    async def main_loop(self):
+        """Serve until the test ends it: uvicorn's own loop would look ten times a second."""
+        self.listening.set()
+        await self.ending.wait()
+
+    async def shutdown(self, sockets=None):
+        self.servers[0].close()
+        for connection in list(self.server_state.connections):
+            connection.transport.abort()
+        await eventually(lambda: not self.server_state.connections)
 
     @property
     def address(self):
@@ -95,10 +106,13 @@ class Server(uvicorn.Server):
 
 @contextlib.asynccontextmanager
 async def serving(world):
-    server = Server(uvicorn.Config(world.app, port=0, lifespan="off", log_config=None))
+    """Serve the `app` of a world, or of a client."""
+    server = Server(uvicorn.Config(world.app, interface="asgi3", port=0, lifespan="off", log_config=None))
+    server.listening, server.ending = asyncio.Event(), asyncio.Event()
     task = asyncio.create_task(server.serve())
-    while not server.started:
-        await asyncio.sleep(0.01)
-    yield server
-    server.should_exit = server.force_exit = True
-    await task
+    await server.listening.wait()
+    try:
+        yield server
+    finally:
+        server.ending.set()
+        await task

@@ -59,11 +59,11 @@ def serve(outputs, port, drain_delay, grace, linger, kept):
     request_body.LINGER_IDLE_SECONDS = linger or request_body.LINGER_IDLE_SECONDS
     server._KEPT_SECONDS = kept or server._KEPT_SECONDS
     given = {"PORT": port, "DRAIN_DELAY_SECONDS": drain_delay, "SHUTDOWN_GRACE_SECONDS": grace}
-    http = read_http(Variables({name: str(value) for name, value in given.items()}), local=True)
+    http = read_http(Variables({name: str(value) for name, value in given.items()}), "local")
     limits = {"max_body_bytes": 100_000, "body_timeout_seconds": 0.3, "request_timeout_seconds": 20}
     app = create_app(Automation(), settings_of_app(shutdown_grace_seconds=grace, **limits))
     logs.configure("info")
-    server.Server(app, http, "local").run()
+    server.Server(app, http).run()
 
 
 class Process:

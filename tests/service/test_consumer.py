@@ -6,28 +6,29 @@ from unittest.mock import AsyncMock
 import pytest
 
 from automation.errors import DependencyUnavailable
-from service.consumer.app import AppSettings, create_app
-from service.consumer.metrics import Metrics
+from service.consumer import __main__ as consumer
 from service.consumer.settings import read
-from service.http_settings import SettingsError
+from service.variables import SettingsError
 from tests.service.clients import Client, binary
 from tests.service.served import RABBITMQ
 
-LIMITS = AppSettings(max_body_bytes=4096, body_timeout_seconds=5, in_flight_bytes=8192, grace_seconds=1)
+LEAST = RABBITMQ | {"EVENTS_QUEUE": "events", "SUBSCRIBER_URL": "http://service.test"}
 
 
-async def test_an_event_is_in_rabbitmq_before_its_sender_is_answered():
-    ingress = AsyncMock(**{"take.side_effect": [None, DependencyUnavailable("RabbitMQ did not take it")]})
-    client = Client(create_app(SimpleNamespace(consuming=True, under_way=2), ingress, Metrics(), LIMITS))
+async def test_an_event_is_in_rabbitmq_before_its_sender_is_answered(monkeypatch):
+    take = AsyncMock(side_effect=[None, DependencyUnavailable("RabbitMQ did not take it")])
+    monkeypatch.setattr(consumer.Ingress, "take", take)
+    client = Client(consumer.create_app(read(LEAST)))
 
     assert [(await client.tell(binary())).status_code for _ in range(2)] == [202, 503]
-    assert ingress.take.await_args.args[0].attributes["id"] == "event-1"
+    assert take.await_args.args[0].attributes["id"] == "event-1"
 
 
-async def test_probes_and_metrics_read_the_dispatcher_and_deliveries_count_from_zero():
-    dispatcher, metrics = SimpleNamespace(consuming=True, under_way=2), Metrics()
-    client, value = Client(create_app(dispatcher, None, metrics, LIMITS)), metrics.registry.get_sample_value
-    delivered = {"receiver": "service", "outcome": "delivered"}
+async def test_probes_and_metrics_read_the_dispatcher_and_deliveries_count_from_zero(monkeypatch):
+    dispatcher, given = SimpleNamespace(consuming=True, under_way=2), []
+    monkeypatch.setattr(consumer, "Dispatcher", lambda *parts: given.extend(parts) or dispatcher)
+    client, metrics = Client(consumer.create_app(read(LEAST))), given[-1]
+    value, delivered = metrics.registry.get_sample_value, {"receiver": "service", "outcome": "delivered"}
     assert (await client.status("/ready"), value("knative_lambda_consuming")) == (200, 1)
     assert value("knative_lambda_deliveries_total", delivered) == 0
 
@@ -40,10 +41,10 @@ async def test_probes_and_metrics_read_the_dispatcher_and_deliveries_count_from_
 
 
 def test_deliveries_have_their_promised_defaults_and_missing_settings_are_all_reported():
-    settings = read(least := RABBITMQ | {"EVENTS_QUEUE": "events", "SUBSCRIBER_URL": "http://service.test"})
+    settings = read(LEAST)
 
     assert (settings.route.prefetch, settings.route.retries, settings.exchange) == (10, 5, "cloud-events")
     assert settings.route.routes.namespace == "knative-lambda-dev"
     with pytest.raises(SettingsError) as refused:
         read({})
-    assert {problem.partition(":")[0] for problem in refused.value.problems} == set(least)
+    assert {problem.partition(":")[0] for problem in refused.value.problems} == set(LEAST)

@@ -1,21 +1,20 @@
 """The dead letters' own program: it keeps what it is sent, and lists, replays and purges it for tokens."""
 
 import asyncio
-import contextlib
 import json
 import shutil
 from unittest.mock import AsyncMock
 
 import pytest
 
-from automation.dead_letters.letters import LettersFull, QueueInUse, receive
+from automation.dead_letters.letters import LettersFull, QueueInUse
+from automation.dead_letters.local_folder import FolderLetters
 from automation.dead_letters.replays import Report
 from automation.errors import DependencyUnavailable
 from service.dead_letters import app
-from service.dead_letters.app import Schedule
-from service.dead_letters.metrics import PASSES, Metrics
+from service.dead_letters.app import PASSES, Metrics
 from service.dead_letters.settings import read
-from service.http_settings import SettingsError
+from service.variables import SettingsError
 from tests.service.clients import BATCH, NEWER, STRUCTURED, Client, binary, refusal
 from tests.service.console_world import DELETE
 from tests.service.letters_world import keeping
@@ -122,18 +121,18 @@ async def test_letters_that_one_may_not_send_stay_and_are_named(client, program,
     assert f"{replays} 1.0" in (await client.get("/metrics")).text
 
 
-@pytest.mark.parametrize(("seconds", "is_kept"), [(10, True), (0, False)])
-async def test_a_letter_waits_for_room_for_some_seconds(monkeypatch, seconds, is_kept):
+@pytest.mark.parametrize(("seconds", "status", "tries"), [("10", 202, 4), ("0", 503, 1)])
+async def test_a_letter_waits_for_room_for_some_seconds(tmp_path, monkeypatch, seconds, status, tries):
     monkeypatch.setattr(app, "FIRST_WAIT_SECONDS", 0.001)
-    queue, metrics = AsyncMock(**{"put.side_effect": [LettersFull("full")] * 3 + [None]}), Metrics()
-    old = {**LETTER["headers"], "ce-time": "2026-01-01T00:00:00Z"}
+    monkeypatch.setattr(
+        FolderLetters, "put", put := AsyncMock(side_effect=[LettersFull("full")] * 3 + [None])
+    )
+    async with keeping(tmp_path / "letters", tmp_path, PATIENCE_SECONDS=seconds) as program:
+        answer = await Client(program.app).tell(LETTER, ce_time="2026-01-01T00:00:00Z")
+        metrics = (await Client(program.app).get("/metrics")).text
 
-    with contextlib.nullcontext() if is_kept else pytest.raises(LettersFull):
-        taking = app.Sink(queue, metrics, retries=5, most_replays=3, patience_seconds=seconds)
-        await taking.take(receive(old.items(), LETTER["content"]))
-
-    assert queue.put.await_count == (4 if is_kept else 1)
-    assert (metrics.registry.get_sample_value("dlq_message_age_seconds_sum") > 0) == is_kept
+    assert (answer.status_code, put.await_count) == (status, tries)
+    assert ("dlq_message_age_seconds_sum 0.0" in metrics) == (status == 503)
 
 
 async def test_scheduled_replays_go_on_after_errors_and_are_counted_by_outcome():
@@ -142,7 +141,7 @@ async def test_scheduled_replays_go_on_after_errors_and_are_counted_by_outcome()
     metrics = Metrics()
 
     with pytest.raises(asyncio.CancelledError):
-        await Schedule(AsyncMock(**{"pass_schedule.side_effect": passes}), metrics, 0.001).run()
+        await app.replay_regularly(AsyncMock(**{"pass_schedule.side_effect": passes}), metrics, 0.001)
 
     counts = {
         one: metrics.registry.get_sample_value("dlq_replay_passes_total", {"outcome": one}) for one in PASSES
@@ -163,10 +162,10 @@ def test_letters_are_in_rabbitmq_or_in_a_folder_and_missing_settings_are_all_rep
     assert not [name for name in (*least, "RABBITMQ_KEY_FILE") if name not in str(refused.value)]
 
 
-async def test_depths_are_unknown_while_the_queue_does_not_answer(monkeypatch):
+async def test_depths_are_unknown_while_the_queue_does_not_answer(client, monkeypatch):
     monkeypatch.setattr(app, "DEPTH_SECONDS", 0)
-    sink = app.Sink(
-        AsyncMock(depth=asyncio.Event().wait), AsyncMock(), retries=5, most_replays=3, patience_seconds=1
-    )
+    monkeypatch.setattr(FolderLetters, "depth", lambda self: asyncio.Event().wait())
 
-    assert str(await sink.depths()) == "(nan, nan)"
+    assert {"dlq_depth_gauge NaN", "dlq_poison_depth NaN"} <= set(
+        (await client.get("/metrics")).text.splitlines()
+    )

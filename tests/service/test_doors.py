@@ -11,16 +11,13 @@ import pytest
 from starlette.responses import Response
 
 from automation.calls.subscribers import Said
-from automation.dead_letters.local_folder import FolderLetters, FolderSessions, FolderSettings
-from automation.dead_letters.replays import Rules
 from automation.events.model import FunctionId
 from automation.events.parser import SERVED
 from components.event_paths import EVENT_PATHS
 from service import doors
 from service.app import create_app
-from service.dead_letters import app as dead_letters
 from service.event_signatures import SignatureSettings
-from service.routing import Endpoint, UnlistedDoor, nobody_asks, routes
+from service.routing import Endpoint, UnlistedDoor, routes
 from service.sessions import COOKIE
 from tests.authority import issue
 from tests.service.letters_world import keeping
@@ -544,22 +541,7 @@ async def test_what_a_sender_may_not_send_becomes_no_dead_letter_that_others_rep
 
 
 async def test_doors_of_the_dead_letter_service(tmp_path):
-    (tmp_path / "letters").mkdir()
     (tmp_path / "tokens").write_text("\n".join(line for line, _ in TOKENS.values()))
-    folder = FolderSettings(
-        folder=tmp_path / "letters", target_url="http://127.0.0.1:9/broker", most_replays=3
-    )
-    settings = dead_letters.AppSettings(
-        max_body_bytes=4096,
-        body_timeout_seconds=5,
-        retries=5,
-        patience_seconds=0,
-        in_flight_bytes=65536,
-        api_tokens_file=tmp_path / "tokens",
-        rules=Rules(gap_seconds=0),
-        replay_seconds=0,
-    )
-    app = dead_letters.create_app(FolderLetters(folder), FolderSessions(folder), settings)
     wanted = {
         "POST /": "",
         "GET /health": "",
@@ -576,7 +558,7 @@ async def test_doors_of_the_dead_letter_service(tmp_path):
         "POST /dlq/process": "operate",
     }
     found = {}
-    async with httpx.AsyncClient(transport=httpx.ASGITransport(app), base_url="http://sink") as client:
+    async with keeping(tmp_path / "letters", tmp_path / "tokens") as sink, at(sink, 8080) as client:
         for name in wanted:
             for who, line in {"": "", **{who: line for who, (line, _) in TOKENS.items()}}.items():
                 answer = await ask(client, name, bearer(line) if who else {})
@@ -592,7 +574,7 @@ async def test_a_route_that_is_not_on_the_list_does_not_start():
         return Response()
 
     with pytest.raises(UnlistedDoor, match=r"^GET /secrets is not on the list of doors; add it to "):
-        routes(doors.SERVICE, [Endpoint("GET", "/secrets", handle)], nobody_asks)
+        routes(doors.SERVICE, [Endpoint("GET", "/secrets", handle)])
 
 
 def test_the_docs_have_the_list_that_make_doors_writes():

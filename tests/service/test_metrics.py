@@ -13,8 +13,16 @@ from automation.events.model import FunctionId, Reply
 from automation.events.parser import SERVED
 from automation.outbox.outbox import OutboxStats
 from service import VERSION
-from service.collectors import ApprovalMetrics, DriftMetrics, DurableMetrics, OutboxMetrics
-from service.trouble_metrics import FailingEvents, Kind, TroubleMetrics
+from service.collectors import (
+    FailingEvents,
+    Kind,
+    Scraped,
+    of_drift,
+    of_durable_runs,
+    of_gates,
+    of_outbox,
+    of_troubles,
+)
 from tests.service.clients import (
     BUILT,
     COMPLETE,
@@ -195,37 +203,36 @@ def test_senders_and_functions_in_trouble_cannot_make_series_without_end(client)
 
     others = {"event_type": "other", "third_party": "none"}
     assert metrics.named.get_sample_value("knative_lambda_withheld_events_total", others) == 100
-    calls, broken, unknown = TroubleMetrics(
-        SimpleNamespace(failed_calls={MINE: 7}, broken=(), unknown=many)
-    ).collect()
+    calls, broken, unknown = of_troubles(SimpleNamespace(failed_calls={MINE: 7}, broken=(), unknown=many))
     assert [one[1:3] for one in calls.samples] == [({"function": "lambda-acme-mail", "name": "acme/mail"}, 7)]
     assert (len(broken.samples), len(unknown.samples)) == (0, 200)
 
 
-SENT = OutboxMetrics(lambda: OutboxStats({("lifecycle", "sent"): 3}, 0, None), lambda: NOW)
-WAITING = OutboxMetrics(lambda: OutboxStats({}, 2, NOW - datetime.timedelta(seconds=90)), lambda: NOW)
-RUNS = DurableMetrics(lambda: Numbers({"begun": 3, "failed": 1}, 2, is_storage_unsafe=True))
+SENT = OutboxStats({("lifecycle", "sent"): 3}, 0, None)
+WAITING = OutboxStats({}, 2, NOW - datetime.timedelta(seconds=90))
+RUNS = Numbers({"begun": 3, "failed": 1}, 2, is_storage_unsafe=True)
 
 
 @pytest.mark.parametrize(
-    ("collector", "line"),
+    ("metrics", "numbers", "line"),
     [
-        (ApprovalMetrics(lambda: {"parked": 2, "expired": 0}), 'gated_plans_total{outcome="parked"} 2.0'),
-        (ApprovalMetrics(lambda: {"parked": 2, "expired": 0}), 'gated_plans_total{outcome="expired"} 0.0'),
-        (DriftMetrics(lambda: {"drifted": 2, "healed": 0}), 'drift_checks_total{outcome="drifted"} 2.0'),
-        (DriftMetrics(lambda: {"drifted": 2, "healed": 0}), 'drift_checks_total{outcome="healed"} 0.0'),
-        (RUNS, 'durable_runs_total{outcome="begun"} 3.0'),
-        (RUNS, "durable_overdue_runs 2.0"),
-        (RUNS, "durable_storage_unsafe 1.0"),
-        (SENT, 'outbox_events_total{kind="lifecycle",outcome="sent"} 3.0'),
-        (SENT, 'outbox_events_total{kind="audit",outcome="refused"} 0.0'),
-        (SENT, "outbox_age_seconds 0.0"),
-        (WAITING, "outbox_functions 2.0"),
-        (WAITING, "outbox_age_seconds 90.0"),
+        (of_gates, {"parked": 2, "expired": 0}, 'gated_plans_total{outcome="parked"} 2.0'),
+        (of_gates, {"parked": 2, "expired": 0}, 'gated_plans_total{outcome="expired"} 0.0'),
+        (of_drift, {"drifted": 2, "healed": 0}, 'drift_checks_total{outcome="drifted"} 2.0'),
+        (of_durable_runs, RUNS, 'durable_runs_total{outcome="begun"} 3.0'),
+        (of_durable_runs, RUNS, "durable_overdue_runs 2.0"),
+        (of_durable_runs, RUNS, "durable_storage_unsafe 1.0"),
+        (of_outbox, SENT, 'outbox_events_total{kind="lifecycle",outcome="sent"} 3.0'),
+        (of_outbox, SENT, 'outbox_events_total{kind="audit",outcome="refused"} 0.0'),
+        (of_outbox, SENT, "outbox_age_seconds 0.0"),
+        (of_outbox, WAITING, "outbox_functions 2.0"),
+        (of_outbox, WAITING, "outbox_age_seconds 90.0"),
     ],
 )
-def test_numbers_of_the_automation_are_read_at_each_scrape(collector, line):
-    assert not missing(f"knative_lambda_{line}", generate_latest(collector).decode())
+def test_numbers_of_the_automation_are_read_at_each_scrape(monkeypatch, metrics, numbers, line):
+    monkeypatch.setattr("service.collectors.time", SimpleNamespace(time=NOW.timestamp))
+
+    assert f"knative_lambda_{line}\n" in generate_latest(Scraped(metrics, lambda: numbers)).decode()
 
 
 @pytest.mark.parametrize(

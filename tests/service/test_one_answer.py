@@ -15,7 +15,7 @@ from automation.functions.state import RolloutObserved
 from automation.runs import list as run_list
 from automation.runs.record import ASKED, BEGUN, Cause, Entry
 from kn_lambda.main import main
-from service.console_pages import shared_queries
+from service.console_pages import responses
 from service.rest import environment
 from tests.service.console_world import DELETION, GATES, STRUCTURED, signed_in, words
 from tests.service.durable_world import REFUNDS, begin, deploy_refunds, until
@@ -51,7 +51,7 @@ class Places:
 @pytest.fixture
 async def places(tmp_path, capsys, monkeypatch):
     monkeypatch.setattr(environment, "FRESH_SECONDS", 0)
-    monkeypatch.setattr(shared_queries, "SECONDS", 0)
+    monkeypatch.setattr(responses, "SHARED_SECONDS", 0)
     monkeypatch.setattr(run_list, "FRESH_SECONDS", 0)
     monkeypatch.setenv("KN_LAMBDA_TOKEN", TOKEN)
     monkeypatch.setenv("XDG_CONFIG_HOME", str(tmp_path))

@@ -9,9 +9,10 @@ import pytest
 
 from automation.events.configuration import FailureLimit
 from components.settings import identity
-from service import tokens, variable_syntax
-from service.http_settings import IdentitySettings, SettingsError
+from service import tokens, variables
+from service.http_settings import IdentitySettings
 from service.settings import read
+from service.variables import SettingsError
 from tests.service.served import LEAST, ROOT
 
 BROKER = "http://knative-lambda-broker-dev-broker-ingress.knative-lambda-dev.svc.cluster.local"
@@ -170,7 +171,7 @@ def test_every_setting_has_its_promised_default():
 
     assert {row[1]: setting(found, row[1]) for row in VARIABLES} == {row[1]: row[2] for row in VARIABLES}
     assert (found.http.identity, found.http.tls, found.automation.rollout.failures) == (None, None, None)
-    assert found.source == "io.knative.lambda/builder/knative-lambda-dev"
+    assert found.http.source == "io.knative.lambda/builder/knative-lambda-dev"
     with pytest.raises(dataclasses.FrozenInstanceError):
         found.log_level = "debug"
 
@@ -286,10 +287,10 @@ def test_a_mistake_is_one_problem_without_secrets(changes, said):
 @pytest.mark.parametrize(
     ("syntax", "good", "bad"),
     [
-        (variable_syntax.AMQP_URL, "amqps://rabbitmq.test:5671/vhost", "amqps://user:secret@rabbitmq.test"),
-        (variable_syntax.BACKEND_URL, "s3://bucket/prefix", "https://api.example"),
-        (variable_syntax.EVENT_TYPES, "order.created,price.set", "order.created, price.set"),
-        (variable_syntax.WEB_URL, "http://collector:4318/v1", "collector:4318"),
+        (variables.AMQP_URL, "amqps://rabbitmq.test:5671/vhost", "amqps://user:secret@rabbitmq.test"),
+        (variables.BACKEND_URL, "s3://bucket/prefix", "https://api.example"),
+        (variables.EVENT_TYPES, "order.created,price.set", "order.created, price.set"),
+        (variables.WEB_URL, "http://collector:4318/v1", "collector:4318"),
     ],
 )
 def test_values_are_accepted_by_their_syntax(syntax, good, bad):

@@ -8,9 +8,8 @@ import ssl
 import httpx
 import pytest
 
-from service.http_settings import read_http
-from service.server import Server
-from service.tls import Certificate, CertificateUnusable, TlsSettings
+from service.http_settings import TlsSettings, read_http
+from service.server import Certificate, CertificateUnusable, Server
 from service.variables import Variables
 from tests.authority import issue
 
@@ -20,7 +19,7 @@ async def serving(app, folder, **ports):
     """Run a server on two free ports and on `ports`, by their variables."""
     files = {"TLS_CERT_FILE": str(folder / "tls.crt"), "TLS_KEY_FILE": str(folder / "tls.key")}
     variables = Variables({"PORT": "0", "TLS_PORT": "0", **files, **ports})
-    server = Server(app, read_http(variables, local=True), "local")
+    server = Server(app, read_http(variables, "local"))
     assert not variables.problems
     running = asyncio.create_task(server.serve())
     try:

@@ -12,8 +12,8 @@ from automation.errors import DeployFailed
 from automation.events.model import Sender
 from components.settings.approval_rules import GateSettings
 from service import openapi
+from service.cloudevents import pack
 from service.event_signatures import SignatureSettings
-from service.received_events import pack
 from tests.automation.fakes import BEGAN
 from tests.service.clients import (
     NEWER,

@@ -14,7 +14,7 @@ from automation.events.types import LEGACY, NEWER, PING
 from automation.functions import replies
 from automation.functions.state import GIVEN_UP, BuildStatus, Phase, RemoveStack, TombstoneExpired
 from automation.functions.state_machine import TRANSITIONS, InvalidTransition
-from service.event_authorization import needed
+from service.authorization import needed
 from tests.automation import worlds
 from tests.automation.functions.rollouts import sound
 from tests.automation.functions.stories import Function, cancel, delete, image, promote, rollback, start

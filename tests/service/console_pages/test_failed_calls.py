@@ -3,7 +3,7 @@
 import re
 
 from automation.errors import DependencyUnavailable
-from service.console_pages import failed_calls
+from service.console_pages import runs
 from tests.service.console_world import HOSTILE, press, words
 from tests.service.shop_world import PAGE, PRICES, answering, orders
 
@@ -50,7 +50,7 @@ async def test_retried_calls_that_fail_again_are_listed_with_their_errors(mia, s
 
 
 async def test_retries_beyond_the_time_limit_are_left_for_the_next_request(mia, shopping, monkeypatch):
-    monkeypatch.setattr(failed_calls, "SECONDS", -1)
+    monkeypatch.setattr(runs, "RETRY_SECONDS", -1)
     done = await press(mia, await mia.get(f"{PAGE}/retry"))
 
     assert "0 calls sent again 3 calls are left. Go on" in words(done)
@@ -63,7 +63,7 @@ async def test_retries_stop_after_one_call_that_cannot_reach_the_function(mia, s
         raise DependencyUnavailable("the function was not reached")
 
     tried = []
-    monkeypatch.setattr(failed_calls, "AT_ONCE", 1)
+    monkeypatch.setattr(runs, "AT_ONCE", 1)
     monkeypatch.setattr(shopping.functions, "call", call)
     done = await press(mia, await mia.get(f"{PAGE}/retry"))
 

@@ -13,10 +13,10 @@ from automation.function_stacks import function_list
 from automation.functions.state import RolloutObserved
 from automation.functions.status import Condition, Reason
 from automation.logs.lines import PodLine
-from service import readiness
-from service.console_pages import shared_queries
+from service import health
 from service.console_pages.failed_code import around, place_named
 from service.console_pages.functions import Listed
+from service.console_pages.responses import Shared
 from service.rest import environment
 from tests.automation.fakes import BEGAN, KNATIVE
 from tests.service.clients import binary
@@ -137,7 +137,7 @@ async def test_a_query_is_made_once_for_many_tabs():
     async def read(query):
         return asked.append(query) or [query]
 
-    shared = shared_queries.Shared(read)
+    shared = Shared(read)
     found = await asyncio.gather(*map(shared.get, "a" * 100 + "b"))
 
     assert (asked, found[0] is found[99]) == (["a", "b"], True)
@@ -268,7 +268,7 @@ async def test_the_platform_names_a_command_only_for_a_dependency_that_fails(rea
         await reader.get(path)
     assert len(checks) == 2, "pages take the probes' checks"
 
-    monkeypatch.setattr(readiness, "REUSE_SECONDS", 0)
+    monkeypatch.setattr(health, "REUSE_SECONDS", 0)
     monkeypatch.setattr(environment, "FRESH_SECONDS", 0)
     page = await reader.get(PLATFORM)
     shows(page, "This replica not ready", f"storage does not answer no bucket {HOSTILE}", "kn-lambda doctor")

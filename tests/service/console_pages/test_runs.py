@@ -10,7 +10,7 @@ from automation.events.model import FunctionId
 from automation.runs import list
 from automation.runs.list import RunStore
 from automation.runs.record import ASKED, BEGUN, SUCCEEDED, Cause, Entry
-from service.console_pages import shared_queries
+from service.console_pages import responses
 from tests.service.console_world import HOSTILE, words
 from tests.service.shop_world import PAGE, PRICES, answering
 
@@ -64,7 +64,7 @@ async def test_a_failed_call_from_the_console_links_to_its_run(mia, shopping):
 
 
 async def test_hostile_texts_of_a_run_are_never_markup(mia, shopping, monkeypatch):
-    monkeypatch.setattr(shared_queries, "SECONDS", 0)
+    monkeypatch.setattr(responses, "SHARED_SECONDS", 0)
     monkeypatch.setattr(list, "FRESH_SECONDS", 0)
     run = shopping.fail_call(PRICES, 8, 2, 0, message=HOSTILE, subject=HOSTILE, stack=HOSTILE, more=9)
     for path in (PAGE, f"/console/runs/{run}", "/console"):

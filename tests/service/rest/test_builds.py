@@ -182,7 +182,7 @@ async def test_a_log_is_streamed_to_a_limited_number_until_its_build_ends(make, 
 
 
 async def test_logs_end_with_the_process_and_readers_go_elsewhere(world, client, monkeypatch):
-    monkeypatch.setattr("service.rest.log_stream.LOOK_SECONDS", 0.01)
+    monkeypatch.setattr("service.rest.logs.LOOK_SECONDS", 0.01)
     reading = await following(world, client, (await begun(world))[1])
 
     world.app.state.health.drain()
@@ -191,7 +191,7 @@ async def test_logs_end_with_the_process_and_readers_go_elsewhere(world, client,
 
 
 async def test_a_reader_that_stalls_is_disconnected_and_no_log_is_read_ahead(make, monkeypatch):
-    monkeypatch.setattr("service.rest.log_stream.STALLED_SECONDS", 0.2)
+    monkeypatch.setattr("service.rest.logs.STALLED_SECONDS", 0.2)
     client = client_of(world := make(max_followers=1))
     started, path = await begun(world)
     endless, read, sent = MemoryStream([]), [], []

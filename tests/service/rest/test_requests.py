@@ -12,10 +12,10 @@ from automation.errors import DependencyUnavailable, PlatformError
 from automation.events.model import FunctionId
 from automation.outbox.sinks import EventRefused
 from service import VERSION, routing
+from service.authorization import Guard
 from service.doors import Door
 from service.rate_limits import Rate, ReadRate
 from service.request_context import begin
-from service.rest.authorization import Guard
 from service.sessions import COOKIE, Sessions
 from service.tokens import Tokens
 from tests.automation.calls.ended_pods import a_pod

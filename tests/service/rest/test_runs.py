@@ -11,7 +11,7 @@ from automation.calls.messages import FunctionResponse
 from automation.logs import queries
 from automation.runs.list import RunStore
 from automation.runs.record import ASKED, BEGUN, FAILED, Cause, Entry
-from service.rest import run_events
+from service import dead_letter_client
 from tests.service.letters_world import keeping
 from tests.service.rest_world import BEARER, TOKEN, RestWorld
 
@@ -135,13 +135,13 @@ async def test_a_call_that_fails_again_at_once_has_failed(client, world, letters
     fail(world, "e-9")
     letters.keep("e-9", code="422")
     (run,) = await runs(client, 1)
-    replay = run_events.replay
+    replay = dead_letter_client.replay
 
     async def failing(*args):
         await replay(*args)
         fail(world, "e-9", at=datetime.datetime.now(datetime.UTC))
 
-    monkeypatch.setattr(run_events, "replay", failing)
+    monkeypatch.setattr(dead_letter_client, "replay", failing)
     assert (await client.post(f"/runs/{run['id']}/retry")).status_code == 200
 
     found = (await client.get(f"/runs/{run['id']}")).json()

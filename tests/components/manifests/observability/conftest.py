@@ -20,11 +20,9 @@ from automation.events.build_events import FAILURE_REASONS
 from automation.events.model import FunctionId, Reply
 from automation.events.parser import SERVED
 from automation.outbox.outbox import OutboxStats
-from automation.parts import utc_now
 from service.app import AppSettings, create_app
-from service.collectors import ApprovalMetrics, DriftMetrics, DurableMetrics, OutboxMetrics
+from service.collectors import Scraped, of_drift, of_durable_runs, of_gates, of_outbox, of_troubles
 from service.rate_limits import Rate
-from service.trouble_metrics import TroubleMetrics
 from tests.components.manifests.observability.exposed import Series, series
 from tests.runtimes.python.wrapper_process import Function
 from tests.service.conftest import Recorder
@@ -75,16 +73,16 @@ def application(automation: Recorder) -> Starlette:
         read_rate=Rate(0, 1),
     )
     app = create_app(automation, settings)
-    app.state.metrics.registry.register(OutboxMetrics(lambda: OutboxStats({}, 0, None), utc_now))
+    app.state.metrics.registry.register(Scraped(of_outbox, lambda: OutboxStats({}, 0, None)))
     app.state.metrics.registry.register(
-        ApprovalMetrics(lambda: dict.fromkeys(("parked", "approved", "expired"), 0))
+        Scraped(of_gates, lambda: dict.fromkeys(("parked", "approved", "expired"), 0))
     )
-    app.state.metrics.registry.register(DurableMetrics(lambda: Numbers({"begun": 0}, 0)))
+    app.state.metrics.registry.register(Scraped(of_durable_runs, lambda: Numbers({"begun": 0}, 0)))
     app.state.metrics.watch_state(lambda: False)
-    app.state.metrics.registry.register(DriftMetrics(lambda: dict.fromkeys(OUTCOMES, 0)))
+    app.state.metrics.registry.register(Scraped(of_drift, lambda: dict.fromkeys(OUTCOMES, 0)))
     one = FunctionId("a", "b")
     troubles = SimpleNamespace(failed_calls={one: 1}, broken={one}, unknown={one})
-    app.state.metrics.named.register(TroubleMetrics(troubles))
+    app.state.metrics.named.register(Scraped(of_troubles, lambda: troubles))
     app.state.metrics.count_withheld("order.paid", has_third_party=False)
     return app
 

@@ -4,7 +4,7 @@ from collections.abc import Iterable, Mapping
 
 from prometheus_client.parser import text_string_to_metric_families
 
-from service.dead_letters.metrics import Metrics
+from service.dead_letters.app import Metrics
 
 Series = Mapping[str, frozenset[tuple[tuple[str, str], ...]]]
 """By a sample's name: the labels of each of its series."""

@@ -1,13 +1,12 @@
-"""Authorizes events: the sender needs a token with the right to send them, or a valid signature.
+"""Who may do what: requests need the right that their door wants, events a signature or the right for them.
 
-Which right of a token an event needs, by what it does and not by its name. Pure.
-
-Whoever takes events for people asks here: paths for events, the REST API, the console, the dead letter
-service and AWS's Invoke.
+That right goes by what an event does, not by its name. Whoever takes events for people asks here: paths for
+events, the REST API, the console, the dead letter service and AWS's Invoke.
 """
 
 from dataclasses import replace
-from typing import Final
+from functools import partial
+from typing import TYPE_CHECKING, Final
 
 from starlette.requests import Request
 from starlette.types import Scope
@@ -26,13 +25,19 @@ from automation.events.model import (
     Sender,
 )
 from components.settings.token_rules import APPROVE, DEPLOY, OPERATE, READ
-from service.doors import BROKER, Port
-from service.errors import AccessDenied, InvalidSignature
+from service.doors import BROKER, Door, Port
+from service.errors import AccessDenied, InvalidSignature, Unauthorized
 from service.event_signatures import Signatures
-from service.tokens import Holder, Tokens, is_bearer
+from service.rate_limits import ReadRate
+from service.routing import StillAdmitted
+from service.sessions import COOKIE, SCHEME, Sessions, require_own_page
+from service.tokens import RIGHTS, Holder, Tokens, is_bearer
 
 CALL: Final = DEPLOY
 """The right to call a function with data of one's own, in whatever way."""
+
+if TYPE_CHECKING:
+    from service.identity import Identities
 
 
 def needed(event: Event, *, again: bool = False) -> str:
@@ -78,7 +83,7 @@ _REPEATING: Final = _SENDING | {OPERATE}
 def admitted(event: Event, sender: Sender | None, *, again: bool = False) -> Event:
     """Return the event with the sender of its token. Raises AccessDenied if that may not send it.
 
-    `again`: the event was kept by the platform, see `event_rights.needed`.
+    `again`: the event was kept by the platform, see `needed`.
     """
     if sender is None:
         return event
@@ -139,3 +144,58 @@ def _signed_paths(scope: Scope) -> tuple[str, ...]:
     if door.wants == BROKER:
         return ("/",) if Port.HTTP in scope["ports"] else ()
     return ("/", "/events") if door.path == "/" else (door.path,)
+
+
+class Guard:
+    """Authenticates requests and limits their rate. `sessions` and `identities` are for browsers only."""
+
+    def __init__(
+        self,
+        tokens: Tokens,
+        rate: ReadRate,
+        sessions: Sessions | None = None,
+        identities: "Identities | None" = None,
+    ) -> None:
+        self._tokens = tokens
+        self._rate = rate
+        self._sessions = sessions
+        self._identities = identities
+
+    async def admit(self, request: Request, door: Door) -> StillAdmitted | None:
+        """Check what a door wants, if that is a right. Raises Unauthorized, AccessDenied or RateLimited."""
+        if door.wants not in RIGHTS:
+            return None
+        holder = await self._holder(request, door)
+        request.state.holder = holder
+        request.state.context.set_sender(holder.sender)
+        self._rate.admit()
+        return partial(self._holder, request, door)
+
+    async def _holder(self, request: Request, door: Door) -> Holder:
+        """Return the sender, and keep the credentials for requests that are forwarded to other programs."""
+        given = request.headers.get("authorization")
+        request.state.handed_on = given or ""
+        if self._sessions and door.in_browsers:
+            cookie = request.cookies.get(COOKIE, "")
+            id_token = self._identities.token_of(given) if self._identities else ""
+            # The header may also hold the password of a proxy.
+            if id_token or (cookie and not is_bearer(given)):
+                if door.method != "GET":
+                    require_own_page(request.headers)
+                holder = await self._in_browser(self._sessions, cookie, id_token, door.wants)
+                if holder.identified:
+                    cookie = self._sessions.for_forwarding(door.wants, holder.rights)
+                request.state.handed_on = f"{SCHEME}{cookie}"
+                return holder
+        return self._tokens.check(given, door.wants)
+
+    async def _in_browser(self, sessions: Sessions, cookie: str, id_token: str, right: str) -> Holder:
+        """Return the user of a session. One by token goes first: its rights may exceed the ID token's."""
+        try:
+            return sessions.holder(cookie, right)
+        except Unauthorized:
+            if not (self._identities and id_token):
+                raise
+        holder = await self._identities.holder(id_token)
+        holder.require(right)
+        return holder

@@ -1,23 +1,26 @@
-"""Forwards requests for dead letters to the dead letter service."""
+"""Asks the dead letter service: for clients of the REST API, for the console, and for the events of runs."""
 
 import datetime
 import json
-from collections.abc import Mapping
 from dataclasses import replace
-from typing import Final
-from urllib.parse import urlsplit
+from itertools import product
+from typing import Any, Final
+from urllib.parse import urlencode, urlsplit
 
 from starlette.requests import Request
 from starlette.responses import Response
 
 from automation.adapters.broker import DeadLetterClient, DeadLetterResponse
 from automation.calls.calls import ProcessEnds
-from automation.dead_letters.letters import SUBSCRIBER_DOWN
+from automation.calls.messages import start_id
+from automation.dead_letters.letters import SUBSCRIBER_DOWN, DeadLetterQueue
+from automation.errors import DependencyUnavailable, PlatformError
+from automation.runs.record import CALL, Run
 from automation.threads import BoundedExecutor
-from service.errors import NotFound
+from service.errors import AccessDenied, NotFound, StateConflict
 from service.request_body import read_body
 from service.request_context import CORRELATION_HEADER
-from service.rest.authorization import Endpoint
+from service.routing import Endpoint
 from service.sessions import RIGHTS_HEADER
 
 PATHS: Final = {
@@ -29,15 +32,15 @@ PATHS: Final = {
     "/api/dlq/purge": "POST",
 }
 
-_LETTER: Final = "/api/dlq/letters/"
 _LATEST: Final = datetime.timedelta(seconds=30)
 """Longest time from the end of a function's process to its event's dead letter."""
 _AT_ONCE: Final = 4
 _WAITING: Final = 16
 _MAX_BODY_BYTES: Final = 64 * 1024
 _BODY_SECONDS: Final = 10.0
-_ASKED: Final = ("authorization", "content-type")
 _ANSWERED: Final = ("content-type", "retry-after", "www-authenticate", "allow")
+
+_LETTERS: Final = "/api/dlq/letters"
 
 
 class DeadLetters:
@@ -61,17 +64,23 @@ class DeadLetters:
         return self._client is not None
 
     async def ask(
-        self, request: Request, method: str, target: str, headers: Mapping[str, str], body: bytes
+        self,
+        request: Request,
+        method: str,
+        target: str,
+        body: bytes = b"",
+        content_type: str = "application/json",
     ) -> DeadLetterResponse:
-        """Send a request to the dead letter service; `target` is path and query. Raises PlatformError."""
+        """Ask with the credentials of a request; `target` is path and query. Raises PlatformError."""
         client = self._required()
         asked = {
-            **headers,
+            "authorization": request.state.handed_on,
+            "content-type": content_type,
             CORRELATION_HEADER: request.state.context.correlation_id,
             RIGHTS_HEADER: ",".join(request.state.holder.sorted_rights),
         }
         answer = await self._readers.run(lambda: client.ask(method, target, asked, body))
-        if method == "GET" and answer.status == 200 and target.startswith(_LETTER):
+        if method == "GET" and answer.status == 200 and target.startswith(f"{_LETTERS}/"):
             return replace(answer, body=self._explained(answer.body))
         return answer
 
@@ -106,10 +115,11 @@ class DeadLetters:
 
     async def _forward(self, request: Request) -> Response:
         body = await read_body(request, limit_bytes=_MAX_BODY_BYTES, timeout_seconds=_BODY_SECONDS)
-        headers = {name: request.headers[name] for name in _ASKED if name in request.headers}
         query = request.scope["query_string"].decode("latin-1")
         target = request.scope["raw_path"].decode("latin-1") + (f"?{query}" if query else "")
-        answer = await self.ask(request, request.method, target, headers, body)
+        answer = await self.ask(
+            request, request.method, target, body, request.headers.get("content-type", "")
+        )
         kept = {name: answer.headers[name] for name in _ANSWERED if name in answer.headers}
         return Response(answer.body, answer.status, headers=kept)
 
@@ -118,3 +128,56 @@ class DeadLetters:
         self._readers.close()
         if self._client:
             self._client.close()
+
+
+async def letter_of(letters: DeadLetters, request: Request, run: Run) -> dict[str, Any] | None:
+    """Return a run's dead letter with its body and its `place`; None if none is known.
+
+    While the queue is read, its messages are hidden from others: not for pages that refresh themselves.
+    """
+    if run.has_event or run.kind != CALL or run.next_try_at or run.went_well:
+        return None
+    try:
+        letter, place = await _letter_id(letters, request, run)
+        if not letter:
+            return None
+        target = f"{_LETTERS}/{letter}?place={place}"
+        answer = await letters.ask(request, "GET", target)
+    except PlatformError:  # a run is worth showing without its data
+        return None
+    return {**json.loads(answer.body), "place": place} if answer.status == 200 else None
+
+
+async def replay(letters: DeadLetters, request: Request, run: Run) -> None:
+    """Replay the dead letter with a run's event. Raises StateConflict if there is none."""
+    letter, place = await _letter_id(letters, request, run)
+    if letter:
+        body = json.dumps({"place": place}).encode()
+        answer = await letters.ask(request, "POST", f"{_LETTERS}/{letter}/replay", body)
+        told = json.loads(answer.body) if answer.status in (200, 403) else {}
+        if answer.status == 403:
+            raise AccessDenied(told["error"])
+        if told.get("replayed"):
+            return
+        if told:
+            raise DependencyUnavailable(told["stopped"] or told["failures"][0]["error"])
+    raise StateConflict(
+        "the event of this call is not kept: its sender did not call through this service, and it is no dead "
+        "letter, or no longer; let its sender send it again"
+    )
+
+
+async def _letter_id(letters: DeadLetters, request: Request, run: Run) -> tuple[str, str]:
+    """Return the id and the queue of the dead letter with a run's event; empty: there is none."""
+    event = run.entry.event
+    filters = [f"id={start_id(run.function, event.source, event.id)}"]
+    if "," not in event.id + event.source:  # it may have reached the function as it was sent
+        filters.append(f"id={event.id},source={event.source}")
+    for place, wanted in product(DeadLetterQueue, filters) if letters.are_kept else ():
+        query = urlencode({"filter": wanted, "count": 1, "place": place})
+        answer = await letters.ask(request, "GET", f"{_LETTERS}?{query}")
+        if answer.status in (409, 429) or answer.status >= 500:
+            raise DependencyUnavailable("the dead letters cannot be looked through now; try again later")
+        if answer.status == 200 and (found := json.loads(answer.body).get("letters")):
+            return str(found[0]["id"]), place
+    return "", ""
