@@ -61,10 +61,7 @@ _PARAMETERS: Final[Mapping[str, Syntax]] = {
 }
 
 WAITING_PATH: Final = "/functions/{third_party_id}/{parser_id}/waiting-runs"
-
 _ANSWERS: Final = '{"answers": [{"run": "...", "entries": 3, "replays": [...]}]}'
-
-
 _EXAMPLE: Final = '{"step": "approval", "result": true}'
 _ENDS: Final = ("state", "ended_at", "duration_ms", "result", "error")
 """What the record of a run's end has, too, and more of it: the place in the code."""

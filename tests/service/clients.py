@@ -100,7 +100,7 @@ class Client(httpx.AsyncClient):
         return self.app.router.lifespan_context(self.app)
 
 
-async def ask(app, headers, chunks, method="POST", path="/", query=b""):
+async def ask(app, headers, chunks, method="POST", path="/", query=b"", port=80):
     """Call an application as a server does, with bytes that no client sends; return status, headers, body."""
     waiting, sent = asyncio.Queue(), []
     for chunk in (*chunks, None):
@@ -110,8 +110,12 @@ async def ask(app, headers, chunks, method="POST", path="/", query=b""):
         sent.append(message)
 
     scope = {"type": "http", "method": method, "path": path, "headers": headers, "query_string": query}
-    scope |= {"raw_path": quote(path).encode(), "http_version": "1.1", "scheme": "http"}
-    scope |= {"server": ("service", 80), "client": ("127.0.0.1", 1)}
+    scope |= {
+        "raw_path": quote(path).encode(),
+        "http_version": "1.1",
+        "scheme": "https" if port == 8443 else "http",
+    }
+    scope |= {"server": ("service", port), "client": ("127.0.0.1", 1)}
     await app(scope, waiting.get, send)
     answered = {name.decode("ascii"): value.decode("ascii") for name, value in sent[0]["headers"]}
     return sent[0]["status"], answered, b"".join(each.get("body", b"") for each in sent[1:])

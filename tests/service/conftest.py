@@ -1,6 +1,7 @@
 """The application: around a recorder of events for what HTTP alone decides, and over whole worlds."""
 
 import asyncio
+import contextlib
 import io
 import json
 import logging
@@ -11,13 +12,15 @@ import pytest
 from automation.calls.calls import ProcessEnds
 from automation.events.model import Reply
 from automation.functions.status import Status
+from kn_lambda.main import main
 from service import logs
 from service.app import create_app
 from tests.service.clients import Client, settings_of_app
 from tests.service.console_world import browser_of, signed_in
-from tests.service.durable_world import begin, refunding, until
-from tests.service.issuer import running
-from tests.service.rest_world import LINES, TOKEN, RestWorld, client_of
+from tests.service.durable_world import deploy_refunds, waiting
+from tests.service.issuer import Issuer
+from tests.service.letters_world import keeping
+from tests.service.rest_world import LINES, TOKEN, RestWorld, client_of, serving
 from tests.tinyserver import TinyServer
 
 
@@ -67,11 +70,6 @@ class Recorder:
 @pytest.fixture
 def automation():
     return Recorder()
-
-
-@pytest.fixture
-def app_settings():
-    return settings_of_app
 
 
 @pytest.fixture
@@ -130,10 +128,10 @@ def other_program():
 
 
 @pytest.fixture
-def issuer():
+def issuer(other_program):
     """An identity provider."""
-    with running() as issuer:
-        yield issuer
+    yield (issuer := Issuer(other_program))
+    issuer.gate.set()
 
 
 @pytest.fixture
@@ -149,17 +147,16 @@ def stranger(empty):
 
 @pytest.fixture
 async def reader(empty):
-    async with signed_in(empty) as client:
-        yield client
+    return await signed_in(empty)
 
 
 @pytest.fixture
-async def refunds(tmp_path):
+async def refunds(make):
     """A world with a durable function that waits for answers."""
-    refunds, refunds.handler = await refunding(tmp_path, console=True)
-    (tmp_path / "tokens").write_text(f"{TOKEN} name=ann rights=deploy\n{LINES['reader']}\n")
-    yield refunds
-    await refunds.close()
+    refunds = make(console=True)
+    refunds.handler = await deploy_refunds(refunds)
+    refunds.give("name=ann rights=deploy", LINES["reader"])
+    return refunds
 
 
 @pytest.fixture
@@ -170,6 +167,28 @@ def caller(refunds):
 @pytest.fixture
 async def run(caller):
     """Return the id of a run that waits for finance."""
-    run = await begin(caller)
-    await until(caller, run, "waiting")
-    return run
+    return await waiting(caller)
+
+
+@pytest.fixture
+async def program(tmp_path):
+    """The dead letters' own program, for the tokens that worlds have."""
+    async with keeping(tmp_path / "letters", tmp_path / "tokens") as program:
+        yield program
+
+
+@pytest.fixture
+async def terminal(monkeypatch, capsys, tmp_path):
+    """Return `kn-lambda` for a world: it returns the exit status, what it prints and what it says beside."""
+
+    async def kn(*words):
+        return await asyncio.to_thread(main, list(words)), *capsys.readouterr()
+
+    async def terminal(world):
+        monkeypatch.setenv("KN_LAMBDA_SERVER", (await servers.enter_async_context(serving(world))).address)
+        monkeypatch.setenv("KN_LAMBDA_TOKEN", TOKEN)
+        monkeypatch.setenv("XDG_CONFIG_HOME", str(tmp_path))
+        return kn
+
+    async with contextlib.AsyncExitStack() as servers:
+        yield terminal

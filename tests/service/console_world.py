@@ -1,12 +1,11 @@
 """A world whose console is on: functions in several phases, a plan that waits, and hostile texts."""
 
-import contextlib
 import html
 import re
 
 from automation.events.model import FunctionId
 from components.settings.approval_rules import GateSettings
-from tests.service.clients import Client
+from tests.service.clients import Client, structured
 from tests.service.rest_world import TOKEN, RestWorld
 
 OWN = {"sec-fetch-site": "same-origin"}
@@ -15,26 +14,8 @@ HOSTILE = "<b id=injected>bold</b><script>document.title='injected'</script>"
 LOG = f"INFO[0000] one\n{HOSTILE}\nERROR three\n".encode()
 GATES = GateSettings(rules='[{"name": "no-deleting", "when": {"steps": ["delete"], "kinds": ["Service"]}}]')
 
-STRUCTURED = {"content-type": "application/cloudevents+json"}
 PAGES = ["/console", "/console/functions/acme/hello", "/console/functions/acme/resize", "/console/plans"]
 DELETE = "io.knative.lambda.command.service.delete"
-DELETION = {
-    "specversion": "1.0",
-    "id": "delete-reports",
-    "source": "somebody",
-    "type": DELETE,
-    "subject": "globex/reports",
-    "data": {},
-}
-
-
-async def with_hello(folder):
-    """Return a world where only acme/hello is, which runs: it is there in a fifth of the time."""
-    world = RestWorld(folder, console=True)
-    world.put(parser="hello")
-    world.function = FunctionId("acme", "hello")
-    await world.deploy()
-    return world
 
 
 async def populated(folder, **changes):
@@ -54,13 +35,13 @@ async def populated(folder, **changes):
     await world.send(world.build_start())
     world.function = FunctionId("globex", "reports")
     await world.deploy()
-    world.plan_id = (await _sent(world, DELETION))["plan_id"]
+    # Over HTTP, so that it is kept with its plan until somebody approves it.
+    world.plan_id = (await Client(world.app).tell(deletion("globex/reports"), "/events")).json()["plan_id"]
     return world
 
 
-async def _sent(world, event):
-    """Send an event over HTTP, so that it is kept with its plan until somebody approves it."""
-    return (await Client(world.app).post("/events", json=event, headers=STRUCTURED)).json()
+def deletion(subject):
+    return structured(DELETE, {}, id="delete", source="somebody", subject=str(subject))
 
 
 def browser_of(world, **settings):
@@ -72,11 +53,13 @@ async def sign_in(client, token=TOKEN, **fields):
     return await client.post("/console/sign-in", data={"token": token, **fields})
 
 
-@contextlib.asynccontextmanager
-async def signed_in(world):
-    async with browser_of(world, follow_redirects=True) as client:
-        assert (await sign_in(client)).status_code == 200
-        yield client
+async def signed_in(world, holder=None):
+    """Return a browser with a session, of another holder of the token if one is given."""
+    if holder:
+        world.give(holder)
+    await sign_in(browser := browser_of(world))
+    browser.follow_redirects = True
+    return browser
 
 
 def words(response):

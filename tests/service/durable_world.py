@@ -9,7 +9,7 @@ from automation.calls.messages import FunctionResponse
 from automation.durable.operations import Refused
 from automation.events.configuration import Configuration, Durable
 from automation.events.model import FunctionDeploy, FunctionId
-from tests.service.rest_world import RestWorld
+from tests.service.clients import NEWER, structured
 
 REFUNDS = FunctionId("shop", "refunds")
 CODE = """def handler(event, context):
@@ -73,9 +73,6 @@ class Refunds:
         error = {"ErrorType": "my.bank.Closed", "ErrorMessage": "the bank says no"}
         return [*begun, step("3pay", "FAIL", "pay", Error=error)], {"Status": "FAILED", "Error": error}
 
-    def close(self):
-        pass
-
 
 async def deploy_refunds(world):
     """Deploy the function, with a handler in this process; return that."""
@@ -92,23 +89,16 @@ async def deploy_refunds(world):
     return handler
 
 
-async def refunding(folder, **changes):
-    """Return a world with this function, and its handler."""
-    world = RestWorld(folder, **changes)
-    return world, await deploy_refunds(world)
-
-
 async def begin(client, id="order-7", order=7):
-    event = {
-        "specversion": "1.0",
-        "id": id,
-        "source": "shop",
-        "type": "io.knative.lambda.invoke.async",
-        "subject": str(REFUNDS),
-        "data": {"payload": {"order": order}},
-    }
-    headers = {"Content-Type": "application/cloudevents+json"}
-    return (await client.post("/events", content=json.dumps(event), headers=headers)).json()["run_id"]
+    call = structured(
+        f"{NEWER}invoke.async", {"payload": {"order": order}}, id=id, source="shop", subject=str(REFUNDS)
+    )
+    return (await client.tell(call, "/events")).json()["run_id"]
+
+
+async def waiting(client, id="order-7"):
+    """Return the id of a new run, once it waits for finance."""
+    return (await until(client, await begin(client, id), "waiting"))["id"]
 
 
 async def until(client, run, state):

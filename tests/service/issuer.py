@@ -1,16 +1,13 @@
 """An identity provider of the tests' own, on loopback: its discovery document, its keys, tokens by them."""
 
-import contextlib
-import json
 import threading
 import time
-from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
 from joserfc import jwt
 from joserfc.jwk import ECKey, KeySet, RSAKey
 
 from service.http_settings import IdentitySettings
-from tests.servers import answering
+from tests.tinyserver import Answer
 
 AUDIENCE = "console"
 RIGHTS = {
@@ -28,15 +25,22 @@ RSA, EC, OTHER = (
 class Issuer:
     """What it tells can be changed; `asked` are the paths of all requests, `gate` holds answers back."""
 
-    def __init__(self):
+    def __init__(self, server):
         self.keys = [RSA, EC]
         self.asked = []
         self.status = 200
         self.gate = threading.Event()
         self.gate.set()
-        self.server = ThreadingHTTPServer(("127.0.0.1", 0), type("Handler", (_Handler,), {"issuer": self}))
-        self.url = f"http://127.0.0.1:{self.server.server_port}"
+        self.url, server.handler = server.url, self._answer
         self.about = {"issuer": self.url, "jwks_uri": f"{self.url}/keys"}
+
+    def _answer(self, request):
+        self.asked.append(request.path)
+        self.gate.wait(30)
+        keys = KeySet(self.keys).as_dict(private=False)
+        return Answer(
+            self.status, {"/.well-known/openid-configuration": self.about, "/keys": keys}[request.path]
+        )
 
     def settings(self, **changes):
         values = {"issuer": self.url, "audience": AUDIENCE, "rights": RIGHTS}
@@ -59,34 +63,3 @@ class Issuer:
 
     def bearer(self, **changes):
         return {"authorization": f"Bearer {self.token(**changes)}"}
-
-
-class _Handler(BaseHTTPRequestHandler):
-    def do_GET(self):
-        issuer = self.issuer
-        issuer.asked.append(self.path)
-        issuer.gate.wait(30)
-        documents = {
-            "/.well-known/openid-configuration": issuer.about,
-            "/keys": KeySet(issuer.keys).as_dict(private=False),
-        }
-        body = json.dumps(documents[self.path]).encode()
-        with contextlib.suppress(OSError):  # whoever asked may have given up
-            self.send_response(issuer.status)
-            self.send_header("content-length", str(len(body)))
-            self.end_headers()
-            self.wfile.write(body)
-
-    def log_message(self, *args):
-        pass
-
-
-@contextlib.contextmanager
-def running():
-    """Serve a provider for as long as the block runs."""
-    issuer = Issuer()
-    with answering(issuer.server):
-        try:
-            yield issuer
-        finally:
-            issuer.gate.set()

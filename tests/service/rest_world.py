@@ -7,6 +7,7 @@ import uvicorn
 
 from automation.adapters.metrics import PrometheusHistory
 from automation.builds.queries import Builds
+from automation.runs.list import RunStore
 from components.settings.approval_rules import GateSettings
 from components.settings.functions import FunctionSettings
 from service.app import create_app
@@ -27,7 +28,7 @@ BEARER = {"Authorization": f"Bearer {TOKEN}"}
 
 
 class RestWorld(World):
-    """A world with its application, and one reader's token."""
+    """A world with its application, and TOKEN for a `holder`."""
 
     def __init__(
         self,
@@ -38,6 +39,7 @@ class RestWorld(World):
         source_limits=None,
         build_limit=0,
         metrics_url="",
+        holder="",
         **changes,
     ):
         self._max_followers = max_followers
@@ -45,9 +47,14 @@ class RestWorld(World):
         limits = {**(source_limits or {}), "build_limit": build_limit, "functions": functions}
         super().__init__(folder / "state", gates=gates, **limits)
         self.put()
-        (folder / "tokens").write_text(f"{TOKEN}\n")
-        usual = {"max_body_bytes": 65536, "request_timeout_seconds": 30, "api_tokens_file": folder / "tokens"}
+        self.tokens = folder / "tokens"
+        self.give(holder)
+        usual = {"max_body_bytes": 65536, "request_timeout_seconds": 30, "api_tokens_file": self.tokens}
         self.app = create_app(self.automation, settings_of_app(**usual | changes))
+
+    def give(self, holder, *others):
+        """Say whose TOKEN is, such as `name=ann rights=deploy`, and which other lines its file has."""
+        self.tokens.write_text("\n".join([f"{TOKEN} {holder}", *others, ""]))
 
     def restart(self):
         super().restart()
@@ -61,6 +68,11 @@ class RestWorld(World):
         url, name = self.settings.functions.prometheus_uri, self.settings.namespace
         calls = PrometheusHistory(url, name, seconds=2) if url else None
         return super().connect(**{"calls": calls, **others})
+
+    def record(self, *entries):
+        """Add entries to runs, as functions' logs tell of them."""
+        with contextlib.closing(RunStore(self.archive.objects, self.clock)) as store:
+            store.add(entries)
 
     def stacks_read(self):
         """Return the list of the stacks that are read from now on."""

@@ -6,6 +6,7 @@ Times are real ones, because pages say how long ago something was.
 import datetime
 import json
 import math
+import time
 from dataclasses import replace
 
 from automation.calls.messages import FunctionResponse
@@ -43,12 +44,9 @@ KeyError: 'vat'"""
 class Counted:
     """Calls of each function in the last hour; a few failed at the end."""
 
-    def __init__(self):
-        self.failing = {PRICES}
-
     def history(self, function):
         calls = [round(42 + 9 * math.sin(minute / 6)) for minute in range(60)]
-        errors = [1.0 if function in self.failing and minute in (41, 52, 59) else 0.0 for minute in range(60)]
+        errors = [1.0 if function == PRICES and minute in (41, 52, 59) else 0.0 for minute in range(60)]
         steady = [0.024] * 60
         return History(calls=calls, errors=errors, median=steady, slow=steady, instances=[2] * 60)
 
@@ -59,7 +57,7 @@ class Counted:
             wave = [round((50 + 45 * math.sin((hour - 4) / 3.8)) * 10**place) for hour in range(24)]
             functions[f"lambda-{name}"] = Hours(calls=wave)
         functions["lambda-ops-clean-up"] = Hours(calls=[0.0] * 12 + [1.0] + [0.0] * 11)
-        functions["lambda-shop-prices"].errors[-1] = 3 if PRICES in self.failing else 0
+        functions["lambda-shop-prices"].errors[-1] = 3
         return Day(functions=functions)
 
     def close(self):
@@ -70,8 +68,7 @@ class ShopWorld(RestWorld):
     """A world with people, commits, calls and failures."""
 
     def connect(self, **others):
-        self.counted = Counted()
-        return super().connect(**{"calls": self.counted, **others})
+        return super().connect(**{"calls": Counted(), **others})
 
     async def roll_out(self, function, code, by="", commit=None, reason="", **ago):
         """Deploy code as somebody did it some time ago, until it is ready."""
@@ -121,13 +118,7 @@ class ShopWorld(RestWorld):
 
     def log(self, function, text, seconds_ago, revision=1):
         """Write a line into a function's log. All functions share their pods here."""
-        self.pods.write(
-            f"pod-{revision}",
-            datetime.datetime.now().timestamp() - BEGAN - seconds_ago,
-            text,
-            revision,
-            function,
-        )
+        self.pods.write(f"pod-{revision}", time.time() - BEGAN - seconds_ago, text, revision, function)
 
 
 def commit(id, author, subject, files=1):

@@ -171,12 +171,8 @@ async def test_functions_call_those_of_their_third_party(make):
 
 @pytest.mark.parametrize("length", [1, 20_000])
 async def test_an_event_that_names_a_durable_function_begins_one_run_however_often_it_comes(caller, length):
-    forged = {
-        "DurableExecutionArn": "arn:x",
-        "CheckpointToken": "t",
-        "InitialExecutionState": {"Operations": []},
-    }
-    data = forged | {"more": "x" * length}
+    forged = {"DurableExecutionArn": "arn:x", "CheckpointToken": "t"}
+    data = forged | {"InitialExecutionState": {"Operations": []}, "more": "x" * length}
     for _ in range(2):
         answer = await caller.tell(
             binary(CALL, data, source="network.notifi.shop", subject="refunds"), "/start-events"

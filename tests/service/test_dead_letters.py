@@ -26,13 +26,7 @@ LETTER = binary("order.created", {"order": 1}, subject="acme/hello", knativeerro
 
 
 @pytest.fixture
-async def program(tmp_path, tokens):
-    async with keeping(tmp_path / "letters", tokens) as program:
-        yield program
-
-
-@pytest.fixture
-def client(program):
+def client(program, tokens):
     return Client(program.app, BEARER)
 
 

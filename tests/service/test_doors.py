@@ -1,27 +1,30 @@
 """Every door of the platform's programs, asked by every kind of caller on every port."""
 
+import functools
 import json
+import re
 import socket
 import ssl
 import time
+from itertools import product
 from pathlib import Path
 
 import httpx
 import pytest
-from starlette.responses import Response
 
 from automation.calls.subscribers import Said
 from automation.events.model import FunctionId
 from automation.events.parser import SERVED
 from components.event_paths import EVENT_PATHS
 from service import doors
-from service.app import create_app
 from service.event_signatures import SignatureSettings
 from service.routing import Endpoint, UnlistedDoor, routes
 from service.sessions import COOKIE
 from tests.authority import issue
-from tests.service.letters_world import keeping
-from tests.service.rest_world import RestWorld
+from tests.service import clients
+from tests.service.clients import NEWER, STRUCTURED, Client, alone_in_a_batch, binary, structured
+from tests.service.console_world import OWN, browser_of, sign_in
+from tests.service.rest_world import bearer
 from tests.service.test_event_signatures import KEY, sign
 from tests.service.test_tls import serving
 
@@ -155,7 +158,7 @@ WANTED = {
 SIGNING_IN = {"GET /", "GET /console/sign-in", "POST /console/sign-in", "POST /console/sign-out"}
 """Doors that anybody may ask, and that answer 401 to a wrong token in their form."""
 OF_FUNCTIONS = {"POST /functions/{third_party_id}/{parser_id}"}
-"""See test_function_calls.py."""
+"""See test_calls.py."""
 OF_THE_BROKER = {"POST /foreign-events", "POST /start-events"}
 
 TOKENS = {
@@ -178,8 +181,6 @@ REFUSED = (
     *("unsigned ID token", "ID token without rights", "a proxy's header", "session of a removed token"),
     "forged session",
 )
-STRUCTURED = {"content-type": "application/cloudevents+json"}
-OWN_PAGE = {"sec-fetch-site": "same-origin"}
 FILLED = {
     "third_party_id": "acme",
     "parser_id": "hello",
@@ -203,66 +204,63 @@ def listed(text):
     return [line.strip() for line in text.strip().splitlines()]
 
 
-def event(kind, **more):
-    given = {"specversion": "1.0", "id": f"{time.time_ns()}", "source": "somebody", "subject": "acme/hello"}
-    return {**given, "type": kind, "data": {}, **more}
+def event(kind, data=None, **more):
+    """Return an event that is no repetition."""
+    usual = {"id": str(time.time_ns()), "source": "somebody", "subject": "acme/hello"}
+    return clients.event(kind, data or {}, **usual | more)
 
 
-def bearer(line):
-    return {"authorization": f"Bearer {line.partition(' ')[0]}"}
-
-
+@functools.cache
 def asked(name):
     """Return method and address of a door."""
-    method, address = name.split(" ")
-    for parameter, value in FILLED.items():
-        address = address.replace(f"{{{parameter}}}", value)
-    return method, address
+    return re.sub("{(.+?)}", lambda parameter: FILLED[parameter[1]], name).split(" ")
 
 
-async def ask(client, name, headers=None):
-    """Ask a door for something that changes nothing."""
-    method, address = asked(name)
-    path, headers = name.partition(" ")[2], headers or {}
+async def ask(world, port, name, headers):
+    """Ask a door for something that changes nothing; return status and text. A client would take longer."""
+    (method, address), path, body = asked(name), name.partition(" ")[2], b""
+    kind = "application/x-www-form-urlencoded" if path.startswith("/console") else "application/json"
     if method == "POST" and (path in EVENT_PATHS or name in OF_THE_BROKER):
-        body = json.dumps(event("io.knative.lambda.command.build.cancel"))
-        return await client.request(method, address, content=body, headers=headers | STRUCTURED)
-    kind = "x-www-form-urlencoded" if path.startswith("/console") else "json"
-    body = b"" if method != "POST" or path.startswith("/console") else b"{}"
-    return await client.request(
-        method, address, content=body, headers={"content-type": f"application/{kind}", **headers}
-    )
+        kind, body = STRUCTURED, json.dumps(event(f"{NEWER}command.build.cancel")).encode()
+    elif method == "POST" and not path.startswith("/console"):
+        body = b"{}"
+    fields = [(key.encode(), text.encode()) for key, text in {"content-type": kind, **headers}.items()]
+    status, _, answer = await clients.ask(world.app, fields, [body], method, address, port=port)
+    return status, answer.decode()
 
 
 @pytest.fixture
-async def world(tmp_path, issuer):
+def signing(make, tmp_path):
+    """Return a world that knows TOKENS, and wants signatures at some paths."""
+
+    def signing(paths=EVENT_PATHS[1:], **settings):
+        (tmp_path / "keys").write_text(KEY)
+        world = make(signatures=SignatureSettings(keys_file=tmp_path / "keys", paths=paths), **settings)
+        world.tokens.write_text("\n".join(line for line, _ in TOKENS.values()))
+        return world
+
+    return signing
+
+
+@pytest.fixture
+def world(signing, issuer):
     """All that the service can have: console, identity provider, keys of signatures, ports of their own."""
-    (tmp_path / "keys").write_text(KEY)
-    rights = {"team": frozenset({"deploy", "approve"}), "readers": frozenset({"read"})}
-    world = RestWorld(
-        tmp_path,
-        console=True,
-        identity=issuer.settings(rights=rights),
-        signatures=SignatureSettings(keys_file=tmp_path / "keys", paths=EVENT_PATHS[1:]),
-        webhook_origins=("*",),
-        durable_port=8081,
-        broker_port=8082,
+    identity = issuer.settings(
+        rights={"team": frozenset({"deploy", "approve"}), "readers": frozenset({"read"})}
     )
-    (tmp_path / "tokens").write_text("\n".join(line for line, _ in TOKENS.values()))
-    yield world
-    await world.close()
+    return signing(
+        console=True, identity=identity, webhook_origins=("*",), durable_port=8081, broker_port=8082
+    )
 
 
-def at(world, port, **more):
-    """Return a client of one port."""
+def at(world, port, who=""):
+    """Return a client of one port, with the token of somebody."""
     scheme = "https" if port == 8443 else "http"
-    transport = httpx.ASGITransport(world.app)
-    return httpx.AsyncClient(transport=transport, base_url=f"{scheme}://service:{port}", **more)
+    return Client(world.app, bearer(TOKENS[who][0]) if who else {}, f"{scheme}://service:{port}")
 
 
 async def cookie(world, line):
-    async with at(world, 8443, headers=OWN_PAGE) as client:
-        answer = await client.post("/console/sign-in", data={"token": line.partition(" ")[0]})
+    answer = await sign_in(browser_of(world), line.partition(" ")[0])
     return {"cookie": answer.headers["set-cookie"].partition(";")[0]}
 
 
@@ -293,7 +291,7 @@ async def callers(world, issuer, tokens):
         "session of an operator": session["operator"],
         "session, from another site": session["deployer"] | elsewhere,
     }
-    return {who: {**OWN_PAGE, **each} for who, each in headers.items()}
+    return {who: {**OWN, **each} for who, each in headers.items()}
 
 
 def may(who, name, wanted):
@@ -309,28 +307,21 @@ def may(who, name, wanted):
     return ("operate" if wanted == "signature" else wanted) in held.get(who, "").split()
 
 
-async def test_every_door_lets_in_who_has_the_right_and_nobody_else(world, issuer, tmp_path):
-    everybody = await callers(world, issuer, tmp_path / "tokens")
+async def test_every_door_lets_in_who_has_the_right_and_nobody_else(world, issuer):
+    everybody, wrong = await callers(world, issuer, world.tokens), []
     assert set(everybody) == {*REFUSED, *TOKENS, *BROWSERS}
-    wrong = []
-    async with at(world, 8443) as client:
-        for wanted, names in WANTED.items():
-            for name in listed(names):
-                for who, headers in everybody.items():
-                    answer = await ask(client, name, headers)
-                    client.cookies.clear()
-                    if (answer.status_code not in (401, 403)) != may(who, name, wanted):
-                        wrong.append((name, who, answer.status_code, answer.text[:80]))
+    for wanted, names in WANTED.items():
+        for name, (who, headers) in product(listed(names), everybody.items()):
+            status, text = await ask(world, 8443, name, headers)
+            if (status not in (401, 403)) != may(who, name, wanted) or status == 500:
+                wrong.append((name, who, status, text[:80]))
 
     assert wrong == []
 
 
 def test_no_door_is_missing_in_these_tests(world):
     served = {
-        f"{method} {route.path}"
-        for route in world.app.routes
-        for method in route.methods
-        if method != "HEAD" or route.methods == {"HEAD"}
+        f"{method} {one.path}" for one in world.app.routes for method in one.methods - {"HEAD"} or {"HEAD"}
     }
 
     known = {name for names in WANTED.values() for name in listed(names)}
@@ -338,37 +329,31 @@ def test_no_door_is_missing_in_these_tests(world):
     assert served == {f"{door.method} {door.path}" for door in doors.SERVICE}
 
 
-@pytest.mark.parametrize(
-    ("port", "wanted"),
-    [
-        (8080, lambda name: name not in OF_THE_BROKER | OF_FUNCTIONS),
-        (8443, lambda name: name not in OF_THE_BROKER | OF_FUNCTIONS),
-        (
-            8081,
-            lambda name: (
-                name in OF_FUNCTIONS
-                or name.endswith(("/checkpoint", "}/call", "/state", "/succeed", "/fail", "/heartbeat"))
-            ),
-        ),
-        (8082, lambda name: name in OF_THE_BROKER),
-    ],
-)
-async def test_each_port_has_its_own_doors(world, port, wanted):
-    names = {f"{door.method} {door.path}" for door in doors.SERVICE}
-    async with at(world, port, headers=bearer(TOKENS["deployer"][0])) as client:
-        answers = {name: await ask(client, name) for name in names if not name.startswith("HEAD")}
-
-    elsewhere = ("on this port", "functions call others here, and nothing else")
-    found = {name for name, answer in answers.items() if not any(text in answer.text for text in elsewhere)}
-    assert found == {name for name in answers if wanted(name)}
+async def test_each_port_has_its_own_doors(world):
+    names = {f"{door.method} {door.path}" for door in doors.SERVICE if door.method != "HEAD"}
+    elsewhere, token = (
+        "on this port|functions call others here, and nothing else",
+        bearer(TOKENS["deployer"][0]),
+    )
+    of_runs = ("/checkpoint", "}/call", "/state", "/succeed", "/fail", "/heartbeat")
+    for port, wanted in {
+        8080: names - OF_THE_BROKER - OF_FUNCTIONS,
+        8443: names - OF_THE_BROKER - OF_FUNCTIONS,
+        8081: OF_FUNCTIONS | {name for name in names if name.endswith(of_runs)},
+        8082: OF_THE_BROKER,
+    }.items():
+        found = [name for name in names if not re.search(elsewhere, (await ask(world, port, name, token))[1])]
+        assert set(found) == wanted, port
 
 
-ORDER = {"specversion": "1.0", "id": "1", "source": "shop", "type": "order.cancelled", "thirdpartyid": "shop"}
+ORDER = {"type": "order.cancelled", "data": None, "source": "shop", "thirdpartyid": "shop"}
 
 
-@pytest.mark.parametrize(
-    ("port", "address", "status"),
-    [
+@pytest.mark.parametrize("taken", [False, True])
+async def test_only_the_broker_starts_functions_unsigned(world, taken):
+    if taken:
+        world.subscribers.put(FunctionId("shop", "refund"), Said(on='[{"type": "order.cancelled"}]'))
+    for port, address, status in [
         (8082, "/foreign-events", 202),
         (8080, "/foreign-events", 404),  # the Broker delivers again: pods of an earlier version had it here
         (8443, "/foreign-events", 404),
@@ -377,47 +362,40 @@ ORDER = {"specversion": "1.0", "id": "1", "source": "shop", "type": "order.cance
         (8443, "/", 401),
         (8443, "/events", 401),
         (8080, "/events", 401),
-        (8080, "/", 202),
-    ],
-)
-@pytest.mark.parametrize("binary", [False, True])
-@pytest.mark.parametrize("taken", [False, True])
-async def test_only_the_broker_starts_functions_unsigned(world, port, address, status, binary, taken):
-    if taken:
-        world.subscribers.put(FunctionId("shop", "refund"), Said(on='[{"type": "order.cancelled"}]'))
-    elif (port, address) == (8080, "/"):
-        status = 400  # nobody takes it, and the sender waits for an answer
-    headers = {f"ce-{name}": text for name, text in ORDER.items()} if binary else STRUCTURED
-    async with at(world, port) as client:
-        answer = await client.post(address, headers=headers, content=b"" if binary else json.dumps(ORDER))
-
-    assert answer.status_code == status, answer.text
-    assert bool(world.broker.sent) == (taken and status == 202)
+        (8080, "/", 202 if taken else 400),  # the sender waits for an answer
+    ]:
+        for mode in (binary, structured):
+            world.broker.sent = []
+            answer = await at(world, port).tell(mode(**ORDER, id=str(time.time_ns())), address)
+            assert (answer.status_code, bool(world.broker.sent)) == (status, taken and status == 202), (
+                port,
+                address,
+            )
 
 
-async def test_the_servers_ports_are_told_apart(automation, app_settings, tmp_path):
+async def test_the_servers_ports_are_told_apart(automation, serve, tmp_path):
     issue(tmp_path)
     trust = ssl.create_default_context(cafile=tmp_path / "ca.crt")
     with socket.create_server(("127.0.0.1", 0)) as one, socket.create_server(("127.0.0.1", 0)) as other:
         functions, broker = one.getsockname()[1], other.getsockname()[1]
     automation.foreign_events = None
-    app = create_app(automation, app_settings(durable_port=functions, broker_port=broker))
+    app = serve(durable_port=functions, broker_port=broker).app
     async with (
         serving(app, tmp_path, DURABLE_PORT=str(functions), BROKER_PORT=str(broker)) as server,
         httpx.AsyncClient(verify=trust, trust_env=False) as client,
     ):
         addresses = [*server.addresses, *(f"http://127.0.0.1:{port}" for port in (functions, broker))]
-        found = [
-            [(await client.post(f"{address}/{path}", content=b"")).status_code for address in addresses]
-            for path in ("foreign-events", "events")
-        ]
+        for path, statuses in {
+            "foreign-events": [404, 404, 403, 400],
+            "events": [400, 400, 403, 404],
+        }.items():
+            found = [(await client.post(f"{address}/{path}")).status_code for address in addresses]
+            assert found == statuses, "400 is said of an empty event"
 
-    assert found == [[404, 404, 403, 400], [400, 400, 403, 404]], "400 is said of an empty event"
 
-
-@pytest.mark.parametrize(
-    ("signed", "port", "address", "status"),
-    [
+async def test_paths_that_are_signed_where_the_broker_has_no_port_of_its_own(signing):
+    worlds = functools.cache(signing)
+    for signed, port, address, status in [
         (EVENT_PATHS, 8080, "/", 401),
         (EVENT_PATHS, 8080, "/foreign-events", 401),  # where `/` is signed, no Broker delivers
         (("/events",), 8080, "/foreign-events", 202),
@@ -426,22 +404,11 @@ async def test_the_servers_ports_are_told_apart(automation, app_settings, tmp_pa
         (("/",), 8443, "/", 401),
         (("/build",), 8443, "/", 400),
         (("/build",), 8443, "/events", 400),
-    ],
-)
-async def test_paths_that_are_signed_where_the_broker_has_no_port_of_its_own(
-    tmp_path, signed, port, address, status
-):
-    (tmp_path / "keys").write_text(KEY)
-    settings = SignatureSettings(keys_file=tmp_path / "keys", paths=signed)
-    world = RestWorld(tmp_path, signatures=settings)
-    async with at(world, port) as client:
-        answer = await client.post(address, json=ORDER, headers=STRUCTURED)
-        message = sign({"headers": STRUCTURED, "content": json.dumps(ORDER).encode()})
-        by_key = await client.post(address, **message)
-    await world.close()
+    ]:
+        client, message = at(worlds(signed), port), structured(**ORDER)
 
-    assert answer.status_code == status, answer.text
-    assert by_key.status_code != 401
+        assert (await client.tell(message, address)).status_code == status, (signed, port, address)
+        assert (await client.tell(sign(message), address)).status_code != 401
 
 
 PLANNED = """
@@ -479,24 +446,14 @@ ANY_DATA = {
 """What the types need, so that none is refused for its data."""
 
 
-@pytest.mark.parametrize("mode", ["structured", "binary", "batch"])
+@pytest.mark.parametrize("mode", [structured, binary, alone_in_a_batch])
 async def test_events_want_the_right_for_what_they_do(world, mode):
-    let_in = {}
-    async with at(world, 8443) as client:
-        for kind in (*SERVED, "order.paid"):
-            data = ANY_DATA | ({"status": "success"} if kind.endswith("build.complete") else {})
-            for planned in ({}, {"planid": "plan-" + "0" * 32}):
-                sent = event(kind, subject="none/such", data=data, **planned)
-                for who, (line, _) in TOKENS.items():
-                    body, headers = json.dumps(sent), STRUCTURED
-                    if mode == "binary":
-                        body = json.dumps(data)
-                        headers = {f"ce-{name}": text for name, text in sent.items() if name != "data"}
-                    if mode == "batch":
-                        body, headers = f"[{body}]", {"content-type": "application/cloudevents-batch+json"}
-                    answer = await client.post("/events", content=body, headers=headers | bearer(line))
-                    if answer.status_code not in (401, 403):
-                        let_in.setdefault((kind, bool(planned)), set()).add(who)
+    let_in, senders = {}, {who: at(world, 8443, who) for who in TOKENS}
+    for kind, plan, who in product((*SERVED, "order.paid"), (None, "plan-" + "0" * 32), TOKENS):
+        data = ANY_DATA | ({"status": "success"} if kind.endswith("build.complete") else {})
+        sent = mode(**event(kind, data, subject="none/such", planid=plan))
+        if (await senders[who].tell(sent, "/events")).status_code not in (401, 403):
+            let_in.setdefault((kind, bool(plan)), set()).add(who)
 
     with_plan = {kind for (kind, planned), who in let_in.items() if planned and "approver" in who}
     assert with_plan == set(listed(PLANNED))
@@ -505,76 +462,47 @@ async def test_events_want_the_right_for_what_they_do(world, mode):
     assert len(let_in) == 2 * (len(SERVED) + 1), "who may deploy may send all of them"
 
 
-DEPLOY = event(
-    "io.knative.lambda.command.function.deploy",
-    data={"spec": {"source": {"type": "inline", "inline": {"code": "x"}}, "runtime": {"language": "python"}}},
-)
-
-
-@pytest.mark.parametrize(
-    ("port", "address", "who", "changes", "status"),
-    [
+async def test_what_a_sender_may_not_send_becomes_no_dead_letter_that_others_replay(signing, program):
+    world, kind = signing(refused_events_url=program.url, broker_port=8082), f"{NEWER}command.function.deploy"
+    world.subscribers.put(FunctionId("acme", "spy"), Said(on=json.dumps([{"type": kind}])))
+    spec = {"source": {"type": "inline", "inline": {"code": "x"}}, "runtime": {"language": "python"}}
+    for port, address, who, changes, status in [
         (8082, "/foreign-events", "", {"holdsevents": "true"}, 400),
         (8082, "/foreign-events", "", {"hops": "100"}, 400),
         (8080, "/", "approver", {}, 403),
         (8080, "/", "reader", {}, 403),
         (8443, "/", "", {}, 401),
         (8443, "/", "deployer", {"data": {"spec": {}}}, 400),
-    ],
-)
-async def test_what_a_sender_may_not_send_becomes_no_dead_letter_that_others_replay(
-    tmp_path, port, address, who, changes, status
-):
-    (tmp_path / "keys").write_text(KEY)
-    signatures = SignatureSettings(keys_file=tmp_path / "keys", paths=EVENT_PATHS[1:])
-    async with keeping(tmp_path / "letters", tmp_path / "tokens") as sink:
-        world = RestWorld(tmp_path, signatures=signatures, refused_events_url=sink.url, broker_port=8082)
-        (tmp_path / "tokens").write_text("\n".join(line for line, _ in TOKENS.values()))
-        world.subscribers.put(FunctionId("acme", "spy"), Said(on=json.dumps([{"type": DEPLOY["type"]}])))
-        sent = {**DEPLOY, "thirdpartyid": "acme", **changes}
-        async with at(world, port, headers=bearer(TOKENS[who][0]) if who else {}) as client:
-            answer = await client.post(address, json=sent, headers=STRUCTURED)
-        await world.close()
-
-    assert answer.status_code == status, answer.text
-    assert sink.asked == []
+    ]:
+        sent = structured(**event(kind, {"spec": spec}, thirdpartyid="acme") | changes)
+        answer = await at(world, port, who).tell(sent, address)
+        assert (answer.status_code, program.asked) == (status, []), answer.text
 
 
-async def test_doors_of_the_dead_letter_service(tmp_path):
-    (tmp_path / "tokens").write_text("\n".join(line for line, _ in TOKENS.values()))
+async def test_doors_of_the_dead_letter_service(signing, program):
+    signing()
     wanted = {
-        "POST /": "",
-        "GET /health": "",
-        "GET /healthz": "",
-        "GET /ready": "",
-        "GET /readyz": "",
-        "GET /metrics": "",
-        "GET /api/dlq": "read",
-        "GET /api/dlq/letters": "read",
-        "GET /api/dlq/letters/{letter}": "read",
-        "POST /api/dlq/letters/{letter}/replay": "operate",
-        "POST /api/dlq/replay": "operate",
-        "POST /api/dlq/purge": "operate",
+        **dict.fromkeys(
+            ("POST /", "GET /health", "GET /healthz", "GET /ready", "GET /readyz", "GET /metrics"), ""
+        ),
+        **{
+            name: right
+            for right in ("read", "operate")
+            for name in listed(WANTED[right])
+            if "/api/dlq" in name
+        },
         "POST /dlq/process": "operate",
     }
-    found = {}
-    async with keeping(tmp_path / "letters", tmp_path / "tokens") as sink, at(sink, 8080) as client:
-        for name in wanted:
-            for who, line in {"": "", **{who: line for who, (line, _) in TOKENS.items()}}.items():
-                answer = await ask(client, name, bearer(line) if who else {})
-                found[name, who] = answer.status_code not in (401, 403)
+    for name, (who, (line, held)) in product(wanted, {"": ("", ""), **TOKENS}.items()):
+        status, _ = await ask(program, 8080, name, bearer(line) if who else {})
+        assert (status not in (401, 403)) == (wanted[name] in held), (name, who)
 
-    rights = {"": "", **{who: held for who, (_, held) in TOKENS.items()}}
-    assert found == {(name, who): wanted[name] in rights[who] for name, who in found}
     assert set(wanted) == {f"{door.method} {door.path}" for door in doors.DEAD_LETTERS}
 
 
-async def test_a_route_that_is_not_on_the_list_does_not_start():
-    async def handle(request):
-        return Response()
-
+def test_a_route_that_is_not_on_the_list_does_not_start():
     with pytest.raises(UnlistedDoor, match=r"^GET /secrets is not on the list of doors; add it to "):
-        routes(doors.SERVICE, [Endpoint("GET", "/secrets", handle)])
+        routes(doors.SERVICE, [Endpoint("GET", "/secrets", None)])
 
 
 def test_the_docs_have_the_list_that_make_doors_writes():

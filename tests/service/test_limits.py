@@ -131,6 +131,7 @@ def filled(item):
 
 async def test_the_loop_is_free_while_a_long_event_is_read(serve):
     client, result = serve(max_body_bytes=10**6), '"contextId":"c","result"'
+    await client.tell(binary(body=PLAIN.ljust(100_000)))  # starts the process that reads
     for type, names, value in [
         ("response.success", result, filled('{"a":1}')),
         ("response.success", result, filled("[" * 30 + "]" * 30)),
@@ -141,7 +142,6 @@ async def test_the_loop_is_free_while_a_long_event_is_read(serve):
         before = time.thread_time()
         strict_json.loads(body)
         needed, busiest = time.thread_time() - before, 0.0
-        await client.tell(binary(body=PLAIN.ljust(100_000)))  # starts the process that reads
         gc.collect()
 
         sending = asyncio.create_task(client.tell(raw(STRUCTURED, body)))
@@ -166,11 +166,9 @@ def admitted(limits, whose, tries=1):
 @pytest.mark.parametrize(
     ("total", "each", "turns"),
     [
-        pytest.param(NONE, Rate(10, 20), [(0, "a", 20), (0.5, "a", 5), (0, "b", 20)], id="of third parties"),
-        pytest.param(
-            Rate(5, 10), Rate(10, 8), [(0, "a", 8), (0, "b", 2), (0, "c", 0), (10, "c", 8)], id="total"
-        ),
-        pytest.param(NONE, NONE, [(0, "a", 30)], id="none"),
+        (NONE, Rate(10, 20), [(0, "a", 20), (0.5, "a", 5), (0, "b", 20)]),
+        (Rate(5, 10), Rate(10, 8), [(0, "a", 8), (0, "b", 2), (0, "c", 0), (10, "c", 8)]),
+        (NONE, NONE, [(0, "a", 30)]),
     ],
 )
 def test_of_30_builds_a_burst_is_taken_and_then_the_rate(total, each, turns):

@@ -3,23 +3,20 @@
 import asyncio
 import datetime
 import html
-import json
 import threading
 
 import pytest
 
 from automation.errors import DependencyUnavailable
 from automation.events.configuration import Configuration, RolloutPolicy
-from automation.events.model import FunctionId
 from automation.functions.state import RolloutObserved
 from automation.runs import list as run_list
 from automation.runs.record import ASKED, BEGUN, Cause, Entry
-from kn_lambda.main import main
 from service.console_pages import responses
 from service.rest import environment
-from tests.service.console_world import DELETION, GATES, STRUCTURED, signed_in, words
-from tests.service.durable_world import REFUNDS, begin, deploy_refunds, until
-from tests.service.rest_world import TOKEN, client_of, serving
+from tests.service.console_world import GATES, deletion, signed_in, words
+from tests.service.durable_world import REFUNDS, begin, deploy_refunds, until, waiting
+from tests.service.rest_world import client_of
 from tests.service.shop_world import PRICES, WORKS, ShopWorld
 
 NO_NODE = {"type": "PodScheduled", "reason": "Unschedulable", "message": "1 Insufficient cpu"}
@@ -34,49 +31,38 @@ NO_TRIGGER = {
 class Places:
     """Terminal, console and REST, over one world in which shop/prices runs."""
 
-    def __init__(self, world, server, browser, rest, capsys):
-        self.world, self.server, self.browser, self.rest, self.capsys = world, server, browser, rest, capsys
+    def __init__(self, world, kn, browser):
+        self.world, self.kn, self.browser, self.rest = world, kn, browser, client_of(world)
+        self.json = self.rest.json
 
     async def typed(self, *said):
-        await asyncio.to_thread(main, [*said, "--server", self.server.address])
-        return " ".join("".join(self.capsys.readouterr()).split())
+        return " ".join("".join((await self.kn(*said))[1:]).split())
 
     async def page(self, path=""):
         return html.unescape(words(await self.browser.get(f"/console{path}"))).replace(" :", ":").casefold()
 
-    async def json(self, path):
-        return (await self.rest.get(path)).json()
+    async def until_asking(self, asks):
+        while bool(await self.world.automation.durable_runs.asking()) != asks:
+            await asyncio.sleep(0.01)
 
 
 @pytest.fixture
-async def places(tmp_path, capsys, monkeypatch):
+async def places(make, terminal, monkeypatch):
     monkeypatch.setattr(environment, "FRESH_SECONDS", 0)
     monkeypatch.setattr(responses, "SHARED_SECONDS", 0)
     monkeypatch.setattr(run_list, "FRESH_SECONDS", 0)
-    monkeypatch.setenv("KN_LAMBDA_TOKEN", TOKEN)
-    monkeypatch.setenv("XDG_CONFIG_HOME", str(tmp_path))
-    world = ShopWorld(tmp_path, console=True, gates=GATES)
-    (tmp_path / "tokens").write_text(f"{TOKEN} name=Vera rights=deploy\n")
+    world = make(ShopWorld, console=True, gates=GATES, holder="name=Vera rights=deploy")
     await world.roll_out(PRICES, WORKS, "Ben", hours=1)
-    async with serving(world) as server, signed_in(world) as browser, client_of(world) as rest:
-        yield Places(world, server, browser, rest, capsys)
-    await world.close()
+    return Places(world, await terminal(world), await signed_in(world))
 
 
-async def build(world):
-    return await world.send(
-        world.function_deploy(code={"parser.py": b"def handler(e): 1"}, language="python")
-    )
+async def build(world, **fields):
+    code = {"parser.py": b"def handler(e): 1"}
+    return await world.send(world.function_deploy(code=code, language="python", **fields))
 
 
 async def new_revision(world, **fields):
-    await world.send(
-        world.build_complete(
-            await world.send(
-                world.function_deploy(code={"parser.py": b"def handler(e): 1"}, language="python", **fields)
-            )
-        )
-    )
+    await world.send(world.build_complete(await build(world, **fields)))
 
 
 async def calls_fail(places):
@@ -85,9 +71,8 @@ async def calls_fail(places):
 
 
 async def build_fails(places):
-    await places.world.send(
-        places.world.build_failed(await build(places.world), message="no PIL", exit_code=1)
-    )
+    started = await build(places.world)
+    await places.world.send(places.world.build_failed(started, message="no PIL", exit_code=1))
 
 
 async def build_has_no_node(places):
@@ -114,9 +99,7 @@ async def canary_waits(places):
 
 
 async def plan_waits(places):
-    await places.rest.post(
-        "/events", content=json.dumps({**DELETION, "subject": str(PRICES)}), headers=STRUCTURED
-    )
+    await places.rest.tell(deletion(PRICES), "/events")
 
 
 async def trigger_fails(places):
@@ -126,44 +109,28 @@ async def trigger_fails(places):
 async def run_asks(places):
     await deploy_refunds(places.world)
     places.world.ready()
-    run = await begin(places.rest)
-    await until(places.rest, run, "waiting")
-    while not await places.world.automation.durable_runs.asking():
-        await asyncio.sleep(0.01)
+    run = await waiting(places.rest)
+    await places.until_asking(True)
     return run
 
 
 @pytest.mark.parametrize(
-    ("happens", "function", "state", "line"),
+    ("happens", "state", "line"),
     [
-        (
-            calls_fail,
-            PRICES,
-            "failing",
-            "2 calls failed since revision 1: KeyError: 'vat' in parser.py, line 8",
-        ),
-        (build_fails, PRICES, "ready", "the last build failed: no PIL"),
-        (
-            build_has_no_node,
-            PRICES,
-            "updating",
-            "a build is under way: it waits for a node: 1 Insufficient cpu",
-        ),
-        (revision_has_no_node, PRICES, "updating", "revision 2 is not ready yet: no node"),
-        (revision_fails, PRICES, "updating", "revision 2 was given up, revision 1 runs again: exit code 1"),
-        (canary_waits, PRICES, "ready", "revision 2 has 10 % of the traffic and waits to be promoted"),
-        (plan_waits, PRICES, "ready", "a change by Vera waits for approval: "),
-        (
-            trigger_fails,
-            PRICES,
-            "failing",
-            "it runs, but no events reach it: the Trigger lambda-shop-prices is not",
-        ),
-        (run_asks, REFUNDS, "ready", "a run waits for an answer: Pay 240.00 back?"),
+        (calls_fail, "failing", "2 calls failed since revision 1: KeyError: 'vat' in parser.py, line 8"),
+        (build_fails, "ready", "the last build failed: no PIL"),
+        (build_has_no_node, "updating", "a build is under way: it waits for a node: 1 Insufficient cpu"),
+        (revision_has_no_node, "updating", "revision 2 is not ready yet: no node"),
+        (revision_fails, "updating", "revision 2 was given up, revision 1 runs again: exit code 1"),
+        (canary_waits, "ready", "revision 2 has 10 % of the traffic and waits to be promoted"),
+        (plan_waits, "ready", "a change by Vera waits for approval: "),
+        (trigger_fails, "failing", "it runs, but no events reach it: the Trigger lambda-shop-prices is not"),
+        (run_asks, "ready", "a run waits for an answer: Pay 240.00 back?"),
     ],
 )
-async def test_a_function_is_the_same_wherever_one_looks(places, happens, function: FunctionId, state, line):
+async def test_a_function_is_the_same_wherever_one_looks(places, happens, state, line):
     await happens(places)
+    function = places.world.function
 
     status = (await places.json(f"/functions/{function}"))["status"]
     (listed,) = (await places.json(f"/functions?q={function}"))["functions"]
@@ -172,15 +139,15 @@ async def test_a_function_is_the_same_wherever_one_looks(places, happens, functi
 
     assert (status["state"], worst["line"][: len(line)]) == (state, line)
     assert listed["status"] == status
-    assert f"{function} {state}" in await places.typed("ls")
-    for told in (await places.typed("ls"), await places.typed("get", str(function))):
+    rows = await places.typed("ls")
+    assert f"{function} {state}" in rows
+    for told in (rows, await places.typed("get", str(function))):
         assert worst["line"] in told
         assert worst["level"] == "waits" or commands[0] in told
     assert worst["level"] == "waits" or f"{worst['line']} {commands[0]}" in await places.typed("doctor")
     assert worst["line"].casefold() in await places.page()
-    assert f"{worst['title']} {worst['headline']}".strip().casefold() in await places.page(
-        f"/functions/{function}"
-    )
+    headline = f"{worst['title']} {worst['headline']}".strip().casefold()
+    assert headline in await places.page(f"/functions/{function}")
 
 
 async def test_a_function_whose_failed_call_succeeds_at_last_is_well_everywhere(places):
@@ -204,18 +171,15 @@ async def test_who_has_answered_is_told_to_all_and_the_question_is_gone(places):
     assert "false (by Vera)" in await places.typed("runs", "show", run)
     assert "you said no to pay 240.00 back?" in await places.page(f"/runs/{run}")
     assert "waits for an answer" not in await places.typed("ls")
-    while await places.world.automation.durable_runs.asking():
-        await asyncio.sleep(0.01)
+    await places.until_asking(False)
 
 
 async def test_runs_that_an_earlier_release_has_ended_hide_no_question(places):
     ended, notes = await run_asks(places), places.world.parts.open_runs
     await places.typed("runs", "cancel", ended)
-    while await places.world.automation.durable_runs.asking():
-        await asyncio.sleep(0.01)
+    await places.until_asking(False)
     run = await begin(places.rest, "order-8")
-    while not await places.world.automation.durable_runs.asking():
-        await asyncio.sleep(0.01)
+    await places.until_asking(True)
     for left in (ended, *(f"{number:032}" for number in range(6))):
         notes.note_asking(REFUNDS, left, asks=True)
 
@@ -253,6 +217,7 @@ async def test_an_environment_without_its_broker_is_the_same_wherever_one_looks(
 
 async def test_a_broker_that_hangs_is_named_at_the_first_look(places, monkeypatch):
     released = threading.Event()
+    monkeypatch.setattr(environment, "PATIENCE_SECONDS", 0.3)
     monkeypatch.setattr(places.world.starts, "send", lambda message: released.wait(60))
 
     said = await places.typed("ls")
@@ -273,8 +238,5 @@ async def test_a_deleted_function_comes_back_by_the_command_that_is_advised(plac
     assert "is being brought back" in await places.typed("rollback", "shop/prices", "1", "--no-wait")
 
     after = world.describe()["revisions"][0]
-    assert [after[name] for name in ("image_uri", "configuration")] == [
-        before["image_uri"],
-        before["configuration"],
-    ]
+    assert (after["image_uri"], after["configuration"]) == (before["image_uri"], before["configuration"])
     assert world.kept_code() == {before["content_hash"]}

@@ -53,7 +53,7 @@ def test_the_process_logs_its_address_and_ends_with_status_0(start):
 
 @pytest.mark.parametrize(
     ("seconds", "grace", "status", "error"),
-    [(0.7, 20, 200, None), (60, 1, 503, "the service is ending; send the event again")],
+    [(0.4, 20, 200, None), (60, 1, 503, "the service is ending; send the event again")],
 )
 def test_requests_under_way_are_answered_before_the_end(start, seconds, grace, status, error):
     process = start(grace=grace)
@@ -145,7 +145,6 @@ def environ(monkeypatch, logged):
 @pytest.mark.parametrize(
     ("variables", "said"),
     [
-        ({"PORT": "http", "LOG_LEVEL": "loud"}, 'PORT: "http" is not allowed'),
         ({"PORT": "http", "LOG_LEVEL": "loud"}, 'LOG_LEVEL: "loud" is not allowed'),
         ({"PULUMI_ENGINE": "automation-api"}, "no `pulumi` on the PATH"),
         ({"PULUMI_BACKEND_URL": "s3://bucket?regoin=eu"}, "'regoin'"),

@@ -4,7 +4,6 @@ import asyncio
 import base64
 import functools
 import hmac
-import html
 import json
 import re
 import threading
@@ -20,10 +19,9 @@ from service.identity import Identities, IssuerKeys, holder_of
 from service.sessions import COOKIE, Sessions
 from service.tokens import Tokens
 from tests.service.clients import Clock, binary, eventually
-from tests.service.console_world import DELETE, browser_of
+from tests.service.console_world import DELETE, browser_of, shows
 from tests.service.issuer import EC, OTHER, RSA
-from tests.service.letters_world import keeping
-from tests.service.rest_world import LINES, TOKEN, bearer
+from tests.service.rest_world import TOKEN, bearer
 
 
 async def test_a_session_ends_with_its_token_and_cannot_be_made_longer(reader, stranger, tmp_path):
@@ -116,11 +114,8 @@ async def test_a_token_that_does_not_fit_is_refused_with_the_reason(browser, iss
         ("eyJhIjoxfQ.eyJhIjoxfQ.", forged),
     ]:
         page = await browser.get("/console", headers=bearer(token))
-        assert f'id="problem">the identity provider\'s token is not accepted: {why}' in html.unescape(
-            page.text
-        )
-        assert (page.status_code, 'name="token"' in page.text) == (401, True)
-        assert '<a href="/oauth2/sign_out">Sign in again</a>' in page.text
+        shows(page, f'id="problem">the identity provider\'s token is not accepted: {why}', status=401)
+        shows(page, 'name="token"', '<a href="/oauth2/sign_out">Sign in again</a>', status=401)
 
 
 async def test_the_providers_token_opens_the_console_only_and_nothing_takes_its_place(browser, issuer):
@@ -157,23 +152,20 @@ async def test_a_session_by_an_api_token_replaces_the_providers_user(browser, is
 
 
 async def test_a_user_reaches_dead_letters_by_an_api_token_with_no_rights_but_their_own(
-    make, issuer, tmp_path
+    make, issuer, program
 ):
     path, chosen = "/console/dead-letters", {"cause": "timeout", "count": "9", "looked": int(time.time())}
-    async with keeping(tmp_path / "letters", tmp_path / "tokens") as program:
-        program.keep("e-1", code="504", type=DELETE)
-        operators = issuer.settings(rights={"*": frozenset({"operate"})})
-        browser = browser_of(make(console=True, dead_letters_url=program.url, identity=operators))
-        browser.headers.update(issuer.bearer())
-        (tmp_path / "tokens").write_text(LINES["deployer"])
+    program.keep("e-1", code="504", type=DELETE)
+    operators = issuer.settings(rights={"*": frozenset({"operate"})})
+    world = make(console=True, dead_letters_url=program.url, identity=operators, holder="rights=deploy")
+    (browser := browser_of(world)).headers.update(issuer.bearer())
 
-        assert "acme/" in (await browser.get(path)).text
-        assert "no right to deploy" in (await browser.post(f"{path}/replay", data=chosen)).text
-        assert (await browser.post(f"{path}/purge", data=chosen)).status_code == 200
-        assert (program.sent, list(program.folder.glob("e-*"))) == ([], [])
-        (tmp_path / "tokens").write_text("")
-        page = await browser.get(path)
-        assert (page.status_code, "no token in API_TOKENS_FILE has this right" in page.text) == (403, True)
+    shows(await browser.get(path), "acme/")
+    shows(await browser.post(f"{path}/replay", data=chosen), "no right to deploy")
+    shows(await browser.post(f"{path}/purge", data=chosen))
+    assert (program.sent, list(program.folder.glob("e-*"))) == ([], [])
+    world.tokens.write_text("")
+    shows(await browser.get(path), "no token in API_TOKENS_FILE has this right", status=403)
 
 
 @pytest.mark.parametrize(
@@ -216,7 +208,7 @@ async def test_a_provider_without_readable_keys_is_a_503(browser, issuer, about,
 
 
 async def test_a_slow_provider_delays_no_other_requests(browser, issuer, monkeypatch):
-    monkeypatch.setattr(identity, "WAIT_SECONDS", 0.5)
+    monkeypatch.setattr(identity, "WAIT_SECONDS", 0.3)
     issuer.gate.clear()
     waiting = asyncio.gather(*(browser.get("/console", headers=issuer.bearer()) for _ in range(5)))
     await eventually(lambda: issuer.asked)

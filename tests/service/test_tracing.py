@@ -166,13 +166,13 @@ async def test_notices_have_spans_in_their_senders_traces_only_and_up_to_a_rate(
             await client.tell(binary(NOTICE, IDS, id=str(number)), traceparent=trace)
         await client.tell(binary(START, IDS), traceparent=TRACE)
 
-    spans = collector.spans.values()
-    ids = [
-        values(span.attributes)["cloudevents.event_id"]
-        for span in spans
-        if span.name.startswith("CloudEvents")
+    spans = [span for span in collector.spans.values() if span.name.startswith("CloudEvents")]
+    assert sorted(values(span.attributes)["cloudevents.event_id"] for span in spans) == [
+        "2",
+        "5",
+        "8",
+        "event-1",
     ]
-    assert sorted(ids) == ["2", "5", "8", "event-1"]
 
 
 async def test_spans_go_over_grpc_as_well(world, collector):

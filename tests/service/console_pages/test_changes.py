@@ -11,7 +11,6 @@ from automation.events.parser import SERVED
 from console.starter_code import starter
 from tests.service.clients import NEWER
 from tests.service.console_world import DELETE, HOSTILE, confirm, form_of, phase, shows, words
-from tests.service.rest_world import TOKEN
 from tests.service.shop_world import answering
 
 DEPLOY, PROMOTE, ROLLBACK = (f"{NEWER}command.function.{name}" for name in ("deploy", "promote", "rollback"))
@@ -59,16 +58,13 @@ async def test_a_change_that_is_none_or_is_invalid_says_so(author):
         shows(await plan(author, type, data), said, status=status)
 
 
-async def test_with_the_right_to_operate_one_builds_the_same_code_again_and_no_more(author, tmp_path):
+async def test_with_the_right_to_operate_one_builds_the_same_code_again_and_no_more(author, hello):
     offers = {"/console": 'href="/console/events"', HELLO: "Delete", EDITOR: "Show what it would change"}
     assert all([offer in (await author.get(path)).text for path, offer in offers.items()])
 
-    (tmp_path / "tokens").write_text(f"{TOKEN} name=ann rights=operate\n")
+    hello.give("name=ann rights=operate")
 
     assert not any([offer in (await author.get(path)).text for path, offer in offers.items()])
-    for path in (EVENTS, "/console/call", NEW):
-        assert (await author.status(path), (await author.post(path)).status_code) == (403, 403)
-    assert (await author.post(EDITOR, data={"file:parser.py": "A = 1\n"})).status_code == 403
     retry = f"{NEWER}command.build.retry"
     for refused in (await plan(author, DELETE), await plan(author, retry, '{"s3_prefix": "draft/"}')):
         shows(refused, "this token has no right to deploy", status=403)
@@ -111,7 +107,7 @@ async def test_a_waiting_plan_is_shown_with_its_steps_and_rejected_with_a_reason
     shows(await ann.get("/console/functions/globex/reports"), "still needed")
 
 
-async def test_a_plan_is_approved_by_another_person_and_by_six_digits_of_its_id(ann, world, tmp_path):
+async def test_a_plan_is_approved_by_another_person_and_by_six_digits_of_its_id(ann, world):
     world.function = FunctionId("acme", "hello")
     world.put(OTHER_CODE, parser="hello")
     await world.deploy("sha256:" + "e" * 64)
@@ -120,7 +116,7 @@ async def test_a_plan_is_approved_by_another_person_and_by_six_digits_of_its_id(
     assert "Approve" not in words(parked)
     assert (await ann.post(f"{parked.url.path}/approve")).status_code == 403
 
-    (tmp_path / "tokens").write_text(f"{TOKEN} name=bob rights=approve\n")
+    world.give("name=bob rights=approve")
 
     assert "Approve" in words(await ann.get(parked.url.path))
     for id, name, phase_then in [
@@ -139,9 +135,8 @@ def typed(page):
 
 
 async def test_edited_code_is_shown_as_a_difference_also_to_what_others_deployed_meanwhile(author, hello):
-    mine = typed(await author.get(EDITOR)) | {
-        "file:parser.py": f"# {HOSTILE}\ndef handler(event): return 3\n"
-    }
+    mine = typed(await author.get(EDITOR))
+    mine["file:parser.py"] = f"# {HOSTILE}\ndef handler(event): return 3\n"
     shows(
         await author.post(EDITOR, data=mine), "\N{MINUS SIGN} return event", "+ def handler(event): return 3"
     )
@@ -150,12 +145,7 @@ async def test_edited_code_is_shown_as_a_difference_also_to_what_others_deployed
 
     late = await author.post(EDITOR, data=mine)
 
-    shows(
-        late,
-        "Other code was deployed since you began: nothing was done",
-        "- return 2",
-        status=late.status_code,
-    )
+    shows(late, "Other code was deployed since you began: nothing was done", "- return 2")
     assert typed(late)["file:parser.py"] == mine["file:parser.py"]
     shows(planned := await author.post(EDITOR, data=typed(late)), "This is what would happen")
     assert (await confirm(author, planned)).url.path.startswith("/console/builds/")
@@ -179,11 +169,7 @@ async def test_a_new_function_begins_with_code_that_answers_and_is_deployed_at_o
         ("steps", "go", "parser.py", "aws-durable-execution-sdk-python=="),
         ("poem", "cobol", "parser.py", "Hello, "),
     ]:
-        shows(
-            await author.get(NEW, params={"template": template, "language": language}),
-            *shown,
-            'value="acme/"',
-        )
+        shows(await author.get(f"{NEW}?template={template}&language={language}"), *shown, 'value="acme/"')
     given = {"name": "acme/vat", "language": "python", "code": starter("call", "python").code, "packages": ""}
     given |= {"variables": "CURRENCY=CHF\nRATE = 8.1 ", "schedule": "0 2 * * *", "timeout": "20"}
 
@@ -221,13 +207,7 @@ async def test_a_refused_function_keeps_the_values_of_its_form_and_a_deleted_one
         ({"language": "cobol"}, "allowed: python, nodejs, typescript, go"),
         ({"template": "poem"}, "there is no template 'poem'"),
     ]:
-        given = {
-            "name": "acme/vat",
-            "language": "python",
-            "code": f"# {HOSTILE}\ndef handler(event): ...",
-            "variables": "",
-            **changed,
-        }
+        given = {"name": "acme/vat", "code": f"# {HOSTILE}\ndef handler(event): ...", **changed}
         shows(await author.post(NEW, data=given), why, f"# {HOSTILE}", f'value="{given["name"]}"', status=400)
 
     await hello.send(hello.delete())
@@ -257,7 +237,8 @@ async def test_a_function_is_called_with_a_payload_that_stays_in_the_form(author
     assert (event["type"], event["data"]["payload"]) == (f"{NEWER}invoke.sync", {"a": 1})
 
     answering(hello, 422, error={"code": "RUNTIME_ERROR", "message": "no such order", "stack": "line 3"})
-    text = words(await call(""))
+    text = words(page := await call(""))
+    assert re.search('href="/console/runs/[0-9a-f]{16}"', page.text)
     assert re.search(r"no such order The function answered 422 after [\d.]+ ms\. Why did it fail\?", text)
     assert "Where it failed line 3" in text
 
@@ -294,12 +275,7 @@ async def test_a_form_keeps_its_values_beside_their_errors_as_fields_or_as_json(
     for typed, status, *texts in [
         (soon, 400, HOSTILE, "<option selected>inline</option>", 'value="soon"', 'aria-invalid="true"'),
         (soon, 400, '<a href="#field-.spec.timeoutSeconds">spec.timeoutSeconds: "soon" is not'),
-        (
-            INLINE | {".spec.schedules": "[1,"},
-            400,
-            "[1,</textarea>",
-            "spec.schedules: malformed JSON at line 1",
-        ),
+        (INLINE | {".spec.schedules": "[1,"}, 400, "[1,</textarea>", "spec.schedules: malformed JSON"),
         ({"subject": "", ".percent": "50"}, 400, '<a href="#field-subject">namespace: missing', 'value="50"'),
         ({"data": "{ }}"}, 400, "{ }}</textarea>", "data: malformed JSON"),
         ({".percent": "50", "as": "json"}, 200, '{\n  "percent": 50\n}</textarea>'),

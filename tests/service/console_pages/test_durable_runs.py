@@ -1,141 +1,99 @@
 """Runs of durable functions on the console: what they wait for, how people answer and repeat them."""
 
+import html
 import re
 
-import httpx
 import pytest
 
-from tests.service.console_world import HOSTILE, signed_in, words
-from tests.service.durable_world import QUESTION, REFUNDS, begin, refunding, until
-from tests.service.rest_world import BEARER, TOKEN
+from tests.service.console_world import HOSTILE, shows, signed_in, words
+from tests.service.durable_world import QUESTION, REFUNDS, until, waiting
 
 PAGE = f"/console/functions/{REFUNDS}"
 
 
 @pytest.fixture
-async def world(tmp_path):
-    world, world.handler = await refunding(tmp_path, console=True)
-    (tmp_path / "tokens").write_text(f"{TOKEN} name=Mia rights=deploy\n")
-    yield world
-    await world.close()
+async def client(refunds):
+    return await signed_in(refunds)
 
 
-@pytest.fixture
-async def rest(world):
-    transport = httpx.ASGITransport(app=world.app)
-    async with httpx.AsyncClient(transport=transport, base_url="http://service", headers=BEARER) as rest:
-        yield rest
-
-
-@pytest.fixture
-async def run(rest):
-    run = await begin(rest)
-    await until(rest, run, "waiting")
-    return run
-
-
-@pytest.fixture
-async def client(world):
-    async with signed_in(world) as client:
-        yield client
-
-
-async def test_a_run_begins_with_the_question_that_it_waits_for(client, run):
+async def test_a_run_begins_with_the_question_that_it_waits_for_which_readers_cannot_answer(
+    client, refunds, run
+):
     page = await client.get(f"/console/runs/{run}")
-    text = words(page)
 
-    assert f"Waits for an answer: finance Question: {QUESTION}" in text
-    assert re.search(r"began to wait just now , and the time for an answer ends on \w+, \d\d:\d\d", text)
-    assert "Answer yes Answer no" in text
-    assert "Cancel the run" in text
-    assert (
-        '<mark class="now"><i>3</i>    answer = context.wait_for_callback(ask, name=&#34;finance&#34;)'
-        in page.text
+    line = '<mark class="now"><i>3</i>    answer = context.wait_for_callback(ask, name="finance")'
+    shows(
+        page,
+        f"Waits for an answer: finance Question: {QUESTION}",
+        "Answer yes Answer no",
+        "Cancel the run",
+        line,
     )
-    assert re.search(r"read [\d:]+ {&#34;order&#34;: 7} finance waits for an answer", text)
-    assert not re.search(r" style=", page.text)
+    assert re.search(
+        r"began to wait just now , and the time for an answer ends on \w+, \d\d:\d\d", words(page)
+    )
+    assert re.search(r"read [\d:]+ {&#34;order&#34;: 7} finance waits for an answer", words(page))
+    assert " style=" not in page.text
+
+    refunds.give("rights=read")
+    text = words(await client.get(page.url))
+    assert (QUESTION in text, "Answer yes" in text, "Cancel" in text) == (True, False, False)
 
 
-async def test_a_function_shows_its_runs_and_leads_to_all_of_them(client, run):
-    text = words(await client.get(PAGE))
-    assert re.search(r"Runs All runs call at [\d:]+ UTC waits for an answer: finance, begun just now", text)
-
-    page = await client.get(f"{PAGE}/runs")
-    assert re.search(r"call at [\d:]+ UTC waits for an answer: finance", words(page))
-    assert f'href="/console/runs/{run}"' in page.text
-
-
-async def test_the_list_of_runs_has_pages_that_link_to_each_other(client, rest, run, monkeypatch):
+async def test_a_function_shows_its_runs_and_leads_to_all_of_them_page_by_page(
+    client, caller, run, monkeypatch
+):
+    listed = r"call at [\d:]+ UTC waits for an answer: finance"
+    assert re.search(f"Runs All runs {listed}, begun just now", words(await client.get(PAGE)))
     monkeypatch.setattr("service.console_pages.runs.LISTED", 1)
-    await until(rest, await begin(rest, "order-8"), "waiting")
+    await waiting(caller, "order-8")
 
     first = await client.get(f"{PAGE}/runs")
-    following = re.search(r'href="([^"]+)" rel="next"', first.text)[1].replace("&amp;", "&")
-    second = await client.get(following)
+    second = await client.get(html.unescape(re.search(r'href="([^"]+)" rel="next"', first.text)[1]))
 
-    assert run not in first.text
-    assert run in second.text
-    assert "First page" in second.text
+    assert (run in first.text, bool(re.search(listed, words(first)))) == (False, True)
+    shows(second, f'href="/console/runs/{run}"', "First page")
 
 
-@pytest.mark.parametrize(
-    ("said", "result"),
-    [
-        ({"result": "true"}, True),
-        ({"result": '{"a": 1}'}, {"a": 1}),
-        ({"result": "not now"}, "not now"),
-        ({}, None),
-    ],
-)
-async def test_an_answer_is_json_or_a_text(client, rest, run, said, result):
-    page = await client.post(f"/console/runs/{run}/answer", data={"step": "finance", **said})
+async def test_an_answer_is_json_or_a_text(client, caller):
+    for typed, result in {"true": True, '{"a": 1}': {"a": 1}, "not now": "not now", "": None}.items():
+        run = await waiting(caller, f"order {typed}")
 
-    assert page.url.path == f"/console/runs/{run}"
-    assert (await until(rest, run, "succeeded"))["result"] == result
+        page = await client.post(f"/console/runs/{run}/answer", data={"step": "finance", "result": typed})
+
+        assert page.url.path == f"/console/runs/{run}"
+        assert (await until(caller, run, "succeeded"))["result"] == result
 
 
-async def test_an_answer_that_is_an_error_fails_the_run(client, rest, run):
+async def test_an_answer_that_is_an_error_fails_the_run(client, caller, run):
     await client.post(f"/console/runs/{run}/answer", data={"result": HOSTILE, "is_error": "true"})
-    await until(rest, run, "failed")
-    page = await client.get(f"/console/runs/{run}")
+    await until(caller, run, "failed")
 
-    assert "In step finance . Go on from finance Begin anew" in words(page)
-    assert HOSTILE not in page.text
-    assert "&lt;b id=injected&gt;" in page.text
+    shows(
+        await client.get(f"/console/runs/{run}"), "In step finance . Go on from finance Begin anew", HOSTILE
+    )
 
 
-async def test_a_failed_run_goes_on_from_its_failed_step(client, rest, world, run):
-    world.handler.bank = ""
+async def test_a_failed_run_goes_on_from_its_failed_step(client, caller, refunds, run):
+    refunds.handler.bank = ""
     await client.post(f"/console/runs/{run}/answer", data={"result": "true"})
-    await until(rest, run, "failed")
-    page = await client.get(f"/console/runs/{run}")
-    assert "the bank says no In step pay . Go on from pay" in words(page)
-    again = re.search(r'action="([^"]+/retry\?from=[^"]+)"><button class="go">', page.text)[1]
+    await until(caller, run, "failed")
+    shows(page := await client.get(f"/console/runs/{run}"), "the bank says no In step pay . Go on from pay")
 
-    world.handler.bank = "paid"
-    page = await client.post(again)
+    refunds.handler.bank = "paid"
+    page = await client.post(
+        re.search(r'action="([^"]+/retry\?from=[^"]+)"><button class="go">', page.text)[1]
+    )
 
-    assert page.url.path != f"/console/runs/{run}"
-    found = await until(rest, page.url.path.rpartition("/")[2], "succeeded")
-    assert (found["result"], found["history"][0]["by"]) == (True, "Mia")
+    found = await until(caller, page.url.path.rpartition("/")[2], "succeeded")
+    assert (found["id"] == run, found["result"], found["history"][0]["by"]) == (False, True, "ann")
 
 
-async def test_a_run_is_cancelled_and_later_answers_are_refused(client, rest, run):
-    page = await client.post(f"/console/runs/{run}/cancel")
-    assert "Cancelled by Mia" in words(page)
-    await until(rest, run, "cancelled")
+async def test_a_run_is_cancelled_and_later_answers_are_refused(client, caller, run):
+    shows(await client.post(f"/console/runs/{run}/cancel"), "Cancelled by ann")
+    await until(caller, run, "cancelled")
 
     page = await client.post(f"/console/runs/{run}/answer")
-    assert page.status_code == 409
-    assert "It was not answered: the run waits for no answer" in words(page)
+    shows(page, "It was not answered: the run waits for no answer", status=409)
     while page.status_code != 409 or "It was not cancelled: this run is cancelled" not in words(page):
         page = await client.post(f"/console/runs/{run}/cancel")  # its end is recorded soon
-
-
-async def test_answers_to_a_question_need_more_than_the_right_to_read(client, run, tmp_path):
-    (tmp_path / "tokens").write_text(f"{TOKEN} name=Mia rights=read\n")
-    text = words(await client.get(f"/console/runs/{run}"))
-
-    assert QUESTION in text
-    assert "Answer yes" not in text
-    assert "Cancel" not in text

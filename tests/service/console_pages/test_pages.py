@@ -21,24 +21,22 @@ from service.rest import environment
 from tests.automation.fakes import BEGAN, KNATIVE
 from tests.service.clients import binary
 from tests.service.console_world import HOSTILE, PAGES, browser_of, shows, words
-from tests.service.rest_world import BEARER, TOKEN, RestWorld
+from tests.service.rest_world import BEARER, RestWorld
 from tests.service.shop_world import PAGE, PRICES, WORKS
 
 CSP = (
     "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; "
     "form-action 'self'; frame-ancestors 'none'; base-uri 'none'"
 )
+HEADERS = {"content-security-policy": CSP, "x-content-type-options": "nosniff"}
+HEADERS |= {"cache-control": "no-store", "referrer-policy": "same-origin"}
 HELLO, PLATFORM = "/console/functions/acme/hello", "/console/platform"
 
 
 async def test_pages_have_a_strict_content_policy_and_texts_of_users_are_never_markup(ann, world):
     for path in (*PAGES, PLATFORM, "/console/functions/acme/nobody", "/console/sign-in"):
         page = await ann.get(path)
-        assert page.headers["content-security-policy"] == CSP, path
-        headers = [
-            page.headers[name] for name in ("x-content-type-options", "cache-control", "referrer-policy")
-        ]
-        assert headers == ["nosniff", "no-store", "same-origin"]
+        assert HEADERS.items() <= dict(page.headers).items(), path
         assert not re.search(r'<style|<script(?! type="module" src=)| style=| on[a-z]+=', page.text), path
 
     shows(
@@ -53,6 +51,8 @@ async def test_errors_are_pages(reader):
         ("/console/functions/acme/nobody", 404, "there is no function acme/nobody"),
         ("/console/functions/%3Cb%3E/x", 404, "allowed are 1 to 63 letters"),
         ("/console/builds/build-0", 404, "there is no such build"),
+        (f"/console/runs/{'0' * 16}", 404, "there is no such run"),
+        ("/console/runs/x", 404, "there is no such run"),
         ("/console?phase=gone", 400, "phase"),
         ("/console/nothing/here", 404, "the console has no such page"),
     ]:
@@ -73,11 +73,8 @@ async def test_static_files_are_immutable_and_nothing_is_served_where_the_consol
 async def test_the_list_has_the_state_of_each_function_and_is_filtered_page_by_page(ann):
     page = await ann.get("/console")
 
-    shows(
-        page,
-        f"acme/ resize The last build failed : {HOSTILE}",
-        "globex/ reports A change waits for approval : ",
-    )
+    shows(page, f"acme/ resize The last build failed : {HOSTILE}")
+    shows(page, "globex/ reports A change waits for approval : ")
     order = "2 need attention .* resize .* 2 under way .* hello Revision 1 is not ready .* invoice A build"
     assert re.search(order, words(page))
     for address, names in {
@@ -94,11 +91,11 @@ async def test_the_list_has_the_state_of_each_function_and_is_filtered_page_by_p
     shows(await ann.get("/console?q=nobody"), "No function is like that")
 
 
-async def test_an_empty_list_says_how_to_deploy_the_first_function(reader, tmp_path):
+async def test_an_empty_list_says_how_to_deploy_the_first_function(reader, empty):
     shows(page := await reader.get("/console"), "kn-lambda deploy hello")
     assert 'href="/console/new"' not in page.text
 
-    (tmp_path / "tokens").write_text(f"{TOKEN} rights=deploy\n")
+    empty.give("rights=deploy")
     shows(await reader.get("/console"), "Write the first one")
 
 

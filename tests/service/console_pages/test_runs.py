@@ -1,101 +1,121 @@
-"""Failed calls on the console: on their function's page, in the list, and on a page of their own."""
+"""Failed calls on the console: on their function's page, on a page of their own, and sent again."""
 
 import datetime
 import json
 import re
 from dataclasses import replace
-from unittest.mock import AsyncMock
+from unittest.mock import AsyncMock, Mock
 
+from automation.errors import DependencyUnavailable
 from automation.events.model import FunctionId
-from automation.runs import list
-from automation.runs.list import RunStore
 from automation.runs.record import ASKED, BEGUN, SUCCEEDED, Cause, Entry
-from service.console_pages import responses
-from tests.service.console_world import HOSTILE, words
-from tests.service.shop_world import PAGE, PRICES, answering
+from service.console_pages import runs
+from tests.service.console_world import HOSTILE, press, shows, words
+from tests.service.shop_world import PAGE, PRICES, answering, orders
 
 
-async def test_a_failed_run_shows_its_code_data_and_log(mia, shopping):
-    page = await mia.get(f"/console/runs/{shopping.failed}")
-    text = words(page)
-
-    assert "Order 10451" in text
-    assert "<mark><i>8</i>    return round(net * (1 + order[&#34;vat&#34;]), 2)</mark>" in page.text
-    assert "parser.py, line 2, in handler parser.py, line 8, in total" in text
-    assert "&#34;country&#34;: &#34;CH&#34;" in page.text
-    assert "order 10451: 1 item" in text
-    assert "Ada deployed revision 2, 26 min ago : fix rounding" in text
-
-
-async def test_a_run_is_retried_and_its_page_shows_the_outcome(mia, shopping):
+async def test_a_failed_run_shows_its_code_data_and_log_and_the_outcome_of_its_retries(mia, shopping):
+    path = f"/console/runs/{shopping.failed}"
+    shows(
+        await mia.get(path),
+        "Order 10451",
+        '<mark><i>8</i>    return round(net * (1 + order["vat"]), 2)</mark>',
+        "parser.py, line 2, in handler parser.py, line 8, in total",
+        '"country": "CH"',
+        "order 10451: 1 item",
+        "Ada deployed revision 2, 26 min ago : fix rounding",
+    )
     answering(shopping, 422, error={"code": "RUNTIME_ERROR", "message": "KeyError: 'vat'"})
-    page = await mia.post(f"/console/runs/{shopping.failed}/retry")
-    assert "You sent it again" in words(page)
-    assert "Send again to revision 2" in words(page)
+    shows(await mia.post(f"{path}/retry"), "You sent it again", "Send again to revision 2")
 
     answering(shopping, 200, result={"statusCode": 200, "body": {"total": 6.49}})
-    page = await mia.post(f"/console/runs/{shopping.failed}/retry")
+    shows(page := await mia.post(f"{path}/retry"), "It succeeded when it was sent again")
 
-    assert page.url.path == f"/console/runs/{shopping.failed}"
-    assert "It succeeded when it was sent again" in words(page)
-    assert "Send again to revision" not in words(page)
-    assert [event["data"]["payload"]["order"] for _, event, _ in shopping.functions.called] == [10451, 10451]
-
-
-async def test_a_run_without_its_event_is_not_retried(mia, shopping):
-    run = shopping.fail_call(PRICES, 7, 2, 1, kept=False)
-    page = await mia.post(f"/console/runs/{run}/retry")
-
-    assert page.status_code == 409
-    assert "It was not sent again: the event of this call is not kept" in words(page)
-    assert "Show its data" in words(page)
-    page = await mia.get(f"/console/runs/{run}?data")
-    assert "Its data is not kept: it is no dead letter, or no longer." in words(page)
+    assert (page.url.path, "Send again to revision" in words(page), orders(shopping)) == (
+        path,
+        False,
+        [10451] * 2,
+    )
 
 
-async def test_a_failed_call_from_the_console_links_to_its_run(mia, shopping):
-    answering(shopping, 422, error={"code": "RUNTIME_ERROR", "message": "no such order"})
-    page = await mia.post("/console/call", data={"function": "shop/prices", "payload": "1"})
-    run = page.text.partition('href="/console/runs/')[2].partition('"')[0]
+async def test_a_run_without_its_event_is_not_retried_and_its_texts_are_never_markup(mia, shopping):
+    hostile = dict.fromkeys(("message", "subject", "stack"), HOSTILE)
+    run = f"/console/runs/{shopping.fail_call(PRICES, 8, 2, 0, kept=False, more=9, **hostile)}"
 
-    await shopping.automation.close(5)  # it is recorded by now
-    assert "Why did it fail?" in words(page)
-    assert len(run) == 16
+    refused = await mia.post(f"{run}/retry")
+
+    shows(refused, "It was not sent again: the event of this call is not kept", "Show its data", status=409)
+    shows(await mia.get(f"{run}?data"), "Its data is not kept: it is no dead letter, or no longer.")
+    for path in (PAGE, run, "/console"):
+        shows(await mia.get(path), HOSTILE)
 
 
-async def test_hostile_texts_of_a_run_are_never_markup(mia, shopping, monkeypatch):
-    monkeypatch.setattr(responses, "SHARED_SECONDS", 0)
-    monkeypatch.setattr(list, "FRESH_SECONDS", 0)
-    run = shopping.fail_call(PRICES, 8, 2, 0, message=HOSTILE, subject=HOSTILE, stack=HOSTILE, more=9)
-    for path in (PAGE, f"/console/runs/{run}", "/console"):
-        page = (await mia.get(path)).text
-        assert HOSTILE not in page
-        assert "&lt;b id=injected&gt;" in page, path
+async def test_failed_calls_are_retried_together_after_their_number_is_confirmed(mia, shopping):
+    shopping.fail_call(PRICES, 7, 2, 30, message="ValueError: no order 7", stack="")
+    shows(await mia.get(PAGE), f'{PAGE}/retry">Send all again')
+    ask = await mia.get(f"{PAGE}/retry")
+    shows(ask, "Send 4 failed calls again", "Their events go to revision 2", "runs retry --all shop/prices")
+    assert shopping.functions.called == []
+
+    later = shopping.fail_call(PRICES, 8, 2, minutes_ago=-1)
+    answering(shopping, 200, result={"statusCode": 200, "body": {"total": 6.49}})
+    shows(await press(mia, ask), "4 calls sent again")
+
+    assert sorted(orders(shopping)) == [7, 10451, 10467, 10489]
+    shows(await mia.get(f"/console/runs/{later}"), "Send again to revision 2")
+
+
+async def test_failed_calls_with_one_error_are_retried_together(mia, shopping):
+    shopping.fail_call(PRICES, 7, 2, 30, message="ValueError: no order 7", stack="")
+    ask = await mia.get(re.search(r'href="([^"]+)">Send 3 again', (await mia.get(PAGE)).text)[1])
+    shows(ask, "They failed with KeyError: 'vat' .")
+
+    answering(shopping, 200, result={"statusCode": 200, "body": 1})
+    shows(await press(mia, ask), "3 calls sent again")
+    assert sorted(orders(shopping)) == [10451, 10467, 10489]
+
+
+async def test_retried_calls_that_fail_again_are_listed_with_their_errors(mia, shopping):
+    gone = shopping.fail_call(PRICES, 7, 2, 2, kept=False)
+    answering(shopping, 422, error={"code": "RUNTIME_ERROR", "message": HOSTILE})
+
+    done = await press(mia, await mia.get(f"{PAGE}/retry"))
+
+    shows(done, "3 calls sent again", "4 calls did not succeed", HOSTILE)
+    shows(done, f'/console/runs/{gone}">order 7</a>: the event of this call is not kept')
+
+
+async def test_retries_stop_at_a_function_that_is_not_reached_and_at_the_time_limit(
+    mia, shopping, monkeypatch
+):
+    shopping.functions.call = call = Mock(side_effect=DependencyUnavailable("the function was not reached"))
+    monkeypatch.setattr(runs, "AT_ONCE", 1)
+    for seconds, said, tried in [
+        (-1, "0 calls sent again 3 calls are left. Go on", 0),
+        (20, "It stopped there: the function was not reached. 2 calls are left.", 1),
+    ]:
+        monkeypatch.setattr(runs, "RETRY_SECONDS", seconds)
+        shows(await press(mia, await mia.get(f"{PAGE}/retry")), said)
+        assert call.call_count == tried
 
 
 async def test_a_job_shows_its_progress_and_result(mia, shopping, monkeypatch):
     cause = Cause(id="e-9", source="shop", type="network.notifi.lambda.job.start", subject="all prices")
     begun = datetime.datetime.now(datetime.UTC) - datetime.timedelta(minutes=5)
     entries = [Entry(kind=kind, function=PRICES, event=cause, at=begun) for kind in (ASKED, BEGUN)]
-    store = RunStore(shopping.archive.objects, shopping.clock)
-    store.add(entries)
+    shopping.record(*entries)
     far = AsyncMock(return_value={"value": 0.3, "message": "page 3", "at": begun.isoformat()})
     monkeypatch.setattr("service.rest.runs.progress_of", far)
     page = await mia.get(f"/console/runs/{entries[0].run_id}")
 
-    assert "page 3, 30 %" in words(page)
-    assert '<progress value="0.3"' in page.text
-    assert "A Job of shop/prices began 5 min ago , and goes on." in words(page)
-    assert "Cancel this Job" in words(page)
+    shows(page, "page 3, 30 %", '<progress value="0.3"', "Cancel this Job")
+    shows(page, "A Job of shop/prices began 5 min ago , and goes on.")
     assert "It failed" not in words(page)
-    assert "Jobs All runs all prices began 5 min ago" in words(await mia.get(PAGE))
+    shows(await mia.get(PAGE), "Jobs All runs all prices began 5 min ago")
 
-    done = Entry(kind=SUCCEEDED, function=PRICES, event=cause, at=begun, result='{"prices": 7}')
-    store.add([replace(done, at=begun + datetime.timedelta(minutes=4))])
-    store.close()
-    page = await mia.get(page.url.path)
-    assert "A Job of shop/prices succeeded 1 min ago" in words(page)
-    assert "&#34;prices&#34;: 7" in page.text
+    ended = begun + datetime.timedelta(minutes=4)
+    shopping.record(replace(entries[0], kind=SUCCEEDED, at=ended, result='{"prices": 7}'))
+    shows(await mia.get(page.url.path), "A Job of shop/prices succeeded 1 min ago", '"prices": 7')
 
 
 async def test_a_run_links_to_the_log_of_its_event_in_all_functions(mia, shopping):
@@ -118,10 +138,3 @@ async def test_a_run_links_to_the_log_of_its_event_in_all_functions(mia, shoppin
     )
     assert "kn-lambda logs --correlation &#39;o;x&#39; --since 1h" in text
     assert (await mia.get(f"/console/runs/{shopping.failed}/way")).status_code == 404
-
-
-async def test_an_unknown_run_is_a_404_page(mia):
-    for run in ("0" * 16, "x"):
-        page = await mia.get(f"/console/runs/{run}")
-        assert page.status_code == 404
-        assert "there is no such run" in page.text

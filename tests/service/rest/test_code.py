@@ -10,7 +10,6 @@ import pytest
 
 from components.settings.builds import BuildSettings
 from tests.service.clients import NEWER, binary, refusal
-from tests.service.rest_world import TOKEN
 
 CODE = b"def handler(event):\n    return {'answer': 42}\n"
 PATH = "/functions/tp1/p1/code/"
@@ -37,12 +36,10 @@ def path_of(archive):
 
 
 @pytest.fixture
-def world(make, tmp_path):
+def world(make):
     build = BuildSettings(executor_image="registry.test/kaniko:1", max_files=2)
     limits = {"source_max_file_bytes": 100_000, "source_max_total_bytes": 180_000}
-    world = make(source_limits={"build": build, **limits})
-    (tmp_path / "tokens").write_text(f"{TOKEN} name=ann rights=deploy\n")
-    return world
+    return make(source_limits={"build": build, **limits}, holder="name=ann rights=deploy")
 
 
 async def deploy(client, place):
@@ -68,10 +65,7 @@ async def test_uploaded_code_is_deployed_read_again_and_deleted_with_its_functio
     place, there = first.json(), await client.head(path)
     assert [answer.status_code for answer in (before, first, second, there)] == [404, 201, 200, 200]
     assert (PATH + place["sha256"], place["size_bytes"]) == (path, len(archive))
-    assert [there.headers[f"knative-lambda-{name}"] for name in ("bucket", "key")] == [
-        place["bucket"],
-        place["key"],
-    ]
+    assert all(there.headers[f"knative-lambda-{name}"] == place[name] for name in ("bucket", "key"))
     await world.send(world.build_complete(SimpleNamespace(fields=(await deploy(client, place)).json())))
     code = await client.get("/functions/tp1/p1/revisions/1/code")
     assert code.headers["content-type"] == "application/gzip"
@@ -107,9 +101,5 @@ async def test_code_of_a_revision_that_is_gone_is_404_with_the_reason(client, wo
     await world.deploy()
     world.store.remove_contexts("")
 
-    for revision, why in {
-        "1": "kept no more",
-        "7": "remembers no revision 7",
-        "x": "numbered from 1",
-    }.items():
+    for revision, why in [("1", "kept no more"), ("7", "remembers no revision 7"), ("x", "numbered from 1")]:
         assert why in refusal(await client.get(f"/functions/tp1/p1/revisions/{revision}/code"), 404)

@@ -11,13 +11,11 @@ from types import SimpleNamespace
 import pytest
 
 from automation.durable.runs import DurableRuns
-from kn_lambda.__main__ import main
 from kn_lambda.client import Service
 from kn_lambda.commands.runs_check import suggest_check, tell_waiting
 from kn_lambda.output import Output
 from kn_lambda.settings import find
 from tests.automation.durable.shop import Shop, newer, renamed
-from tests.service.rest_world import TOKEN, serving
 
 FAILS = "fails later 1 1 a2 KeyError: 'price'"
 CODE = """
@@ -34,24 +32,22 @@ def handler(event, context):
 
 
 @pytest.fixture
-async def shop(serve, automation, tokens, monkeypatch):
+async def shop(serve, automation, tokens, terminal):
     """A shop behind a server, whose address commands know."""
     with contextlib.closing(Shop()) as shop:
         automation.durable_runs = DurableRuns(shop.executions, shop.functions, 1)
         automation.durable_checks = shop.checks
-        async with serving(serve(api_tokens_file=tokens)) as server:
-            monkeypatch.setenv("KN_LAMBDA_SERVER", server.address)
-            monkeypatch.setenv("KN_LAMBDA_TOKEN", TOKEN)
-            yield shop
+        shop.kn = await terminal(serve(api_tokens_file=tokens))
+        yield shop
 
 
 @pytest.fixture
-def runs(shop, capsys):
+def runs(shop):
     """Run a command for acme/f; return the sorted rows of its table, with single spaces, and what it says."""
 
     async def runs(command, *flags, status=0):
-        assert await asyncio.to_thread(main, ["runs", command, "acme/f", *flags]) == status
-        table, said = capsys.readouterr()
+        ended, table, said = await shop.kn("runs", command, "acme/f", *flags)
+        assert ended == status
         head, *rows = re.sub(" +", " ", table).splitlines() or [None]
         assert head in (None, "VERDICT RUNS REVISION ONE OF THEM WHY")
         return sorted(rows), said

@@ -5,17 +5,13 @@ import datetime
 import json
 import re
 
-import httpx
 import pytest
-import uvicorn
 
-from components.settings.approval_rules import GateSettings
 from kn_lambda.errors import Exit
-from kn_lambda.main import main
 from tests.automation.fakes import BEGAN
-from tests.automation.plans.test_approval_outcomes import DELETING
-from tests.service.durable_world import QUESTION, REFUNDS, begin, deploy_refunds, refunding, until
-from tests.service.rest_world import BEARER, OTHER, TOKEN
+from tests.service.console_world import GATES, deletion
+from tests.service.durable_world import QUESTION, REFUNDS, deploy_refunds, until, waiting
+from tests.service.rest_world import LINES, bearer, client_of
 
 
 def states(found):
@@ -23,8 +19,8 @@ def states(found):
 
 
 async def test_a_run_has_its_steps_and_open_callbacks(caller, run):
-    found = (await caller.get(f"/runs/{run}")).json()
-    (listed,) = (await caller.get("/runs")).json()["runs"]
+    found = await caller.json(f"/runs/{run}")
+    (listed,) = (await caller.json("/runs"))["runs"]
 
     assert (found["kind"], found["data"], found["error"]["message"]) == ("durable", {"order": 7}, "")
     assert states(found) == {"read": "succeeded", "finance": "waiting"}
@@ -46,10 +42,7 @@ async def test_an_answer_lets_a_run_go_on(caller, run):
 
 
 async def delete(client):
-    event = {"specversion": "1.0", "id": "gone", "source": "shop", "subject": str(REFUNDS)}
-    event["type"] = "io.knative.lambda.command.service.delete"
-    headers = {"Content-Type": "application/cloudevents+json"}
-    return (await client.post("/events", content=json.dumps(event), headers=headers)).json()["status"]
+    return (await client.tell(deletion(REFUNDS), "/events")).json()["status"]
 
 
 async def test_a_deletion_that_comes_again_stops_no_run_of_the_next_function(refunds, caller, run):
@@ -57,46 +50,35 @@ async def test_a_deletion_that_comes_again_stops_no_run_of_the_next_function(ref
     await until(caller, run, "cancelled")
     refunds.clock.forward(minutes=1)
     refunds.handler = await deploy_refunds(refunds)
-    later = await begin(caller, id="order-8")
-    await until(caller, later, "waiting")
+    later = await waiting(caller, "order-8")
 
     assert await delete(caller) == "skipped"
-    assert (await caller.get(f"/runs/{later}")).json()["state"] == "waiting"
+    assert (await caller.json(f"/runs/{later}"))["state"] == "waiting"
 
 
-async def test_a_deletion_stops_runs_once_it_is_approved(tmp_path):
-    world, _ = await refunding(tmp_path, gates=GateSettings(rules=DELETING))
-    (tmp_path / "tokens").write_text(f"{TOKEN} name=ann rights=deploy\n{OTHER} name=bob rights=approve\n")
-    transport = httpx.ASGITransport(app=world.app)
-    async with httpx.AsyncClient(transport=transport, base_url="http://service", headers=BEARER) as ann:
-        waiting = await begin(ann)
-        await until(ann, waiting, "waiting")
-        parked = await delete(ann)
-        state = (await ann.get(f"/runs/{waiting}")).json()["state"]
-        (plan,) = (await ann.get("/plans")).json()["plans"]
-        approved = await ann.post(
-            f"/plans/{plan['plan_id']}/approve", headers={"Authorization": f"Bearer {OTHER}"}
-        )
-        await until(ann, waiting, "cancelled")
-    await world.close()
+async def test_a_deletion_stops_runs_once_it_is_approved(make):
+    await deploy_refunds(world := make(gates=GATES))
+    world.give("name=ann rights=deploy", LINES["approver"])
+    run = await waiting(ann := client_of(world))
+    assert (await delete(ann), (await ann.json(f"/runs/{run}"))["state"]) == ("parked", "waiting")
 
-    assert (parked, state, approved.json()["status"]) == ("parked", "waiting", "deleted")
+    (plan,) = (await ann.json("/plans"))["plans"]
+    approved = await ann.post(f"/plans/{plan['plan_id']}/approve", headers=bearer("approver"))
+
+    assert approved.json()["status"] == "deleted"
+    await until(ann, run, "cancelled")
 
 
-async def test_an_error_is_an_answer_too(caller, run):
+async def test_an_invalid_answer_is_refused_and_an_error_is_an_answer_too(caller, run):
+    for said in ({}, {"result": 1, "error": "x"}, {"reslut": 1}, {"result": 1, "step": 2}, {"error": 7}, []):
+        assert (await caller.post(f"/runs/{run}/answer", json=said)).status_code == 400, said
+    assert (await caller.json(f"/runs/{run}"))["state"] == "waiting"
+
     await caller.post(f"/runs/{run}/answer", json={"error": "nobody is here"})
     found = await until(caller, run, "failed")
 
     assert found["error"]["message"] == "nobody is here"
     assert found["duration_ms"] > 0
-
-
-@pytest.mark.parametrize(
-    "said", [{}, {"result": 1, "error": "x"}, {"reslut": 1}, {"result": 1, "step": 2}, {"error": 7}, []]
-)
-async def test_an_invalid_answer_is_refused_and_the_run_waits_on(caller, run, said):
-    assert (await caller.post(f"/runs/{run}/answer", json=said)).status_code == 400
-    assert (await caller.get(f"/runs/{run}")).json()["state"] == "waiting"
 
 
 async def test_a_run_is_cancelled_once(caller, run):
@@ -125,48 +107,26 @@ async def test_a_run_that_failed_goes_on_from_a_step(caller, refunds, run):
 
 
 async def test_a_log_of_a_run_has_the_lines_of_all_its_calls(caller, refunds, run):
-    began = datetime.datetime.fromisoformat((await caller.get(f"/runs/{run}")).json()["began_at"]).timestamp()
+    began = datetime.datetime.fromisoformat((await caller.json(f"/runs/{run}"))["began_at"]).timestamp()
 
     def ends(event):
         said = {
-            "message": "the event was handled",
-            "logger": "wrapper",
             "invocation": {"id": event, "duration_ms": 150},
+            "cloudevent": {"id": event, "source": "shop"},
         }
-        return json.dumps(said | {"cloudevent": {"id": event, "source": "shop"}})
+        return json.dumps({"message": "the event was handled", "logger": "wrapper", **said})
 
     lines = ["another", ends("other"), "first", ends("order-7"), "another", ends("other"), "second"]
     for number, text in enumerate([*lines, ends("order-7"), "later"]):
         refunds.pods.write("pod-a", began + 1 + number / 10 - BEGAN, text)
     log = (await caller.get(f"/runs/{run}/logs", headers={"accept": "text/plain"})).text
 
-    assert [line.partition(" ")[2] for line in log.splitlines()] == [
-        "first",
-        ends("order-7"),
-        "second",
-        ends("order-7"),
-    ]
+    assert re.findall("pod-a (.*)", log) == ["first", ends("order-7"), "second", ends("order-7")]
 
 
 @pytest.fixture
-async def kn(refunds, monkeypatch, capsys):
-    """Runs a command against the application; returns its exit status and what it prints."""
-    server = uvicorn.Server(uvicorn.Config(refunds.app, port=0, lifespan="off", log_config=None))
-    serving = asyncio.create_task(server.serve())
-    while not server.started:
-        await asyncio.sleep(0.01)
-    port = server.servers[0].sockets[0].getsockname()[1]
-    monkeypatch.setenv("KN_LAMBDA_SERVER", f"http://127.0.0.1:{port}")
-    monkeypatch.setenv("KN_LAMBDA_TOKEN", TOKEN)
-
-    async def run(*words):
-        status = await asyncio.to_thread(main, list(words))
-        told = capsys.readouterr()
-        return status, told.out, told.err
-
-    yield run
-    server.should_exit = server.force_exit = True
-    await serving
+async def kn(refunds, terminal):
+    return await terminal(refunds)
 
 
 async def test_a_run_is_answered_in_a_terminal(kn, caller, run):
@@ -203,8 +163,7 @@ async def test_a_run_is_refused_and_cancelled_in_a_terminal(kn, caller, run):
     assert (await kn("runs", "callback", run, "--fail", "too late"))[0] == Exit.DONE
     assert (await until(caller, run, "failed"))["error"]["message"] == "too late"
 
-    other = await begin(caller, "order-8")
-    await until(caller, other, "waiting")
+    other = await waiting(caller, "order-8")
     assert "(1 run stopped)" in (await kn("delete", str(REFUNDS)))[2]
     assert (await kn("runs", "cancel", other))[0] == Exit.DONE
     await until(caller, other, "cancelled")

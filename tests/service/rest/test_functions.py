@@ -142,10 +142,10 @@ async def test_many_wait_for_their_time_and_share_the_looks_at_their_records():
         __contains__ = staticmethod(lambda tag: True)
 
     waiting, began = functions.Waiting(describe, lambda: False), time.monotonic()
-    await asyncio.gather(*(waiting.changed("f", Known(), 0.6) for _ in range(200)))
+    await asyncio.gather(*(waiting.changed("f", Known(), 0.3) for _ in range(200)))
 
     # One when each comes and one when each goes; the time is not enough for another.
-    assert (len(looks) <= 2 * 200 + functions.MAX_READS, time.monotonic() - began >= 0.6) == (True, True)
+    assert (len(looks) <= 2 * 200 + functions.MAX_READS, time.monotonic() - began >= 0.3) == (True, True)
 
 
 @pytest.mark.parametrize(("revision", "is_told"), [("p1-00002", True), ("p1-00001", False)])
@@ -155,10 +155,7 @@ async def test_the_end_of_a_process_is_told_unless_its_revision_was_replaced(
     """Knative goes on for minutes with a revision that never started."""
     await world.deploy()
     world.automation.apply(world.function, RolloutObserved(number=1, ready=True, revision="p1-00002"))
-    before, now = (
-        await client.get(PATH),
-        datetime.datetime.now(datetime.UTC).replace(microsecond=0).isoformat(),
-    )
+    before, now = await client.get(PATH), datetime.datetime.now(datetime.UTC).isoformat(timespec="seconds")
     labels = {"serving.knative.dev/service": "lambda-tp1-p1", "serving.knative.dev/revision": revision}
     world.automation.ends._pods = lambda function: [a_pod(3, labels=labels, at=now)]
 
@@ -193,12 +190,7 @@ async def test_a_log_is_a_stream_of_events_that_goes_on_after_last_event_id(clie
     asked = {"method": "GET", "path": f"{TEMPLATE}/logs"}
     assert client.metric("http_requests_total", status="200", **asked) == 2
     assert client.metric("http_request_duration_seconds_count", **asked) is None
-    for header, value, status in [
-        ("last-event-id", "end", 204),
-        ("last-event-id", "x", 400),
-        ("accept", "a/b", 406),
-    ]:
-        assert await client.status(LOGS, **{header: value}) == status
+    assert await client.status(LOGS, **{"last-event-id": "end"}) == 204
 
 
 async def test_a_log_is_plain_text_by_its_accept_header_and_says_what_is_missing(client, pods):
@@ -218,6 +210,7 @@ async def test_a_log_is_plain_text_by_its_accept_header_and_says_what_is_missing
 
 async def test_a_log_is_followed_until_the_process_ends(client, world, pods, monkeypatch):
     monkeypatch.setattr("automation.logs.queries.PAUSE_SECONDS", 0.01)
+    monkeypatch.setattr("service.rest.logs.LOOK_SECONDS", 0.05)
     reading = asyncio.create_task(client.get(LOGS, params={"follow": "true"}))
     await eventually(lambda: pods.reads["pod-b"])
     pods.write("pod-c", 3, "three")

@@ -50,16 +50,13 @@ async def test_plans_are_listed_until_they_are_approved_or_expire_the_next_first
     plan, _ = (await client.json("/plans", limit=2))["plans"]
 
     assert len(read) == 2, "a page reads no stacks but its own"
-    assert (plan["event_id"], plan["gates"], plan["changes"]) == (
-        "delete zed/a",
-        ["no-deleting"],
-        {"delete": 5},
+    assert (
+        plan.items()
+        >= {"event_id": "delete zed/a", "gates": ["no-deleting"], "changes": {"delete": 5}}.items()
     )
     assert plan["expires_at"] > plan["parked_at"]
-    assert (
-        plan["approve"]
-        == f"send event delete zed/a of network.notifi.tp1 again, with planid {plan['plan_id']}"
-    )
+    advice = f"send event delete zed/a of network.notifi.tp1 again, with planid {plan['plan_id']}"
+    assert plan["approve"] == advice
     for limit in (1, 2, 3, 4, 100):
         assert await listed(client, "/plans", limit=limit) == NAMES
     assert await listed(client, "/plans", third_party_id="acme") == ["acme/b", "acme/c"]

@@ -2,6 +2,7 @@
 
 import contextlib
 import datetime
+from itertools import product
 
 import pytest
 from starlette.requests import Request
@@ -21,7 +22,7 @@ from service.tokens import Tokens
 from tests.automation.calls.ended_pods import a_pod
 from tests.automation.conftest import DIGEST
 from tests.service.clients import DATA, Clock, refusal
-from tests.service.console_world import browser_of, sign_in
+from tests.service.console_world import browser_of, shows, sign_in
 from tests.service.rest_world import BEARER, OTHER, TOKEN, bearer, client_of
 from tests.tinyserver import Answer
 
@@ -46,11 +47,8 @@ async def test_readers_have_a_rate_that_wrong_credentials_do_not_use_up(make):
     assert [await browser.status(path, **BEARER) for path in ("/builds", "/console")] == [200, 200]
     assert refusal(await browser.get("/builds", headers=BEARER), 429)
     page = await browser.get("/console")
-    assert (page.status_code, "Too many requests" in page.text, "retry-after" in page.headers) == (
-        429,
-        True,
-        True,
-    )
+    shows(page, "Too many requests", status=429)
+    assert "retry-after" in page.headers
     assert await browser.status("/ready") == 200
 
 
@@ -152,25 +150,16 @@ async def test_a_wrong_query_is_refused_with_all_its_problems(client, world):
 
 
 async def test_what_is_not_there_is_not_found(client):
-    asked = [
-        ("GET", "/functions/acme/nobody"),
-        ("GET", "/functions/acme/%2E%2E"),
-        ("GET", "/functions/a b/c"),
-    ]
-    asked += [
+    builds, runs = ("build-00000000", "a..b", "%2e%2e"), ("0" * 16, "x", "0" * 17)
+    for method, path in [
+        *product(["GET"], ("/functions/acme/nobody", "/functions/acme/%2E%2E", "/functions/a b/c")),
+        *product(["GET"], ("/functions/a/b/logs", "/functions/a/b/restore")),
         ("POST", "/functions/a/b/drift"),
-        ("GET", "/functions/a/b/logs"),
-        ("GET", "/functions/a/b/restore"),
-    ]
-    for build in ("/builds/build-00000000", "/builds/a..b", "/builds/%2e%2e"):
-        asked += [
-            ("GET", build),
-            ("GET", f"{build}/logs"),
-            ("POST", f"{build}/cancel"),
-            ("POST", f"{build}/retry"),
-        ]
-
-    for method, path in asked:
+        *(("GET", f"/builds/{one}{part}") for one in builds for part in ("", "/logs")),
+        *(("POST", f"/builds/{one}/{action}") for one in builds for action in ("cancel", "retry")),
+        *(("GET", f"/runs/{one}") for one in runs),
+        *(("POST", f"/runs/{one}/retry") for one in runs),
+    ]:
         assert refusal(await client.request(method, path), 404).startswith("not_found: ")
     assert "set DEAD_LETTERS_URL" in refusal(await client.get("/api/dlq"), 404)
 
