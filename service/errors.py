@@ -13,14 +13,10 @@ from service.rate_limits import RateLimited
 from service.request_context import RequestContext
 
 
-class _SendersError(PlatformError):
-    fault = Fault.SENDER
-    error_type = "validation_error"
-
-
-class Unauthorized(_SendersError):
+class Unauthorized(PlatformError):
     """The request has no valid credentials."""
 
+    fault = Fault.SENDER
     status = 401
     error_type = "unauthorized"
     challenge: ClassVar[str] = "Bearer"
@@ -37,60 +33,73 @@ class NotIdentified(Unauthorized):
     """The identity provider's token is not accepted; the sign-in page shows the reason."""
 
 
-class AccessDenied(_SendersError):
+class AccessDenied(PlatformError):
     """The sender has no right to do this."""
 
+    fault = Fault.SENDER
     status = 403
     error_type = "forbidden"
 
 
-class NotFound(_SendersError):
+class NotFound(PlatformError):
     """Nothing is served at this path."""
 
+    fault = Fault.SENDER
     status = 404
     error_type = "not_found"
 
 
-class StateConflict(_SendersError):
+class StateConflict(PlatformError):
     """The present state does not allow the request."""
 
+    fault = Fault.SENDER
     status = 409
     error_type = "conflict"
 
 
-class NotAcceptable(_SendersError):
+class NotAcceptable(PlatformError):
     """The response is not available in any content type that the sender accepts."""
 
+    fault = Fault.SENDER
     status = 406
+    error_type = "validation_error"
 
 
-class MethodNotAllowed(_SendersError):
+class MethodNotAllowed(PlatformError):
     """The path is served, but not with this method; `allowed` is the value of the Allow header."""
 
+    fault = Fault.SENDER
     status = 405
+    error_type = "validation_error"
 
     def __init__(self, allowed: str) -> None:
         super().__init__(f"the method is not allowed here; allowed: {allowed}")
         self.allowed = allowed
 
 
-class BodyTimeout(_SendersError):
+class BodyTimeout(PlatformError):
     """The body did not arrive in time."""
 
+    fault = Fault.SENDER
     status = 408
+    error_type = "validation_error"
     retry_after = 5.0
 
 
-class PayloadTooLarge(_SendersError):
+class PayloadTooLarge(PlatformError):
     """The body is longer than the limit; the rest of it was not read."""
 
+    fault = Fault.SENDER
     status = 413
+    error_type = "validation_error"
 
 
-class UnknownEncoding(_SendersError):
+class UnknownEncoding(PlatformError):
     """The body is packed by what is not read here."""
 
+    fault = Fault.SENDER
     status = 415
+    error_type = "validation_error"
 
 
 class UnexpectedError(PlatformError):

@@ -2,27 +2,51 @@
 
 import os
 import shutil
+from functools import partial
 from pathlib import Path
 
 import axe_playwright_python
 import pytest
+import pytest_asyncio
 
 from tests.service.console_world import populated
 from tests.service.rest_world import TOKEN, serving
 
 CHROMIUM = shutil.which("chromium")
+_NEEDLESS = (
+    # Pages of a window's own frame, and processes and frames that are kept ready: half of the CPU time.
+    "WebUIOmniboxPopup,WebUIOmniboxAimPopup,PreloadTopChromeWebUI,InitialWebUI,WebUIReloadButton",
+    "SpareRendererForSitePerProcess,RenderDocument,BackForwardCache",
+    # This list takes the place of Playwright's own.
+    "AvoidUnnecessaryBeforeUnloadCheckSync,DestroyProfileOnBrowserClose,HttpsUpgrades,LensOverlay,MediaRouter",
+    "PaintHolding,OptimizationHints,NetworkTimeServiceQuerying,AimEnabled,PreconnectToSearch",
+)
+FLAGS = ["--no-sandbox", "--disable-gpu", f"--disable-features={','.join(_NEEDLESS)}"]
 AXE = (Path(axe_playwright_python.__file__).parent / "axe.min.js").read_text()
 MARKS = [
     pytest.mark.browser,
     pytest.mark.skipif(CHROMIUM is None, reason="needs a browser: apt-get install chromium"),
+    pytest.mark.asyncio(loop_scope="session"),  # that of the one browser
 ]
+PHONE = {"width": 390, "height": 844}
+FAULTS = """async (runOnly) => {
+    const found = await axe.run({ ...(runOnly && { runOnly }), resultTypes: ["violations"] });
+    if (!found.passes.length) return ["axe has checked nothing"];
+    return found.violations.flatMap((one) => one.nodes.map((node) => [one.help, node.html]));
+}"""
+fixture = partial(pytest_asyncio.fixture, loop_scope="session")
 
 
-async def signed_in(browser, server, path="/console", **context):
-    """Return a page after its sign-in, and what the browser complains about from then on."""
+async def signed_in(browser, server, path="/console", clock=False, **context):
+    """Return a page after its sign-in, and what the browser complains about from then on.
+
+    With `clock` the test can move the page's time on.
+    """
     page = await (await browser.new_context(**context)).new_page()
     page.set_default_timeout(20_000)
     complaints = []
+    if clock:
+        await page.clock.install()
     await page.goto(server.address + path)
     await page.get_by_label("Token").fill(TOKEN)
     await page.keyboard.press("Enter")
@@ -52,41 +76,60 @@ def pages_of(world):
 
 
 async def show(page, name):
-    """Take pictures where they are asked for; nothing is wider than the window, or markup of a user."""
+    """Take pictures if CONSOLE_PICTURES names a folder; nothing is wider than a phone, or a user's markup."""
+    await page.set_viewport_size(PHONE)
     if pictures := os.environ.get("CONSOLE_PICTURES"):
         await picture(page, Path(pictures), name)
-    assert await page.locator("main").evaluate("main => main.scrollWidth") <= 390, name
-    assert await page.locator("#injected").count() == 0
+    widths = await page.locator("html, main").evaluate_all("all => all.map(one => one.scrollWidth)")
+    assert (max(widths) <= PHONE["width"], await page.locator("#injected").count()) == (True, 0), name
+
+
+async def faults(page):
+    """Return what axe finds, which needs `bypass_csp`. A dark page differs in its colours alone."""
+    if not await page.evaluate("'axe' in window"):
+        await page.add_script_tag(content=AXE)
+    found = []
+    for scheme, rules in (("dark", ["color-contrast", "link-in-text-block"]), ("light", None)):
+        await page.emulate_media(color_scheme=scheme)
+        found += await page.evaluate(FAULTS, rules)
+    return found
 
 
 async def picture(page, folder, name):
     await page.screenshot(path=folder / f"{name}-phone.png", full_page=True)
     await page.set_viewport_size({"width": 1200, "height": 800})
-    for scheme in ("light", "dark"):
+    for scheme in ("dark", "light"):
         await page.emulate_media(color_scheme=scheme)
         await page.screenshot(path=folder / f"{name}-{scheme}.png", full_page=True)
-    await page.emulate_media(color_scheme="light")
-    await page.set_viewport_size({"width": 390, "height": 844})
+    await page.set_viewport_size(PHONE)
 
 
-@pytest.fixture
+@fixture
 async def world(tmp_path):
-    world = await populated(tmp_path)
+    world = await populated(tmp_path, holder="name=ann rights=deploy,approve")
     yield world
     await world.close()
 
 
-@pytest.fixture
+@fixture
 async def server(world):
     async with serving(world) as server:
         yield server
 
 
-@pytest.fixture
-async def browser():
+@fixture(scope="session")
+async def chromium():
     from playwright.async_api import async_playwright
 
     async with async_playwright() as playwright:
-        browser = await playwright.chromium.launch(executable_path=CHROMIUM, args=["--no-sandbox"])
+        browser = await playwright.chromium.launch(executable_path=CHROMIUM, args=FLAGS)
         yield browser
         await browser.close()
+
+
+@fixture
+async def browser(chromium):
+    """The browser, without the pages of other tests."""
+    yield chromium
+    for context in chromium.contexts:
+        await context.close()

@@ -2,33 +2,26 @@
 
 import time
 
-import httpx
-import pytest
-
 from automation.events.model import FunctionId
 from service.sign_in_links import link
-from tests.browser.pages import AXE, MARKS, serving, signed_in
-from tests.service.durable_world import QUESTION, REFUNDS, begin, deploy_refunds, until
-from tests.service.rest_world import BEARER, TOKEN
+from tests.browser.pages import MARKS, PHONE, faults, fixture, serving, signed_in
+from tests.service.durable_world import QUESTION, REFUNDS, deploy_refunds, until, waiting
+from tests.service.rest_world import TOKEN, client_of
 from tests.service.shop_world import PRICES, shop
 
 pytestmark = MARKS
 
-PHONE = {"width": 390, "height": 844}
 
-
-@pytest.fixture
+@fixture
 async def world(tmp_path):
-    world = await shop(tmp_path, others=3)
-    (tmp_path / "tokens").write_text(f"{TOKEN} name=Mia rights=deploy,approve\n")
+    world = await shop(tmp_path, others=3, holder="name=Mia rights=deploy,approve")
     yield world
     await world.close()
 
 
-@pytest.fixture
+@fixture
 async def page(browser, world):
     async with serving(world) as server:
-        # axe is put into pages, which their policy forbids.
         page, complaints = await signed_in(browser, server, viewport=PHONE, bypass_csp=True)
         page.home = f"{server.address}/console"
         yield page
@@ -40,14 +33,13 @@ async def page(browser, world):
 async def look(page):
     """Check what every page has to be: no wider than a phone, and without a fault that axe finds."""
     assert await page.evaluate("document.documentElement.scrollWidth") <= PHONE["width"]
-    for scheme in ("light", "dark"):
-        await page.emulate_media(color_scheme=scheme)
-        await page.evaluate(AXE)
-        faults = (await page.evaluate("axe.run()"))["violations"]
-        assert [(one["help"], node["html"]) for one in faults for node in one["nodes"]] == []
+    assert await faults(page) == []
 
 
-async def test_why_did_it_fail_last_night(page):
+async def test_which_function_fails_today_and_why(page):
+    row = page.locator("tr", has_text="prices")
+    await row.get_by_role("img", name="calls, 3 failed").wait_for()
+    assert (await row.locator(".fails").bounding_box())["height"] > 0
     await look(page)
     await page.get_by_role("link", name="3 calls failed").press("Enter")
 
@@ -56,13 +48,6 @@ async def test_why_did_it_fail_last_night(page):
     assert '"country": "CH"' in await page.get_by_label("The event's data").inner_text()
     await page.get_by_text("Whole stack").click()
     assert "Traceback" in await page.get_by_label("The error").inner_text()
-    await look(page)
-
-
-async def test_which_function_is_used_and_fails_today(page):
-    row = page.locator("tr", has_text="prices")
-    await row.get_by_role("img", name="calls, 3 failed").wait_for()
-    assert (await row.locator(".fails").bounding_box())["height"] > 0
     await look(page)
 
 
@@ -132,10 +117,8 @@ async def test_unfolded_parts_stay_open_when_the_page_is_reloaded(page):
 
 async def test_what_does_it_wait_for(page, world):
     await deploy_refunds(world)
-    transport = httpx.ASGITransport(app=world.app)
-    async with httpx.AsyncClient(transport=transport, base_url="http://service", headers=BEARER) as rest:
-        run = await begin(rest)
-        await until(rest, run, "waiting")
+    async with client_of(world) as rest:
+        run = await waiting(rest)
 
         await page.goto(f"{page.home}/functions/{REFUNDS}")
         await look(page)
@@ -150,12 +133,12 @@ async def test_what_does_it_wait_for(page, world):
         await typed.fill('{"yes": 1}')
         await look(page)
         async with page.expect_response(lambda answer: answer.request.method == "GET" and run in answer.url):
-            pass  # the page is read again
+            await page.evaluate("document.querySelector('live-view').refresh()")
         assert await typed.input_value() == '{"yes": 1}'
 
         await question.get_by_role("button", name="Send this answer").click()
-        await page.get_by_text("It returned").wait_for()
         assert (await until(rest, run, "succeeded"))["result"] == {"yes": 1}
+        await page.get_by_text("It returned").wait_for()
         await look(page)
 
 

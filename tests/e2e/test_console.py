@@ -1,18 +1,11 @@
 """The console on the whole local platform: from typed code to an answer, without leaving the browser."""
 
-import shutil
-
-import pytest
 import pytest_asyncio
 from playwright.async_api import async_playwright
 
-CHROMIUM = shutil.which("chromium")
+from tests.browser.pages import CHROMIUM, FLAGS, MARKS
 
-pytestmark = [
-    pytest.mark.browser,
-    pytest.mark.skipif(CHROMIUM is None, reason="needs a browser: apt-get install chromium"),
-    pytest.mark.asyncio(loop_scope="session"),
-]
+pytestmark = MARKS
 
 BROKEN = "def handler(event):\n    print('about to fail')\n    return event['nme']\n"
 FUNCTION = "browser/typed"
@@ -21,7 +14,7 @@ FUNCTION = "browser/typed"
 @pytest_asyncio.fixture(loop_scope="session")
 async def page(session):
     async with async_playwright() as playwright:
-        browser = await playwright.chromium.launch(executable_path=CHROMIUM, args=["--no-sandbox"])
+        browser = await playwright.chromium.launch(executable_path=CHROMIUM, args=FLAGS)
         page = await browser.new_page()
         page.set_default_timeout(60_000)
         await page.goto(f"{session.addresses.service}/console")

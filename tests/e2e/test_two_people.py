@@ -9,15 +9,14 @@ import signal
 import sys
 from pathlib import Path
 
-import pytest
 import pytest_asyncio
 from playwright.async_api import async_playwright
 
 from kn_lambda.errors import Exit
 from local.api_tokens import named_tokens
-from tests.browser.pages import CHROMIUM, MARKS
+from tests.browser.pages import CHROMIUM, FLAGS, MARKS
 
-pytestmark = [*MARKS, pytest.mark.asyncio(loop_scope="session")]
+pytestmark = MARKS
 
 NAME = "people/refund"
 GATES = [{"name": "no-deleting", "when": {"steps": ["delete"], "kinds": ["Service"]}}]
@@ -76,7 +75,7 @@ async def gated(session):
 @pytest_asyncio.fixture(loop_scope="session")
 async def page():
     async with async_playwright() as playwright:
-        browser = await playwright.chromium.launch(executable_path=CHROMIUM, args=["--no-sandbox"])
+        browser = await playwright.chromium.launch(executable_path=CHROMIUM, args=FLAGS)
         yield await browser.new_page()
         await browser.close()
 

@@ -30,11 +30,13 @@ from components import naming
 from components.manifests import rabbitmq_cluster, rabbitmq_topology
 from components.topology import TopologyArgs
 from tests import authority
-from tests.rabbitmq.sinks import TOKEN, Sink
+from tests.rabbitmq.sinks import TOKEN, Forked, Sink
 
 # Debian's program in /usr/sbin would start the system's server, as another user.
 FOLDERS = [*(one for one in os.get_exec_path() if not one.endswith("/sbin")), "/usr/lib/rabbitmq/bin"]
 SERVER = shutil.which("rabbitmq-server", path=os.pathsep.join(FOLDERS))
+COUNTED_MS = 200
+"""How often RabbitMQ counts what its management API tells; tests would wait for its usual five seconds."""
 PASSWORD = "not-a-secret-in-a-test"
 ARGS = TopologyArgs(
     namespace="knative-lambda-dev",
@@ -59,7 +61,7 @@ def eventually(probe, seconds=30):
     deadline = time.monotonic() + seconds
     while not (answer := probe()):
         assert time.monotonic() < deadline, "it never came true"
-        time.sleep(0.1)
+        time.sleep(0.03)
     return answer
 
 
@@ -119,6 +121,11 @@ class Operator:
     def __init__(self, rabbit, vhost):
         self.rabbit = rabbit
         self.vhost = vhost
+
+    def declare(self):
+        """Declare all that an environment does."""
+        for manifest in (rabbitmq_topology.topology(ARGS) | rabbitmq_topology.connections(ARGS)).values():
+            self.apply(manifest)
 
     def apply(self, manifest):
         spec = manifest["spec"]
@@ -181,6 +188,7 @@ def serving(home, **settings):
         )
         # As RabbitMQ's operator has it where a cluster names its authority (internal/resource/configmap.go).
         + f"ssl_options.cacertfile = {home}/ca.crt\nssl_options.verify = verify_peer\n"
+        + f"collect_statistics_interval = {COUNTED_MS}\n"
     )
     (home / "enabled_plugins").write_text("[rabbitmq_management,rabbitmq_prometheus].\n")
     environment = {
@@ -197,32 +205,30 @@ def serving(home, **settings):
         "RABBITMQ_LOG_BASE": str(home / "log"),
         "RABBITMQ_PID_FILE": str(home / "pid"),
         # Events that a full queue did not take are handed to it again after this time, else 3 minutes.
-        "RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS": "-rabbit dead_letter_worker_publisher_confirm_timeout 500",
+        "RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS": "-rabbit dead_letter_worker_publisher_confirm_timeout 100"
+        f" -rabbit quorum_tick_interval {COUNTED_MS}",
     }
-    processes = []
 
-    def begin():
-        with (home / "out").open("ab") as out:
-            processes.append(subprocess.Popen([SERVER], env=environment, stdout=out, stderr=out, cwd=home))
-        _wait(processes[-1], server, home / "out")
-
-    def end():
-        processes[-1].terminate()
-        processes[-1].wait(30)
+    def control(command):
+        subprocess.run(["rabbitmqctl", command], env=environment, capture_output=True, check=True)
 
     @contextlib.contextmanager
     def away():
-        end()
+        # Erlang stays: to load its code takes most of the time of a start.
+        control("stop_app")
         yield
-        begin()
+        control("start_app")
 
     url = f"http://127.0.0.1:{management}"
     server = Rabbit(amqp, tls, url, home / "ca.crt", metrics, metrics_tls, named / "ca.crt", away)
+    with (home / "out").open("ab") as out:
+        process = subprocess.Popen([SERVER], env=environment, stdout=out, stderr=out, cwd=home)
     try:
-        begin()
+        _wait(process, server, home / "out")
         yield server
     finally:
-        end()
+        process.terminate()
+        process.wait(30)
         # Erlang's name server is started on the way and stays.
         subprocess.run(["epmd", "-kill"], env=environment, capture_output=True, check=False)
         shutil.rmtree(home, ignore_errors=True)
@@ -233,9 +239,9 @@ def _wait(process, server, out):
     while True:
         assert process.poll() is None, out.read_text()[-2000:]
         try:
-            server.call("GET", "overview")
-            return
-        except (OSError, AssertionError):  # not listening yet, or its parts are not registered yet
+            # This listener is the last thing to start: the management API answers before it can do all.
+            return socket.create_connection(("127.0.0.1", server.tls_port)).close()
+        except OSError:
             assert time.monotonic() < deadline, out.read_text()[-2000:]
             time.sleep(0.2)
 
@@ -246,12 +252,7 @@ def vhost(rabbit):
     name = f"test-{uuid.uuid4().hex[:8]}"
     rabbit.call("PUT", f"vhosts/{name}", {})
     rabbit.call("PUT", f"permissions/{name}/guest", {"configure": ".*", "write": ".*", "read": ".*"})
-    operator = Operator(rabbit, name)
-    for manifest in [
-        *rabbitmq_topology.topology(ARGS).values(),
-        *rabbitmq_topology.connections(ARGS).values(),
-    ]:
-        operator.apply(manifest)
+    Operator(rabbit, name).declare()
     yield name
     rabbit.call("DELETE", f"vhosts/{name}")
 
@@ -271,7 +272,8 @@ def variables(rabbit, vhost, tmp_path):
         "PORT": "0",
         "LOG_LEVEL": "info",
         "DRAIN_DELAY_SECONDS": "0",
-        "PATIENCE_SECONDS": "1",
+        "PATIENCE_SECONDS": "0.5",
+        "REPLAY_DELAY_MS": "0",
         "RABBITMQ_URL": f"amqps://127.0.0.1:{rabbit.tls_port}/{vhost}",
         "RABBITMQ_USERNAME_FILE": str(tmp_path / "username"),
         "RABBITMQ_PASSWORD_FILE": str(tmp_path / "password"),
@@ -285,16 +287,24 @@ def variables(rabbit, vhost, tmp_path):
 
 @pytest.fixture
 def start(variables):
-    """Starts sinks, and ends them."""
+    """Starts sinks or other programs, and ends them."""
     started = []
 
-    def run(**changed):
-        started.append(Sink({"PATH": os.environ["PATH"], **variables, **changed}))
+    def run(module="service.dead_letters", launch=Forked, **changed):
+        started.append(Sink({"PATH": os.environ["PATH"], **variables, **changed}, module, launch))
         return started[-1]
 
     yield run
     for sink in started:
         sink.close()
+
+
+@pytest.fixture
+def as_consumer(tmp_path):
+    """What a consumer is told beside that; it is guest, who may read events."""
+    (tmp_path / "guest").write_text("guest")
+    login = dict.fromkeys(("RABBITMQ_USERNAME_FILE", "RABBITMQ_PASSWORD_FILE"), str(tmp_path / "guest"))
+    return {"module": "service.consumer", "EVENTS_QUEUE": ARGS.events_queue, **login}
 
 
 @pytest.fixture
@@ -320,7 +330,7 @@ def taker(rabbit, vhost):
             await queue.consume(on_event)
             ready.set()
             while not ended.is_set():
-                await asyncio.sleep(0.05)
+                await asyncio.sleep(0.01)
 
     thread = threading.Thread(target=lambda: asyncio.run(take()))
     thread.start()

@@ -1,6 +1,9 @@
 """The dead letter program as a process, told what its Deployment tells it."""
 
 import json
+import multiprocessing
+import os
+import runpy
 import subprocess
 import sys
 import threading
@@ -8,6 +11,8 @@ from pathlib import Path
 from queue import Queue
 
 import httpx
+
+from automation.dead_letters import rabbitmq
 
 ROOT = Path(__file__).parents[2]
 BODY = b"<not-json>\xff"
@@ -26,22 +31,53 @@ LETTER = {
 }
 
 
+def spawned(module, environment):
+    """Start a program as its container does."""
+    how = {"stdout": subprocess.PIPE, "stderr": subprocess.STDOUT, "text": True}
+    return subprocess.Popen([sys.executable, "-m", module], cwd=ROOT, env=environment, **how)
+
+
+class Forked:
+    """The same in a twentieth of the time, as a copy of a process that has done the imports."""
+
+    def __init__(self, module, environment, heartbeat_seconds=rabbitmq.HEARTBEAT_SECONDS):
+        forking = multiprocessing.get_context("forkserver")
+        forking.set_forkserver_preload(
+            [__name__, "service.dead_letters.app", "service.server", "automation.consumer", "uvloop"]
+        )
+        reader, writer = forking.Pipe(duplex=False)
+        with reader, writer:
+            self._process = forking.Process(
+                target=_run, args=(module, environment, writer, heartbeat_seconds)
+            )
+            self._process.start()
+            self.stdout = os.fdopen(os.dup(reader.fileno()))
+        self.kill, self.terminate = self._process.kill, self._process.terminate
+
+    def wait(self, seconds=None):
+        """Return the exit status; None: it still runs."""
+        self._process.join(seconds)
+        return self._process.exitcode
+
+
+def _run(module, environment, output, heartbeat_seconds):
+    for number in (1, 2):
+        os.dup2(output.fileno(), number)
+    os.environ.clear()
+    os.environ.update(environment)
+    rabbitmq.HEARTBEAT_SECONDS = heartbeat_seconds
+    runpy.run_module(module, run_name="__main__")
+
+
 class Sink:
     """A running sink, or another program of ours that listens."""
 
-    def __init__(self, environment, module="service.dead_letters"):
-        self.process = subprocess.Popen(
-            [sys.executable, "-m", module],
-            cwd=ROOT,
-            env=environment,
-            stdout=subprocess.PIPE,
-            stderr=subprocess.STDOUT,
-            text=True,
-        )
+    def __init__(self, environment, module="service.dead_letters", launch=spawned):
+        self.process = launch(module, environment)
         self.lines = Queue()
         self.reader = threading.Thread(target=self._read)
         self.reader.start()
-        self.client = httpx.Client(base_url=self._listening(), timeout=30, trust_env=False)
+        self.client = httpx.Client(base_url=self._listening(), timeout=30, trust_env=False, verify=False)
 
     def _read(self):
         for line in self.process.stdout:

@@ -3,9 +3,7 @@
 import asyncio
 import http.server
 import json
-import os
-import signal
-import threading
+from functools import partial
 
 import pytest
 from aio_pika.exceptions import AMQPError
@@ -14,12 +12,12 @@ from automation import consumer as dispatcher
 from automation.consumer import Dispatcher
 from automation.dead_letters import rabbitmq
 from automation.dead_letters.rabbitmq import RabbitmqLetters
-from components.manifests import rabbitmq_topology
 from service.consumer.__main__ import Metrics
 from service.consumer.settings import read
 from tests.rabbitmq.conftest import ARGS, Operator, eventually
 from tests.rabbitmq.proxy import Proxy
-from tests.rabbitmq.sinks import Sink
+from tests.rabbitmq.sinks import Forked, spawned
+from tests.servers import answering
 
 pytestmark = pytest.mark.rabbitmq
 
@@ -50,43 +48,18 @@ def subscriber():
             pass
 
     server = http.server.ThreadingHTTPServer(("127.0.0.1", 0), Handler)
-    thread = threading.Thread(target=server.serve_forever)
-    thread.start()
     server.seen, server.answers, server.paths, server.replies = seen, answers, paths, replies
-    yield server
-    server.shutdown()
-    server.server_close()
-    thread.join()
+    with answering(server):
+        yield server
 
 
 @pytest.fixture
-def consume(variables, rabbit, vhost, subscriber, tmp_path):
-    """Starts consumers; they are guest, who may read events."""
-    started = []
-    for name in ("username", "password"):
-        (tmp_path / f"guest-{name}").write_text("guest")
-
-    def told(**changed):
-        return {
-            "PATH": os.environ["PATH"],
-            **variables,
-            "RABBITMQ_USERNAME_FILE": str(tmp_path / "guest-username"),
-            "RABBITMQ_PASSWORD_FILE": str(tmp_path / "guest-password"),
-            "EVENTS_QUEUE": ARGS.events_queue,
-            "SUBSCRIBER_URL": f"http://127.0.0.1:{subscriber.server_port}/",
-            "DELIVERY_FIRST_WAIT_SECONDS": "0.05",
-            "SHUTDOWN_GRACE_SECONDS": "5",
-            **changed,
-        }
-
-    def run(**changed):
-        started.append(Sink(told(**changed), "service.consumer"))
-        return started[-1]
-
-    run.variables = told
-    yield run
-    for program in started:
-        program.close()
+def consume(start, as_consumer, subscriber):
+    """Starts consumers."""
+    quick = {"DELIVERY_FIRST_WAIT_SECONDS": "0.05", "SHUTDOWN_GRACE_SECONDS": "5"}
+    return partial(
+        start, **as_consumer, **quick, SUBSCRIBER_URL=f"http://127.0.0.1:{subscriber.server_port}/"
+    )
 
 
 @pytest.fixture
@@ -124,28 +97,24 @@ def look(rabbit, vhost):
     return events, letters
 
 
-@pytest.mark.parametrize(
-    ("prefix", "to"),
-    [
+def test_an_event_comes_as_it_would_from_a_broker(consume, publish, subscriber, look):
+    consume()
+    for prefix, to in [
         ("cloudEvents:", ("cloud-events", TYPE)),
         ("cloudEvents_", ("cloud-events", TYPE)),
         ("ce-", ("cloud-events", TYPE)),
         ("ce-", ("knative-broker", TYPE)),
         ("ce-", ("knative-broker", "job-events")),
-    ],
-)
-def test_an_event_comes_as_it_would_from_a_broker(consume, publish, subscriber, look, prefix, to):
-    consume()
-    publish("e-1", prefix, '{"a": 1}', to)
+    ]:
+        publish("e-1", prefix, '{"a": 1}', to)
 
-    (name, _, headers, body) = eventually(lambda: list(subscriber.seen))[0]
+        name, _, headers, body = eventually(lambda: subscriber.seen and subscriber.seen.pop())
 
-    assert (name, headers["ce-type"], headers["content-type"], body) == (
-        "e-1",
-        TYPE,
-        "application/json",
-        b'{"a": 1}',
-    )
+        assert (name, headers["ce-type"], headers["content-type"]) == ("e-1", TYPE, "application/json"), (
+            prefix,
+            to,
+        )
+        assert body == b'{"a": 1}'
     eventually(lambda: look[0]() == 0)
 
 
@@ -234,11 +203,11 @@ def test_a_dead_letter_that_cannot_be_kept_is_not_acknowledged(
 
 
 def test_service_ends_on_sigterm(consume, publish, subscriber):
-    process = consume().process
+    process = consume(launch=spawned).process
     publish("e-1")
     eventually(lambda: subscriber.seen)
 
-    process.send_signal(signal.SIGTERM)
+    process.terminate()
 
     assert process.wait(20) == 0
 
@@ -355,7 +324,8 @@ def test_connections_that_are_reset_lose_no_event(consume, publish, subscriber, 
 def test_a_partition_is_noticed_and_what_was_published_meanwhile_comes_after_it(
     consume, publish, subscriber, look, vhost, proxy
 ):
-    consumer = consume(RABBITMQ_URL=f"amqps://127.0.0.1:{proxy.port}/{vhost}")
+    impatient = partial(Forked, heartbeat_seconds=1)
+    consumer = consume(launch=impatient, RABBITMQ_URL=f"amqps://127.0.0.1:{proxy.port}/{vhost}")
     eventually(lambda: consumer.client.get("/ready").status_code == 200)
     subscriber.answers["e-0"] = [503, 503, 503, 200]
     publish("e-0")
@@ -385,7 +355,7 @@ def test_a_broker_that_is_restarted_loses_no_event(consume, publish, subscriber,
 
     eventually(lambda: {*before, *after} <= {name for name, code, *_ in subscriber.seen if code == 200}, 60)
     eventually(lambda: look[0]() == 0)
-    assert consumer.process.poll() is None
+    assert consumer.process.wait(0) is None
     assert look[1]() == []
 
 
@@ -398,12 +368,7 @@ def test_a_queue_that_is_deleted_and_made_again_is_consumed_again(
 
     rabbit.call("DELETE", f"queues/{vhost}/{ARGS.events_queue}")
     eventually(lambda: consumer.client.get("/ready").status_code == 503)
-    operator = Operator(rabbit, vhost)
-    for manifest in [
-        *rabbitmq_topology.topology(ARGS).values(),
-        *rabbitmq_topology.connections(ARGS).values(),
-    ]:
-        operator.apply(manifest)
+    Operator(rabbit, vhost).declare()
     publish("after")
 
     eventually(lambda: [name for name, *_ in subscriber.seen] == ["before", "after"])
@@ -421,7 +386,7 @@ async def test_a_channel_that_rabbitmq_closes_is_opened_again(
         return opened[-1]
 
     monkeypatch.setattr(dispatcher, "open_channel", open_channel)
-    settings = read(consume.variables())
+    settings = read(variables | consume.keywords)
     courier = Dispatcher(
         settings.letters.server, RabbitmqLetters(settings.letters), settings.route, Metrics()
     )

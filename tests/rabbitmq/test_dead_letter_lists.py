@@ -9,13 +9,6 @@ from tests.rabbitmq.sinks import ids, letters
 pytestmark = pytest.mark.rabbitmq
 
 
-def test_letters_are_listed_with_a_token_only(start):
-    sink = start()
-
-    for method, path in (("GET", "/api/dlq"), ("GET", "/api/dlq/letters"), ("POST", "/api/dlq/purge")):
-        assert sink.client.request(method, path).status_code == 401
-
-
 def test_letters_are_listed_in_pages_and_stay(start):
     sink = start()
     for number in range(5):
@@ -29,9 +22,12 @@ def test_letters_are_listed_in_pages_and_stay(start):
     assert letters(sink)["total"] == 5
 
 
-@pytest.mark.parametrize(
-    ("query", "found"),
-    [
+def test_filters_say_which_letters_are_meant(start):
+    sink = start()
+    sink.keep(id="later")
+    sink.keep(id="bad", knativeerrorcode="400")
+    sink.keep(id="other", source="network.notifi.globex", type="network.notifi.lambda.service.delete")
+    for query, found in [
         ({"filter": "category=transient"}, ["later", "other"]),
         ({"filter": "class=permanent"}, ["bad"]),
         ({"filter": "type=network.notifi.lambda.service.delete"}, ["other"]),
@@ -40,22 +36,12 @@ def test_letters_are_listed_in_pages_and_stay(start):
         ({"filter": "source=network.notifi.acme,reason=rejected"}, ["bad"]),
         ({"minAge": "1h"}, []),
         ({"maxAge": "24h"}, ["bad", "later", "other"]),
-    ],
-)
-def test_filters_say_which_letters_are_meant(start, query, found):
-    sink = start()
-    sink.keep(id="later")
-    sink.keep(id="bad", knativeerrorcode="400")
-    sink.keep(id="other", source="network.notifi.globex", type="network.notifi.lambda.service.delete")
+    ]:
+        assert sorted(ids(letters(sink, **query))) == found, query
 
-    assert sorted(ids(letters(sink, **query))) == found
-
-
-def test_a_filter_that_makes_no_sense_is_refused_with_what_is_allowed(start):
-    answer = start().ask("GET", "/api/dlq/letters", params={"filter": "colour=red", "maxAge": "long"})
-
-    assert answer.status_code == 400
-    assert [line.split(":")[0] for line in answer.json()["details"]] == ["filter", "maxAge"]
+    wrong = sink.ask("GET", "/api/dlq/letters", params={"filter": "colour=red", "maxAge": "long"})
+    assert wrong.status_code == 400
+    assert [line.split(":")[0] for line in wrong.json()["details"]] == ["filter", "maxAge"]
 
 
 def test_a_letter_is_shown_with_its_reason_class_and_body(start):

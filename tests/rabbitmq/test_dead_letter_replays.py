@@ -89,7 +89,7 @@ def test_letters_without_a_receiver_are_replayed_only_by_force(start, depth):
 
 
 def test_replays_stop_when_events_pile_up_at_the_target(start, idler, depth):
-    sink = start(REPLAY_MAX_WAITING="2", REPLAY_DELAY_MS="0")
+    sink = start(REPLAY_MAX_WAITING="2")
     for number in range(9):
         sink.keep(id=f"e-{number}")
 
@@ -113,7 +113,7 @@ def test_letters_replayed_too_often_go_to_the_poison_queue(start, depth):
 
 
 def test_two_programs_never_replay_one_letter_twice(start, taker):
-    sinks = [start(REPLAY_DELAY_MS="0") for _ in range(2)]
+    sinks = [start() for _ in range(2)]
     for number in range(20):
         sinks[0].keep(id=f"e-{number}")
 
@@ -145,7 +145,7 @@ def test_a_program_that_dies_while_it_has_letters_in_hand_loses_none(start, take
     sink.process.kill()
     asking.join()
 
-    other = start(REPLAY_DELAY_MS="0")
+    other = start()
     rest = eventually(lambda: ids(letters(other)))
     assert {event.headers["ce-id"] for event in taker} | set(rest) == {f"e-{number}" for number in range(5)}
 

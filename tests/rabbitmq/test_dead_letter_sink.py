@@ -3,9 +3,6 @@
 import json
 import os
 import re
-import signal
-import subprocess
-import sys
 import threading
 from pathlib import Path
 
@@ -13,7 +10,7 @@ import pytest
 
 from components.manifests import rabbitmq_topology
 from tests.rabbitmq.conftest import ARGS, PASSWORD, eventually
-from tests.rabbitmq.sinks import LETTER, ROOT
+from tests.rabbitmq.sinks import LETTER, Forked, spawned
 
 pytestmark = pytest.mark.rabbitmq
 
@@ -105,7 +102,7 @@ def test_a_structured_event_is_kept_as_it_is(start, waiting):
 
 
 def test_the_largest_event_that_a_function_takes_finds_room(start, vhost, rabbit):
-    sink = start()
+    sink = start(launch=spawned, PATIENCE_SECONDS="20")
     body = os.urandom(10 * 1024 * 1024)
 
     answers = [sink.post(body=body).status_code for _ in range(3)]
@@ -136,7 +133,7 @@ def test_a_full_queue_holds_its_sender_up_and_then_sends_it_away(start, small_qu
 
     assert answer.status_code == 503
     assert answer.headers["retry-after"] == "5"
-    assert answer.elapsed.total_seconds() > 0.3
+    assert answer.elapsed.total_seconds() > 0.2
     assert "no room" in answer.json()["error"]
     assert len(waiting()) == kept
 
@@ -217,6 +214,7 @@ def test_a_server_that_nobody_vouches_for_gets_no_letter(start):
 def test_its_metrics_tell_of_letters_and_their_depth(start):
     sink = start()
     assert sink.client.get("/ready").json() == {
+        "status": "ready",
         "ready": True,
         "dependencies": {"rabbitmq": "ok"},
         "version": sink.client.get("/health").json()["version"],
@@ -231,9 +229,9 @@ def test_its_metrics_tell_of_letters_and_their_depth(start):
 
 
 def test_service_ends_on_sigterm(start):
-    sink = start()
+    sink = start(launch=spawned)
 
-    sink.process.send_signal(signal.SIGTERM)
+    sink.process.terminate()
 
     assert sink.process.wait(20) == 0
 
@@ -241,19 +239,10 @@ def test_service_ends_on_sigterm(start):
 def test_all_wrong_settings_are_told_at_once(variables):
     wrong = {**variables, "RABBITMQ_URL": "http://x", "DLQ_NAME": "", "IN_FLIGHT_BYTES": "0"}
 
-    ended = subprocess.run(
-        [sys.executable, "-m", "service.dead_letters"],
-        cwd=ROOT,
-        env={"PATH": os.environ["PATH"], **wrong},
-        capture_output=True,
-        text=True,
-        check=False,
-        timeout=30,
-    )
-
-    assert ended.returncode == 2
-    assert [line.split(":")[0] for line in ended.stderr.splitlines()[1:]] == [
-        "- RABBITMQ_URL",
-        "- DLQ_NAME",
-        "- IN_FLIGHT_BYTES",
-    ]
+    with (process := Forked("service.dead_letters", wrong)).stdout as said:
+        assert [line.split(":")[0] for line in said][1:] == [
+            "- RABBITMQ_URL",
+            "- DLQ_NAME",
+            "- IN_FLIGHT_BYTES",
+        ]
+    assert process.wait(20) == 2

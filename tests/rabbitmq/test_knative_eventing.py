@@ -23,7 +23,8 @@ from tests.rabbitmq.conftest import ARGS, eventually
 from tests.rabbitmq.knative import PROGRAMS, Broker
 from tests.runtimes.toolchains import toolchains
 
-pytestmark = pytest.mark.rabbitmq
+ABSENT = f"{PROGRAMS} names no folder with `ingress` and `dispatcher` of eventing-rabbitmq"
+pytestmark = [pytest.mark.rabbitmq, pytest.mark.skipif(not os.environ.get(PROGRAMS), reason=ABSENT)]
 
 PARSER = "p1"
 CODE = """
@@ -46,10 +47,8 @@ TRACE = "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01"
 @pytest.fixture
 def broker(rabbit, vhost, tmp_path):
     """A Broker without Triggers."""
-    if not (folder := os.environ.get(PROGRAMS)):
-        pytest.skip(f"{PROGRAMS} names no folder with `ingress` and `dispatcher` of eventing-rabbitmq")
     (tmp_path / "logs").mkdir()
-    broker = Broker(rabbit, vhost, Path(folder), tmp_path / "logs")
+    broker = Broker(rabbit, vhost, Path(os.environ[PROGRAMS]), tmp_path / "logs")
     try:
         eventually(broker.listens)
         yield broker

@@ -9,7 +9,6 @@ import pytest
 
 from tests.rabbitmq.conftest import ARGS
 from tests.rabbitmq.knative import PROGRAMS, Broker
-from tests.rabbitmq.sinks import Sink
 from tests.rabbitmq.test_knative_eventing import wanting
 from tests.runtimes.process import FunctionProcess
 from tests.runtimes.toolchains import toolchains
@@ -18,6 +17,7 @@ pytestmark = pytest.mark.rabbitmq
 
 START = "network.notifi.lambda.parser.start"
 EVENT = {"ce-specversion": "1.0", "ce-source": "network.notifi.acme", "ce-subject": "p1", "ce-type": START}
+FOLDER = Path(os.environ.get(PROGRAMS, "/nowhere"))
 JSON = "application/json"
 SAID = {
     "property": ({}, {"content_type": JSON}),
@@ -44,11 +44,8 @@ def function(
 @pytest.fixture
 def triggers(rabbit, vhost, function, tmp_path) -> Iterator[None]:
     """Knative's source, ingress and dispatcher bring events to the function."""
-    folder = Path(os.environ.get(PROGRAMS, "/nowhere"))
-    if not (folder / "receive_adapter").exists():
-        pytest.skip(f"{PROGRAMS} names no folder with `receive_adapter` of eventing-rabbitmq")
     (tmp_path / "logs").mkdir()
-    broker = Broker(rabbit, vhost, folder, tmp_path / "logs")
+    broker = Broker(rabbit, vhost, FOLDER, tmp_path / "logs")
     try:
         once = {"retry": 1, "backoffPolicy": "linear", "backoffDelay": "PT1S", "timeout": "PT30S"}
         broker.deliver(once, "http://127.0.0.1:1")
@@ -60,26 +57,18 @@ def triggers(rabbit, vhost, function, tmp_path) -> Iterator[None]:
 
 
 @pytest.fixture
-def amqp(variables, function, tmp_path) -> Iterator[None]:
+def amqp(start, as_consumer, function) -> None:
     """The consumer without Knative brings events to the function."""
-    for name in ("username", "password"):
-        (tmp_path / f"guest-{name}").write_text("guest")
-    consumer = Sink(
-        {
-            "PATH": os.environ["PATH"],
-            **variables,
-            "RABBITMQ_USERNAME_FILE": str(tmp_path / "guest-username"),
-            "RABBITMQ_PASSWORD_FILE": str(tmp_path / "guest-password"),
-            "EVENTS_QUEUE": ARGS.events_queue,
-            "SUBSCRIBER_URL": f"http://127.0.0.1:{function.port}/",
-        },
-        "service.consumer",
-    )
-    yield
-    consumer.close()
+    start(**as_consumer, SUBSCRIBER_URL=f"http://127.0.0.1:{function.port}/")
 
 
-@pytest.mark.parametrize("delivery", ["triggers", "amqp"])
+WITH_KNATIVE = pytest.mark.skipif(
+    not (FOLDER / "receive_adapter").exists(),
+    reason=f"{PROGRAMS} names no folder with `receive_adapter` of eventing-rabbitmq",
+)
+
+
+@pytest.mark.parametrize("delivery", [pytest.param("triggers", marks=WITH_KNATIVE), "amqp"])
 def test_a_published_call_runs_however_its_content_type_is_said(
     request: pytest.FixtureRequest, rabbit, vhost, function, delivery: str
 ) -> None:

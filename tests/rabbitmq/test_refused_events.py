@@ -2,12 +2,11 @@
 
 from types import SimpleNamespace
 
-import httpx
 import pytest
 
-from service.app import AppSettings, create_app
-from service.rate_limits import Rate
+from service.app import create_app
 from tests.rabbitmq.conftest import ARGS
+from tests.service.clients import Client, settings_of_app
 
 pytestmark = pytest.mark.rabbitmq
 
@@ -25,21 +24,10 @@ def deliver():
     """Posts an event to the service as a dispatcher does; these events never get as far as automation."""
 
     async def post(sink):
-        settings = AppSettings(
-            source="io.knative.lambda/builder/test",
-            max_body_bytes=4096,
-            body_timeout_seconds=5,
-            request_timeout_seconds=5,
-            api_tokens_file=None,
-            build_rate=Rate(0, 1),
-            third_party_build_rate=Rate(0, 1),
-            read_rate=Rate(0, 1),
-            refused_events_url=str(sink.client.base_url),
-            shutdown_grace_seconds=1,
+        app = create_app(
+            SimpleNamespace(ends=None), settings_of_app(refused_events_url=str(sink.client.base_url))
         )
-        transport = httpx.ASGITransport(app=create_app(SimpleNamespace(ends=None), settings))
-        async with httpx.AsyncClient(transport=transport, base_url="http://service") as client:
-            return await client.post("/", headers=EVENT, content=b'{"third_party_id": "acme"}')
+        return await Client(app).post("/", headers=EVENT, content=b'{"third_party_id": "acme"}')
 
     return post
 

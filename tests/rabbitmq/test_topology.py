@@ -4,6 +4,7 @@ import asyncio
 
 import aio_pika
 import pytest
+from aio_pika.exceptions import AMQPError, ChannelInvalidStateError
 
 from components.manifests import rabbitmq_topology
 from tests.rabbitmq.conftest import ARGS, PASSWORD, eventually
@@ -41,7 +42,7 @@ async def taken(connection, queue, **how):
     found = await channel.get_queue(queue, ensure=False)
     async with asyncio.timeout(10):
         while (message := await found.get(fail=False, **how)) is None:
-            await asyncio.sleep(0.05)
+            await asyncio.sleep(0.02)
     return message
 
 
@@ -79,49 +80,24 @@ def test_queues_are_replicated_and_have_their_limits(rabbit, vhost):
     )
 
 
-@pytest.mark.parametrize(
-    "event_type",
-    ["network.notifi.lambda.build.start", "io.knative.lambda.command.function.deploy"],
-)
-async def test_published_events_wait_for_the_broker(connect, event_type):
-    await publish(await connect("notifi-publisher"), "cloud-events", event_type)
+async def test_published_events_of_any_type_wait_for_the_broker_once(connect):
+    publisher, reader = await connect("notifi-publisher"), await connect("guest", "guest")
+    for sender, exchange, key in [
+        (publisher, "cloud-events", "network.notifi.lambda.build.start"),
+        (publisher, "cloud-events", "io.knative.lambda.command.function.deploy"),
+        (publisher, "cloud-events", "com.example.something"),  # functions may ask for it
+        (publisher, "knative-broker", "network.notifi.lambda.build.start"),
+        (publisher, "knative-broker", "com.example.something"),
+        (publisher, "knative-broker", "build-events"),
+        (publisher, "knative-broker", "job-events"),
+        (reader, "", "build-events"),  # straight into the queue
+    ]:
+        for body in (b"1", b"2"):
+            await publish(sender, exchange, key, body)
 
-    message = await taken(await connect("guest", "guest"), "lambda-events-dev", no_ack=True)
+        messages = [await taken(reader, "lambda-events-dev", no_ack=True) for _ in range(2)]
 
-    assert message.body == EVENT
-    assert message.routing_key == event_type
-
-
-async def test_events_of_any_type_are_taken_as_functions_may_ask_for_them(connect):
-    await publish(await connect("notifi-publisher"), "cloud-events", "com.example.something")
-
-    message = await taken(await connect("guest", "guest"), "lambda-events-dev", no_ack=True)
-
-    assert message.routing_key == "com.example.something"
-
-
-@pytest.mark.parametrize(
-    ("user", "exchange", "key"),
-    [
-        ("notifi-publisher", "knative-broker", "network.notifi.lambda.build.start"),
-        ("notifi-publisher", "knative-broker", "com.example.something"),
-        ("notifi-publisher", "knative-broker", "build-events"),
-        ("notifi-publisher", "knative-broker", "job-events"),
-        pytest.param("guest", "", "build-events", id="straight-into-the-queue"),
-    ],
-)
-async def test_events_for_the_names_of_the_contract_go_the_way_of_all_events_once(
-    connect, user, exchange, key
-):
-    publisher = await connect(user, "guest" if user == "guest" else PASSWORD)
-    for body in (b"1", b"2"):
-        await publish(publisher, exchange, key, body)
-    reader = await connect("guest", "guest")
-
-    messages = [await taken(reader, "lambda-events-dev", no_ack=True) for _ in range(2)]
-
-    assert sorted(message.body for message in messages) == [b"1", b"2"]
-    assert {message.routing_key for message in messages} == {key}
+        assert sorted((one.routing_key, one.body) for one in messages) == [(key, b"1"), (key, b"2")], exchange
 
 
 async def test_events_for_those_names_wait_while_there_is_no_room_for_them(rabbit, vhost, connect):
@@ -175,35 +151,18 @@ async def test_a_full_queue_refuses_further_dead_letters(rabbit, vhost, connect)
         await many()
 
 
-DENIED = [
-    pytest.param("notifi-publisher", "knative-lambda-dlq", id="publisher-to-dead-letters"),
-    pytest.param("notifi-publisher", "knative-lambda-dlx", id="publisher-to-fallback"),
-    pytest.param("notifi-publisher", "amq.topic", id="publisher-to-another"),
-    pytest.param("knative-lambda-dead-letters", "amq.topic", id="handler-to-another"),
-]
+async def test_users_have_their_own_exchanges_and_queues_only_and_declare_none(connect):
+    async def declare(connection):
+        await (await connection.channel()).declare_queue("lambda-dlq-queue-mine", durable=True)
 
-
-@pytest.mark.parametrize(("user", "exchange"), DENIED)
-async def test_users_publish_to_their_own_exchanges_only(connect, user, exchange):
-    with pytest.raises(
-        (aio_pika.exceptions.AMQPError, aio_pika.exceptions.ChannelInvalidStateError)
-    ) as refused:
-        await publish(await connect(user), exchange, "network.notifi.lambda.build.start")
-
-    assert "ACCESS_REFUSED" in str(refused.value)
-
-
-@pytest.mark.parametrize(
-    ("user", "queue"),
-    [("notifi-publisher", "lambda-events-dev"), ("knative-lambda-dead-letters", "lambda-events-dev")],
-)
-async def test_users_read_their_own_queues_only(connect, user, queue):
-    with pytest.raises(aio_pika.exceptions.AMQPError, match="ACCESS_REFUSED"):
-        await taken(await connect(user), queue)
-
-
-async def test_users_declare_no_queues(connect):
-    channel = await (await connect("knative-lambda-dead-letters")).channel()
-
-    with pytest.raises(aio_pika.exceptions.AMQPError, match="ACCESS_REFUSED"):
-        await channel.declare_queue("lambda-dlq-queue-mine", durable=True)
+    for user, do, *what in [
+        ("notifi-publisher", publish, "knative-lambda-dlq", "network.notifi.lambda.build.start"),
+        ("notifi-publisher", publish, "knative-lambda-dlx", "network.notifi.lambda.build.start"),
+        ("notifi-publisher", publish, "amq.topic", "network.notifi.lambda.build.start"),
+        ("notifi-publisher", taken, "lambda-events-dev"),
+        ("knative-lambda-dead-letters", publish, "amq.topic", "network.notifi.lambda.build.start"),
+        ("knative-lambda-dead-letters", taken, "lambda-events-dev"),
+        ("knative-lambda-dead-letters", declare),
+    ]:
+        with pytest.raises((AMQPError, ChannelInvalidStateError), match="ACCESS_REFUSED"):
+            await do(await connect(user), *what)

@@ -1,6 +1,6 @@
 """A page with a form, as a browser uses it."""
 
-from tests.browser.pages import MARKS, browser  # noqa: F401 - a fixture
+from tests.browser.pages import MARKS, browser, chromium  # noqa: F401 - fixtures
 
 pytestmark = MARKS
 

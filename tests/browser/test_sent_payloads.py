@@ -6,15 +6,11 @@ from pathlib import Path
 
 from tests.browser.pages import MARKS, picture, signed_in
 from tests.service.console_world import HOSTILE
-from tests.service.rest_world import TOKEN
 
 pytestmark = MARKS
 
 
-async def test_a_function_is_called_by_keyboard_and_its_payloads_are_offered_again(
-    browser, server, world, tmp_path
-):
-    (tmp_path / "tokens").write_text(f"{TOKEN} name=ann rights=deploy\n")
+async def test_a_function_is_called_by_keyboard_and_its_payloads_are_offered_again(browser, server, world):
     page, complaints = await signed_in(browser, server)
     await page.goto(f"{server.address}/console/call?function=acme/hello")
 

@@ -2,13 +2,11 @@
 
 from tests.browser.pages import MARKS, signed_in
 from tests.service.console_world import HOSTILE
-from tests.service.rest_world import TOKEN
 
 pytestmark = MARKS
 
 
-async def test_a_draft_is_there_again_after_a_look_at_its_plan(browser, server, world, tmp_path):
-    (tmp_path / "tokens").write_text(f"{TOKEN} name=ann rights=deploy\n")
+async def test_a_draft_is_there_again_after_a_look_at_its_plan(browser, server, world):
     code = "/console/functions/acme/hello/code"
     page, complaints = await signed_in(browser, server)
     await page.goto(server.address + code)
@@ -23,8 +21,7 @@ async def test_a_draft_is_there_again_after_a_look_at_its_plan(browser, server, 
     assert complaints == []
 
 
-async def test_code_has_colours_and_stays_text(browser, server, world, tmp_path):
-    (tmp_path / "tokens").write_text(f"{TOKEN} name=ann rights=deploy\n")
+async def test_code_has_colours_and_stays_text(browser, server, world):
     page, complaints = await signed_in(browser, server)
     await page.goto(f"{server.address}/console/new")
     code = f'def iffy(e):  # if "no"\n    return e.type // 2, "#1"\n{HOSTILE}'

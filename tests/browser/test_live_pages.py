@@ -1,24 +1,24 @@
 """What pages do by themselves: they follow what happens, and say when a session is over."""
 
-import asyncio
 import re
 
 import pytest
 
 from automation.events.model import FunctionId
 from tests.browser.pages import MARKS, signed_in
-from tests.service.rest_world import TOKEN
 
 pytestmark = MARKS
 
 
-async def test_a_list_follows_what_happens_and_keeps_the_focus(browser, server, world):
-    page, complaints = await signed_in(browser, server)
+async def test_a_list_follows_what_happens_and_keeps_the_focus(browser, server, world, monkeypatch):
+    page, complaints = await signed_in(browser, server, clock=True)
     link = page.get_by_role("link", name="acme/resize")
     await link.focus()
 
     world.put(parser="another")
     await world.send(world.build_start(function=FunctionId("acme", "another")))
+    monkeypatch.setattr("service.console_pages.responses.SHARED_SECONDS", 0)
+    await page.clock.fast_forward(5000)
 
     await page.get_by_role("link", name="acme/another").wait_for()
     assert await link.evaluate("link => link === document.activeElement")
@@ -29,13 +29,15 @@ async def test_a_list_follows_what_happens_and_keeps_the_focus(browser, server, 
 async def test_a_page_says_that_the_service_is_gone_and_that_a_session_is_over(
     browser, server, world, tmp_path
 ):
-    page, _ = await signed_in(browser, server)
+    page, _ = await signed_in(browser, server, clock=True)
     await page.route("**/console", lambda route: route.abort())
+    await page.clock.fast_forward(5000)
     await page.get_by_text("The service does not answer").wait_for()
     assert await page.locator("live-view.old").count() == 1
 
     await page.unroute("**/console")
     (tmp_path / "tokens").write_text("another-0123456789abcdef\n")
+    await page.clock.fast_forward(10_000)
     await page.get_by_text("The session is over").wait_for()
     assert await page.locator("#seen").get_by_role("link", name="Sign in").count() == 1
 
@@ -50,10 +52,10 @@ CALLS = re.compile("/console/(call|static)")
 
 
 @pytest.mark.parametrize("said", PROXIES.values(), ids=PROXIES)
-async def test_the_end_of_a_proxys_session_is_told_with_a_way_back(browser, server, world, tmp_path, said):
-    (tmp_path / "tokens").write_text(f"{TOKEN} name=ann rights=deploy\n")
-    page, _ = await signed_in(browser, server)
+async def test_the_end_of_a_proxys_session_is_told_with_a_way_back(browser, server, world, said):
+    page, _ = await signed_in(browser, server, clock=True)
     await page.route("**/console", lambda route: route.fulfill(**said))
+    await page.clock.fast_forward(5000)
     await page.get_by_text("The session is over").wait_for()
     assert await page.locator("#seen").get_by_role("link", name="Sign in").count() == 1
     await page.unroute("**/console")
@@ -71,30 +73,27 @@ async def test_the_end_of_a_proxys_session_is_told_with_a_way_back(browser, serv
 
 
 async def test_a_tab_that_nobody_looks_at_asks_for_nothing(browser, server):
-    page, _ = await signed_in(browser, server)
-    asked = []
-    page.on("request", lambda request: asked.append(request.url))
+    page, _ = await signed_in(browser, server, clock=True)
+    await page.evaluate(
+        "() => { window.asked = 0; const real = fetch; fetch = (...given) => (asked++, real(...given)); }"
+    )
 
     async def hide(hidden):
         await page.evaluate(
             """hidden => {
-                document.querySelector("live-view").setAttribute("every", "0.1");
                 Object.defineProperty(document, "hidden", {value: hidden, configurable: true});
                 document.dispatchEvent(new Event("visibilitychange"));
+                window.asked = hidden ? 0 : asked;
             }""",
             hidden,
         )
 
-    await hide(False)
-    await asyncio.sleep(1)
-    assert len(asked) > 1
     await hide(True)
-    await asyncio.sleep(0.5)
-    asked.clear()
-    await asyncio.sleep(1)
-    assert asked == []
-    async with page.expect_response("**/console"):
-        await hide(False)
+    await page.clock.fast_forward(60_000)
+    assert await page.evaluate("asked") == 0
+    await hide(False)
+    while await page.evaluate("asked") < 3:
+        await page.clock.fast_forward(5000)
 
 
 async def test_a_key_leads_to_the_search_from_any_page(browser, server):

@@ -1,3 +1,0 @@
-"""A browser, and a console for it."""
-
-from tests.browser.pages import browser, server, world  # noqa: F401 - fixtures
