@@ -25,7 +25,7 @@ def test_all_that_queries_select_of_rabbitmq_is_there(rabbit, vhost, tmp_path, c
     ports = {"prometheus": rabbit.metrics_port, "prometheus-tls": rabbit.metrics_tls_port}
     (port,) = {ports[endpoint["port"]] for endpoint in monitor["spec"]["endpoints"]}
     node = {"namespace": SCOPE.rabbitmq_namespace, "job": SCOPE.rabbitmq_cluster}
-    scraped = [*prometheus.scrapes(monitor, 30, rabbit.metrics_authority)]
+    scraped = [*prometheus.scrapes(monitor, 10, rabbit.metrics_authority)]
 
     with prometheus.running(tmp_path / "prometheus", scraped) as watching:
         watching.discover(monitor, {f"127.0.0.1:{port}": node})
