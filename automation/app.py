@@ -11,7 +11,7 @@ from typing import Any, Final, cast
 from automation import carry_out, pending_plans, planning
 from automation.adapters.kubernetes import DRIFT
 from automation.background.checks import Dependencies
-from automation.background.drift import DriftChecker, Restorer
+from automation.background.drift import Action, DriftChecker, Restoration, Restorer
 from automation.background.log_collector import FunctionLogCollector
 from automation.background.troubles import Troubles
 from automation.builds.kept_code import CodeArchive
@@ -47,22 +47,19 @@ from automation.events.model import (
 )
 from automation.function_stacks import records
 from automation.function_stacks.function_list import Page, Query
-from automation.functions import build_results, replies
+from automation.functions import builds, replies
 from automation.functions.approvals import Ending
 from automation.functions.build_queue import BuildQueue
-from automation.functions.build_results import others_code
-from automation.functions.deployments import admit
-from automation.functions.pending_approval import PendingApproval
+from automation.functions.deployments import admit, others_code
 from automation.functions.plan_summary import Line
-from automation.functions.restoration import Action, Restoration
+from automation.functions.plans import PendingApproval
 from automation.functions.state import BuildAdmitted, FunctionState, InternalStimulus, TrialEnded
 from automation.functions.status import Status
 from automation.logs.kept import KeptLogs
 from automation.logs.queries import CorrelatedLogs, FunctionLogs
 from automation.observations import Observations
 from automation.outbox import cloudevents
-from automation.outbox.outbox import Outbox
-from automation.outbox.sinks import EventRefused
+from automation.outbox.outbox import EventRefused, Outbox
 from automation.parts import Parts
 from automation.periodic_tasks import BUILDS, LOGS, ROLLOUTS, RUNS, TRIALS, PeriodicTasks
 from automation.provenance import chains
@@ -490,7 +487,7 @@ class Automation:
             raise InvalidEvent(
                 f"image_uri {event.image_uri!r} is not in {repository}, where this platform's images are"
             )
-        if build_results.identified(event) or self.parts.settings.build.source_place != naming.OWN:
+        if builds.identified(event) or self.parts.settings.build.source_place != naming.OWN:
             return event
         tag = event.image_uri.partition("@")[0]
         if found := others_code(

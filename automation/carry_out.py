@@ -29,7 +29,14 @@ from automation.events.model import (
 )
 from automation.function_stacks import records
 from automation.function_stacks.records import Record
-from automation.functions import approvals, build_results, public, reused_images, rollouts, state_machine
+from automation.functions import (
+    approvals,
+    builds,
+    public,
+    reused_images,
+    rollouts,
+    state_machine,
+)
 from automation.functions.program import function_program, outputs, trial_job, with_url
 from automation.functions.replies import Decision
 from automation.functions.state import (
@@ -283,7 +290,7 @@ def _as_pushed(
     Where the registry does not tell the service, what was approved with the build covers no image. Raises
     DependencyUnavailable, also if the image is not there yet.
     """
-    build = build_results.awaited(state, event)
+    build = builds.awaited(state, event)
     if build is None:
         return state, event
     found = parts.images.find(build.image)

@@ -24,8 +24,8 @@ from automation.errors import DependencyUnavailable, DeployFailed, OutOfTurn, Pl
 from automation.events.model import Batch, BuildStart, EventMeta, FunctionEvent, FunctionId, Reply
 from automation.functions import replies
 from automation.functions.transition import KNOWN_SECONDS
+from automation.ports import OFF, Tracer
 from automation.threads import FairSemaphore
-from automation.tracing import OFF, Tracer
 
 _LOG: Final = logging.getLogger(__name__)
 

@@ -25,18 +25,25 @@ from automation.function_stacks import records
 from automation.function_stacks.function_list import FunctionList
 from automation.logs.kept import CollectedLogs
 from automation.logs.lines import PodLogs
-from automation.outbox.outbox import Outbox
-from automation.outbox.sinks import EventSink
+from automation.outbox.outbox import EventSink, Outbox
 from automation.pending_plans import ApprovalGates, PendingPlans
 from automation.periodic_tasks import ScanCursor
-from automation.ports import BuildObserver, DeploymentEngine, Destination, LiveLogs, Objects, SourceStore
+from automation.ports import (
+    OFF,
+    BuildObserver,
+    DeploymentEngine,
+    Destination,
+    LiveLogs,
+    Objects,
+    SourceStore,
+    Tracer,
+)
 from automation.provenance import recorder as provenance
 from automation.provenance.recorder import ProvenanceStore
 from automation.rollouts import CallCounts, FunctionTriggers, RolloutObserver, ServiceObserver
 from automation.runs.kept_calls import KeptCalls
 from automation.runs.list import RunStore
 from automation.settings import AutomationSettings
-from automation.tracing import OFF, Tracer
 
 STACKS_GRACE_SECONDS: Final = 5.0
 """Time for running updates to finish their present step, after the grace period of the workers."""

@@ -22,7 +22,7 @@ from automation.events.model import Event, FunctionEvent, FunctionId
 from automation.function_stacks import function_list, records
 from automation.functions import approvals
 from automation.functions.approvals import EXPIRED, REJECTED
-from automation.functions.pending_approval import PendingApproval
+from automation.functions.plans import PendingApproval
 from automation.functions.state import FunctionState
 from automation.functions.transition import SUPERSEDED
 from automation.ports import DeploymentEngine, Objects

@@ -28,10 +28,9 @@ from automation.events.model import (
     Reply,
 )
 from automation.function_stacks import records
-from automation.functions import approvals, replies, trials
+from automation.functions import approvals, replies, rollouts
 from automation.functions.approvals import EXPIRED, REJECTED, Ending
 from automation.functions.description import rollout
-from automation.functions.pending_approval import PendingApproval
 from automation.functions.plan_summary import Line, summary
 from automation.functions.plans import (
     CHANGED,
@@ -40,6 +39,7 @@ from automation.functions.plans import (
     CodeChange,
     Demand,
     FileChange,
+    PendingApproval,
     Plan,
     Step,
     demand,
@@ -170,9 +170,11 @@ class Planned:
     def can_be_tried(self) -> bool:
         """Whether a trial could tell anything of what the event leads to."""
         old, new = self.before.serving, self.then.deployment
-        if not (old and new and isinstance(self.request.event, BuildRequest) and trials.may_differ(old, new)):
+        if not (
+            old and new and isinstance(self.request.event, BuildRequest) and rollouts.may_differ(old, new)
+        ):
             return False
-        return not (trials.obstacle(old, new) or keeping_of(old, self.parts.settings).off)
+        return not (rollouts.why_untried(old, new) or keeping_of(old, self.parts.settings).off)
 
     def _trial(self) -> list[Line]:
         event, trial = self.request.event, self.before.trial

@@ -89,8 +89,7 @@ def report(name: str, found: dict[str, Any], output: Output, seconds: float, sam
     `sample` is data for a first call, as it is typed.
     """
     platform_code.use()
-    from automation.events.configuration import callers
-    from automation.functions.settings_texts import is_web, kind_of
+    from automation.events.configuration import callers, is_web, kind_of
     from automation.functions.texts import share
 
     output.say(

@@ -15,7 +15,7 @@ from typing import Final
 
 from automation.assembly import create
 from automation.parts import utc_now
-from automation.tracing import OFF, Tracer
+from automation.ports import OFF, Tracer
 from service import logs
 from service.app import AppSettings, create_app
 from service.collectors import ApprovalMetrics, DriftMetrics, DurableMetrics, OutboxMetrics

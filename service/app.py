@@ -16,7 +16,7 @@ from starlette.responses import Response
 from automation import long_messages
 from automation.app import Automation
 from automation.errors import PlatformError
-from automation.tracing import OFF, Tracer
+from automation.ports import OFF, Tracer
 from components.event_paths import EVENT_PATHS, FOREIGN_EVENTS_PATH, START_EVENTS_PATH
 from service import durable_sdk_api, event_schemas, function_calls, openapi, rest, routing
 from service.broker_receiver import MAX_BYTES as FOREIGN_BYTES

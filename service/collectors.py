@@ -9,8 +9,7 @@ from prometheus_client.registry import Collector
 
 from automation.durable.runs import Numbers
 from automation.events.model import Kind
-from automation.outbox.outbox import OutboxStats
-from automation.outbox.sinks import OUTCOMES
+from automation.outbox.outbox import OUTCOMES, OutboxStats
 
 
 class OutboxMetrics(Collector):

@@ -25,7 +25,7 @@ from automation.events.parser import COUNTED, label
 from automation.functions import replies
 from automation.functions.approvals import PARKED
 from automation.functions.replies import ACCEPTED
-from automation.tracing import OFF, Span, Tracer
+from automation.ports import OFF, Span, Tracer
 from service.cloudevents import answer_body, encode_reply, is_batch
 from service.errors import StillProcessing, error_body
 from service.event_authorization import admitted

@@ -14,7 +14,6 @@ from prometheus_client import CollectorRegistry, Counter
 
 from automation.errors import DependencyUnavailable, Fault, PlatformError, Saturated
 from automation.event_queues import Stats
-from automation.events.build_events import FAILURE_REASONS
 from automation.events.model import (
     BuildComplete,
     BuildFailed,
@@ -24,7 +23,7 @@ from automation.events.model import (
     FunctionId,
     Reply,
 )
-from automation.events.parser import SERVED, label
+from automation.events.parser import FAILURE_REASONS, SERVED, label
 from automation.functions.approvals import PARKED
 from automation.functions.replies import REFUSED
 from service import VERSION

@@ -20,7 +20,7 @@ from automation import long_messages
 from automation.adapters.broker import HttpDeadLetterSink
 from automation.dead_letters.letters import explained, explanations, is_worth_a_retry
 from automation.errors import InvalidEvent, PlatformError
-from automation.outbox.sinks import EventRefused
+from automation.outbox.outbox import EventRefused
 from service.doors import BROKER
 from service.logs import fields
 

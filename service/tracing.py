@@ -44,7 +44,7 @@ from opentelemetry.trace import SpanKind, StatusCode
 from opentelemetry.trace.propagation.tracecontext import TraceContextTextMapPropagator
 
 from automation.errors import Fault, PlatformError
-from automation.tracing import NOTHING, Attributes, Span, Tracer
+from automation.ports import NOTHING, Attributes, Span, Tracer
 from service import VERSION
 from service.rate_limits import Bucket, Rate
 from service.settings import GRPC, TracingSettings
@@ -83,7 +83,7 @@ class OtlpTracer(Tracer):
         serves: bool = False,
         minor: bool = False,
     ) -> AbstractContextManager[Span]:
-        """Record a span, see `automation.tracing.Tracer`."""
+        """Record a span, see `automation.ports.Tracer`."""
         if parent and self._follows and _is_left_out(parent):
             return NOTHING  # its children keep the sender's context, which says the same
         context = _below(parent) if parent else _current.get()
@@ -103,7 +103,7 @@ class OtlpTracer(Tracer):
         attributes: Attributes | None = None,
         failure: str = "",
     ) -> str | None:
-        """Record a span that has ended, see `automation.tracing.Tracer`."""
+        """Record a span that has ended, see `automation.ports.Tracer`."""
         if not parent or (self._follows and _is_left_out(parent)):
             return None
         span = self._tracer.start_span(

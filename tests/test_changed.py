@@ -6,7 +6,7 @@ from tests.changed import reached
 
 
 def test_tests_of_a_module_come_before_those_that_reach_it_through_others():
-    found = reached(["automation/functions/build_results.py"])
+    found = reached(["automation/functions/builds.py"])
 
     assert found.index("tests/automation/functions/test_deployments.py") < found.index(
         "tests/automation/plans/test_approval_outcomes.py"

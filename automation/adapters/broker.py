@@ -22,9 +22,8 @@ from automation.calls.messages import (
 from automation.dead_letters.letters import is_worth_a_retry
 from automation.errors import DependencyUnavailable
 from automation.outbox.cloudevents import Message
-from automation.outbox.outbox import Outbox
+from automation.outbox.outbox import BROKER_POLICY, Breaker, EventRefused, GuardedSink, Outbox, Sinks
 from automation.outbox.sent_events import OutboxConfig
-from automation.outbox.sinks import BROKER_POLICY, Breaker, EventRefused, GuardedSink, Sinks
 from automation.settings import AutomationSettings
 from components.manifests.function import HEALTH
 from kubernetes_client.http import Connections

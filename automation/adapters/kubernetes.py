@@ -13,10 +13,9 @@ from urllib3.exceptions import TimeoutError as ReadTimeout
 
 from automation.calls.subscribers import Said
 from automation.errors import DependencyUnavailable
-from automation.events import build_events
 from automation.events.model import IDENTIFIED, FunctionId
-from automation.functions.pods import condition, refusals_of, refused, waits
-from automation.outbox.sinks import Breaker, BreakerPolicy
+from automation.functions.pods import condition, event_lines, refusals_of, refused, waits
+from automation.outbox.outbox import Breaker, BreakerPolicy
 from automation.periodic_tasks import Place
 from automation.ports import Admissions, BuildObjects, ByteStream, Json, LiveLog, Reservation
 from automation.settings import AutomationSettings
@@ -198,7 +197,7 @@ class KubernetesBuilds(InCluster):
         about = f"involvedObject.kind=Pod,involvedObject.name={pod}"
         with translated("builds cannot be looked at"):
             found = self._client.list(self._events, fields=about, limit=str(_PAGE))
-        return build_events.event_lines(found["items"])
+        return event_lines(found["items"])
 
     def report(self, event: Message) -> None:
         if not self._breaker.allows():

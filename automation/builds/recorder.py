@@ -12,9 +12,8 @@ from automation.builds.logs import LOG_SECONDS, MAX_LOG_BYTES, read_tail
 from automation.errors import PlatformError
 from automation.events.model import BuildComplete, BuildFailed, Event, FunctionId
 from automation.functions.state import Build, BuildStatus, FunctionState
-from automation.ports import LiveLogs
+from automation.ports import LiveLogs, Tracer
 from automation.source import image_layers
-from automation.tracing import Tracer
 
 _LOG: Final = logging.getLogger(__name__)
 

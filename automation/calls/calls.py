@@ -29,7 +29,7 @@ from automation.functions.pods import ProcessEnd, ends, last_end
 from automation.functions.replies import ACCEPTED, nothing_planned
 from automation.functions.state import Deployment, FunctionState
 from automation.outbox.cloudevents import Message
-from automation.outbox.sinks import EventRefused, EventSink
+from automation.outbox.outbox import EventRefused, EventSink
 from automation.ports import Objects
 from automation.threads import BoundedExecutor
 

@@ -41,7 +41,7 @@ from automation.events.model import (
 from automation.events.parser import SERVED, is_foreign
 from automation.events.types import NEWER
 from automation.outbox.cloudevents import Message, structured
-from automation.outbox.sinks import EventRefused, EventSink
+from automation.outbox.outbox import EventRefused, EventSink
 from automation.rollouts import FunctionTriggers
 from automation.threads import BoundedExecutor
 from components.manifests.function import START_EVENT, start_source

@@ -20,8 +20,8 @@ from automation.events.model import (
 from automation.events.types import NEWER, PING
 from automation.functions.state import FunctionState
 from automation.outbox.cloudevents import Message, callback, structured
+from automation.outbox.outbox import BreakerPolicy, EventRefused, GuardedSink
 from automation.outbox.sent_events import ended_execution
-from automation.outbox.sinks import BreakerPolicy, EventRefused, GuardedSink
 from automation.runs.record import ANSWERED, SUCCEEDED, Cause, Entry
 from automation.threads import BoundedExecutor
 from components.manifests.function import START_EVENT, start_source

@@ -37,7 +37,7 @@ from automation.events.types import NEWER
 from automation.functions.replies import ACCEPTED
 from automation.functions.state import Deployment, FunctionState
 from automation.outbox.cloudevents import Message
-from automation.outbox.sinks import EventRefused, EventSink
+from automation.outbox.outbox import EventRefused, EventSink
 from automation.ports import Objects
 from automation.runs.list import RunStore
 from automation.runs.record import ANSWERED, BEGUN, CANCELLED, MOVED, ROOTS, Cause, Entry, folder, run_id

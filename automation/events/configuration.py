@@ -6,7 +6,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, fields, replace
 from typing import Any, Final
 
-from components.manifests.function import FunctionArgs
+from components.manifests.function import OWN_SERVER, WEB, FunctionArgs
 from components.manifests.kept_calls import Keeping
 
 # Configuration of a function: scale, resources, environment variables, schedules, events and rollout.
@@ -43,7 +43,7 @@ class Schedule:
     name: str
     """Name of the schedule, unique in the function."""
     cron: str
-    """Cron expression, see `automation.parsing.schedules`."""
+    """Cron expression, see `automation.events.cron`."""
     time_zone: str = ""
     """Time zone from the IANA database; empty: the cluster's."""
     payload: str = "null"
@@ -122,7 +122,7 @@ class Configuration:
     schedules: tuple[Schedule, ...] = ()
     """Schedules, sorted by name."""
     on: str = ""
-    """Events that start the function, as JSON text: a list of filters, see `automation.subscriptions`."""
+    """Events that start the function, as JSON text: a list of filters, see `automation.events.triggers`."""
     answers: str = ""
     """Events that the handler answers with, as JSON text: `types`, and `mayCircle` if they may lead back."""
     connections: tuple[str, ...] = ()
@@ -424,3 +424,63 @@ def _times(schedule: Schedule) -> str:
 
 def _short(value: str) -> str:
     return value if len(value) <= _SHOWN else f"{value[:_SHOWN]}…"
+
+
+# What a configuration says in people's words; the input is the REST API's.
+
+
+def is_web(revision: Mapping[str, Any]) -> bool:
+    """Return whether a revision answers requests of the web."""
+    return bool(revision["handler"].startswith(WEB) or {"http", "public"} & revision["configuration"].keys())
+
+
+def kind_of(revision: Mapping[str, Any]) -> str:
+    """Return what a revision does at its address."""
+    if revision["handler"] == "Dockerfile":
+        return "a server of its own"
+    if revision["handler"] == WEB + OWN_SERVER:
+        return "a server, by its Procfile or script `start`: it answers requests, and gets events as POST /"
+    if revision["handler"].startswith(WEB):
+        return "a web application: it answers requests, and gets events as POST /"
+    return "a handler for requests and events" if is_web(revision) else "a handler for events"
+
+
+def settings_of(found: Mapping[str, Any]) -> Iterator[tuple[str, str]]:
+    """Yield what a configuration sets, with a label; what it leaves out is the environment's default."""
+    least, most = found.get("min_scale"), found.get("max_scale")
+    if least is not None or most is not None:
+        yield "Instances", f"at least {least or 0}" + (f", at most {most}" if most is not None else "")
+    if limit := found.get("container_concurrency"):
+        yield "Calls at a time", f"{limit} in each instance"
+    sizes = [
+        found.get("cpu_limit") or found.get("cpu_request"),
+        found.get("memory_limit") or found.get("memory_request"),
+    ]
+    if any(sizes):
+        said = [f"{sizes[0]} cores" if sizes[0] else "", f"{sizes[1]} of memory" if sizes[1] else ""]
+        yield "Each instance", ", ".join(filter(None, said))
+    if timeout := found.get("timeout_seconds"):
+        yield "A call may take", f"{timeout} s"
+    if connections := found.get("connections"):
+        yield "Connections", ", ".join(connections)
+    if calls := found.get("calls"):
+        yield (
+            "Calls",
+            kept_of_calls(Keeping(off=calls["off"], mask=calls["mask"], requests=calls["requests"])),
+        )
+    if "public" in found:
+        yield "Public", callers(found["public"])
+    for one in found.get("schedules", ()):
+        yield f"Schedule {one['name']}", f"{one['schedule']} ({one['time_zone'] or 'UTC'})"
+    for name, text in found.get("env", {}).items():
+        if name != "HANDLER_EVENT":
+            yield name, str(text)
+    for one in found.get("secrets", ()):
+        yield one["name"], f"from the Secret {one['secret']}, entry {one['key']}"
+    if rollout := found.get("rollout"):
+        steps = ", ".join(f"{step} %" for step in (*rollout["steps"], 100))
+        pause = f"every {rollout['pause_seconds']} s" if rollout["pause_seconds"] else "when somebody says so"
+        yield (
+            "New revisions get",
+            f"{steps} of the calls, {pause}" if rollout["steps"] else "all calls at once",
+        )

@@ -317,7 +317,7 @@ class Reading:
     function: FunctionId | None
     fields: Fields
     version: str
-    """Version of the data, see `automation.parsing.event_versions`."""
+    """Version of the data, see `automation.events.types`."""
     data: Any = None
     """The data as received, for events that carry any JSON."""
 

@@ -242,6 +242,12 @@ class BuildComplete:
     """Scan of the image; None: not given."""
 
 
+MAX_POD_EVENTS: Final = 10
+
+POD_EVENT_CHARACTERS: Final = 500
+"""Longest line. The lines are stored in the function's stack."""
+
+
 @dataclass(frozen=True, kw_only=True)
 class BuildFailed:
     """A build failed; `reason` is a class such as `oom`, `message` is for people."""

@@ -7,10 +7,9 @@ from itertools import islice
 from typing import Any, Final
 
 from automation.events import cron
-from automation.events.cesql import Attributes
 from automation.events.configuration import Schedule
 from automation.events.field_readers import ATTRIBUTE, Fields, Syntax, only, shown
-from automation.events.filters import Filter, InvalidFilter, all_of, dialect
+from automation.events.filters import Attributes, Filter, InvalidFilter, all_of, dialect
 from components.manifests.function import START_EVENT
 
 # Parses the section `schedules` of a specification: the times at which a function is called.

@@ -6,16 +6,15 @@ A pending approval is part of its function's record, with what the function was 
 import datetime
 import hashlib
 import json
+import unicodedata
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace
 from typing import Any, Final
 
 from automation.events.model import EventMeta, Reply, Sender
-from automation.functions import pending_approval
 from automation.functions.description import configuration
-from automation.functions.pending_approval import PendingApproval
 from automation.functions.plan_summary import Line
-from automation.functions.plans import Demand, Plan, Step
+from automation.functions.plans import Demand, PendingApproval, Plan, Step
 from automation.functions.replies import PLAN
 from automation.functions.state import BuildStatus, FunctionState, Handled
 from automation.functions.transition import SUPERSEDED, answered
@@ -248,9 +247,23 @@ def refusal(sender: Sender, plan_id: str, waiting: PendingApproval | None, rules
         )
     if not sender.approves:
         return f"this token has no right to approve, and {plan_id} waits for approval"
-    if pending_approval.are_one_person((sender.name, *sender.also), (waiting.by, *waiting.senders)):
+    if are_one_person((sender.name, *sender.also), (waiting.by, *waiting.senders)):
         return f"{plan_id} needs approval by another sender: {sender.name} sent its event"
     return ""
+
+
+def are_one_person(some: Iterable[str], others: Iterable[str]) -> bool:
+    """Whether two lists of names have a person in common; an empty name is nobody's.
+
+    Names differ by the way that people signed in: a token's name, or an address.
+    Case, spaces at the ends and the ways to write a character in Unicode do not count.
+    """
+    return not set(map(_form, some)).isdisjoint({_form(name) for name in others} - {""})
+
+
+def _form(name: str) -> str:
+    folded = unicodedata.normalize("NFKC", name).casefold()
+    return unicodedata.normalize("NFKC", folded).strip()
 
 
 def with_expiry(state: FunctionState, now: datetime.datetime) -> FunctionState:

@@ -7,15 +7,25 @@ from urllib.parse import urlsplit
 
 from automation.errors import InvalidEvent
 from automation.events.configuration import Configuration
-from automation.events.model import FunctionDeploy, FunctionRollback
-from automation.functions import build_results, replies, rollouts
-from automation.functions.build_results import refuse_unscanned
-from automation.functions.builds import given_up, start
+from automation.events.model import FunctionDeploy, FunctionId, FunctionRollback
+from automation.functions import replies, rollouts
+from automation.functions.builds import (
+    DEFAULT_HANDLER,
+    configured,
+    given_up,
+    reconfigured,
+    refuse_unscanned,
+    start,
+)
+from automation.functions.drift import GONE, Drift
 from automation.functions.replies import Decision
-from automation.functions.rollouts import DEFAULT_HANDLER, NO_LIMIT, configured, reconfigured
+from automation.functions.rollouts import NO_LIMIT
 from automation.functions.state import (
+    ApplyStack,
     Build,
     Deployment,
+    DriftHeal,
+    DriftSeen,
     FunctionState,
     Origin,
     Phase,
@@ -182,13 +192,46 @@ def bring_back(transition: Transition) -> Decision:
     return transition.commit(state, replies.rolled_back(state.function, state.deployment))
 
 
+# Transitions after a drift check.
+
+_CAUSE: Final = "drift"
+
+
+def see_drift(transition: Transition) -> Decision:
+    """Record which objects have drifted; the objects are not changed."""
+    state, seen = transition.state, transition.stimulus
+    assert isinstance(seen, DriftSeen)
+    known = state.drift or Drift(found_at=transition.now, resources=())
+    if state.deployment is None or seen.resources == known.resources:
+        return state, ()
+    drift = replace(known, resources=seen.resources) if seen.resources else None
+    message = f"drift was found: {drift.names}" if drift else "what had drifted is in order again"
+    return replace(state, drift=drift), (ApplyStack(cause=_CAUSE, message=message),)
+
+
+def heal_drift(transition: Transition) -> Decision:
+    """Restore the objects that have drifted."""
+    state, stimulus = transition.state, transition.stimulus
+    assert isinstance(stimulus, DriftHeal)
+    drift = state.drift or Drift(found_at=transition.now, resources=stimulus.resources)
+    if state.deployment is None or not (drift.resources or stimulus.renew):
+        return state, ()
+    message = f"drift is healed: {drift.names}" if drift.resources else "present settings are applied"
+    apply = ApplyStack(cause=_CAUSE, message=message, restore=True)
+    if not drift.resources:
+        return state, (apply,)
+    if any(one.kind == "Service" and one.change == GONE for one in (*drift.resources, *stimulus.resources)):
+        state = rollouts.remade(transition)
+    return replace(state, drift=None, healed_at=transition.now), (apply,)
+
+
 # Which specifications an environment allows: images, storage, Secrets, connections and so on.
 
 
 def admit(event: FunctionDeploy, settings: AutomationSettings) -> None:
     """Raise InvalidEvent, with every problem, if this environment cannot run the specification."""
     problems = [
-        *build_results.problems_of_image(event.image, event.function, settings),
+        *_images(event.image, event.function, settings),
         *_endpoint(event.source_endpoint, settings),
         *_failures(event.configuration, settings),
         *_secrets(event, settings),
@@ -204,6 +247,35 @@ def admit(event: FunctionDeploy, settings: AutomationSettings) -> None:
         problems.append(f"spec.jobs.schedules: {', '.join(sorted(strange))} is none of spec.schedules")
     if problems:
         raise InvalidEvent(problems[0], details=tuple(problems))
+
+
+def _images(image: str, function: FunctionId, settings: AutomationSettings) -> list[str]:
+    """Return why a specification may not name an image; it may if that is empty.
+
+    A prefix must end at a separator, or `registry.example` would allow `registry.example.org`.
+    """
+    allowed = (settings.registry, *settings.functions.image_sources)
+    ends = ("/", ":", "@")
+    if not image or any(
+        image.startswith(tuple(f"{prefix.rstrip('/')}{end}" for end in ends)) for prefix in allowed
+    ):
+        return [f"spec.source.image: {problem}" for problem in others_code(image, function, settings)]
+    return [f"spec.source.image: {image!r} is not allowed; allowed: images of {', '.join(allowed)}"]
+
+
+def others_code(image: str, function: FunctionId, settings: AutomationSettings) -> list[str]:
+    """Return why an image may hold another function's code, where code has a place of its own."""
+    repository, ids = settings.image_repository, (function.third_party_id, function.parser_id)
+    name = image.removeprefix(repository)
+    if settings.build.source_place != naming.OWN or name == image or name[:1] not in ("", ":", "@"):
+        return []
+    if naming.is_own_image(name[1:], *ids):
+        return []
+    own = naming.function_name(*ids).removeprefix(naming.FUNCTION)
+    return [
+        f"{image!r} is not allowed; allowed in {repository}: tags of builds of {function}, such as "
+        f"{own}-0123abcd, without a digest; push images of your own to another repository"
+    ]
 
 
 def _endpoint(endpoint: str, settings: AutomationSettings) -> list[str]:

@@ -17,7 +17,7 @@ from typing import Any, Final, get_args, get_origin, get_type_hints
 
 from automation.events.configuration import PLAIN
 from automation.events.model import FunctionId
-from automation.functions.pending_approval import PendingApproval
+from automation.functions.plans import PendingApproval
 from automation.functions.state import FunctionState
 
 VERSION: Final = 1

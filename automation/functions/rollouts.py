@@ -6,9 +6,15 @@ from dataclasses import replace
 from typing import Final
 
 from automation.errors import InvalidEvent
-from automation.events.configuration import MIXED, NEW, Configuration, FailureLimit, RolloutPolicy
-from automation.events.model import BuildRequest, FunctionDeploy, FunctionPromote, FunctionRollback, Reply
-from automation.functions import layers, replies, trials
+from automation.events.configuration import FailureLimit, RolloutPolicy
+from automation.events.model import (
+    BuildComplete,
+    FunctionDeploy,
+    FunctionPromote,
+    FunctionRollback,
+    Reply,
+)
+from automation.functions import replies
 from automation.functions.replies import Decision
 from automation.functions.state import (
     ApplyStack,
@@ -20,8 +26,11 @@ from automation.functions.state import (
     Trial,
     TrialEnded,
 )
-from automation.functions.transition import Transition, with_author
-from components.manifests.function_variables import RESERVED_IF_DURABLE, refusal
+from automation.functions.transition import Transition, author_of, with_author
+from automation.functions.verdicts import Verdict
+from automation.source.languages import DOCKERFILE
+from components import naming
+from components.manifests.function import WEB
 
 # When a new revision is given up: it fails for a while, is late, or too many of its calls fail.
 
@@ -230,7 +239,7 @@ def roll_out(
     reply: Callable[[FunctionState], Reply],
 ) -> Decision:
     """Roll out what an event leads to and answer by `reply`, unless it has to pass a trial first."""
-    trial = trials.begun(transition, state, deployment, steps)
+    trial = _trial(transition, state, deployment, steps)
     if trial and not trial.passes:
         return transition.commit(replace(state, trial=trial), replies.held(state.function, trial))
     state = (
@@ -457,76 +466,49 @@ def _progress_message(before: FunctionState, after: FunctionState) -> str:
     return f"revision {new.number} is ready and has {after.rollout.percent} % of the traffic"
 
 
-# The desired configuration, and how a running function gets it without a build.
-
-DEFAULT_HANDLER: Final = "parser.handler"
-"""The handler of an image that was built elsewhere."""
+# Which deployments are tried on past calls before they get traffic; `automation/trial_watcher.py` does that.
 
 
-def present(state: FunctionState) -> Configuration:
-    """Return the configuration that an event changes: NEW for a new function, or one that was deleted."""
-    return NEW if state.is_gone else state.configuration
-
-
-def configured(transition: Transition, event: BuildRequest) -> FunctionState:
-    """Return the state with the configuration and the handler of the event; a build.start changes neither.
-
-    Raises InvalidEvent for a variable that is the platform's own in a durable function, for `http` in one,
-    and if the storage can hold no runs of a function that becomes durable.
-    """
-    state = transition.state
-    configuration, build = present(state), transition.request.build
-    if configuration is NEW and build and build.reads_envelope:
-        configuration = MIXED
-    if isinstance(event, FunctionDeploy) and event.layers:
-        found = layers.applied(state, configuration, event.layers)
-        configuration, state = found.configuration, layers.without(state, found)
-    elif isinstance(event, FunctionDeploy):
-        configuration = configuration.changed(event.configuration, event.said)
-    if isinstance(event, FunctionDeploy):
-        if configuration.durable and (taken := event.configuration.variables & RESERVED_IF_DURABLE):
-            raise InvalidEvent(f"spec.env: {refusal(min(taken))}")
-        if configuration.durable and (configuration.http or configuration.public):
-            raise InvalidEvent(
-                "spec.http: a durable function answers no requests; take `durable` or `http` away"
-            )
-        if configuration.durable and not present(state).durable and transition.request.not_durable:
-            raise InvalidEvent(f"spec.durable: {transition.request.not_durable}")
-    return replace(
-        state,
-        desired_at=transition.time,
-        deleted_at=None,
-        removed=None,
-        configuration=configuration,
-        handler=handler_of(event, state),
+def _trial(
+    transition: Transition, state: FunctionState, candidate: Deployment, canary: tuple[int, ...]
+) -> Trial | None:
+    """Return the trial that a deployment has to pass; None if nobody wants one, or nothing could differ."""
+    request, running = transition.request, state.serving
+    event = request.event
+    is_built = isinstance(event, BuildComplete) and candidate.build_id != ""
+    is_asked = state.tries_build if is_built else isinstance(event, FunctionDeploy) and event.tries
+    if request.passes_trial or not (is_asked or request.differing_calls is not None):
+        return None
+    if running is None or not may_differ(running, candidate):
+        return None
+    why = why_untried(running, candidate)
+    return Trial(
+        id=naming.digest(str(state.function), event.meta.source, event.meta.id),
+        candidate=replace(candidate, cause=transition.cause),
+        beside=running.number,
+        began_at=transition.now,
+        is_asked=is_asked,
+        is_built=is_built,
+        differing_calls=request.differing_calls,
+        canary=canary,
+        author=author_of(state, request),
+        verdict=Verdict(unjudged=why) if why else None,
     )
 
 
-def handler_of(event: BuildRequest, state: FunctionState) -> str | None:
-    """Return the handler that the event names, else the one named before."""
-    said = event.handler if isinstance(event, FunctionDeploy) else None
-    return state.handler if said is None else said
+def may_differ(running: Deployment, candidate: Deployment) -> bool:
+    """Whether a deployment may answer otherwise in a trial: scale and Secrets make no difference there."""
+    one, other = ((each.image, each.handler, each.configuration.env) for each in (running, candidate))
+    return one != other
 
 
-def reconfigured(
-    transition: Transition, state: FunctionState, running: Deployment, handler: str = ""
-) -> Decision:
-    """Roll out the running image with the desired configuration, and with the handler if given.
-
-    The event's canary shares apply if that makes a new revision.
-    """
-    wanted = replace(
-        running, configuration=state.configuration, handler=handler or running.handler, restored=0
-    )
-    if wanted == replace(running, restored=0):
-        return transition.commit(state, replies.already_runs(state, running))
-    if wanted.runs_as(running):  # Schedules and rollout options apply without a new revision.
-        told = replace(running, configuration=state.configuration)
-        return transition.commit(replace(state, deployment=told), replies.updated(state.function, told))
-    wanted = replace(wanted, reason=transition.reason)
-    return roll_out(transition, state, wanted, transition.canary, _updated)
-
-
-def _updated(state: FunctionState) -> Reply:
-    assert state.deployment is not None
-    return replies.updated(state.function, state.deployment)
+def why_untried(*deployments: Deployment) -> str:
+    """Return why no calls of such functions are tried; empty: they are."""
+    for one in deployments:
+        if one.configuration.durable:
+            return "durable functions are not tried; `kn-lambda runs check` replays their runs"
+        if one.configuration.http or one.handler.startswith(WEB):
+            return "web functions are not tried"
+        if one.handler == DOCKERFILE.manifest:
+            return "servers of a function's own are not tried"
+    return ""

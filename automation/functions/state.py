@@ -27,7 +27,7 @@ from automation.events.model import (
 from automation.events.scan_policy import OPEN, Exposure, Finding, Scan
 from automation.functions.build_queue import BuildQueue
 from automation.functions.drift import Drift, Drifted
-from automation.functions.pending_approval import PendingApproval
+from automation.functions.plans import PendingApproval
 from automation.functions.verdicts import Verdict
 from components.settings.scan import ScanSettings
 

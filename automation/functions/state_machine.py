@@ -43,7 +43,7 @@ from automation.events.model import (
     ServiceDelete,
 )
 from automation.events.scan_policy import OPEN
-from automation.functions import build_results, builds, deployments, restoration, rollouts, transition
+from automation.functions import builds, deployments, rollouts, transition
 from automation.functions.deployments import delete, forget, forget_nothing
 from automation.functions.replies import Decision
 from automation.functions.state import (
@@ -107,18 +107,18 @@ TRANSITIONS: Final[dict[tuple[Phase, type], _Handler]] = {
     },
     **{(phase, RolloutObserved): rollouts.observe for phase in Phase},
     **{(phase, TrialEnded): rollouts.end_trial for phase in Phase},
-    **{(phase, DriftSeen): restoration.see_drift for phase in Phase},
-    **{(phase, DriftHeal): restoration.heal_drift for phase in Phase},
-    **{(phase, ImageScanned): build_results.see_scan for phase in Phase},
+    **{(phase, DriftSeen): deployments.see_drift for phase in Phase},
+    **{(phase, DriftHeal): deployments.heal_drift for phase in Phase},
+    **{(phase, ImageScanned): builds.see_scan for phase in Phase},
     **{
         (phase, FunctionRollback): deployments.rollback if phase in _RUNS else deployments.bring_back
         for phase in Phase
     },
-    **{(phase, BuildComplete): build_results.succeed for phase in Phase if phase is not Phase.DELETED},
-    (Phase.DELETED, BuildComplete): build_results.late,
-    **{(phase, BuildFailed): build_results.late for phase in Phase},
-    (Phase.BUILDING, BuildFailed): build_results.fail,
-    (Phase.UPDATING, BuildFailed): build_results.fail,
+    **{(phase, BuildComplete): builds.succeed for phase in Phase if phase is not Phase.DELETED},
+    (Phase.DELETED, BuildComplete): builds.late,
+    **{(phase, BuildFailed): builds.late for phase in Phase},
+    (Phase.BUILDING, BuildFailed): builds.fail,
+    (Phase.UPDATING, BuildFailed): builds.fail,
     **{(phase, BuildAdmitted): builds.begin for phase in Phase},
     (Phase.DELETED, TombstoneExpired): forget,
     (Phase.ABSENT, TombstoneExpired): forget_nothing,

@@ -46,9 +46,8 @@ def full_name(service: Service, text: str) -> str:
 
 def _summary(name: str, found: Mapping[str, Any], status: Mapping[str, Any], output: Output) -> str:
     platform_code.use()
-    from automation.events.configuration import taken
+    from automation.events.configuration import kind_of, settings_of, taken
     from automation.functions import texts
-    from automation.functions.settings_texts import kind_of, settings_of
 
     newest, ended = next(iter(found["revisions"]), None), found.get("ended")
     made = newest and " ".join(filter(None, texts.deed(found["revisions"], 0)))

@@ -14,10 +14,10 @@ from automation.app import Automation
 from automation.calls.statistics import HOURS, History
 from automation.calls.subscribers import Way
 from automation.errors import PlatformError
+from automation.events.configuration import settings_of
 from automation.events.model import FunctionId
 from automation.functions import texts
 from automation.functions.failures import grouped
-from automation.functions.settings_texts import settings_of
 from automation.runs.record import DURABLE, JOB
 from console.graphs import Calls, Pin, count, pins_of
 from service.console_pages.failed_code import lines_at

@@ -6,7 +6,7 @@ from starlette.requests import Request
 from starlette.responses import Response
 
 from automation.errors import PlanOutdated, PlatformError
-from automation.functions import pending_approval
+from automation.functions import approvals
 from automation.pending_plans import Query
 from service.console_pages.responses import Console, filled, page_after, redirect_to
 from service.errors import NotFound
@@ -46,7 +46,7 @@ def endpoints(console: Console) -> list[Endpoint]:
             )
         plan, problem = await changed(request, plan_id)
         sender, parked = request.state.holder.sender, found[0]
-        own = pending_approval.are_one_person((sender.name, *sender.also), (parked["parked_by"] or "",))
+        own = approvals.are_one_person((sender.name, *sender.also), (parked["parked_by"] or "",))
         return console.page(
             request, "plan", place="plans", parked=parked, own=own, plan=plan, problem=problem
         )

@@ -14,8 +14,7 @@ from starlette.responses import JSONResponse, Response
 
 from automation.app import Automation
 from automation.errors import PlatformError
-from automation.functions.environment_status import Surroundings, conditions_of
-from automation.functions.status import Condition
+from automation.functions.status import Condition, Surroundings, conditions_of
 from service.readiness import Health
 from service.rest.authorization import Endpoint
 from service.rest.dead_letter_forwarding import DeadLetters

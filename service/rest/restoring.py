@@ -10,9 +10,9 @@ from starlette.requests import Request
 from starlette.responses import JSONResponse, Response
 
 from automation.app import Automation
+from automation.background.drift import Restoration
 from automation.events.field_readers import Syntax
 from automation.events.model import EventMeta, FunctionId
-from automation.functions.restoration import Restoration
 from service.rest import parameters
 from service.rest.authorization import Endpoint
 from service.rest.parameters import function_of

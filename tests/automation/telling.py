@@ -10,9 +10,8 @@ from automation import schemas
 from automation.errors import DependencyUnavailable
 from automation.events.model import Kind
 from automation.events.types import TYPES
-from automation.outbox.outbox import Outbox
+from automation.outbox.outbox import Breaker, BreakerPolicy, EventRefused, GuardedSink, Outbox, Sinks
 from automation.outbox.sent_events import OutboxConfig
-from automation.outbox.sinks import Breaker, BreakerPolicy, EventRefused, GuardedSink, Sinks
 from tests.automation.conftest import World
 
 EVERYTHING = frozenset(Kind)

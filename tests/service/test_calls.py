@@ -12,7 +12,7 @@ from automation.calls.messages import FunctionResponse
 from automation.calls.subscribers import Said
 from automation.errors import DependencyUnavailable, SourceNotFound
 from automation.events.model import FunctionId
-from automation.outbox.sinks import EventRefused
+from automation.outbox.outbox import EventRefused
 from components.manifests.function_connections import labels
 from components.manifests.metadata import function_labels
 from tests.service.clients import NEWER, OLDER, TRACE, Client, binary, eventually, raw, refusal, structured

@@ -8,9 +8,8 @@ from prometheus_client import generate_latest
 
 from automation.durable.runs import Numbers
 from automation.errors import Saturated
-from automation.events.build_events import FAILURE_REASONS
 from automation.events.model import FunctionId, Reply
-from automation.events.parser import SERVED
+from automation.events.parser import FAILURE_REASONS, SERVED
 from automation.outbox.outbox import OutboxStats
 from service import VERSION
 from service.collectors import ApprovalMetrics, DriftMetrics, DurableMetrics, OutboxMetrics

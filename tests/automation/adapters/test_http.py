@@ -12,7 +12,7 @@ from automation.adapters.identity_provider import keys_of
 from automation.calls.messages import MAX_ANSWER_BYTES, CallBrokenOff, ResponseWithheld
 from automation.errors import DependencyUnavailable
 from automation.outbox.cloudevents import Message
-from automation.outbox.sinks import Breaker, EventRefused
+from automation.outbox.outbox import Breaker, EventRefused
 from components.settings.delivery import DeliverySettings
 from tests.automation.environments import settings
 from tests.automation.tables import cases, refused

@@ -10,11 +10,10 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from automation.background.drift import MINUTE, DriftChecker, Restorer, taken
+from automation.background.drift import MINUTE, Action, DriftChecker, Restorer, taken
 from automation.errors import DependencyUnavailable
 from automation.events.model import Kind
 from automation.functions.plans import Step
-from automation.functions.restoration import Action
 from automation.periodic_tasks import Place
 from automation.rollouts import FunctionTriggers
 from tests.automation import worlds

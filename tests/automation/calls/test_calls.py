@@ -19,7 +19,7 @@ from automation.events.model import FunctionAnswer, FunctionId, Reply
 from automation.events.parser import parse
 from automation.functions.pods import last_end
 from automation.functions.state import Deployment, FunctionState, Rollout
-from automation.outbox.sinks import Breaker, BreakerPolicy, EventRefused, GuardedSink
+from automation.outbox.outbox import Breaker, BreakerPolicy, EventRefused, GuardedSink
 from components.manifests.function import START_EVENT
 from runtimes.python.wrapper.events import decode
 from tests.automation import worlds

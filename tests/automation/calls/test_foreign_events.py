@@ -17,7 +17,7 @@ from automation.dead_letters.letters import is_worth_a_retry, receive
 from automation.errors import DependencyUnavailable, InvalidEvent
 from automation.events.model import EventMeta, FunctionId
 from automation.events.parser import parse
-from automation.outbox.sinks import EventRefused
+from automation.outbox.outbox import EventRefused
 from automation.rollouts import FunctionTriggers
 from runtimes.python.wrapper import durable
 from runtimes.python.wrapper.context import Context, correlation_id, parse_trace

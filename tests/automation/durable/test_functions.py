@@ -12,7 +12,7 @@ from automation.durable.operations import Refused
 from automation.durable.runs import DurableRuns
 from automation.errors import DependencyUnavailable
 from automation.events.model import EventMeta, Invocation, JsonText
-from automation.outbox.sinks import EventRefused
+from automation.outbox.outbox import EventRefused
 from automation.runs.list import Query
 from tests.automation.durable.handlers import Client, until, waiting_callbacks
 from tests.automation.durable.shop import SHIP, Shop

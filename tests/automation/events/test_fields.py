@@ -1,8 +1,9 @@
 """The fields of events about builds, rollbacks, calls and runs: good ones and bad ones."""
 
-from automation.events.build_events import MAX_CHARACTERS, MAX_EVENTS, event_lines
+from automation.events.model import MAX_POD_EVENTS, POD_EVENT_CHARACTERS
 from automation.events.scan_policy import Scan
 from automation.events.types import LEGACY, NEWER
+from automation.functions.pods import event_lines
 from monitor.scan import failed
 from tests.automation.events.reading import COMPLETE, DIGEST, DONE, IDS, START, problem, problems, read
 from tests.automation.tables import cases
@@ -178,4 +179,6 @@ def test_events_of_a_pod_are_short_lines_without_secrets_the_latest_last():
         ]
     ) == ("Pulling: m", "Failed: no image at https://***@r.test", "Unscheduled: m (4 times)")
     lines = event_lines([event("Failed", message=str(number) * 999, count=3) for number in range(30)])
-    assert [(len(line), line[-10:]) for line in lines] == [(MAX_CHARACTERS, " (3 times)")] * MAX_EVENTS
+    assert [(len(line), line[-10:]) for line in lines] == [
+        (POD_EVENT_CHARACTERS, " (3 times)")
+    ] * MAX_POD_EVENTS

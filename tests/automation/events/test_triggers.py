@@ -12,8 +12,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from automation.events import cron
-from automation.events.cesql import Failure, InvalidExpression, compiled, holds
-from automation.events.filters import InvalidFilter, dialect
+from automation.events.filters import Failure, InvalidExpression, InvalidFilter, compiled, dialect, holds
 from automation.events.triggers import is_schedule, matcher, types_of
 from tests.automation.tables import cases, refused
 from textfiles.yaml import loader

@@ -4,10 +4,18 @@ from dataclasses import replace
 
 from automation.events.configuration import Configuration, FailureLimit, JobLimits, RolloutPolicy
 from automation.events.model import FunctionId
-from automation.functions.approvals import matching_rules, plan_ids
-from automation.functions.pending_approval import PendingApproval, are_one_person
+from automation.functions.approvals import are_one_person, matching_rules, plan_ids
 from automation.functions.plan_summary import summary
-from automation.functions.plans import CodeChange, Demand, FileChange, Plan, Step, demand, granted
+from automation.functions.plans import (
+    CodeChange,
+    Demand,
+    FileChange,
+    PendingApproval,
+    Plan,
+    Step,
+    demand,
+    granted,
+)
 from automation.functions.state import Author, BuildStatus, Handled, Rollout
 from components.manifests.function_connections import labels
 from components.settings.approval_rules import parse

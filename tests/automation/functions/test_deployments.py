@@ -6,8 +6,7 @@ from automation.events.configuration import Configuration, Durable, FailureLimit
 from automation.events.model import Commit, FunctionId, Sender
 from automation.events.parser import parse
 from automation.functions import layers, replies
-from automation.functions.build_results import problems_of_image
-from automation.functions.deployments import admit
+from automation.functions.deployments import _images, admit
 from automation.functions.state import BuildStatus
 from components.settings.builds import BuildSettings
 from components.settings.functions import FunctionSettings
@@ -58,7 +57,7 @@ def test_images_come_from_allowed_registries_and_not_of_others_code(name, usuall
     functions = FunctionSettings(image_sources=("ghcr.io/us/",))
     for place, allowed in (("own-first", usually), ("own", where_code_is_apart)):
         environment = settings(functions=functions, build=BuildSettings(source_place=place))
-        assert (problems_of_image(name, FUNCTION, environment) == []) is allowed
+        assert (_images(name, FUNCTION, environment) == []) is allowed
 
 
 def secret(name):

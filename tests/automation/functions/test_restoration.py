@@ -3,11 +3,11 @@
 import json
 from dataclasses import replace
 
+from automation.background import drift
+from automation.background.drift import Action, Remains
 from automation.events.configuration import RolloutPolicy, SecretVariable
-from automation.functions import restoration
 from automation.functions.drift import CHANGED, GONE, MASKED, Drifted, drifted
 from automation.functions.plans import Difference, Step
-from automation.functions.restoration import Action, Remains
 from automation.functions.state import RolloutObserved
 from tests.automation.functions.stories import (
     Function,
@@ -64,11 +64,11 @@ WHOLE, NO_IMAGE = Remains(has_image=True), Remains(has_image=False, code=KEPT)
     (CANARY, NO_IMAGE, Action.BUILD, "`kn-lambda rollback tp1/parser1 2` leads to the newer one"),
 )
 def test_what_restores_a_function_follows_from_what_is_left(function, left, action, why):
-    found = restoration.plan(function.state, left)
+    found = drift.restoration_of(function.state, left)
     assert (found.action, why in found.why) == (action, True)
     assert action is not Action.BUILD or function is BUILDS or found.revision == 1
-    if not restoration.needs_code(function.state, left):
-        assert restoration.plan(function.state, replace(left, code=frozenset())) == found
+    if not drift._needs_code(function.state, left):
+        assert drift.restoration_of(function.state, replace(left, code=frozenset())) == found
 
 
 @cases(
@@ -80,14 +80,14 @@ def test_what_restores_a_function_follows_from_what_is_left(function, left, acti
 )
 def test_an_image_counts_as_gone_when_its_pod_cannot_pull_it(message, action):
     left = Remains(seen=RolloutObserved(number=1, ready=False, message=message), code=KEPT)
-    assert restoration.plan(STARTS.state, left).action is action
-    assert restoration.plan(STARTS.state, replace(left, has_image=True)).action is Action.WAIT
+    assert drift.restoration_of(STARTS.state, left).action is action
+    assert drift.restoration_of(STARTS.state, replace(left, has_image=True)).action is Action.WAIT
 
 
 def test_a_plan_names_duration_objects_and_secrets():
     secrets = (SecretVariable(name="KEY", secret="function-tp1", key="KEY"),)
     state = RUNS.after(configure(secrets=secrets), ready()).state
-    found = restoration.plan(state, replace(NO_IMAGE, drifted=(SERVICE, TRIGGER)))
+    found = drift.restoration_of(state, replace(NO_IMAGE, drifted=(SERVICE, TRIGGER)))
     assert (found.revision, found.build_seconds) == (2, 90.0)
     assert (found.objects, found.secrets) == (("Service ns/lambda-tp1-parser1",), (("function-tp1", "KEY"),))
 

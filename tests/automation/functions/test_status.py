@@ -2,13 +2,12 @@
 
 from dataclasses import replace
 
+from automation.events.configuration import settings_of
 from automation.events.scan_policy import Exposure, Finding
 from automation.functions import texts
 from automation.functions.description import describe
-from automation.functions.environment_status import Surroundings, conditions_of
 from automation.functions.failures import grouped
-from automation.functions.settings_texts import settings_of
-from automation.functions.status import Observed, outcome, status_of
+from automation.functions.status import Observed, Surroundings, conditions_of, outcome, status_of
 from tests.automation import worlds
 from tests.automation.functions import stories
 from tests.automation.functions.rollouts import CANARY, sound

@@ -14,7 +14,7 @@ from automation.events.model import Kind
 from automation.functions import record
 from automation.outbox import outbox
 from automation.outbox.cloudevents import source
-from automation.outbox.sinks import Breaker, BreakerPolicy, EventRefused, GuardedSink, retry_delay
+from automation.outbox.outbox import Breaker, BreakerPolicy, EventRefused, GuardedSink, retry_delay
 from tests.automation.conftest import CODE
 from tests.automation.telling import TellingWorld
 from tests.automation.worlds import approving, dry, with_meta

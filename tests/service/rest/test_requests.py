@@ -10,7 +10,7 @@ from starlette.responses import Response, StreamingResponse
 from automation.calls.calls import ProcessEnds
 from automation.errors import DependencyUnavailable, PlatformError
 from automation.events.model import FunctionId
-from automation.outbox.sinks import EventRefused
+from automation.outbox.outbox import EventRefused
 from service import VERSION, routing
 from service.doors import Door
 from service.rate_limits import Rate, ReadRate

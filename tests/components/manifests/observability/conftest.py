@@ -16,9 +16,8 @@ from starlette.applications import Starlette
 from automation.background.drift import OUTCOMES
 from automation.durable.runs import Numbers
 from automation.errors import DependencyUnavailable, DeployFailed, InvalidEvent, Saturated
-from automation.events.build_events import FAILURE_REASONS
 from automation.events.model import FunctionId, Reply
-from automation.events.parser import SERVED
+from automation.events.parser import FAILURE_REASONS, SERVED
 from automation.outbox.outbox import OutboxStats
 from automation.parts import utc_now
 from service.app import AppSettings, create_app
