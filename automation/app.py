@@ -25,7 +25,7 @@ from automation.calls.subscribers import Subscribers, SubscriptionWatcher
 from automation.durable.checks import DurableChecks
 from automation.durable.functions import DurableFunctions
 from automation.durable.runs import DurableRuns
-from automation.errors import DependencyUnavailable, InvalidEvent, PlatformError
+from automation.errors import DependencyUnavailable, PlatformError
 from automation.event_queues import EventQueues, Stats
 from automation.events.field_readers import third_party_of
 from automation.events.model import (
@@ -47,10 +47,10 @@ from automation.events.model import (
 )
 from automation.function_stacks import records
 from automation.function_stacks.function_list import Page, Query
-from automation.functions import builds, replies
+from automation.functions import replies
 from automation.functions.approvals import Ending
 from automation.functions.build_queue import BuildQueue
-from automation.functions.deployments import admit, others_code
+from automation.functions.deployments import admit, with_own_image
 from automation.functions.plan_summary import Line
 from automation.functions.plans import PendingApproval
 from automation.functions.state import BuildAdmitted, FunctionState, InternalStimulus, TrialEnded
@@ -69,7 +69,6 @@ from automation.runs.kept_calls import Filter
 from automation.runs.list import Runs
 from automation.runs.record import Run
 from automation.threads import BoundedExecutor
-from components import naming
 from components.manifests import function_connections
 from components.manifests.function_connections import FUNCTIONS
 
@@ -107,9 +106,7 @@ class Automation:
         self.evidence = ProvenanceQueries(parts.ledger, self.provenance)
         self.function_logs = FunctionLogs(parts.pod_logs, self.state, lines)
         self.runs = Runs(parts.runs)
-        self.troubles = Troubles(
-            parts.runs, self.ends, parts.directory, parts.stacks, parts.services.functions, clock
-        )
+        self.troubles = Troubles(parts, self.ends)
         self._calls = CallStatistics(parts.calls) if parts.calls else None
 
         self.subscribers = Subscribers(settings.functions.shared_sources)
@@ -133,9 +130,7 @@ class Automation:
         if parts.outbox:
             parts.outbox.start(self._settle)
 
-        heals, rate = frozenset(settings.drift.heal), settings.drift.checks_per_minute or 0
-        turn = parts.turn(DRIFT)
-        self.drift = DriftChecker(parts.stacks, self.apply, turn, clock, per_minute=rate, heals=heals)
+        self.drift = DriftChecker(parts, parts.turn(DRIFT), self.apply)
         self._restorer = Restorer(
             self.state,
             parts.kept_code,
@@ -157,10 +152,7 @@ class Automation:
         return carry_out.apply(function, stimulus, self.parts, version)
 
     def admit_build(self, function: FunctionId, job_name: str) -> bool:
-        """Start the queued build with this Job; return False if it is not queued any more.
-
-        Raises PlatformError.
-        """
+        """Start the queued build with this Job; return False if it waits no more. Raises PlatformError."""
         deadline = self.parts.settings.build.deadline_seconds
         return self.apply(function, BuildAdmitted(job_name=job_name, deadline_seconds=deadline))
 
@@ -176,7 +168,7 @@ class Automation:
 
     def state(self, function: FunctionId) -> FunctionState:
         """Return the recorded state of a function; an unknown one is absent. Raises PlatformError."""
-        return records.read(self.parts.stacks, function).state
+        return self.parts.state(function)
 
     def provenance(self, function: FunctionId, revision: int) -> dict[str, Any] | None:
         """Return the provenance of a revision; None if it is not recorded. Raises PlatformError."""
@@ -212,7 +204,7 @@ class Automation:
         if isinstance(event, ForeignEvent):
             return await self._signed_calls.once(event.meta, partial(self._publish, event))
         if isinstance(event, BuildComplete):
-            event = self._with_own_image(event)
+            event = with_own_image(event, self.parts.settings)
         if isinstance(event, FunctionDeploy):
             admit(event, self.parts.settings)
         self.periodic_tasks.begin()
@@ -332,15 +324,12 @@ class Automation:
         return ""
 
     async def build_queue(self) -> BuildQueue:
-        """Return the queued and running builds of all replicas, a few seconds old at most.
-
-        Raises DependencyUnavailable.
-        """
+        """Return all queued and running builds, a few seconds old at most. Raises DependencyUnavailable."""
         return await self._readers.run(self.parts.build_queue.read)
 
     def gate_counts(self) -> Mapping[str, int]:
         """Return the number of plans of this process that waited, were approved, expired or were rejected."""
-        return self.parts.gates.counts
+        return self.parts.gates.counts()
 
     async def describe(self, function: FunctionId) -> Mapping[str, Any] | None:
         """Return the recorded state of a function as JSON; None if there is none. Raises PlatformError."""
@@ -348,15 +337,10 @@ class Automation:
 
     def drift_counts(self) -> Mapping[str, int]:
         """Return the number of drift checks of this process by outcome."""
-        return self.drift.counts
+        return self.drift.counts()
 
     async def check_drift(self, function: FunctionId) -> Mapping[str, Any] | None:
-        """Check a function's objects for drift now, and heal them by policy.
-
-        Return what `describe` then returns.
-
-        Raises PlatformError.
-        """
+        """Check a function for drift now, heal it by policy, and `describe` it. Raises PlatformError."""
         await self._readers.run(lambda: self.drift.check(function))
         return await self.describe(function)
 
@@ -417,10 +401,7 @@ class Automation:
         return await self._readers.run(lambda: self.parts.plans.event_of(plan_id))
 
     async def reject_plan(self, plan_id: str, ending: Ending) -> tuple[FunctionId, PendingApproval] | None:
-        """Reject a plan that waits for approval, and return it.
-
-        None if it does not wait. Raises PlatformError.
-        """
+        """Reject a plan, and return it; None if it does not wait for approval. Raises PlatformError."""
 
         def reject() -> tuple[FunctionId, PendingApproval] | None:
             function = self.parts.plans.function_of(plan_id)
@@ -476,22 +457,3 @@ class Automation:
 
         settings, stacks = self.parts.settings, self.parts.stacks
         records.rewrite(stacks, settings, stack, without_events, lambda _: "its events are sent")
-
-    def _with_own_image(self, event: BuildComplete) -> BuildComplete:
-        """Return a build's result, whose image has to be in the platform's repository. Raises InvalidEvent.
-
-        Where functions may not run each other's code, a result that names no build counts by its tag alone.
-        """
-        repository = self.parts.settings.image_repository
-        if not event.image_uri.startswith((f"{repository}:", f"{repository}@")):
-            raise InvalidEvent(
-                f"image_uri {event.image_uri!r} is not in {repository}, where this platform's images are"
-            )
-        if builds.identified(event) or self.parts.settings.build.source_place != naming.OWN:
-            return event
-        tag = event.image_uri.partition("@")[0]
-        if found := others_code(
-            event.image_uri if tag == repository else tag, event.function, self.parts.settings
-        ):
-            raise InvalidEvent(f"image_uri: {found[0]}")
-        return replace(event, image_uri=tag, image_digest=None)

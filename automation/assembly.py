@@ -109,13 +109,11 @@ def connect(settings: AutomationSettings, tracer: Tracer = OFF) -> Parts:
 
 def _call_history(settings: AutomationSettings) -> CallHistory | None:
     """Return the source of call statistics: Prometheus, or in `local` without it the functions' pods."""
-    if settings.functions.prometheus_uri:
-        from automation.adapters.metrics import PrometheusHistory
+    from automation.adapters.metrics import PodMetrics, PrometheusHistory
 
+    if settings.functions.prometheus_uri:
         return PrometheusHistory(settings.functions.prometheus_uri, settings.namespace)
     if settings.environment == "local":
-        from automation.adapters.metrics import PodMetrics
-
         return CallCounter(PodMetrics(settings))
     return None
 
@@ -130,17 +128,14 @@ def _periodic_tasks(automation: Automation, parts: Parts) -> list[PeriodicTask]:
     cluster = parts.jobs, parts.runs, automation.state, automation.job_runs.limits
     jobs = JobRunWatcher(*cluster, parts.turn(RUNS), clock)
     trials = TrialWatcher(parts, automation.state, automation.end_trial)
+    log_seconds = LOCAL_LOG_SECONDS if settings.environment == "local" else LOG_SECONDS
     tasks = [
         PeriodicTask("sweep", cleanup.round, CLEANUP_SECONDS),
         PeriodicTask("reconciliation", reconciler.round, RECONCILE_SECONDS),
         PeriodicTask(ROLLOUTS, watcher.round, ROLLOUT_SECONDS, watcher.pace),
         PeriodicTask(BUILDS, starter.round, RECONCILE_SECONDS, starter.pace),
         PeriodicTask("process ends", automation.ends.round, ENDS_SECONDS),
-        PeriodicTask(
-            LOGS,
-            automation.collector.round,
-            LOCAL_LOG_SECONDS if settings.environment == "local" else LOG_SECONDS,
-        ),
+        PeriodicTask(LOGS, automation.collector.round, log_seconds),
         PeriodicTask(RUNS, jobs.round, RUN_SECONDS),
         PeriodicTask(TRIALS, trials.round, TRIAL_SECONDS, trials.pace),
         PeriodicTask("durable runs", automation.durable_runs.round, DURABLE_SECONDS),
@@ -149,11 +144,7 @@ def _periodic_tasks(automation: Automation, parts: Parts) -> list[PeriodicTask]:
         PeriodicTask("survey", automation.troubles.survey, SURVEY_SECONDS, automation.troubles.pace),
     ]
     if settings.scans.image:
-        turns = parts.turn(SCANS), parts.turn(f"new-{SCANS}")
-        scanner = ImageScanner(
-            parts.stacks, automation.apply, parts.jobs, parts.build_logs, *turns, settings, clock
-        )
-        tasks.append(PeriodicTask(SCANS, scanner.round, SCAN_SECONDS))
+        tasks.append(PeriodicTask(SCANS, ImageScanner(parts, automation.apply).round, SCAN_SECONDS))
     if isinstance(parts.calls, CallCounter):
         tasks.append(PeriodicTask("calls", parts.calls.round, SAMPLE_SECONDS))
     if parts.topology:

@@ -108,7 +108,7 @@ def carry_out(event: FunctionEvent, superseded: tuple[EventMeta, ...], parts: Pa
 
         # Plan, for those who want to see it first, or have to agree.
         if meta.dry_run or (is_new and (meta.plan_id or parts.gates.rules_for(before.function))):
-            plan = planning.planned(request, before, decision, context, waiting, parts, now)
+            plan = planning.Planned(request, before, decision, context, waiting, parts, now)
             if meta.dry_run:
                 return plan.answer()
             decision, approved = planning.judged(plan, decision, now)

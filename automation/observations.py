@@ -19,7 +19,6 @@ from automation.function_stacks.function_list import Page, Query
 from automation.functions import approvals, public
 from automation.functions.description import describe
 from automation.functions.failures import was_refused
-from automation.functions.program import function_name
 from automation.functions.rollouts import USUAL_START
 from automation.functions.state import BuildStatus, FunctionState, Phase
 from automation.functions.status import Observed, Status, status_of
@@ -64,7 +63,7 @@ class Observations:
         if not record.is_known:
             return None
         state = approvals.with_expiry(record.state, now)
-        name = function_name(state)
+        name = function.name
         found = {**describe(state), "url": parts.settings.url_of(name) if state.deployment else None}
         if address := public.url(state, parts.settings):
             found["public_url"] = address

@@ -5,10 +5,9 @@ A process has one `Parts`, which `assembly` makes.
 
 import datetime
 from collections.abc import Callable
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from typing import Final, Protocol
 
-from automation.background.checks import Topology
 from automation.builds.archive import Archive, BuiltImages
 from automation.builds.kept_code import KeptCode
 from automation.builds.preparation import Wrappers
@@ -21,8 +20,10 @@ from automation.calls.messages import SchedulerCallbacks
 from automation.calls.statistics import CallHistory
 from automation.calls.subscribers import SubscriptionSource
 from automation.durable.journal import OpenRuns
+from automation.events.model import FunctionId
 from automation.function_stacks import records
 from automation.function_stacks.function_list import FunctionList
+from automation.functions.state import FunctionState
 from automation.logs.kept import CollectedLogs
 from automation.logs.lines import PodLogs
 from automation.outbox.outbox import EventSink, Outbox
@@ -36,6 +37,7 @@ from automation.ports import (
     LiveLogs,
     Objects,
     SourceStore,
+    Topology,
     Tracer,
 )
 from automation.provenance import recorder as provenance
@@ -106,24 +108,6 @@ class Parts:
     not_durable: Callable[[], str] = lambda: ""
     """Returns why the storage can hold no journals of durable runs; empty: it can."""
 
-    archive: Archive = field(init=False)
-    build_queue: BuildQueueReader = field(init=False)
-    build_slots: BuildSlots = field(init=False)
-    built_images: BuiltImages = field(init=False)
-    directory: FunctionList = field(init=False)
-    gates: ApprovalGates = field(init=False)
-    kept_calls: KeptCalls = field(init=False)
-    kept_code: KeptCode = field(init=False)
-    ledger: ProvenanceStore = field(init=False)
-    observers: tuple[UpdateObserver, ...] = field(init=False)
-    """Those who keep something of each update."""
-    open_runs: OpenRuns = field(init=False)
-    plans: PendingPlans = field(init=False)
-    rollouts: RolloutObserver = field(init=False)
-    runs: RunStore = field(init=False)
-    triggers: FunctionTriggers = field(init=False)
-    _turns: list[ScanCursor] = field(init=False, default_factory=list)
-
     def __post_init__(self) -> None:
         """Make what is kept in memory."""
         settings, clock, objects = self.settings, self.clock, self.objects
@@ -138,17 +122,11 @@ class Parts:
         self.ledger = ProvenanceStore(self.archive)
         self.open_runs = OpenRuns(objects)
         self.runs = RunStore(objects, clock)
-        self.kept_calls = KeptCalls(
-            objects,
-            self.pod_logs,
-            self.runs,
-            lambda one: records.read(self.stacks, one).state,
-            settings,
-            clock,
-        )
+        self.kept_calls = KeptCalls(objects, self.pod_logs, self.runs, self.state, settings, clock)
         self.triggers = FunctionTriggers(self.services.trigger if settings.triggers else None)
         self.rollouts = RolloutObserver(self.services, self.triggers, self.functions.obstacle)
-        self.observers = (
+        self._turns: list[ScanCursor] = []
+        self.observers: tuple[UpdateObserver, ...] = (
             BuildRecorder(self.archive, self.build_logs, clock),
             provenance.create(self.ledger, self.build_logs, settings),
             self.kept_code,
@@ -156,6 +134,11 @@ class Parts:
             self.built_images,
             self.gates,
         )
+        """Those who keep something of each update."""
+
+    def state(self, function: FunctionId) -> FunctionState:
+        """Return the recorded state of a function; an unknown one is absent. Raises PlatformError."""
+        return records.read(self.stacks, function).state
 
     def turn(self, task: str) -> ScanCursor:
         """Return how far all replicas are with the task of this name, and which of them does it."""

@@ -9,12 +9,10 @@ import contextlib
 import datetime
 import logging
 import re
-import threading
-from collections import Counter
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from itertools import islice, takewhile
-from typing import Any, Final, Self
+from typing import Any, Final, NamedTuple
 
 from automation.errors import PlatformError
 from automation.events.field_readers import Syntax
@@ -26,7 +24,7 @@ from automation.functions.plans import PendingApproval
 from automation.functions.state import FunctionState
 from automation.functions.transition import SUPERSEDED
 from automation.ports import DeploymentEngine, Objects
-from components import naming
+from automation.threads import Counts
 from components.settings import approval_rules
 from components.settings.approval_rules import GateSettings
 
@@ -69,29 +67,12 @@ class Page:
     """Start of the next page; empty: no further page."""
 
 
-@dataclass(frozen=True)
-class _Noted:
-    """Contents of an object's name."""
+class _Noted(NamedTuple):
+    """A plan's object: its name below FOLDER, and what that says."""
 
     name: str
-    """Name of the object below FOLDER."""
     function: FunctionId
-
-    @classmethod
-    def of(cls, key: str) -> Self:
-        name = key.removeprefix(FOLDER)
-        _, third_party, parser, _ = name.split("/")
-        return cls(name, FunctionId(third_party, parser))
-
-    @property
-    def plan_id(self) -> str:
-        """Id of the plan."""
-        return self.name.rpartition("/")[2]
-
-    @property
-    def stack(self) -> str:
-        """Stack whose record decides whether the plan is pending."""
-        return naming.stack_name(self.function.third_party_id, self.function.parser_id)
+    plan_id: str
 
 
 class PendingPlans:
@@ -123,10 +104,14 @@ class PendingPlans:
             and one.plan_id.startswith(query.plan_id)
         )
         noted = list(islice(wanted, function_list.MAX_READ + 1))
-        stacks = [one.stack for one in noted[: function_list.MAX_READ]]
-        read, found = function_list.gathered(
-            self._engine, stacks, query.limit, lambda index, state: _shown(noted[index], state, now)
-        )
+        stacks = [one.function.stack for one in noted[: function_list.MAX_READ]]
+        found, read = list[dict[str, Any]](), 0
+        for state in function_list.states(self._engine, stacks, query.limit):
+            if state and (shown := _shown(noted[read], state, now)):
+                found.append(shown)
+            read += 1
+            if len(found) == query.limit:
+                break
         return Page(plans=tuple(found), after=noted[read - 1].name if read < len(noted) else "")
 
     def function_of(self, plan_id: str) -> FunctionId | None:
@@ -166,7 +151,10 @@ class PendingPlans:
         return [one.function for one in takewhile(lambda one: one.name < end, self._noted(_moment(since)))]
 
     def _noted(self, after: str) -> Iterator[_Noted]:
-        return map(_Noted.of, self._objects.keys(FOLDER, FOLDER + after))
+        for key in self._objects.keys(FOLDER, FOLDER + after):
+            name = key.removeprefix(FOLDER)
+            _, third_party, parser, plan_id = name.split("/")
+            yield _Noted(name, FunctionId(third_party, parser), plan_id)
 
 
 def _shown(noted: _Noted, state: FunctionState, now: datetime.datetime) -> dict[str, Any] | None:
@@ -205,8 +193,8 @@ class ApprovalGates:
         self.rules = approval_rules.parse(settings.rules) if settings.rules else ()
         self.seconds = settings.expiry_seconds
         """Seconds after which a pending approval expires."""
-        self._lock = threading.Lock()
-        self._counts: Counter[str] = Counter()
+        self.counts = Counts(OUTCOMES)
+        """Number of plans of this process by outcome."""
 
     def rules_for(self, function: FunctionId) -> list[approval_rules.Rule]:
         """Return the rules for a function. Without any its events need no plan."""
@@ -216,16 +204,6 @@ class ApprovalGates:
         """Return how many calls may differ or fail in a function's trial; None: no rule wants one."""
         limits = (rule.calls_differ_above for rule in self.rules_for(function))
         return min((one for one in limits if one is not None), default=None)
-
-    @property
-    def counts(self) -> Mapping[str, int]:
-        """Number of plans of this process by outcome."""
-        with self._lock:
-            return {outcome: self._counts[outcome] for outcome in OUTCOMES}
-
-    def list_again(self, function: FunctionId, parked: PendingApproval) -> None:
-        """Have a recorded plan in the list of those that wait, if it is missing there. Raises nothing."""
-        self._waiting.note(function, parked)
 
     def before(self, old: FunctionState, new: FunctionState) -> None:
         """See UpdateObserver."""
@@ -242,8 +220,7 @@ class ApprovalGates:
             self._count(PARKED, new.function, waits)
 
     def _count(self, outcome: str, function: FunctionId, parked: PendingApproval) -> None:
-        with self._lock:
-            self._counts[outcome] += 1
+        self.counts.add(outcome)
         extra = {
             "kl_function": str(function),
             "kl_event_id": parked.id,

@@ -6,7 +6,7 @@ import datetime
 import logging
 import threading
 import uuid
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field, replace
 from types import TracebackType
@@ -47,8 +47,11 @@ class PeriodicTask:
 
         It has a thread of its own: one that waits for a slow server holds up neither the others nor `/ready`.
         """
-        with _thread(self.name) as thread:
+        thread = ThreadPoolExecutor(1, thread_name_prefix=self.name)
+        try:
             await self._run(thread, ended)
+        finally:  # what runs there at the end is not waited for
+            thread.shutdown(wait=False, cancel_futures=True)
 
     async def _run(self, thread: ThreadPoolExecutor, ended: Ended) -> None:
         loop = asyncio.get_running_loop()
@@ -66,16 +69,6 @@ class PeriodicTask:
             with contextlib.suppress(TimeoutError):
                 await asyncio.wait_for(self.triggered.wait(), self.pace() or self.seconds)
             self.triggered.clear()
-
-
-@contextlib.contextmanager
-def _thread(name: str) -> Iterator[ThreadPoolExecutor]:
-    """Provide a thread; what runs there at the end is not waited for."""
-    thread = ThreadPoolExecutor(1, thread_name_prefix=name)
-    try:
-        yield thread
-    finally:
-        thread.shutdown(wait=False, cancel_futures=True)
 
 
 class PeriodicTasks:

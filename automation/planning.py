@@ -49,7 +49,6 @@ from automation.functions.replies import Decision
 from automation.functions.state import ApplyStack, Deployment, FunctionState, Requested, SendReply
 from automation.functions.state_machine import after_build, decide
 from automation.parts import Parts
-from automation.ports import SourceStore
 from automation.settings import AutomationSettings
 from automation.source import build_context
 from components.manifests import function as manifests
@@ -122,23 +121,45 @@ def _text(data: bytes, path: str) -> str | None:
         return None
 
 
-@dataclass(frozen=True, kw_only=True)
 class Planned:
-    """What an event would change."""
+    """What an event that is decided would change; nothing is changed. Making it raises PlatformError.
 
-    request: Requested
-    before: FunctionState
-    state: FunctionState
-    """The state after the event."""
-    then: FunctionState
-    """The state after the build that it begins; without one, the state after the event."""
-    plan: Plan
-    reply: Reply
-    """How the event would be answered."""
-    context: Prepared | None
-    waiting: PendingApproval | None
-    """The event that waits for approval, if any."""
-    parts: Parts
+    `waiting` is the event that waits for approval, if any.
+    """
+
+    def __init__(
+        self,
+        request: Requested,
+        before: FunctionState,
+        decision: Decision,
+        context: Prepared | None,
+        waiting: PendingApproval | None,
+        parts: Parts,
+        now: datetime.datetime,
+    ) -> None:
+        self.request, self.before, self.context = request, before, context
+        self.waiting, self.parts = waiting, parts
+        state, commands = decision
+        reply = next(one.reply for one in commands if isinstance(one, SendReply))
+        self.reply = with_url(reply, state, parts.settings)
+        """How the event would be answered."""
+        if reply.status == replies.HELD:
+            state = decide(before, replace(request, passes_trial=True), now)[0]
+        self.state = state
+        """The state after the event."""
+        updates = any(isinstance(one, ApplyStack) for one in commands)
+        self.then = after_build(state, request, now) if updates and not reply.repeated else state
+        """The state after the build that it begins; without one, the state after the event."""
+        steps = _preview(before, replace(self.then, build=state.build), parts) if updates else ()
+        self.plan = Plan(
+            version=approvals.basis(before),
+            steps=steps,
+            runs=parts.open_runs.counts(before.function) if steps and before.may_have_runs else {},
+            jobs=(before.jobs, self.then.jobs),
+            jobs_at_once=most_at_once(parts.settings),
+            running=None if before.jobs == self.then.jobs else _running(before, parts.settings),
+            harmed=_harmed(before, state),
+        )
 
     @property
     def plan_id(self) -> str:
@@ -182,14 +203,13 @@ class Planned:
             text = trial.verdict.text if trial.verdict else "its trial has not ended"
             return [Line(about="calls", text=text, attention=self.plan.harmed > 0)]
         is_wanted = self.request.differing_calls is not None or getattr(event, "tries", False)
-        return [Line(about="calls", text="it is tried on past calls first")] * (
-            is_wanted and self.can_be_tried
-        )
+        line = Line(about="calls", text="it is tried on past calls first")
+        return [line] if is_wanted and self.can_be_tried else []
 
     @cached_property
     def code(self) -> CodeChange | None:
         """Difference of the code to that of the running revision; None: there is none."""
-        return code_change(self.before, self.then, self.context, self.parts.store, self.parts.settings)
+        return _code_change(self.before, self.then, self.context, self.parts)
 
     @property
     def gates(self) -> tuple[str, ...]:
@@ -245,47 +265,6 @@ class Planned:
         digest = build_context.digest_of(self.context.archive, self.context.build.handler)
         place = event.source_bucket, event.source_prefix
         return [digest, event.force, event.priority, event.language, event.runtime, *place]
-
-
-def planned(
-    request: Requested,
-    before: FunctionState,
-    decision: Decision,
-    context: Prepared | None,
-    waiting: PendingApproval | None,
-    parts: Parts,
-    now: datetime.datetime,
-) -> Planned:
-    """Return the plan of an event that is decided, and changes nothing. Raises PlatformError."""
-    state, commands = decision
-    reply = next(one.reply for one in commands if isinstance(one, SendReply))
-    reply = with_url(reply, state, parts.settings)
-    updates = any(isinstance(one, ApplyStack) for one in commands)
-    if reply.status == replies.HELD:
-        state = decide(before, replace(request, passes_trial=True), now)[0]
-    then = after_build(state, request, now) if updates and not reply.repeated else state
-    steps = _preview(before, replace(then, build=state.build), parts) if updates else ()
-    jobs = before.jobs, then.jobs
-    plan = Plan(
-        version=approvals.basis(before),
-        steps=steps,
-        runs=_open_runs(before, parts) if steps else {},
-        jobs=jobs,
-        jobs_at_once=most_at_once(parts.settings),
-        running=None if jobs[0] == jobs[1] else _running(before, parts.settings),
-        harmed=_harmed(before, state),
-    )
-    return Planned(
-        request=request,
-        before=before,
-        state=state,
-        then=then,
-        plan=plan,
-        reply=reply,
-        context=context,
-        waiting=waiting,
-        parts=parts,
-    )
 
 
 def judged(found: Planned, decision: Decision, now: datetime.datetime) -> tuple[Decision, str]:
@@ -360,24 +339,21 @@ def _require_approval(found: Planned) -> None:
 
 def _parked(found: Planned, now: datetime.datetime) -> Decision:
     """Decide that an event waits for approval; nothing else changes."""
-    meta, before, gates = found.request.event.meta, found.before, found.parts.gates
-    parked = approvals.park(meta, found.plan, found.plan_id, found.rules, now, gates.seconds, found.summary)
+    meta, before, seconds = found.request.event.meta, found.before, found.parts.gates.seconds
+    parked = approvals.park(meta, found.plan, found.plan_id, found.rules, now, seconds, found.summary)
     known = found.waiting
     if superseded := approvals.superseded_reply(known, meta):
-        return before, (SendReply(cause=meta.id, reply=superseded),)
+        return before, (SendReply(reply=superseded),)
     if known and known.plan_id == parked.plan_id:
         parked = approvals.joined(known, parked)
     elif known and (known.source, known.id) == (parked.source, parked.id):
         parked = approvals.joined(parked, known)
-    answer = SendReply(cause=meta.id, reply=approvals.answer(found.answer(), parked))
+    answer = SendReply(reply=approvals.answer(found.answer(), parked))
     if parked is known:
-        gates.list_again(before.function, known)
+        found.parts.plans.note(before.function, known)
         return before, (answer,)
     message = f"{parked.type} {parked.id}: parked"
-    return replace(before, parked=parked), (
-        ApplyStack(cause=parked.id, message=message, records=True),
-        answer,
-    )
+    return replace(before, parked=parked), (ApplyStack(message=message, records=True), answer)
 
 
 def _preview(before: FunctionState, after: FunctionState, parts: Parts) -> tuple[Step, ...]:
@@ -392,11 +368,6 @@ def _harmed(before: FunctionState, after: FunctionState) -> float:
     return trial.verdict.harmed if trial.verdict else math.inf
 
 
-def _open_runs(before: FunctionState, parts: Parts) -> Mapping[int, int]:
-    """Return the number of durable runs that have not ended, by revision."""
-    return parts.open_runs.counts(before.function) if before.may_have_runs else {}
-
-
 def _running(before: FunctionState, settings: AutomationSettings) -> Demand | None:
     """Return the demand of the function's instances as they are."""
     if before.deployment is None:
@@ -404,12 +375,8 @@ def _running(before: FunctionState, settings: AutomationSettings) -> Demand | No
     return demand(manifests.knative_service(function_args(before, before.deployment, settings)))
 
 
-def code_change(
-    before: FunctionState,
-    after: FunctionState,
-    prepared: Prepared | None,
-    store: SourceStore,
-    settings: AutomationSettings,
+def _code_change(
+    before: FunctionState, after: FunctionState, prepared: Prepared | None, parts: Parts
 ) -> CodeChange | None:
     """Return what differs between the code of two states.
 
@@ -428,7 +395,7 @@ def code_change(
         if prepared and prepared.build.content_hash == one.content_hash:
             return contents(prepared.archive, one.handler)
         try:
-            found = kept_code.read_code(store, settings, after.function, one.content_hash)
+            found = kept_code.read_code(parts.store, parts.settings, after.function, one.content_hash)
         except SourceNotFound:
             raise SourceNotFound(f"the code of revision {one.number} is kept no more") from None
         with kept_code.spooled(found) as context:

@@ -13,7 +13,9 @@ from typing import IO, Any, Final, NamedTuple, Protocol
 
 from automation.errors import StackBusy
 from automation.events.model import EventMeta
+from automation.functions import record
 from automation.functions.plans import Step
+from automation.functions.state import FunctionState
 from automation.source.code import Code
 from automation.source.image_layers import NotReplaceable, Pushed
 from components import naming
@@ -32,6 +34,10 @@ class Snapshot:
 
     outputs: Mapping[str, Any] = field(default_factory=dict)
     version: str = ""
+
+    def state(self) -> FunctionState | None:
+        """Return the function's recorded state; None if there is none. Raises UnreadableRecord."""
+        return record.loads(self.outputs[record.RECORD]) if record.RECORD in self.outputs else None
 
 
 class Listed(NamedTuple):
@@ -281,6 +287,22 @@ class BuildObserver(Protocol):
 
     def close(self) -> None:
         """Release connections; the observer cannot be used afterwards."""
+
+
+class Topology(Protocol):
+    """RabbitMQ's exchanges, queues, bindings, policies, users and permissions, as objects of the cluster.
+
+    Methods take seconds at most, and raise DependencyUnavailable.
+    """
+
+    def undeclared(self, *, ours: bool) -> Sequence[str]:
+        """Return those that RabbitMQ does not have yet; `ours`: of the environment, without its Triggers'."""
+
+    def declare(self, undeclared: str) -> None:
+        """Have the operator try again now."""
+
+    def close(self) -> None:
+        """Close all connections."""
 
 
 class Destination:

@@ -18,9 +18,8 @@ from typing import Final
 
 from automation.builds.unreported import lost
 from automation.events.model import FunctionId
-from automation.functions import approvals, deployments, record
+from automation.functions import approvals, deployments
 from automation.functions.program import START_EVENTS, start_events_url
-from automation.functions.record import RECORD
 from automation.functions.state import DriftHeal, FunctionState, InternalStimulus, Phase, TombstoneExpired
 from automation.parts import Parts
 from automation.periodic_tasks import Isolated
@@ -91,11 +90,11 @@ class StackCleanup:
     def _sweep(self, stack: Listed, now: datetime.datetime, jobs: frozenset[str]) -> bool:
         parts, kept = self._parts, self._parts.kept_code.hashes(stack.name)
         snapshot = parts.stacks.outputs(stack.name)
-        if RECORD not in snapshot.outputs:
+        if (state := snapshot.state()) is None:
             return False
-        state = record.loads(snapshot.outputs[RECORD])
+        is_forgotten = state.parked is None and deployments.is_forgotten(state, now)
         parts.directory.remember(stack, state)  # so that lists need not read it
-        parts.kept_code.settle(state, kept, forgotten=_is_forgotten(state, now))
+        parts.kept_code.settle(state, kept, forgotten=is_forgotten)
         if snapshot.outputs.get(START_EVENTS, "") != start_events_url(state, parts.settings):
             self._apply(state.function, DriftHeal(renew=True))
         unsent = parts.outbox is not None and parts.outbox.found(stack.name, state, now)
@@ -106,7 +105,7 @@ class StackCleanup:
         if present is not state and self._expire(state.function):
             return True
         if present.parked:
-            parts.gates.list_again(state.function, present.parked)
+            parts.plans.note(state.function, present.parked)
         if report := lost(state, now, jobs):
             parts.builds.report(report)
             _LOG.warning(
@@ -114,19 +113,10 @@ class StackCleanup:
             )
             return True
         # A function's last events are sent before its stack is removed.
-        return not unsent and _is_forgotten(state, now) and self._apply(state.function, TombstoneExpired())
+        return not unsent and is_forgotten and self._apply(state.function, TombstoneExpired())
 
 
 def _is_settled(state: FunctionState) -> bool:
     """Whether a stack needs no work until its function changes."""
     waits = state.parked is not None or (state.build is not None and state.build.is_live)
     return not waits and state.phase is not Phase.ABSENT and state.deleted_at is None
-
-
-def _is_forgotten(state: FunctionState, now: datetime.datetime) -> bool:
-    """Whether a stack records only a deletion or cancellation from more than 24 hours ago."""
-    if state.parked is not None:
-        return False
-    if state.phase is Phase.ABSENT:
-        return all(now - seen.at >= deployments.TOMBSTONE for seen in state.handled)
-    return state.deleted_at is not None and now - state.deleted_at >= deployments.TOMBSTONE

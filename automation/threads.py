@@ -3,7 +3,7 @@
 import asyncio
 import threading
 from collections import Counter
-from collections.abc import Callable, Hashable
+from collections.abc import Callable, Hashable, Iterable
 from concurrent.futures import ThreadPoolExecutor
 from typing import Final, Generic, TypeVar
 
@@ -71,6 +71,24 @@ class FairSemaphore(Generic[_Place]):
             return False
         self._taken[third_party] += 1
         return True
+
+
+class Counts(Generic[_Place]):
+    """Counts from any thread; those of `known` are there from the start."""
+
+    def __init__(self, known: Iterable[_Place] = ()) -> None:
+        self._counts = Counter(dict.fromkeys(known, 0))
+        self._lock = threading.Lock()
+
+    def add(self, what: _Place) -> None:
+        """Count one more."""
+        with self._lock:
+            self._counts[what] += 1
+
+    def __call__(self) -> dict[_Place, int]:
+        """Return the present counts."""
+        with self._lock:
+            return dict(self._counts)
 
 
 # Threads for questions that take their time, so that readers delay nothing else.

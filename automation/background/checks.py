@@ -5,14 +5,15 @@ import datetime
 import logging
 import socket
 import time
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
-from typing import Final, Protocol
+from typing import Final
 from urllib.parse import urlsplit
 
 from automation.errors import PlatformError
 from automation.periodic_tasks import ScanCursor
+from automation.ports import Topology
 
 # Tells of each dependency whether it answers.
 
@@ -106,22 +107,6 @@ TOPOLOGY: Final = "topology"
 TOPOLOGY_SECONDS: Final = 15.0
 
 _LOG: Final = logging.getLogger(__name__)
-
-
-class Topology(Protocol):
-    """RabbitMQ's exchanges, queues, bindings, policies, users and permissions, as objects of the cluster.
-
-    Methods take seconds at most, and raise DependencyUnavailable.
-    """
-
-    def undeclared(self, *, ours: bool) -> Sequence[str]:
-        """Return those that RabbitMQ does not have yet; `ours`: of the environment, without its Triggers'."""
-
-    def declare(self, undeclared: str) -> None:
-        """Have the operator try again now."""
-
-    def close(self) -> None:
-        """Close all connections."""
 
 
 class TopologyRetries:

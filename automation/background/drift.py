@@ -4,9 +4,7 @@ import datetime
 import enum
 import logging
 import re
-import threading
-from collections import Counter
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator
 from dataclasses import asdict, dataclass, replace
 from itertools import islice, takewhile
 from typing import Any, Final
@@ -15,11 +13,9 @@ from automation.builds.kept_code import KeptCode
 from automation.calls.calls import require_known
 from automation.errors import PlatformError
 from automation.events.model import FunctionId
-from automation.functions import record
 from automation.functions.description import describe
 from automation.functions.drift import GONE, Drifted, drifted
 from automation.functions.plans import Step
-from automation.functions.record import RECORD
 from automation.functions.state import (
     Build,
     BuildStatus,
@@ -30,9 +26,10 @@ from automation.functions.state import (
     RolloutObserved,
 )
 from automation.functions.status import Observed, Reason, status_of
+from automation.parts import Parts
 from automation.periodic_tasks import Isolated, Place, ScanCursor
-from automation.ports import DeploymentEngine
 from automation.rollouts import FunctionTriggers, Look
+from automation.threads import Counts
 from components.settings.drift import ALL_KINDS
 
 # Checks functions' objects for drift, at one rate for the whole environment, and heals them by policy.
@@ -58,34 +55,15 @@ Raises PlatformError.
 class DriftChecker:
     """Checks for drift. One run at a time, in one thread; `check` may be called by any.
 
-    `heals` are the kinds of objects to restore, or ALL_KINDS: a function is healed if all of its drifted
-    objects are of these kinds. `per_minute` 0 disables periodic checks.
+    A function is healed if the settings name the kinds of all its drifted objects.
     """
 
-    def __init__(
-        self,
-        engine: DeploymentEngine,
-        apply: Apply,
-        cursor: ScanCursor,
-        clock: Callable[[], datetime.datetime],
-        *,
-        per_minute: int,
-        heals: frozenset[str],
-    ) -> None:
-        self._engine = engine
-        self._apply = apply
+    def __init__(self, parts: Parts, cursor: ScanCursor, apply: Apply) -> None:
+        self._parts = parts
         self._cursor = cursor
-        self._clock = clock
-        self._per_minute = per_minute
-        self._heals = heals
-        self._lock = threading.Lock()
-        self._counts: Counter[str] = Counter()
-
-    @property
-    def counts(self) -> Mapping[str, int]:
+        self._apply = apply
+        self.counts = Counts(OUTCOMES)
         """Number of checks of this process by outcome."""
-        with self._lock:
-            return {outcome: self._counts[outcome] for outcome in OUTCOMES}
 
     def round(self, ended: Callable[[], bool] = lambda: False) -> int:
         """Check the stacks that are due; return how many have drifted.
@@ -93,37 +71,33 @@ class DriftChecker:
         One that cannot be checked waits for the next pass, and so do the others once `ended` is true. Raises
         DependencyUnavailable if the position cannot be read.
         """
-        if not self._per_minute:
+        if not (per_minute := self._parts.settings.drift.checks_per_minute):
             return 0
-        place = self._cursor.place()
-        after, due = taken(place, self._names, self._per_minute, self._clock())
+        after, due = taken(self._cursor.place(), self._names, per_minute, self._parts.clock())
         if not due or not self._cursor.move(after):
             return 0
         return sum(self._looked_at(stack) for stack in due if not ended())
 
     def _names(self, after: str) -> Iterator[str]:
-        return (stack.name for stack in self._engine.listed(after=after))
+        return (stack.name for stack in self._parts.stacks.listed(after=after))
 
     def check(self, function: FunctionId) -> None:
-        """Check one function now, and heal it by policy.
-
-        Raises PlatformError.
-        """
+        """Check one function now, and heal it by policy. Raises PlatformError."""
         self._look(function.stack)
 
     def _looked_at(self, stack: str) -> bool:
         with Isolated("drift cannot be looked for or healed", kl_stack=stack):
             return self._look(stack)
-        self._count("failed")
+        self.counts.add("failed")
         return False
 
     def _look(self, stack: str) -> bool:
         """Check one stack; return whether it has drifted."""
-        snapshot = self._engine.outputs(stack)
-        state = record.loads(snapshot.outputs[RECORD]) if RECORD in snapshot.outputs else None
+        snapshot = self._parts.stacks.outputs(stack)
+        state = snapshot.state()
         if state is None or state.deployment is None:
             return False
-        found = drifted(self._engine.drift(stack))
+        found = drifted(self._parts.stacks.drift(stack))
         if not found and state.drift and self._may_heal(state.drift.resources):
             # An earlier healing was interrupted: complete it.
             self._heal(state.function)
@@ -131,7 +105,7 @@ class DriftChecker:
         # Without drift before and now there is nothing to record.
         changed = found or state.drift
         news = changed and self._apply(state.function, DriftSeen(resources=found), snapshot.version)
-        self._count("drifted" if found else "clean")
+        self.counts.add("drifted" if found else "clean")
         if found and news:
             names = ", ".join(f"{one.kind} {one.name} {one.change}" for one in found)
             extra = {"kl_function": str(state.function), "kl_drift": names}
@@ -141,16 +115,13 @@ class DriftChecker:
         return bool(found)
 
     def _may_heal(self, found: tuple[Drifted, ...]) -> bool:
-        return ALL_KINDS in self._heals or {one.kind for one in found} <= self._heals
+        heals = self._parts.settings.drift.heal
+        return ALL_KINDS in heals or all(one.kind in heals for one in found)
 
     def _heal(self, function: FunctionId) -> None:
         if self._apply(function, DriftHeal(), ""):
-            self._count("healed")
+            self.counts.add("healed")
             _LOG.info("a function's drift is healed", extra={"kl_function": str(function)})
-
-    def _count(self, outcome: str) -> None:
-        with self._lock:
-            self._counts[outcome] += 1
 
 
 def taken(
@@ -253,7 +224,7 @@ class Restoration:
         return {**asdict(self), "revision": self.revision or None, "secrets": secrets}
 
 
-def _needs_code(state: FunctionState, left: Remains) -> bool:
+def needs_code(state: FunctionState, left: Remains) -> bool:
     """Return whether the plan for a function that was rolled out depends on the code that is kept."""
     if left.has_image:
         return False
@@ -339,13 +310,9 @@ def _with_objects(found: Restoration, state: FunctionState, left: Remains) -> Re
 
 
 def _seconds(build: Build | None, deployment: Deployment) -> float | None:
-    if (
-        build is None
-        or build.build_id != deployment.build_id
-        or not (build.started_at and build.completed_at)
-    ):
-        return None
-    return (build.completed_at - build.started_at).total_seconds()
+    if build and build.build_id == deployment.build_id and build.started_at and build.completed_at:
+        return (build.completed_at - build.started_at).total_seconds()
+    return None
 
 
 # Brings functions back whose objects, images or builds are gone, one at a time and in any order.
@@ -354,36 +321,23 @@ def _seconds(build: Build | None, deployment: Deployment) -> float | None:
 # on.
 
 
+@dataclass(frozen=True)
 class Restorer:
-    """Plans and restores functions. Thread-safe.
+    """Plans and restores functions. Thread-safe."""
 
-    `apply` carries out healing, `differences` returns those of a stack's objects from their records, and
-    `look` the status of a rollout. `repository` is the one that builds push to. `has_image` returns whether
-    an image exists (None: not known), `jobs` the names of the Jobs of all builds.
-    """
-
-    def __init__(
-        self,
-        find: Callable[[FunctionId], FunctionState],
-        kept_code: KeptCode,
-        *,
-        differences: Callable[[str], Iterable[Step]],
-        apply: Callable[[FunctionId, DriftHeal], object],
-        repository: str,
-        look: Look,
-        triggers: FunctionTriggers,
-        has_image: Callable[[str], bool | None],
-        jobs: Callable[[], frozenset[str]],
-    ) -> None:
-        self._differences = differences
-        self._apply = apply
-        self._find = find
-        self._kept_code = kept_code
-        self._repository = repository
-        self._look = look
-        self._triggers = triggers
-        self._has_image = has_image
-        self._jobs = jobs
+    find: Callable[[FunctionId], FunctionState]
+    kept_code: KeptCode
+    differences: Callable[[str], Iterable[Step]]
+    """Returns those of a stack's objects from their records."""
+    apply: Callable[[FunctionId, DriftHeal], object]
+    repository: str
+    """The one that builds push to."""
+    look: Look
+    triggers: FunctionTriggers
+    has_image: Callable[[str], bool | None]
+    """Returns whether an image exists; None: not known."""
+    jobs: Callable[[], frozenset[str]]
+    """Returns the names of the Jobs of all builds."""
 
     def plan(self, function: FunctionId) -> Restoration:
         """Return what would bring a function back; nothing is changed. Raises PlatformError."""
@@ -397,46 +351,41 @@ class Restorer:
         """
         found, left = self._planned(function)
         if renew or (found.objects and found.action in (Action.HEAL, Action.BUILD)):
-            self._apply(function, DriftHeal(resources=left.drifted, renew=renew))
+            self.apply(function, DriftHeal(resources=left.drifted, renew=renew))
         return found
 
     def _planned(self, function: FunctionId) -> tuple[Restoration, Remains]:
-        state = self._find(function)
+        state = self.find(function)
         require_known(state)
         left = self._remains(state)
         return restoration_of(state, left), left
 
     def _remains(self, state: FunctionState) -> Remains:
         build, deployment = state.build, state.deployment
-        if build and build.is_live and (not state.has_job or build.job_name in self._jobs()):
+        if build and build.is_live and (not state.has_job or build.job_name in self.jobs()):
             return Remains(has_job=True)
         if deployment is None:
-            return Remains(code=self._kept_code.available(state.function))
-        has_image, own = self._image(deployment), self._repository
-        seen = self._look(state.function) if state.rollout else None
+            return Remains(code=self.kept_code.available(state.function))
+        has_image, own = self._image(deployment), self.repository
+        seen = self.look(state.function) if state.rollout else None
         # Objects of a revision that starts without a complaint are looked at when it is ready.
         starts = seen is not None and not seen.message
         left = Remains(
-            drifted=() if starts else drifted(self._differences(state.function.stack)),
+            drifted=() if starts else drifted(self.differences(state.function.stack)),
             has_image=has_image,
             is_foreign=not deployment.image.startswith((f"{own}:", f"{own}@")),
             seen=seen,
         )
-        if not starts and not left.drifted:
-            left = self._with_deliveries(state, deployment, left)
-        if not _needs_code(state, left):
+        if not starts and not left.drifted:  # events reach it only long after its Triggers are made
+            found = self.triggers.undelivered(state.function, takes_others=bool(deployment.configuration.on))
+            left = replace(left, undelivered=found.why, is_cut_off=found.is_cut_off) if found else left
+        if not needs_code(state, left):
             return left
-        return replace(left, code=self._kept_code.available(state.function))
-
-    def _with_deliveries(self, state: FunctionState, deployment: Deployment, left: Remains) -> Remains:
-        """Add whether events reach the function, which is not so until long after its Triggers are made."""
-        takes_others = bool(deployment.configuration.on)
-        found = self._triggers.undelivered(state.function, takes_others=takes_others)
-        return replace(left, undelivered=found.why, is_cut_off=found.is_cut_off) if found else left
+        return replace(left, code=self.kept_code.available(state.function))
 
     def _image(self, deployment: Deployment) -> bool | None:
         try:
-            return self._has_image(deployment.image)
+            return self.has_image(deployment.image)
         except PlatformError as error:
             extra = {"kl_image": deployment.image, "kl_error": error.message}
             _LOG.info("the registry does not tell whether an image exists", extra=extra)

@@ -12,18 +12,15 @@ from collections.abc import Callable, Iterable, Mapping
 from dataclasses import replace
 from typing import Final
 
-from automation.calls.jobs import RunCluster
 from automation.errors import PlatformError
 from automation.events.model import FunctionId
 from automation.events.scan_policy import COMPLETE, FAILED, Finding, Scan, counted
-from automation.functions import record
+from automation.function_stacks.function_list import state_in
 from automation.functions.pods import obstacle
-from automation.functions.record import RECORD
-from automation.functions.state import FunctionState, ImageScanned
-from automation.periodic_tasks import ScanCursor
-from automation.ports import DeploymentEngine, LiveLogs
+from automation.functions.state import ImageScanned
+from automation.parts import Parts
+from automation.periodic_tasks import SCANS
 from automation.provenance import recorder
-from automation.settings import AutomationSettings
 from components.manifests import rescan
 from components.manifests.kaniko import as_pods_know
 from monitor import trivy
@@ -45,57 +42,41 @@ _LOG: Final = logging.getLogger(__name__)
 
 
 class ImageScanner:
-    """One round at a time, in one thread.
+    """One round at a time, in one thread."""
 
-    `cursor` has the last function that was scanned in a pass, and the time of the next pass; `rollouts` has
-    the time of the last look for new images between passes.
-    """
-
-    def __init__(
-        self,
-        engine: DeploymentEngine,
-        apply: Callable[[FunctionId, ImageScanned], bool],
-        cluster: RunCluster,
-        logs: LiveLogs,
-        cursor: ScanCursor,
-        rollouts: ScanCursor,
-        settings: AutomationSettings,
-        now: Callable[[], datetime.datetime],
-    ) -> None:
-        self._engine = engine
+    def __init__(self, parts: Parts, apply: Callable[[FunctionId, ImageScanned], bool]) -> None:
+        self._parts = parts
         self._apply = apply
-        self._cluster = cluster
-        self._logs = logs
-        self._cursor = cursor
-        self._rollouts = rollouts
+        self._cursor = parts.turn(SCANS)
+        """Has the last function that was scanned in a pass, and the time of the next pass."""
+        self._rollouts = parts.turn(f"new-{SCANS}")
+        """Has the time of the last look for new images between passes."""
         self._marks: dict[str, str] = {}
         """Stacks at the last look for rollouts. Others have changed since."""
-        self._settings = settings
-        self._policy = settings.scans.of_running
-        self._now = now
+        self._policy = parts.settings.scans.of_running
 
     def round(self, ended: Callable[[], bool] = lambda: False) -> int:
         """Record what the last Job has found, or start the next one; return the number of functions in it.
 
         Raises DependencyUnavailable.
         """
-        pod = self._cluster.pod(rescan.NAME)
+        pod = self._parts.jobs.pod(rescan.NAME)
         if pod is None:
             return self._begin()
         if pod["status"].get("phase") not in _ENDED:
             if why := obstacle(pod["status"]):
                 _LOG.warning("images that run are not scanned today", extra={"kl_error": why})
-                self._cluster.delete(rescan.NAME)
+                self._parts.jobs.delete(rescan.NAME)
             return 0
         stacks = pod["metadata"]["annotations"][rescan.STACKS].split()
         found = self._reports()
         for stack in stacks:
             self._record(stack, found)
-        self._cluster.delete(rescan.NAME)
+        self._parts.jobs.delete(rescan.NAME)
         return len(stacks)
 
     def _reports(self) -> Mapping[str, Scan]:
-        log = self._logs.scanned(rescan.NAME)
+        log = self._parts.build_logs.scanned(rescan.NAME)
         try:
             return reports(recorder.whole(log).decode("utf-8", "replace")) if log else {}
         except ValueError as error:
@@ -103,12 +84,14 @@ class ImageScanner:
             return {}
 
     def _begin(self) -> int:
-        place, now = self._cursor.place(), self._now()
+        place, now = self._cursor.place(), self._parts.clock()
         if not place.last and place.at and now < place.at:
-            return 0 if self._settings.scans.builds else self._begin_new(now)
-        listed = [one.name for one in itertools.islice(self._engine.listed(after=place.last), FUNCTIONS)]
+            return 0 if self._parts.settings.scans.builds else self._begin_new(now)
+        listed = [
+            one.name for one in itertools.islice(self._parts.stacks.listed(after=place.last), FUNCTIONS)
+        ]
         running = self._running(listed)
-        if running and not self._cluster.create(self._job(running)):
+        if running and not self._parts.jobs.create(self._job(running)):
             return 0  # the last one is still being deleted, or waits for a node
         next_pass = place.at if place.last else now + PERIOD
         last = listed[-1] if len(listed) == FUNCTIONS else ""
@@ -121,10 +104,10 @@ class ImageScanner:
         since = place.at or now - ROLLOUTS
         if now < since + ROLLOUTS:
             return 0
-        before, self._marks = self._marks, {one.name: one.mark for one in self._engine.listed()}
+        before, self._marks = self._marks, {one.name: one.mark for one in self._parts.stacks.listed()}
         changed = [name for name, mark in self._marks.items() if not mark or before.get(name) != mark]
         running = dict(itertools.islice(self._running(changed, since - _READY).items(), FUNCTIONS))
-        if running and not self._cluster.create(self._job(running)):
+        if running and not self._parts.jobs.create(self._job(running)):
             self._marks = before
             return 0
         self._rollouts.move(replace(place, at=now))
@@ -132,7 +115,7 @@ class ImageScanner:
 
     def _running(self, stacks: Iterable[str], since: datetime.datetime | None = None) -> dict[str, str]:
         """Return the images that functions run, by stack; with `since` those deployed after that time."""
-        states = ((stack, self._state(stack)) for stack in stacks)
+        states = ((stack, state_in(self._parts.stacks, stack)) for stack in stacks)
         return {
             stack: state.running_image
             for stack, state in states
@@ -141,7 +124,7 @@ class ImageScanner:
         }
 
     def _job(self, running: Mapping[str, str]) -> dict[str, object]:
-        settings = self._settings
+        settings = self._parts.settings
         assert settings.scanner is not None
         return rescan.job(
             rescan.RescanArgs(
@@ -160,11 +143,11 @@ class ImageScanner:
 
     def _record(self, stack: str, found: Mapping[str, Scan]) -> None:
         """Record the findings of a function's image; one that was not scanned is logged."""
-        state = self._state(stack)
+        state = state_in(self._parts.stacks, stack)
         image = state.running_image if state else ""
         if state is None or not image:
             return
-        scan = found.get(as_pods_know(image, self._settings.registry_options.push_address), _NONE)
+        scan = found.get(as_pods_know(image, self._parts.settings.registry_options.push_address), _NONE)
         extra = {"kl_function": str(state.function), "kl_image": image}
         if scan.status != COMPLETE:
             _LOG.warning("an image that runs was not scanned", extra={**extra, "kl_error": scan.message})
@@ -178,14 +161,6 @@ class ImageScanner:
         except PlatformError as error:
             extra["kl_error"] = error.message
             _LOG.warning("what a scan has found is not recorded", extra=extra)
-
-    def _state(self, stack: str) -> FunctionState | None:
-        outputs = self._engine.outputs(stack).outputs
-        try:
-            return record.loads(outputs[RECORD]) if RECORD in outputs else None
-        except record.UnreadableRecord as error:
-            _LOG.warning("a function is not scanned", extra={"kl_stack": stack, "kl_error": str(error)})
-            return None
 
 
 def reports(log: str) -> dict[str, Scan]:

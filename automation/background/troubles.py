@@ -6,17 +6,16 @@ counts although the function's own counters have died with its process.
 
 import datetime
 import sys
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Mapping
 from typing import Any, Final, NamedTuple, Self
 
 from automation.calls.calls import ProcessEnds
 from automation.events.model import FunctionId
-from automation.function_stacks.function_list import FunctionList
 from automation.functions.failures import may_go_on
 from automation.functions.state import Phase
 from automation.functions.status import Reason
-from automation.ports import DeploymentEngine
-from automation.runs.list import Failures, RunStore
+from automation.parts import Parts
+from automation.runs.list import Failures
 from automation.runs.record import FAILED
 from components.declarations import Program
 
@@ -51,24 +50,12 @@ class _Known(NamedTuple):
 class Troubles:
     """What the last rounds have found; it stays while nothing can be read. Attributes are for any thread.
 
-    `deployed` yields the functions that have a Knative Service. Rounds raise DependencyUnavailable.
+    Rounds raise DependencyUnavailable.
     """
 
-    def __init__(
-        self,
-        runs: RunStore,
-        ends: ProcessEnds,
-        directory: FunctionList,
-        stacks: DeploymentEngine,
-        deployed: Callable[[], Iterable[FunctionId]],
-        clock: Callable[[], datetime.datetime],
-    ) -> None:
-        self._stacks = stacks
-        self._runs = runs
+    def __init__(self, parts: Parts, ends: ProcessEnds) -> None:
+        self._parts = parts
         self._ends = ends
-        self._directory = directory
-        self._deployed = deployed
-        self._clock = clock
         self._known: Mapping[FunctionId, _Known] = {}
         self._suspects: frozenset[FunctionId] | None = None
         self.failed_calls: Mapping[FunctionId, int] = {}
@@ -80,7 +67,7 @@ class Troubles:
 
     def count_calls(self, ended: Callable[[], bool] = lambda: False) -> int:
         """Count failed calls; return of how many functions."""
-        found = sorted(self._runs.failures(within=RECENT).items(), key=lambda each: -each[1].count)
+        found = sorted(self._parts.runs.failures(within=RECENT).items(), key=lambda each: -each[1].count)
         counts = {
             function: failures.count if place >= _LOOKED_UP or ended() else self._unmended(function, failures)
             for place, (function, failures) in enumerate(found)
@@ -97,10 +84,10 @@ class Troubles:
         if self._suspects is None:  # A replica that starts reads all stacks anyway: they are known next time.
             self._suspects = frozenset()
             return 0
-        deployed = list(self._deployed())
+        deployed = list(self._parts.services.functions())
         self._known = {
             FunctionId(one["third_party_id"], one["parser_id"]): _Known.of(one)
-            for one in self._directory.summaries()
+            for one in self._parts.directory.summaries()
         }
         self.broken = frozenset(function for function, known in self._known.items() if known.is_broken)
         # A new function's objects are there a moment before its record.
@@ -110,23 +97,23 @@ class Troubles:
 
     def _without_owner(self, functions: frozenset[FunctionId]) -> frozenset[FunctionId]:
         """Return those whose Service is in no stack: a failed update leaves it there, without revision."""
-        stacks = {one.name for one in self._stacks.listed()} if functions else set()
+        stacks = {one.name for one in self._parts.stacks.listed()} if functions else set()
         return frozenset(
             one
             for one in functions
             if one.stack not in stacks
-            or all(step.kind != "Service" for step in self._stacks.preview(one.stack, Program()))
+            or all(step.kind != "Service" for step in self._parts.stacks.preview(one.stack, Program()))
         )
 
     def _unmended(self, function: FunctionId, failures: Failures) -> int:
         """Return the failed calls since a function's last change; 0 if the last ones need no person."""
-        known, now = self._known.get(function, _Known()), self._clock()
-        last = () if known.is_deleted else self._runs.find_all(failures.runs[:_LAST])
+        known, now = self._known.get(function, _Known()), self._parts.clock()
+        last = () if known.is_deleted else self._parts.runs.find_all(failures.runs[:_LAST])
         serving = range(known.revision, sys.maxsize)  # also those that are newer than the survey
         if not any(run.state == FAILED and may_go_on(run.as_json(), serving, now) for run in last):
             return 0
         age = now - datetime.datetime.fromisoformat(known.changed_at) if known.changed_at else RECENT
         age = age if datetime.timedelta() < age < RECENT else RECENT
-        since = failures if age == RECENT else self._runs.failures(function, age).get(function)
+        since = failures if age == RECENT else self._parts.runs.failures(function, age).get(function)
         # Calls that come while a process starts again are in no log: each of its ends stands for one.
         return since.count + self._ends.count(function.name, now - age) if since else 0

@@ -195,6 +195,15 @@ NEW: Final = Configuration(env=((HANDLER_EVENT, "data"),))
 MIXED: Final = Configuration(env=((HANDLER_EVENT, "mixed"),))
 """The same for code that reads the event's attributes from the handler's first argument."""
 
+SCALE: Final = (
+    "min_scale",
+    "max_scale",
+    "target_concurrency",
+    "container_concurrency",
+    "scale_down_delay_seconds",
+)
+"""Names of the fields that say how many instances there are, and when."""
+
 EVERYTHING: Final = frozenset(field.name for field in fields(Configuration))
 """Names of all fields of a configuration."""
 
@@ -310,14 +319,11 @@ def changed_variables(old: Configuration, new: Configuration) -> Iterator[str]:
     before, after = _values(old), _values(new)
     for name in sorted({*before, *after}):
         if name not in after:
-            text = f"{name} goes"
+            yield f"{name} goes"
         elif name not in before:
-            text = f"{name} is new: {after[name]}"
+            yield f"{name} is new: {after[name]}"
         elif before[name] != after[name]:
-            text = f"{name} is {after[name]} instead of {before[name]}"
-        else:
-            continue
-        yield text
+            yield f"{name} is {after[name]} instead of {before[name]}"
 
 
 def _values(configuration: Configuration) -> dict[str, str]:
@@ -384,17 +390,14 @@ def changed_schedules(old: Configuration, new: Configuration) -> Iterator[str]:
     before, after = ({one.name: one for one in each.schedules} for each in (old, new))
     for name in sorted({*before, *after}):
         if name not in after:
-            text = f"{name} ends"
+            yield f"{name} ends"
         elif name not in before:
-            text = f"{name} is new: {_times(after[name])}"
+            yield f"{name} is new: {_times(after[name])}"
         elif _times(before[name]) != _times(after[name]):
-            text = f"{name}: {_times(after[name])} instead of {_times(before[name])}"
+            yield f"{name}: {_times(after[name])} instead of {_times(before[name])}"
         elif before[name] != after[name]:
             payloads = [_short(one[name].payload) for one in (after, before)]
-            text = f"{name} calls with {payloads[0]} instead of {payloads[1]}"
-        else:
-            continue
-        yield text
+            yield f"{name} calls with {payloads[0]} instead of {payloads[1]}"
 
 
 def changed_events(old: Configuration, new: Configuration) -> Iterator[str]:
@@ -464,10 +467,8 @@ def settings_of(found: Mapping[str, Any]) -> Iterator[tuple[str, str]]:
     if connections := found.get("connections"):
         yield "Connections", ", ".join(connections)
     if calls := found.get("calls"):
-        yield (
-            "Calls",
-            kept_of_calls(Keeping(off=calls["off"], mask=calls["mask"], requests=calls["requests"])),
-        )
+        keeping = Keeping(off=calls["off"], mask=calls["mask"], requests=calls["requests"])
+        yield "Calls", kept_of_calls(keeping)
     if "public" in found:
         yield "Public", callers(found["public"])
     for one in found.get("schedules", ()):
@@ -480,7 +481,5 @@ def settings_of(found: Mapping[str, Any]) -> Iterator[tuple[str, str]]:
     if rollout := found.get("rollout"):
         steps = ", ".join(f"{step} %" for step in (*rollout["steps"], 100))
         pause = f"every {rollout['pause_seconds']} s" if rollout["pause_seconds"] else "when somebody says so"
-        yield (
-            "New revisions get",
-            f"{steps} of the calls, {pause}" if rollout["steps"] else "all calls at once",
-        )
+        shares = f"{steps} of the calls, {pause}" if rollout["steps"] else "all calls at once"
+        yield "New revisions get", shares

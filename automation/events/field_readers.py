@@ -22,12 +22,6 @@ MAX_KEY_BYTES: Final = 1024
 MAX_ATTRIBUTE_CHARACTERS: Final = 1024
 """Longest CloudEvents attribute that is accepted, several times the length that senders need."""
 
-_BUILD_ID: Final = re.compile(r"[A-Za-z0-9](?:[A-Za-z0-9-]{0,61}[A-Za-z0-9])?")
-_DIGEST: Final = re.compile(r"sha256:[0-9a-f]{64}")
-_HASH: Final = re.compile(r"[0-9a-f]{64}")
-_OBJECT_NAME: Final = re.compile(r"[a-z0-9](?:[a-z0-9.-]{0,251}[a-z0-9])?")
-_TOKEN: Final = re.compile(r"[A-Za-z0-9](?:[A-Za-z0-9 _.-]{0,61}[A-Za-z0-9])?")
-_PLAN_ID: Final = re.compile(r"plan-[0-9a-f]{32}")
 _CONTROL: Final = re.compile(r"[\x00-\x1f\x7f-\x9f\u2028\u2029\ud800-\udfff]")
 
 
@@ -55,8 +49,10 @@ class Syntax:
     accepts: Callable[[str], bool]
 
 
-def _pattern(pattern: re.Pattern[str], allowed: str) -> Syntax:
-    return Syntax(allowed, lambda text: pattern.fullmatch(text) is not None)
+def matching(pattern: str, allowed: str) -> Syntax:
+    """Return the syntax of a text that matches a pattern as a whole."""
+    compiled = re.compile(pattern)
+    return Syntax(allowed, lambda text: compiled.fullmatch(text) is not None)
 
 
 def one_of(*allowed: str) -> Syntax:
@@ -64,7 +60,10 @@ def one_of(*allowed: str) -> Syntax:
     return Syntax(", ".join(allowed), allowed.__contains__)
 
 
-BUILD_ID: Final = _pattern(_BUILD_ID, "1 to 63 letters, digits and '-', a letter or digit at both ends")
+BUILD_ID: Final = matching(
+    r"[A-Za-z0-9](?:[A-Za-z0-9-]{0,61}[A-Za-z0-9])?",
+    "1 to 63 letters, digits and '-', a letter or digit at both ends",
+)
 BUCKET: Final = Syntax(
     "3 to 63 lower-case letters, digits, '.' and '-', a letter or digit at both ends, no '..', no IP address",
     naming.is_bucket,
@@ -77,11 +76,15 @@ IMAGE: Final = Syntax(
     "registry/repository@sha256:<64 hex digits>",
     naming.is_image,
 )
-DIGEST: Final = _pattern(_DIGEST, "sha256:<64 lower-case hex digits>")
-CONTENT_HASH: Final = _pattern(_HASH, "64 lower-case hex digits")
-PLAN_ID: Final = _pattern(_PLAN_ID, "the plan_id of a plan: plan-<32 lower-case hex digits>")
-OBJECT_NAME: Final = _pattern(_OBJECT_NAME, "a Kubernetes object name of at most 253 characters")
-TOKEN: Final = _pattern(_TOKEN, "1 to 63 letters, digits, ' ', '.', '-' and '_'")
+DIGEST: Final = matching(r"sha256:[0-9a-f]{64}", "sha256:<64 lower-case hex digits>")
+CONTENT_HASH: Final = matching(r"[0-9a-f]{64}", "64 lower-case hex digits")
+PLAN_ID: Final = matching(r"plan-[0-9a-f]{32}", "the plan_id of a plan: plan-<32 lower-case hex digits>")
+OBJECT_NAME: Final = matching(
+    r"[a-z0-9](?:[a-z0-9.-]{0,251}[a-z0-9])?", "a Kubernetes object name of at most 253 characters"
+)
+TOKEN: Final = matching(
+    r"[A-Za-z0-9](?:[A-Za-z0-9 _.-]{0,61}[A-Za-z0-9])?", "1 to 63 letters, digits, ' ', '.', '-' and '_'"
+)
 ATTRIBUTE: Final = Syntax(
     f"1 to {MAX_ATTRIBUTE_CHARACTERS} characters without control characters",
     lambda text: 0 < len(text) <= MAX_ATTRIBUTE_CHARACTERS and is_printable(text),
@@ -181,7 +184,7 @@ class Fields:
     """
 
     def __init__(self, data: Mapping[str, Any], problems: list[str], where: str = "") -> None:
-        self._data = data
+        self.data = data
         self.problems = problems
         self._where = where
         """Path of the object in problems, such as `spec.scaling`; empty for the event's data itself."""
@@ -194,17 +197,18 @@ class Fields:
         """Note a problem with a field."""
         self.problems.append(f"{name}: {problem}")
 
-    def _wrong(self, name: str, problem: str) -> None:
-        self.note(self.path(name), problem)
+    def refuse(self, name: str, value: Any, allowed: str) -> None:
+        """Note that a field has a value which is not allowed, and what is."""
+        self.note(name, f"{shown(value)} is not allowed; allowed: {allowed}")
 
     @property
     def names(self) -> frozenset[str]:
         """Names of all fields that are present, in the sender's spelling."""
-        return frozenset(name for name, value in self._data.items() if value is not None)
+        return frozenset(name for name, value in self.data.items() if value is not None)
 
     def has(self, *names: str) -> bool:
         """Return whether any of the fields is present, in any spelling."""
-        return any(self._data.get(spelling) is not None for spelling in _all_spellings(names))
+        return any(self.data.get(spelling) is not None for spelling in _all_spellings(names))
 
     def value(self, *names: str) -> Any:
         """Return the value of a field that has several names, None if absent.
@@ -214,14 +218,17 @@ class Fields:
         found = [
             (spelling, value)
             for spelling in _all_spellings(names)
-            if (value := self._data.get(spelling)) is not None
+            if (value := self.data.get(spelling)) is not None
         ]
         if not found:
             return None
         (chosen, value), *others = found
         for other, contrary in others:
             if (isinstance(contrary, bool), contrary) != (isinstance(value, bool), value):
-                self._wrong(other, f"{shown(contrary)} contradicts {chosen} {shown(value)}; send one of them")
+                self.note(
+                    self.path(other),
+                    f"{shown(contrary)} contradicts {chosen} {shown(value)}; send one of them",
+                )
         return value
 
     def text(self, *names: str, syntax: Syntax) -> str | None:
@@ -229,14 +236,14 @@ class Fields:
         value = self.value(*names)
         if value is None or (isinstance(value, str) and syntax.accepts(value)):
             return value
-        self._wrong(names[0], f"{shown(value)} is not allowed; allowed: {syntax.allowed}")
+        self.refuse(self.path(names[0]), value, syntax.allowed)
         return None
 
     def required(self, *names: str, syntax: Syntax) -> str:
         """Return a required text; an empty string if there is a problem."""
         found = self.text(*names, syntax=syntax)
         if found is None and not self.has(*names):
-            self._wrong(names[0], f"missing; send {' or '.join(names)}: {syntax.allowed}")
+            self.note(self.path(names[0]), f"missing; send {' or '.join(names)}: {syntax.allowed}")
         return found or ""
 
     def choice(self, *names: str, allowed: tuple[str, ...]) -> str | None:
@@ -251,8 +258,7 @@ class Fields:
         number = whole(value)
         if number is not None and minimum <= number <= maximum:
             return number
-        allowed = f"an integer from {minimum} to {maximum}"
-        self._wrong(names[0], f"{shown(value)} is not allowed; allowed: {allowed}")
+        self.refuse(self.path(names[0]), value, f"an integer from {minimum} to {maximum}")
         return None
 
     def flag(self, *names: str) -> bool:
@@ -260,7 +266,7 @@ class Fields:
         value = self.value(*names)
         if value is None or isinstance(value, bool):
             return bool(value)
-        self._wrong(names[0], f"{shown(value)} is not allowed; allowed: true or false")
+        self.refuse(self.path(names[0]), value, "true or false")
         return False
 
     def lines(self, *names: str, most: int, limit: int) -> tuple[str, ...]:
@@ -269,7 +275,7 @@ class Fields:
         if value is None:
             return ()
         if not isinstance(value, list) or not all(isinstance(line, str) for line in value):
-            self._wrong(names[0], f"{shown(value)} is not allowed; allowed: a list of texts")
+            self.refuse(self.path(names[0]), value, "a list of texts")
             return ()
         return tuple(line[:limit].encode("utf-8", "replace").decode("utf-8") for line in value[-most:])
 
@@ -279,17 +285,25 @@ class Fields:
         if value is None:
             return ""
         if not isinstance(value, str):
-            self._wrong(names[0], f"{shown(value)} is not allowed; allowed: text")
+            self.refuse(self.path(names[0]), value, "text")
             return ""
         return value[-limit:].encode("utf-8", "replace").decode("utf-8")
 
 
-def section(fields: Fields, name: str) -> Fields:
-    """Return an object's fields; a value of another type is a problem."""
-    value = fields.value(name)
+def section(fields: Fields, name: str, *known: str) -> Fields:
+    """Return an object's fields; a value of another type is a problem, and so is a field beside `known`."""
+    value, path = fields.value(name), fields.path(name)
     if value is not None and not isinstance(value, dict):
-        fields.note(fields.path(name), f"{shown(value)} is not allowed; allowed: an object")
-    return Fields(value if isinstance(value, dict) else {}, fields.problems, fields.path(name))
+        fields.refuse(path, value, "an object")
+    found = Fields(value if isinstance(value, dict) else {}, fields.problems, path)
+    if known:
+        only(found, path, *known)
+    return found
+
+
+def given(**values: Any) -> dict[str, Any]:
+    """Return the values that an event has, so that the others keep their defaults."""
+    return {name: value for name, value in values.items() if value is not None}
 
 
 def only(fields: Fields, where: str, *names: str) -> None:
@@ -302,8 +316,7 @@ def only(fields: Fields, where: str, *names: str) -> None:
 
 # Rules for parsing event types: each finds the function and builds the typed event.
 #
-# Pure. Rules of related types are in one module (`parser` has those of builds); the table in `parser`
-# collects them.
+# The table of rules is in `parser`.
 
 MAX_PROBLEMS: Final = 100
 """Maximum number of problems that one error lists."""
@@ -361,10 +374,11 @@ _LEGACY_SOURCE: Final = re.compile(r"network\.notifi\.(.+)")
 
 OWNER: Final = "thirdpartyid"
 """Extension attribute that says whose an event is, where its source does not."""
-_NAME: Final = re.compile(r"[A-Za-z0-9](?:[A-Za-z0-9._-]{0,61}[A-Za-z0-9])?")
+LABEL: Final = r"[A-Za-z0-9](?:[A-Za-z0-9._-]{0,61}[A-Za-z0-9])?"
+"""Pattern of the values of Kubernetes' labels."""
 NAME: Final = Syntax(
     "1 to 63 letters, digits, '.', '-' and '_', a letter or digit at both ends, no '..'",
-    lambda text: _NAME.fullmatch(text) is not None and ".." not in text,
+    lambda text: re.fullmatch(LABEL, text) is not None and ".." not in text,
 )
 _PAIR: Final = Syntax(
     f"a parser id, or `third-party/parser`, each of {NAME.allowed}",

@@ -2,7 +2,7 @@
 
 Pure. `deploy` has a complete specification: omitted fields get the environment's defaults. `update` replaces
 the sections of `spec` that it has, each as a whole. Every problem is recorded, as in `parser`. An unknown
-field is a problem, because a misspelt limit would have no effect. Larger sections have modules of their own.
+field is a problem, because a misspelt limit would have no effect. `triggers` has what starts a function.
 """
 
 import re
@@ -13,7 +13,6 @@ from typing import Any, Final
 
 from automation.events import field_readers
 from automation.events.configuration import (
-    AT_ONCE,
     EVERYTHING,
     GPU,
     HANDLER_EVENT,
@@ -21,6 +20,7 @@ from automation.events.configuration import (
     LONGEST_SECONDS,
     MAX_PAYLOAD_BYTES,
     MOST_TRIES,
+    SCALE,
     VARIABLE,
     Configuration,
     Durable,
@@ -34,7 +34,18 @@ from automation.events.configuration import (
     cores,
     octets,
 )
-from automation.events.field_readers import Fields, Reading, Rule, Syntax, only, section, shown, whole
+from automation.events.field_readers import (
+    LABEL,
+    Fields,
+    Reading,
+    Syntax,
+    given,
+    matching,
+    only,
+    section,
+    shown,
+    whole,
+)
 from automation.events.model import (
     Commit,
     EventMeta,
@@ -49,28 +60,19 @@ from automation.events.model import (
 )
 from automation.events.triggers import answers, schedules, subscriptions
 from automation.source.languages import LANGUAGES
-from components.manifests.function import LONGEST_TIMEOUT
+from components.manifests.function import LONGEST_TIMEOUT, FunctionArgs
 from components.manifests.function_variables import RESERVED, refusal
 from components.manifests.kept_calls import MASKS_ALLOWED, Keeping, masks
 
 # Parses quantities of CPU and memory, and the section `resources` of a specification.
 
-CPU: Final = Syntax(
-    "a quantity of cpu such as 250m or 1.5",
-    lambda text: (
-        re.fullmatch(r"[1-9][0-9]{0,6}m|[0-9]{1,3}(\.[0-9]{1,3})?", text) is not None
-        and float(text.rstrip("m")) > 0
-    ),
+CPU: Final = matching(
+    r"[1-9][0-9]{0,6}m|(?![0.]+\Z)[0-9]{1,3}(\.[0-9]{1,3})?", "a quantity of cpu such as 250m or 1.5"
 )
 
-MEMORY: Final = Syntax(
+MEMORY: Final = matching(
+    r"[1-9][0-9]{0,12}(Ki|Mi|Gi|k|M|G)?|(?!0\.0+[MG])[0-9]{1,4}\.[0-9]{1,3}(Mi|Gi|M|G)",
     "a quantity of memory such as 256Mi or 1Gi",
-    lambda text: (
-        re.fullmatch(
-            r"[1-9][0-9]{0,12}(Ki|Mi|Gi|k|M|G)?|(?!0\.0+[MG])[0-9]{1,4}\.[0-9]{1,3}(Mi|Gi|M|G)", text
-        )
-        is not None
-    ),
 )
 
 _SMALLER: Final = {"Gi": (1024, "Mi"), "Mi": (1024, "Ki"), "G": (1000, "M"), "M": (1000, "k")}
@@ -84,8 +86,7 @@ def requests_and_limits(resources: Fields) -> dict[str, Any]:
     only(resources, "spec.resources", "requests", "limits")
     found = {}
     for name, suffix in (("requests", "request"), ("limits", "limit")):
-        block = section(resources, name)
-        only(block, f"spec.resources.{name}", "cpu", "memory")
+        block = section(resources, name, "cpu", "memory")
         found[f"cpu_{suffix}"] = quantity(block, "cpu", CPU, cores_text)
         found[f"memory_{suffix}"] = quantity(block, "memory", MEMORY, octets_text)
     for what, size in (("cpu", cores), ("memory", octets)):
@@ -94,9 +95,8 @@ def requests_and_limits(resources: Fields) -> dict[str, Any]:
             resources.note(f"spec.resources.requests.{what}", f"{least} is more than the limit {most}")
     limit = found["memory_limit"]
     if limit and octets(limit) < _LEAST_MEMORY:
-        resources.note(
-            "spec.resources.limits.memory", f"{limit} is {octets(limit)} bytes; give a unit, such as 512Mi"
-        )
+        problem = f"{limit} is {octets(limit)} bytes; give a unit, such as 512Mi"
+        resources.note("spec.resources.limits.memory", problem)
     return found
 
 
@@ -129,27 +129,19 @@ def octets_text(number: float) -> str | None:
 
 # Parses what a run as a Job may take: `spec.jobs` of a function, and `job` of an event.
 
+_OF_A_JOB: Final = ("timeout_seconds", "resources", "gpu", "devices", "node_selector", "tries")
 _DEVICES: Final = 1000
-_NAME: Final = re.compile("[A-Za-z0-9]([A-Za-z0-9._-]{0,61}[A-Za-z0-9])?").fullmatch
 _PART: Final = "[a-z0-9]([a-z0-9.-]{0,61}[a-z0-9])?"
-_RESOURCE: Final = Syntax(
-    "the name of a node's extended resource, such as amd.com/gpu",
-    lambda text: re.fullmatch(f"{_PART}/{_PART}", text) is not None,
-)
-_LABEL: Final = Syntax(
-    "a node's label with its text",
-    lambda text: re.fullmatch("[A-Za-z0-9]([A-Za-z0-9._/-]{0,251}[A-Za-z0-9])?", text) is not None,
-)
+_RESOURCE: Final = matching(f"{_PART}/{_PART}", "the name of a node's extended resource, such as amd.com/gpu")
+_LABEL: Final = matching("[A-Za-z0-9]([A-Za-z0-9._/-]{0,251}[A-Za-z0-9])?", "a node's label with its text")
 
 
 def job_limits(spec: Fields) -> JobLimits | None:
     """Return the limits in a specification; None if it allows no Jobs."""
     if not spec.has("jobs"):
         return None
-    block = section(spec, "jobs")
-    found = _changes(block, "spec.jobs", "schedules")
-    given = {name: value for name, value in vars(found).items() if value is not None}
-    return JobLimits(**given, schedules=_schedules(block))
+    block = section(spec, "jobs", *_OF_A_JOB, "schedules")
+    return JobLimits(**given(**vars(_changes(block))), schedules=_schedules(block))
 
 
 def job_start(reading: Reading) -> JobStart | Notice:
@@ -159,15 +151,13 @@ def job_start(reading: Reading) -> JobStart | Notice:
         return Notice(meta=reading.meta, kind="job.start", function=reading.function)
     payload = text_of(fields.value("payload"))
     if len(payload) > MAX_PAYLOAD_BYTES:
-        fields.note(
-            "payload",
-            f"{len(payload)} bytes are not allowed; allowed: {MAX_PAYLOAD_BYTES}; store them, and send where",
-        )
+        problem = f"{len(payload)} bytes are not allowed; allowed: {MAX_PAYLOAD_BYTES}"
+        fields.note("payload", f"{problem}; store them, and send where")
     return JobStart(
         meta=reading.meta,
         function=reading.required_function,
         payload=payload,
-        changes=_changes(section(fields, "job"), "job"),
+        changes=_changes(section(fields, "job", *_OF_A_JOB)),
     )
 
 
@@ -175,79 +165,66 @@ def _schedules(block: Fields) -> tuple[str, ...]:
     names = block.value("schedules")
     if names is None:
         return ()
-    if not isinstance(names, list) or not all(isinstance(name, str) and _NAME(name) for name in names):
-        block.note("spec.jobs.schedules", f"{shown(names)} is not allowed; allowed: names of schedules")
+    if not isinstance(names, list) or not all(
+        isinstance(name, str) and re.fullmatch(LABEL, name) for name in names
+    ):
+        block.refuse("spec.jobs.schedules", names, "names of schedules")
         return ()
     return tuple(sorted(set(names)))
 
 
-def _changes(block: Fields, place: str, *also: str) -> JobChanges:
-    names = ("timeout_seconds", "resources", "gpu", "devices", "node_selector", "tries")
-    only(block, place, *names, *also)
-    resources = section(block, "resources")
-    only(resources, f"{place}.resources", "cpu", "memory")
+def _changes(block: Fields) -> JobChanges:
+    resources = section(block, "resources", "cpu", "memory")
     return JobChanges(
         timeout_seconds=block.integer("timeout_seconds", minimum=1, maximum=LONGEST_SECONDS),
         cpu=quantity(resources, "cpu", CPU, cores_text) or None,
         memory=quantity(resources, "memory", MEMORY, octets_text) or None,
-        devices=_devices(block, place),
-        node_selector=_labels(block, place),
+        devices=_devices(block),
+        node_selector=_labels(block),
         tries=block.integer("tries", minimum=1, maximum=MOST_TRIES),
     )
 
 
-def _devices(block: Fields, place: str) -> tuple[tuple[str, int], ...] | None:
-    if not block.has("gpu") and not block.has("devices"):
+def _devices(block: Fields) -> tuple[tuple[str, int], ...] | None:
+    if not block.has("gpu", "devices"):
         return None
     found = dict[str, int]()
     if gpus := block.integer("gpu", minimum=0, maximum=_DEVICES):
         found[GPU] = gpus
-    for name, count in _object(block, "devices", place).items():
-        if not _RESOURCE.accepts(name) or type(count) is not int or not 0 < count <= _DEVICES:
+    for name, count in section(block, "devices").data.items():
+        if _RESOURCE.accepts(name) and type(count) is int and 0 < count <= _DEVICES:
+            found[name] = count
+        else:
             allowed = f"{_RESOURCE.allowed}, with a number from 1 to {_DEVICES}"
-            block.note(f"{place}.devices", f"{shown({name: count})} is not allowed; allowed: {allowed}")
-            continue
-        found[name] = count
+            block.refuse(block.path("devices"), {name: count}, allowed)
     return tuple(sorted(found.items()))
 
 
-def _labels(block: Fields, place: str) -> tuple[tuple[str, str], ...] | None:
+def _labels(block: Fields) -> tuple[tuple[str, str], ...] | None:
     if not block.has("node_selector"):
         return None
-    found = _object(block, "node_selector", place)
+    found = section(block, "node_selector").data
     for name, value in found.items():
-        if not _LABEL.accepts(name) or not isinstance(value, str) or (value and not _NAME(value)):
-            block.note(
-                f"{place}.nodeSelector", f"{shown({name: value})} is not allowed; allowed: {_LABEL.allowed}"
-            )
+        if (
+            not _LABEL.accepts(name)
+            or not isinstance(value, str)
+            or (value and not re.fullmatch(LABEL, value))
+        ):
+            block.refuse(block.path("node_selector"), {name: value}, _LABEL.allowed)
     return tuple(sorted((name, str(value)) for name, value in found.items()))
 
 
-def _object(block: Fields, name: str, place: str) -> dict[str, Any]:
-    value = block.value(name)
-    if value is None or isinstance(value, dict):
-        return value or {}
-    block.note(f"{place}.{name}", f"{shown(value)} is not allowed; allowed: an object")
-    return {}
-
-
-# Parses the section `durable` of a specification: how long runs may take, and are kept.
+# Parses the sections `durable`, `http`, `calls` and `scaling`.
 
 
 def durable_limits(spec: Fields) -> Durable | None:
-    """Return the limits of a durable function; `false` takes back that it is one."""
+    """Return how long the runs of a durable function may take, and are kept; `false`: it is none any more."""
     if not spec.has("durable") or spec.value("durable") is False:
         return None
-    durable = section(spec, "durable")
-    only(durable, "spec.durable", "timeout_seconds", "retention_days")
-    said = {
-        "timeout_seconds": durable.integer("timeout_seconds", minimum=1, maximum=Durable.timeout_seconds),
-        "retention_days": durable.integer("retention_days", minimum=1, maximum=90),
-    }
-    return Durable(**{name: value for name, value in said.items() if value is not None})
-
-
-# Parses the section `http` of a specification, which has the handler answer requests of the web.
+    durable = section(spec, "durable", "timeout_seconds", "retention_days")
+    seconds = durable.integer("timeout_seconds", minimum=1, maximum=Durable.timeout_seconds)
+    days = durable.integer("retention_days", minimum=1, maximum=90)
+    return Durable(**given(timeout_seconds=seconds, retention_days=days))
 
 
 def requests(spec: Fields) -> dict[str, Any]:
@@ -265,29 +242,19 @@ def requests(spec: Fields) -> dict[str, Any]:
     return {"http": True}
 
 
-# Parses the section `calls` of a specification: what is kept of them.
-
-
 def keeping(spec: Fields) -> Keeping | None:
-    """Return what `false` or an object says; `true` takes that back."""
+    """Return what is kept of calls, by `false` or an object; `true` takes that back."""
     value = spec.value("calls")
     if value is None or isinstance(value, bool):
         return Keeping(off=True) if value is False else None
-    calls = section(spec, "calls")
-    only(calls, "spec.calls", "mask", "requests")
+    calls = section(spec, "calls", "mask", "requests")
     try:
         mask = masks(calls.value("mask") if calls.has("mask") else [])
     except ValueError:
-        calls.note(
-            "spec.calls.mask",
-            f"{shown(calls.value('mask'))} is not allowed; allowed: a list of {MASKS_ALLOWED}",
-        )
+        calls.refuse("spec.calls.mask", calls.value("mask"), f"a list of {MASKS_ALLOWED}")
         return None
     found = Keeping(mask=mask, requests=calls.flag("requests"))
     return None if found == Keeping() else found
-
-
-# Parses the section `scaling` of a specification: how many instances a function has.
 
 
 def scale(scaling: Fields) -> dict[str, Any]:
@@ -305,53 +272,39 @@ def scale(scaling: Fields) -> dict[str, Any]:
         "container_concurrency": scaling.integer("container_concurrency", minimum=0, maximum=1000),
         "scale_down_delay_seconds": scaling.integer("scale_down_delay_seconds", minimum=0, maximum=3600),
     }
-    least, most = found["min_scale"], found["max_scale"]
-    if least is not None and least > (10 if most is None else most):
-        scaling.note(
-            "spec.scaling.minReplicas", f"{least} is more than maxReplicas {10 if most is None else most}"
-        )
+    least, most = found["min_scale"], found["max_scale"] or FunctionArgs.max_scale
+    if least is not None and least > most:
+        scaling.note("spec.scaling.minReplicas", f"{least} is more than maxReplicas {most}")
     return found
 
 
 # Parses the section `rollout` of a specification: shares of the traffic, and when a revision is given up.
-#
-# Pure.
 
 
-def failure_limit(failures: Fields) -> FailureLimit:
+def failure_limit(rollout: Fields) -> FailureLimit:
     """Read the limit of failed calls at which a revision is given up; only `percent` is required."""
-    only(failures, "spec.rollout.failures", "percent", "min_calls", "watch_seconds")
+    failures = section(rollout, "failures", "percent", "min_calls", "watch_seconds")
     if not failures.has("percent"):
-        failures.note(
-            "spec.rollout.failures.percent", "missing; send how many of a revision's calls may fail"
-        )
+        failures.note(failures.path("percent"), "missing; send how many of a revision's calls may fail")
     percent = failures.integer("percent", minimum=1, maximum=100)
-    said = {
-        "min_calls": failures.integer("min_calls", minimum=1, maximum=100_000),
-        "watch_seconds": failures.integer("watch_seconds", minimum=0, maximum=3600),
-    }
-    return FailureLimit(
-        percent=percent or 1, **{key: value for key, value in said.items() if value is not None}
-    )
+    calls = failures.integer("min_calls", minimum=1, maximum=100_000)
+    seconds = failures.integer("watch_seconds", minimum=0, maximum=3600)
+    return FailureLimit(percent=percent or 1, **given(min_calls=calls, watch_seconds=seconds))
 
 
 def rollout_policy(rollout: Fields) -> RolloutPolicy | None:
     """Read how revisions get their traffic; None if `rollout` has only `failures`."""
-    only(rollout, "spec.rollout", "steps", "percent", "pause_seconds", "ready_within_seconds", "failures")
-    if not rollout.has("steps", "percent", "pause_seconds", "ready_within_seconds") and rollout.has(
-        "failures"
-    ):
+    names = ("steps", "percent", "pause_seconds", "ready_within_seconds")
+    only(rollout, "spec.rollout", *names, "failures")
+    if rollout.has("failures") and not rollout.has(*names):
         return None
     percent, steps = rollout.integer("percent", minimum=1, maximum=99), shares(rollout, "steps")
     if rollout.has("percent") and rollout.has("steps"):
         rollout.note("spec.rollout", "percent and steps are both there; send one of them")
     pause = rollout.integer("pause_seconds", minimum=0, maximum=86_400)
     ready = rollout.integer("ready_within_seconds", minimum=10, maximum=3600)
-    return RolloutPolicy(
-        steps=steps if percent is None else (percent,),
-        pause_seconds=pause or 0,
-        ready_within_seconds=AT_ONCE.ready_within_seconds if ready is None else ready,
-    )
+    times = given(pause_seconds=pause, ready_within_seconds=ready)
+    return RolloutPolicy(steps=steps if percent is None else (percent,), **times)
 
 
 def shares(fields: Fields, name: str) -> tuple[int, ...]:
@@ -378,9 +331,8 @@ MAX_ENV_BYTES: Final = 64 * 1024
 """The state stores variables with every revision that it keeps. Linux starts no process that has a variable
 of over 128 KiB."""
 
-_VARIABLE: Final = Syntax(
-    "a name of letters, digits and '_' that does not begin with a digit",
-    lambda text: re.fullmatch(r"[A-Za-z_][A-Za-z0-9_]{0,252}", text) is not None,
+_VARIABLE: Final = matching(
+    r"[A-Za-z_][A-Za-z0-9_]{0,252}", "a name of letters, digits and '_' that does not begin with a digit"
 )
 
 _SECRET: Final = Syntax(
@@ -388,10 +340,7 @@ _SECRET: Final = Syntax(
     lambda text: text.startswith(SECRET_PREFIX) and field_readers.OBJECT_NAME.accepts(text),
 )
 
-_SECRET_KEY: Final = Syntax(
-    "1 to 253 letters, digits, '.', '-' and '_'",
-    lambda text: re.fullmatch(r"[A-Za-z0-9._-]{1,253}", text) is not None,
-)
+_SECRET_KEY: Final = matching(r"[A-Za-z0-9._-]{1,253}", "1 to 253 letters, digits, '.', '-' and '_'")
 
 
 def variables(spec: Fields) -> tuple[tuple[tuple[str, str], ...], tuple[SecretVariable, ...]]:
@@ -401,9 +350,7 @@ def variables(spec: Fields) -> tuple[tuple[tuple[str, str], ...], tuple[SecretVa
         [{"name": name, "value": text} for name, text in value.items()] if isinstance(value, dict) else value
     )
     if entries is not None and not isinstance(entries, list):
-        spec.note(
-            "spec.env", f"{shown(value)} is not allowed; allowed: a list of objects with name and value"
-        )
+        spec.refuse("spec.env", value, "a list of objects with name and value")
     plain: dict[str, str] = {}
     secrets: dict[str, SecretVariable] = {}
     for number, entry in enumerate(entries if isinstance(entries, list) else ()):
@@ -422,25 +369,21 @@ def variables(spec: Fields) -> tuple[tuple[tuple[str, str], ...], tuple[SecretVa
     if count > MAX_VARIABLES:
         spec.note("spec.env", f"{count} variables are too many; allowed: {MAX_VARIABLES}")
     if size > MAX_ENV_BYTES:
-        spec.note(
-            "spec.env",
-            f"the values have {size} bytes in UTF-8; allowed: {MAX_ENV_BYTES} in all; put more into a file "
-            "beside the code",
-        )
+        problem = f"the values have {size} bytes in UTF-8; allowed: {MAX_ENV_BYTES} in all"
+        spec.note("spec.env", f"{problem}; put more into a file beside the code")
     return tuple(sorted(plain.items())), tuple(secrets[name] for name in sorted(secrets))
 
 
 def _text(fields: Fields, name: str) -> str:
     value = fields.value("value")
     if name == HANDLER_EVENT and value not in HANDLER_EVENTS:
-        allowed = ", ".join(HANDLER_EVENTS)
-        fields.note(f"spec.env.{name}", f"{shown(value)} is not allowed; allowed: {allowed}")
+        fields.refuse(f"spec.env.{name}", value, ", ".join(HANDLER_EVENTS))
         return ""
     if value is None:
         return ""
     if not isinstance(value, str) or "\x00" in value:
         quoted = f'; write it in quotes, "{shown(value)}"' if isinstance(value, bool | int | float) else ""
-        fields.note(f"spec.env.{name}", f"{shown(value)} is not allowed; allowed: text without NUL{quoted}")
+        fields.refuse(f"spec.env.{name}", value, f"text without NUL{quoted}")
         return ""
     return value.encode("utf-8", "replace").decode()
 
@@ -460,27 +403,17 @@ def _secret(fields: Fields, name: str) -> SecretVariable:
     )
 
 
-_FIELDS_OF: Final[Mapping[str, frozenset[str]]] = {
-    "scaling": frozenset(
-        {
-            "min_scale",
-            "max_scale",
-            "target_concurrency",
-            "container_concurrency",
-            "scale_down_delay_seconds",
-        }
-    ),
-    "resources": frozenset({"cpu_request", "memory_request", "cpu_limit", "memory_limit"}),
-    "timeout_seconds": frozenset({"timeout_seconds"}),
-    "env": frozenset({"env", "secrets"}),
-    "schedules": frozenset({"schedules"}),
-    "on": frozenset({"on"}),
-    "durable": frozenset({"durable"}),
-    "calls": frozenset({"calls"}),
-    "http": frozenset({"http", "public"}),
-    "answers": frozenset({"answers"}),
-    "connections": frozenset({"connections"}),
-    "rollout": frozenset({"rollout", "failures"}),
+_SECTIONS: Final = (
+    *("source", "runtime", "scaling", "resources", "timeout_seconds", "env", "schedules", "on", "answers"),
+    *("connections", "eventing", "build", "calls", "try", "rollout", "canary", "jobs", "durable", "http"),
+)
+_FIELDS_OF: Final[Mapping[str, tuple[str, ...]]] = {
+    **{name: (name,) for name in _SECTIONS if name in EVERYTHING},
+    "scaling": SCALE,
+    "resources": ("cpu_request", "memory_request", "cpu_limit", "memory_limit"),
+    "env": ("env", "secrets"),
+    "http": ("http", "public"),
+    "rollout": ("rollout", "failures"),
 }
 """Fields of the configuration that each section of `spec` sets."""
 
@@ -490,28 +423,18 @@ _REFUSED: Final = {
     "gcs": "put the code into the source bucket and send type s3",
 }
 
-_HANDLER: Final = Syntax(
+_HANDLER: Final = matching(
+    r"(?=.{1,128}\Z)"
+    r"((?:[A-Za-z0-9_][A-Za-z0-9_.-]*/)*(?:[A-Za-z0-9_][A-Za-z0-9_-]*\.)+)?[A-Za-z_][A-Za-z0-9_-]*",
     "`module.function`, where the module may be dotted or a path, or a function's name",
-    lambda text: (
-        re.fullmatch(
-            r"((?:[A-Za-z0-9_][A-Za-z0-9_.-]*/)*(?:[A-Za-z0-9_][A-Za-z0-9_-]*\.)+)?[A-Za-z_][A-Za-z0-9_-]*",
-            text,
-        )
-        is not None
-        and len(text) <= 128
-    ),
 )
-_TAG: Final = Syntax(
+_TAG: Final = matching(
+    r"[A-Za-z0-9_][A-Za-z0-9_.-]{0,127}",
     "1 to 128 letters, digits, '_', '.' and '-', neither '.' nor '-' first",
-    lambda text: re.fullmatch(r"[A-Za-z0-9_][A-Za-z0-9_.-]{0,127}", text) is not None,
 )
 _CONNECTION: Final = re.compile(r"[a-z0-9](?:[a-z0-9-]{0,61}[a-z0-9])?").fullmatch
-_TRIAL: Final = Syntax(
-    "the id of a trial, 8 hexadecimal digits", lambda text: re.fullmatch(r"[0-9a-f]{8}", text) is not None
-)
-_COMMIT: Final = Syntax(
-    "7 to 64 hexadecimal digits", lambda text: re.fullmatch(r"[0-9a-f]{7,64}", text) is not None
-)
+_TRIAL: Final = matching(r"[0-9a-f]{8}", "the id of a trial, 8 hexadecimal digits")
+_COMMIT: Final = matching(r"[0-9a-f]{7,64}", "7 to 64 hexadecimal digits")
 _COMMIT_CHARACTERS: Final = 256
 MAX_REASON_CHARACTERS: Final = 2048
 _NAMING: Final = ("name", "namespace", "third_party_id", "organization_id", "parser_id")
@@ -536,11 +459,10 @@ def update(reading: Reading) -> FunctionDeploy:
 
 def promote(reading: Reading) -> FunctionPromote:
     """Parse the percentage of traffic for the newest revision."""
-    percent = reading.fields.integer("percent", minimum=1, maximum=100)
     return FunctionPromote(
         meta=reading.meta,
         function=reading.required_function,
-        percent=100 if percent is None else percent,
+        percent=reading.fields.integer("percent", minimum=1, maximum=100) or 100,
         trial=reading.fields.text("trial", syntax=_TRIAL) or "",
         reason=reading.fields.prose("reason", limit=MAX_REASON_CHARACTERS),
     )
@@ -565,50 +487,17 @@ def service_delete(reading: Reading) -> ServiceDelete:
     return ServiceDelete(meta=reading.meta, function=reading.required_function, reason=reason)
 
 
-RULES: Final[Mapping[str, Rule]] = {
-    "command.function.deploy": Rule(identify, deploy),
-    "command.service.create": Rule(identify, deploy),
-    "command.service.update": Rule(identify, update),
-    "command.function.promote": Rule(field_readers.from_name, promote),
-}
-"""Rule of each event type, by the end of its name."""
-
-
 def _deploy(reading: Reading, *, whole: bool) -> FunctionDeploy:
     fields = reading.fields
     if not fields.has("spec"):
         fields.note("spec", "missing; send an object with source, runtime and what else is not the default")
-    spec = section(fields, "spec")
-    only(
-        spec,
-        "spec",
-        "source",
-        "runtime",
-        "scaling",
-        "resources",
-        "timeout_seconds",
-        "env",
-        "schedules",
-        "on",
-        "answers",
-        "connections",
-        "eventing",
-        "build",
-        "calls",
-        "try",
-        "rollout",
-        "canary",
-        "jobs",
-        "durable",
-        "http",
-    )
+    spec = section(fields, "spec", *_SECTIONS)
     source, runtime = section(spec, "source"), section(spec, "runtime")
     if whole and not spec.has("source"):
         spec.note("spec.source", f"missing; send an object with type: {', '.join(_SOURCES)}, and its block")
-    said = frozenset().union(*(names for name, names in _FIELDS_OF.items() if spec.has(name)))
+    said = frozenset(field for name, some in _FIELDS_OF.items() if spec.has(name) for field in some)
     language, version = _runtime(runtime, required=source.value("type") == "inline")
-    build = section(spec, "build")
-    only(build, "spec.build", "force_rebuild", "force")
+    build = section(spec, "build", "force_rebuild", "force")
     place = _source(source, spec.has("source"), language)
     layers = _layers(fields) if fields.has("layers") else None
     configured = layers.file.having(layers.flags, layers.by_flags) if layers else configuration(spec)
@@ -647,8 +536,7 @@ _UNSET: Final = {
 
 def _layers(fields: Fields) -> Layers:
     """Read what function.yaml says, what flags set, and what they take back."""
-    layers = section(fields, "layers")
-    only(layers, "layers", "file", "flags", "unset")
+    layers = section(fields, "layers", "file", "flags", "unset")
     file, flags = (section(layers, name) for name in ("file", "flags"))
     found = [configuration(part) for part in (file, flags)]
     in_file, by_flags = (
@@ -658,8 +546,7 @@ def _layers(fields: Fields) -> Layers:
     value = layers.value("unset") or []
     unset = value if isinstance(value, list) else [value]
     if wrong := [name for name in unset if name not in _UNSET and not str(name).startswith(VARIABLE)]:
-        allowed = ", ".join((*_UNSET, f"{VARIABLE}NAME"))
-        layers.note("layers.unset", f"{shown(wrong[0])} is not allowed; allowed: {allowed}")
+        layers.refuse("layers.unset", wrong[0], ", ".join((*_UNSET, f"{VARIABLE}NAME")))
     return Layers(
         file=found[0],
         in_file=in_file if layers.has("file") else None,
@@ -694,7 +581,7 @@ def configuration(spec: Fields) -> Configuration:
         durable=durable_limits(spec),
         **requests(spec),
         rollout=rollout_policy(rollout) if spec.has("rollout") else None,
-        failures=failure_limit(section(rollout, "failures")) if rollout.has("failures") else None,
+        failures=failure_limit(rollout) if rollout.has("failures") else None,
     )
 
 
@@ -702,13 +589,12 @@ def _connections(spec: Fields) -> tuple[str, ...]:
     names = spec.value("connections")
     if names is None:
         return ()
-    given = names if isinstance(names, list) else [names]
-    wrong = [each for each in given if not isinstance(each, str) or not _CONNECTION(each)]
-    if wrong or given is not names:
-        allowed = "a list of names, such as [orders-db]"
-        spec.note("spec.connections", f"{shown((wrong or given)[0])} is not allowed; allowed: {allowed}")
+    listed = names if isinstance(names, list) else [names]
+    wrong = [each for each in listed if not isinstance(each, str) or not _CONNECTION(each)]
+    if wrong or listed is not names:
+        spec.refuse("spec.connections", (wrong or listed)[0], "a list of names, such as [orders-db]")
         return ()
-    return tuple(sorted(set(given)))
+    return tuple(sorted(set(listed)))
 
 
 def _commit(fields: Fields) -> Commit:
@@ -738,7 +624,7 @@ def _runtime(runtime: Fields, *, required: bool) -> tuple[str | None, str | None
     if isinstance(version, bool | dict | list) or name not in found.runtimes:
         allowed = ", ".join((*found.outdated, *found.versions))
         quoted = "; write it in quotes, as a number loses its last zero" if isinstance(version, float) else ""
-        runtime.note("spec.runtime.version", f"{shown(version)} is not allowed; allowed: {allowed}{quoted}")
+        runtime.refuse("spec.runtime.version", version, f"{allowed}{quoted}")
     return language, name
 
 
@@ -751,7 +637,7 @@ def _source(source: Fields, present: bool, language: str | None) -> dict[str, An
         source.note("spec.source.type", f"{kind} is not served here; {_REFUSED[kind]}")
         return {}
     if not isinstance(kind, str) or kind not in _SOURCES:
-        source.note("spec.source.type", f"{shown(kind)} is not allowed; allowed: {', '.join(_SOURCES)}")
+        source.refuse("spec.source.type", kind, ", ".join(_SOURCES))
         return {}
     only(source, "spec.source", "type", kind)
     if not source.has(kind):
@@ -776,9 +662,7 @@ def _image(block: Fields) -> str:
     digest = block.text("digest", syntax=field_readers.DIGEST)
     reference = repository + (f":{tag}" if tag and not digest else "") + (f"@{digest}" if digest else "")
     if repository and not field_readers.IMAGE.accepts(reference):
-        block.note(
-            "spec.source.image", f"{shown(reference)} is not allowed; allowed: {field_readers.IMAGE.allowed}"
-        )
+        block.refuse("spec.source.image", reference, field_readers.IMAGE.allowed)
     return reference
 
 
@@ -788,7 +672,7 @@ def _inline(block: Fields, language: str | None) -> Mapping[str, bytes]:
     found = LANGUAGES.get(language or "")
     code, dependencies = block.value("code"), block.value("dependencies")
     if not isinstance(code, str) or not code:
-        block.note("spec.source.inline.code", f"{shown(code)} is not allowed; allowed: the handler's source")
+        block.refuse("spec.source.inline.code", code, "the handler's source")
         return {}
     if isinstance(dependencies, list) and all(isinstance(each, str) for each in dependencies):
         dependencies = "".join(f"{each}\n" for each in dependencies)

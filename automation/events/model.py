@@ -6,7 +6,7 @@ import hashlib
 import json
 import uuid
 from collections.abc import Mapping, Sequence
-from dataclasses import asdict, dataclass, field, replace
+from dataclasses import dataclass, field, replace
 from typing import Any, Final, Self
 
 from automation.events.configuration import EVERYTHING, PLAIN, Configuration, JobChanges, JobLimits, Layers
@@ -143,10 +143,6 @@ class Commit:
     """Number of the function's files that it changed; 0: not given."""
     edited: bool = False
     """Whether the code has changes that were not committed."""
-
-    def as_json(self) -> dict[str, object]:
-        """Return the commit as the REST API shows it."""
-        return asdict(self)
 
 
 @dataclass(frozen=True, kw_only=True)

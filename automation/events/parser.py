@@ -10,12 +10,23 @@ import datetime
 import json
 from collections.abc import Callable, Mapping
 from dataclasses import replace
-from types import MappingProxyType
 from typing import Any, Final
 
 from automation.events import field_readers, function_spec, types
-from automation.events.field_readers import PRINTABLE, Fields, Reading, Rule, moment, refusal, shown
-from automation.events.function_spec import RULES as SPECIFICATIONS
+from automation.events.field_readers import (
+    PRINTABLE,
+    Fields,
+    Reading,
+    Rule,
+    from_ids,
+    from_name,
+    moment,
+    one_of,
+    refusal,
+    section,
+    shown,
+)
+from automation.events.function_spec import MAX_REASON_CHARACTERS
 from automation.events.model import (
     MAX_POD_EVENTS,
     NOTHING,
@@ -47,18 +58,22 @@ _MOST: Final = 1_000_000
 _MESSAGE_CHARACTERS: Final = 500
 
 
-def scan(fields: Fields) -> Scan | None:
-    """Return the scan in an event's data; None without one."""
+def _scan(fields: Fields) -> Scan | None:
+    """Return the scan in a build's result; None without one."""
     if not fields.has("scan"):
         return None
-    block = _section(fields, "scan")
+    block = section(fields, "scan")
+    findings = block.value("findings") if block.has("findings") else []
+    if not isinstance(findings, list) or len(findings) > MAX_FINDINGS:
+        block.refuse("scan.findings", findings, f"a list of at most {MAX_FINDINGS} objects")
+        findings = []
     return Scan(
-        status=block.required("status", syntax=field_readers.one_of(*STATUSES)),
-        scanner=block.text("scanner", syntax=field_readers.PRINTABLE) or "",
+        status=block.required("status", syntax=one_of(*STATUSES)),
+        scanner=block.text("scanner", syntax=PRINTABLE) or "",
         message=block.prose("message", limit=_MESSAGE_CHARACTERS),
-        counts=_counts(_section(block, "counts")),
-        fixable=_counts(_section(block, "fixable")),
-        findings=tuple(_finding(one, fields.problems) for one in _list(block)),
+        counts=_counts(section(block, "counts")),
+        fixable=_counts(section(block, "fixable")),
+        findings=tuple(_finding(one, fields.problems) for one in findings),
     )
 
 
@@ -68,41 +83,16 @@ def _counts(block: Fields) -> dict[str, int]:
 
 
 def _finding(value: Any, problems: list[str]) -> Finding:
-    block = _block("scan.findings", value, problems)
+    block = section(Fields({"findings": value}, problems, "scan"), "findings")
     return Finding(
-        id=block.required("id", syntax=field_readers.PRINTABLE),
-        package=block.required("package", syntax=field_readers.PRINTABLE),
-        severity=block.required("severity", syntax=field_readers.one_of(*SEVERITIES)),
-        installed=block.text("installed", syntax=field_readers.PRINTABLE) or "",
-        fixed=block.text("fixed", syntax=field_readers.PRINTABLE) or "",
+        id=block.required("id", syntax=PRINTABLE),
+        package=block.required("package", syntax=PRINTABLE),
+        severity=block.required("severity", syntax=one_of(*SEVERITIES)),
+        installed=block.text("installed", syntax=PRINTABLE) or "",
+        fixed=block.text("fixed", syntax=PRINTABLE) or "",
     )
 
 
-def _list(block: Fields) -> list[Any]:
-    value = block.value("findings")
-    if value is None:
-        return []
-    if not isinstance(value, list) or len(value) > MAX_FINDINGS:
-        block.note(
-            "scan.findings",
-            f"{shown(value)} is not allowed; allowed: a list of at most {MAX_FINDINGS} objects",
-        )
-        return []
-    return value
-
-
-def _section(fields: Fields, name: str) -> Fields:
-    value = fields.value(name)
-    return _block(name, {} if value is None else value, fields.problems)
-
-
-def _block(name: str, value: Any, problems: list[str]) -> Fields:
-    if not isinstance(value, dict):
-        problems.append(f"{name}: {shown(value)} is not allowed; allowed: an object")
-    return Fields(value if isinstance(value, dict) else {}, problems)
-
-
-MAX_MESSAGE_CHARACTERS: Final = 2048
 MAX_LOG_TAIL_CHARACTERS: Final = 8192
 
 FAILURE_REASONS: Final = (
@@ -124,8 +114,8 @@ FAILURE_REASONS: Final = (
 
 _ANY_RUNTIME: Final = tuple(runtime for runtimes in RUNTIMES.values() for runtime in runtimes)
 _FAILED: Final = ("failed", "failure", "error", "timeout", "cancelled")
-_SUCCESS: Final = field_readers.one_of("success")
-_PRIORITY: Final = field_readers.one_of(*Priority)
+_SUCCESS: Final = one_of("success")
+_PRIORITY: Final = one_of(*Priority)
 _MAX_SEQUENCE: Final = 2**63 - 1
 _MAX_DURATION_MS: Final = 7 * 24 * 3600 * 1000
 _MAX_CACHE_HITS: Final = 10_000
@@ -146,14 +136,14 @@ def build_start(reading: Reading) -> BuildStart:
         function=reading.required_function,
         source_bucket=fields.text("s3_bucket", syntax=field_readers.BUCKET),
         source_prefix=fields.text("s3_prefix", syntax=field_readers.OBJECT_KEY),
-        language=language or _language_of(runtime),
+        language=language or next((one for one, runtimes in RUNTIMES.items() if runtime in runtimes), None),
         runtime=runtime,
         build_id=fields.text("build_id", syntax=field_readers.BUILD_ID),
-        context_id=fields.text("context_id", syntax=field_readers.PRINTABLE),
+        context_id=fields.text("context_id", syntax=PRINTABLE),
         sequence=fields.integer("event_sequence", minimum=1, maximum=_MAX_SEQUENCE),
         force=fields.flag("force_rebuild", "force"),
         priority=fields.choice("priority", allowed=tuple(Priority)) or Priority.NORMAL,
-        reason=fields.prose("reason", limit=MAX_MESSAGE_CHARACTERS),
+        reason=fields.prose("reason", limit=MAX_REASON_CHARACTERS),
     )
 
 
@@ -162,16 +152,12 @@ def build_retry(reading: Reading) -> BuildStart:
     return replace(build_start(reading), retry=True)
 
 
-def _language_of(runtime: str | None) -> str | None:
-    return next((language for language, runtimes in RUNTIMES.items() if runtime in runtimes), None)
-
-
 def versioned_build_start(reading: Reading) -> BuildStart:
     """Parse a build.start with the fields that its data version requires; v0 requires only the two ids."""
     fields, version = reading.fields, reading.version
     if version != UNVERSIONED:
         fields.required("build_id", syntax=field_readers.BUILD_ID)
-        fields.required("context_id", syntax=field_readers.PRINTABLE)
+        fields.required("context_id", syntax=PRINTABLE)
     if version == types.SECOND_VERSION:
         fields.required("organization_id", syntax=field_readers.NAME)
         fields.required("priority", syntax=_PRIORITY)
@@ -201,11 +187,11 @@ def build_complete(reading: Reading) -> BuildComplete:
         image_digest=digest or pinned or None,
         content_hash=fields.text("content_hash", syntax=field_readers.CONTENT_HASH),
         job_name=fields.text("job_name", syntax=field_readers.OBJECT_NAME),
-        build_id=fields.text("build_id", syntax=field_readers.PRINTABLE),
+        build_id=fields.text("build_id", syntax=PRINTABLE),
         duration_seconds=_duration(fields),
         cache_hits=fields.integer("cache_hits", minimum=0, maximum=_MAX_CACHE_HITS),
         image_bytes=fields.integer("image_bytes", minimum=0, maximum=_MAX_IMAGE_BYTES),
-        scan=scan(fields),
+        scan=_scan(fields),
     )
 
 
@@ -223,7 +209,7 @@ def build_failed(reading: Reading) -> BuildFailed:
         log_tail=fields.prose("log_tail", limit=MAX_LOG_TAIL_CHARACTERS),
         content_hash=fields.text("content_hash", syntax=field_readers.CONTENT_HASH),
         job_name=fields.text("job_name", syntax=field_readers.OBJECT_NAME),
-        build_id=fields.text("build_id", syntax=field_readers.PRINTABLE),
+        build_id=fields.text("build_id", syntax=PRINTABLE),
         duration_seconds=_duration(fields),
         pod_name=fields.text("pod_name", syntax=field_readers.OBJECT_NAME),
         pod_events=fields.lines("pod_events", most=MAX_POD_EVENTS, limit=POD_EVENT_CHARACTERS),
@@ -233,11 +219,11 @@ def build_failed(reading: Reading) -> BuildFailed:
 def _cause(meta: EventMeta, fields: Fields) -> tuple[str, str]:
     """Return reason and message; `error` is an object from some senders and a text from others."""
     reason = fields.text("reason", syntax=field_readers.TOKEN)
-    message = fields.prose("message", limit=MAX_MESSAGE_CHARACTERS)
+    message = fields.prose("message", limit=MAX_REASON_CHARACTERS)
     error = fields.value("error")
     inner = Fields(error if isinstance(error, dict) else {"message": error}, fields.problems)
     timed_out = meta.type.endswith(".timeout") or inner.value("code") == "BUILD_TIMEOUT"
-    fallback = inner.prose("message", limit=MAX_MESSAGE_CHARACTERS)
+    fallback = inner.prose("message", limit=MAX_REASON_CHARACTERS)
     return reason or ("deadline" if timed_out else "error"), message or fallback
 
 
@@ -251,8 +237,8 @@ def build_cancel(reading: Reading) -> BuildCancel:
     return BuildCancel(
         meta=reading.meta,
         function=reading.required_function,
-        build_id=reading.fields.text("build_id", syntax=field_readers.PRINTABLE),
-        reason=reading.fields.prose("reason", limit=MAX_MESSAGE_CHARACTERS),
+        build_id=reading.fields.text("build_id", syntax=PRINTABLE),
+        reason=reading.fields.prose("reason", limit=MAX_REASON_CHARACTERS),
     )
 
 
@@ -284,25 +270,24 @@ def _mapping(value: Any) -> Mapping[str, Any]:
     return value if isinstance(value, Mapping) else {}
 
 
-def _notice(kind: str) -> Callable[[Reading], Notice]:
-    return lambda reading: Notice(meta=reading.meta, kind=kind, function=reading.function)
+def _notice(kind: str, *, succeeded: bool | None = None) -> Rule:
+    """Return the rule of a type that is only counted; with `succeeded` it tells how a function answered."""
+
+    def build(reading: Reading) -> Notice:
+        outcome = None if succeeded is None else execution(reading.data, succeeded=succeeded)
+        return Notice(meta=reading.meta, kind=kind, function=reading.function, execution=outcome)
+
+    return Rule(field_readers.if_named, build, any_data=True)
 
 
-def _response(kind: str, *, succeeded: bool) -> Callable[[Reading], Notice]:
-    return lambda reading: Notice(
-        meta=reading.meta,
-        kind=kind,
-        function=reading.function,
-        execution=execution(reading.data, succeeded=succeeded),
-    )
-
-
-parser_start = _notice("parser.start")
-parser_complete = _notice("parser.complete")
-answered = _response("parser.complete", succeeded=True)
-failed = _response("parser.failed", succeeded=False)
-
-NOTICES: Final = (parser_start, parser_complete, answered, failed)
+_NOTICES: Final[Mapping[str, Rule]] = {
+    LEGACY + "job.start": Rule(from_ids, function_spec.job_start, any_data=True),
+    LEGACY + "parser.start": _notice("parser.start"),
+    LEGACY + "parser.complete": _notice("parser.complete"),
+    NEWER + "response.success": _notice("parser.complete", succeeded=True),
+    NEWER + "response.error": _notice("parser.failed", succeeded=False),
+    NEWER + "response.timeout": _notice("parser.failed", succeeded=False),
+}
 
 
 # Parses events that call a function.
@@ -365,16 +350,18 @@ def _metadata(fields: Fields) -> tuple[Mapping[str, Any], datetime.datetime | No
         return {}, None
     if not isinstance(found, dict) or len(json.dumps(found)) > MAX_METADATA_BYTES:
         allowed = f"an object of at most {MAX_METADATA_BYTES} bytes; more belongs into payload"
-        fields.note("metadata", f"{shown(found)} is not allowed; allowed: {allowed}")
+        fields.refuse("metadata", found, allowed)
         return {}, None
-    if found.get("deadlineAt") is None:
-        return found, None
-    deadline = moment(found["deadlineAt"])
-    if deadline is None:
-        allowed = "RFC 3339 such as 2026-01-31T12:00:00Z"
-        fields.note("metadata.deadlineAt", f"{shown(found['deadlineAt'])} is not allowed; allowed: {allowed}")
-        return {}, None
-    return {**found, "deadlineAt": deadline.isoformat()}, deadline
+    deadline = _time(fields, "metadata.deadlineAt", found.get("deadlineAt"))
+    return ({**found, "deadlineAt": deadline.isoformat()} if deadline else found), deadline
+
+
+def _time(fields: Fields, name: str, value: Any) -> datetime.datetime | None:
+    found = moment(value)
+    if value is not None and found is None:
+        text = str(value) if isinstance(value, datetime.datetime) else value
+        fields.refuse(name, text, "RFC 3339 such as 2026-01-31T12:00:00Z")
+    return found
 
 
 _LATER: Final = Rule(identify, _invocation(waits=False), any_data=True)
@@ -406,8 +393,13 @@ def parse(
     meta = _meta(attributes, problems, correlation_id=correlation_id, **told)
     rule = _RULES.get(meta.type)
     if rule is None:
-        raise refusal([*problems, *_type_problem(meta.type)])
-    fields = _object(data, rule, problems)
+        if meta.type:
+            verdict = "is sent by the platform only" if meta.type in NOT_SERVED else "is not known"
+            problems.append(f"type: {shown(meta.type)} {verdict}; allowed: {', '.join(_RULES)}")
+        raise refusal(problems)
+    fields = Fields(data if isinstance(data, dict) else {}, problems)
+    if not (data is None or isinstance(data, dict) or rule.any_data):
+        fields.refuse("data", data, "a JSON object")
     version = types.version_of(meta.type, attributes.get("dataschema"), fields)
     event = rule.build(Reading(meta, rule.identify(meta, fields), fields, version, data))
     if problems:
@@ -446,14 +438,6 @@ def label(event_type: str) -> str:
     return event_type if event_type in TYPES else "unknown"
 
 
-def _type_problem(event_type: str) -> list[str]:
-    if not event_type:
-        return []
-    known = event_type in NOT_SERVED
-    verdict = "is sent by the platform only" if known else "is not known"
-    return [f"type: {shown(event_type)} {verdict}; allowed: {', '.join(_RULES)}"]
-
-
 def _meta(attributes: Mapping[str, Any], problems: list[str], **told: Any) -> EventMeta:
     fields = Fields(attributes, problems)
     return EventMeta(
@@ -461,7 +445,7 @@ def _meta(attributes: Mapping[str, Any], problems: list[str], **told: Any) -> Ev
         source=fields.required("source", syntax=field_readers.ATTRIBUTE),
         type=fields.required("type", syntax=field_readers.ATTRIBUTE),
         subject=fields.text("subject", syntax=field_readers.ATTRIBUTE),
-        time=_time(attributes.get("time"), fields),
+        time=_time(fields, "time", attributes.get("time")),
         dry_run=_dry_run(fields),
         plan_id=fields.text("planid", syntax=field_readers.PLAN_ID),
         **told,
@@ -472,61 +456,38 @@ def _dry_run(fields: Fields) -> bool:
     """Read the extension `dryrun`, which is a text in HTTP headers and may be a boolean in JSON."""
     value = fields.value("dryrun")
     if value not in (None, True, False, "true", "false"):
-        fields.note("dryrun", f"{shown(value)} is not allowed; allowed: true or false")
+        fields.refuse("dryrun", value, "true or false")
     wanted = value in (True, "true")
     if wanted and fields.has("planid"):
         fields.note("planid", "a plan cannot be approved by a dry run; send one of dryrun and planid")
     return wanted
 
 
-def _time(value: Any, fields: Fields) -> datetime.datetime | None:
-    found = moment(value)
-    if value is not None and found is None:
-        fields.note(
-            "time", f"{shown(str(value))} is not allowed; allowed: RFC 3339 such as 2026-01-31T12:00:00Z"
-        )
-    return found
-
-
-def _object(data: Any, rule: Rule, problems: list[str]) -> Fields:
-    """Return the data's fields; only notices and calls may have data that is not an object."""
-    anything = rule.any_data or rule.build in _NOTICES
-    if data is not None and not isinstance(data, dict) and not anything:
-        problems.append(f"data: {shown(data)} is not allowed; allowed: a JSON object")
-    return Fields(data if isinstance(data, dict) else {}, problems)
-
-
-_NOTICES: Final = (*NOTICES, function_spec.job_start)
-
-_RULES: Final[Mapping[str, Rule]] = MappingProxyType(
-    {
-        LEGACY + "build.start": Rule(field_readers.from_ids, versioned_build_start),
-        LEGACY + "build.complete": Rule(field_readers.from_ids, successful_build),
-        LEGACY + "build.failed": Rule(field_readers.from_ids, build_failed),
-        LEGACY + "job.start": Rule(field_readers.from_ids, function_spec.job_start),
-        LEGACY + "parser.start": Rule(field_readers.if_named, parser_start),
-        LEGACY + "parser.complete": Rule(field_readers.if_named, parser_complete),
-        LEGACY + "service.delete": Rule(field_readers.from_ids, function_spec.service_delete),
-        **{NEWER + name: rule for name, rule in SPECIFICATIONS.items()},
-        NEWER + "command.build.start": Rule(field_readers.from_name, build_start),
-        NEWER + "command.build.retry": Rule(field_readers.from_name, build_retry),
-        NEWER + "command.build.cancel": Rule(field_readers.from_name, build_cancel),
-        NEWER + "command.function.rollback": Rule(field_readers.from_name, function_spec.rollback),
-        NEWER + "command.service.delete": Rule(field_readers.from_name, function_spec.service_delete),
-        NEWER + "lifecycle.build.completed": Rule(field_readers.from_name, build_complete),
-        NEWER + "lifecycle.build.failed": Rule(field_readers.from_name, build_failed),
-        NEWER + "lifecycle.build.timeout": Rule(field_readers.from_name, build_failed),
-        **RULES,
-        NEWER + "response.success": Rule(field_readers.if_named, answered),
-        NEWER + "response.error": Rule(field_readers.if_named, failed),
-        NEWER + "response.timeout": Rule(field_readers.if_named, failed),
-    }
-)
+_RULES: Final[Mapping[str, Rule]] = {
+    LEGACY + "build.start": Rule(from_ids, versioned_build_start),
+    LEGACY + "build.complete": Rule(from_ids, successful_build),
+    LEGACY + "build.failed": Rule(from_ids, build_failed),
+    LEGACY + "service.delete": Rule(from_ids, function_spec.service_delete),
+    NEWER + "command.function.deploy": Rule(function_spec.identify, function_spec.deploy),
+    NEWER + "command.service.create": Rule(function_spec.identify, function_spec.deploy),
+    NEWER + "command.service.update": Rule(function_spec.identify, function_spec.update),
+    NEWER + "command.function.promote": Rule(from_name, function_spec.promote),
+    NEWER + "command.build.start": Rule(from_name, build_start),
+    NEWER + "command.build.retry": Rule(from_name, build_retry),
+    NEWER + "command.build.cancel": Rule(from_name, build_cancel),
+    NEWER + "command.function.rollback": Rule(from_name, function_spec.rollback),
+    NEWER + "command.service.delete": Rule(from_name, function_spec.service_delete),
+    NEWER + "lifecycle.build.completed": Rule(from_name, build_complete),
+    NEWER + "lifecycle.build.failed": Rule(from_name, build_failed),
+    NEWER + "lifecycle.build.timeout": Rule(from_name, build_failed),
+    **RULES,
+    **_NOTICES,
+}
 
 SERVED: Final = tuple(_RULES)
 """Every type that is accepted."""
 
-COUNTED: Final = frozenset(name for name, rule in _RULES.items() if rule.build in _NOTICES)
+COUNTED: Final = frozenset(_NOTICES)
 """Types that are only counted."""
 
 CHANGING: Final = frozenset(SERVED) - frozenset(RULES) - (COUNTED - {LEGACY + "job.start"})

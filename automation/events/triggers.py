@@ -1,14 +1,13 @@
 """What starts a function beside calls: schedules, and events of others by filters."""
 
 import json
-import re
 from collections.abc import Iterator, Mapping
 from itertools import islice
 from typing import Any, Final
 
 from automation.events import cron
 from automation.events.configuration import Schedule
-from automation.events.field_readers import ATTRIBUTE, Fields, Syntax, only, shown
+from automation.events.field_readers import ATTRIBUTE, Fields, Syntax, matching, only, shown
 from automation.events.filters import Attributes, Filter, InvalidFilter, all_of, dialect
 from components.manifests.function import START_EVENT
 
@@ -29,9 +28,9 @@ def is_schedule(text: str) -> bool:
 
 
 SCHEDULE: Final = Syntax("a cron schedule such as `0 3 * * mon-fri`, or @daily", is_schedule)
-_NAME: Final = Syntax(
+_NAME: Final = matching(
+    r"[a-z0-9](?:[a-z0-9-]{0,61}[a-z0-9])?",
     "1 to 63 lower-case letters, digits and '-', a letter or digit at both ends",
-    lambda text: re.fullmatch(r"[a-z0-9](?:[a-z0-9-]{0,61}[a-z0-9])?", text) is not None,
 )
 
 
@@ -50,11 +49,11 @@ def schedules(spec: Fields) -> tuple[Schedule, ...]:
     """Return the schedules, sorted by name."""
     value = spec.value("schedules")
     if value is not None and not isinstance(value, list):
-        spec.note("spec.schedules", f"{shown(value)} is not allowed; allowed: a list of objects")
+        spec.refuse("spec.schedules", value, "a list of objects")
     found: dict[str, Schedule] = {}
     for number, entry in enumerate(value if isinstance(value, list) else ()):
         if not isinstance(entry, dict):
-            spec.note("spec.schedules", f"{shown(entry)} is not allowed; allowed: an object")
+            spec.refuse("spec.schedules", entry, "an object")
             continue
         schedule = _schedule(Fields(entry, spec.problems, f"spec.schedules[{number}]"))
         if schedule.name in found:
@@ -148,7 +147,7 @@ def subscriptions(spec: Fields) -> str:
     if isinstance(value, str | dict):
         value = [value]
     if not isinstance(value, list):
-        spec.note("spec.on", f"{shown(value)} is not allowed; allowed: {_ALLOWED}")
+        spec.refuse("spec.on", value, _ALLOWED)
         return ""
     found = [entry for at, each in enumerate(value) if (entry := _entry(spec, f"spec.on[{at}]", each))]
     text = _written(found)
@@ -176,14 +175,14 @@ def _written(entries: list[dict[str, Any]]) -> str:
     return json.dumps(entries, separators=(",", ":")) if entries else ""
 
 
-def _entry(spec: Fields, path: str, given: Any) -> dict[str, Any] | None:
+def _entry(spec: Fields, path: str, said: Any) -> dict[str, Any] | None:
     """Return an entry; a text is a type."""
-    if isinstance(given, str):
-        given = {"type": given}
-    if not isinstance(given, dict):
-        spec.note(path, f"{shown(given)} is not allowed; allowed: a type, or an object")
+    if isinstance(said, str):
+        said = {"type": said}
+    if not isinstance(said, dict):
+        spec.refuse(path, said, "a type, or an object")
         return None
-    fields = Fields(given, spec.problems, path)
+    fields = Fields(said, spec.problems, path)
     only(fields, path, *NAMED, FILTERS)
     if not fields.has(*NAMED, FILTERS):
         spec.note(path, "names no events; send type, source, subject or filters")
@@ -201,7 +200,7 @@ def _texts(fields: Fields, name: str) -> Any:
         fields.note(fields.path(name), "an empty list matches nothing; leave it out, or name some")
     for text in texts:
         if not isinstance(text, str) or not ATTRIBUTE.accepts(text):
-            fields.note(fields.path(name), f"{shown(text)} is not allowed; allowed: {ATTRIBUTE.allowed}")
+            fields.refuse(fields.path(name), text, ATTRIBUTE.allowed)
         elif "*" in text[:-1] or text == "*":
             fields.note(
                 fields.path(name),
@@ -215,16 +214,16 @@ def _texts(fields: Fields, name: str) -> Any:
 
 def _filters(fields: Fields) -> list[Any]:
     value = fields.value(FILTERS)
-    given = [value] if isinstance(value, dict) else value or []
-    if not isinstance(given, list):
-        fields.note(fields.path(FILTERS), f"{shown(value)} is not allowed; allowed: a list of filters")
+    said = [value] if isinstance(value, dict) else value or []
+    if not isinstance(said, list):
+        fields.refuse(fields.path(FILTERS), value, "a list of filters")
         return []
-    for at, each in enumerate(given):
+    for at, each in enumerate(said):
         try:
             dialect(each)
         except InvalidFilter as error:
             fields.note(f"{fields.path(FILTERS)}[{at}]", str(error))
-    return given
+    return said
 
 
 def _of_triggers(eventing: Any) -> list[dict[str, Any]]:

@@ -1,6 +1,6 @@
 """Types of events, and the versions of their data."""
 
-from collections.abc import Callable, Mapping
+from collections.abc import Mapping
 from dataclasses import dataclass
 from enum import Enum
 from types import MappingProxyType
@@ -119,34 +119,17 @@ def convert(data: Mapping[str, Any], source: str, target: str) -> dict[str, Any]
     To v2.0 `thirdPartyId` becomes `organizationId` and `priority` becomes normal. From v2.0 the id gets its
     old name and the priority is dropped. v0 accepts both names of the id. Other fields stay.
     """
-    return _CONVERTERS[source, target](data)
-
-
-def _upgraded(data: Mapping[str, Any]) -> dict[str, Any]:
-    return {**_renamed(data, "third_party_id", "organization_id"), "priority": "normal"}
-
-
-def _downgraded(data: Mapping[str, Any]) -> dict[str, Any]:
+    if not {source, target} <= set(TYPES[BUILD_START].versions):
+        raise KeyError((source, target))
+    if source == target or (source, target) == (FIRST_VERSION, UNVERSIONED):
+        return dict(data)
+    if target == SECOND_VERSION:
+        return {**_renamed(data, "third_party_id", "organization_id"), "priority": "normal"}
     renamed = _renamed(data, "organization_id", "third_party_id")
-    return {name: value for name, value in renamed.items() if name != "priority"}
+    return {name: value for name, value in renamed.items() if name != "priority" or source == UNVERSIONED}
 
 
 def _renamed(data: Mapping[str, Any], name: str, other: str) -> dict[str, Any]:
     """Return the data with a field renamed, in the spelling (snake_case or camelCase) that it had."""
     names = dict(zip(spellings(name), spellings(other), strict=True))
     return {names.get(key, key): value for key, value in data.items()}
-
-
-_Converter = Callable[[Mapping[str, Any]], dict[str, Any]]
-
-_CONVERTERS: Final[Mapping[tuple[str, str], _Converter]] = MappingProxyType(
-    {
-        **{(version, version): dict for version in TYPES[BUILD_START].versions},
-        (UNVERSIONED, FIRST_VERSION): lambda data: _renamed(data, "organization_id", "third_party_id"),
-        (FIRST_VERSION, UNVERSIONED): dict,
-        (UNVERSIONED, SECOND_VERSION): _upgraded,
-        (SECOND_VERSION, UNVERSIONED): _downgraded,
-        (FIRST_VERSION, SECOND_VERSION): _upgraded,
-        (SECOND_VERSION, FIRST_VERSION): _downgraded,
-    }
-)

@@ -9,7 +9,7 @@ import datetime
 import json
 import logging
 import threading
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, replace
 from itertools import islice
@@ -18,7 +18,6 @@ from typing import Any, Final
 from automation.events.model import FunctionId
 from automation.functions import approvals, public, record
 from automation.functions.description import deployed, describe
-from automation.functions.record import RECORD
 from automation.functions.state import FunctionState
 from automation.functions.status import status_of
 from automation.ports import DeploymentEngine, Listed
@@ -39,9 +38,6 @@ _LOG: Final = logging.getLogger(__name__)
 
 _READERS: Final = 8
 """Stacks read in parallel; each takes some ten milliseconds from a bucket."""
-
-Shown = Callable[[int, FunctionState], dict[str, Any] | None]
-"""Returns the list's entry for a stack, from its index and recorded state; None: no entry."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -104,7 +100,7 @@ class FunctionList:
 
     def named(self, name: str) -> FunctionId | None:
         """Return the function with this name of its objects; None if there is none."""
-        state = _state(self._engine, naming.stack_of(name)) if name.startswith(naming.FUNCTION) else None
+        state = state_in(self._engine, naming.stack_of(name)) if name.startswith(naming.FUNCTION) else None
         return state.function if state else None
 
     def ids(self) -> Iterator[FunctionId]:
@@ -127,7 +123,7 @@ class FunctionList:
 
     def _read(self, stack: Listed) -> str:
         """Read a stack, and return its summary as JSON; `null` if it holds no function."""
-        return self.remember(stack, _state(self._engine, stack.name))
+        return self.remember(stack, state_in(self._engine, stack.name))
 
     def remember(self, stack: Listed, state: FunctionState | None) -> str:
         """Cache the summary of a stack that was read after the listing, and return it as JSON."""
@@ -139,25 +135,6 @@ class FunctionList:
             if len(self._known) > REMEMBERED:
                 del self._known[next(iter(self._known))]
         return text
-
-
-def gathered(
-    engine: DeploymentEngine, stacks: list[str], limit: int, shown: Shown
-) -> tuple[int, list[dict[str, Any]]]:
-    """Read stacks in order until `limit` of them have an entry for the list.
-
-    Returns the number of stacks read, and the entries. Raises DependencyUnavailable.
-    """
-    found: list[dict[str, Any]] = []
-    read = 0
-    for state in _states(engine, stacks, together=max(limit, _READERS)):
-        one = None if state is None else shown(read, state)
-        read += 1
-        if one is not None:
-            found.append(one)
-        if len(found) == limit:
-            break
-    return read, found
 
 
 def summary(state: FunctionState) -> dict[str, Any]:
@@ -185,17 +162,18 @@ def summary(state: FunctionState) -> dict[str, Any]:
     }
 
 
-def _states(engine: DeploymentEngine, names: list[str], together: int) -> Iterator[FunctionState | None]:
-    """Yield the state in each stack, read in groups of `together`; None if it holds no function."""
+def states(engine: DeploymentEngine, names: Sequence[str], wanted: int) -> Iterator[FunctionState | None]:
+    """Yield the `state_in` each stack; about as many as are `wanted` are read at a time."""
+    together = max(wanted, _READERS)
     with ThreadPoolExecutor(_READERS, thread_name_prefix="directory") as pool:
         for begin in range(0, len(names), together):
-            yield from pool.map(lambda name: _state(engine, name), names[begin : begin + together])
+            yield from pool.map(lambda name: state_in(engine, name), names[begin : begin + together])
 
 
-def _state(engine: DeploymentEngine, stack: str) -> FunctionState | None:
-    outputs = engine.outputs(stack).outputs
+def state_in(engine: DeploymentEngine, stack: str) -> FunctionState | None:
+    """Return a stack's state; None if it has none that can be read. Raises DependencyUnavailable."""
     try:
-        return record.loads(outputs[RECORD]) if RECORD in outputs else None
+        return engine.outputs(stack).state()
     except record.UnreadableRecord as error:
         # A request for this function reports the error; here it would hide all other functions.
         _LOG.warning("function not listed", extra={"kl_stack": stack, "kl_error": str(error)})

@@ -18,44 +18,18 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Final, ParamSpec, TypeVar
 
-from automation.errors import DeployFailed, PlatformError, StackBusy
+from automation.errors import DeployFailed, StackBusy
 from automation.events.model import FunctionId
 from automation.functions import record
 from automation.functions.program import outputs
-from automation.functions.record import RECORD
 from automation.functions.state import FunctionState
 from automation.ports import DeploymentEngine, StackMoved
 from automation.settings import AutomationSettings
 
-# Which errors are retried within one event, and when.
-#
-# All others go back to the sender: the broker delivers again, with its own back-off.
-
-
-@dataclass(frozen=True)
-class Outcome:
-    """The result of a failed try: final with `error`, or a retry after `delay_seconds`."""
-
-    error: PlatformError
-    final: bool
-    delay_seconds: float = 0.0
-
-
-@dataclass(frozen=True, kw_only=True)
-class Policy:
-    """Number of tries of a class of errors, the first included, and the delay before the second."""
-
-    tries: int
-    base_seconds: float
-
-
-_POLICIES: Final[tuple[tuple[type[PlatformError], Policy], ...]] = (
-    # Another update has finished: decide again at once.
-    (StackMoved, Policy(tries=8, base_seconds=0.005)),
-    # Another update is in progress: wait for it.
-    (StackBusy, Policy(tries=4, base_seconds=0.1)),
-)
-_CAP_SECONDS: Final = 3.2
+_MOVED_PAUSES: Final = (0.005, 0.01, 0.02, 0.04, 0.08, 0.16, 0.32)
+"""Seconds between tries if another update has finished: the event is decided again at once."""
+_BUSY_PAUSES: Final = (0.1, 0.2, 0.4)
+"""The same if another update is in progress, which is waited for."""
 _JITTER: Final = random.Random()  # noqa: S311 - spreads retries, guards nothing
 
 _Arguments = ParamSpec("_Arguments")
@@ -63,31 +37,25 @@ _Result = TypeVar("_Result")
 
 
 def retried(work: Callable[_Arguments, _Result]) -> Callable[_Arguments, _Result]:
-    """Have work on a stack begin again, from its reading, when the stack has changed or is busy."""
+    """Have work on a stack begin again, from its reading, when the stack has changed or is busy.
+
+    All other errors go back to the sender: the broker delivers again, with its own back-off.
+    """
 
     @functools.wraps(work)
     def tried(*args: _Arguments.args, **kwargs: _Arguments.kwargs) -> _Result:
-        tries = 0
+        retries = 0
         while True:
-            tries += 1
             try:
                 return work(*args, **kwargs)
-            except PlatformError as error:
-                outcome = outcome_after(error, tries, _JITTER)
-                if outcome.final:
+            except StackBusy as error:
+                pauses = _MOVED_PAUSES if isinstance(error, StackMoved) else _BUSY_PAUSES
+                if retries >= len(pauses):
                     raise
-            time.sleep(outcome.delay_seconds)
+            time.sleep(pauses[retries] * _JITTER.uniform(1.0, 1.5))
+            retries += 1
 
     return tried
-
-
-def outcome_after(error: PlatformError, tries: int, jitter: random.Random) -> Outcome:
-    """Return the outcome of this many tries; delays double, with up to 50 % jitter."""
-    policy = next((policy for kind, policy in _POLICIES if isinstance(error, kind)), None)
-    if policy is None or tries >= policy.tries:
-        return Outcome(error, final=True)
-    wait = min(policy.base_seconds * 2 ** (tries - 1), _CAP_SECONDS)
-    return Outcome(error, final=False, delay_seconds=wait * jitter.uniform(1.0, 1.5))
 
 
 @dataclass(frozen=True)
@@ -109,14 +77,14 @@ def read(stacks: DeploymentEngine, function: FunctionId) -> Record:
     """
     stack = function.stack
     snapshot = stacks.outputs(stack)
-    if RECORD not in snapshot.outputs:
-        return Record(stack, snapshot.version, FunctionState(function=function), is_known=False)
     try:
-        state = record.loads(snapshot.outputs[RECORD])
+        state = snapshot.state()
     except record.UnreadableRecord as error:
         raise DeployFailed(
             f"the record of {function} cannot be read; was it written by a newer version?"
         ) from error
+    if state is None:
+        return Record(stack, snapshot.version, FunctionState(function=function), is_known=False)
     if state.function != function:
         raise DeployFailed(f"{function} and {state.function} have the same stack name; rename one of them")
     return Record(stack, snapshot.version, state)
@@ -132,15 +100,12 @@ def rewrite(
 ) -> tuple[FunctionState, FunctionState] | None:
     """Record another state of a function and leave its objects as they are; return both states.
 
-    None: nothing is recorded, or `changed` has returned the state as it was. Raises PlatformError;
-    function_record.UnreadableRecord.
+    None: nothing is recorded, or `changed` has returned the state as it was. Raises PlatformError,
+    UnreadableRecord.
     """
     snapshot = stacks.outputs(stack)
-    if RECORD not in snapshot.outputs:
-        return None
-    before = record.loads(snapshot.outputs[RECORD])
-    after = changed(before)
-    if after is before:
+    before = snapshot.state()
+    if before is None or (after := changed(before)) is before:
         return None
     stacks.record(stack, outputs(after, settings), expect=snapshot.version, message=message(before))
     return before, after

@@ -355,7 +355,8 @@ class FunctionStacks:
 
     def outputs(self, stack: str) -> Snapshot:
         with translated(stack):
-            return _snapshot(self._read(StackRef(self._project, stack)))
+            state = self._read(StackRef(self._project, stack))
+        return Snapshot(outputs=state.outputs, version=state.version)
 
     def up(
         self, stack: str, program: Program, *, expect: str, message: str, restore: bool = False
@@ -456,10 +457,6 @@ class FunctionStacks:
                     _LOG.warning("a lock that was left behind is broken", extra={"kl_stack": stack})
         self._unsettled.discard(ref)
         return version
-
-
-def _snapshot(state: Checkpoint) -> Snapshot:
-    return Snapshot(outputs=state.outputs, version=state.version)
 
 
 def _has_ended(worker: Mapping[str, Any]) -> bool:

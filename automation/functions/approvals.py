@@ -14,7 +14,7 @@ from typing import Any, Final
 from automation.events.model import EventMeta, Reply, Sender
 from automation.functions.description import configuration
 from automation.functions.plan_summary import Line
-from automation.functions.plans import Demand, PendingApproval, Plan, Step
+from automation.functions.plans import Demand, PendingApproval, Plan
 from automation.functions.replies import PLAN
 from automation.functions.state import BuildStatus, FunctionState, Handled
 from automation.functions.transition import SUPERSEDED, answered
@@ -140,15 +140,15 @@ class Ending:
 
 def matching_rules(rules: Iterable[Rule], plan: Plan) -> tuple[str, ...]:
     """Return the names of the rules that a plan trips, in the rules' order."""
-    gained = bool(plan.rights[0])
-    return tuple(rule.name for rule in rules if _trips(rule, plan, gained))
+    return tuple(rule.name for rule in rules if _trips(rule, plan))
 
 
-def _trips(rule: Rule, plan: Plan, gained: bool) -> bool:
-    counted = [step for step in plan.steps if step.op in rule.steps and _is_of(rule, step)]
+def _trips(rule: Rule, plan: Plan) -> bool:
+    steps = (step for step in plan.steps if not rule.kinds or step.kind in rule.kinds)
+    counted = [step for step in steps if step.op in rule.steps]
     strands = rule.runs_above is None or sum(plan.runs.values()) > rule.runs_above
     count = len(counted) + (plan.changes_jobs and not rule.kinds and "update" in rule.steps)
-    widens = gained or not rule.rights_widened
+    widens = bool(plan.rights[0]) or not rule.rights_widened
     harms = rule.calls_differ_above is None or plan.harmed > rule.calls_differ_above
     return count > rule.more_than and widens and strands and harms and _demands(rule, plan)
 
@@ -167,10 +167,6 @@ def _demands(rule: Rule, plan: Plan) -> bool:
     return all(limit is None or now > max(limit, once) for limit, once, now in limits)
 
 
-def _is_of(rule: Rule, step: Step) -> bool:
-    return not rule.kinds or step.kind in rule.kinds
-
-
 def park(
     meta: EventMeta,
     plan: Plan,
@@ -181,8 +177,6 @@ def park(
     summary: Iterable[Line] = (),
 ) -> PendingApproval:
     """Return the pending approval of an event; it expires after `seconds`."""
-    gained = plan.as_json()["rights_gained"]
-    assert isinstance(gained, list)
     summary = sorted(summary, key=lambda line: not line.attention)  # lists have room for the beginning
     return PendingApproval(
         source=meta.source,
@@ -197,7 +191,7 @@ def park(
         base_version=plan.version,
         changes=plan.counts,
         steps=_steps(plan),
-        rights_gained=tuple(gained[:_SHOWN]),
+        rights_gained=tuple(map(str, plan.rights[0][:_SHOWN])),
         by=meta.sender.name if meta.sender else "",
         senders=meta.sender.also if meta.sender else (),
         summary=tuple(f"{line.about}: {line.text}" for line in summary)[:_SHOWN],
@@ -240,11 +234,8 @@ def refusal(sender: Sender, plan_id: str, waiting: PendingApproval | None, rules
         names = ", ".join(rules)
         return f"{plan_id} trips {names}; send the event without planid for approval by another sender"
     if waiting is None:
-        return (
-            ""
-            if sender.deploys
-            else f"this token has no right to deploy, and {plan_id} does not wait for approval"
-        )
+        why = f"this token has no right to deploy, and {plan_id} does not wait for approval"
+        return "" if sender.deploys else why
     if not sender.approves:
         return f"this token has no right to approve, and {plan_id} waits for approval"
     if are_one_person((sender.name, *sender.also), (waiting.by, *waiting.senders)):

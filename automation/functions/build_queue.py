@@ -9,9 +9,9 @@ A burst may pass the limit of waiting builds for 5 seconds. `GET /functions/…`
 """
 
 import datetime
-from collections import Counter, deque
+from collections import Counter, defaultdict, deque
 from collections.abc import Container, Iterable, Iterator, Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from functools import cached_property
 from typing import Final
 
@@ -126,24 +126,14 @@ def _below(count: int, limit: int) -> bool:
     return not limit or count < limit
 
 
-@dataclass
-class _ThirdPartyQueue:
-    """Waiting builds of a third party, by rank, and the number of its running ones."""
-
-    running: int
-    waiting: deque[BuildJob] = field(default_factory=deque)
-
-
 def _in_turn(jobs: Iterable[BuildJob], running: Mapping[str, int]) -> Iterator[BuildJob]:
     """Yield waiting builds in the order in which they start; a yielded build counts as running."""
-    claims: dict[str, _ThirdPartyQueue] = {}
+    begun, waiting = Counter(running), defaultdict[str, deque[BuildJob]](deque)
     for job in sorted((job for job in jobs if job.waits), key=lambda job: job.rank):
-        third_party = job.function.third_party_id
-        claims.setdefault(third_party, _ThirdPartyQueue(running.get(third_party, 0))).waiting.append(job)
-    while claims:
-        third_party = min(claims, key=lambda one: (claims[one].running, claims[one].waiting[0].rank))
-        claim = claims[third_party]
-        yield claim.waiting.popleft()
-        claim.running += 1
-        if not claim.waiting:
-            del claims[third_party]
+        waiting[job.function.third_party_id].append(job)
+    while waiting:
+        third_party = min(waiting, key=lambda one: (begun[one], waiting[one][0].rank))
+        yield waiting[third_party].popleft()
+        begun[third_party] += 1
+        if not waiting[third_party]:
+            del waiting[third_party]

@@ -14,7 +14,6 @@ from automation.events.model import (
     BuildRequest,
     BuildStart,
     FunctionDeploy,
-    Reply,
 )
 from automation.events.scan_policy import Exposure
 from automation.functions import layers, replies, reused_images, rollouts
@@ -70,8 +69,6 @@ def code_request(transition: Transition) -> CodeRequest | None:
 def start(transition: Transition) -> Decision:
     """Build the code, unless the same content is being built or runs already."""
     state, queue = transition.state, transition.request.build_queue
-    if transition.outdated:
-        return replies.outdated(state, transition.meta)
     if _cancelled_before(state, transition.build_request):
         return replies.cancelled_before(state, transition.meta)
     prepared = transition.request.build
@@ -94,7 +91,7 @@ def start(transition: Transition) -> Decision:
             kept = replace(state, build=given_up(build, transition.now))
             return reconfigured(transition, kept, running, prepared.handler)
     build = _new_build(transition, prepared)
-    store = StoreContext(cause=transition.meta.id, key=prepared.context_key)
+    store = StoreContext(key=prepared.context_key)
     is_full = queue and not queue.has_room(state.function.third_party_id)
     answer = replies.queued if transition.request.waits and is_full else replies.started
     retried = isinstance(prepared.event, BuildStart) and prepared.event.retry
@@ -121,7 +118,7 @@ def begin(transition: Transition) -> Decision:
         started_at=transition.now,
         lost_at=_lost_at(transition.now, turn.deadline_seconds),
     )
-    apply = ApplyStack(cause=turn.job_name, message=f"{turn.job_name}: its turn has come")
+    apply = ApplyStack(message=f"{turn.job_name}: its turn has come")
     return replace(state, build=begun), (apply,)
 
 
@@ -132,8 +129,6 @@ def cancel(transition: Transition) -> Decision:
     """
     event, state = transition.event(BuildCancel), transition.state
     build = state.build
-    if transition.outdated:
-        return replies.outdated(state, event.meta)
     if build is None or not build.is_live or event.build_id not in (None, build.build_id):
         return transition.commit(_forestalled(transition, event), replies.nothing_to_cancel(state.function))
     message = event.reason[:_MESSAGE_CHARACTERS]
@@ -262,7 +257,7 @@ def _new_build(transition: Transition, prepared: PreparedBuild) -> Build:
         cause=meta.id,
         cause_source=meta.source,
         location=prepared.location,
-        architecture=transition.architecture,
+        architecture=transition.request.architecture,
     )
     if not transition.request.waits:
         return replace(
@@ -294,11 +289,11 @@ def succeed(transition: Transition) -> Decision:
     if build is None and not identified(event):
         return _adopt(transition, event)
     if build is None or build.status in GIVEN_UP:
-        return replies.superseded_result(state, event.meta)
+        return late(transition)
     if build.status is BuildStatus.SUCCEEDED:
         return replies.already_rolled_out(state, event.meta)
     if _is_overtaken(state, build):
-        return replies.superseded_result(state, event.meta)
+        return late(transition)
     return _finish(transition, build, event)
 
 
@@ -336,22 +331,18 @@ def fail(transition: Transition) -> Decision:
     event, state = transition.event(BuildFailed), transition.state
     build = state.build
     if build is None or (identified(event) and not is_of(event, build)):
-        return replies.superseded_result(state, event.meta)
+        return late(transition)
     if state.reuse and event.exit_code != NOT_COMPILED:
         unfit = event.exit_code == NOT_REPLACEABLE
         state = reused_images.in_full(state, build, transition.now, unfit=unfit)
         return transition.commit(state, replies.built_after_all(state, event.message))
-    failed = replace(
+    told = replace(
         build,
-        status=BuildStatus.FAILED,
-        completed_at=transition.now,
-        reason=event.reason,
-        message=event.message[:_MESSAGE_CHARACTERS],
         exit_code=event.exit_code,
         log_tail=event.log_tail[-_LOG_CHARACTERS:],
         pod_events=event.pod_events,
-        failing_since=build.failing_since or transition.now,
     )
+    failed = _failed(told, event.reason, event.message[:_MESSAGE_CHARACTERS], transition.now)
     return transition.commit(replace(state, build=failed), replies.build_failed(state, failed))
 
 
@@ -375,7 +366,7 @@ def _finish(transition: Transition, build: Build, event: BuildComplete) -> Decis
     built = replace(
         build, digest=event.image_digest or "", scan=scan or build.scan, image_bytes=event.image_bytes
     )
-    refused = scan_policy.refusal(transition.scan_policy, built.scan)
+    refused = scan_policy.refusal(transition.request.scan_policy, built.scan)
     return _refuse(transition, built, refused) if refused else _roll_out(transition, built)
 
 
@@ -390,15 +381,13 @@ def _refuse(transition: Transition, build: Build, refused: scan_policy.Refusal) 
             state, replace(build, digest="", scan=None, image_bytes=None), transition.now
         )
         return transition.commit(state, replies.built_after_all(state, refused.message))
-    failed = replace(
-        build,
-        status=BuildStatus.FAILED,
-        completed_at=transition.now,
-        reason=refused.reason,
-        message=refused.message,
-        failing_since=build.failing_since or transition.now,
-    )
+    failed = _failed(build, refused.reason, refused.message, transition.now)
     return transition.commit(replace(state, build=failed), replies.refused(state, failed))
+
+
+def _failed(build: Build, reason: str, message: str, now: datetime.datetime) -> Build:
+    ended = replace(build, status=BuildStatus.FAILED, completed_at=now, reason=reason, message=message)
+    return replace(ended, failing_since=build.failing_since or now)
 
 
 def _roll_out(transition: Transition, build: Build) -> Decision:
@@ -437,22 +426,28 @@ def _adopt(transition: Transition, event: BuildComplete) -> Decision:
     """Roll out an image that was built elsewhere."""
     state = transition.state
     if state.build and state.build.is_live:
-        return replies.superseded_result(state, event.meta)
+        return late(transition)
     if transition.outdated:
         return replies.outdated(state, event.meta)
-    refuse_unscanned(transition.scan_policy, event.scan, event.image_uri)
+    refuse_unscanned(transition.request.scan_policy, event.scan, event.image_uri)
     state = replace(state, configuration=present(state))
     handler = state.deployment.handler if state.deployment else DEFAULT_HANDLER
-    deployment = Deployment(
-        image=_pinned(event.image_uri, event.image_digest),
+    deployment = from_elsewhere(transition, state, _pinned(event.image_uri, event.image_digest), handler)
+    state = replace(state, desired_at=transition.time)
+    return rollouts.roll_out(transition, state, deployment, (), replies.service_created)
+
+
+def from_elsewhere(transition: Transition, state: FunctionState, image: str, handler: str) -> Deployment:
+    """Return the deployment of an image that the event names."""
+    return Deployment(
+        image=image,
         handler=handler,
         deployed_at=transition.now,
         configuration=state.configuration,
-        origin=Origin(event_id=event.meta.id, event_source=event.meta.source),
-        architecture=transition.architecture,
+        origin=Origin(event_id=transition.meta.id, event_source=transition.meta.source),
+        architecture=transition.request.architecture,
+        reason=transition.reason,
     )
-    state = replace(state, desired_at=transition.time)
-    return rollouts.roll_out(transition, state, deployment, (), replies.service_created)
 
 
 def _origin(build: Build, reuse: Reuse | None) -> Origin | None:
@@ -477,8 +472,6 @@ def _pinned(image: str, digest: str | None) -> str:
 
 # The transition after a further scan of an image that runs.
 
-_CAUSE: Final = "scan"
-
 
 def see_scan(transition: Transition) -> Decision:
     """Record what was found, so that it is told once. The function runs on."""
@@ -491,7 +484,7 @@ def see_scan(transition: Transition) -> Decision:
         return state, ()
     exposure = replace(known, findings=seen.findings) if seen.findings else None
     message = f"{len(seen.findings)} vulnerabilities are known of the image that runs"
-    return replace(state, exposure=exposure), (ApplyStack(cause=_CAUSE, message=message),)
+    return replace(state, exposure=exposure), (ApplyStack(message=message),)
 
 
 # The desired configuration, and how a running function gets it without a build.
@@ -556,14 +549,9 @@ def reconfigured(
         running, configuration=state.configuration, handler=handler or running.handler, restored=0
     )
     if wanted == replace(running, restored=0):
-        return transition.commit(state, replies.already_runs(state, running))
+        return transition.commit(state, replies.already_runs(state))
     if wanted.runs_as(running):  # Schedules and rollout options apply without a new revision.
-        told = replace(running, configuration=state.configuration)
-        return transition.commit(replace(state, deployment=told), replies.updated(state.function, told))
+        state = replace(state, deployment=replace(running, configuration=state.configuration))
+        return transition.commit(state, replies.updated(state))
     wanted = replace(wanted, reason=transition.reason)
-    return rollouts.roll_out(transition, state, wanted, transition.canary, _updated)
-
-
-def _updated(state: FunctionState) -> Reply:
-    assert state.deployment is not None
-    return replies.updated(state.function, state.deployment)
+    return rollouts.roll_out(transition, state, wanted, transition.canary, replies.updated)

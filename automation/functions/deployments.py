@@ -7,14 +7,13 @@ from urllib.parse import urlsplit
 
 from automation.errors import InvalidEvent
 from automation.events.configuration import Configuration
-from automation.events.model import FunctionDeploy, FunctionId, FunctionRollback
-from automation.functions import replies, rollouts
+from automation.events.model import BuildComplete, FunctionDeploy, FunctionId, FunctionRollback
+from automation.functions import builds, replies, rollouts
 from automation.functions.builds import (
     DEFAULT_HANDLER,
     configured,
     given_up,
     reconfigured,
-    refuse_unscanned,
     start,
 )
 from automation.functions.drift import GONE, Drift
@@ -27,7 +26,6 @@ from automation.functions.state import (
     DriftHeal,
     DriftSeen,
     FunctionState,
-    Origin,
     Phase,
     RemoveContexts,
     Removed,
@@ -45,8 +43,6 @@ from components.manifests.function_connections import FUNCTIONS
 def deploy(transition: Transition) -> Decision:
     """Roll out an image, build code, or reconfigure the running function."""
     event = transition.event(FunctionDeploy)
-    if transition.outdated:
-        return replies.outdated(transition.state, event.meta)
     if event.image:
         return _image(transition, event)
     return start(transition) if event.has_source else _configuration(transition, event)
@@ -59,22 +55,14 @@ def _named(event: FunctionDeploy, known: Deployment | Build | None) -> str:
 
 def _image(transition: Transition, event: FunctionDeploy) -> Decision:
     """Roll out an image from outside; a build in progress is superseded."""
-    refuse_unscanned(transition.scan_policy, None, event.image)
+    builds.refuse_unscanned(transition.request.scan_policy, None, event.image)
     state, running = configured(transition, event), transition.state.deployment
     state = replace(state, build=given_up(state.build, transition.now), deleted_at=None)
     handler = _named(event, running) or (running.handler if running else DEFAULT_HANDLER)
-    deployment = Deployment(
-        image=event.image,
-        handler=handler,
-        deployed_at=transition.now,
-        configuration=state.configuration,
-        origin=Origin(event_id=event.meta.id, event_source=event.meta.source),
-        architecture=transition.architecture,
-        reason=transition.reason,
-    )
+    deployment = builds.from_elsewhere(transition, state, event.image, handler)
     same = running and (running.image, running.handler) == (deployment.image, deployment.handler)
     if running and same and running.configuration == deployment.configuration and not event.force:
-        return transition.commit(state, replies.already_runs(state, running))
+        return transition.commit(state, replies.already_runs(state))
     return rollouts.roll_out(transition, state, deployment, transition.canary, replies.service_created)
 
 
@@ -106,9 +94,7 @@ def delete(transition: Transition) -> Decision:
 
     An earlier build.start may arrive later.
     """
-    state, meta = transition.state, transition.meta
-    if transition.outdated:
-        return replies.outdated(state, meta)
+    state = transition.state
     # Events stay known: one without a time counts as of now, and would bring the function back when repeated.
     ran = state.serving
     was = ran and Removed(deployment=ran, jobs=state.jobs, from_file=state.from_file, wary=state.wary)
@@ -120,27 +106,25 @@ def delete(transition: Transition) -> Decision:
         handled=state.handled,
         known=state.known,
     )
+    recorded, commands = transition.commit(gone, replies.deleted(state.function, present=not state.is_gone))
     if state.is_gone:
-        return transition.commit(gone, replies.deleted(state.function, present=False))
-    recorded, commands = transition.commit(gone, replies.deleted(state.function, present=True))
+        return recorded, commands
     # After the update: a failed clean-up must not keep the function running.
-    return recorded, (*commands[:-1], RemoveContexts(cause=meta.id), commands[-1])
+    return recorded, (*commands[:-1], RemoveContexts(), commands[-1])
+
+
+def is_forgotten(state: FunctionState, now: datetime.datetime) -> bool:
+    """Whether a stack records only a deletion or cancellations from more than 24 hours ago."""
+    if state.phase is Phase.ABSENT:
+        return all(now - seen.at >= TOMBSTONE for seen in state.handled)
+    return state.deleted_at is not None and now - state.deleted_at >= TOMBSTONE
 
 
 def forget(transition: Transition) -> Decision:
-    """Remove the stack of a function that was deleted 24 hours ago."""
-    deleted_at = transition.state.deleted_at
-    assert deleted_at is not None
-    if transition.now - deleted_at < TOMBSTONE:
+    """Remove the stack of a function that is forgotten."""
+    if not is_forgotten(transition.state, transition.now):
         raise InvalidTransition(transition.state, transition.stimulus)
-    return FunctionState(function=transition.state.function), (RemoveStack(cause="sweep"),)
-
-
-def forget_nothing(transition: Transition) -> Decision:
-    """Remove a stack that records only cancellations of builds that never arrived."""
-    if any(transition.now - seen.at < TOMBSTONE for seen in transition.state.handled):
-        raise InvalidTransition(transition.state, transition.stimulus)
-    return FunctionState(function=transition.state.function), (RemoveStack(cause="sweep"),)
+    return FunctionState(function=transition.state.function), (RemoveStack(),)
 
 
 # Rollbacks: an earlier revision is rolled out again.
@@ -152,8 +136,6 @@ def rollback(transition: Transition) -> Decision:
     A build in progress is superseded, or it would undo the rollback.
     """
     event, state = transition.event(FunctionRollback), transition.state
-    if transition.outdated:
-        return replies.outdated(state, event.meta)
     running = state.deployment
     assert running is not None
     target = rollouts.target_of(state, event)
@@ -161,11 +143,10 @@ def rollback(transition: Transition) -> Decision:
     wanted = replace(state, desired_at=transition.time, build=given_up(state.build, transition.now))
     wanted = rollouts.specified(wanted, target)
     if original == state.original(running) and target.configuration == running.configuration:
-        return transition.commit(wanted, replies.already_deployed(state.function, running, original))
+        return transition.commit(wanted, replies.already_deployed(state, original))
     again = replace(target, restored=original, reason=transition.reason)
     state = rollouts.deployed(transition, wanted, again, restoring=True)
-    assert state.deployment is not None
-    return transition.commit(state, replies.rolled_back(state.function, state.deployment))
+    return transition.commit(state, replies.rolled_back(state))
 
 
 def bring_back(transition: Transition) -> Decision:
@@ -174,8 +155,6 @@ def bring_back(transition: Transition) -> Decision:
     A program that takes back whatever fails must not undo a deletion, so the revision has to be named.
     """
     event, state = transition.event(FunctionRollback), transition.state
-    if transition.outdated:
-        return replies.outdated(state, event.meta)
     was = state.removed if state.phase is Phase.DELETED else None
     if was is None or event.revision != str(was.deployment.number):
         remedy = (
@@ -188,13 +167,10 @@ def bring_back(transition: Transition) -> Decision:
     there = replace(there, jobs=was.jobs, from_file=was.from_file, wary=was.wary)
     again = replace(was.deployment, restored=0, reason=transition.reason or "brought back")
     state = rollouts.deployed(transition, rollouts.specified(there, again), again)
-    assert state.deployment is not None
-    return transition.commit(state, replies.rolled_back(state.function, state.deployment))
+    return transition.commit(state, replies.rolled_back(state))
 
 
 # Transitions after a drift check.
-
-_CAUSE: Final = "drift"
 
 
 def see_drift(transition: Transition) -> Decision:
@@ -206,7 +182,7 @@ def see_drift(transition: Transition) -> Decision:
         return state, ()
     drift = replace(known, resources=seen.resources) if seen.resources else None
     message = f"drift was found: {drift.names}" if drift else "what had drifted is in order again"
-    return replace(state, drift=drift), (ApplyStack(cause=_CAUSE, message=message),)
+    return replace(state, drift=drift), (ApplyStack(message=message),)
 
 
 def heal_drift(transition: Transition) -> Decision:
@@ -217,7 +193,7 @@ def heal_drift(transition: Transition) -> Decision:
     if state.deployment is None or not (drift.resources or stimulus.renew):
         return state, ()
     message = f"drift is healed: {drift.names}" if drift.resources else "present settings are applied"
-    apply = ApplyStack(cause=_CAUSE, message=message, restore=True)
+    apply = ApplyStack(message=message, restore=True)
     if not drift.resources:
         return state, (apply,)
     if any(one.kind == "Service" and one.change == GONE for one in (*drift.resources, *stimulus.resources)):
@@ -249,6 +225,22 @@ def admit(event: FunctionDeploy, settings: AutomationSettings) -> None:
         raise InvalidEvent(problems[0], details=tuple(problems))
 
 
+def with_own_image(event: BuildComplete, settings: AutomationSettings) -> BuildComplete:
+    """Return a build's result, whose image has to be in the platform's repository. Raises InvalidEvent.
+
+    Where functions may not run each other's code, a result that names no build counts by its tag alone.
+    """
+    repository, image = settings.image_repository, event.image_uri
+    if not image.startswith((f"{repository}:", f"{repository}@")):
+        raise InvalidEvent(f"image_uri {image!r} is not in {repository}, where this platform's images are")
+    if builds.identified(event) or settings.build.source_place != naming.OWN:
+        return event
+    tag = image.partition("@")[0]
+    if found := _others_code(image if tag == repository else tag, event.function, settings):
+        raise InvalidEvent(f"image_uri: {found[0]}")
+    return replace(event, image_uri=tag, image_digest=None)
+
+
 def _images(image: str, function: FunctionId, settings: AutomationSettings) -> list[str]:
     """Return why a specification may not name an image; it may if that is empty.
 
@@ -259,11 +251,11 @@ def _images(image: str, function: FunctionId, settings: AutomationSettings) -> l
     if not image or any(
         image.startswith(tuple(f"{prefix.rstrip('/')}{end}" for end in ends)) for prefix in allowed
     ):
-        return [f"spec.source.image: {problem}" for problem in others_code(image, function, settings)]
+        return [f"spec.source.image: {problem}" for problem in _others_code(image, function, settings)]
     return [f"spec.source.image: {image!r} is not allowed; allowed: images of {', '.join(allowed)}"]
 
 
-def others_code(image: str, function: FunctionId, settings: AutomationSettings) -> list[str]:
+def _others_code(image: str, function: FunctionId, settings: AutomationSettings) -> list[str]:
     """Return why an image may hold another function's code, where code has a place of its own."""
     repository, ids = settings.image_repository, (function.third_party_id, function.parser_id)
     name = image.removeprefix(repository)

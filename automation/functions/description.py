@@ -14,7 +14,6 @@ from automation.functions.state import Author, Build, Deployment, FunctionState,
 
 def describe(state: FunctionState) -> dict[str, Any]:
     """Return the whole state; times are RFC 3339 in UTC, revisions and events newest first."""
-    present = [state.deployment] if state.deployment else []
     return {
         "third_party_id": state.function.third_party_id,
         "parser_id": state.function.parser_id,
@@ -28,7 +27,7 @@ def describe(state: FunctionState) -> dict[str, Any]:
         "rollout": rollout(state.rollout) if state.rollout else None,
         "given_up": given_up(state),
         "trial": trial(state.trial) if state.trial else None,
-        "revisions": [_revision(one, state) for one in reversed([*state.previous, *present])],
+        "revisions": [_revision(one, state) for one in reversed(state.deployments)],
         "parked": state.parked.as_json() if state.parked else None,
         "drift": _drift(state.drift) if state.drift else None,
         "healed_at": _time(state.healed_at),
@@ -93,7 +92,7 @@ def _revision(deployment: Deployment, state: FunctionState) -> dict[str, Any]:
         "reason": deployment.reason or None,
         "by": author.name or None,
         "approved_by": author.approver or None,
-        "commit": author.commit.as_json() if author.commit else None,
+        "commit": dataclasses.asdict(author.commit) if author.commit else None,
         "knative_revision": deployment.revision or None,
         "ready_at": _time(deployment.ready_at),
         "failure": deployment.failure or None,

@@ -23,8 +23,8 @@ _MOST: Final = 20
 _CHARACTERS: Final = 200
 """Characters stored of a value's JSON text."""
 _CONFIDENTIAL: Final = re.compile(r"(^|[.\]])(data|stringData|binaryData|env)($|[.\[])")
-_BUILDS: Final = ":Job"
-"""End of the type token of build Jobs. They expire, and reconciliation handles them."""
+_BUILDS: Final = "Job"
+"""The kind of builds' objects. They expire, and reconciliation handles them."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -81,19 +81,19 @@ class Drift:
 
 def drifted(steps: Iterable[Step]) -> tuple[Drifted, ...]:
     """Return the drifted objects from the steps of a refresh, sorted by kind and name."""
-    found = [_of_step(step) for step in steps if step.op in _OPS and not step.type.endswith(_BUILDS)]
+    found = [_of_step(step) for step in steps if step.op in _OPS and step.kind != _BUILDS]
     return tuple(sorted(found, key=lambda one: (one.kind, one.name)))
 
 
 def _of_step(step: Step) -> Drifted:
-    kind, change = step.type.rpartition(":")[2], _OPS[step.op]
+    change = _OPS[step.op]
     # In a refresh, `before` is the recorded value and `after` the one in the cluster.
     properties = [
         Property(path=one.path, recorded=_text(one.path, one.before), found=_text(one.path, one.after))
         for one in step.differences[:_MOST]
     ]
     return Drifted(
-        kind=kind, name=step.id, change=change, properties=() if change == GONE else tuple(properties)
+        kind=step.kind, name=step.id, change=change, properties=() if change == GONE else tuple(properties)
     )
 
 

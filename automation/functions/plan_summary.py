@@ -129,17 +129,12 @@ def _duration(seconds: int) -> str:
 def _restored(before: FunctionState, new: Deployment) -> Line:
     """Return which earlier revision a rollback runs again, and of when, of whom and why it is."""
     text = f"what revision {new.restored} was"
-    known = [*before.previous, *([before.deployment] if before.deployment else [])]
-    if original := next((one for one in known if one.number == new.restored), None):
+    if original := before.numbered(new.restored):
         author = next((one for one in before.authors if one.revision == new.restored), Author())
         why = original.reason or (author.commit.subject if author.commit else "")
-        text += f", deployed {_moment(original.deployed_at)}"
+        text += f", deployed {original.deployed_at.astimezone(datetime.UTC):%Y-%m-%d %H:%M} UTC"
         text += (f" by {author.name}" if author.name else "") + (f" ({why})" if why else "")
     return Line(about="back to", text=text)
-
-
-def _moment(time: datetime.datetime) -> str:
-    return f"{time.astimezone(datetime.UTC):%Y-%m-%d %H:%M} UTC"
 
 
 def _replaced(before: FunctionState, decided: FunctionState, plan: Plan) -> Iterator[Line]:

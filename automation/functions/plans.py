@@ -205,7 +205,7 @@ class Step:
             "op": self.op,
             "type": self.type,
             "name": self.name,
-            "id": self.id or _object(self.after),
+            "id": self.id or _name(self.after),
             **({"reason": self.reason} if self.reason else {}),
             **({"after": self.after} if not self.before else {}),
             "differences": [difference.as_json() for difference in self.differences],
@@ -332,13 +332,6 @@ class CodeChange:
             "files": None if self.unknown else files,
             "unknown": self.unknown or None,
         }
-
-
-def _object(inputs: Mapping[str, Any]) -> str:
-    """Return `namespace/name` of a new Kubernetes object; empty for other resources."""
-    metadata = inputs.get("metadata")
-    named = metadata if isinstance(metadata, Mapping) else {}
-    return "/".join(str(named[key]) for key in ("namespace", "name") if named.get(key))
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -132,18 +132,19 @@ def last_end(pods: Iterable[Json], since: datetime.datetime) -> ProcessEnd | Non
 
 def ends(pod: Json) -> Iterator[ProcessEnd]:
     """Yield how the function's container has ended last, unless its pod was taken away."""
-    for container, ended in _ended(pod):
-        if ended.get("finishedAt") and not (
-            "deletionTimestamp" in pod["metadata"] and ended["exitCode"] in _STOPPED
-        ):
-            at = datetime.datetime.fromisoformat(ended["finishedAt"])
-            revision = pod["metadata"].get("labels", {}).get(_REVISION, "")
-            how, said = _why(pod, ended)
-            yield ProcessEnd(at, f"{how}: {said}" if said else how, "running" in container["state"], revision)
+    container = status_of_container(pod, CONTAINER)
+    ended = last_termination(container)
+    if ended.get("finishedAt") and not (
+        "deletionTimestamp" in pod["metadata"] and ended["exitCode"] in _STOPPED
+    ):
+        at = datetime.datetime.fromisoformat(ended["finishedAt"])
+        revision = pod["metadata"].get("labels", {}).get(_REVISION, "")
+        how, said = _why(pod, ended)
+        yield ProcessEnd(at, f"{how}: {said}" if said else how, "running" in container["state"], revision)
 
 
 def status_of_container(pod: Json, name: str) -> Json:
-    """Return the status of a pod's container; empty before it has one."""
+    """Return the status of a pod's container; empty before it has one. A run's is an init container."""
     status = pod.get("status", {})
     found = (*(status.get("containerStatuses") or ()), *(status.get("initContainerStatuses") or ()))
     return next((one for one in found if one["name"] == name), {})
@@ -163,20 +164,14 @@ def start_failure(container: Json) -> str:
 
 def _crash(pod: Json) -> tuple[str, bool]:
     """Return how the function's container crashes, empty if it does not, and whether it always will."""
-    for container, ended in _ended(pod):
+    container = status_of_container(pod, CONTAINER)
+    if ended := last_termination(container):
         how, said = _why(pod, ended)
         if ended["exitCode"] == _NEVER_STARTS:
             return f"the code cannot be loaded: {said}", True
         if container["restartCount"] >= _RESTARTS:
             return f"the container ends with {how} at every start" + (f": {said}" if said else ""), False
     return "", False
-
-
-def _ended(pod: Json) -> Iterator[tuple[Json, Json]]:
-    """Yield the function's container with its last end. In a run's pod it is among the init containers."""
-    container = status_of_container(pod, CONTAINER)
-    if ended := last_termination(container):
-        yield container, ended
 
 
 def _why(pod: Json, ended: Json) -> tuple[str, str]:

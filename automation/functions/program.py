@@ -7,7 +7,7 @@ stack never records a state that was not reached.
 from dataclasses import replace
 from typing import Any, Final
 
-from automation.events.configuration import Configuration, cores, octets
+from automation.events.configuration import SCALE, Configuration, cores, octets
 from automation.events.model import Reply
 from automation.functions import public, record, reused_images
 from automation.functions.record import RECORD
@@ -57,7 +57,7 @@ def outputs(state: FunctionState, settings: AutomationSettings) -> dict[str, str
 
 def summary(state: FunctionState, settings: AutomationSettings) -> dict[str, str]:
     """Return the stack's outputs for people."""
-    name = function_name(state)
+    name = state.function.name
     readable = {
         "third_party_id": state.function.third_party_id,
         "parser_id": state.function.parser_id,
@@ -72,16 +72,11 @@ def summary(state: FunctionState, settings: AutomationSettings) -> dict[str, str
     return {key: value for key, value in readable.items() if value}
 
 
-def function_name(state: FunctionState) -> str:
-    """Return the name of the function's objects."""
-    return state.function.name
-
-
 def with_url(reply: Reply, state: FunctionState, settings: AutomationSettings) -> Reply:
     """Add the function's URL to a reply that names the function, if it runs."""
     if state.deployment is None or "service_name" not in reply.fields:
         return reply
-    return replace(reply, fields={**reply.fields, "url": settings.url_of(function_name(state))})
+    return replace(reply, fields={**reply.fields, "url": settings.url_of(state.function.name)})
 
 
 def build_args(state: FunctionState, build: Build, settings: AutomationSettings) -> BuildArgs:
@@ -148,8 +143,15 @@ def function_args(state: FunctionState, deployment: Deployment, settings: Automa
         **{name: value for name, value in {**defaults, **others}.items() if name not in secrets},
         **{name: value for name, value in configuration.env if name not in taken},
     }
+    traced = telemetry.of_function(
+        service=state.function.name,
+        environment=settings.environment,
+        namespace=settings.namespace,
+        endpoint=settings.function_otlp_endpoint,
+        trace_ratio=settings.function_trace_ratio,
+    )
     return FunctionArgs(
-        function_name=function_name(state),
+        function_name=state.function.name,
         namespace=settings.namespace,
         third_party_id=state.function.third_party_id,
         parser_id=state.function.parser_id,
@@ -159,7 +161,7 @@ def function_args(state: FunctionState, deployment: Deployment, settings: Automa
         handler=handler,
         timeout_seconds=timeout,
         log_level=settings.function_log_level,
-        telemetry=tuple(_telemetry(function_name(state), settings).items()),
+        telemetry=tuple(traced.items()),
         pull_secret=settings.pull_secret,
         trigger=settings.triggers,
         start_events_url=start_events_url(state, settings),
@@ -234,7 +236,7 @@ def _public(
     state: FunctionState, deployment: Deployment, settings: AutomationSettings
 ) -> tuple[PublicAddress | None, dict[str, str]]:
     """Return the address of a public function, and the variables by which its wrapper guards it."""
-    callers, url = deployment.configuration.public, settings.public_url_of(function_name(state))
+    callers, url = deployment.configuration.public, settings.public_url_of(state.function.name)
     if callers is None or not url or not public.is_guarded(deployment):
         return None, {}
     own = OwnOfPublic(
@@ -246,26 +248,9 @@ def _public(
     return PublicAddress(url=url, for_anybody=not asks, is_open=bool(is_open)), vars(own)
 
 
-def _telemetry(name: str, settings: AutomationSettings) -> dict[str, str]:
-    return telemetry.of_function(
-        service=name,
-        environment=settings.environment,
-        namespace=settings.namespace,
-        endpoint=settings.function_otlp_endpoint,
-        trace_ratio=settings.function_trace_ratio,
-    )
-
-
 def _scale(configuration: Configuration) -> dict[str, Any]:
     """Return the configured scale options; the component has defaults for the others."""
-    names = (
-        "min_scale",
-        "max_scale",
-        "target_concurrency",
-        "container_concurrency",
-        "scale_down_delay_seconds",
-    )
-    said = {name: getattr(configuration, name) for name in names}
+    said = {name: getattr(configuration, name) for name in SCALE}
     return {name: value for name, value in said.items() if value is not None}
 
 

@@ -15,7 +15,6 @@ from automation.functions.plans import Plan
 from automation.functions.state import (
     Build,
     Command,
-    Deployment,
     FunctionState,
     PreparedBuild,
     SendReply,
@@ -44,18 +43,10 @@ _WITHOUT_A_BUILD: Final = "; only its code is new, and the rest of its image is 
 
 _PUBLIC: Final = frozenset(
     (
-        *("status", "event_id", "superseded_by", "plan_id", "gates", "expires_at", "changes", "phase_before"),
-        *(
-            "phase_after",
-            "reason",
-            "job_name",
-            "build_id",
-            "image_uri",
-            "content_hash",
-            "service_name",
-            "url",
-        ),
-        *("runtime", "revision", "restored", "percent", "run_id", "invocation_id", "state", "trial_id"),
+        *("status", "event_id", "superseded_by", "reason", "run_id", "invocation_id", "state", "trial_id"),
+        *("plan_id", "gates", "expires_at", "changes", "phase_before", "phase_after"),
+        *("job_name", "build_id", "image_uri", "content_hash", "runtime"),
+        *("service_name", "url", "revision", "restored", "percent"),
     )
 )
 """Fields that say what became of an event, or would become of it."""
@@ -81,28 +72,53 @@ def _emptied(name: str, value: object) -> object:
 
 def reply_command(meta: EventMeta, reply: Reply) -> SendReply:
     """Return the command that answers an event."""
-    return SendReply(cause=meta.id, reply=replace(reply, fields={"event_id": meta.id, **reply.fields}))
+    return SendReply(reply=replace(reply, fields={"event_id": meta.id, **reply.fields}))
+
+
+def _undecided(state: FunctionState, meta: EventMeta, message: str) -> Decision:
+    """Skip an event without a record of it."""
+    return state, (reply_command(meta, Reply(status="skipped", message=message, decided=False)),)
+
+
+def _of_deployment(state: FunctionState, status: str, said: str, **more: object) -> Reply:
+    """Answer with the newest deployment; `said` follows the function's name."""
+    deployment, name = state.deployment, state.function.name
+    assert deployment is not None
+    fields = {
+        "service_name": name,
+        "image_uri": deployment.image,
+        "content_hash": deployment.content_hash,
+        "build_id": deployment.build_id,
+        "revision": deployment.number,
+    }
+    known = {key: value for key, value in fields.items() if value}
+    return Reply(status=status, message=f"{name} {said}", fields=known | more)
+
+
+def _of_end(state: FunctionState, build: Build, status: str, said: str, **more: object) -> Reply:
+    """Answer with a build that has ended without a new revision."""
+    rest = "the function keeps running as it is" if state.deployment else "no function was made"
+    fields = {"job_name": build.job_name, "build_id": build.build_id, **more}
+    return Reply(status=status, message=f"{said}; {rest}", fields=fields)
 
 
 def outdated(state: FunctionState, meta: EventMeta) -> Decision:
     """Skip an event that is older than the one that decided."""
     assert state.desired_at is not None
-    message = f"an event of {state.desired_at.isoformat()} decided later on {state.function}"
-    return state, (reply_command(meta, Reply(status="skipped", message=message, decided=False)),)
+    return _undecided(
+        state, meta, f"an event of {state.desired_at.isoformat()} decided later on {state.function}"
+    )
 
 
 def superseded_result(state: FunctionState, meta: EventMeta) -> Decision:
     """Skip the result of a build that is not the current one."""
     message = f"this build of {state.function} is not the current one; nothing was changed"
-    return state, (reply_command(meta, Reply(status="skipped", message=message, decided=False)),)
+    return _undecided(state, meta, message)
 
 
 def already_rolled_out(state: FunctionState, meta: EventMeta) -> Decision:
     """Skip the result of a build that was rolled out before."""
-    assert state.deployment is not None
-    fields = _deployment_fields(state.function, state.deployment)
-    message = f"{fields['service_name']} was rolled out already"
-    return state, (reply_command(meta, Reply(status="skipped", message=message, fields=fields)),)
+    return state, (reply_command(meta, _of_deployment(state, "skipped", "was rolled out already")),)
 
 
 def superseded_request(meta: EventMeta, by: EventMeta) -> Reply:
@@ -166,23 +182,19 @@ def _under_way(function: FunctionId, build: Build, status: str, message: str) ->
     )
 
 
-def already_runs(state: FunctionState, deployment: Deployment) -> Reply:
+def already_runs(state: FunctionState) -> Reply:
     """Answer that the requested content runs already, or was found not to work."""
-    fields = _deployment_fields(state.function, deployment)
-    name, again = fields["service_name"], "`force` (--force) builds it again"
+    again = "`force` (--force) builds it again"
     if why := state.rollout.failure if state.rollout else "":
-        said = f"{name} has this content already, and it does not work"
-        message, public = f"{said}: {why}; mend it, or {again}", f"{said}; mend it, or {again}"
-        return Reply(status="skipped", message=message, fields=fields, public=public)
-    return Reply(status="skipped", message=f"{name} runs this content already; {again}", fields=fields)
+        said = "has this content already, and it does not work"
+        reply = _of_deployment(state, "skipped", f"{said}: {why}; mend it, or {again}")
+        return replace(reply, public=f"{state.function.name} {said}; mend it, or {again}")
+    return _of_deployment(state, "skipped", f"runs this content already; {again}")
 
 
 def service_created(state: FunctionState) -> Reply:
     """Answer that the function is being rolled out: whether its image starts is not known yet."""
-    assert state.deployment is not None
-    fields = _deployment_fields(state.function, state.deployment)
-    message = f"{fields['service_name']} is being rolled out"
-    return Reply(status="service_created", message=message, fields=fields)
+    return _of_deployment(state, "service_created", "is being rolled out")
 
 
 def held(function: FunctionId, trial: Trial) -> Reply:
@@ -194,22 +206,13 @@ def held(function: FunctionId, trial: Trial) -> Reply:
 
 def build_failed(state: FunctionState, build: Build) -> Reply:
     """Answer that the build failed."""
-    rest = "the function keeps running as it is" if state.deployment else "no function was made"
-    return Reply(
-        status="build_failed",
-        message=f"the build failed ({build.reason}); {rest}",
-        fields={"job_name": build.job_name, "build_id": build.build_id, "reason": build.reason},
-    )
+    return _of_end(state, build, "build_failed", f"the build failed ({build.reason})", reason=build.reason)
 
 
 def refused(state: FunctionState, build: Build) -> Reply:
     """Answer that the image was built and is not rolled out."""
-    rest = "the function keeps running as it is" if state.deployment else "no function was made"
-    return Reply(
-        status=REFUSED,
-        message=f"the image is not rolled out ({build.message}); {rest}",
-        fields={"job_name": build.job_name, "build_id": build.build_id, "reason": build.reason},
-    )
+    said = f"the image is not rolled out ({build.message})"
+    return _of_end(state, build, REFUSED, said, reason=build.reason)
 
 
 def nothing_to_cancel(function: FunctionId) -> Reply:
@@ -222,34 +225,29 @@ def nothing_to_cancel(function: FunctionId) -> Reply:
 
 def cancelled_before(state: FunctionState, meta: EventMeta) -> Decision:
     """Skip a build.start whose build was cancelled before it arrived."""
-    message = (
-        f"this build of {state.function} was cancelled before its build.start arrived; nothing was changed"
-    )
-    return state, (reply_command(meta, Reply(status="skipped", message=message, decided=False)),)
+    message = f"this build of {state.function} was cancelled before its build.start arrived"
+    return _undecided(state, meta, f"{message}; nothing was changed")
 
 
-def rolled_back(function: FunctionId, deployment: Deployment) -> Reply:
+def rolled_back(state: FunctionState) -> Reply:
     """Answer that an earlier deployment is rolled out again."""
-    fields = _deployment_fields(function, deployment)
-    how = f"rolled out as revision {deployment.restored} was" if deployment.restored else "brought back"
-    message = f"{fields['service_name']} is being {how}; that is revision {deployment.number}"
-    return Reply(status="rolled_back", message=message, fields={**fields, "restored": deployment.restored})
-
-
-def already_deployed(function: FunctionId, deployment: Deployment, original: int) -> Reply:
-    """Answer that the requested revision runs already, perhaps under a later number."""
-    fields = _deployment_fields(function, deployment)
-    message = f"{fields['service_name']} already runs what revision {original} was; nothing was changed"
-    return Reply(status="skipped", message=message, fields=fields)
-
-
-def updated(function: FunctionId, deployment: Deployment) -> Reply:
-    """Answer that the function is rolled out with another configuration."""
-    fields = _deployment_fields(function, deployment)
-    message = (
-        f"{fields['service_name']} is being rolled out with its new configuration; nothing had to be built"
+    assert state.deployment is not None
+    number, restored = state.deployment.number, state.deployment.restored
+    how = f"rolled out as revision {restored} was" if restored else "brought back"
+    return _of_deployment(
+        state, "rolled_back", f"is being {how}; that is revision {number}", restored=restored
     )
-    return Reply(status="updated", message=message, fields=fields)
+
+
+def already_deployed(state: FunctionState, original: int) -> Reply:
+    """Answer that the requested revision runs already, perhaps under a later number."""
+    return _of_deployment(state, "skipped", f"already runs what revision {original} was; nothing was changed")
+
+
+def updated(state: FunctionState) -> Reply:
+    """Answer that the function is rolled out with another configuration."""
+    said = "is being rolled out with its new configuration; nothing had to be built"
+    return _of_deployment(state, "updated", said)
 
 
 def configured(function: FunctionId, build: Build) -> Reply:
@@ -258,18 +256,18 @@ def configured(function: FunctionId, build: Build) -> Reply:
     return Reply(status="updated", message=message, fields={"build_id": build.build_id})
 
 
-def promoted(state: FunctionState, deployment: Deployment, percent: int) -> Reply:
+def promoted(state: FunctionState, percent: int) -> Reply:
     """Answer that the newest deployment has another share of the traffic, or gets it once it is ready."""
-    fields = _deployment_fields(state.function, deployment)
+    assert state.deployment is not None
     share = texts.share(rollout(state.rollout) if state.rollout else None)
-    message = f"revision {deployment.number} of {fields['service_name']} {share}"
-    return Reply(status="promoted", message=message, fields={**fields, "percent": percent})
+    reply = _of_deployment(state, "promoted", share, percent=percent)
+    return replace(reply, message=f"revision {state.deployment.number} of {reply.message}")
 
 
 def nothing_to_promote(state: FunctionState, meta: EventMeta) -> Decision:
     """Skip a promotion of a function whose traffic is not split."""
     message = f"no revision of {state.function} shares its traffic with another one; nothing was changed"
-    return state, (reply_command(meta, Reply(status="skipped", message=message, decided=False)),)
+    return _undecided(state, meta, message)
 
 
 def sent_by_platform(meta: EventMeta) -> Reply:
@@ -328,25 +326,9 @@ def nothing_planned(message: str) -> Reply:
     return Reply(status="planned", message=message, fields=fields, kind=PLAN)
 
 
-def _deployment_fields(function: FunctionId, deployment: Deployment) -> dict[str, object]:
-    fields = {
-        "service_name": function.name,
-        "image_uri": deployment.image,
-        "content_hash": deployment.content_hash,
-        "build_id": deployment.build_id,
-        "revision": deployment.number,
-    }
-    return {key: value for key, value in fields.items() if value}
-
-
 def cancelled(state: FunctionState, build: Build) -> Reply:
     """Answer that a build was cancelled."""
-    rest = "the function keeps running as it is" if state.deployment else "no function was made"
-    return Reply(
-        status="cancelled",
-        message=f"build {build.build_id} was cancelled; {rest}",
-        fields={"job_name": build.job_name, "build_id": build.build_id},
-    )
+    return _of_end(state, build, "cancelled", f"build {build.build_id} was cancelled")
 
 
 def deleted(function: FunctionId, present: bool) -> Reply:

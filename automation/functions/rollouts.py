@@ -20,7 +20,6 @@ from automation.functions.state import (
     ApplyStack,
     Deployment,
     FunctionState,
-    Requested,
     Rollout,
     RolloutObserved,
     Trial,
@@ -256,7 +255,7 @@ def end_trial(transition: Transition) -> Decision:
         return before, ()
     trial = replace(before.trial, verdict=ended.verdict)
     state = _tried(transition, before, trial) if trial.passes else replace(before, trial=trial)
-    apply = ApplyStack(cause=transition.cause, message=f"trial {trial.id}: {ended.verdict.text}")
+    apply = ApplyStack(message=f"trial {trial.id}: {ended.verdict.text}")
     return with_author(before, state, None), (apply,)
 
 
@@ -317,8 +316,7 @@ def observe(transition: Transition) -> Decision:
     if deployment is None or state.applied is None or seen.number != state.applied.number:
         return state, ()
     if rollout is not None and rollout.awaits_stable:
-        after = _joined(state, rollout, seen, transition.now)
-        return after, _applied(transition, after)
+        return _applied(state, _joined(state, rollout, seen, transition.now))
     if seen.ready and not deployment.revision:
         deployment = replace(deployment, revision=seen.revision, ready_at=transition.now)
     after = replace(state, deployment=deployment)
@@ -332,38 +330,25 @@ def observe(transition: Transition) -> Decision:
             if reason
             else _advanced(after, rollout, seen.ready, at, transition.now)
         )
-    return after, _applied(transition, after)
+    return _applied(state, after)
 
 
-def _applied(transition: Transition, after: FunctionState) -> tuple[ApplyStack, ...]:
-    """Return the command that applies what an observation has changed."""
-    before = transition.state
-    message = _progress_message(before, after) if after != before else ""
-    return (ApplyStack(cause=transition.cause, message=message),) if message else ()
+def _applied(before: FunctionState, after: FunctionState) -> Decision:
+    """Return the decision to apply what an observation has changed."""
+    return after, (ApplyStack(message=_progress_message(before, after)),) if after != before else ()
 
 
 def promote(transition: Transition) -> Decision:
     """Give the newest deployment the share of traffic that the event requests."""
-    request, state = transition.stimulus, transition.state
-    assert isinstance(request, Requested)
-    event = request.event
-    assert isinstance(event, FunctionPromote)
-    if transition.outdated:
-        return replies.outdated(state, event.meta)
-    if event.trial:
+    event, state = transition.event(FunctionPromote), transition.state
+    if event.trial and state.deployment:
         return _promote_tried(transition, event)
     if state.deployment is None or state.rollout is None or state.rollout.has_arrived:
         return replies.nothing_to_promote(state, event.meta)
     if event.percent < WHOLE and not state.rollout.stable_revision:
         return replies.nothing_to_promote(state, event.meta)
     after = replace(_share(state, state.rollout, event.percent, transition.now), desired_at=transition.time)
-    return transition.commit(after, replies.promoted(after, state.deployment, event.percent))
-
-
-def refuse_promotion(transition: Transition) -> Decision:
-    """Answer that no revision can get traffic."""
-    outdated = transition.outdated
-    return (replies.outdated if outdated else replies.nothing_to_promote)(transition.state, transition.meta)
+    return transition.commit(after, replies.promoted(after, event.percent))
 
 
 def wants_a_look(state: FunctionState) -> bool:

@@ -413,7 +413,7 @@ class FunctionState:
     trial: Trial | None = None
     """The latest trial; None: there was none."""
     approved: str = ""
-    """What was approved of the latest build's end, see `plan_ids.end_digest`; empty: nothing."""
+    """What was approved of the latest build's end, see `approvals.end_digest`; empty: nothing."""
     deleted_at: datetime.datetime | None = None
     removed: Removed | None = None
     """What a deleted function was; None: nothing of it ran, or it is not deleted."""
@@ -736,7 +736,6 @@ Stimulus = Requested | InternalStimulus
 class StoreContext:
     """Store the build context that was made last in the bucket."""
 
-    cause: str
     key: str
 
 
@@ -744,7 +743,6 @@ class StoreContext:
 class RemoveContexts:
     """Remove all build contexts of the function, or one of them."""
 
-    cause: str
     key: str = ""
     """Key of the one context to remove; empty: all."""
 
@@ -753,7 +751,6 @@ class RemoveContexts:
 class ApplyStack:
     """Bring the function's stack to the decided state and record that state in it."""
 
-    cause: str
     message: str
     restore: bool = False
     """Refresh the stack first, and restore objects that have drifted."""
@@ -765,14 +762,11 @@ class ApplyStack:
 class RemoveStack:
     """Remove the function's stack, which has no resources left."""
 
-    cause: str
-
 
 @dataclass(frozen=True, kw_only=True)
 class SendReply:
     """Send the reply to the event, after all earlier commands in the list."""
 
-    cause: str
     reply: Reply
 
 

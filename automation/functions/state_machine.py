@@ -43,8 +43,7 @@ from automation.events.model import (
     ServiceDelete,
 )
 from automation.events.scan_policy import OPEN
-from automation.functions import builds, deployments, rollouts, transition
-from automation.functions.deployments import delete, forget, forget_nothing
+from automation.functions import builds, deployments, replies, rollouts, transition
 from automation.functions.replies import Decision
 from automation.functions.state import (
     BuildAdmitted,
@@ -80,48 +79,47 @@ def code_request(state: FunctionState, request: Requested, now: datetime.datetim
 
 def decide(state: FunctionState, stimulus: Stimulus, now: datetime.datetime) -> Decision:
     """Return the next state and the commands that lead to it. Raises InvalidTransition."""
+    step = Transition(state, stimulus, now)
     if isinstance(stimulus, Requested):
-        seen = state.find(stimulus.event.meta)
-        if seen is not None:
-            return transition.repeated(state, stimulus.event.meta, seen)
-        if state.knows(stimulus.event.meta):
-            return transition.known_before(state, stimulus.event.meta)
+        if state.knows(step.meta):
+            return transition.repeated(state, step.meta)
+        if step.outdated and not isinstance(stimulus.event, BuildComplete | BuildFailed):
+            return replies.outdated(state, step.meta)
     handler = TRANSITIONS.get((state.phase, kind(stimulus)))
     if handler is None:
         raise InvalidTransition(state, stimulus)
-    return handler(Transition(state, stimulus, now))
+    return handler(step)
 
 
 _Handler = Callable[[Transition], Decision]
 
-_RUNS: Final = (Phase.READY, Phase.UPDATING)
+
+_IN_ANY_PHASE: Final[dict[type, _Handler]] = {
+    BuildStart: builds.start,
+    BuildAdmitted: builds.begin,
+    BuildCancel: builds.cancel,
+    BuildComplete: builds.succeed,
+    BuildFailed: builds.late,
+    ImageScanned: builds.see_scan,
+    FunctionDeploy: deployments.deploy,
+    FunctionRollback: deployments.bring_back,
+    ServiceDelete: deployments.delete,
+    DriftSeen: deployments.see_drift,
+    DriftHeal: deployments.heal_drift,
+    FunctionPromote: rollouts.promote,
+    RolloutObserved: rollouts.observe,
+    TrialEnded: rollouts.end_trial,
+}
 
 TRANSITIONS: Final[dict[tuple[Phase, type], _Handler]] = {
-    **{(phase, BuildStart): builds.start for phase in Phase},
-    **{(phase, BuildCancel): builds.cancel for phase in Phase},
-    **{(phase, ServiceDelete): delete for phase in Phase},
-    **{(phase, FunctionDeploy): deployments.deploy for phase in Phase},
-    **{
-        (phase, FunctionPromote): rollouts.promote if phase in _RUNS else rollouts.refuse_promotion
-        for phase in Phase
-    },
-    **{(phase, RolloutObserved): rollouts.observe for phase in Phase},
-    **{(phase, TrialEnded): rollouts.end_trial for phase in Phase},
-    **{(phase, DriftSeen): deployments.see_drift for phase in Phase},
-    **{(phase, DriftHeal): deployments.heal_drift for phase in Phase},
-    **{(phase, ImageScanned): builds.see_scan for phase in Phase},
-    **{
-        (phase, FunctionRollback): deployments.rollback if phase in _RUNS else deployments.bring_back
-        for phase in Phase
-    },
-    **{(phase, BuildComplete): builds.succeed for phase in Phase if phase is not Phase.DELETED},
-    (Phase.DELETED, BuildComplete): builds.late,
-    **{(phase, BuildFailed): builds.late for phase in Phase},
+    **{(phase, stimulus): handler for stimulus, handler in _IN_ANY_PHASE.items() for phase in Phase},
+    (Phase.READY, FunctionRollback): deployments.rollback,
+    (Phase.UPDATING, FunctionRollback): deployments.rollback,
     (Phase.BUILDING, BuildFailed): builds.fail,
     (Phase.UPDATING, BuildFailed): builds.fail,
-    **{(phase, BuildAdmitted): builds.begin for phase in Phase},
-    (Phase.DELETED, TombstoneExpired): forget,
-    (Phase.ABSENT, TombstoneExpired): forget_nothing,
+    (Phase.DELETED, BuildComplete): builds.late,
+    (Phase.DELETED, TombstoneExpired): deployments.forget,
+    (Phase.ABSENT, TombstoneExpired): deployments.forget,
 }
 """The handler of each phase and stimulus; a missing pair is a defect."""
 

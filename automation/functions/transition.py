@@ -18,8 +18,7 @@ from automation.events.model import (
     FunctionRollback,
     Reply,
 )
-from automation.events.scan_policy import OPEN
-from automation.functions import layers, replies
+from automation.functions import layers
 from automation.functions.replies import DELETED, STARTED, Decision, reply_command
 from automation.functions.state import (
     GIVEN_UP,
@@ -37,7 +36,6 @@ from automation.functions.state import (
     TrialEnded,
 )
 from components import naming
-from components.settings.scan import ScanSettings
 
 # Who asked for a deployment, and why; it may be rolled out only once its image is built.
 
@@ -91,12 +89,6 @@ def _author(request: Requested, before: Author | None = None, build_id: str = ""
     )
 
 
-def reason_of(event: FunctionEvent) -> str:
-    """Return the sender's reason, on one line of at most 256 characters."""
-    text = "" if isinstance(event, BuildComplete) else event.reason
-    return " ".join(text.split())[:REASON_CHARACTERS]
-
-
 # Repetition of events: for how long a function knows them, and how they are answered.
 
 REMEMBERED: Final = 32
@@ -125,22 +117,6 @@ _GIVING_UP: Final = _BUILDS | {"cancelled"}
 """Statuses of replies that may end an earlier build."""
 
 
-def record_reply(
-    state: FunctionState,
-    meta: EventMeta,
-    reply: Reply,
-    superseded: tuple[EventMeta, ...],
-    now: datetime.datetime,
-    reason: str = "",
-) -> FunctionState:
-    """Return the state with the reply recorded for an event and for those that it superseded in the queue."""
-    new = (
-        *(_handled(older, SUPERSEDED, {}, now) for older in superseded),
-        replace(_handled(meta, reply.status, reply.fields, now), reason=reason),
-    )
-    return answered(state, new, now)
-
-
 def answered(state: FunctionState, new: Iterable[Handled], now: datetime.datetime) -> FunctionState:
     """Return the state with these events handled, and without those older than 24 hours."""
     handled = [seen for seen in (*state.handled, *new) if now - seen.at < REMEMBERED_FOR]
@@ -159,36 +135,29 @@ def answered(state: FunctionState, new: Iterable[Handled], now: datetime.datetim
     return replace(state, handled=tuple(handled[-REMEMBERED:]), known=tuple(after))
 
 
-def _handled(meta: EventMeta, status: str, fields: dict[str, object], now: datetime.datetime) -> Handled:
-    return Handled(source=meta.source, id=meta.id, type=meta.type, at=now, status=status, fields=fields)
-
-
-def repeated(state: FunctionState, meta: EventMeta, seen: Handled) -> Decision:
-    """Answer an event that was handled before with the fields of the first reply.
+def repeated(state: FunctionState, meta: EventMeta) -> Decision:
+    """Answer an event that was handled before with the fields of the first reply, if these are still kept.
 
     The recorded state is applied again, and the context of the build that the event ended is removed again.
     That completes the work if the process ended, or a deletion failed, after the state was recorded.
     """
-    message = f"event {meta.id} was handled at {seen.at.isoformat()} and answered {seen.status}"
-    reply = Reply(status="skipped", message=message, fields=dict(seen.fields), decided=False, repeated=True)
-    apply = ApplyStack(cause=meta.id, message=f"{meta.type} {meta.id}: repeated")
-    return state, (apply, *_given_up(state, meta, seen), reply_command(meta, reply))
-
-
-def known_before(state: FunctionState, meta: EventMeta) -> Decision:
-    """Answer an event that was handled so long ago that its reply is no longer recorded."""
     message = f"event {meta.id} was handled before; nothing was changed"
     reply = Reply(status="skipped", message=message, decided=False, repeated=True)
-    return state, (reply_command(meta, reply),)
+    if (seen := state.find(meta)) is None:
+        return state, (reply_command(meta, reply),)
+    message = f"event {meta.id} was handled at {seen.at.isoformat()} and answered {seen.status}"
+    reply = replace(reply, message=message, fields=dict(seen.fields))
+    apply = ApplyStack(message=f"{meta.type} {meta.id}: repeated")
+    return state, (apply, *_given_up(state, seen), reply_command(meta, reply))
 
 
-def _given_up(state: FunctionState, meta: EventMeta, seen: Handled) -> tuple[RemoveContexts, ...]:
+def _given_up(state: FunctionState, seen: Handled) -> tuple[RemoveContexts, ...]:
     """Return the command that removes the context of the build that an event ended, unless it is used.
 
     For an event that deleted the function, all contexts are removed.
     """
     if seen.status == DELETED and state.phase is Phase.DELETED:
-        return (RemoveContexts(cause=meta.id),)
+        return (RemoveContexts(),)
     earlier = [one for one in state.handled[: state.handled.index(seen)] if one.status != SUPERSEDED]
     if seen.status not in _GIVING_UP or not earlier or earlier[-1].status not in _BUILDS:
         return ()
@@ -196,7 +165,7 @@ def _given_up(state: FunctionState, meta: EventMeta, seen: Handled) -> tuple[Rem
     given_up = str(earlier[-1].fields["content_hash"])
     key = naming.context_key(function.third_party_id, function.parser_id, given_up)
     needed = build is not None and build.context_key == key and (build.is_live or build.is_inline)
-    return () if needed else (RemoveContexts(cause=meta.id, key=key),)
+    return () if needed else (RemoveContexts(key=key),)
 
 
 # One transition: a function's state, a stimulus and the time.
@@ -205,18 +174,12 @@ _Event = TypeVar("_Event", bound=FunctionEvent)
 
 
 class InvalidTransition(PlatformError):
-    """A stimulus that is not possible in this state: a defect. `recent_events` lists the last events."""
+    """A stimulus that is not possible in this state: a defect. `details` lists the last events."""
 
     def __init__(self, state: FunctionState, stimulus: Stimulus) -> None:
-        self.recent_events = tuple(
-            f"{seen.at.isoformat()} {seen.type} -> {seen.status}" for seen in state.handled[-5:]
-        )
-        name = kind(stimulus).__name__
-        super().__init__(
-            f"{state.function} is {state.phase}: {name} has no meaning here", details=self.recent_events
-        )
-        self.state = state
-        self.stimulus = stimulus
+        recent = tuple(f"{seen.at.isoformat()} {seen.type} -> {seen.status}" for seen in state.handled[-5:])
+        message = f"{state.function} is {state.phase}: {kind(stimulus).__name__} has no meaning here"
+        super().__init__(message, details=recent)
 
 
 def kind(stimulus: Stimulus) -> type:
@@ -284,16 +247,6 @@ class Transition:
         return event.canary if isinstance(event, FunctionDeploy) else ()
 
     @property
-    def scan_policy(self) -> ScanSettings:
-        """The environment's scan policy."""
-        return self.stimulus.scan_policy if isinstance(self.stimulus, Requested) else OPEN
-
-    @property
-    def architecture(self) -> str:
-        """Node architecture for images that were built elsewhere; empty: any."""
-        return self.stimulus.architecture if isinstance(self.stimulus, Requested) else ""
-
-    @property
     def awaited(self) -> frozenset[int]:
         """Revisions that durable runs need; all durable ones if that is not known."""
         if isinstance(self.stimulus, Requested):
@@ -310,7 +263,7 @@ class Transition:
 
         The context of a build that ends by this is removed.
         """
-        meta, superseded, reason = self.meta, self.request.superseded, self.reason
+        meta, reason = self.meta, self.reason
         state = with_author(self.state, state, self.request)
         event, trial = self.request.event, state.trial
         decides = (
@@ -321,16 +274,22 @@ class Transition:
             answer = answer.with_notes([f"what waited in trial {trial.id} is not rolled out any more"])
         if isinstance(event, FunctionDeploy) and not event.keeps_jobs:
             state = replace(state, jobs=event.jobs)
-        recorded = record_reply(state, meta, answer, superseded, self.now, reason)
+        handled = [self._handled(older, SUPERSEDED) for older in self.request.superseded]
+        handled.append(replace(self._handled(meta, answer.status), fields=answer.fields, reason=reason))
+        recorded = answered(state, handled, self.now)
         because = f" ({reason})" if reason else ""
-        apply = ApplyStack(cause=meta.id, message=f"{meta.type} {meta.id}: {answer.status}{because}")
+        apply = ApplyStack(message=f"{meta.type} {meta.id}: {answer.status}{because}")
         answer = answer.with_notes(layers.notes(self.state, event))
-        return recorded, (*first, apply, *self._leftovers(state), replies.reply_command(meta, answer))
+        return recorded, (*first, apply, *self._leftovers(state), reply_command(meta, answer))
 
     @property
     def reason(self) -> str:
         """The sender's reason, on one line of at most 256 characters."""
-        return reason_of(self.request.event)
+        event = self.request.event
+        return "" if isinstance(event, BuildComplete) else " ".join(event.reason.split())[:REASON_CHARACTERS]
+
+    def _handled(self, meta: EventMeta, status: str) -> Handled:
+        return Handled(source=meta.source, id=meta.id, type=meta.type, at=self.now, status=status)
 
     def _leftovers(self, state: FunctionState) -> tuple[Command, ...]:
         """Return the command that removes the context of a build that has just ended.
@@ -342,4 +301,4 @@ class Transition:
             return ()
         if after.context_key == before.context_key and (after.is_inline or after.status not in GIVEN_UP):
             return ()  # its Job needs it, or a retry
-        return (RemoveContexts(cause=self.meta.id, key=before.context_key),)
+        return (RemoveContexts(key=before.context_key),)

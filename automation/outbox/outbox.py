@@ -6,7 +6,7 @@ import logging
 import threading
 import time
 import zlib
-from collections import Counter, OrderedDict
+from collections import OrderedDict
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, replace
 from typing import Final, Protocol
@@ -16,13 +16,12 @@ from automation.events.model import FunctionEvent, FunctionId, Kind, OutboxEvent
 from automation.functions.state import FunctionState
 from automation.outbox.cloudevents import Message, message
 from automation.outbox.sent_events import OutboxConfig, StateChange, outbox_events
+from automation.threads import Counts
 
 _LOG: Final = logging.getLogger(__name__)
 
 
-# Destinations of events by kind, each with a circuit breaker, and counts by outcome.
-
-# How long events wait before they are sent again.
+# Destinations of events by kind, and how long events wait before they are sent again.
 #
 # The events of a stack wait longer after each failure. A circuit breaker spares the sink: after failures in
 # a row it gets no requests for a while, then one as a test.
@@ -141,62 +140,44 @@ class Sinks:
     def __init__(self, broker: GuardedSink, scheduler: GuardedSink | None = None) -> None:
         self._broker = broker
         self._scheduler = scheduler
-        self._lock = threading.Lock()
-        self._counts: Counter[tuple[str, str]] = Counter()
+        self.counts = Counts[tuple[str, str]]()
+        """Number of events by kind and outcome."""
 
     def send(self, function: FunctionId, events: Iterable[OutboxEvent]) -> list[OutboxEvent]:
         """Send events, in order for each sink; return those that were accepted or refused."""
         failed: set[int] = set()
         done = []
-        for outbox_event in events:
-            sink = self._sink(outbox_event.kind)
+        for event in events:
+            sink = self._scheduler if event.kind is Kind.CALLBACKS else self._broker
             if id(sink) not in failed:
-                if self._sent(sink, function, outbox_event):
-                    done.append(outbox_event)
-                else:
+                outcome = _sent(sink, function, event)
+                self.counts.add((event.kind.value, outcome))
+                if outcome == "failed":
                     failed.add(id(sink))  # later events of this sink must wait
+                else:
+                    done.append(event)
         return done
-
-    @property
-    def counts(self) -> Mapping[tuple[str, str], int]:
-        """Number of events by kind and outcome."""
-        with self._lock:
-            return dict(self._counts)
 
     def close(self) -> None:
         """Close all connections."""
         for guarded in filter(None, (self._broker, self._scheduler)):
             guarded.sink.close()
 
-    def _sink(self, kind: Kind) -> GuardedSink | None:
-        return self._scheduler if kind is Kind.CALLBACKS else self._broker
 
-    def _sent(self, guarded: GuardedSink | None, function: FunctionId, outbox_event: OutboxEvent) -> bool:
-        """Send one event and count it; return whether it is done."""
-        extra = {
-            "kl_event_id": outbox_event.id,
-            "kl_event_type": outbox_event.type,
-            "kl_function": str(function),
-        }
-        try:
-            if guarded is None:
-                raise EventRefused("its sink is no longer configured")
-            guarded.send(message(outbox_event, function))
-        except DependencyUnavailable as error:
-            _LOG.warning("an event could not be sent", extra={**extra, "kl_error": error.message})
-            return self._counted(outbox_event, "failed")
-        except EventRefused as error:
-            _LOG.error(
-                "an event was refused and is given up",
-                extra={**extra, "kl_error": str(error)},
-            )
-            return self._counted(outbox_event, "refused")
-        return self._counted(outbox_event, "sent")
-
-    def _counted(self, outbox_event: OutboxEvent, outcome: str) -> bool:
-        with self._lock:
-            self._counts[outbox_event.kind.value, outcome] += 1
-        return outcome != "failed"
+def _sent(guarded: GuardedSink | None, function: FunctionId, event: OutboxEvent) -> str:
+    """Send one event, and return one of OUTCOMES."""
+    extra = {"kl_event_id": event.id, "kl_event_type": event.type, "kl_function": str(function)}
+    try:
+        if guarded is None:
+            raise EventRefused("its sink is no longer configured")
+        guarded.send(message(event, function))
+    except DependencyUnavailable as error:
+        _LOG.warning("an event could not be sent", extra={**extra, "kl_error": error.message})
+        return "failed"
+    except EventRefused as error:
+        _LOG.error("an event was refused and is given up", extra={**extra, "kl_error": str(error)})
+        return "refused"
+    return "sent"
 
 
 # A thread that sends the events of its stacks in order, and retries after failures.
@@ -217,10 +198,9 @@ Raises PlatformError for a retry.
 class OutboxSender:
     """Processes stacks one at a time when they are due, on a thread that starts on first use."""
 
-    def __init__(self, name: str, attend: Attend, clock: Callable[[], float] = time.monotonic) -> None:
+    def __init__(self, name: str, attend: Attend) -> None:
         self._name = name
         self._attend = attend
-        self._clock = clock
         self._changed = threading.Condition()
         self._due: dict[str, float] = {}
         self._heap: list[tuple[float, str]] = []
@@ -236,8 +216,11 @@ class OutboxSender:
         with self._changed:
             if self._closing or (stack not in self._due and len(self._due) >= LONGEST_LIST):
                 return False
-            self._begin()
-            due = min(self._clock() + seconds, self._due.get(stack, float("inf")))
+            if self._thread is None:
+                # A daemon thread: a sink that does not answer must not keep the process running.
+                self._thread = threading.Thread(target=self._run, name=self._name, daemon=True)
+                self._thread.start()
+            due = min(time.monotonic() + seconds, self._due.get(stack, float("inf")))
             self._due[stack] = due
             heapq.heappush(self._heap, (due, stack))
             self._changed.notify()
@@ -250,12 +233,6 @@ class OutboxSender:
             self._changed.notify()
         if self._thread is not None:
             self._thread.join(seconds)
-
-    def _begin(self) -> None:
-        if self._thread is None:
-            # A daemon thread: a sink that does not answer must not keep the process running.
-            self._thread = threading.Thread(target=self._run, name=self._name, daemon=True)
-            self._thread.start()
 
     def _run(self) -> None:
         while (stack := self._next()) is not None:
@@ -278,7 +255,7 @@ class OutboxSender:
         """Drop entries that were scheduled again; return the seconds until the first one, if any."""
         while self._heap and self._due.get(self._heap[0][1]) != self._heap[0][0]:
             heapq.heappop(self._heap)
-        return self._heap[0][0] - self._clock() if self._heap else None
+        return self._heap[0][0] - time.monotonic() if self._heap else None
 
     def _attend_to(self, stack: str) -> None:
         delay: float | None = None
@@ -286,21 +263,15 @@ class OutboxSender:
             delay = self._attend(stack)
             self._tries.pop(stack, None)
         except PlatformError as error:
-            delay = self._next_delay(stack)
-            _LOG.debug(
-                "the events of a stack are sent again later",
-                extra={"kl_stack": stack, "kl_error": error.message},
-            )
+            tries = self._tries[stack] = self._tries.get(stack, 0) + 1
+            delay, extra = retry_delay(tries), {"kl_stack": stack, "kl_error": error.message}
+            _LOG.debug("the events of a stack are sent again later", extra=extra)
         except Exception:
             # A defect in one stack must not block the events of the others.
             _LOG.exception("the events of a stack are not sent", extra={"kl_stack_name": stack})
             delay = MAX_DELAY_SECONDS
         if delay is not None:
             self.schedule(stack, delay)
-
-    def _next_delay(self, stack: str) -> float:
-        tries = self._tries[stack] = self._tries.get(stack, 0) + 1
-        return retry_delay(tries)
 
 
 LONGEST: Final = 256
@@ -354,10 +325,7 @@ class Outbox:
         self._lanes = [OutboxSender(f"outbox-{number}", self._attend) for number in range(_LANES)]
 
     def start(self, settle: Settle) -> None:
-        """Set the function that sends and removes a record's events.
-
-        To be called once, before anything is sent.
-        """
+        """Set the function that sends and removes a record's events: once, before anything is sent."""
         self._settle = settle
 
     def note(
@@ -392,10 +360,7 @@ class Outbox:
                     self._handed.pop(stack, None)
 
     def found(self, stack: str, state: FunctionState, now: datetime.datetime) -> bool:
-        """Schedule the events of a record that was read, once they are old enough.
-
-        Return whether there are any.
-        """
+        """Schedule the events of a record that was read, once they are old; return whether there are any."""
         if not state.outbox:
             return False
         age = now - state.outbox[-1].at
@@ -430,7 +395,7 @@ class Outbox:
         """Return current numbers."""
         with self._lock:
             oldest = min(self._waiting.values(), default=None)
-            return OutboxStats(self._sinks.counts, len(self._waiting), oldest)
+            return OutboxStats(self._sinks.counts(), len(self._waiting), oldest)
 
     def close(self, seconds: float) -> None:
         """Send the events that are due, for at most `seconds` for each sender, and stop."""

@@ -16,7 +16,7 @@ import hashlib
 import json
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, replace
-from typing import Any
+from typing import Any, NamedTuple
 
 from automation.events.model import (
     PREFIX,
@@ -30,299 +30,15 @@ from automation.events.model import (
     OutboxEvent,
     identity,
 )
-from automation.events.scan_policy import VULNERABILITIES, Finding
+from automation.events.scan_policy import VULNERABILITIES, Exposure
+from automation.events.types import LEGACY
 from automation.functions.drift import Drift
 from automation.functions.state import Build, BuildStatus, Deployment, FunctionState, Phase
 from automation.outbox import cloudevents
 from automation.outbox.cloudevents import named, timestamp
 
-# Events about a function's drift, from two states: found, changed or gone.
-
-
-def found(before: FunctionState, after: FunctionState) -> Drift | None:
-    """Return new or changed drift."""
-    return after.drift if after.drift and after.drift != before.drift else None
-
-
-def over(before: FunctionState, after: FunctionState) -> Drift | None:
-    """Return the drift that is gone, if the function still runs."""
-    return before.drift if after.drift is None and after.deployment is not None else None
-
-
-def drift_cause(before: FunctionState, after: FunctionState) -> str:
-    """Return an id for a change of drift, as the cause of its events; empty if there is none."""
-    if before.drift == after.drift:
-        return ""
-    digest = hashlib.sha256(json.dumps(after.drift.as_json() if after.drift else "").encode()).hexdigest()
-    since = (before.drift or after.drift or Drift(found_at=datetime.datetime.min, resources=())).found_at
-    return f"drift since {since.isoformat()} {digest[:16]}"
-
-
-def drift_changes(before: FunctionState, after: FunctionState) -> Iterator[tuple[str, Mapping[str, Any]]]:
-    """Yield the ends of the types of lifecycle events, and their data."""
-    if drift := found(before, after):
-        yield "function.drifted", {**cloudevents.of_function(after), "drift": drift.as_json()}
-    elif old := over(before, after):
-        healed = after.healed_at != before.healed_at
-        yield (
-            "function.restored",
-            {**cloudevents.of_function(after), "drift": old.as_json(), "healed": healed},
-        )
-
-
-def drift_alert(before: FunctionState, after: FunctionState, now: datetime.datetime) -> dict[str, Any] | None:
-    """Return the data of an alert that a function has drifted or has recovered; None if neither."""
-    drift, ended = found(before, after), over(before, after)
-    known = drift or ended
-    if known is None:
-        return None
-    service = after.function.name
-    return {
-        **cloudevents.named(after),
-        "alertName": "FunctionDrifted",
-        "severity": "warning" if drift else "info",
-        "summary": f"{service} is {'not' if drift else 'again'} as it was deployed",
-        "description": known.names,
-        "labels": {"service": service},
-        "annotations": {},
-        "startsAt": timestamp(known.found_at),
-        **({} if drift else {"endsAt": timestamp(now)}),
-    }
-
-
-# Events about a function's readiness, from two states: ready, or failed.
-#
-# `ready_at` and `failure` are recorded with the status of the Knative Service.
-
-REVISION_FAILED = "RevisionFailed"
-ROLLED_BACK = "RolledBack"
-"""Reasons of a condition Ready=False: without and with an earlier deployment running instead."""
-
-
-def became_ready(before: FunctionState, after: FunctionState) -> Deployment | None:
-    """Return the deployment that is ready for the first time."""
-    new, old = after.deployment, before.deployment
-    if new is None or new.ready_at is None:
-        return None
-    known = old is not None and old.number == new.number and old.ready_at is not None
-    return None if known else new
-
-
-def failed_revision(before: FunctionState, after: FunctionState) -> tuple[Deployment, str, str] | None:
-    """Return the deployment that has failed, the reason and the message."""
-    old, new = before.deployment, after.deployment
-    if old is None or new is None:
-        return None
-    if new.number != old.number:
-        gone = next((one for one in after.previous if one.number == old.number), None)
-        return (gone, ROLLED_BACK, gone.failure) if gone and gone.failure and not old.failure else None
-    said = after.rollout.failure if after.rollout else ""
-    # Only the first failure counts: its message may change later.
-    known = before.rollout.failure if before.rollout else ""
-    return (new, REVISION_FAILED, said) if said and not known else None
-
-
-def has_recovered(before: FunctionState, after: FunctionState) -> bool:
-    """Whether a deployment became ready after a failure, of itself or of the one before."""
-    good = became_ready(before, after)
-    if good is None:
-        return False
-    gone = after.previous[-1].failure if good.restored and after.previous else ""
-    return bool(gone or (before.rollout and before.rollout.failure))
-
-
-def is_new_revision(before: FunctionState, after: FunctionState) -> bool:
-    """Whether another deployment runs; a new status of the present one is no change."""
-    return _plain(before.deployment) != _plain(after.deployment)
-
-
-def readiness_changes(
-    before: FunctionState, after: FunctionState, url: str
-) -> Iterator[tuple[str, Mapping[str, Any]]]:
-    """Yield the ends of the types of lifecycle events, and their data."""
-    if bad := failed_revision(before, after):
-        deployment, reason, message = bad
-        condition = {"type": "Ready", "status": "False", "reason": reason, "message": message}
-        yield "function.degraded", _of_function(after, deployment, condition)
-    if good := became_ready(before, after):
-        condition = {"type": "Ready", "status": "True"}
-        yield "function.ready", _of_function(after, good, condition)
-        yield "service.ready", {**cloudevents.of_service(after, good, url), **_traffic(after, good)}
-
-
-def _of_function(
-    state: FunctionState, deployment: Deployment, condition: Mapping[str, Any]
-) -> dict[str, Any]:
-    seen = {"conditions": [condition], "observedGeneration": deployment.number}
-    return {**cloudevents.of_function(state), **seen}
-
-
-def _traffic(state: FunctionState, deployment: Deployment) -> dict[str, Any]:
-    """Return the fields of a Service whose newest revision is ready."""
-    rollout, name = state.rollout, deployment.revision
-    shares = {name: rollout.percent if rollout else 100}
-    if rollout and rollout.percent < 100:
-        shares[rollout.stable_revision] = 100 - rollout.percent
-    return {
-        "ready": True,
-        "latestRevision": name,
-        "latestReadyRevision": name,
-        "traffic": [{"revisionName": revision, "percent": share} for revision, share in shares.items()],
-    }
-
-
-def _plain(deployment: Deployment | None) -> Deployment | None:
-    return deployment and replace(deployment, revision="", ready_at=None, failure="", reason="")
-
-
-# Alerts about vulnerabilities of images that run, from two states: found, or no longer running.
-
-
-def fresh(before: FunctionState, after: FunctionState) -> tuple[Finding, ...]:
-    """Return the findings of the image that runs which were not told yet."""
-    known, found = before.exposed, after.exposed
-    told = {(one.id, one.package) for one in known.findings} if known else set()
-    return tuple(one for one in found.findings if (one.id, one.package) not in told) if found else ()
-
-
-def scan_cause(before: FunctionState, after: FunctionState) -> str:
-    """Return an id for the result of a scan, as the cause of its alerts; empty if there is none."""
-    if before.exposure == after.exposure:
-        return ""
-    return f"scan {hashlib.sha256(repr((before.exposure, after.exposure)).encode()).hexdigest()[:16]}"
-
-
-def vulnerability_alert(
-    before: FunctionState, after: FunctionState, now: datetime.datetime
-) -> dict[str, Any] | None:
-    """Return the data of an alert about new findings, or that the image with them runs no more."""
-    found, over = fresh(before, after), before.exposed if after.exposed is None else None
-    exposure = after.exposed if found else over
-    if exposure is None or after.deployment is None:
-        return None
-    service = after.function.name
-    runs = f"the image that {service} runs has new vulnerabilities: {len(found)}"
-    return {
-        **named(after),
-        "alertName": "ImageVulnerable",
-        "severity": "warning" if found else "info",
-        "summary": runs if found else f"{service} runs without the vulnerabilities that were found",
-        "description": ", ".join(map(str, found or exposure.findings)),
-        "labels": {"service": service, "reason": VULNERABILITIES},
-        "annotations": {"imageUri": exposure.image},
-        "startsAt": timestamp(exposure.found_at),
-        **({"endsAt": timestamp(now)} if over else {}),
-    }
-
-
-# Data of alerts, audit events and callbacks to Notifi's scheduler: contract, sections 1.4 and 9.
-
 CALLBACK = "fusion.execution.response"
 """Type of callbacks to the scheduler in records and metrics; they are no CloudEvents."""
-
-
-def build_alert(state: FunctionState, build: Build, now: datetime.datetime) -> dict[str, Any]:
-    """Return the data of an alert about a failed build, or about the first successful one after it."""
-    failed, since = bool(build.reason), build.failing_since or now
-    name = state.function.name
-    return {
-        **named(state),
-        "alertName": "BuildFailed",
-        "severity": "warning" if failed else "info",
-        "summary": f"the build of {name} failed ({build.reason})" if failed else f"{name} builds again",
-        "description": build.message,
-        "labels": {"service": name, "reason": build.reason} if failed else {"service": name},
-        "annotations": {"buildId": build.build_id, "jobName": build.job_name},
-        "startsAt": timestamp(since),
-        **({} if failed else {"endsAt": timestamp(now)}),
-    }
-
-
-def gate_alert(state: FunctionState) -> dict[str, Any]:
-    """Return the data of an alert about a plan that waits for approval; it ends when the plan expires."""
-    parked, name = state.parked, state.function.name
-    assert parked is not None
-    return {
-        **named(state),
-        "alertName": "PlanParked",
-        "severity": "warning",
-        "summary": f"a change of {name} waits for approval: it trips {', '.join(parked.rules)}",
-        "description": "; ".join(parked.summary or parked.steps),
-        "labels": {"service": name},
-        "annotations": {"planId": parked.plan_id, "eventId": parked.id, "eventType": parked.type},
-        "startsAt": timestamp(parked.at),
-        "endsAt": timestamp(parked.expires_at),
-    }
-
-
-def revision_alert(state: FunctionState, revision: int, reason: str, message: str) -> dict[str, Any]:
-    """Return the data of an alert about a revision that fails."""
-    deployment, name = state.deployment, state.function.name
-    assert deployment is not None
-    instead = f", revision {deployment.restored} runs again" if deployment.number != revision else ""
-    return {
-        **named(state),
-        "alertName": "RevisionFailed",
-        "severity": "warning",
-        "summary": f"revision {revision} of {name} does not work{instead}",
-        "description": message,
-        "labels": {"service": name, "reason": reason},
-        "annotations": {"revision": str(revision)},
-        "startsAt": timestamp(deployment.deployed_at),
-    }
-
-
-def revision_recovered(state: FunctionState, now: datetime.datetime) -> dict[str, Any]:
-    """Return the data of the alert that ends a revision's alert."""
-    deployment, name = state.deployment, state.function.name
-    assert deployment is not None
-    return {
-        **named(state),
-        "alertName": "RevisionFailed",
-        "severity": "info",
-        "summary": f"{name} is ready again, with revision {deployment.number}",
-        "labels": {"service": name},
-        "annotations": {"revision": str(deployment.number)},
-        "startsAt": timestamp(deployment.deployed_at),
-        "endsAt": timestamp(now),
-    }
-
-
-def audited_change(
-    state: FunctionState, event: FunctionEvent, action: str, status: str, now: datetime.datetime
-) -> dict[str, Any]:
-    """Return the data of an audit event: sender, command and reply status."""
-    meta = event.meta
-    return {
-        **named(state),
-        "action": action,
-        "resource": "function",
-        "resourceName": str(state.function),
-        "user": meta.user,
-        "reason": str(getattr(event, "reason", "")),
-        "details": {"eventId": meta.id, "eventType": meta.type, "status": status},
-        "timestamp": timestamp(now),
-    }
-
-
-def execution(build: Build, word: str, context_id: str) -> dict[str, Any]:
-    """Return the callback for the end of a requested build."""
-    succeeded = word == "completed"
-    text = build.message or build.reason or f"the build was {word}"
-    return ended_execution(context_id, succeeded, (), "" if succeeded else text)
-
-
-def ended_execution(
-    context_id: str, succeeded: bool, entries: JsonText | tuple[()], error: str
-) -> dict[str, Any]:
-    """Return the callback for the end of a request."""
-    return {
-        "contextId": context_id,
-        "succeeded": succeeded,
-        "eventEntries": entries,
-        "errorMessage": error,
-    }
-
 
 _EventData = tuple[str, Mapping[str, Any], Kind]
 """The end of an event's type, its data and its kind."""
@@ -364,10 +80,7 @@ class StateChange:
 
     @property
     def cause(self) -> EventMeta:
-        """The event's envelope.
-
-        For an internal stimulus, one made from the build or from the observed status.
-        """
+        """The event's envelope; for an internal stimulus, one made from the build or the observed status."""
         if self.event is not None:
             return self.event.meta
         build = self.after.build
@@ -385,27 +98,28 @@ class StateChange:
     @property
     def _seen(self) -> str:
         """An id for an observed status; it stays equal as long as the status does."""
-        if cause := drift_cause(self.before, self.after) or scan_cause(self.before, self.after):
-            return cause
+        old, new = self.before.drift, self.after.drift
+        if old != new and (drift := old or new):
+            digest = _digest(json.dumps(new.as_json() if new else ""))
+            return f"drift since {drift.found_at.isoformat()} {digest}"
+        if self.before.exposure != self.after.exposure:
+            return f"scan {_digest(repr((self.before.exposure, self.after.exposure)))}"
         number = self.before.deployment.number if self.before.deployment else 0
         rollout = self.before.rollout
         known = rollout.step_at is not None if rollout else True
         return f"revision {number} seen {'after' if known else 'before'} it was ready"
 
 
+def _digest(text: str) -> str:
+    return hashlib.sha256(text.encode()).hexdigest()[:16]
+
+
 def outbox_events(change: StateChange, config: OutboxConfig) -> tuple[OutboxEvent, ...]:
     """Return the events to send once the change is recorded, in order."""
     if not config.kinds or not change.recorded:
         return ()
-    derived = [
-        *_builds(change),
-        *_built_already(change),
-        *_function(change),
-        *_service(change, config),
-        *_readiness(change, config),
-        *_alerts(change),
-        *_audit(change),
-    ]
+    function = _function(change.before, change.after, config.url_of(change.after.function.name))
+    derived = [*_builds(change), *_built_already(change), *function, *_alerts(change), *_audit(change)]
     made = [_outbox_event(change, *one) for one in derived]
     forms = [
         form
@@ -433,6 +147,9 @@ def _outbox_event(change: StateChange, type: str, data: Mapping[str, Any], kind:
     )
 
 
+# Builds, and callbacks to Notifi's scheduler: contract, sections 1.4 and 9.
+
+
 def _ends(change: StateChange) -> Iterator[Build]:
     """Yield the builds that this change ends, in their final state."""
     old, new = change.before.build, change.after.build
@@ -456,14 +173,12 @@ def _begun(change: StateChange) -> Build | None:
 def _builds(change: StateChange) -> Iterator[_EventData]:
     for build in _ends(change):
         word = cloudevents.outcome(build)
-        data = cloudevents.of_build(change.after, build, word, change.now)
-        yield f"lifecycle.build.{word}", data, Kind.LIFECYCLE
+        yield _lifecycle(f"build.{word}", cloudevents.of_build(change.after, build, word, change.now))
+        error = "" if word == "completed" else build.message or build.reason or f"the build was {word}"
         for context in build.contexts:
-            yield CALLBACK, execution(build, word, context), Kind.CALLBACKS
-    begun = _begun(change)
-    if begun is not None:
-        data = cloudevents.of_build(change.after, begun, "started", change.now)
-        yield "lifecycle.build.started", data, Kind.LIFECYCLE
+            yield CALLBACK, ended_execution(context, not error, (), error), Kind.CALLBACKS
+    if begun := _begun(change):
+        yield _lifecycle("build.started", cloudevents.of_build(change.after, begun, "started", change.now))
 
 
 def _built_already(change: StateChange) -> Iterator[_EventData]:
@@ -477,83 +192,216 @@ def _built_already(change: StateChange) -> Iterator[_EventData]:
             yield CALLBACK, ended_execution(context, True, (), ""), Kind.CALLBACKS
 
 
-def _function(change: StateChange) -> Iterator[_EventData]:
-    before, after = change.before, change.after
-    gone, there = before.is_gone, not after.is_gone
+def ended_execution(
+    context_id: str, succeeded: bool, entries: JsonText | tuple[()], error: str
+) -> dict[str, Any]:
+    """Return the callback for the end of a request."""
+    return {"contextId": context_id, "succeeded": succeeded, "eventEntries": entries, "errorMessage": error}
+
+
+# A function, its revisions and its drift. `ready_at` and `failure` are recorded with Knative's status.
+
+
+def _lifecycle(word: str, data: Mapping[str, Any]) -> _EventData:
+    return f"lifecycle.{word}", data, Kind.LIFECYCLE
+
+
+def _function(before: FunctionState, after: FunctionState, url: str) -> Iterator[_EventData]:
+    old, new = before.deployment, after.deployment
+    is_other = _plain(old) != _plain(new)  # a new status of the present deployment is no change
     words = {
-        "created": gone and there,
-        "updated": before.deployment is not None
-        and after.deployment is not None
-        and is_new_revision(before, after),
-        "deleted": not gone and after.phase is Phase.DELETED,
+        "created": before.is_gone and not after.is_gone,
+        "updated": old and new and is_other,
+        "deleted": not before.is_gone and after.phase is Phase.DELETED,
     }
-    for word, happened in words.items():
-        if happened:
-            yield f"lifecycle.function.{word}", cloudevents.of_function(after), Kind.LIFECYCLE
+    for word in filter(words.get, words):
+        yield _lifecycle(f"function.{word}", cloudevents.of_function(after))
+    if is_other and (shown := new or old):
+        word = "deleted" if new is None else "created" if old is None else "updated"
+        yield _lifecycle(f"service.{word}", cloudevents.of_service(after, shown, url if new else ""))
+    if bad := _failed_revision(before, after):
+        deployment, reason, message = bad
+        yield _lifecycle(
+            "function.degraded", _ready(after, deployment, "False", reason=reason, message=message)
+        )
+    if good := _became_ready(before, after):
+        yield _lifecycle("function.ready", _ready(after, good, "True"))
+        yield _lifecycle("service.ready", cloudevents.of_service(after, good, url) | _traffic(after, good))
+    if drift := _changed_drift(before, after):
+        data = {**cloudevents.of_function(after), "drift": drift.as_json()}
+        if after.drift:
+            yield _lifecycle("function.drifted", data)
+        else:
+            yield _lifecycle("function.restored", {**data, "healed": after.healed_at != before.healed_at})
 
 
-def _service(change: StateChange, config: OutboxConfig) -> Iterator[_EventData]:
-    old, new = change.before.deployment, change.after.deployment
-    if not is_new_revision(change.before, change.after):
-        return
-    word = "deleted" if new is None else "created" if old is None else "updated"
-    shown = new or old
-    assert shown is not None
-    url = config.url_of(change.after.function.name) if new else ""
-    data = cloudevents.of_service(change.after, shown, url)
-    yield f"lifecycle.service.{word}", data, Kind.LIFECYCLE
+def _plain(deployment: Deployment | None) -> Deployment | None:
+    return deployment and replace(deployment, revision="", ready_at=None, failure="", reason="")
 
 
-def _readiness(change: StateChange, config: OutboxConfig) -> Iterator[_EventData]:
-    url = config.url_of(change.after.function.name)
-    for word, data in readiness_changes(change.before, change.after, url):
-        yield f"lifecycle.{word}", data, Kind.LIFECYCLE
-    for word, data in drift_changes(change.before, change.after):
-        yield f"lifecycle.{word}", data, Kind.LIFECYCLE
+def _became_ready(before: FunctionState, after: FunctionState) -> Deployment | None:
+    """Return the deployment that is ready for the first time."""
+    new, old = after.deployment, before.deployment
+    if new is None or new.ready_at is None:
+        return None
+    known = old is not None and old.number == new.number and old.ready_at is not None
+    return None if known else new
+
+
+def _failed_revision(before: FunctionState, after: FunctionState) -> tuple[Deployment, str, str] | None:
+    """Return the deployment that has failed, the reason of its condition Ready=False, and the message."""
+    old, new = before.deployment, after.deployment
+    if old is None or new is None:
+        return None
+    if new.number != old.number:
+        gone = next((one for one in after.previous if one.number == old.number), None)
+        return (gone, "RolledBack", gone.failure) if gone and gone.failure and not old.failure else None
+    said = after.rollout.failure if after.rollout else ""
+    # Only the first failure counts: its message may change later.
+    known = before.rollout.failure if before.rollout else ""
+    return (new, "RevisionFailed", said) if said and not known else None
+
+
+def _has_recovered(before: FunctionState, after: FunctionState) -> bool:
+    """Whether a deployment became ready after a failure, of itself or of the one before."""
+    good = _became_ready(before, after)
+    if good is None:
+        return False
+    gone = after.previous[-1].failure if good.restored and after.previous else ""
+    return bool(gone or (before.rollout and before.rollout.failure))
+
+
+def _ready(state: FunctionState, deployment: Deployment, status: str, **why: str) -> dict[str, Any]:
+    """Return the data of a function with its condition Ready."""
+    seen = {
+        "conditions": [{"type": "Ready", "status": status, **why}],
+        "observedGeneration": deployment.number,
+    }
+    return cloudevents.of_function(state) | seen
+
+
+def _traffic(state: FunctionState, deployment: Deployment) -> dict[str, Any]:
+    """Return the fields of a Service whose newest revision is ready."""
+    rollout, name = state.rollout, deployment.revision
+    shares = {name: rollout.percent if rollout else 100}
+    if rollout and rollout.percent < 100:
+        shares[rollout.stable_revision] = 100 - rollout.percent
+    return {
+        "ready": True,
+        "latestRevision": name,
+        "latestReadyRevision": name,
+        "traffic": [{"revisionName": revision, "percent": share} for revision, share in shares.items()],
+    }
+
+
+def _changed_drift(before: FunctionState, after: FunctionState) -> Drift | None:
+    """Return drift that is new or has changed; or that which is gone, if the function still runs."""
+    if after.drift == before.drift:
+        return None
+    return after.drift or (before.drift if after.deployment else None)
+
+
+# Alerts and audit events: contract, section 1.4.
+
+
+class _Alert(NamedTuple):
+    """A warning, or its end."""
+
+    name: str
+    is_over: bool
+    summary: str
+    description: str | None
+    since: datetime.datetime
+    annotations: Mapping[str, str]
+    reason: str = ""
+    until: datetime.datetime | None = None
+    """When a warning will end, if that is known."""
 
 
 def _alerts(change: StateChange) -> Iterator[_EventData]:
-    """Yield alerts: failed builds and revisions, recoveries, and plans that wait for approval."""
-    if change.parks:
-        yield "notification.alert.warning", gate_alert(change.after), Kind.ALERTS
+    labels = {"service": change.after.function.name}
+    for alert in _changed_alerts(change):
+        until = change.now if alert.is_over else alert.until
+        data = {
+            **named(change.after),
+            "alertName": alert.name,
+            "severity": "info" if alert.is_over else "warning",
+            "summary": alert.summary,
+            **({} if alert.description is None else {"description": alert.description}),
+            "labels": labels | ({"reason": alert.reason} if alert.reason else {}),
+            "annotations": alert.annotations,
+            "startsAt": timestamp(alert.since),
+            **({"endsAt": timestamp(until)} if until else {}),
+        }
+        yield f"notification.alert.{data['severity']}", data, Kind.ALERTS
+        if alert.reason == VULNERABILITIES and not alert.is_over:  # Flux answers this one
+            yield "notification.alert.critical", data | {"severity": "critical"}, Kind.ALERTS
+
+
+def _changed_alerts(change: StateChange) -> Iterator[_Alert]:
+    """Yield what begins or ends: plans that wait, failed builds and revisions, drift, vulnerabilities."""
+    before, after, name = change.before, change.after, change.after.function.name
+    if change.parks and (plan := after.parked):
+        summary = f"a change of {name} waits for approval: it trips {', '.join(plan.rules)}"
+        ids = {"planId": plan.plan_id, "eventId": plan.id, "eventType": plan.type}
+        lines = "; ".join(plan.summary or plan.steps)
+        yield _Alert("PlanParked", False, summary, lines, plan.at, ids, until=plan.expires_at)
     for build in _ends(change):
-        recovered = build.status is BuildStatus.SUCCEEDED and build.failing_since is not None
-        if build.status is BuildStatus.FAILED or recovered:
-            data = build_alert(change.after, build, change.now)
-            yield f"notification.alert.{data['severity']}", data, Kind.ALERTS
-        if build.reason == VULNERABILITIES:
-            yield _critical(data)
-    if bad := failed_revision(change.before, change.after):
-        deployment, reason, message = bad
-        data = revision_alert(change.after, deployment.number, reason, message)
-        yield "notification.alert.warning", data, Kind.ALERTS
-    elif has_recovered(change.before, change.after):
-        data = revision_recovered(change.after, change.now)
-        yield "notification.alert.info", data, Kind.ALERTS
-    if alert := drift_alert(change.before, change.after, change.now):
-        yield f"notification.alert.{alert['severity']}", alert, Kind.ALERTS
-    if alert := vulnerability_alert(change.before, change.after, change.now):
-        yield f"notification.alert.{alert['severity']}", alert, Kind.ALERTS
-        if alert["severity"] == "warning":
-            yield _critical(alert)
+        failed, since = build.status is BuildStatus.FAILED, build.failing_since or change.now
+        if failed or (build.status is BuildStatus.SUCCEEDED and build.failing_since):
+            summary = f"the build of {name} failed ({build.reason})" if failed else f"{name} builds again"
+            ids = {"buildId": build.build_id, "jobName": build.job_name}
+            yield _Alert("BuildFailed", not failed, summary, build.message, since, ids, build.reason)
+    if after.deployment:
+        yield from _revision_alerts(before, after, after.deployment)
+    if drift := _changed_drift(before, after):
+        summary = f"{name} is {'not' if after.drift else 'again'} as it was deployed"
+        yield _Alert("FunctionDrifted", after.drift is None, summary, drift.names, drift.found_at, {})
+    if after.deployment:
+        yield from _vulnerability_alerts(before.exposed, after.exposed, name)
 
 
-def _critical(data: dict[str, Any]) -> _EventData:
-    """Return the alert beside a warning about vulnerabilities, which Flux answers."""
-    return "notification.alert.critical", data | {"severity": "critical"}, Kind.ALERTS
+def _revision_alerts(before: FunctionState, after: FunctionState, newest: Deployment) -> Iterator[_Alert]:
+    name, since = after.function.name, newest.deployed_at
+    if bad := _failed_revision(before, after):
+        failed, reason, message = bad
+        instead = f", revision {newest.restored} runs again" if newest.number != failed.number else ""
+        summary = f"revision {failed.number} of {name} does not work{instead}"
+        yield _Alert(
+            "RevisionFailed", False, summary, message, since, {"revision": str(failed.number)}, reason
+        )
+    elif _has_recovered(before, after):
+        summary = f"{name} is ready again, with revision {newest.number}"
+        yield _Alert("RevisionFailed", True, summary, None, since, {"revision": str(newest.number)})
+
+
+def _vulnerability_alerts(known: Exposure | None, found: Exposure | None, name: str) -> Iterator[_Alert]:
+    """Yield the findings of the image that runs which were not told yet, or that it runs no more."""
+    told = {(one.id, one.package) for one in known.findings} if known else set()
+    new = [one for one in found.findings if (one.id, one.package) not in told] if found else []
+    exposure = found or known
+    if exposure and (new or not found):
+        summary = f"the image that {name} runs has new vulnerabilities: {len(new)}"
+        summary = summary if new else f"{name} runs without the vulnerabilities that were found"
+        findings, image = ", ".join(map(str, new or exposure.findings)), {"imageUri": exposure.image}
+        yield _Alert("ImageVulnerable", not new, summary, findings, exposure.found_at, image, VULNERABILITIES)
 
 
 def _audit(change: StateChange) -> Iterator[_EventData]:
     """Yield an audit event for an accepted command; results of builds are no commands."""
-    if change.event is None or change.parks or isinstance(change.event, BuildComplete | BuildFailed):
+    event, state = change.event, change.after
+    if event is None or change.parks or isinstance(event, BuildComplete | BuildFailed):
         return
-    seen = change.after.find(change.event.meta)
+    seen = state.find(event.meta)
     assert seen is not None
-    action = _action(change.event.meta.type)
-    data = audited_change(change.after, change.event, action, seen.status, change.now)
+    data = {
+        **named(state),
+        "action": event.meta.type.removeprefix(LEGACY).removeprefix(f"{PREFIX}command."),
+        "resource": "function",
+        "resourceName": str(state.function),
+        "user": event.meta.user,
+        "reason": event.reason,
+        "details": {"eventId": event.meta.id, "eventType": event.meta.type, "status": seen.status},
+        "timestamp": timestamp(change.now),
+    }
     yield "notification.audit.change", data, Kind.AUDIT
-
-
-def _action(type: str) -> str:
-    """Return a command's name without its prefix, such as `build.start`."""
-    return type.removeprefix("network.notifi.lambda.").removeprefix(f"{PREFIX}command.")

@@ -74,8 +74,9 @@ def surveyed(summary, entries=(), pods=(), deployed=(FUNCTION,), rounds=3):
     runs, ends = RunStore(MemoryObjects(), lambda: NOW), ProcessEnds(lambda function: pods)
     runs.add(entries)
     ends.wait(FUNCTION, NOW, 0)
-    others = SimpleNamespace(summaries=lambda: summaries), SimpleNamespace(listed=list)
-    troubles = Troubles(runs, ends, *others, lambda: deployed, lambda: NOW)
+    seen = SimpleNamespace(summaries=lambda: summaries, listed=list, functions=lambda: deployed)
+    parts = SimpleNamespace(runs=runs, directory=seen, stacks=seen, services=seen, clock=lambda: NOW)
+    troubles = Troubles(parts, ends)
     for _ in range(rounds):
         troubles.survey()
     troubles.count_calls()
@@ -132,8 +133,8 @@ def test_functions_are_compared_with_their_records(summary, how, found):
 @cases(built_again_in_an_empty_state=False, its_first_update_failed_behind_the_service=True)
 async def test_a_function_without_a_revision_is_known_by_the_service_in_its_stack(has_service, world):
     await (world.deploy() if has_service else world.send(world.build_start()))
-    parts = world.parts.runs, world.automation.ends, SimpleNamespace(summaries=list), world.parts.stacks
-    troubles = Troubles(*parts, lambda: [world.function], world.clock)
+    world.parts.directory.summaries, world.services.functions = list, lambda: [world.function]
+    troubles = world.automation.troubles
     for _ in range(3):
         troubles.survey()
     assert (world.function not in troubles.unknown) == has_service

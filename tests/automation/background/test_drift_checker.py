@@ -4,6 +4,7 @@ import copy
 import datetime
 import itertools
 from concurrent.futures import ThreadPoolExecutor
+from dataclasses import replace
 from types import SimpleNamespace
 
 import pytest
@@ -16,6 +17,7 @@ from automation.events.model import Kind
 from automation.functions.plans import Step
 from automation.periodic_tasks import Place
 from automation.rollouts import FunctionTriggers
+from components.settings.drift import DriftSettings
 from tests.automation import worlds
 from tests.automation.memory import MemoryScanCursor
 from tests.automation.tables import cases
@@ -31,14 +33,14 @@ async def world(make_world):
 
 
 def checker(world, *heals, cursor=None):
-    cursor = cursor or MemoryScanCursor()
+    settings = replace(world.settings, drift=DriftSettings(checks_per_minute=1, heal=heals))
     return DriftChecker(
-        world.engine, world.automation.apply, cursor, world.clock, per_minute=1, heals=frozenset(heals)
+        world.connect(settings=settings), cursor or MemoryScanCursor(), world.automation.apply
     )
 
 
 def counted(checking):
-    return {name: count for name, count in checking.counts.items() if count}
+    return {name: count for name, count in checking.counts().items() if count}
 
 
 def remove(world, kind):
@@ -119,10 +121,10 @@ async def test_drift_that_cannot_be_repaired_is_counted_and_tried_at_the_next_tu
     remove(world, "Trigger")
     world.cluster.refuse("create", "Trigger")
     checking = checker(world, "all")
-    assert (checking.round(), checking.counts["failed"], bool(world.recorded.drift)) == (0, 1, True)
+    assert (checking.round(), checking.counts()["failed"], bool(world.recorded.drift)) == (0, 1, True)
     world.cluster.refusals.clear()
     world.clock.forward(minutes=1)
-    assert (checking.round(), checking.counts["healed"], "Trigger" in world.cluster.kinds()) == (1, 1, True)
+    assert (checking.round(), checking.counts()["healed"], "Trigger" in world.cluster.kinds()) == (1, 1, True)
 
 
 async def test_drift_found_during_an_update_is_ignored(world):

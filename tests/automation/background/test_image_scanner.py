@@ -51,8 +51,7 @@ class World(TellingWorld):
 
     def round(self, hours=0):
         self.clock.forward(hours=hours)
-        parts = (self.jobs, self.logs, self.turns["daily"], self.turns["new"], self.settings, self.clock)
-        return ImageScanner(self.engine, self.automation.apply, *parts).round()
+        return ImageScanner(self.connect(), self.automation.apply).round()
 
     @property
     def scanner(self):

@@ -1,12 +1,14 @@
 """What leads from recorded objects to declared ones, what is tried again, and the list of all functions."""
 
-import random
+from unittest.mock import Mock
+
+import pytest
 
 from automation.errors import DependencyUnavailable, DeployFailed, InvalidEvent, StackBusy
 from automation.events.model import FunctionId
 from automation.function_stacks.function_list import FunctionList, Query
 from automation.function_stacks.objects import differences, merge_patch, planned
-from automation.function_stacks.records import outcome_after
+from automation.function_stacks.records import retried
 from automation.ports import StackMoved
 from components.declarations import Component, kubernetes_resource
 from tests.automation.tables import cases
@@ -64,17 +66,15 @@ def test_a_change_is_made_in_place_where_the_cluster_allows_it(kind, change, ste
     assert [(one.step.op, one.step.reason) for one in found] == steps
 
 
-@cases((StackMoved, 8), (StackBusy, 4), (DependencyUnavailable, 1), (DeployFailed, 1), (InvalidEvent, 1))
-def test_errors_of_contention_alone_have_several_tries(kind, tries):
-    error = kind("x")
-    outcomes = [outcome_after(error, number + 1, random.Random(1)) for number in range(tries)]
-    assert [(one.error, one.final) for one in outcomes] == [*[(error, False)] * (tries - 1), (error, True)]
-
-
-@cases((1, 0.1), (2, 0.2), (3, 0.4))
-def test_waits_double_with_up_to_half_added_by_chance(tries, base):
-    waits = [outcome_after(StackBusy("x"), tries, random.Random(seed)).delay_seconds for seed in range(50)]
-    assert base <= min(waits) < max(waits) <= 1.5 * base
+@cases(
+    (StackMoved, [0.005, 0.01, 0.02, 0.04, 0.08, 0.16, 0.32]),
+    (StackBusy, [0.1, 0.2, 0.4]),
+    *((error, []) for error in (DependencyUnavailable, DeployFailed, InvalidEvent)),
+)
+def test_contention_alone_is_tried_again_after_pauses_with_up_to_half_added_by_chance(error, least, pauses):
+    with pytest.raises(error):
+        retried(Mock(side_effect=error("x"), __name__="work"))()
+    assert all(one < pause <= 1.5 * one for one, pause in zip(least, pauses, strict=True))
 
 
 async def test_functions_are_listed_by_page_and_filter_and_only_changed_stacks_are_read_again(world):

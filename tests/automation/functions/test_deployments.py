@@ -6,7 +6,7 @@ from automation.events.configuration import Configuration, Durable, FailureLimit
 from automation.events.model import Commit, FunctionId, Sender
 from automation.events.parser import parse
 from automation.functions import layers, replies
-from automation.functions.deployments import _images, admit
+from automation.functions.deployments import admit
 from automation.functions.state import BuildStatus
 from components.settings.builds import BuildSettings
 from components.settings.functions import FunctionSettings
@@ -33,7 +33,7 @@ from tests.automation.functions.stories import (
     start,
 )
 from tests.automation.tables import cases, refused
-from tests.automation.worlds import DIGEST, FUNCTION
+from tests.automation.worlds import DIGEST
 
 NEW, SOUND, GROWN, RUNNING = (Function(one()) for one in (worlds.absent, sound, worlds.grown, worlds.running))
 OURS = "registry.test/knative-lambdas"
@@ -57,7 +57,8 @@ def test_images_come_from_allowed_registries_and_not_of_others_code(name, usuall
     functions = FunctionSettings(image_sources=("ghcr.io/us/",))
     for place, allowed in (("own-first", usually), ("own", where_code_is_apart)):
         environment = settings(functions=functions, build=BuildSettings(source_place=place))
-        assert (_images(name, FUNCTION, environment) == []) is allowed
+        with refused("" if allowed else "spec.source.image"):
+            admit(deploy(image=name), environment)
 
 
 def secret(name):

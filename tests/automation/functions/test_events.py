@@ -147,8 +147,7 @@ def test_a_deleted_function_is_forgotten_after_a_day_and_no_other():
     for state in (gone.state, replace(gone.state, deleted_at=None)):
         with pytest.raises(InvalidTransition) as error:
             Function(state).after(DAY - 1, TombstoneExpired())
-        assert error.value.state is state
-        assert error.value.recent_events[-1].endswith("network.notifi.lambda.service.delete -> deleted")
+        assert error.value.details[-1].endswith("network.notifi.lambda.service.delete -> deleted")
 
 
 async def test_a_function_with_only_a_cancellation_is_forgotten_after_a_day(world):

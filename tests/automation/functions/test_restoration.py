@@ -67,7 +67,7 @@ def test_what_restores_a_function_follows_from_what_is_left(function, left, acti
     found = drift.restoration_of(function.state, left)
     assert (found.action, why in found.why) == (action, True)
     assert action is not Action.BUILD or function is BUILDS or found.revision == 1
-    if not drift._needs_code(function.state, left):
+    if not drift.needs_code(function.state, left):
         assert drift.restoration_of(function.state, replace(left, code=frozenset())) == found
 
 

@@ -14,12 +14,20 @@ from automation import schemas
 from automation.events.configuration import RolloutPolicy
 from automation.events.model import Kind, Sender
 from automation.events.parser import parse
-from automation.events.scan_policy import Exposure, Finding
+from automation.events.scan_policy import Finding
 from automation.events.types import TYPES
-from automation.functions.drift import Drift, Drifted
-from automation.functions.state import BuildAdmitted, BuildStatus, Requested, Rollout, RolloutObserved
+from automation.functions.drift import Drifted
+from automation.functions.state import (
+    BuildAdmitted,
+    BuildStatus,
+    DriftHeal,
+    DriftSeen,
+    ImageScanned,
+    Requested,
+    Rollout,
+    RolloutObserved,
+)
 from automation.functions.state_machine import code_request, decide
-from automation.outbox import sent_events
 from automation.outbox.cloudevents import duration, message, source
 from automation.outbox.sent_events import OutboxConfig, StateChange, outbox_events
 from components.manifests.flux import BUILD, CDEVENTS, EVENTS, LIFECYCLE
@@ -301,38 +309,28 @@ def test_a_revision_that_fails_is_degraded_and_the_next_ready_one_ends_the_alert
         assert (degraded["phase"], seen(failed.after, "other words").emitted) == ("Failed", ())
 
 
-def test_drift_is_told_when_it_is_found_or_changes_and_its_end_says_whether_it_was_healed():
-    drifted = (
-        Drifted(kind="Trigger", name="t", change="changed"),
-        Drifted(kind="Service", name="s", change="gone"),
-    )
-    one, two = (replace(running(), drift=Drift(found_at=NOW, resources=drifted[:count])) for count in (1, 2))
-    healed, changes = replace(running(), healed_at=worlds.at(300)), sent_events.drift_changes
+TRIGGER, SERVICE = (Drifted(kind=kind, name="n", change="changed") for kind in ("Trigger", "Service"))
 
-    for before, after, types in [
-        (running(), one, ["function.drifted"]),
-        (one, two, ["function.drifted"]),
-        (one, one, []),
-    ]:
-        assert [type for type, _ in changes(before, after)] == types
-    assert sent_events.drift_cause(running(), one) != sent_events.drift_cause(one, two)
-    assert sent_events.drift_alert(one, healed, worlds.at(300))["severity"] == "info"
-    assert [data["healed"] for after in (healed, running()) for _, data in changes(one, after)] == [
-        True,
-        False,
-    ]
+
+def test_drift_is_told_when_it_is_found_or_changes_and_its_end_says_whether_it_was_healed():
+    one = Told(running(), DriftSeen(resources=(TRIGGER,)))
+    two, same, over = (
+        Told(one.after, DriftSeen(resources=now)) for now in ((TRIGGER, SERVICE), (TRIGGER,), ())
+    )
+    healed = Told(one.after, DriftHeal())
+    assert [each.check_schemas().types() for each in (one, two, same)] == ["function.drifted"] * 2 + [""]
+    assert one.emitted[0].id != two.emitted[0].id
+    assert [each.data()[0]["healed"] for each in (healed, over)] == [True, False]
+    assert [each.types(Kind.ALERTS) for each in (two, healed)] == ["alert.warning", "alert.info"]
 
 
 def test_an_alert_names_new_vulnerabilities_alone_and_ends_with_an_image_without_them():
-    found = (
-        Finding(id="CVE-1", package="openssl", severity="HIGH"),
-        Finding(id="CVE-2", package="curl", severity="HIGH"),
-    )
-    exposure = Exposure(image=running().running_image, found_at=NOW, findings=found)
-    one, two = (replace(running(), exposure=replace(exposure, findings=found[:count])) for count in (1, 2))
+    def scan(state, count):
+        return Told(state, ImageScanned(image=state.running_image, findings=found[:count]))
 
-    warning, over = (sent_events.vulnerability_alert(one, after, NOW) for after in (two, running()))
-
+    found = tuple(Finding(id=f"CVE-{name}", package=name, severity="HIGH") for name in ("openssl", "curl"))
+    two = scan(one := scan(running(), 1).after, 2)
+    (warning, _), (over,) = two.data(Kind.ALERTS), scan(one, 0).data(Kind.ALERTS)
     assert (warning["severity"], warning["description"]) == ("warning", str(found[1]))
     assert (over["severity"], over["description"], "endsAt" in over) == ("info", str(found[0]), True)
-    assert sent_events.vulnerability_alert(two, one, NOW) is None
+    assert scan(two.after, 1).emitted == ()

@@ -77,7 +77,7 @@ async def test_an_event_that_trips_a_gate_is_parked_once_with_its_plan_and_chang
     assert (again.message, again.fields | {"steps": 0}) == (parked.message, parked.fields | {"steps": 0})
     assert sorted(map(str, again.fields["steps"])) == sorted(map(str, parked.fields["steps"]))
     assert (await gated.send(dry(gated.deletion))).fields["plan_id"] == shown["plan_id"] in parked.message
-    assert gated.parts.gates.counts == {"parked": 1, "approved": 0, "expired": 0, "rejected": 0}
+    assert gated.parts.gates.counts() == {"parked": 1, "approved": 0, "expired": 0, "rejected": 0}
     assert gated.cluster.objects == gated.before
 
 
@@ -103,7 +103,7 @@ async def test_a_plan_is_approved_without_a_token_also_by_a_new_replica_once_the
     gated.restart()
     assert not gated.describe()["parked"]["outdated"]
     assert (await gated.send(with_meta(gated.approval, id=id))).status == "deleted"
-    assert (gated.cluster.objects, gated.describe()["parked"], gated.parts.gates.counts["approved"]) == (
+    assert (gated.cluster.objects, gated.describe()["parked"], gated.parts.gates.counts()["approved"]) == (
         {},
         None,
         1,
@@ -229,7 +229,7 @@ async def test_a_plan_that_nobody_approves_expires_once_whoever_finds_that(finde
     assert [one() for one in rounds] == [0, 0, 0]
     gated.clock.forward(seconds=1 + (finder == "expire"))
     await gated.send(dry(gated.build_start()))
-    assert gated.parts.gates.counts["expired"] == 0, "a dry run records nothing"
+    assert gated.parts.gates.counts()["expired"] == 0, "a dry run records nothing"
     assert [one() for one in rounds] == [rounds[0] is not int, 0, 0]
     assert gated.cluster.objects == gated.before
     if finder == "next event":
@@ -239,7 +239,7 @@ async def test_a_plan_that_nobody_approves_expires_once_whoever_finds_that(finde
     with pytest.raises(PlanOutdated):
         await gated.send(with_meta(gated.approval, id="d2"))
     assert (gated.describe()["parked"], ends(gated)[0][0]) == (None, "expired")
-    assert finder == "approval" or (gated.cleanup.expire(), gated.parts.gates.counts["expired"]) == (0, 1)
+    assert finder == "approval" or (gated.cleanup.expire(), gated.parts.gates.counts()["expired"]) == (0, 1)
 
 
 async def test_a_plan_is_listed_until_it_would_expire_and_that_of_a_forgotten_function_is_not_counted(

@@ -67,7 +67,7 @@ Validator = jsonschema.validators.extend(jsonschema.Draft202012Validator, {"patt
 
 def properties(schema):
     """Return the schemas of all top-level fields that a document describes."""
-    found = dict(schema.get("properties", {}))
+    found = {**schema.get("then", {}).get("properties", {}), **schema.get("properties", {})}
     for part in schema.get("allOf", ()):
         for name, own in properties(part).items():
             found.setdefault(name, own)
@@ -189,8 +189,6 @@ def refused(event_type, version, content):
 
 def sayable(content, name=None):
     """Say whether nothing is in the data that a JSON Schema has no words for."""
-    if name is None and "job" in content and "payload" not in content:
-        return False  # a job.start without a payload is a notice, whose limits nobody reads
     if isinstance(content, dict):
         return all(sayable(each, key) for key, each in content.items())
     if isinstance(content, list):
@@ -218,3 +216,10 @@ def test_schema_and_parser_accept_the_same_data_in_any_spelling_and_with_nulls(e
     if sayable(content) and not is_beyond:
         wrong = [error.message for error in Validator(document).iter_errors(content)]
         assert bool(problems) == bool(wrong), (problems, wrong)
+
+
+@cases(({"job": ""}, True), ({"job": "", "payload": 1}, False), ({"job": {"tries": 2}, "payload": 1}, True))
+def test_the_limits_of_a_job_start_are_read_only_beside_a_payload(fields, is_taken):
+    kind, content = "network.notifi.lambda.job.start", {"third_party_id": "a", "parser_id": "b", **fields}
+    assert Validator(schemas.document(kind, "v1.0")).is_valid(content) is is_taken
+    assert (not refused(kind, "v1.0", content)) is is_taken
