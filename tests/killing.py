@@ -54,20 +54,6 @@ class Remains(Moments):
                 self.found.append(files)
 
 
-class Pauses(Moments):
-    """Stops the process at every n-th moment, the first one included, until somebody lets it go on."""
-
-    def __init__(self, first: int, every: int) -> None:
-        super().__init__(None)
-        self._first = first
-        self._every = every
-
-    def passed(self) -> None:
-        if self._passed % self._every == self._first:
-            os.kill(os.getpid(), signal.SIGSTOP)
-        self._passed += 1
-
-
 class MortalBackend:
     """A backend with a moment before each of its changes."""
 
@@ -88,11 +74,10 @@ class MortalBackend:
         return change
 
 
-def in_a_process(work: Callable[[], object], at_pause: Callable[[], object] | None = None) -> int:
+def in_a_process(work: Callable[[], object]) -> int:
     """Do some work in a forked process; return how it ended: 0, or the negative number of a signal.
 
-    Calls `at_pause` whenever the process has stopped itself, and then lets it go on. An exception of the work
-    is an AssertionError here, with its traceback.
+    An exception of the work is an AssertionError here, with its traceback.
     """
     reader, writer = os.pipe()
     pid = os.fork()
@@ -107,11 +92,7 @@ def in_a_process(work: Callable[[], object], at_pause: Callable[[], object] | No
         finally:
             os._exit(status)
     os.close(writer)
-    _, status = os.waitpid(pid, os.WUNTRACED if at_pause else 0)
-    while at_pause and os.WIFSTOPPED(status):
-        at_pause()
-        os.kill(pid, signal.SIGCONT)
-        _, status = os.waitpid(pid, os.WUNTRACED)
+    _, status = os.waitpid(pid, 0)
     with os.fdopen(reader, "rb") as pipe:  # the report is shorter than what a pipe holds
         report = pipe.read().decode()
     ended = os.waitstatus_to_exitcode(status)

@@ -89,6 +89,8 @@ def name_of(recorded: Json) -> str:
 
 def differences(before: Any, after: Any, only: Any = None, path: str = "") -> Iterator[Difference]:
     """Yield where two values differ; with `only`, just where that has fields."""
+    if before == after:  # most of a manifest is, and paths cost more than the comparison
+        return
     if isinstance(before, Mapping) and isinstance(after, Mapping):
         for key in only if isinstance(only, Mapping) else {**before, **after}:
             below = f"{path}.{key}".lstrip(".") if _SIMPLE.fullmatch(key) else f'{path}["{key}"]'
@@ -97,7 +99,7 @@ def differences(before: Any, after: Any, only: Any = None, path: str = "") -> It
         parts = only if isinstance(only, list) and len(only) == len(before) else [None] * len(before)
         for number, (old, new, part) in enumerate(zip(before, after, parts, strict=True)):
             yield from differences(old, new, part, f"{path}[{number}]")
-    elif before != after:
+    else:
         yield Difference(path=path, before=before, after=after)
 
 

@@ -1,6 +1,6 @@
 """An API server's client over objects in memory."""
 
-import copy
+import pickle
 import threading
 import uuid
 
@@ -29,28 +29,28 @@ class Cluster:
         return found[0]
 
     def get(self, path):
-        return copy.deepcopy(self._at(path)[1])
+        return _copy(self._at(path)[1])
 
     def create(self, path, body, **query):
         self._did("create", body)
         if _key(body) in self.objects:
             raise AlreadyExists(409, "AlreadyExists", f"{_key(body)} exists")
-        made = copy.deepcopy(body)
+        made = _copy(body)
         made["metadata"]["uid"] = str(uuid.uuid4())
         made["metadata"]["managedFields"] = [{"manager": query["fieldManager"], "operation": "Update"}]
         self.objects[_key(body)] = made
-        return copy.deepcopy(made)
+        return _copy(made)
 
     def patch(self, path, body, kind, **query):
         assert kind == "merge"
         key, found = self._at(path)
         if body["metadata"].get("uid", found["metadata"]["uid"]) != found["metadata"]["uid"]:
             raise Conflict(409, "Conflict", "Precondition failed: UID in precondition")
-        changed = _merged(found, copy.deepcopy(body))
+        changed = _merged(found, _copy(body))
         if "dryRun" not in query:
             self._did("update", found)
             self.objects[key] = changed
-        return copy.deepcopy(changed)
+        return _copy(changed)
 
     def delete(self, path, options):
         key, found = self._at(path)
@@ -75,6 +75,11 @@ class Cluster:
             self.calls.append((verb, manifest["kind"], manifest["metadata"]["name"]))
             if (verb, manifest["kind"]) in self.refusals:
                 raise ApiError(422, "Refused", f"the cluster refuses to {verb} {manifest['kind']}")
+
+
+def _copy(manifest):
+    """`deepcopy` would take a quarter of the time of an event."""
+    return pickle.loads(pickle.dumps(manifest))
 
 
 def _merged(found, patch):

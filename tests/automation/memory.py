@@ -15,7 +15,7 @@ from automation.source.languages import object_name
 
 
 class MemoryStore:
-    """Objects by (bucket, key), open to be looked at and changed."""
+    """A SourceStore: objects by (bucket, key), open to be looked at and changed."""
 
     def __init__(self, context_bucket: str = "contexts", limits: Limits = Limits()) -> None:  # noqa: B008 - frozen
         self.context_bucket = context_bucket
@@ -24,7 +24,6 @@ class MemoryStore:
         self._lock = threading.Lock()
 
     def read(self, source: Source) -> Code:
-        """See SourceStore."""
         folder = source.key.rstrip("/") + "/"
         found = {
             key.removeprefix(folder): Member(size=len(data), place=key)
@@ -37,7 +36,6 @@ class MemoryStore:
         return code
 
     def copy(self, source: Source, target: Source) -> bool:
-        """See SourceStore."""
         with self._lock:
             found = self.objects.get((source.bucket, source.key))
             if found is not None:
@@ -45,39 +43,34 @@ class MemoryStore:
         return found is not None
 
     def keys(self, folder: Source) -> list[str]:
-        """See SourceStore."""
         inside = (key for bucket, key in self._snapshot() if bucket == folder.bucket)
         return sorted(key for key in inside if key.startswith(folder.key))
 
     def remove(self, place: Source) -> None:
-        """See SourceStore."""
         with self._lock:
             self.objects.pop((place.bucket, place.key), None)
 
     def put_context(self, key: str, archive: IO[bytes]) -> None:
-        """See SourceStore."""
         archive.seek(0)
         data = archive.read()
         with self._lock:
             self.objects[self.context_bucket, key] = data
 
     def remove_context(self, key: str) -> None:
-        """See SourceStore."""
         with self._lock:
             self.objects.pop((self.context_bucket, key), None)
 
     def remove_contexts(self, prefix: str) -> None:
-        """See SourceStore."""
         for bucket, key in self._snapshot():
             if bucket == self.context_bucket and key.startswith(prefix):
                 with self._lock:
                     self.objects.pop((bucket, key), None)
 
     def check(self) -> None:
-        """See SourceStore; memory always answers."""
+        pass
 
     def close(self) -> None:
-        """See SourceStore; there is nothing to close."""
+        pass
 
     def _contents(self, bucket: str, wanted: Sequence[Member]) -> Iterator[Iterable[bytes]]:
         for member in wanted:
@@ -106,41 +99,35 @@ class MemoryObjects:
         self._lock = threading.Lock()
 
     def put(self, key: str, body: bytes, content_type: str) -> None:
-        """See Objects."""
         with self._lock:
             self.objects[key] = body
 
     def create(self, key: str, body: bytes) -> bool:
-        """See Objects."""
         with self._lock:
             return self.objects.setdefault(key, body) is body
 
     def delete(self, key: str) -> None:
-        """See Objects."""
         with self._lock:
             self.objects.pop(key, None)
 
     def get(self, key: str) -> bytes | None:
-        """See Objects."""
         return self.objects.get(key)
 
     def stream(self, key: str) -> ByteStream | None:
-        """See Objects."""
         body = self.get(key)
         return None if body is None else MemoryStream([body])
 
     def keys(self, prefix: str, after: str = "") -> Iterator[str]:
-        """See Objects."""
         with self._lock:
             found = sorted(key for key in self.objects if key.startswith(prefix) and key > after)
         yield from found
 
     def close(self) -> None:
-        """See Objects; there is nothing to close."""
+        pass
 
 
 class MemoryScanCursor:
-    """See Ledger: for several replicas in one process."""
+    """See ScanCursor: for several replicas in one process."""
 
     def __init__(self) -> None:
         self._known = Place()
@@ -148,11 +135,9 @@ class MemoryScanCursor:
         self._lock = threading.Lock()
 
     def place(self) -> Place:
-        """See Ledger."""
         return self._known
 
     def move(self, place: Place) -> bool:
-        """See Ledger."""
         with self._lock:
             if place.version != self._known.version:
                 return False
@@ -160,7 +145,7 @@ class MemoryScanCursor:
             return True
 
     def close(self) -> None:
-        """See Ledger; there is nothing to close."""
+        pass
 
 
 class MemoryStream:
@@ -171,11 +156,9 @@ class MemoryStream:
         self.closed = False
 
     def read(self) -> bytes:
-        """See ByteStream."""
         return b"" if self.closed else next(self._pieces, b"")
 
     def close(self) -> None:
-        """See ByteStream."""
         self.closed = True
 
 
@@ -188,18 +171,15 @@ class MemoryLogs:
         self.obstacles: dict[str, str] = {}
 
     def open(self, job_name: str, *, follow: bool) -> LiveLog | None:
-        """See LiveLogs."""
         log = self.logs.get(job_name)
         return None if log is None else LiveLog(MemoryStream([log]), ended=True)
 
     def obstacle(self, job_name: str) -> str:
-        """See LiveLogs."""
         return self.obstacles.get(job_name, "")
 
     def scanned(self, job_name: str) -> ByteStream | None:
-        """See LiveLogs."""
         log = self.scans.get(job_name)
         return None if log is None else MemoryStream([log])
 
     def close(self) -> None:
-        """See LiveLogs; there is nothing to close."""
+        pass

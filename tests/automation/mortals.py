@@ -107,19 +107,20 @@ class KeptListener(Listener):
 
 
 class MortalWorld(TellingWorld):
-    """See TellingWorld; to be made in the process that is to die. One thing at a time, so moments repeat."""
+    """See TellingWorld; all that it works on is read from files. One thing at a time, so moments repeat."""
 
     def __init__(self, folder, moments=None, *, slots=False, **settings):
         self.moments, self.slots = moments or Moments(None), slots
+        self.folder, self.answers = folder, folder / "answers"
         super().__init__(folder / "state", **settings)
-        self.outbox.close(1)
-        kept = {name: Kept(folder / name, self.moments) for name in ("cluster", "store", "turns")}
+
+    def restart(self):
+        kept = {name: Kept(self.folder / name, self.moments) for name in ("cluster", "store", "turns")}
         self.cluster = KeptCluster(kept["cluster"])
         self.store = KeptStore(self.settings.context_bucket, kept["store"])
         self.observer = KeptObserver(self, kept["turns"])
-        self.broker = KeptListener(folder / "told")
-        self.answers = folder / "answers"
-        self.restart()
+        self.broker = KeptListener(self.folder / "told")
+        super().restart()
 
     def open_state(self):
         return MortalBackend(super().open_state(), self.moments)

@@ -10,8 +10,6 @@ import pytest
 
 from automation.errors import DependencyUnavailable, Fault, PlatformError
 from automation.events.model import Kind
-from automation.functions import record
-from automation.functions.record import RECORD
 from automation.functions.state import BuildStatus, Phase
 from engine import BackendError, FileBackend, StackRef
 from kubernetes_client.rest import ApiError, Unreachable
@@ -110,9 +108,9 @@ class ChaoticWorld(TellingWorld):
     def state(self, function):
         """Return a function's record, without injected failures."""
         share, self.chance.share = self.chance.share, 0.0
-        outputs = self.engine.outputs(f"fn-tp1-{function}").outputs
+        state = self.engine.outputs(f"fn-tp1-{function}").state()
         self.chance.share = share
-        return record.loads(outputs[RECORD])
+        return state
 
 
 def lives(world, parser):
@@ -149,7 +147,7 @@ def lives(world, parser):
 
 
 @pytest.mark.parametrize("seed", [0, *(pytest.param(seed, marks=pytest.mark.long) for seed in (1, 2))])
-def test_events_take_effect_once_while_three_of_ten_calls_fail(tmp_path, seed):
+def test_events_take_effect_once_while_three_of_ten_calls_fail(seed, tmp_path, pauses):
     world = ChaoticWorld(tmp_path / "state", seed)
     mixed = random.Random(seed)
     world.fail(SHARE)

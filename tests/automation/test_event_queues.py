@@ -20,12 +20,10 @@ class Queues(EventQueues):
 
     def __init__(self, threads=4):
         super().__init__(self.handle, threads=threads, limit=10)
-        self.gate, self.started, self.handled, self.contexts = (
-            threading.Event(),
-            threading.Semaphore(0),
-            [],
-            {},
-        )
+        self.gate = threading.Event()
+        self.started = threading.Semaphore(0)
+        self.handled = []
+        self.contexts = {}
 
     def handle(self, event, superseded):
         self.started.release()
@@ -87,10 +85,8 @@ def batch(*events):
 
 
 A, B, C, AWAY = start("a"), start("b"), start("c"), delete("away")
-DOWN, OTHERS = (
-    "DependencyUnavailable",
-    ({"dry_run": True}, {"plan_id": "p"}, {"source": "x"}, {"sender": Sender(name="ann")}),
-)
+DOWN = "DependencyUnavailable"
+OTHERS = ({"dry_run": True}, {"plan_id": "p"}, {"source": "x"}, {"sender": Sender(name="ann")})
 
 
 @cases(

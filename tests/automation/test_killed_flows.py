@@ -1,25 +1,23 @@
 """The service dies at every write of every flow, and is then fed the same events again: same end.
 
 Writes are those of the state, of the cluster, of the storage and of the turns. A process that dies leaves its
-files as they are: so one process is stopped at each moment, and its files are copied.
+files as they are: so one life is enough, whose files are kept at each moment.
 """
 
 import dataclasses
 import json
-import shutil
 
 import pytest
 
 from automation.events.configuration import Configuration, RolloutPolicy
 from automation.events.model import FunctionPromote, Kind
 from automation.functions import record
-from automation.functions.record import RECORD
 from automation.functions.state import RolloutObserved
 from components.settings.approval_rules import GateSettings
 from tests.automation.conftest import CODE
 from tests.automation.mortals import MortalWorld, a_minute_passes
 from tests.automation.worlds import dry, with_meta
-from tests.killing import KILLED, Moments, Pauses, in_a_process
+from tests.killing import KILLED, Moments, Remains, in_a_process
 
 pytestmark = pytest.mark.long
 
@@ -87,22 +85,18 @@ def rolling_back(world):
     world.do(world.rollback("1", "rollback"))
 
 
-def deploying(world, id, **fields):
-    world.do(world.function_deploy(id, **fields))
-
-
 def an_image(world):
-    deploying(world, "deploy", image=IMAGE)
+    world.do(world.function_deploy("deploy", image=IMAGE))
 
 
 def inline_code(world):
-    deploying(world, "deploy", code={"parser.py": CODE}, language="python")
+    world.do(world.function_deploy("deploy", code={"parser.py": CODE}, language="python"))
 
 
 def configuring(world):
     rolling_out(world)
     configuration = Configuration(env=(("A", "1"),))
-    deploying(world, "configure", has_source=False, configuration=configuration)
+    world.do(world.function_deploy("configure", has_source=False, configuration=configuration))
 
 
 def seen(world, number):
@@ -119,7 +113,7 @@ def a_stable_image(world):
 def a_canary(world):
     a_stable_image(world)
     newer = IMAGE.replace("f", "a")
-    deploying(world, "canary", image=newer, configuration=Configuration(rollout=CANARY))
+    world.do(world.function_deploy("canary", image=newer, configuration=Configuration(rollout=CANARY)))
     seen(world, 2)
 
 
@@ -201,44 +195,34 @@ class Place:
         world.outbox.close(30)
 
     def deaths(self, flow):
-        """Return copies of this place, each as the death of the process at one of the moments leaves it."""
-        copies = []
-
-        def copy():
-            copies.append(self.folder.with_name(f"{self.folder.name}-{len(copies)}"))
-            shutil.copytree(self.folder, copies[-1])
-
-        assert in_a_process(lambda: self.live(flow, Pauses(0, 1)), copy) == 0
-        return [Place(folder, flow) for folder in copies]
+        """Yield copies of this place, each as the death of the process at one of the moments leaves it."""
+        self.live(flow, remains := Remains(self.folder))
+        for number, files in enumerate(remains.found):
+            place = Place(self.folder.with_name(f"death-{number}"), flow)
+            for path, data in files.items():
+                (place.folder / path).parent.mkdir(parents=True, exist_ok=True)
+                (place.folder / path).write_bytes(data)
+            yield place
 
     def live_on(self, flow):
-        """Have the events again, and the next replica tell all that was left to tell."""
+        """Have the events again, and the next replica tell what was left to tell; return the end."""
         self.live(flow)
-        self._settle()
-
-    def _settle(self):
         world = MortalWorld(self.folder, kinds=KINDS, **self._settings)
-        if RECORD in (outputs := world.engine.outputs(STACK).outputs):
-            world.outbox.send(STACK, record.loads(outputs[RECORD]))
+        if state := world.engine.outputs(STACK).state():
+            world.outbox.send(STACK, state)
         world.outbox.close(30)
         world.build_starter.round()
-        state = record.loads(outputs[RECORD]) if outputs else None
         if state:  # as the hourly sweep does
             code = world.parts.kept_code
             code.settle(state, code.hashes(STACK), forgotten=False)
         told = [json.loads(line) for line in world.broker.path.read_text().splitlines()]
-        end = {
+        return {
             "record": _settled(state) if state else "",
             "cluster": {key: _without_uid(value) for key, value in world.cluster.objects.items()},
             "store": world.store.objects,
             "turns": world.observer.given.jobs,
             "told": {id: kind for id, *kind in told},
         }
-        (self.folder / "end").write_text(repr(_sorted(end)))
-
-    def end(self):
-        """Return how everything stands."""
-        return (self.folder / "end").read_text()
 
     def left_over(self):
         """Return the locks that are still there."""
@@ -264,39 +248,27 @@ def _without_uid(value):
     return {**value, "metadata": {k: v for k, v in value["metadata"].items() if k != "uid"}}
 
 
-def _sorted(value):
-    if isinstance(value, dict):
-        return sorted((repr(key), _sorted(each)) for key, each in value.items())
-    return sorted(value) if isinstance(value, frozenset) else value
-
-
 @pytest.mark.parametrize(("before", "flow"), FLOWS, ids=lambda flow: flow.__name__)
 def test_flows_cut_off_at_any_write_end_like_undisturbed_ones(tmp_path, before, flow):
     whole, place = Place(tmp_path / "whole", flow), Place(tmp_path / "place", flow)
-    whole.live_on(flow)
+    end = whole.live_on(flow)
     place.live(before)
-
-    deaths = place.deaths(flow)
-
-    for moment, left in enumerate(deaths):
-        carried_on(left, flow, whole, moment)
-    assert len(deaths) > 2
+    for moment, left in enumerate(place.deaths(flow)):
+        carried_on(left, flow, end, moment)
+    assert moment > 2
 
 
-def test_a_killed_process_leaves_what_a_stopped_one_shows(tmp_path):
-    whole = Place(tmp_path / "whole", an_update)
-    whole.live_on(an_update)
-
+def test_a_killed_process_leaves_what_its_files_have_shown(tmp_path):
+    end = Place(tmp_path / "whole", an_update).live_on(an_update)
     for last in (1, 5, 12):
         place = Place(tmp_path / str(last), an_update)
         assert in_a_process(lambda: place.live(an_update, Moments(last))) == KILLED  # noqa: B023
-        carried_on(place, an_update, whole, last)
+        carried_on(place, an_update, end, last)
 
 
-def carried_on(place, flow, whole, moment):
+def carried_on(place, flow, end, moment):
     """Go on after a death, and check that all is as if there had been none."""
     assert place.forgotten() == [], f"answered before the death at moment {moment}"
     a_minute_passes(place.folder)
-    place.live_on(flow)
-    assert place.end() == whole.end(), f"after the death at moment {moment}"
+    assert place.live_on(flow) == end, f"after the death at moment {moment}"
     assert place.left_over() == []

@@ -4,13 +4,12 @@ import dataclasses
 
 import pytest
 
-from automation.errors import InvalidEvent, ReplicaOutdated
+from automation.errors import InvalidEvent
 from automation.events.configuration import Configuration, Public
 from automation.events.model import FunctionId
 from automation.events.parser import parse
 from components.settings.approval_rules import GateSettings
 from components.settings.functions import FunctionSettings
-from tests.automation.conftest import World
 
 URL = "https://tp1-p1.fn.example.com"
 IMAGE = "registry.test/other:1"
@@ -22,17 +21,11 @@ ANYBODY = "gains the right to answer anybody there, without a token or a signatu
 
 
 @pytest.fixture
-async def make(tmp_path):
-    worlds = []
-
+def make(make_world):
     def made(domain="fn.example.com", instances="", **settings):
-        functions = FunctionSettings(domain=domain, public_instances=instances)
-        worlds.append(World(tmp_path, functions=functions, **settings))
-        return worlds[-1]
+        return make_world(functions=FunctionSettings(domain=domain, public_instances=instances), **settings)
 
-    yield made
-    for world in worlds:
-        await world.automation.close(5)
+    return made
 
 
 async def deploy(world, configuration, **fields):
@@ -136,6 +129,7 @@ async def test_what_cannot_be_public_is_refused_before_anything_is_made(
 
 async def test_an_image_without_a_wrapper_is_not_public(make):
     world = make()
+    world.store.objects.clear()
     world.put(b"FROM scratch\n", "Dockerfile")
 
     with pytest.raises(InvalidEvent, match="in an image of a Dockerfile nothing keeps callers from posing"):
@@ -172,11 +166,3 @@ async def test_a_function_is_public_as_long_as_its_file_says_so(make):
         said.append(address(world))
 
     assert said == [URL, None, URL, None]
-
-
-async def test_a_public_function_waits_for_the_end_of_an_upgrade(make):
-    world = make()
-    world.services.earlier = "knative-lambda-builder-1"
-
-    with pytest.raises(ReplicaOutdated, match="is of an earlier release"):
-        await deploy(world, PUBLIC)

@@ -59,10 +59,8 @@ async def test_changed_code_always_reuses_the_image_that_was_built_by_a_job_that
         "build"
     ] == "none: the image is an earlier one with other code"
     reply, container = await change(world), world.container("Job")
-    assert (container["image"], container["args"][1:]) == (
-        "registry.test/monitor:1",
-        [FIRST, reply.fields["image_uri"]],
-    )
+    assert container["image"] == "registry.test/monitor:1"
+    assert container["args"][1:] == [FIRST, reply.fields["image_uri"]]
     failed = {"type": "Failed", "status": "True", "lastTransitionTime": "2020-01-01T00:00:00+00:00"}
     unreported = BuildObjects({**world.cluster.the("Job"), "status": {"conditions": [failed]}}, ())
     assert (REUSES in reply.message, finding(unreported, NOW).function) == (True, world.function)
@@ -122,11 +120,9 @@ async def test_a_failed_reuse_is_built_under_its_name_and_an_unfit_image_tried_o
 ):
     started = await change(world := await deployed())
     reply = await world.send(world.build_failed(started, **failure))
-    assert (reply.status, reply.fields["build_id"], reused(world)) == (
-        "started",
-        started.fields["build_id"],
-        None,
-    )
+    assert reply.status == "started"
+    assert reply.fields["build_id"] == started.fields["build_id"]
+    assert reused(world) is None
     assert world.cluster.the("Job")["metadata"]["name"] == started.fields["job_name"]
     assert reply.fields["image_uri"].startswith(f"{started.fields['image_uri']}-"), "the tag may be taken"
     for number, image in enumerate(then, 2):
@@ -157,10 +153,8 @@ async def test_a_service_that_may_push_rolls_changed_code_out_at_once_and_pushes
     world.destination.push_code = push
     await world.send(dry(world.function_deploy(code={"parser.py": CODE + b"# planned"})))
     reply, told = await change(world), world.describe()
-    assert (pushed, "Job" in world.cluster.kinds()) == (
-        [(reply.fields["image_uri"], FIRST, b"\x1f\x8b")],
-        False,
-    )
+    assert pushed == [(reply.fields["image_uri"], FIRST, b"\x1f\x8b")]
+    assert "Job" not in world.cluster.kinds()
     assert (told["revision"], told["revisions"][0]["image_uri"]) == (2, SECOND)
     assert (told["build"]["status"], told["build"]["image_bytes"]) == ("succeeded", 7)
     assert reply.fields["content_hash"] in world.contexts()[-1]

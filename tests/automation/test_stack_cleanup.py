@@ -14,6 +14,8 @@ from components.settings.functions import FUNCTION, SERVICE, FunctionSettings
 from tests.automation.conftest import with_function
 from tests.automation.tables import cases
 
+pytestmark = pytest.mark.usefixtures("pauses")
+
 
 def stacks(world):
     return [one.name for one in world.engine.listed()]

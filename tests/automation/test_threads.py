@@ -15,7 +15,7 @@ from types import SimpleNamespace
 import pytest
 
 from automation import long_messages
-from automation.errors import DependencyUnavailable, InvalidEvent, Saturated, StackBusy
+from automation.errors import DependencyUnavailable, Saturated, StackBusy
 from automation.functions.record import UnreadableRecord
 from automation.periodic_tasks import Isolated, PeriodicTask, PeriodicTasks, ReplicaTurn
 from automation.threads import BoundedExecutor, FairSemaphore
@@ -77,12 +77,10 @@ async def test_questions_come_again_that_wait_at_the_end_come_later_or_lose_thei
         end.wait(5)
         return own.submit(int).result()
 
-    readers, own, begun, end = (
-        BoundedExecutor(threads=1),
-        ThreadPoolExecutor(1),
-        threading.Event(),
-        threading.Event(),
-    )
+    readers = BoundedExecutor(threads=1)
+    own = ThreadPoolExecutor(1)
+    begun = threading.Event()
+    end = threading.Event()
     answers = [asyncio.create_task(readers.run(one)) for one in (read, int, int)]
     await asyncio.to_thread(begun.wait)
     answers[-1].cancel()
@@ -93,15 +91,15 @@ async def test_questions_come_again_that_wait_at_the_end_come_later_or_lose_thei
     assert [type(one) for one in ends] == [*[DependencyUnavailable] * 3, asyncio.CancelledError]
 
 
-def refuse():
-    raise InvalidEvent("no", details=("a", "b"))
+REFUSES = "from automation.errors import InvalidEvent; raise InvalidEvent('no', details=('a', 'b'))"
+"""As a text: for a function of this file, the process would import all that the tests do."""
 
 
 async def test_long_input_runs_in_processes_by_length_which_tell_details_and_are_replaced():
     pids = [await long_messages.run(size, os.getpid) for size in (MIDDLING - 1, MIDDLING, LONG)]
     assert (pids[0], len(set(pids)), long_messages.wait_for(LONG, os.getpid)) == (os.getpid(), 3, pids[2])
     with refused("no") as error:
-        await long_messages.run(LONG, refuse)
+        await long_messages.run(LONG, exec, REFUSES)
     with refused("send the message again", DependencyUnavailable):
         await long_messages.run(LONG, signal.raise_signal, signal.SIGKILL)
     assert (error.value.details, await long_messages.run(LONG, abs, -1)) == (("a", "b"), 1)
@@ -112,9 +110,8 @@ def test_work_may_fail_while_other_work_is_taken(monkeypatch):
 
     def submit(function, *_):
         if function is not abs:
-            (
-                failing := threading.Thread(target=first.set_exception, args=(ValueError(),), daemon=True)
-            ).start()
+            failing = threading.Thread(target=first.set_exception, args=(ValueError(),), daemon=True)
+            failing.start()
             failing.join(5)
             assert not failing.is_alive()
         return first if function is abs else Future()
@@ -184,14 +181,8 @@ def test_an_error_with_one_object_of_a_round_is_logged_and_the_end_of_the_proces
 def test_another_replica_goes_on_for_one_that_is_silent():
     cursor, clock = MemoryScanCursor(), Clock()
     one, other = (ReplicaTurn(cursor, clock, datetime.timedelta(seconds=40)) for _ in range(2))
-    turns = [
-        (0, one, True),
-        (0, other, False),
-        (20, one, True),
-        (20, other, False),
-        (40, other, True),
-        (0, one, False),
-    ]
-    for seconds, replica, is_ours in turns:
+    for seconds, holder, waiting in ((0, one, other), (0, one, other), (1, other, one)):
         clock.forward(seconds=seconds)
-        assert replica.is_ours() is is_ours
+        assert holder.is_ours()
+        clock.forward(seconds=39)
+        assert not waiting.is_ours()

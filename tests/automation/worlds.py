@@ -16,16 +16,13 @@ from automation.events.model import (
     ServiceDelete,
 )
 from automation.functions.state import (
-    ApplyStack,
     Build,
     BuildStatus,
     Deployment,
     FunctionState,
     PreparedBuild,
     Requested,
-    SendReply,
 )
-from automation.functions.state_machine import code_request, decide
 
 FUNCTION = FunctionId("tp1", "parser1")
 NOW = datetime.datetime(2026, 1, 31, 12, tzinfo=datetime.UTC)
@@ -233,34 +230,3 @@ def _impossible_build(state):
     if build.status is not BuildStatus.FAILED and (build.reason or build.log_tail):
         problems.append("a build that did not fail has a reason")
     return problems
-
-
-class Platform:
-    """One function's stack under the decision core: carries commands out in memory, in order."""
-
-    def __init__(self, state=None, content=None):
-        self.state = state or absent()
-        self.content = content or {}
-        self.now = NOW
-        self.builds = {}
-        self.commands = ()
-        self.awaited = frozenset()
-
-    def deliver(self, event, superseded=()):
-        """Carry one event out and return the reply."""
-        request = Requested(event=event, superseded=superseded, awaited=self.awaited)
-        code = code_request(self.state, request, self.now)
-        if code is not None:
-            made = prepared(code.event, self.content.get(code.event.meta.id, "v1"))
-            named = code.handler or ""
-            request = replace(request, build=replace(made, named=named, handler=named or made.handler))
-        before = self.state
-        after, self.commands = decide(before, request, self.now)
-        last = self.commands[-1]
-        assert isinstance(last, SendReply)
-        if not any(isinstance(command, ApplyStack) for command in self.commands):
-            assert after == before, "a state that is not applied must not change"
-        self.state = after
-        if self.state.build is not None:
-            self.builds[self.state.build.job_name] = self.state.build
-        return last.reply

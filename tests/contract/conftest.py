@@ -4,6 +4,7 @@ Every test that asks for `engine` is run once for each engine. Pulumi's own is t
 PATH; elsewhere its half of the suite is skipped.
 """
 
+import contextlib
 import shutil
 from collections.abc import Callable, Iterator
 from pathlib import Path
@@ -25,9 +26,11 @@ needs_cli = needs("pulumi")
 
 
 @pytest.fixture(autouse=True)
-def same_salts(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Deriving a key takes longer than a test, and is done once for each salt."""
-    salts.be_same(monkeypatch)
+def has_cli(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -> bool:
+    """Whether Pulumi's own engine takes part: only that needs a plugin, and keys that take long to derive."""
+    found = "kind" not in request.fixturenames or request.getfixturevalue("kind") == AUTOMATION_API
+    (salts.be_same if found else salts.be_quick)(monkeypatch)
+    return found
 
 
 @pytest.fixture(params=[EMBEDDED, pytest.param(AUTOMATION_API, marks=needs_cli)])
@@ -66,9 +69,9 @@ def workers() -> Iterator[Workers | None]:
 
 
 @pytest.fixture
-def plugin(world: World) -> Iterator[None]:
+def plugin(world: World, has_cli: bool) -> Iterator[None]:
     """The provider, for every CLI that the test starts."""
-    with serving(world):
+    with serving(world) if has_cli else contextlib.nullcontext():
         yield
 
 

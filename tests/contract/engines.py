@@ -1,11 +1,15 @@
 """The engines that the contract holds for, and what tests ask of their states."""
 
+import contextlib
+from collections.abc import Iterator
 from typing import Any
+
+import pytest
 
 from automation.adapters.automation_api import AutomationApiEngine
 from automation.adapters.automation_api.worker import Workers
 from components.engines import EMBEDDED
-from engine import Engine, StackRef, open_backend
+from engine import Engine, StackRef, UpdateFailed, open_backend
 from engine.protocol import StackEngine
 from tests.contract.provider import PACKAGE, TestbedProvider
 from tests.contract.world import World
@@ -54,3 +58,11 @@ def name_of(item: dict[str, Any]) -> str:
 def urn(stack: StackRef, name: str, kind: str = f"{PACKAGE}:index:Thing") -> str:
     """Return the URN of a resource without a parent of its own."""
     return f"urn:pulumi:{stack.name}::{stack.project}::{kind}::{name}"
+
+
+@contextlib.contextmanager
+def failing(*texts: str) -> Iterator[None]:
+    """Expect an operation to fail, with a diagnostic that has all of these texts."""
+    with pytest.raises(UpdateFailed) as caught:
+        yield
+    assert any(all(text in told for text in texts) for told in caught.value.diagnostics)

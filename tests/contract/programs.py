@@ -1,9 +1,22 @@
 """Programs that several tests, or other processes, run."""
 
+from collections.abc import Callable
+from typing import Any
+
 import pulumi
 from pulumi import CustomTimeouts, ResourceOptions
 
 from tests.contract.resources import Cloud, Group, Thing
+
+
+def thing(**fields: Any) -> Callable[[], None]:
+    """Return the program of one resource `a` with these inputs; `opts` are the fields of its options."""
+    options = fields.pop("opts", {})
+
+    def program() -> None:
+        Thing("a", ResourceOptions(**options), **fields)
+
+    return program
 
 
 def two() -> None:

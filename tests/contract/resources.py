@@ -16,11 +16,6 @@ class Thing(pulumi.CustomResource):
     def __init__(self, name: str, opts: pulumi.ResourceOptions | None = None, **props: Any) -> None:
         super().__init__(f"{PACKAGE}:index:Thing", name, {"answer": None, "name": None, **props}, opts)
 
-    @staticmethod
-    def get(name: str, id: str) -> "Thing":
-        """Read one that exists."""
-        return Thing(name, pulumi.ResourceOptions(id=id))
-
 
 class Group(pulumi.ComponentResource):
     """A component with free outputs."""

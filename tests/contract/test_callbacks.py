@@ -4,9 +4,8 @@ import pulumi
 import pytest
 from pulumi import ResourceHook, ResourceHookBinding, ResourceOptions, ResourceTransformResult
 
-from engine import StackRef, UpdateFailed
-from engine.protocol import StackEngine
-from tests.contract.engines import state
+from engine import UpdateFailed
+from tests.contract.engines import failing, state
 from tests.contract.resources import Group, Thing
 from tests.contract.world import World
 
@@ -30,9 +29,7 @@ def hooked(world: World, *kinds: str, fail: str = "", **props):
     return program
 
 
-def test_a_resources_own_transforms_change_its_inputs_and_options(
-    engine: StackEngine, world: World, stack: StackRef
-):
+def test_a_resources_own_transforms_change_its_inputs_and_options(engine, stack):
     def program():
         def tag(args: pulumi.ResourceTransformArgs):
             options = args.opts
@@ -48,9 +45,7 @@ def test_a_resources_own_transforms_change_its_inputs_and_options(
     assert engine.up(stack, program).changes == {"same": 2}
 
 
-def test_transforms_go_from_the_resource_upwards_to_the_stack(
-    engine: StackEngine, world: World, stack: StackRef
-):
+def test_transforms_go_from_the_resource_upwards_to_the_stack(engine, stack):
     def program():
         def appending(text):
             def transform(args: pulumi.ResourceTransformArgs):
@@ -69,7 +64,7 @@ def test_transforms_go_from_the_resource_upwards_to_the_stack(
     assert state(engine, stack, "a")["inputs"] == {"trail": "-own-parent-stack"}
 
 
-def test_invokes_can_be_transformed(engine: StackEngine, world: World, stack: StackRef):
+def test_invokes_can_be_transformed(engine, stack):
     def program():
         def more(args: pulumi.InvokeTransformArgs):
             return pulumi.InvokeTransformResult({**args.args, "numbers": [40, 2]}, args.opts)
@@ -81,23 +76,19 @@ def test_invokes_can_be_transformed(engine: StackEngine, world: World, stack: St
     assert engine.up(stack, program).outputs == {"sum": 42}
 
 
-def test_a_transform_that_raises_fails_the_update(engine: StackEngine, world: World, stack: StackRef):
+def test_a_transform_that_raises_fails_the_update(engine, world, stack):
     def program():
         def refuse(_: pulumi.ResourceTransformArgs):
             raise ValueError("not with me")
 
         Thing("a", opts=ResourceOptions(transforms=[refuse]))
 
-    with pytest.raises(UpdateFailed) as caught:
+    with failing("not with me"):
         engine.up(stack, program)
-
-    assert any("not with me" in text for text in caught.value.diagnostics)
     assert world.names == []
 
 
-def test_hooks_are_called_around_the_steps_that_they_are_bound_to(
-    engine: StackEngine, world: World, stack: StackRef
-):
+def test_hooks_are_called_around_the_steps_that_they_are_bound_to(engine, world, stack):
     kinds = ("before_create", "after_create", "before_update", "after_update")
     engine.up(stack, hooked(world, *kinds, value=1))
     engine.up(stack, hooked(world, *kinds, value=1))
@@ -115,25 +106,19 @@ def test_hooks_are_called_around_the_steps_that_they_are_bound_to(
     assert engine.export(stack)["features"] == ["hooks"]
 
 
-def test_a_failing_hook_before_a_step_prevents_it(engine: StackEngine, world: World, stack: StackRef):
-    with pytest.raises(UpdateFailed) as caught:
+def test_a_failing_hook_before_a_step_prevents_it(engine, world, stack):
+    with failing("will not do"):
         engine.up(stack, hooked(world, "before_create", fail="before_create"))
-
-    assert any("will not do" in text for text in caught.value.diagnostics)
     assert world.names == []
 
 
-def test_hooks_do_not_run_in_previews_unless_they_ask_for_it(
-    engine: StackEngine, world: World, stack: StackRef
-):
+def test_hooks_do_not_run_in_previews_unless_they_ask_for_it(engine, world, stack):
     engine.preview(stack, hooked(world, "before_create"))
 
     assert world.called("hook") == []
 
 
-def test_a_hook_that_asks_for_it_fails_the_preview_of_an_update(
-    engine: StackEngine, world: World, stack: StackRef
-):
+def test_a_hook_that_asks_for_it_fails_the_preview_of_an_update(engine, stack):
     def refuse(args: pulumi.ResourceHookArgs):
         raise ValueError(f"{args.name} stays")
 
@@ -143,13 +128,11 @@ def test_a_hook_that_asks_for_it_fails_the_preview_of_an_update(
 
     engine.up(stack, lambda: program(1))
 
-    with pytest.raises(UpdateFailed) as caught:
+    with failing("a stays"):
         engine.preview(stack, lambda: program(2))
 
-    assert any("a stays" in text for text in caught.value.diagnostics)
 
-
-def test_delete_hooks_run_where_the_program_does(engine: StackEngine, world: World, stack: StackRef):
+def test_delete_hooks_run_where_the_program_does(engine, world, stack):
     program = hooked(world, "before_delete", "after_delete")
     engine.up(stack, program)
     with pytest.raises(UpdateFailed):

@@ -5,19 +5,15 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 
 from components.engines import AUTOMATION_API
-from engine import StackRef
 from engine.cancellation import Cancellation
 from engine.errors import UpdateCanceled
 from engine.options import Options
-from engine.protocol import StackEngine
 from tests.contract import programs
 from tests.contract.engines import pending, recorded
-from tests.contract.world import World
+from tests.contract.programs import nothing
 
 
-def test_a_cancelled_update_finishes_what_runs_and_begins_nothing_new(
-    kind: str, engine: StackEngine, world: World, stack: StackRef
-):
+def test_a_cancelled_update_finishes_what_runs_and_begins_nothing_new(kind, engine, world, stack):
     cancellation = Cancellation()
     world.hang("create", "a")
     with ThreadPoolExecutor(1) as pool:
@@ -39,9 +35,7 @@ def test_a_cancelled_update_finishes_what_runs_and_begins_nothing_new(
     assert engine.up(stack, programs.two).changes == {"same": 2, "create": 1}
 
 
-def test_a_terminated_update_leaves_the_call_pending_and_no_lock(
-    engine: StackEngine, world: World, stack: StackRef
-):
+def test_a_terminated_update_leaves_the_call_pending_and_no_lock(engine, world, stack):
     cancellation = Cancellation()
     world.hang("create", "a")
     with ThreadPoolExecutor(1) as pool:
@@ -58,17 +52,15 @@ def test_a_terminated_update_leaves_the_call_pending_and_no_lock(
     world.release("create", "a")
 
 
-def test_an_operation_that_is_cancelled_before_it_begins_does_nothing(
-    engine: StackEngine, world: World, stack: StackRef
-):
+def test_an_operation_that_is_cancelled_before_it_begins_does_nothing(engine, world, stack):
     engine.up(stack, programs.two)
     world.forget_calls()
     cancellation = Cancellation()
     cancellation.cancel()
     options = Options(cancellation=cancellation)
     operations = [
-        lambda: engine.up(stack, programs.nothing, options=options),
-        lambda: engine.preview(stack, programs.nothing, options=options),
+        lambda: engine.up(stack, nothing, options=options),
+        lambda: engine.preview(stack, nothing, options=options),
         lambda: engine.refresh(stack, options=options),
         lambda: engine.destroy(stack, options=options),
     ]
@@ -81,9 +73,7 @@ def test_an_operation_that_is_cancelled_before_it_begins_does_nothing(
     assert recorded(engine, stack) == ["a", "b"]
 
 
-def test_a_cancelled_destroy_keeps_what_it_did_not_get_to(
-    kind: str, engine: StackEngine, world: World, stack: StackRef
-):
+def test_a_cancelled_destroy_keeps_what_it_did_not_get_to(kind, engine, world, stack):
     engine.up(stack, programs.two)
     cancellation = Cancellation()
     world.hang("delete", "b")

@@ -1,22 +1,17 @@
 """What a killed engine leaves behind, and how the next goes on: lock, pending operations, old halves."""
 
-from pathlib import Path
-
 import pytest
 
-from engine import ConcurrentUpdateError, StackRef
-from engine.protocol import StackEngine
+from engine import ConcurrentUpdateError
+from tests.automation.tables import cases
 from tests.contract import programs
 from tests.contract.crashing import crash
 from tests.contract.engines import name_of, pending, recorded, states
-from tests.contract.world import World
 
 PROGRAMS = programs.__name__
 
 
-def test_a_killed_create_stays_pending_until_it_is_cleared(
-    kind: str, engine: StackEngine, root: Path, world: World, stack: StackRef
-):
+def test_a_killed_create_stays_pending_until_it_is_cleared(kind, engine, root, world, stack):
     crash(kind, root, world, f"{PROGRAMS}:two", during=("create", "b"))
 
     assert recorded(engine, stack) == ["a"]
@@ -39,41 +34,24 @@ def test_a_killed_create_stays_pending_until_it_is_cleared(
     assert world.names == ["a", "b"]
 
 
-def test_a_killed_update_is_done_by_the_next(
-    kind: str, engine: StackEngine, root: Path, world: World, stack: StackRef
+@cases(
+    ("two_changed", ("update", "a"), "updating", {"same": 2, "update": 1}, {"a": 2, "b": None}),
+    ("nothing", ("delete", "b"), "deleting", {"same": 1, "delete": 2}, {}),
+)
+def test_a_killed_update_or_delete_is_done_by_the_next(
+    program, call, doing, changes, left, kind, engine, root, world, stack
 ):
     engine.up(stack, programs.two)
-    crash(kind, root, world, f"{PROGRAMS}:two_changed", during=("update", "a"))
-    assert pending(engine, stack) == [("updating", "a")]
+    crash(kind, root, world, f"{PROGRAMS}:{program}", during=call)
+    assert pending(engine, stack) == [(doing, call[1])]
     engine.cancel(stack)
 
-    result = engine.up(stack, programs.two_changed)
-
-    assert result.changes == {"same": 2, "update": 1}
-    assert pending(engine, stack) == []
-    assert {outputs["name"]: outputs.get("value") for outputs in world.resources.values()} == {
-        "a": 2,
-        "b": None,
-    }
+    assert engine.up(stack, getattr(programs, program)).changes == changes
+    assert (pending(engine, stack), recorded(engine, stack)) == ([], sorted(left))
+    assert {outputs["name"]: outputs.get("value") for outputs in world.resources.values()} == left
 
 
-def test_a_killed_delete_is_done_by_the_next(
-    kind: str, engine: StackEngine, root: Path, world: World, stack: StackRef
-):
-    engine.up(stack, programs.two)
-    crash(kind, root, world, f"{PROGRAMS}:nothing", during=("delete", "b"))
-    assert pending(engine, stack) == [("deleting", "b")]
-    engine.cancel(stack)
-
-    engine.up(stack, programs.nothing)
-
-    assert recorded(engine, stack) == world.names == []
-    assert pending(engine, stack) == []
-
-
-def test_the_old_half_of_a_killed_replacement_is_deleted_by_the_next(
-    kind: str, engine: StackEngine, root: Path, world: World, stack: StackRef
-):
+def test_the_old_half_of_a_killed_replacement_is_deleted_by_the_next(kind, engine, root, world, stack):
     engine.up(stack, programs.replaced)
     crash(kind, root, world, f"{PROGRAMS}:replaced_anew", during=("delete", "a"))
     halves = [bool(item.get("delete")) for item in states(engine, stack) if name_of(item) == "a"]

@@ -2,10 +2,9 @@
 
 import pytest
 
-from engine import StackRef, UpdateFailed
-from engine.protocol import StackEngine
+from engine import UpdateFailed
+from tests.contract.programs import thing
 from tests.contract.resources import Group, Thing
-from tests.contract.world import World
 
 
 def kind_of(event: dict) -> str:
@@ -18,7 +17,7 @@ def told(events: list[dict], kind: str, name: str) -> list[str]:
     return [body["metadata"]["op"] for body in bodies if body["metadata"]["urn"].endswith(f"::{name}")]
 
 
-def test_a_stream_begins_and_ends_as_pulumis(engine: StackEngine, world: World, stack: StackRef):
+def test_a_stream_begins_and_ends_as_pulumis(engine, stack):
     events: list[dict] = []
 
     def program():
@@ -38,14 +37,12 @@ def test_a_stream_begins_and_ends_as_pulumis(engine: StackEngine, world: World, 
     assert summary["resourceChanges"] == {"create": 3}
 
 
-def test_a_failure_is_told_with_its_resource_before_the_end(
-    engine: StackEngine, world: World, stack: StackRef
-):
+def test_a_failure_is_told_with_its_resource_before_the_end(engine, world, stack):
     events: list[dict] = []
     world.fail("create", "a", "quota exceeded")
 
     with pytest.raises(UpdateFailed):
-        engine.up(stack, lambda: Thing("a") and None, on_event=events.append)
+        engine.up(stack, thing(), on_event=events.append)
 
     [diagnostic] = [
         event["diagnosticEvent"]
@@ -58,10 +55,10 @@ def test_a_failure_is_told_with_its_resource_before_the_end(
     assert kind_of(events[-1]) == "cancelEvent"
 
 
-def test_the_steps_of_a_replacement_are_told_in_order(engine: StackEngine, world: World, stack: StackRef):
-    engine.up(stack, lambda: Thing("a", forced=1) and None)
+def test_the_steps_of_a_replacement_are_told_in_order(engine, stack):
+    engine.up(stack, thing(forced=1))
     events: list[dict] = []
-    engine.up(stack, lambda: Thing("a", forced=2) and None, on_event=events.append)
+    engine.up(stack, thing(forced=2), on_event=events.append)
 
     assert told(events, "resOutputsEvent", "a") == ["create-replacement", "replace", "delete-replaced"]
     [replace] = [

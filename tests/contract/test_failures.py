@@ -3,17 +3,15 @@
 import pulumi
 import pytest
 
-from engine import StackRef, UpdateFailed
+from engine import UpdateFailed
 from engine.options import Options
-from engine.protocol import StackEngine
-from tests.contract.engines import pending, recorded, state, urn
+from tests.automation.tables import cases
+from tests.contract.engines import failing, pending, recorded, state, urn
+from tests.contract.programs import thing, two
 from tests.contract.resources import Thing
-from tests.contract.world import World
 
 
-def test_a_failed_create_leaves_nothing_behind_and_says_why(
-    engine: StackEngine, world: World, stack: StackRef
-):
+def test_a_failed_create_leaves_nothing_behind_and_says_why(engine, world, stack):
     world.fail("create", "b", "quota exceeded")
 
     def program():
@@ -33,23 +31,20 @@ def test_a_failed_create_leaves_nothing_behind_and_says_why(
     assert engine.up(stack, program).changes == {"same": 2, "create": 2}
 
 
-def test_a_failed_update_leaves_the_old_resource(engine: StackEngine, world: World, stack: StackRef):
-    engine.up(stack, lambda: Thing("a", value=1) and None)
+def test_a_failed_update_leaves_the_old_resource(engine, world, stack):
+    engine.up(stack, thing(value=1))
     world.fail("update", "a")
 
     with pytest.raises(UpdateFailed):
-        engine.up(stack, lambda: Thing("a", value=2) and None)
+        engine.up(stack, thing(value=2))
 
     assert state(engine, stack, "a")["inputs"] == {"value": 1}
     world.heal()
-    assert engine.up(stack, lambda: Thing("a", value=2) and None).changes == {"same": 1, "update": 1}
+    assert engine.up(stack, thing(value=2)).changes == {"same": 1, "update": 1}
 
 
-def test_a_failed_delete_keeps_the_resource_on_record(engine: StackEngine, world: World, stack: StackRef):
-    def program():
-        Thing("b", of=Thing("a").id)
-
-    engine.up(stack, program)
+def test_a_failed_delete_keeps_the_resource_on_record(engine, world, stack):
+    engine.up(stack, two)
     world.fail("delete", "b")
     with pytest.raises(UpdateFailed):
         engine.destroy(stack)
@@ -60,41 +55,35 @@ def test_a_failed_delete_keeps_the_resource_on_record(engine: StackEngine, world
     assert world.names == []
 
 
-def test_a_create_that_does_not_get_ready_is_recorded_and_tried_again(
-    engine: StackEngine, world: World, stack: StackRef
-):
+def test_a_create_that_does_not_get_ready_is_recorded_and_tried_again(engine, world, stack):
     world.fail_partially("create", "a", "still starting")
     with pytest.raises(UpdateFailed, match="still starting"):
-        engine.up(stack, lambda: Thing("a", value=1) and None)
+        engine.up(stack, thing(value=1))
 
     assert state(engine, stack, "a")["initErrors"] == ["still starting"]
     assert state(engine, stack, "a")["outputs"]["value"] == 1
     world.heal()
-    result = engine.up(stack, lambda: Thing("a", value=1) and None)
+    result = engine.up(stack, thing(value=1))
 
     assert result.changes == {"same": 1, "update": 1}
     assert "initErrors" not in state(engine, stack, "a")
     assert world.names == ["a"]
 
 
-def test_an_update_that_does_not_get_ready_keeps_the_old_inputs(
-    engine: StackEngine, world: World, stack: StackRef
-):
-    engine.up(stack, lambda: Thing("a", value=1) and None)
+def test_an_update_that_does_not_get_ready_keeps_the_old_inputs(engine, world, stack):
+    engine.up(stack, thing(value=1))
     world.fail_partially("update", "a", "still starting")
     with pytest.raises(UpdateFailed, match="still starting"):
-        engine.up(stack, lambda: Thing("a", value=2) and None)
+        engine.up(stack, thing(value=2))
 
     found = state(engine, stack, "a")
     assert (found["inputs"]["value"], found["outputs"]["value"]) == (1, 2)
     assert found["initErrors"] == ["still starting"]
     world.heal()
-    assert engine.up(stack, lambda: Thing("a", value=2) and None).changes == {"same": 1, "update": 1}
+    assert engine.up(stack, thing(value=2)).changes == {"same": 1, "update": 1}
 
 
-def test_a_program_that_raises_keeps_what_it_made_and_deletes_nothing(
-    engine: StackEngine, world: World, stack: StackRef
-):
+def test_a_program_that_raises_keeps_what_it_made_and_deletes_nothing(engine, world, stack):
     engine.up(stack, lambda: Thing("old") and None)
 
     def program():
@@ -102,17 +91,13 @@ def test_a_program_that_raises_keeps_what_it_made_and_deletes_nothing(
         made.id.apply(lambda _: pulumi.log.info("made"))
         raise ValueError("no such customer")
 
-    with pytest.raises(UpdateFailed) as caught:
+    with failing("no such customer"):
         engine.up(stack, program)
-
-    assert any("no such customer" in text for text in caught.value.diagnostics)
     assert "old" in recorded(engine, stack)
     assert not world.called("delete")
 
 
-def test_outputs_stay_as_far_as_a_failed_update_does_not_give_new_ones(
-    engine: StackEngine, world: World, stack: StackRef
-):
+def test_outputs_stay_as_far_as_a_failed_update_does_not_give_new_ones(engine, world, stack):
     def first():
         pulumi.export("plain", "one")
         pulumi.export("gone", "old")
@@ -131,9 +116,7 @@ def test_outputs_stay_as_far_as_a_failed_update_does_not_give_new_ones(
     assert values["gone"] == "old"
 
 
-def test_independent_resources_go_on_where_that_is_asked_for(
-    engine: StackEngine, world: World, stack: StackRef
-):
+def test_independent_resources_go_on_where_that_is_asked_for(engine, world, stack):
     world.fail("create", "bad")
 
     def program():
@@ -149,9 +132,7 @@ def test_independent_resources_go_on_where_that_is_asked_for(
     assert engine.up(stack, program).changes == {"same": 3, "create": 2}
 
 
-def test_continue_on_error_drops_what_only_outputs_of_the_failed_resource_bring_about(
-    engine: StackEngine, world: World, stack: StackRef
-):
+def test_continue_on_error_drops_what_only_outputs_of_the_failed_resource_bring_about(engine, world, stack):
     """The program cannot register it, and nothing on record says that it depends on the failed one."""
 
     def program(value: int):
@@ -172,7 +153,7 @@ def test_continue_on_error_drops_what_only_outputs_of_the_failed_resource_bring_
     assert engine.up(stack, program(2)).changes == {"same": 1, "update": 1, "create": 1}
 
 
-def test_deletes_go_on_where_that_is_asked_for(engine: StackEngine, world: World, stack: StackRef):
+def test_deletes_go_on_where_that_is_asked_for(engine, world, stack):
     def program():
         for name in ("a", "b"):
             Thing(f"{name}2", of=Thing(name).id)
@@ -186,12 +167,26 @@ def test_deletes_go_on_where_that_is_asked_for(engine: StackEngine, world: World
     assert urn(stack, "a2") in {item.urn for item in engine.resources(stack)}
 
 
-def test_two_resources_of_one_name_are_refused(engine: StackEngine, world: World, stack: StackRef):
-    def program():
-        Thing("a")
-        Thing("a")
+def invoking():
+    pulumi.runtime.invoke("testbed:index:sum", {"fail": True})
+    Thing("a")
 
-    with pytest.raises(UpdateFailed) as caught:
+
+@cases(
+    a_refused_input=(thing(invalid=1), ["it is not allowed", "invalid"]),
+    a_failed_invoke=(invoking, ["no such thing"]),
+    an_import_of_nothing=(thing(opts={"import_": "nowhere"}), ["nowhere", "does not exist"]),
+    a_read_of_nothing=(thing(opts={"id": "nowhere"}), ["nowhere"]),
+)
+def test_a_program_that_cannot_be_carried_out_makes_nothing_and_says_why(
+    program, texts, engine, world, stack
+):
+    with failing(*texts):
         engine.up(stack, program)
 
-    assert any("uplicate" in text and "::a" in text for text in caught.value.diagnostics)
+    assert recorded(engine, stack) == world.names == []
+
+
+def test_two_resources_of_one_name_are_refused(engine, stack):
+    with failing("uplicate", "::a"):
+        engine.up(stack, lambda: Thing("a") and Thing("a") and None)

@@ -5,14 +5,14 @@ from concurrent.futures import ThreadPoolExecutor
 import pulumi
 import pytest
 
-from engine import StackRef, UpdateFailed
-from engine.protocol import StackEngine
+from engine import UpdateFailed
+from tests.automation.tables import cases
 from tests.contract.engines import name_of, pending, recorded, state, states
+from tests.contract.programs import nothing, thing, two
 from tests.contract.resources import Cloud, Group, Thing
-from tests.contract.world import World
 
 
-def test_a_stack_is_created_and_then_left_alone(engine: StackEngine, world: World, stack: StackRef):
+def test_a_stack_is_created_and_then_left_alone(engine, world, stack):
     def program():
         first = Thing("a", value=1, computed=True)
         Thing("b", of=first.answer)
@@ -29,16 +29,9 @@ def test_a_stack_is_created_and_then_left_alone(engine: StackEngine, world: Worl
     assert not world.called("create", "update", "delete", "read")
 
 
-def test_values_of_all_kinds_survive(engine: StackEngine, world: World, stack: StackRef):
-    values = {
-        "text": "ü",
-        "none": None,
-        "yes": True,
-        "number": 1.5,
-        "whole": 3,
-        "list": [1, [2]],
-        "map": {"a": {}},
-    }
+def test_values_of_all_kinds_survive(engine, world, stack):
+    values = {"text": "ü", "none": None, "yes": True, "number": 1.5, "whole": 3}
+    values |= {"list": [1, [2]], "map": {"a": {}}}
 
     def program():
         thing = Thing("a", values=values)
@@ -46,18 +39,17 @@ def test_values_of_all_kinds_survive(engine: StackEngine, world: World, stack: S
 
     result = engine.up(stack, program)
 
-    kept = {name: value for name, value in values.items() if name != "none"}
     [outputs] = world.resources.values()
     assert {**outputs["values"], "none": None} == values
-    assert {**result.outputs["values"], "none": None} == {**kept, "none": None}
+    assert {**result.outputs["values"], "none": None} == values
     assert engine.up(stack, program).changes == {"same": 2}
 
 
-def test_a_changed_input_updates_in_place(engine: StackEngine, world: World, stack: StackRef):
-    engine.up(stack, lambda: Thing("a", value=1) and None)
+def test_a_changed_input_updates_in_place(engine, world, stack):
+    engine.up(stack, thing(value=1))
     before = state(engine, stack, "a")
 
-    result = engine.up(stack, lambda: Thing("a", value=2) and None)
+    result = engine.up(stack, thing(value=2))
 
     after = state(engine, stack, "a")
     assert result.changes == {"same": 1, "update": 1}
@@ -68,50 +60,35 @@ def test_a_changed_input_updates_in_place(engine: StackEngine, world: World, sta
     assert (step.diffs, step.old_inputs, step.new_inputs) == (("value",), {"value": 1}, {"value": 2})
 
 
-def test_the_diff_is_the_engines_own_where_the_provider_cannot_tell(
-    engine: StackEngine, world: World, stack: StackRef
-):
+def test_the_diff_is_the_engines_own_where_the_provider_cannot_tell(engine, stack):
     """Python takes 1 and True for equal, a provider does not."""
-    engine.up(stack, lambda: Thing("a", untold=True, value=1) and None)
+    engine.up(stack, thing(untold=True, value=1))
 
-    assert engine.up(stack, lambda: Thing("a", untold=True, value=1) and None).changes == {"same": 2}
+    assert engine.up(stack, thing(untold=True, value=1)).changes == {"same": 2}
     for changed in (True, 2):
-        result = engine.up(stack, lambda value=changed: Thing("a", untold=True, value=value) and None)
+        result = engine.up(stack, thing(untold=True, value=changed))
         assert result.changes == {"same": 1, "update": 1}
 
 
-def test_a_replacement_is_created_before_the_old_one_is_deleted(
-    engine: StackEngine, world: World, stack: StackRef
-):
-    engine.up(stack, lambda: Thing("a", forced=1) and None)
-    world.forget_calls()
+@cases(
+    as_a_rule=("forced", None, ["create", "delete"]),
+    the_provider_deletes_first=("first", None, ["delete", "create"]),
+    the_program_deletes_first=("forced", True, ["delete", "create"]),
+    whatever_the_provider_says=("first", False, ["create", "delete"]),
+)
+def test_a_replacement_creates_and_deletes_in_order(key, deletes_first, order, engine, world, stack):
+    for value in (1, 2):
+        world.forget_calls()
+        result = engine.up(stack, thing(**{key: value}, opts={"delete_before_replace": deletes_first}))
 
-    result = engine.up(stack, lambda: Thing("a", forced=2) and None)
-
-    assert result.changes == {"same": 1, "replace": 1}
-    assert [call["call"] for call in world.calls("create", "delete")] == ["create", "delete"]
-    assert [outputs["forced"] for outputs in world.resources.values()] == [2]
+    assert (result.changes, recorded(engine, stack)) == ({"same": 1, "replace": 1}, ["a"])
+    assert [call["call"] for call in world.calls("create", "delete")] == order
+    assert [outputs[key] for outputs in world.resources.values()] == [2]
     assert {step.op for step in result.steps} == {"same", "create-replacement", "replace", "delete-replaced"}
-    [replaced] = [step for step in result.steps if step.op == "replace"]
-    assert replaced.keys == ("forced",)
+    assert [step.keys for step in result.steps if step.op == "replace"] == [(key,)]
 
 
-def test_a_replacement_deletes_first_where_the_provider_says_so(
-    engine: StackEngine, world: World, stack: StackRef
-):
-    engine.up(stack, lambda: Thing("a", first=1) and None)
-    world.forget_calls()
-
-    result = engine.up(stack, lambda: Thing("a", first=2) and None)
-
-    assert result.changes == {"same": 1, "replace": 1}
-    assert [call["call"] for call in world.calls("create", "delete")] == ["delete", "create"]
-    assert recorded(engine, stack) == ["a"]
-
-
-def test_dependents_of_a_resource_that_is_deleted_first_are_replaced_with_it(
-    engine: StackEngine, world: World, stack: StackRef
-):
+def test_dependents_of_a_resource_that_is_deleted_first_are_replaced_with_it(engine, world, stack):
     def program(value):
         def declare():
             a = Thing("a", first=value)
@@ -126,15 +103,11 @@ def test_dependents_of_a_resource_that_is_deleted_first_are_replaced_with_it(
     result = engine.up(stack, program(2))
 
     assert result.changes == {"same": 3, "replace": 2}
-    assert [(call["call"], call["name"]) for call in world.calls("create", "delete")] == [
-        ("delete", "b"),
-        ("delete", "a"),
-        ("create", "a"),
-        ("create", "b"),
-    ]
+    made = [f"{call['call']} {call['name']}" for call in world.calls("create", "delete")]
+    assert made == ["delete b", "delete a", "create a", "create b"]
 
 
-def test_deletes_go_in_waves_dependents_first(engine: StackEngine, world: World, stack: StackRef):
+def test_deletes_go_in_waves_dependents_first(engine, world, stack):
     def program():
         a = Thing("a")
         b = Thing("b", of=a.id)
@@ -143,7 +116,7 @@ def test_deletes_go_in_waves_dependents_first(engine: StackEngine, world: World,
         Thing("d", opts=pulumi.ResourceOptions(parent=group))
 
     engine.up(stack, program)
-    result = engine.up(stack, lambda: None)
+    result = engine.up(stack, nothing)
 
     deleted = world.called("delete")
     assert result.changes == {"same": 1, "delete": 5}
@@ -153,7 +126,7 @@ def test_deletes_go_in_waves_dependents_first(engine: StackEngine, world: World,
     assert [item["type"] for item in states(engine, stack)] == ["pulumi:pulumi:Stack"]
 
 
-def test_deletes_of_one_wave_run_at_the_same_time(engine: StackEngine, world: World, stack: StackRef):
+def test_deletes_of_one_wave_run_at_the_same_time(engine, world, stack):
     def program():
         base = Thing("base")
         Thing("left", of=base.id)
@@ -174,51 +147,45 @@ def test_deletes_of_one_wave_run_at_the_same_time(engine: StackEngine, world: Wo
     assert world.names == []
 
 
-def test_an_old_half_that_could_not_be_deleted_is_deleted_by_a_later_update(
-    engine: StackEngine, world: World, stack: StackRef
-):
-    engine.up(stack, lambda: Thing("a", forced=1) and None)
+def test_an_old_half_that_could_not_be_deleted_is_deleted_by_a_later_update(engine, world, stack):
+    engine.up(stack, thing(forced=1))
     world.fail("delete", "a")
     with pytest.raises(UpdateFailed, match="it broke"):
-        engine.up(stack, lambda: Thing("a", forced=2) and None)
-    assert [bool(item.get("delete")) for item in states(engine, stack) if name_of(item) == "a"] == [
-        False,
-        True,
-    ]
+        engine.up(stack, thing(forced=2))
+    halves = [bool(item.get("delete")) for item in states(engine, stack) if name_of(item) == "a"]
+    assert halves == [False, True]
     assert world.names == ["a", "a"]
 
     world.heal()
-    result = engine.up(stack, lambda: Thing("a", forced=2) and None)
+    result = engine.up(stack, thing(forced=2))
 
     assert result.changes == {"same": 2}
     assert recorded(engine, stack) == ["a"]
     assert [outputs["forced"] for outputs in world.resources.values()] == [2]
 
 
-def test_a_replacement_that_deletes_first_and_cannot_create_is_taken_up_again(
-    engine: StackEngine, world: World, stack: StackRef
-):
-    engine.up(stack, lambda: Thing("a", first=1) and None)
+def test_a_replacement_that_deletes_first_and_cannot_create_is_taken_up_again(engine, world, stack):
+    engine.up(stack, thing(first=1))
     world.fail("create", "a")
     with pytest.raises(UpdateFailed):
-        engine.up(stack, lambda: Thing("a", first=2) and None)
+        engine.up(stack, thing(first=2))
     assert state(engine, stack, "a")["pendingReplacement"]
     assert world.names == []
 
     world.heal()
-    engine.up(stack, lambda: Thing("a", first=2) and None)
+    engine.up(stack, thing(first=2))
 
     assert "pendingReplacement" not in state(engine, stack, "a")
     assert world.names == ["a"]
     assert pending(engine, stack) == []
 
 
-def test_made_up_inputs_are_kept_for_the_resources_life(engine: StackEngine, world: World, stack: StackRef):
-    engine.up(stack, lambda: Thing("a", autonamed=True) and None)
+def test_made_up_inputs_are_kept_for_the_resources_life(engine, world, stack):
+    engine.up(stack, thing(autonamed=True))
     [first] = world.resources.values()
 
-    same = engine.up(stack, lambda: Thing("a", autonamed=True) and None)
-    engine.up(stack, lambda: Thing("a", autonamed=True, forced=1) and None)
+    same = engine.up(stack, thing(autonamed=True))
+    engine.up(stack, thing(autonamed=True, forced=1))
 
     [second] = world.resources.values()
     assert same.changes == {"same": 2}
@@ -226,15 +193,7 @@ def test_made_up_inputs_are_kept_for_the_resources_life(engine: StackEngine, wor
     assert second["kept"] != first["kept"]
 
 
-def test_a_refused_input_fails_the_update_and_is_named(engine: StackEngine, world: World, stack: StackRef):
-    with pytest.raises(UpdateFailed) as caught:
-        engine.up(stack, lambda: Thing("a", invalid=1) and None)
-
-    assert any("it is not allowed" in text and "invalid" in text for text in caught.value.diagnostics)
-    assert world.names == []
-
-
-def test_components_hold_children_and_outputs(engine: StackEngine, world: World, stack: StackRef):
+def test_components_hold_children_and_outputs(engine, stack):
     def program(value):
         def declare():
             group = Group("g", size=value)
@@ -252,7 +211,7 @@ def test_components_hold_children_and_outputs(engine: StackEngine, world: World,
     assert "::testbed:index:Group$testbed:index:Thing::" in child["urn"]
 
 
-def test_explicit_providers_are_configured_one_by_one(engine: StackEngine, world: World, stack: StackRef):
+def test_explicit_providers_are_configured_one_by_one(engine, stack):
     def program():
         for region in ("north", "south"):
             cloud = Cloud(region, region=region)
@@ -269,7 +228,7 @@ def test_explicit_providers_are_configured_one_by_one(engine: StackEngine, world
     assert state(engine, stack, "in-north")["provider"].startswith(state(engine, stack, "north")["urn"])
 
 
-def test_a_provider_that_moves_replaces_what_it_made(engine: StackEngine, world: World, stack: StackRef):
+def test_a_provider_that_moves_replaces_what_it_made(engine, world, stack):
     def program(region):
         def declare():
             Thing("a", opts=pulumi.ResourceOptions(provider=Cloud("cloud", region=region)))
@@ -283,23 +242,8 @@ def test_a_provider_that_moves_replaces_what_it_made(engine: StackEngine, world:
     assert world.names == ["a"]
 
 
-def test_a_failed_invoke_fails_the_program(engine: StackEngine, world: World, stack: StackRef):
-    def program():
-        pulumi.runtime.invoke("testbed:index:sum", {"fail": True})
-        Thing("a")
-
-    with pytest.raises(UpdateFailed) as caught:
-        engine.up(stack, program)
-
-    assert any("no such thing" in text for text in caught.value.diagnostics)
-    assert world.names == []
-
-
-def test_destroy_leaves_an_empty_stack(engine: StackEngine, world: World, stack: StackRef):
-    def program():
-        Thing("b", of=Thing("a").id)
-
-    engine.up(stack, program)
+def test_destroy_leaves_an_empty_stack(engine, world, stack):
+    engine.up(stack, two)
     result = engine.destroy(stack)
     again = engine.destroy(stack)
 

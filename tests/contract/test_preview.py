@@ -3,14 +3,14 @@
 import pulumi
 import pytest
 
-from engine import StackMoved, StackRef, UpdateFailed
+from engine import StackMoved
 from engine.options import Options
-from engine.protocol import StackEngine
+from tests.contract.engines import failing
+from tests.contract.programs import nothing, thing
 from tests.contract.resources import Thing
-from tests.contract.world import World
 
 
-def test_a_preview_announces_what_the_update_then_does(engine: StackEngine, world: World, stack: StackRef):
+def test_a_preview_announces_what_the_update_then_does(engine, world, stack):
     def first():
         for name in ("same", "gone"):
             Thing(name, value=1)
@@ -42,7 +42,7 @@ def test_a_preview_announces_what_the_update_then_does(engine: StackEngine, worl
     assert engine.up(stack, second).changes == announced.changes
 
 
-def test_unknown_outputs_stay_unknown_in_a_preview(engine: StackEngine, world: World, stack: StackRef):
+def test_unknown_outputs_stay_unknown_in_a_preview(engine, stack):
     def program():
         a = Thing("a", computed=True)
         b = Thing("b", of=a.answer, id_of=a.id)
@@ -55,8 +55,8 @@ def test_unknown_outputs_stay_unknown_in_a_preview(engine: StackEngine, world: W
     assert engine.up(stack, program).changes == {"create": 4}
 
 
-def test_a_preview_of_an_absent_stack_leaves_no_trace(engine: StackEngine, world: World, stack: StackRef):
-    announced = engine.preview(stack, lambda: Thing("a") and None)
+def test_a_preview_of_an_absent_stack_leaves_no_trace(engine, world, stack):
+    announced = engine.preview(stack, thing())
 
     assert announced.changes == {"create": 2}
     assert engine.stacks(stack.project) == []
@@ -64,26 +64,24 @@ def test_a_preview_of_an_absent_stack_leaves_no_trace(engine: StackEngine, world
     assert world.names == []
 
 
-def test_a_preview_that_would_fail_fails(engine: StackEngine, world: World, stack: StackRef):
-    with pytest.raises(UpdateFailed) as caught:
-        engine.preview(stack, lambda: Thing("a", invalid=1) and None)
-
-    assert any("it is not allowed" in text for text in caught.value.diagnostics)
+def test_a_preview_that_would_fail_fails(engine, stack):
+    with failing("it is not allowed"):
+        engine.preview(stack, thing(invalid=1))
 
 
-def test_a_preview_can_refresh_first_and_forgets_it(engine: StackEngine, world: World, stack: StackRef):
-    engine.up(stack, lambda: Thing("a", value=1) and None)
+def test_a_preview_can_refresh_first_and_forgets_it(engine, world, stack):
+    engine.up(stack, thing(value=1))
     before = engine.export(stack)
     world.forget("a")
 
-    announced = engine.preview(stack, lambda: Thing("a", value=1) and None, options=Options(refresh=True))
+    announced = engine.preview(stack, thing(value=1), options=Options(refresh=True))
 
     assert announced.changes["create"] == 1
     assert engine.export(stack) == before
 
 
-def test_a_preview_on_another_version_is_refused(engine: StackEngine, world: World, stack: StackRef):
-    engine.up(stack, lambda: Thing("a") and None)
+def test_a_preview_on_another_version_is_refused(engine, stack):
+    engine.up(stack, thing())
 
     with pytest.raises(StackMoved):
-        engine.preview(stack, lambda: None, expect="another")
+        engine.preview(stack, nothing, expect="another")

@@ -6,13 +6,12 @@ from pulumi import ResourceOptions
 
 from engine import StackRef, UpdateFailed
 from engine.options import Options
-from engine.protocol import StackEngine
 from tests.contract.engines import recorded, state
+from tests.contract.programs import thing, two
 from tests.contract.resources import Thing
-from tests.contract.world import World
 
 
-def test_an_existing_resource_is_imported(engine: StackEngine, world: World, stack: StackRef):
+def test_an_existing_resource_is_imported(engine, world, stack):
     world.put("there", {"value": 1, "name": "there"})
 
     def program():
@@ -25,10 +24,10 @@ def test_an_existing_resource_is_imported(engine: StackEngine, world: World, sta
     found = state(engine, stack, "a")
     assert (found["id"], found["importID"], found["inputs"]) == ("there", "there", {"value": 1})
     assert engine.up(stack, program).changes == {"same": 2}
-    assert engine.up(stack, lambda: Thing("a", value=1) and None).changes == {"same": 2}
+    assert engine.up(stack, thing(value=1)).changes == {"same": 2}
 
 
-def test_an_imported_stash_begins_empty(engine: StackEngine, world: World, stack: StackRef):
+def test_an_imported_stash_begins_empty(engine, stack):
     def program():
         stash = pulumi.Stash("kept", input=3, opts=ResourceOptions(import_="id"))
         pulumi.export("input", stash.input)
@@ -43,22 +42,11 @@ def test_an_imported_stash_begins_empty(engine: StackEngine, world: World, stack
     assert found["outputs"] == {"input": 3, "output": None}
 
 
-def test_importing_what_is_not_there_fails(engine: StackEngine, world: World, stack: StackRef):
-    def program():
-        Thing("a", opts=ResourceOptions(import_="nowhere"))
-
-    with pytest.raises(UpdateFailed) as caught:
-        engine.up(stack, program)
-
-    assert any("nowhere" in text and "does not exist" in text for text in caught.value.diagnostics)
-    assert recorded(engine, stack) == []
-
-
-def test_a_resource_that_is_only_read_is_never_deleted(engine: StackEngine, world: World, stack: StackRef):
+def test_a_resource_that_is_only_read_is_never_deleted(engine, world, stack):
     world.put("there", {"value": 7, "name": "there"})
 
     def program():
-        found = Thing.get("seen", "there")
+        found = Thing("seen", ResourceOptions(id="there"))
         pulumi.export("value", found.name)
         Thing("b", of=found.id)
 
@@ -74,16 +62,7 @@ def test_a_resource_that_is_only_read_is_never_deleted(engine: StackEngine, worl
     assert "there" in world.resources
 
 
-def test_reading_what_is_not_there_fails(engine: StackEngine, world: World, stack: StackRef):
-    with pytest.raises(UpdateFailed) as caught:
-        engine.up(stack, lambda: Thing.get("seen", "nowhere") and None)
-
-    assert any("nowhere" in text for text in caught.value.diagnostics)
-
-
-def test_a_preview_does_not_read_what_a_new_resource_has_yet_to_make(
-    engine: StackEngine, world: World, stack: StackRef
-):
+def test_a_preview_does_not_read_what_a_new_resource_has_yet_to_make(engine, world, stack):
     def program():
         maker = Thing("maker")
         seen = Thing("seen", ResourceOptions(id="made", depends_on=[maker]))
@@ -100,9 +79,7 @@ def test_a_preview_does_not_read_what_a_new_resource_has_yet_to_make(
     assert engine.preview(stack, program).changes == {"same": 3}
 
 
-def test_another_stacks_outputs_can_be_used_secrets_stay_secret(
-    engine: StackEngine, world: World, stack: StackRef
-):
+def test_another_stacks_outputs_can_be_used_secrets_stay_secret(engine, stack):
     other = StackRef(stack.project, "base")
 
     def base():
@@ -121,8 +98,8 @@ def test_another_stacks_outputs_can_be_used_secrets_stay_secret(
     assert result.secret_names == {"password"}
 
 
-def test_refresh_records_what_changed_outside(engine: StackEngine, world: World, stack: StackRef):
-    engine.up(stack, lambda: Thing("a", value=1) and None)
+def test_refresh_records_what_changed_outside(engine, world, stack):
+    engine.up(stack, thing(value=1))
     world.edit("a", value=5)
 
     result = engine.refresh(stack)
@@ -130,27 +107,24 @@ def test_refresh_records_what_changed_outside(engine: StackEngine, world: World,
     assert result.changes["update"] == 1
     assert state(engine, stack, "a")["outputs"]["value"] == 5
     assert state(engine, stack, "a")["inputs"]["value"] == 5
-    assert engine.up(stack, lambda: Thing("a", value=1) and None).changes == {"same": 1, "update": 1}
+    assert engine.up(stack, thing(value=1)).changes == {"same": 1, "update": 1}
     assert [outputs["value"] for outputs in world.resources.values()] == [1]
 
 
-def test_refresh_forgets_what_is_gone(engine: StackEngine, world: World, stack: StackRef):
-    def program():
-        Thing("b", of=Thing("a").id)
-
-    engine.up(stack, program)
+def test_refresh_forgets_what_is_gone(engine, world, stack):
+    engine.up(stack, two)
     world.forget("a")
     result = engine.refresh(stack)
 
     assert result.changes["delete"] == 1
     assert recorded(engine, stack) == ["b"]
     assert state(engine, stack, "b").get("dependencies", []) == []
-    assert engine.up(stack, program).changes["create"] == 1
+    assert engine.up(stack, two).changes["create"] == 1
     assert world.names == ["a", "b"]
 
 
-def test_a_refresh_without_news_changes_nothing(engine: StackEngine, world: World, stack: StackRef):
-    engine.up(stack, lambda: Thing("a", value=1) and None)
+def test_a_refresh_without_news_changes_nothing(engine, stack):
+    engine.up(stack, thing(value=1))
 
     result = engine.refresh(stack)
 
@@ -158,17 +132,17 @@ def test_a_refresh_without_news_changes_nothing(engine: StackEngine, world: Worl
     assert not {"update", "delete", "create"} & set(result.changes)
 
 
-def test_an_update_can_refresh_first(engine: StackEngine, world: World, stack: StackRef):
-    engine.up(stack, lambda: Thing("a", value=1) and None)
+def test_an_update_can_refresh_first(engine, world, stack):
+    engine.up(stack, thing(value=1))
     world.forget("a")
 
-    engine.up(stack, lambda: Thing("a", value=1) and None, options=Options(refresh=True))
+    engine.up(stack, thing(value=1), options=Options(refresh=True))
 
     assert world.names == ["a"]
 
 
-def test_a_destroy_can_refresh_first(engine: StackEngine, world: World, stack: StackRef):
-    engine.up(stack, lambda: Thing("a", value=1) and None)
+def test_a_destroy_can_refresh_first(engine, world, stack):
+    engine.up(stack, thing(value=1))
     world.forget("a")
     world.fail("delete", "a")
 
@@ -177,10 +151,8 @@ def test_a_destroy_can_refresh_first(engine: StackEngine, world: World, stack: S
     assert recorded(engine, stack) == []
 
 
-def test_a_failed_read_fails_the_refresh_and_keeps_the_state(
-    engine: StackEngine, world: World, stack: StackRef
-):
-    engine.up(stack, lambda: Thing("a", value=1) and None)
+def test_a_failed_read_fails_the_refresh_and_keeps_the_state(engine, world, stack):
+    engine.up(stack, thing(value=1))
     world.fail("read", "a")
 
     with pytest.raises(UpdateFailed):

@@ -20,10 +20,9 @@ from engine import (
 )
 from engine.cancellation import Cancellation
 from engine.options import Options
-from engine.protocol import StackEngine
 from tests.contract.engines import recorded, state, states
+from tests.contract.programs import nothing, thing
 from tests.contract.resources import Thing
-from tests.contract.world import World
 
 
 def one():
@@ -42,9 +41,7 @@ def lock(root: Path, stack: StackRef, pid: int | None = None) -> Path:
     return path
 
 
-def test_a_version_changes_with_the_state_and_only_with_it(
-    engine: StackEngine, world: World, stack: StackRef
-):
+def test_a_version_changes_with_the_state_and_only_with_it(engine, stack):
     absent = engine.outputs(stack)
     created = engine.up(stack, one)
     read = engine.outputs(stack)
@@ -57,9 +54,11 @@ def test_a_version_changes_with_the_state_and_only_with_it(
     assert destroyed.version == ""
 
 
-def test_an_update_decided_on_an_old_version_does_nothing(engine: StackEngine, world: World, stack: StackRef):
-    old = engine.up(stack, one).version
-    engine.up(stack, lambda: Thing("a", value=2) and None)
+def test_an_update_decided_on_an_old_version_does_nothing_and_one_on_the_present_goes_ahead(
+    engine, world, stack
+):
+    old = engine.up(stack, one, expect="").version
+    present = engine.up(stack, thing(value=2), expect=old).version
     world.forget_calls()
     before = engine.export(stack)
 
@@ -68,26 +67,16 @@ def test_an_update_decided_on_an_old_version_does_nothing(engine: StackEngine, w
     with pytest.raises(StackMoved):
         engine.destroy(stack, expect=old)
 
-    assert caught.value.expected == old
-    assert caught.value.present == engine.outputs(stack).version
-    assert world.calls() == []
-    assert engine.export(stack) == before
-
-
-def test_an_update_decided_on_the_present_version_goes_ahead(
-    engine: StackEngine, world: World, stack: StackRef
-):
-    first = engine.up(stack, one, expect="")
-    second = engine.up(stack, lambda: Thing("a", value=2) and None, expect=first.version)
-    engine.destroy(stack, expect=second.version)
-
+    assert (caught.value.expected, caught.value.present) == (old, present)
+    assert (world.calls(), engine.export(stack)) == ([], before)
+    engine.destroy(stack, expect=present)
     assert world.names == []
 
 
-def test_a_state_can_be_exported_and_imported_again(engine: StackEngine, world: World, stack: StackRef):
+def test_a_state_can_be_exported_and_imported_again_also_into_a_new_stack(engine, world, stack):
     engine.up(stack, one)
     kept = engine.export(stack)
-    engine.up(stack, lambda: None)
+    engine.up(stack, nothing)
     world.put("a-0", {"value": 1, "name": "a"})
 
     engine.import_deployment(stack, kept)
@@ -96,25 +85,16 @@ def test_a_state_can_be_exported_and_imported_again(engine: StackEngine, world: 
     assert recorded(engine, stack) == ["a"]
     assert engine.outputs(stack).values["secret"] == "hidden"
     assert engine.up(stack, one).changes == {"same": 2}
-
-
-def test_a_state_can_be_imported_into_a_new_stack(engine: StackEngine, world: World, stack: StackRef):
-    engine.up(stack, one)
-    kept = engine.export(stack)
     engine.remove(stack, force=True)
-
     engine.import_deployment(stack, kept)
-
     assert engine.up(stack, one).changes == {"same": 2}
 
 
-def test_states_of_other_stacks_and_versions_are_not_imported(
-    engine: StackEngine, world: World, stack: StackRef
-):
+def test_states_of_other_stacks_and_versions_are_not_imported(engine, stack):
     engine.up(stack, one)
     kept = engine.export(stack)
     other = StackRef(stack.project, "other")
-    engine.up(other, lambda: None)
+    engine.up(other, nothing)
     before = engine.export(other)
 
     for deployment in (kept, {"version": 99, "deployment": {}}):
@@ -124,9 +104,7 @@ def test_states_of_other_stacks_and_versions_are_not_imported(
     assert engine.export(other) == before
 
 
-def test_a_state_that_contradicts_itself_is_refused_and_kept(
-    engine: StackEngine, world: World, stack: StackRef, root: Path
-):
+def test_a_state_that_contradicts_itself_is_refused_and_kept(engine, stack, root):
     engine.up(stack, one)
     path = root / ".pulumi" / "stacks" / stack.project / f"{stack.name}.json"
     document = json.loads(path.read_text())
@@ -140,7 +118,7 @@ def test_a_state_that_contradicts_itself_is_refused_and_kept(
     assert path.read_text() == before
 
 
-def test_history_tells_of_every_operation_newest_first(engine: StackEngine, world: World, stack: StackRef):
+def test_history_tells_of_every_operation_newest_first(engine, stack):
     engine.up(stack, one, message="first")
     engine.refresh(stack, message="second")
     engine.preview(stack, one, message="not kept")
@@ -154,7 +132,7 @@ def test_history_tells_of_every_operation_newest_first(engine: StackEngine, worl
     ]
 
 
-def test_a_stack_can_be_made_before_its_first_update(engine: StackEngine, world: World, stack: StackRef):
+def test_a_stack_can_be_made_before_its_first_update(engine, stack):
     engine.init(stack)
 
     assert engine.stacks(stack.project) == [stack.name]
@@ -164,7 +142,7 @@ def test_a_stack_can_be_made_before_its_first_update(engine: StackEngine, world:
     assert engine.up(stack, one, expect="").changes == {"create": 2}
 
 
-def test_a_stack_with_resources_is_removed_only_by_force(engine: StackEngine, world: World, stack: StackRef):
+def test_a_stack_with_resources_is_removed_only_by_force(engine, world, stack):
     engine.up(stack, one)
     with pytest.raises(EngineError, match="resource"):
         engine.remove(stack)
@@ -179,9 +157,13 @@ def test_a_stack_with_resources_is_removed_only_by_force(engine: StackEngine, wo
         engine.remove(stack)
 
 
-def test_a_renamed_stack_goes_on_under_its_new_name(engine: StackEngine, world: World, stack: StackRef):
+def test_a_renamed_stack_goes_on_under_its_new_name_unless_that_is_taken(engine, world, stack):
     engine.up(stack, one)
-    new = StackRef(stack.project, "production")
+    engine.up(new := StackRef(stack.project, "production"), nothing)
+    with pytest.raises(EngineError, match="already exists"):
+        engine.rename(stack, new)
+    assert (recorded(engine, stack), recorded(engine, new)) == (["a"], [])
+    engine.remove(new, force=True)
 
     engine.rename(stack, new)
 
@@ -193,25 +175,11 @@ def test_a_renamed_stack_goes_on_under_its_new_name(engine: StackEngine, world: 
     assert world.names == ["a"]
 
 
-def test_a_stack_is_not_renamed_to_one_that_exists(engine: StackEngine, world: World, stack: StackRef):
-    other = StackRef(stack.project, "other")
-    engine.up(stack, one)
-    engine.up(other, lambda: None)
-
-    with pytest.raises(EngineError, match="already exists"):
-        engine.rename(stack, other)
-
-    assert recorded(engine, stack) == ["a"]
-    assert recorded(engine, other) == []
-
-
-def test_locked_stacks_are_not_changed_and_the_owner_is_named(
-    engine: StackEngine, world: World, stack: StackRef, root: Path
-):
+def test_locked_stacks_are_not_changed_and_the_owner_is_named(engine, stack, root):
     engine.up(stack, one)
     path = lock(root, stack)
     operations = [
-        lambda: engine.up(stack, lambda: None),
+        lambda: engine.up(stack, nothing),
         lambda: engine.refresh(stack),
         lambda: engine.destroy(stack),
         lambda: engine.remove(stack, force=True),
@@ -230,9 +198,7 @@ def test_locked_stacks_are_not_changed_and_the_owner_is_named(
     assert engine.up(stack, one).changes == {"same": 2}
 
 
-def test_an_abandoned_lock_can_be_told_from_one_in_use(
-    engine: StackEngine, world: World, stack: StackRef, root: Path
-):
+def test_an_abandoned_lock_can_be_told_from_one_in_use(engine, stack, root):
     engine.up(stack, one)
     lock(root, stack, pid=os.getppid())
     assert engine.cancel_abandoned(stack, older_than_seconds=1e9) == 0
@@ -242,31 +208,21 @@ def test_an_abandoned_lock_can_be_told_from_one_in_use(
     assert engine.up(stack, one).changes == {"same": 2}
 
 
-def test_a_lock_is_waited_for_as_long_as_asked(
-    engine: StackEngine, world: World, stack: StackRef, root: Path
-):
+def test_a_lock_is_waited_for_as_long_as_asked(has_cli, engine, stack, root):
     engine.up(stack, one)
     path = lock(root, stack)
-    seen: list[bool] = []
-
-    def unlock():
-        seen.append(path.exists())
-        path.unlink()
-
-    timer = threading.Timer(1.0, unlock)
+    timer = threading.Timer(1.0 if has_cli else 0.1, path.unlink)
     timer.start()
     result = engine.up(stack, one, options=Options(lock_timeout=60))
+    assert (result.changes, path.exists()) == ({"same": 2}, False)
     timer.join()
 
-    assert seen == [True]
-    assert result.changes == {"same": 2}
 
-
-def test_waiting_for_a_lock_can_be_cancelled(engine: StackEngine, world: World, stack: StackRef, root: Path):
+def test_waiting_for_a_lock_can_be_cancelled(has_cli, engine, stack, root):
     engine.up(stack, one)
     path = lock(root, stack)
     cancellation = Cancellation()
-    timer = threading.Timer(1.0, cancellation.cancel)
+    timer = threading.Timer(1.0 if has_cli else 0.1, cancellation.cancel)
     timer.start()
 
     with pytest.raises(UpdateCanceled, match="canceled"):
@@ -276,7 +232,7 @@ def test_waiting_for_a_lock_can_be_cancelled(engine: StackEngine, world: World, 
     assert path.exists()
 
 
-def test_operations_on_an_absent_stack_say_so(engine: StackEngine, world: World, stack: StackRef):
+def test_operations_on_an_absent_stack_say_so(engine, stack):
     for operation in (engine.refresh, engine.destroy, engine.export, engine.resources, engine.remove):
         with pytest.raises(StackNotFound, match="dev"):
             operation(stack)

@@ -1,12 +1,10 @@
 """Two engines, one state: what one wrote the other takes over, without a change, in both directions."""
 
 from collections.abc import Callable
-from pathlib import Path
 
 import pulumi
 import pytest
 
-from automation.adapters.automation_api.worker import Workers
 from components.engines import AUTOMATION_API, EMBEDDED, ENGINES
 from engine import StackRef
 from engine.protocol import StackEngine
@@ -16,7 +14,6 @@ from tests.contract.conftest import needs_cli
 from tests.contract.crashing import crash
 from tests.contract.engines import make_engine, pending, recorded, states
 from tests.contract.resources import Thing
-from tests.contract.world import World
 
 pytestmark = needs_cli
 
@@ -30,9 +27,7 @@ def pair(request: pytest.FixtureRequest, make: Callable[..., StackEngine]) -> tu
     return make(first), make(second)
 
 
-def test_stacks_of_one_engine_are_unchanged_to_the_other(
-    pair: tuple[StackEngine, StackEngine], world: World, stack: StackRef
-):
+def test_stacks_of_one_engine_are_unchanged_to_the_other(pair, world, stack):
     first, second = pair
     world.put("seen", {"name": "seen", "value": 1})
     created = first.up(stack, programs.variety, **CONFIG)
@@ -48,7 +43,7 @@ def test_stacks_of_one_engine_are_unchanged_to_the_other(
     assert taken_over.secret_names == created.secret_names == {"token", "mixed"}
 
 
-def test_states_of_both_engines_are_equal(make: Callable[..., StackEngine], world: World):
+def test_states_of_both_engines_are_equal(make, world):
     kept = {}
     for kind in (EMBEDDED, AUTOMATION_API):
         world.put("seen", {"name": "seen", "value": 1})
@@ -62,9 +57,7 @@ def test_states_of_both_engines_are_equal(make: Callable[..., StackEngine], worl
     assert kept[EMBEDDED] == kept[AUTOMATION_API]
 
 
-def test_a_stack_is_changed_and_destroyed_by_turns(
-    pair: tuple[StackEngine, StackEngine], world: World, stack: StackRef
-):
+def test_a_stack_is_changed_and_destroyed_by_turns(pair, world, stack):
     first, second = pair
 
     def program(value):
@@ -88,9 +81,7 @@ def test_a_stack_is_changed_and_destroyed_by_turns(
 
 
 @pytest.mark.parametrize("pair", [(EMBEDDED, AUTOMATION_API), (AUTOMATION_API, EMBEDDED)], ids="-then-".join)
-def test_crashed_updates_of_one_engine_are_finished_by_the_other(
-    pair: tuple[str, str], make: Callable[..., StackEngine], root: Path, world: World, stack: StackRef
-):
+def test_crashed_updates_of_one_engine_are_finished_by_the_other(pair, make, root, world, stack):
     crashed, other = pair
     engine = make(other)
     engine.up(stack, programs.two)
@@ -107,9 +98,7 @@ def test_crashed_updates_of_one_engine_are_finished_by_the_other(
     }
 
 
-def test_states_in_a_bucket_are_shared_too(
-    plugin: None, workers: Workers, world: World, stack: StackRef, monkeypatch: pytest.MonkeyPatch
-):
+def test_states_in_a_bucket_are_shared_too(plugin, workers, world, stack, monkeypatch):
     for name in ("AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"):
         monkeypatch.setenv(name, "test")
     with emulated_aws.running() as address:

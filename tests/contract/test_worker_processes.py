@@ -16,7 +16,7 @@ from engine.options import Options
 from tests.contract import programs
 from tests.contract.conftest import needs_cli
 from tests.contract.engines import recorded
-from tests.contract.world import World
+from tests.contract.programs import nothing
 
 pytestmark = needs_cli
 
@@ -26,7 +26,7 @@ def engine(make: Callable[..., AutomationApiEngine]) -> AutomationApiEngine:
     return make(AUTOMATION_API)
 
 
-def test_programs_that_run_at_once_see_their_own_stack_in_every_thread(engine: AutomationApiEngine):
+def test_programs_that_run_at_once_see_their_own_stack_in_every_thread(engine):
     def program():
         seen: list[str] = []
         thread = threading.Thread(target=lambda: seen.append(pulumi.get_stack()))
@@ -41,9 +41,7 @@ def test_programs_that_run_at_once_see_their_own_stack_in_every_thread(engine: A
     assert [result.outputs["seen"] for result in results] == [[name, name] for name in names]
 
 
-def test_a_stack_that_moves_just_before_it_is_locked_is_not_destroyed(
-    engine: AutomationApiEngine, stack: StackRef, world: World, monkeypatch: pytest.MonkeyPatch
-):
+def test_a_stack_that_moves_just_before_it_is_locked_is_not_destroyed(engine, stack, world, monkeypatch):
     """The first look, which spares a CLI, sees the expected version; the one under the lock does not."""
     old = engine.up(stack, programs.two).version
     engine.up(stack, programs.two_changed)
@@ -55,9 +53,7 @@ def test_a_stack_that_moves_just_before_it_is_locked_is_not_destroyed(
     assert recorded(engine, stack) == world.names == ["a", "b"]
 
 
-def test_a_program_does_not_see_the_passphrase(
-    engine: AutomationApiEngine, stack: StackRef, monkeypatch: pytest.MonkeyPatch
-):
+def test_a_program_does_not_see_the_passphrase(engine, stack, monkeypatch):
     monkeypatch.setenv("PULUMI_CONFIG_PASSPHRASE", "somebody else's")
 
     def program():
@@ -66,9 +62,7 @@ def test_a_program_does_not_see_the_passphrase(
     assert engine.up(stack, program).outputs == {"seen": []}
 
 
-def test_a_program_that_cannot_travel_is_refused_and_nothing_is_done(
-    engine: AutomationApiEngine, stack: StackRef
-):
+def test_a_program_that_cannot_travel_is_refused_and_nothing_is_done(engine, stack):
     generator = (number for number in range(3))
     with pytest.raises(EngineError, match="cannot be sent to the worker process"):
         engine.up(stack, lambda: pulumi.export("next", next(generator)))
@@ -76,18 +70,14 @@ def test_a_program_that_cannot_travel_is_refused_and_nothing_is_done(
     assert engine.outputs(stack).version == ""
 
 
-def test_a_program_that_ends_its_process_fails_the_update_and_not_the_next(
-    engine: AutomationApiEngine, stack: StackRef
-):
+def test_a_program_that_ends_its_process_fails_the_update_and_not_the_next(engine, stack):
     with pytest.raises(EngineError, match="ended with status 7"):
         engine.up(stack, lambda: os._exit(7))
 
-    assert engine.up(stack, programs.nothing, options=Options(lock_timeout=5)).changes == {"create": 1}
+    assert engine.up(stack, nothing, options=Options(lock_timeout=5)).changes == {"create": 1}
 
 
-def test_closing_ends_what_runs_gracefully_and_refuses_what_comes(
-    engine: AutomationApiEngine, world: World, stack: StackRef
-):
+def test_closing_ends_what_runs_gracefully_and_refuses_what_comes(engine, world, stack):
     world.hang("create", "a")
     with ThreadPoolExecutor(2) as pool:
         update = pool.submit(engine.up, stack, programs.two)
@@ -105,9 +95,7 @@ def test_closing_ends_what_runs_gracefully_and_refuses_what_comes(
         engine.up(stack, programs.two)
 
 
-def test_closing_does_not_wait_longer_than_its_grace(
-    engine: AutomationApiEngine, world: World, stack: StackRef
-):
+def test_closing_does_not_wait_longer_than_its_grace(engine, world, stack):
     world.hang("create", "a")
     with ThreadPoolExecutor(1) as pool:
         update = pool.submit(engine.up, stack, programs.two)

@@ -92,11 +92,9 @@ async def test_drift_is_recorded_and_emitted_once_until_others_restore_the_objec
     types, (found, warning, restored, info) = told(world)
     (changed,) = found["drift"]["resources"][1]["properties"]
     assert (types, changed["path"], changed["found"]) == (DRIFTED + RESTORED, "spec.broker", "another")
-    assert (world.describe()["drift"], restored["healed"], info["startsAt"]) == (
-        None,
-        False,
-        warning["startsAt"],
-    )
+    assert world.describe()["drift"] is None
+    assert restored["healed"] is False
+    assert info["startsAt"] == warning["startsAt"]
 
 
 @cases(["Trigger", "Service"], ["all"])
@@ -105,10 +103,8 @@ async def test_drift_of_kinds_in_the_policy_is_repaired_and_emitted_and_no_job_i
     remove(world, "Service")
     remove(world, "Job")
     checking = checker(world, *heals)
-    assert (checking.round(), world.cluster.kinds()) == (
-        1,
-        ["ConfigMap", "Service", "ServiceAccount", "Trigger"],
-    )
+    assert checking.round() == 1
+    assert world.cluster.kinds() == ["ConfigMap", "Service", "ServiceAccount", "Trigger"]
     assert world.cluster.the("Trigger")["spec"]["broker"] == world.settings.broker_name
     checking.check(world.function)
     assert counted(checking) == {"drifted": 1, "healed": 1, "clean": 1}
@@ -152,12 +148,10 @@ TURNS = st.lists(st.tuples(st.integers(0, 2), st.integers(1, 50)), min_size=1, m
 @given(st.integers(1, 40), st.integers(1, 90), TURNS)
 def test_drift_checks_keep_the_rate_over_all_replicas_and_take_stacks_in_turn(count, per_minute, turns):
     """Replicas take turns at any time; one whose cursor has changed since it was read checks no stack."""
-    stacks, cursor, now, order = (
-        [f"fn-{number:03}" for number in range(count)],
-        MemoryScanCursor(),
-        worlds.NOW,
-        [],
-    )
+    stacks = [f"fn-{number:03}" for number in range(count)]
+    cursor = MemoryScanCursor()
+    now = worlds.NOW
+    order = []
     seen = dict.fromkeys(range(3), Place())
     for replica, seconds in turns:
         now += datetime.timedelta(seconds=seconds)

@@ -157,7 +157,5 @@ def test_reports_cannot_be_forged_by_names_of_packages_in_another_image():
     forged = vulnerability(package="a\u0085image registry.test/other\u2028image x\nimage y")
     text = json.dumps(report(forged), indent=2, ensure_ascii=False)
     found = reports(f"image registry.test/one\n{text}\nimage registry.test/two\nerror image z\n")
-    assert (list(found), found["registry.test/two"].message) == (
-        ["registry.test/one", "registry.test/two"],
-        "image z",
-    )
+    assert list(found) == ["registry.test/one", "registry.test/two"]
+    assert found["registry.test/two"].message == "image z"

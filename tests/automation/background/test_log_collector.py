@@ -114,12 +114,10 @@ def test_lines_and_failed_calls_outlive_their_pod_and_a_storage_that_was_away(is
     world.written.clear()
     world.collector.round()
     (run,) = world.runs.page(Query()).runs
-    assert (run.function, run.entry.message, run.entry.revision, run.attempts) == (
-        FUNCTION,
-        "KeyError: 'vat'",
-        6,
-        1,
-    )
+    assert run.function == FUNCTION
+    assert run.entry.message == "KeyError: 'vat'"
+    assert run.entry.revision == 6
+    assert run.attempts == 1
     assert run.as_json(whole=True)["lines"][0]["text"] == world.lines()[0] == "printed by it"
 
 

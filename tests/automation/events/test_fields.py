@@ -8,11 +8,9 @@ from monitor.scan import failed
 from tests.automation.events.reading import COMPLETE, DIGEST, DONE, IDS, START, problem, problems, read
 from tests.automation.tables import cases
 
-FAILED, TIMEOUT, DELETE = (
-    LEGACY + "build.failed",
-    NEWER + "lifecycle.build.timeout",
-    LEGACY + "service.delete",
-)
+FAILED = LEGACY + "build.failed"
+TIMEOUT = NEWER + "lifecycle.build.timeout"
+DELETE = LEGACY + "service.delete"
 CANCEL, ROLLBACK = NEWER + "command.build.cancel", NEWER + "command.function.rollback"
 CALL, JOB = NEWER + "invoke.sync", LEGACY + "job.start"
 NOT_NAMED = ("source_bucket", "source_prefix", "language", "runtime", "build_id", "context_id", "sequence")

@@ -300,10 +300,8 @@ def test_quantities_are_numbers_of_cores_and_of_bytes():
 
 
 def test_an_update_replaces_the_named_fields_and_keeps_what_handlers_get():
-    old, mixed = (
-        Configuration(env=(("A", "1"), ("HANDLER_EVENT", "data")), max_scale=3),
-        ("HANDLER_EVENT", "mixed"),
-    )
+    old = Configuration(env=(("A", "1"), ("HANDLER_EVENT", "data")), max_scale=3)
+    mixed = ("HANDLER_EVENT", "mixed")
     for env, after in (((("B", "2"),), (("B", "2"), old.env[1])), ((mixed,), (mixed,))):
         assert old.changed(Configuration(env=env), frozenset({"env"})) == replace(old, env=after)
 

@@ -2,17 +2,18 @@
 
 import contextlib
 import json
-import threading
 import uuid
 from dataclasses import replace
 from functools import partial
-from unittest.mock import patch
+from types import SimpleNamespace
+from unittest.mock import Mock, patch
 
 import pytest
 
 from automation.adapters import function_stacks
 from automation.errors import DeployFailed
 from automation.events.configuration import Configuration, Schedule
+from automation.function_stacks import objects
 from automation.functions.program import function_program
 from automation.functions.state import BuildStatus
 from components.kubernetes_objects import declare
@@ -48,15 +49,11 @@ class Site:
         name, self.server, self.folder = f"stacks-{uuid.uuid4().hex[:8]}", Server(kubeconfig), folder
         self.server.call("/api/v1/namespaces", {"metadata": {"name": name}})
         self.place = settings(namespace=name, kubeconfig=kubeconfig, backend_url=f"file://{folder}")
-        self.stacks, self.providers, self.before = (
-            function_stacks.create(self.place),
-            KubernetesProviders(),
-            None,
-        )
-        self.engine, self.ref = (
-            Engine(FileBackend(str(folder)), {"kubernetes": self.providers}),
-            StackRef(self.place.project, STACK),
-        )
+        self.stacks = function_stacks.create(self.place)
+        self.providers = KubernetesProviders()
+        self.before = None
+        self.engine = Engine(FileBackend(str(folder)), {"kubernetes": self.providers})
+        self.ref = StackRef(self.place.project, STACK)
         config = {"kubeconfig": kubeconfig, "enableConfigMapMutable": "true", "clusterIdentifier": "dev"}
         self.config = {f"kubernetes:{key}": value for key, value in config.items()}
 
@@ -172,14 +169,15 @@ def test_fields_that_another_manager_owns_are_changed_and_removed(site):
     assert site.get("configmaps", CONFIG)["data"] == ours | {"REPORT_REFUSED": "", "MORE": "x"}
 
 
-def test_an_object_that_is_still_being_deleted_is_waited_for(site):
+def test_an_object_that_is_still_being_deleted_is_waited_for(site, monkeypatch):
     site.up(running())
     site.server.merge(path := site.path("triggers"), {"metadata": {"finalizers": ["test.test/slow"]}})
     site.stacks.remove(STACK, expect=site.stacks.outputs(STACK).version)
     old = site.uid("triggers")
-    (release := threading.Timer(1, site.server.merge, (path, {"metadata": {"finalizers": None}}))).start()
+    release = Mock(side_effect=lambda _: site.server.merge(path, {"metadata": {"finalizers": None}}))
+    monkeypatch.setattr(objects, "time", SimpleNamespace(sleep=release))
     site.up(running())
-    release.join()
+    assert release.called
     assert site.uid("triggers") != old
 
 
@@ -209,9 +207,7 @@ def test_the_engine_and_the_service_go_on_with_each_others_stacks(first, site):
     site.up(running("B"))
     assert site.variables == ["B"]
     assert (site.by_engine(running("C")), site.by_engine(running("C"))) == ({"same", "update"}, {"same"})
-    assert (site.uid("services"), site.stacks.drift(STACK), len(declared_objects(site.folder, site.ref))) == (
-        uid,
-        (),
-        4,
-    )
+    assert site.uid("services") == uid
+    assert site.stacks.drift(STACK) == ()
+    assert len(declared_objects(site.folder, site.ref)) == 4
     site.engine.destroy(site.ref, config=site.config)

@@ -304,7 +304,5 @@ def test_other_programs_read_a_stack_in_the_middle_of_an_update(command, tmp_pat
     }
     told = subprocess.check_output([*command, "stack", "export", "--stack", REF.name], cwd=tmp_path, env=env)
     found = json.loads(told)["deployment"]
-    assert ([one["type"] for one in found["pending_operations"]], found["resources"][0]["outputs"]) == (
-        ["updating"],
-        {"a": "1"},
-    )
+    assert [one["type"] for one in found["pending_operations"]] == ["updating"]
+    assert found["resources"][0]["outputs"] == {"a": "1"}

@@ -35,10 +35,8 @@ def test_differences_have_paths_as_pulumi_writes_them(before, after, only, found
     ({"a": {"b": 1}, "c": [1]}, {"a": {"b": 1}, "c": [2]}, {"a": {"b": 1}, "c": [2]}, {"c": [2]}),
 )
 def test_a_merge_patch_removes_what_is_declared_no_more(before, after, whole, changed):
-    assert (merge_patch(before, after, whole=True), merge_patch(before, after, whole=False)) == (
-        whole,
-        changed,
-    )
+    assert merge_patch(before, after, whole=True) == whole
+    assert merge_patch(before, after, whole=False) == changed
 
 
 def manifest(kind, name="a", **spec):

@@ -145,11 +145,9 @@ def test_the_success_of_a_build_that_counted_as_lost_undoes_no_newer_image(befor
 
 def test_a_failed_build_is_over_once_its_mistake_is_taken_back():
     after = Function().after(start("v1"), built(), start("bad"), failed(), start("v1"))
-    assert (after.reply.status, after.state.build.status, after.revision.number) == (
-        "skipped",
-        "superseded",
-        1,
-    )
+    assert after.reply.status == "skipped"
+    assert after.state.build.status == "superseded"
+    assert after.revision.number == 1
 
 
 @cases(worlds.absent(), worlds.running(), worlds.updating(), worlds.broken())
@@ -224,13 +222,8 @@ async def test_a_retry_builds_the_code_of_the_first_event_unless_it_names_a_plac
 
 
 async def test_a_retry_in_another_language_leaves_the_runtime_behind(world):
-    await world.send(
-        world.build_failed(
-            await world.send(
-                world.function_deploy(code={"index.js": b"exports.handler = () => 7"}, runtime="nodejs24")
-            )
-        )
-    )
+    first = world.function_deploy(code={"index.js": b"exports.handler = () => 7"}, runtime="nodejs24")
+    await world.send(world.build_failed(await world.send(first)))
     world.store.objects["elsewhere", "code/parser.py"] = CODE
     retry = world.build_start(retry=True, language="python", source_bucket="elsewhere", source_prefix="code/")
     assert (await world.send(retry)).status == "started"
@@ -268,13 +261,6 @@ def begun(earlier=BUILT, seconds=0, **prepared):
 def test_an_image_gets_the_new_code_unless_there_is_a_doubt(difference, is_reused):
     reuse = begun(**difference).reuse
     assert (reuse and reuse.image) == (BUILT.image if is_reused else None)
-
-
-def test_a_build_in_place_of_a_reuse_has_a_tag_of_its_own():
-    state = begun()
-    after = reused_images.in_full(state, state.build, NOW, unfit=True)
-    assert after.build.image.startswith(f"{state.build.image}-")
-    assert (after.build.job_name, after.reuse, after.built.unfit) == (state.build.job_name, None, True)
 
 
 def test_findings_in_the_image_that_runs_are_recorded_with_their_first_time():

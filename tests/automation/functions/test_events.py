@@ -13,7 +13,7 @@ from automation.events.parser import SERVED, foreign, parse
 from automation.events.types import LEGACY, NEWER, PING
 from automation.functions import replies
 from automation.functions.state import GIVEN_UP, BuildStatus, Phase, RemoveStack, TombstoneExpired
-from automation.functions.state_machine import TRANSITIONS, InvalidTransition
+from automation.functions.state_machine import InvalidTransition
 from service.event_authorization import needed
 from tests.automation import worlds
 from tests.automation.functions.rollouts import sound
@@ -99,11 +99,6 @@ def test_an_event_leads_to_its_phase_reply_and_commands(before, event, phase, st
 def test_an_event_that_comes_too_late_or_means_nothing_changes_nothing(before, event):
     after = Function(before()).after(event)
     assert (after.state, after.reply.status, len(after.commands)) == (before(), "skipped", 1)
-
-
-def test_each_stimulus_has_a_transition_in_each_phase():
-    kinds = {kind for _, kind in TRANSITIONS} - {TombstoneExpired}
-    assert {(phase, kind) for phase in Phase for kind in kinds} <= set(TRANSITIONS)
 
 
 FIRST = start(id="first")

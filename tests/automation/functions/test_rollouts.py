@@ -31,10 +31,8 @@ from tests.automation.worlds import at
 from tests.searching import examples
 
 LIMIT = FailureLimit(percent=5, min_calls=20, watch_seconds=300)
-WATCHING, IN_STEPS = (
-    RolloutPolicy(failures=LIMIT),
-    RolloutPolicy(steps=(10,), pause_seconds=60, failures=LIMIT),
-)
+WATCHING = RolloutPolicy(failures=LIMIT)
+IN_STEPS = RolloutPolicy(steps=(10,), pause_seconds=60, failures=LIMIT)
 THIRD, FOURTH = "fn-00003", "fn-00004"
 NEW, SOUND = Function(), Function(sound())
 PLAIN = SOUND.after(image())
@@ -160,11 +158,9 @@ def test_a_revision_that_fails_is_given_up_for_the_stable_one(before, seen, why)
 )
 def test_a_revision_that_fails_without_a_way_back_stays_and_may_become_ready(function, standing, number):
     state = function.state
-    assert (state.rollout.failure, state.standing, state.deployment.number) == (
-        "exit code 1",
-        standing,
-        number,
-    )
+    assert state.rollout.failure == "exit code 1"
+    assert state.standing == standing
+    assert state.deployment.number == number
     assert function.after(ready()).share is None
 
 
@@ -203,11 +199,9 @@ HASTY = Function(sound(CANARY)).after(image(reason="faster"), ready(5))
 def test_a_rollout_begins_again_with_its_service(before, percent, applied, reason):
     state = before.after(healed()).state
     assert (state.deployment.number, state.deployment.reason) == (before.revision.number, reason)
-    assert (state.rollout.percent, state.rollout.is_starting, state.applied.number) == (
-        percent,
-        True,
-        applied,
-    )
+    assert state.rollout.percent == percent
+    assert state.rollout.is_starting is True
+    assert state.applied.number == applied
 
 
 def test_a_canary_gets_its_share_again_once_the_revision_beside_it_has_started():
@@ -220,11 +214,9 @@ def test_a_canary_gets_its_share_again_once_the_revision_beside_it_has_started()
         assert (beside.state.applied.number, beside.state.numbered(3).revision) == (4, "fn-00001")
         assert (beside.share, beside.state.rollout.is_starting) == ((10, "fn-00001"), True)
     state = beside.after(ready(95, revision="fn-00002")).state
-    assert (state.deployment.revision, state.rollout.step_at, state.rollout.steps) == (
-        "fn-00002",
-        at(95),
-        (50,),
-    )
+    assert state.deployment.revision == "fn-00002"
+    assert state.rollout.step_at == at(95)
+    assert state.rollout.steps == (50,)
 
 
 def test_a_newest_revision_that_does_not_start_again_gives_way_to_the_one_before():

@@ -11,7 +11,6 @@ import pytest
 
 from automation.errors import DependencyUnavailable, PlatformError
 from automation.events.model import Kind
-from automation.functions import record
 from automation.outbox import outbox
 from automation.outbox.cloudevents import source
 from automation.outbox.outbox import Breaker, BreakerPolicy, EventRefused, GuardedSink, retry_delay
@@ -56,14 +55,11 @@ class World(TellingWorld):
         self.handle(self.build_start("e3"))
         self.handle(self.delete("e4"))
 
-    def recorded(self):
-        return record.loads(self.engine.outputs("fn-tp1-p1").outputs[record.RECORD])
-
     def settle(self):
         """Let the events arrive that a dead process left behind: time passes, and the sweep finds them."""
         self.clock.forward(minutes=10)
         self.cleanup.round()
-        wait_for(lambda: not self.recorded().outbox)
+        wait_for(lambda: not self.recorded.outbox)
 
     def steps(self):
         """Return what a process does to the world, by owner and name."""
@@ -96,7 +92,9 @@ class World(TellingWorld):
 
 
 @pytest.fixture
-async def world(tmp_path):
+async def world(tmp_path, monkeypatch):
+    monkeypatch.setattr(outbox, "FIRST_DELAY_SECONDS", 0.002)
+    monkeypatch.setattr(outbox, "PACE_SECONDS", 0.002)
     yield (world := World(tmp_path))
     await world.automation.close(10)
 
@@ -109,11 +107,9 @@ def test_events_of_a_functions_life_arrive_in_order_once_with_source_subject_and
     first, count = world.broker.events[0], len(world.broker.got)
     assert first.items() >= {"specversion": "1.0", "source": "io.knative.lambda/builder/tp1/p1"}.items()
     assert (first["subject"], first["causationid"], first["correlationid"]) == ("tp1/p1", "e1", "c-e1")
-    assert (first["time"], first["data"]["name"], first["data"]["namespace"]) == (
-        "2026-01-31T12:00:00.000Z",
-        "p1",
-        "tp1",
-    )
+    assert first["time"] == "2026-01-31T12:00:00.000Z"
+    assert first["data"]["name"] == "p1"
+    assert first["data"]["namespace"] == "tp1"
     world.told()
     world.settle()
     assert len(world.broker.got) == count, "a settled record is not sent again"
@@ -135,7 +131,7 @@ def test_events_that_were_sent_leave_the_record_with_the_next_update(world):
     world.handle(world.build_complete(started))
 
     first, second = world.broker.got
-    assert not {first["id"], second["id"]} & {one.id for one in world.recorded().outbox}
+    assert not {first["id"], second["id"]} & {one.id for one in world.recorded.outbox}
     assert first["data"]["jobName"] == started.fields["job_name"]
 
 
@@ -147,7 +143,7 @@ def test_answers_do_not_wait_for_a_broker_that_is_down_until_too_many_events_do(
     with pytest.raises(DependencyUnavailable, match="wait for the broker"):
         world.handle(world.delete("e3"))
 
-    assert (world.recorded().deleted_at, "Job" in world.cluster.kinds()) == (None, True)
+    assert (world.recorded.deleted_at, "Job" in world.cluster.kinds()) == (None, True)
     world.broker.failing = 0.0
     wait_for(lambda: world.broker.types == LIFE[:4])
 

@@ -216,10 +216,8 @@ def test_callbacks_of_the_scheduler_have_the_outcome_of_its_build(end, why):
     asked = replace(building(), build=replace(worlds.build(), context_id="ctx-7"))
 
     callback = {"contextId": "ctx-7", "succeeded": not why, "eventEntries": (), "errorMessage": why}
-    assert (Told(asked, end).data(Kind.CALLBACKS), Told(building(), end).data(Kind.CALLBACKS)) == (
-        [callback],
-        [],
-    )
+    assert Told(asked, end).data(Kind.CALLBACKS) == [callback]
+    assert Told(building(), end).data(Kind.CALLBACKS) == []
 
 
 def test_cdevents_of_a_finished_build_publish_an_artifact_and_deploy_it():
@@ -246,10 +244,8 @@ def test_cdevents_are_those_that_receivers_of_flux_wait_for():
 
     content = incident["subject"]["content"]
     assert {*EVENTS[CDEVENTS][LIFECYCLE], *EVENTS[CDEVENTS][BUILD]} <= types
-    assert (incident["customData"]["severity"], "lambda-tp1-parser1" in content["description"]) == (
-        "warning",
-        True,
-    )
+    assert incident["customData"]["severity"] == "warning"
+    assert "lambda-tp1-parser1" in content["description"]
     assert content["artifactId"] == "pkg:generic/tp1/parser1", "Flux refuses it without a package URL"
 
 
@@ -278,10 +274,8 @@ def test_a_ready_revision_emits_its_events_once_with_its_share(traffic):
 
     function, service = told.data()
     assert (told.types(), told.data(Kind.ALERTS)) == ("function.ready service.ready", [])
-    assert (function["conditions"], service["latestReadyRevision"]) == (
-        [{"type": "Ready", "status": "True"}],
-        "fn-00004",
-    )
+    assert function["conditions"] == [{"type": "Ready", "status": "True"}]
+    assert service["latestReadyRevision"] == "fn-00004"
     assert service["traffic"] == [{"revisionName": name, "percent": share} for name, share in traffic.items()]
     assert not [type for type in told.sent(Kind.CDEVENTS) if "deployed" in type or "updated" in type]
     assert seen(told.after).emitted == ()

@@ -82,10 +82,8 @@ async def test_an_event_that_trips_a_gate_is_parked_once_with_its_plan_and_chang
 
 
 async def test_a_parked_plan_is_emitted_as_one_alert(gated):
-    config, after = (
-        OutboxConfig(kinds=frozenset(Kind) - {Kind.CDEVENTS}, environment="dev", url_of=str),
-        gated.recorded,
-    )
+    config = OutboxConfig(kinds=frozenset(Kind) - {Kind.CDEVENTS}, environment="dev", url_of=str)
+    after = gated.recorded
     changes = (
         StateChange(before=one, after=after, event=gated.deletion, now=gated.clock.now)
         for one in (replace(after, parked=None), after)
@@ -103,11 +101,9 @@ async def test_a_plan_is_approved_without_a_token_also_by_a_new_replica_once_the
     gated.restart()
     assert not gated.describe()["parked"]["outdated"]
     assert (await gated.send(with_meta(gated.approval, id=id))).status == "deleted"
-    assert (gated.cluster.objects, gated.describe()["parked"], gated.parts.gates.counts()["approved"]) == (
-        {},
-        None,
-        1,
-    )
+    assert gated.cluster.objects == {}
+    assert gated.describe()["parked"] is None
+    assert gated.parts.gates.counts()["approved"] == 1
 
 
 @cases(("d1", {}), ("d2", {}), ("d1", {"reason": "again"}))
@@ -154,11 +150,9 @@ async def test_a_later_event_supersedes_a_parked_one_and_an_older_one_does_not(g
     gated.clock.forward(minutes=1)
     reply = await gated.send(gated.build_start("e7", force=True))
     ((status, reason),) = ends(gated)
-    assert (gated.describe()["parked"], status, reason.endswith(" e7 took its place")) == (
-        None,
-        "superseded",
-        True,
-    )
+    assert gated.describe()["parked"] is None
+    assert status == "superseded"
+    assert reason.endswith(" e7 took its place") is True
     assert "that waited for approval (plan-" in reply.fields["notes"][0]
 
 
@@ -250,18 +244,14 @@ async def test_a_plan_is_listed_until_it_would_expire_and_that_of_a_forgotten_fu
     await world.send(approving(world.delete("d1"), parked))
     world.clock.forward(hours=25)
     id = parked.fields["plan_id"]
-    assert (world.cleanup.round(), plans.function_of(id), plans.function_of("another")) == (
-        1,
-        world.function,
-        None,
-    )
+    assert world.cleanup.round() == 1
+    assert plans.function_of(id) == world.function
+    assert plans.function_of("another") is None
     assert reject(world.function, id, Ending(), world.parts) is None
     for seconds, expired in ((23 * HOUR - 1, []), (2, [world.function])):
         world.clock.forward(seconds=seconds)
-        assert (plans.expired(world.clock.ago(days=3), world.clock.now), world.cleanup.expire()) == (
-            expired,
-            0,
-        )
+        assert plans.expired(world.clock.ago(days=3), world.clock.now) == expired
+        assert world.cleanup.expire() == 0
     assert plans.function_of(id) is None
 
 
@@ -272,11 +262,9 @@ async def test_the_event_of_a_plan_is_kept_until_its_end_and_a_bucket_that_is_aw
         raise DependencyUnavailable("storage is away")
 
     (plans := gated.parts.plans).keep_event("plan-a", b"{}")
-    assert (plans.event_of("plan-a"), plans.forget_event("plan-a"), plans.event_of("plan-a")) == (
-        b"{}",
-        None,
-        None,
-    )
+    assert plans.event_of("plan-a") == b"{}"
+    assert plans.forget_event("plan-a") is None
+    assert plans.event_of("plan-a") is None
     gated.objects.put = away
     plans.note(gated.function, gated.recorded.parked)
     assert "a plan that waits is not listed yet" in caplog.text

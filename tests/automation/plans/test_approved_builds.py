@@ -36,10 +36,8 @@ def scale(world, most=50, id=None, **fields):
 async def started(world):
     """The build of a costly deployment that was held before it began, and approved."""
     parked = await world.send(event := scale(world))
-    assert (parked.fields["gates"], parked.fields["demand"]["after"]["monthly_usd"]) == (
-        ["expensive"],
-        168.36,
-    )
+    assert parked.fields["gates"] == ["expensive"]
+    assert parked.fields["demand"]["after"]["monthly_usd"] == 168.36
     assert world.latest_build().status == "succeeded"
     return await world.send(approving(event, parked))
 
@@ -129,10 +127,8 @@ async def test_an_approval_of_a_tag_is_one_of_the_image_that_it_stood_for(world)
 async def test_jobs_wait_for_an_approval_of_their_cost_and_go_without_one(world):
     parked = await world.send(jobs := scale(world, 10, has_source=False, jobs=JobLimits(cpu="4")))
     demand = parked.fields["demand"]
-    assert (parked.fields["gates"], demand["after"]["cores"] - demand["before"]["cores"]) == (
-        ["expensive"],
-        40,
-    )
+    assert parked.fields["gates"] == ["expensive"]
+    assert demand["after"]["cores"] - demand["before"]["cores"] == 40
     assert "Jobs take at most $1215.45 a month, if 10 run all the time" in str(parked.fields["summary"])
     await world.send(approving(jobs, parked))
     assert (world.recorded.jobs, (await world.send(world.delete())).status) == (JobLimits(cpu="4"), "deleted")

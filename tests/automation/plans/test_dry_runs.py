@@ -30,22 +30,16 @@ def steps(plan):
 
 async def test_a_plan_of_a_first_build_has_all_objects_as_the_event_itself_then_makes_them(world):
     plan = await plan_of(world, world.build_start("e0"))
-    told, job, (planned,) = (
-        plan.fields,
-        steps(plan)["Job"],
-        steps(plan)["Service"]["after"]["spec"]["template"]["spec"]["containers"],
-    )
-    assert (plan.kind, told["changes"], told["phase_before"], told["phase_after"]) == (
-        "plan",
-        {"create": 5},
-        "absent",
-        "building",
-    )
+    told = plan.fields
+    job = steps(plan)["Job"]
+    (planned,) = steps(plan)["Service"]["after"]["spec"]["template"]["spec"]["containers"]
+    assert plan.kind == "plan"
+    assert told["changes"] == {"create": 5}
+    assert told["phase_before"] == "absent"
+    assert told["phase_after"] == "building"
     assert (told["steps"][0], job["op"], job["after"]["spec"]["backoffLimit"]) == (job, "create", 1)
-    assert (told["reply"]["status"], job["id"]) == (
-        "started",
-        f"knative-lambda-local/{told['reply']['job_name']}",
-    )
+    assert told["reply"]["status"] == "started"
+    assert job["id"] == f"knative-lambda-local/{told['reply']['job_name']}"
     started = await world.send(world.build_start("e0"))
     await world.send(world.build_complete(started))
     assert (started.fields["job_name"], sorted(steps(plan))) == (told["reply"]["job_name"], KINDS)
@@ -65,11 +59,9 @@ async def test_plans_of_changes_have_reasons_differences_and_cost(world):
     result = world.build_complete(await world.send(world.build_start()), image_digest="sha256:" + "e" * 64)
     (service,) = steps(await plan_of(world, result)).values()
     (image,) = (one for one in service["differences"] if one["path"].endswith("containers[0].image"))
-    assert (service["op"], image["before"], image["after"][-64:]) == (
-        "update",
-        done.fields["image_uri"],
-        "e" * 64,
-    )
+    assert service["op"] == "update"
+    assert image["before"] == done.fields["image_uri"]
+    assert image["after"][-64:] == "e" * 64
 
 
 async def test_plans_of_notices_and_late_events_are_empty_and_errors_are_the_events_own(world):
@@ -88,10 +80,8 @@ async def test_a_plan_has_one_id_for_equal_events_and_any_of_them_approves_it_on
     world.clock.forward(seconds=30)
     approval = approving(world.build_start(), plan)
     assert same.fields["plan_id"] == plan.fields["plan_id"]
-    assert ([(await world.send(approval)).status for _ in range(2)], world.cluster.kinds()) == (
-        ["started", "skipped"],
-        ["Job"],
-    )
+    assert [(await world.send(approval)).status for _ in range(2)] == ["started", "skipped"]
+    assert world.cluster.kinds() == ["Job"]
 
 
 async def test_an_approved_event_is_decided_at_the_time_of_its_plans_check(world, monkeypatch):
@@ -152,10 +142,8 @@ METRICS = {"nonResourceURLs": ["/metrics"], "verbs": ["get"]}
 
 def test_a_plan_of_a_changed_role_has_gained_and_lost_rights():
     told = updating(role("get", "list"), role("get", "create")).as_json()
-    assert (told["rights_gained"], told["rights_lost"]) == (
-        ["Role ns/r: create jobs.batch"],
-        ["Role ns/r: list jobs.batch"],
-    )
+    assert told["rights_gained"] == ["Role ns/r: create jobs.batch"]
+    assert told["rights_lost"] == ["Role ns/r: list jobs.batch"]
 
 
 @cases(

@@ -191,10 +191,8 @@ def on_a_node(since=0, **waiting):
 
 
 NO_ROOM = {"type": "PodScheduled", "status": "False", "reason": "Unschedulable", "message": "no room"}
-HOMELESS, ENDS = (
-    {"status": {"phase": "Pending", "conditions": [NO_ROOM]}},
-    "the container ends with exit code 1 at every start",
-)
+HOMELESS = {"status": {"phase": "Pending", "conditions": [NO_ROOM]}}
+ENDS = "the container ends with exit code 1 at every start"
 BACK_OFF, NO_IMAGE = 'Back-off pulling image "r.test/x:1"', "the image r.test/x:1 cannot be pulled"
 NOT_FOUND = "ErrImagePull: rpc error: code = NotFound desc = failed to pull and unpack image "
 NOT_FOUND += '"r.test/x:1": r.test/x:1: not found'
@@ -250,10 +248,8 @@ async def test_a_function_that_ends_with_ever_other_words_that_are_no_text_delay
         knative.revision_pods = [crashing(3, message=f"{number}: no such file: caf\udce9.txt")]
         knative.round(after=31)
     await world.send(world.delete())
-    assert (
-        "lifecycle.function.deleted" in world.told(),
-        bool(world.automation.state(other).deployment.ready_at),
-    ) == (True, True)
+    assert "lifecycle.function.deleted" in world.told()
+    assert bool(world.automation.state(other).deployment.ready_at) is True
 
 
 async def test_code_in_the_event_is_built_and_runs_with_its_configuration(world):
@@ -267,10 +263,8 @@ async def test_code_in_the_event_is_built_and_runs_with_its_configuration(world)
     )
     template, env = world.cluster.the("Service")["spec"]["template"], world.container()["env"]
     assert template["metadata"]["annotations"]["autoscaling.knative.dev/min-scale"] == "1"
-    assert (template["spec"]["timeoutSeconds"], {"name": "TIMEOUT_SECONDS", "value": "5"} in env) == (
-        35,
-        True,
-    )
+    assert template["spec"]["timeoutSeconds"] == 35
+    assert {"name": "TIMEOUT_SECONDS", "value": "5"} in env
     assert {one["memory"] for one in world.container()["resources"].values()} == {"64Mi"}, (
         "no request above it"
     )
@@ -290,9 +284,7 @@ NIGHTLY = {"configuration": Configuration(schedules=(Schedule(name="nightly", cr
     (NIGHTLY, False, "spec.schedules: this environment has no Knative Eventing"),
 )
 def test_sources_and_schedules_need_an_environment_that_has_them(fields, triggers, problem):
-    storage, functions = (
-        StorageSettings(endpoint="http://minio.test:9000"),
-        FunctionSettings(image_sources=("mirror.test/ours",)),
-    )
+    storage = StorageSettings(endpoint="http://minio.test:9000")
+    functions = FunctionSettings(image_sources=("mirror.test/ours",))
     with refused(problem):
         admit(deploy(**fields), settings(storage=storage, functions=functions, triggers=triggers))

@@ -13,14 +13,19 @@ from automation.errors import InvalidEvent
 from automation.events.field_readers import spellings
 from automation.events.parser import RULES as CALLS
 from automation.events.parser import SERVED, parse
-from automation.events.types import TYPES
+from automation.events.types import NEWER, TYPES
 from tests.automation.tables import cases
 from tests.searching import examples
 
 NOTICES = {name for name in SERVED if ".response." in name or ".parser." in name} | set(CALLS)
 """Types whose data is not checked: that of a call may be the payload itself."""
 
-READ = [(name, version) for name in SERVED if name not in NOTICES for version in TYPES[name].versions]
+TWINS = {NEWER + "command.service.create": NEWER + "command.function.deploy"}
+"""Types that have the schema and the rule of another one."""
+
+READ = [
+    (name, version) for name in SERVED if name not in {*NOTICES, *TWINS} for version in TYPES[name].versions
+]
 
 NOT_READ = {"startedAt", "completedAt", "started_at", "completed_at", "duration", "phase", "logsUrl", "type"}
 NOT_READ |= {"correlationId", "correlation_id", "code", "retryable", "labels", "annotations", "region"}
@@ -223,3 +228,9 @@ def test_the_limits_of_a_job_start_are_read_only_beside_a_payload(fields, is_tak
     kind, content = "network.notifi.lambda.job.start", {"third_party_id": "a", "parser_id": "b", **fields}
     assert Validator(schemas.document(kind, "v1.0")).is_valid(content) is is_taken
     assert (not refused(kind, "v1.0", content)) is is_taken
+
+
+@cases(*TWINS.items())
+def test_a_type_with_two_names_has_one_schema(name, other):
+    about = dict.fromkeys(("$id", "title", "description"))
+    assert schemas.document(name, "v1.0") | about == schemas.document(other, "v1.0") | about

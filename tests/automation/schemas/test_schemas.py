@@ -26,12 +26,11 @@ def test_each_type_and_version_has_a_valid_schema_without_references_and_no_othe
     assert {(path.parent.name, path.stem) for path in schemas.FOLDER.glob("*/*.json")} == ALL
     documents = {f"/schemas/{name}/{version}": schemas.document(name, version) for name, version in ALL}
     for id, document in documents.items():
-        Validator.check_schema(document)
-        assert (document["$id"], bool(document["title"]), '"$ref"' in json.dumps(document)) == (
-            id,
-            True,
-            False,
-        )
+        assert document["$id"] == id
+        assert bool(document["title"]) is True
+        assert '"$ref"' not in json.dumps(document)
+    for file in schemas.FOLDER.rglob("*.json"):  # not the documents, which repeat the same definitions
+        Validator.check_schema(json.loads(file.read_text()))
     with pytest.raises(KeyError):
         schemas.document("network.notifi.lambda.job.start", "v2.0")
 
