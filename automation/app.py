@@ -59,7 +59,7 @@ from automation.logs.kept import KeptLogs
 from automation.logs.queries import CorrelatedLogs, FunctionLogs
 from automation.observations import Observations
 from automation.outbox import cloudevents
-from automation.outbox.outbox import EventRefused, Outbox
+from automation.outbox.outbox import EventRefused
 from automation.parts import Parts
 from automation.periodic_tasks import BUILDS, LOGS, ROLLOUTS, RUNS, TRIALS, PeriodicTasks
 from automation.provenance import chains
@@ -173,11 +173,6 @@ class Automation:
     def provenance(self, function: FunctionId, revision: int) -> dict[str, Any] | None:
         """Return the provenance of a revision; None if it is not recorded. Raises PlatformError."""
         return chains.of_revision(self.state(function), revision)
-
-    @property
-    def outbox(self) -> Outbox | None:
-        """The outbox; None if no events are sent."""
-        return self.parts.outbox
 
     @property
     def stats(self) -> Stats:
@@ -327,17 +322,9 @@ class Automation:
         """Return all queued and running builds, a few seconds old at most. Raises DependencyUnavailable."""
         return await self._readers.run(self.parts.build_queue.read)
 
-    def gate_counts(self) -> Mapping[str, int]:
-        """Return the number of plans of this process that waited, were approved, expired or were rejected."""
-        return self.parts.gates.counts()
-
     async def describe(self, function: FunctionId) -> Mapping[str, Any] | None:
         """Return the recorded state of a function as JSON; None if there is none. Raises PlatformError."""
         return await self.observations.describe(function)
-
-    def drift_counts(self) -> Mapping[str, int]:
-        """Return the number of drift checks of this process by outcome."""
-        return self.drift.counts()
 
     async def check_drift(self, function: FunctionId) -> Mapping[str, Any] | None:
         """Check a function for drift now, heal it by policy, and `describe` it. Raises PlatformError."""

@@ -32,17 +32,9 @@ _LOG: Final = logging.getLogger(__name__)
 _COPIES: Final = 10
 """Waiting copies for each place in the queues. They take no place, but each keeps its request in memory."""
 
-RETRY_SECONDS: Final = 5.0
-"""Seconds after which senders are to send an event again for which there was no place."""
 
 Handle = Callable[[FunctionEvent, tuple[EventMeta, ...]], Reply]
 """Carries out one event, and records the superseded ones with it; runs in a worker thread."""
-
-
-class TooManyEvents(Saturated):
-    """As many events as may wait are waiting."""
-
-    retry_after = RETRY_SECONDS
 
 
 @dataclass(frozen=True)
@@ -143,7 +135,7 @@ class EventQueues:
         if places.acquire(third_party):
             return None
         what = f"{places.taken(third_party)} {'repeated events' if is_copy else 'events'} of {third_party}"
-        return TooManyEvents(f"{what} are waiting, which is the limit; send the event again later")
+        return Saturated(f"{what} are waiting, which is the limit; send the event again later")
 
     def _queue(self, event: FunctionEvent) -> _QueuedEvent:
         loop, function = asyncio.get_running_loop(), event.function

@@ -46,13 +46,13 @@ def server(settings: Settings) -> Server:
     app = create_app(automation, app_settings(settings), tracer)
     app.state.metrics.watch_state(automation.parts.stacks.is_unsafe)
     app.state.metrics.named.register(TroubleMetrics(automation.troubles))
-    if automation.outbox:
-        app.state.metrics.registry.register(OutboxMetrics(automation.outbox.numbers, utc_now))
+    if automation.parts.outbox:
+        app.state.metrics.registry.register(OutboxMetrics(automation.parts.outbox.numbers, utc_now))
     app.state.metrics.registry.register(DurableMetrics(automation.durable_runs.numbers))
     if settings.automation.gates.rules:
-        app.state.metrics.registry.register(ApprovalMetrics(automation.gate_counts))
+        app.state.metrics.registry.register(ApprovalMetrics(automation.parts.gates.counts))
     if settings.automation.drift.checks_per_minute:
-        app.state.metrics.registry.register(DriftMetrics(automation.drift_counts))
+        app.state.metrics.registry.register(DriftMetrics(automation.drift.counts))
     if settings.http.console_program:
         from console.rendering import name_program
 

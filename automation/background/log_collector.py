@@ -12,13 +12,13 @@ from collections import defaultdict
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
-from typing import Any, Final, Protocol
+from typing import Any, Final
 
 from automation.errors import PlatformError
 from automation.events.model import FunctionId
 from automation.functions.pods import last_end
 from automation.functions.state import FunctionState
-from automation.logs.kept import DAY, HOUR
+from automation.logs.kept import DAY, HOUR, KeptLogs
 from automation.logs.lines import SECOND, PodLine, PodLogs, PodReader, restarts_of, revision_of
 from automation.periodic_tasks import ReplicaTurn, ScanCursor
 from automation.runs.calls import Call, PodCalls
@@ -51,16 +51,6 @@ BURST_CHARACTERS: Final = 16 * 1024 * 1024
 Json = Mapping[str, Any]
 
 
-class LineStore(Protocol):
-    """Keeps lines of pods. Methods raise DependencyUnavailable."""
-
-    def put(self, function: FunctionId, lines: Sequence[PodLine]) -> None:
-        """Store lines of one pod, in their order."""
-
-    def ends(self, function: FunctionId, since: int) -> Mapping[str, int]:
-        """Return the time of the last kept line by pod, of those with any since a time."""
-
-
 class FunctionLogCollector:
     """Reads all pods, one round at a time. Without a store the lines are kept elsewhere.
 
@@ -70,7 +60,7 @@ class FunctionLogCollector:
     def __init__(
         self,
         logs: PodLogs,
-        store: LineStore | None,
+        store: KeptLogs | None,
         record: Callable[[Iterable[Entry]], None],
         find: Callable[[FunctionId], FunctionState],
         cursor: ScanCursor,
@@ -224,7 +214,7 @@ class _Pod:
             return error
         return None
 
-    def flush(self, store: LineStore | None, *, now: bool = False) -> PlatformError | None:
+    def flush(self, store: KeptLogs | None, *, now: bool = False) -> PlatformError | None:
         """Store the lines if it is time; return the error if that fails."""
         due = self._lines and self._lines[0].at <= time.time_ns() - FLUSH_SECONDS * SECOND
         if self._lines and (now or due or self.is_leaving or self._characters > FLUSH_CHARACTERS):

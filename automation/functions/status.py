@@ -16,8 +16,6 @@ from automation.functions import failures, texts
 
 Json = Mapping[str, Any]
 
-RUN_CHARACTERS: Final = 8
-"""Beginning of a run's id that is printed; it is enough to name the run."""
 FAILING: Final = "failing"
 """State of a function that runs, while its calls fail or no events reach it."""
 
@@ -328,7 +326,7 @@ def _failed_calls(found: Json, seen: Observed) -> Iterator[Condition]:
     since = None if None in began else min(filter(None, began))
     back = _back(found) if final and since == found["revision"] else ()
     run, frame = usual.typical, failures.frame_of(usual.typical)
-    show = f"runs show {run['id'][:RUN_CHARACTERS]}"
+    show = f"runs show {run['id'][: texts.RUN_CHARACTERS]}"
     last = Remedy(label="See the last failure", command=show, page=f"runs/{run['id']}")
     calls = f"{'At least ' if seen.has_more else ''}{texts.counted(count, 'call')} failed"
     yield Condition(
@@ -362,7 +360,7 @@ def _questions(found: Json, seen: Observed) -> Iterator[Condition]:
             remedies=(Remedy(label="See the plan", command=f"approve {plan}", page=f"plans/{plan}"),),
         )
     for run, step in seen.asking:
-        command = f"runs callback {run[:RUN_CHARACTERS]} {quote(step['name'] or step['id'])} DATA"
+        command = f"runs callback {run[: texts.RUN_CHARACTERS]} {quote(step['name'] or step['id'])} DATA"
         yield Condition(
             reason=Reason.QUESTION,
             level=Level.ASKS,

@@ -8,6 +8,8 @@ from typing import Any, Final
 #
 # The input is a description as `description.describe` and the REST API return it.
 
+RUN_CHARACTERS: Final = 8
+"""Beginning of a run's id that is printed; it is enough to name the run."""
 _TYPES: Final = ("io.knative.lambda.", "network.notifi.lambda.")
 
 

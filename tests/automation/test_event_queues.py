@@ -7,7 +7,7 @@ from dataclasses import replace
 import pytest
 
 from automation.errors import DependencyUnavailable, Saturated, SourceNotFound
-from automation.event_queues import RETRY_SECONDS, EventQueues
+from automation.event_queues import EventQueues
 from automation.events.model import Batch, FunctionId, Reply, Sender
 from tests.automation.tables import cases, refused
 from tests.automation.worlds import at, delete, dry, start, with_meta
@@ -136,7 +136,7 @@ async def test_a_third_party_with_all_its_threads_and_places_is_refused_and_hold
     with refused("10 events of tp1 are waiting", Saturated) as error:
         await queues.submit(A)
     quiet = await queues.put(of("p", A, "tp2"), running=1)
-    assert (error.value.retry_after, queues.stats.active, queues.stats.queue_depth) == (RETRY_SECONDS, 5, 6)
+    assert (error.value.retry_after, queues.stats.active, queues.stats.queue_depth) == (5, 5, 6)
     assert await queues.told(loud + quiet) == " ".join(["done"] * 11)
     assert (queues.stats.active, queues.stats.queue_depth, (await queues.submit(A)).status) == (0, 0, "done")
 

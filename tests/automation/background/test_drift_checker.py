@@ -83,10 +83,8 @@ async def test_drift_is_recorded_and_emitted_once_until_others_restore_the_objec
         world.clock.forward(minutes=1)
     drift = world.describe()["drift"]
     assert (drift["found_at"], "ConfigMap" in world.cluster.kinds()) == (worlds.NOW.isoformat(), False)
-    assert [(one["kind"], one["change"]) for one in drift["resources"]] == [
-        ("ConfigMap", "gone"),
-        ("Trigger", "changed"),
-    ]
+    changes = [f"{one['kind']} {one['change']}" for one in drift["resources"]]
+    assert changes == ["ConfigMap gone", "Trigger changed"]
     world.cluster.objects |= before
     checking.check(world.function)
     types, (found, warning, restored, info) = told(world)
@@ -126,11 +124,8 @@ async def test_drift_that_cannot_be_repaired_is_counted_and_tried_at_the_next_tu
 async def test_drift_found_during_an_update_is_ignored(world):
     """The check compares objects with a state that is no longer the function's."""
     remove(world, "Trigger")
-    drift = world.engine.drift
-    world.engine.drift = lambda stack: (
-        drift(stack),
-        world.automation.carry_out(world.build_start(force=True)),
-    )[0]
+    drift, update = world.engine.drift, world.build_start(force=True)
+    world.engine.drift = lambda stack: (drift(stack), world.automation.carry_out(update))[0]
     checker(world).check(world.function)
     assert world.recorded.drift is None
 

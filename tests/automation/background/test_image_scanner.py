@@ -9,7 +9,6 @@ import pytest
 from automation.background import image_scanner
 from automation.background.image_scanner import ImageScanner, reports
 from automation.events.model import FunctionId, Kind
-from automation.functions.state import RolloutObserved
 from components.manifests import rescan
 from components.manifests.containers import plain_values
 from components.settings.scan import ALLOW, ScanSettings
@@ -41,13 +40,9 @@ class World(TellingWorld):
 
     def run(self, image=IMAGE, parser="p1", is_ready=True):
         function = FunctionId("tp1", parser)
-        number = self.automation.carry_out(self.function_deploy(function=function, image=image)).fields[
-            "revision"
-        ]
+        self.automation.carry_out(self.function_deploy(function=function, image=image))
         if is_ready:
-            self.automation.apply(
-                function, RolloutObserved(number=number, ready=True, revision=f"fn-{number}")
-            )
+            self.ready(function)
 
     def round(self, hours=0):
         self.clock.forward(hours=hours)
@@ -107,10 +102,8 @@ async def test_findings_count_by_the_policy_and_without_one_if_they_are_critical
     scans, more, alerts, make_world
 ):
     (world := make_world(World, **scans)).run()
-    assert (
-        world.scan(CURL, vulnerability("CVE-3", "CRITICAL"), vulnerability(severity="LOW", fixed="2"), *more)
-        == alerts
-    )
+    others = vulnerability("CVE-3", "CRITICAL"), vulnerability(severity="LOW", fixed="2")
+    assert world.scan(CURL, *others, *more) == alerts
 
 
 async def test_only_images_with_traffic_are_scanned_by_digest_and_by_the_policys_severities(world):

@@ -1,6 +1,5 @@
 """The fields of events about builds, rollbacks, calls and runs: good ones and bad ones."""
 
-from automation.events.model import MAX_POD_EVENTS, POD_EVENT_CHARACTERS
 from automation.events.scan_policy import Scan
 from automation.events.types import LEGACY, NEWER
 from automation.functions.pods import event_lines
@@ -25,11 +24,7 @@ def data(kind, **fields):
 @cases(
     (START, {}, {**dict.fromkeys(NOT_NAMED), "force": False, "priority": "normal"}),
     (START, {"priority": "high"}, {"priority": "high"}),
-    (
-        START,
-        {"s3_bucket": "my-bucket", "s3Prefix": "a/"},
-        {"source_bucket": "my-bucket", "source_prefix": "a/"},
-    ),
+    (START, {"s3_bucket": "ours", "s3Prefix": "a/"}, {"source_bucket": "ours", "source_prefix": "a/"}),
     (START, {"language": "go", "runtime": "go1.27"}, {"language": "go", "runtime": "go1.27"}),
     (START, {"buildId": "b-1", "contextId": "ctx 1"}, {"build_id": "b-1", "context_id": "ctx 1"}),
     (START, {"eventSequence": 7, "forceRebuild": True}, {"sequence": 7, "force": True}),
@@ -44,20 +39,12 @@ def data(kind, **fields):
     (COMPLETE, {"image_digest": DIGEST, "build_id": "b-1"}, {"image_digest": DIGEST, "build_id": "b-1"}),
     (COMPLETE, {"content_hash": "b" * 64, "job_name": "job"}, {"content_hash": "b" * 64, "job_name": "job"}),
     (COMPLETE, {"duration_ms": 1500, "cache_hits": 2}, {"duration_seconds": 1.5, "cache_hits": 2}),
-    (
-        COMPLETE,
-        {"scan": failed("no\ndata")},
-        {"scan": Scan(status="failed", scanner="trivy", message="no data")},
-    ),
+    (COMPLETE, {"scan": failed("a\nb")}, {"scan": Scan(status="failed", scanner="trivy", message="a b")}),
     (FAILED, {}, {"reason": "error", "message": ""}),
     (FAILED, {"status": "failed", "reason": "oom", "exit_code": 137}, {"reason": "oom", "exit_code": 137}),
     (FAILED, {"log_tail": "x" * 10_000 + "the end\n"}, {"log_tail": "the end\n".rjust(8192, "x")}),
     (FAILED, {"error": "it broke"}, {"reason": "error", "message": "it broke"}),
-    (
-        FAILED,
-        {"error": {"message": "broke", "code": "BUILD_FAILED"}},
-        {"reason": "error", "message": "broke"},
-    ),
+    (FAILED, {"error": {"message": "no", "code": "BUILD_FAILED"}}, {"reason": "error", "message": "no"}),
     (FAILED, {"error": {"code": "BUILD_TIMEOUT"}}, {"reason": "deadline", "message": ""}),
     (FAILED, {"error": {"message": "inner"}, "message": "outer"}, {"message": "outer"}),
     (FAILED, {"message": "half a pair \ud800"}, {"message": "half a pair ?"}),
@@ -167,16 +154,9 @@ def event(reason, version="1", message="m", **more):
 
 def test_events_of_a_pod_are_short_lines_without_secrets_the_latest_last():
     noon, series = "2026-01-31T12:00:00", {"count": 4, "lastObservedTime": "2026-01-31T12:05:00.000000Z"}
-    assert event_lines(
-        [
-            event("Unscheduled", eventTime=f"{noon}Z", series=series),
-            event(
-                "Failed", "10", "no image\n at https://user:secret@r.test", eventTime=f"{noon}.9Z", count=1
-            ),
-            event("Pulling", "9", lastTimestamp=f"{noon}Z"),
-        ]
-    ) == ("Pulling: m", "Failed: no image at https://***@r.test", "Unscheduled: m (4 times)")
+    unscheduled = event("Unscheduled", eventTime=f"{noon}Z", series=series)
+    failed = event("Failed", "10", "no image\n at https://user:secret@r.test", eventTime=f"{noon}.9Z")
+    lines = event_lines([unscheduled, failed, event("Pulling", "9", lastTimestamp=f"{noon}Z", count=1)])
+    assert lines == ("Pulling: m", "Failed: no image at https://***@r.test", "Unscheduled: m (4 times)")
     lines = event_lines([event("Failed", message=str(number) * 999, count=3) for number in range(30)])
-    assert [(len(line), line[-10:]) for line in lines] == [
-        (POD_EVENT_CHARACTERS, " (3 times)")
-    ] * MAX_POD_EVENTS
+    assert [(len(line), line[-10:]) for line in lines] == [(500, " (3 times)")] * 10

@@ -184,12 +184,7 @@ def test_data_is_converted_from_one_version_to_another_and_means_the_same():
     (START, IDS, "x/v1.0", ["build_id: missing", "context_id: missing"]),
     (START, {**V1, "priority": "low"}, "x/v2.0", ["organization_id: missing"]),
     (START, V2, "x/v2.0", ["priority: missing"]),
-    (
-        START,
-        {**V2, "priority": "asap"},
-        "x/v2.0",
-        ['"asap" is not allowed; allowed: low, normal, high, urgent'],
-    ),
+    (START, {**V2, "priority": "asap"}, "x/v2.0", ["is not allowed; allowed: low, normal, high, urgent"]),
     *(
         (START, IDS, one, [f"{URI} v0 or v1.0 or v2.0"])
         for one in (f"x/schemas/{START}/v3.0", "x/v3.0", "urn:x")

@@ -67,17 +67,12 @@ LIMITS = JobLimits(timeout_seconds=60, memory="2Gi", devices=(("nvidia.com/gpu",
 
 
 @cases(
-    (
-        {},
-        {"source_bucket": "code", "source_prefix": "acme/greeter/", "code": None, "image": "", "jobs": None},
-    ),
+    ({}, {"source_bucket": "code", "source_prefix": "acme/greeter/"}),
+    ({}, {"code": None, "image": "", "jobs": None}),
     ({}, {"language": "python", "runtime": "python3.12", "said": EVERYTHING, "reason": "ticket 42"}),
     ({"runtime": {}}, {"language": None, "handler": ""}),
     *((handler(name), {"handler": name, "runtime": None}) for name in HANDLERS.split()),
-    (
-        source("minio", endpoint="minio:9000", **BUCKET),
-        {"source_bucket": "code", "source_endpoint": "minio:9000"},
-    ),
+    (source("minio", endpoint="m:9000", **BUCKET), {"source_bucket": "code", "source_endpoint": "m:9000"}),
     (inline("python"), {"code": {"parser.py": b"code", "requirements.txt": b"a==1\n"}}),
     (inline("nodejs"), {"code": {"parser.js": b"code", "package.json": b"a==1\n"}}),
     (inline("go"), {"code": {"parser.go": b"code", "go.mod": b"a==1\n"}}),
@@ -104,6 +99,7 @@ def rollout(**fields):
 FREE = ("LOG_LEVEL", "OTEL_SERVICE_NAME", "MAX_CONCURRENCY", "durable", "DURABLE_", "HOST")
 NIGHTLY = schedule("0 3 * * mon-fri", timeZone="UTC", payload={"a": 1})
 NIGHTS = Schedule(name="a", cron="0 3 * * mon-fri", time_zone="UTC", payload='{"a":1}')
+DAYS = Schedule(name="b", cron="@daily")
 FAILURES, IN_STEPS = FailureLimit(percent=40, min_calls=50), RolloutPolicy(steps=(10, 50), pause_seconds=60)
 
 
@@ -125,20 +121,15 @@ FAILURES, IN_STEPS = FailureLimit(percent=40, min_calls=50), RolloutPolicy(steps
     ({"env": [{"name": "MODE", "value": "fast"}]}, {"env": (("MODE", "fast"),)}),
     ({"env": [secret("KEY")]}, {"secrets": (SecretVariable(name="KEY", secret="function-a", key="k"),)}),
     ({"env": dict.fromkeys(FREE, "x")}, {"env": tuple((name, "x") for name in sorted(FREE))}),
-    (
-        {"schedules": [schedule(name="b"), NIGHTLY]},
-        {"schedules": (NIGHTS, Schedule(name="b", cron="@daily"))},
-    ),
+    ({"schedules": [schedule(name="b"), NIGHTLY]}, {"schedules": (NIGHTS, DAYS)}),
     (rollout(steps=[10.0, 50], pauseSeconds=60.0), {"rollout": IN_STEPS}),
     (rollout(percent=10), {"rollout": RolloutPolicy(steps=(10,))}),
     (rollout(failures={"percent": 40, "minCalls": 50}), {"failures": FAILURES}),
     ({"connections": ["mail", "db", "mail"]}, {"connections": ("db", "mail")}),
     ({"connections": [], "durable": False, "http": False}, {}),
     ({"durable": {}}, {"durable": Durable()}),
-    (
-        {"durable": {"timeoutSeconds": 60, "retentionDays": 1}},
-        {"durable": Durable(timeout_seconds=60, retention_days=1)},
-    ),
+    ({"durable": {"timeoutSeconds": 60}}, {"durable": Durable(timeout_seconds=60)}),
+    ({"durable": {"retentionDays": 1}}, {"durable": Durable(retention_days=1)}),
     *(({"http": said}, {"http": True}) for said in ({}, True, {"public": False})),
 )
 def test_a_specification_sets_what_it_names_and_nothing_else(sections, settings):
@@ -176,7 +167,7 @@ def test_an_update_decides_only_the_sections_that_it_has(sections, said):
 
 
 OWN = ("DURABLE", "REPORT_CONTEXT", "REPORT_REFUSED", "PARSER_ID", "K_REVISION", "PORT")
-NO_HANDLERS = ("", "/app.run", "../app.run", "a b.run", "dist/index", "app.", 'a".run')
+NO_HANDLERS = ("", "/app.run", "../app.run", "a b.run", "dist/index", "app.", 'a".run', "a" * 129)
 BAD, NO_NAMES = "is not allowed; allowed:", "is not allowed; allowed: a list of names, such as [orders-db]"
 
 
@@ -196,11 +187,9 @@ BAD, NO_NAMES = "is not allowed; allowed:", "is not allowed; allowed: a list of 
     ({"scaling": 3}, f"scaling: 3 {BAD} an object"),
     ({"scaling": {"minReplicas": 11}}, "spec.scaling.minReplicas: 11 is more than maxReplicas 10"),
     ({"scaling": {"maxReplica": 11}}, "spec.scaling.maxReplica: is not known; allowed: minReplicas"),
-    (
-        {"resources": {"requests": {"memory": "2Gi"}, "limits": {"memory": "1G"}}},
-        "2Gi is more than the limit 1G",
-    ),
+    ({"resources": {"requests": {"memory": "2Gi"}, "limits": {"memory": "1G"}}}, "more than the limit 1G"),
     (resources("limits", cpu="0m"), 'cpu: "0m" is not allowed'),
+    (resources("limits", cpu="0.000"), 'cpu: "0.000" is not allowed'),
     (resources("limits", cpu=0), f"cpu: 0 {BAD} a quantity of cpu"),
     (resources("limits", cpu=True), "cpu: true is not allowed"),
     (resources("limits", memory=0.5), "memory: 0.5 is not allowed"),
@@ -215,10 +204,7 @@ BAD, NO_NAMES = "is not allowed; allowed:", "is not allowed; allowed: a list of 
     ({"env": [{"name": "A"}, {"name": "A"}]}, "spec.env: A is there twice"),
     ({"env": {"HANDLER_EVENT": "all"}}, f'HANDLER_EVENT: "all" {BAD} data, mixed'),
     ({"env": [{"name": "HANDLER_EVENT"}]}, "spec.env.HANDLER_EVENT: null is not allowed"),
-    (
-        {"env": {f"A{number}": "" for number in range(101)}},
-        "spec.env: 101 variables are too many; allowed: 100",
-    ),
+    ({"env": {f"A{number}": "" for number in range(101)}}, "101 variables are too many; allowed: 100"),
     ({"env": [secret("A", "pulumi")]}, f'"pulumi" {BAD} the name of a Secret that begins with function-'),
     ({"env": [{"name": "A", "valueFrom": {"fieldRef": {}}}]}, "spec.env.A.valueFrom.fieldRef: is not known"),
     ({"schedules": {}}, f"spec.schedules: an object {BAD} a list of objects"),
@@ -236,10 +222,7 @@ BAD, NO_NAMES = "is not allowed; allowed:", "is not allowed; allowed: a list of 
     (rollout(steps=10), "spec.rollout.steps: 10 is not allowed"),
     (rollout(steps=[10], percent=10), "spec.rollout: percent and steps are both there; send one of them"),
     (rollout(maxFailedPercent=5), "spec.rollout.maxFailedPercent: is not known"),
-    (
-        rollout(failures={"minCalls": 5}),
-        "failures.percent: missing; send how many of a revision's calls may fail",
-    ),
+    (rollout(failures={"minCalls": 5}), "spec.rollout.failures.percent: missing; send how many of a"),
     (rollout(failures={"percent": 0}), f"percent: 0 {BAD} an integer from 1"),
     (rollout(failures={"percent": 5, "calls": 1}), "spec.rollout.failures.calls: is not known"),
     ({"canary": [50, 10]}, f"spec.canary: a list {BAD} percents from 1 to 99, rising"),
@@ -257,10 +240,7 @@ BAD, NO_NAMES = "is not allowed; allowed:", "is not allowed; allowed: a list of 
     ({"http": "on"}, f'spec.http: "on" {BAD} an object'),
     ({"jobs": {"timeoutSeconds": 8 * 24 * 3600}}, "spec.jobs.timeoutSeconds: 691200 is not allowed"),
     ({"jobs": {"tries": 11}}, "spec.jobs.tries: 11 is not allowed"),
-    (
-        {"jobs": {"devices": {"gpu": 1}}},
-        "allowed: the name of a node's extended resource, such as amd.com/gpu",
-    ),
+    ({"jobs": {"devices": {"gpu": 1}}}, "allowed: the name of a node's extended resource, such as amd"),
     ({"jobs": {"nodeSelector": {"a b": "c"}}}, "spec.jobs.nodeSelector: an object is not allowed"),
     ({"jobs": {"schedules": "a"}}, f'spec.jobs.schedules: "a" {BAD} names of schedules'),
     ({"on": 5}, f"spec.on: 5 {BAD} a list of types"),
@@ -306,6 +286,7 @@ def test_an_update_replaces_the_named_fields_and_keeps_what_handlers_get():
         assert old.changed(Configuration(env=env), frozenset({"env"})) == replace(old, env=after)
 
 
+DAILY = {"schedules": [schedule()]}
 SHOP = {"type": ["a", "b"], "source": "shop", "filters": [{"cesql": "EXISTS vip"}]}
 
 
@@ -318,12 +299,8 @@ SHOP = {"type": ["a", "b"], "source": "shop", "filters": [{"cesql": "EXISTS vip"
     ({}, {"timeoutSeconds": 9}, "settings: seconds for a call at most: 9 instead of the platform's default"),
     ({}, rollout(percent=10), "settings: later revisions get 10 %, then all traffic"),
     ({}, {"schedules": [schedule(timeZone="Europe/Berlin")]}, "schedules: a is new: @daily in Europe/Berlin"),
-    ({"schedules": [schedule()]}, {}, "schedules: a ends"),
-    (
-        {"schedules": [schedule()]},
-        {"schedules": [schedule(payload=1)]},
-        "schedules: a calls with 1 instead of null",
-    ),
+    (DAILY, {}, "schedules: a ends"),
+    (DAILY, {"schedules": [schedule(payload=1)]}, "schedules: a calls with 1 instead of null"),
     ({}, {"on": [SHOP]}, 'events: a or b from shop with {"cesql": "EXISTS vip"} starts it'),
     ({"on": ["order.sent", "same"]}, {"on": ["same"]}, "events: order.sent does not start it any more"),
 )

@@ -27,6 +27,7 @@ from tests.cluster.server import Server, declared_objects
 from tests.emulator.apiserver.running import local_server
 
 STACK, CONFIG, BUILDING = "fn-t1-p1", "lambda-t1-p1-config", replace(STATE, build=BUILD)
+CONFIG_MAP = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": CONFIG}}
 KNATIVE = {"services": "serving", "triggers": "eventing", "pingsources": "sources"}
 GROUPS = {
     "configmaps": "api",
@@ -144,8 +145,7 @@ def test_an_unanswered_update_is_repeated_and_an_object_deleted_by_hand_comes_ba
 
 
 def test_an_object_of_somebody_else_is_not_taken_over(site):
-    theirs = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": CONFIG}, "data": {"theirs": "1"}}
-    site.server.call(site.path("configmaps", ""), theirs)
+    site.server.call(site.path("configmaps", ""), {**CONFIG_MAP, "data": {"theirs": "1"}})
     for _ in range(2):
         with pytest.raises(DeployFailed) as error:
             site.up(running())
@@ -156,12 +156,7 @@ def test_an_object_of_somebody_else_is_not_taken_over(site):
 def test_fields_that_another_manager_owns_are_changed_and_removed(site):
     site.up(running(), function_report_refused=True)
     ours, path = site.get("configmaps", CONFIG)["data"], site.path("configmaps", CONFIG)
-    theirs = {
-        "apiVersion": "v1",
-        "kind": "ConfigMap",
-        "metadata": {"name": CONFIG},
-        "data": ours | {"HANDLER": "x", "MORE": "x"},
-    }
+    theirs = {**CONFIG_MAP, "data": ours | {"HANDLER": "x", "MORE": "x"}}
     site.server._send(
         "PATCH", f"{path}?fieldManager=gitops&force=true", theirs, kind="application/apply-patch+yaml"
     )

@@ -254,12 +254,8 @@ def test_a_state_that_is_not_understood_is_left_as_it_is(state, why, site):
 
 
 def job(name, is_finished=False):
-    manifest = {
-        "apiVersion": "batch/v1",
-        "kind": "Job",
-        "metadata": {"name": name, "namespace": "n"},
-        "spec": {"of": name},
-    }
+    metadata = {"name": name, "namespace": "n"}
+    manifest = {"apiVersion": "batch/v1", "kind": "Job", "metadata": metadata, "spec": {"of": name}}
     return program(
         kubernetes_resource("job", manifest, ignore_changes=("metadata", "spec") * is_finished), of=name
     )

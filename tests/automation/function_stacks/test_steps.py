@@ -40,12 +40,8 @@ def test_a_merge_patch_removes_what_is_declared_no_more(before, after, whole, ch
 
 
 def manifest(kind, name="a", **spec):
-    return {
-        "apiVersion": KINDS[kind],
-        "kind": kind,
-        "metadata": {"name": name, "namespace": "n"},
-        "spec": {"x": 1, **spec},
-    }
+    metadata = {"name": name, "namespace": "n"}
+    return {"apiVersion": KINDS[kind], "kind": kind, "metadata": metadata, "spec": {"x": 1, **spec}}
 
 
 @cases(
@@ -88,10 +84,8 @@ async def test_functions_are_listed_by_page_and_filter_and_only_changed_stacks_a
     assert (first, found(limit=2, after=after)) == ("greeter mailer", ("orders", ""))
     queries = ({"text": "TP1/Mail"}, {"phase": "building"}, {"phase": "deployed"}, {"third_party_id": "tp2"})
     assert [found(**query)[0] for query in queries] == ["mailer", "greeter mailer orders", "", ""]
-    assert [functions.named(f"lambda-tp1-{name}") for name in ("greeter", "nobody")] == [
-        FunctionId("tp1", "greeter"),
-        None,
-    ]
+    assert functions.named("lambda-tp1-greeter") == FunctionId("tp1", "greeter")
+    assert functions.named("lambda-tp1-nobody") is None
     await world.send(world.build_start(function=FunctionId("tp1", "mailer"), force=True))
     read, outputs = [], world.engine.outputs
     world.engine.outputs = lambda stack: read.append(stack) or outputs(stack)

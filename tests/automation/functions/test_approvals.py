@@ -89,11 +89,7 @@ NOTHING, TWO_STEPS, MORE_JOBS = plan(), plan(step(), step("create", "Job")), wit
     ('"monthly_usd_above": 1000', with_jobs(None, FOUR), True),
     ('"cores_above": 1', with_jobs(FOUR, ONE), False),
     ('"cores_above": 1', with_jobs(FOUR, FOUR), False),
-    (
-        '"cores_above": 41',
-        with_jobs(FOUR, FOUR, *updating(service(1, "100m"), service(20, "100m")).steps),
-        True,
-    ),
+    ('"cores_above": 41', with_jobs(FOUR, FOUR, *updating(service(1, "100m"), service(2)).steps), True),
     ('"more_than": 0', MORE_JOBS, True),
     ('"kinds": ["Job"]', MORE_JOBS, False),
     ('"steps": ["delete"]', MORE_JOBS, False),
@@ -110,6 +106,8 @@ def test_demand_is_that_of_all_containers_of_a_knative_service_at_its_maximum_sc
 
 
 READS = {"rules": [{"verbs": ["get", "list"], "resources": ["pods"]}]}
+SECRET = {"apiGroups": [""], "resources": ["secrets"], "verbs": ["get"], "resourceNames": ["s"]}
+METRICS = {"nonResourceURLs": ["/metrics"], "verbs": ["get"]}
 ACCOUNT = {"kind": "ServiceAccount", "name": "f", "namespace": "ns"}
 BINDS = {"roleRef": {"kind": "Role", "name": "admin"}, "subjects": [ACCOUNT]}
 
@@ -117,11 +115,22 @@ BINDS = {"roleRef": {"kind": "Role", "name": "admin"}, "subjects": [ACCOUNT]}
 @cases(
     ("Role", READS, ["Role ns/reader: get pods", "Role ns/reader: list pods"]),
     ("RoleBinding", BINDS, ["ServiceAccount ns/f: has Role admin by RoleBinding ns/reader"]),
+    ("ClusterRole", {"rules": [SECRET]}, ["ClusterRole ns/reader: get secrets named s"]),
+    ("ClusterRole", {"rules": [METRICS]}, ["ClusterRole ns/reader: get /metrics"]),
+    ("ServiceAccount", BOUND, ["ServiceAccount a: takes on arn:aws:iam::1:role/r"]),
     ("ConfigMap", {}, []),
 )
 def test_rights_are_listed_by_their_holder(kind, fields, rights):
     manifest = {"kind": kind, "metadata": {"name": "reader", "namespace": "ns"}, **fields}
     assert list(map(str, granted(manifest))) == rights
+
+
+def test_a_plan_of_a_changed_role_has_gained_and_lost_rights():
+    jobs = {"apiGroups": ["batch"], "resources": ["jobs"]}
+    rules = (jobs | {"verbs": ["get", verb]} for verb in ("list", "create"))
+    told = updating(*({"kind": "Role", "metadata": {"name": "r"}, "rules": [one]} for one in rules)).as_json()
+    assert told["rights_gained"] == ["Role r: create jobs.batch"]
+    assert told["rights_lost"] == ["Role r: list jobs.batch"]
 
 
 def test_a_plan_counts_its_steps_and_names_new_connections():
@@ -184,6 +193,7 @@ DELETES, CANCELS = "deletes: the function, with revision 3", "its runs that wait
 FIRST, BUILDING = replace(GROWN, deployment=GROWN.previous[0]), replace(GROWN, build=worlds.build("v4"))
 RUNS, CONFIG = plan(runs={2: 40, 1: 1}), plan(step("update", "ConfigMap"))
 CONTINUED = "runs: durable runs end on the revision where they began: 1 on revision 1, 40 on revision 2"
+GIVEN_UP = "replaces: build build-1, which is given up"
 NEWER, ENDED = worlds.build("v5", job="another"), worlds.build("v4", BuildStatus.SUCCEEDED)
 
 
@@ -197,10 +207,7 @@ NEWER, ENDED = worlds.build("v5", job="another"), worlds.build("v4", BuildStatus
     ({"after": worlds.deleted(), "before": replace(GROWN, jobs=ONE)}, [f"{DELETES}; {CANCELS} to their end"]),
     ({"after": worlds.deleted(), "planned": RUNS}, [DELETES, "runs: 41 durable runs are stopped"]),
     ({"planned": RUNS}, [CONTINUED]),
-    (
-        {"after": replace(GROWN, build=NEWER), "before": BUILDING},
-        ["replaces: build build-1, which is given up"],
-    ),
+    ({"after": replace(GROWN, build=NEWER), "before": BUILDING}, [GIVEN_UP]),
     ({"after": replace(GROWN, build=ENDED), "before": BUILDING}, []),
     ({"planned": CONFIG}, ["objects: ConfigMap i: the platform writes them anew"]),
 )

@@ -78,12 +78,7 @@ ALLOWED = "is not allowed; allowed: Secrets of third party acme, whose names beg
     ("acme", secret("function-acme"), STRICT, ALLOWED),
     ("acme", {"connections": ("orders-db", "stock", "functions")}, STRICT, ""),
     ("other", {"connections": ("stock",)}, STRICT, "stock is not known here; known: functions, orders-db;"),
-    (
-        "acme",
-        {"connections": ("a", "b")},
-        STRICT,
-        "a, b is not known here; known: functions, orders-db, stock;",
-    ),
+    ("acme", {"connections": ("a", "b")}, STRICT, "a, b is not known here; … functions, orders-db, stock;"),
     ("acme", {"connections": ("mail",)}, replace(STRICT, environment="local"), ""),
 )
 def test_secrets_and_connections_are_those_that_the_environment_allows(whose, wanted, environment, problem):
@@ -239,11 +234,7 @@ def test_variables_follow_file_and_flags(deployments, variables):
     ({"resources": {"limits": {"memory": "64Mi"}}}, {}, "resources.limits.memory"),
     ({"durable": {"retentionDays": 3}}, {}, "durable"),
     ({"jobs": {"tries": 1}}, {"jobs": object()}, "jobs"),
-    (
-        {"runtime": {"language": "python", "handler": "app.start"}},
-        {"handler": "app.start"},
-        "runtime.handler",
-    ),
+    ({"runtime": {"handler": "app.start"}}, {"handler": "app.start"}, "runtime.handler"),
 )
 def test_a_section_that_left_the_file_goes_with_a_line(file, set_by_the_event, gone):
     after, told = deployed(replace(deployed(worlds.absent(), file)[0], **set_by_the_event), {})

@@ -273,12 +273,7 @@ def test_an_event_of_others_needs_the_rights_of_a_call():
 
 
 @cases(
-    (
-        RETRY,
-        {"reason": "the index was down", "force": True, "build_id": "b", "context_id": "c"},
-        {},
-        "operate",
-    ),
+    (RETRY, {"reason": "it was down", "force": True, "build_id": "b", "context_id": "c"}, {}, "operate"),
     (RETRY, {"s3_bucket": "others"}, {}, "deploy"),
     (RETRY, {"s3_prefix": "global/parser/draft/"}, {}, "deploy"),
     (RETRY, {"s3Prefix": "global/parser/draft/"}, {}, "deploy"),

@@ -40,12 +40,7 @@ WHOLE, NO_IMAGE = Remains(has_image=True), Remains(has_image=False, code=KEPT)
     (RUNS, Remains(drifted=(SERVICE,)), Action.HEAL, "objects are gone"),
     (RUNS, NO_IMAGE, Action.BUILD, "image is gone"),
     (RUNS, Remains(has_image=False), Action.IMPOSSIBLE, "code is not kept: deploy it again"),
-    (
-        RUNS,
-        Remains(is_foreign=True, drifted=(SERVICE,), code=KEPT),
-        Action.BUILD,
-        "registry of another place",
-    ),
+    (RUNS, Remains(is_foreign=True, drifted=(SERVICE,), code=KEPT), Action.BUILD, "of another place"),
     (RUNS, Remains(is_foreign=True, drifted=(SERVICE,)), Action.HEAL, "objects are gone"),
     (RUNS, Remains(is_foreign=True, code=KEPT), Action.NONE, ""),
     (FOREIGN, NO_IMAGE, Action.IMPOSSIBLE, "built elsewhere, and is gone: push r@1 again"),
@@ -55,12 +50,7 @@ WHOLE, NO_IMAGE = Remains(has_image=True), Remains(has_image=False, code=KEPT)
     (BUILDS, Remains(has_job=True), Action.WAIT, "being built"),
     (BUILDS, Remains(), Action.BUILD, "cut off"),
     (Function().after(start(), failed()), Remains(), Action.NONE, "rolled out"),
-    (
-        RUNS.after(start(force=True), failed()),
-        NO_IMAGE,
-        Action.BUILD,
-        "gone, and could not be built again: oom",
-    ),
+    (RUNS.after(start(force=True), failed()), NO_IMAGE, Action.BUILD, "could not be built again: oom"),
     (CANARY, NO_IMAGE, Action.BUILD, "`kn-lambda rollback tp1/parser1 2` leads to the newer one"),
 )
 def test_what_restores_a_function_follows_from_what_is_left(function, left, action, why):

@@ -34,9 +34,9 @@ LIMIT = FailureLimit(percent=5, min_calls=20, watch_seconds=300)
 WATCHING = RolloutPolicy(failures=LIMIT)
 IN_STEPS = RolloutPolicy(steps=(10,), pause_seconds=60, failures=LIMIT)
 THIRD, FOURTH = "fn-00003", "fn-00004"
-NEW, SOUND = Function(), Function(sound())
+NEW, SOUND, PAUSES = Function(), Function(sound()), Function(sound(CANARY))
 PLAIN = SOUND.after(image())
-STEPS = Function(sound(CANARY)).after(image())
+STEPS = PAUSES.after(image())
 """Revision 4 gets 10 %, 50 % and all, a minute each, and has to be ready within 300 s."""
 WAITS = Function(sound(RolloutPolicy(steps=(20,)))).after(image(), ready(5))
 WATCHED, WATCHED_CANARY = (SOUND.after(image(), ready(5), policy=one) for one in (WATCHING, IN_STEPS))
@@ -69,17 +69,9 @@ def calls(count, failures):
     replaced_by_another_canary=(STEPS, [ready(5), ANOTHER], (10, THIRD)),
     the_first_has_nobody_to_share_with=(NEW, [image(configuration=Configuration(rollout=CANARY))], (100, "")),
     steps_of_one_deployment=(SOUND, [image(canary=(10, 50)), ready(5)], (10, THIRD)),
-    not_of_the_next=(
-        SOUND,
-        [image(canary=(10,)), ready(5), promote(), configure(min_scale=1)],
-        (100, FOURTH),
-    ),
-    with_the_functions_pause=(
-        Function(sound(CANARY)),
-        [image(canary=(30,)), ready(5), ready(64)],
-        (30, THIRD),
-    ),
-    and_none_of_its_steps=(Function(sound(CANARY)), [image(canary=(30,)), ready(5), ready(65)], None),
+    not_the_next=(SOUND, [image(canary=(10,)), ready(5), promote(), configure(min_scale=1)], (100, FOURTH)),
+    with_the_functions_pause=(PAUSES, [image(canary=(30,)), ready(5), ready(64)], (30, THIRD)),
+    and_none_of_its_steps=(PAUSES, [image(canary=(30,)), ready(5), ready(65)], None),
     steps_of_a_build_joined_and_retried=(SOUND, [ONCE, code("v8"), failed(), RETRY, built()], (20, THIRD)),
     not_of_the_next_build=(SOUND, [ONCE, built(), ready(), promote(), code("v9"), built()], (100, FOURTH)),
     nor_of_one_that_supersedes_it=(SOUND, [ONCE, code("v9"), built()], (100, THIRD)),
@@ -168,10 +160,8 @@ def test_a_revision_that_fails_without_a_way_back_stays_and_may_become_ready(fun
 
 
 def healed(kind="Service", change=GONE):
-    return [
-        DriftSeen(resources=(Drifted(kind=kind, name="ns/lambda-tp1-parser1", change=change),)),
-        DriftHeal(),
-    ]
+    drifted = Drifted(kind=kind, name="ns/lambda-tp1-parser1", change=change)
+    return [DriftSeen(resources=(drifted,)), DriftHeal()]
 
 
 def test_a_service_that_is_made_again_has_other_names_for_its_revisions():
@@ -184,7 +174,7 @@ def test_a_service_that_is_made_again_has_other_names_for_its_revisions():
     assert before.after(healed("Trigger", CHANGED)).revision == before.revision
 
 
-HASTY = Function(sound(CANARY)).after(image(reason="faster"), ready(5))
+HASTY = PAUSES.after(image(reason="faster"), ready(5))
 
 
 @cases(

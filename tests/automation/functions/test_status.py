@@ -110,6 +110,7 @@ def test_a_function_is_ready_and_nothing_else(found, seen):
 
 
 NO_NODE, NOT_YET = changed(STARTS, "rollout", waits="no node"), "revision 4 is not ready yet"
+BROKEN = "revision 4 does not work"
 CRASHES, MISSPELT = (changed(STARTS, "rollout", failure=one) for one in ("exit code 1", SYNTAX))
 QUEUED = changed(BUILDS, "build", status="queued", queue={"position": 2, "waiting": 5})
 EXPOSED = describe(replace(sound(), exposure=EXPOSURE))
@@ -118,13 +119,8 @@ EXPOSED = describe(replace(sound(), exposure=EXPOSURE))
 @cases(
     (changed(WAITS, "rollout", ready_at=None), "ready", NOT_YET, ""),
     (NO_NODE, "updating", f"{NOT_YET}: no node", ""),
-    (CRASHES, "updating", "revision 4 does not work: exit code 1", f"rollback {F} 3"),
-    (
-        MISSPELT,
-        "updating",
-        "revision 4 does not work: SyntaxError: no colon in a/b.py, line 3",
-        f"rollback {F} 3",
-    ),
+    (CRASHES, "updating", f"{BROKEN}: exit code 1", f"rollback {F} 3"),
+    (MISSPELT, "updating", f"{BROKEN}: SyntaxError: no colon in a/b.py, line 3", f"rollback {F} 3"),
     (WAITS, "ready", "revision 4 has 10 % of the traffic and waits to be promoted", f"promote {F}"),
     (changed(BUILDS, "build", waits="no node"), "updating", "a build is under way: no node", "build logs b"),
     (QUEUED, "updating", "a build waits for its turn: it is 2 of 5 in the queue", "build logs b"),

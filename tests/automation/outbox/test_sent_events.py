@@ -46,11 +46,8 @@ class Told:
     def __init__(self, state, cause, content="v1", kinds=tuple(Kind)):
         event = cause if hasattr(cause, "meta") else None
         if event:
-            cause = (
-                worlds.ready(event, content)
-                if code_request(state, Requested(event=event), NOW)
-                else Requested(event=event)
-            )
+            cause = Requested(event=event)
+            cause = worlds.ready(event, content) if code_request(state, cause, NOW) else cause
         self.after = decide(state, cause, NOW)[0]
         config = OutboxConfig(
             kinds=frozenset(kinds), environment="dev", url_of=lambda name: f"http://{name}.test"
@@ -132,7 +129,7 @@ COMMANDS = {
     "complete": lambda id, state: worlds.complete(id, state.build),
     "fail": lambda id, state: worlds.failed(id, state.build),
     "cancel": lambda id, state: worlds.cancel(id),
-    "roll back": lambda id, state: state.previous and worlds.rollback(id),
+    "roll back": lambda id, state: state.previous and worlds.rollback(id, str(state.previous[-1].number)),
     "delete": lambda id, state: worlds.delete(id),
     "again": lambda id, state: None,
 }
@@ -159,10 +156,8 @@ def test_events_of_starts_and_ends_alternate_in_random_histories(history):
         own = [type for type in seen if type.startswith(begins[:6]) and not type.endswith("updated")]
         assert own[:1] == [begins] or not (own or is_there)
         for first, second in itertools.pairwise(own):
-            assert (first == begins) != (second == begins) or (first, second) == (
-                "build.failed",
-                "build.completed",
-            )
+            is_late_success = (first, second) == ("build.failed", "build.completed")
+            assert (first == begins) != (second == begins) or is_late_success
 
 
 @pytest.mark.parametrize("end", [BUILT, FAILED])

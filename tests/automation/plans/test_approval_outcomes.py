@@ -19,7 +19,7 @@ from automation.planning import reject
 from components.settings.approval_rules import GateSettings, InvalidRules, parse
 from tests.automation.conftest import CODE, WRAPPERS, World
 from tests.automation.tables import cases, refused
-from tests.automation.worlds import approving, dry, with_meta
+from tests.automation.worlds import NOW, approving, dry, with_meta
 from tests.searching import examples
 
 DELETING = '[{"name": "no-deleting", "when": {"steps": ["replace", "delete"], "kinds": ["Service"]}}]'
@@ -52,10 +52,7 @@ def ends(world, id="d1"):
     ("[]", ["1 to 32 rules"]),
     ('[1, {"x": 1}]', ["rule 1: give an object", "rule 2: 'x'", "rule 2: name"]),
     ('[{"name": "A b", "when": {}}]', ["name is 'A b'", "when is {}"]),
-    (
-        '[{"name": "a", "when": {"steps": ["remove"], "kind": "Job"}}]',
-        ["'kind' means nothing", "steps is ['remove']"],
-    ),
+    ('[{"when": {"steps": ["remove"], "kind": "Job"}}]', ["'kind' means nothing", "steps is ['remove']"]),
     ('[{"name": "a", "when": {"rights": "lost", "kinds": []}}]', ["kinds is []", "rights is 'lost'"]),
     ('[{"name": "a", "when": {"cores_above": -1, "gib_above": "2"}}]', ["cores_above is -1", "gib_above is"]),
     ('[{"name": "a", "when": {"more_than": true}}]', ["more_than is True"]),
@@ -84,15 +81,12 @@ async def test_an_event_that_trips_a_gate_is_parked_once_with_its_plan_and_chang
 async def test_a_parked_plan_is_emitted_as_one_alert(gated):
     config = OutboxConfig(kinds=frozenset(Kind) - {Kind.CDEVENTS}, environment="dev", url_of=str)
     after = gated.recorded
-    changes = (
-        StateChange(before=one, after=after, event=gated.deletion, now=gated.clock.now)
-        for one in (replace(after, parked=None), after)
-    )
-    told = [
-        [(one.type, one.data["annotations"]["planId"]) for one in outbox_events(each, config)]
-        for each in changes
-    ]
-    assert told == [[("io.knative.lambda.notification.alert.warning", after.parked.plan_id)], []]
+    change = StateChange(before=replace(after, parked=None), after=after, event=gated.deletion, now=NOW)
+    (alert,) = outbox_events(change, config)
+    assert alert.type == "io.knative.lambda.notification.alert.warning"
+    assert alert.data["annotations"]["planId"] == after.parked.plan_id
+    assert (alert.data["startsAt"][11:16], alert.data["endsAt"][11:16]) == ("12:05", "13:05")
+    assert outbox_events(replace(change, before=after), config) == ()
 
 
 @cases("d1", "d2")

@@ -7,11 +7,9 @@ import pytest
 from automation.errors import PlanOutdated, SourceNotFound
 from automation.events.configuration import Configuration, Schedule
 from automation.events.model import Notice
-from automation.functions.plans import granted
 from automation.planning import contents, differences
 from automation.source.build_context import pack
 from tests.automation.conftest import CODE
-from tests.automation.functions.test_approvals import updating
 from tests.automation.tables import cases, refused
 from tests.automation.worlds import approving, dry
 
@@ -113,53 +111,14 @@ async def test_a_plan_approves_no_other_code_or_configuration_and_nothing_after_
         "before": {"env": data} if runs else {},
         "after": {"env": data | {"MODE": "safe"}},
     }
-    for other in (
-        {"mode": "risky"},
-        {"max_scale": 50},
-        {"schedules": (Schedule(name="s", cron="@daily"),)},
-        {"code": CODE + b"#"},
-    ):
+    schedules = (Schedule(name="s", cron="@daily"),)
+    for other in ({"mode": "risky"}, {"max_scale": 50}, {"schedules": schedules}, {"code": CODE + b"#"}):
         assert await is_refused(event("a", **other), plan)
     assert await is_refused(event("c", "c"), await plan_of(world, event("b", "b"))), (
         "values that equal ids count"
     )
     assert (await world.send(approving(event("d"), plan))).status == "started"
     assert await is_refused(event("a"), plan)
-
-
-def role(*verbs):
-    return {
-        "kind": "Role",
-        "metadata": NAMED,
-        "rules": [{"apiGroups": ["batch"], "resources": ["jobs"], "verbs": verbs}],
-    }
-
-
-NAMED, ARN = {"namespace": "ns", "name": "r"}, {"eks.amazonaws.com/role-arn": "arn:aws:iam::1:role/r"}
-SECRET = {"apiGroups": [""], "resources": ["secrets"], "verbs": ["get"], "resourceNames": ["s"]}
-METRICS = {"nonResourceURLs": ["/metrics"], "verbs": ["get"]}
-
-
-def test_a_plan_of_a_changed_role_has_gained_and_lost_rights():
-    told = updating(role("get", "list"), role("get", "create")).as_json()
-    assert told["rights_gained"] == ["Role ns/r: create jobs.batch"]
-    assert told["rights_lost"] == ["Role ns/r: list jobs.batch"]
-
-
-@cases(
-    ({}, []),
-    (
-        {"kind": "ClusterRole", "metadata": {"name": "r"}, "rules": [SECRET]},
-        ["ClusterRole r: get secrets named s"],
-    ),
-    ({"kind": "ClusterRole", "metadata": {"name": "r"}, "rules": [METRICS]}, ["ClusterRole r: get /metrics"]),
-    (
-        {"kind": "ServiceAccount", "metadata": NAMED | {"annotations": ARN}},
-        ["ServiceAccount ns/r: takes on arn:aws:iam::1:role/r"],
-    ),
-)
-def test_rights_are_read_from_all_kinds_of_objects_that_grant_them(manifest, rights):
-    assert [str(right) for right in granted(manifest)] == rights
 
 
 TEXT = b"one\ntwo\nthree\n"
@@ -188,10 +147,5 @@ def test_changed_files_of_the_code_are_listed_with_their_lines_if_they_are_texts
 
 
 def test_the_lines_are_those_of_a_unified_diff():
-    assert compared(TEXT, b"one\nthree\nfour\n")[0].lines == (
-        "@@ -1,3 +1,3 @@",
-        " one",
-        "-two",
-        " three",
-        "+four",
-    )
+    (changed,) = compared(TEXT, b"one\nthree\nfour\n")
+    assert changed.lines == ("@@ -1,3 +1,3 @@", " one", "-two", " three", "+four")

@@ -142,12 +142,8 @@ async def test_nothing_is_decided_without_the_cluster_and_one_thing_by_two_repli
 
 @cases({}, {"observedGeneration": 1})
 def test_a_service_that_knative_has_not_reconciled_is_not_observed(status):
-    assert (
-        observed(
-            {"metadata": {"annotations": {NUMBER: "2"}, "generation": 2, "labels": {}}, "status": status}
-        )
-        is None
-    )
+    metadata = {"annotations": {NUMBER: "2"}, "generation": 2, "labels": {}}
+    assert observed({"metadata": metadata, "status": status}) is None
 
 
 async def test_rollouts_do_not_wait_for_each_other_and_a_defect_with_one_ends_no_round(knative, world):
@@ -197,6 +193,8 @@ BACK_OFF, NO_IMAGE = 'Back-off pulling image "r.test/x:1"', "the image r.test/x:
 NOT_FOUND = "ErrImagePull: rpc error: code = NotFound desc = failed to pull and unpack image "
 NOT_FOUND += '"r.test/x:1": r.test/x:1: not found'
 UNPULLED, NO_SECRET = on_a_node(reason="ImagePullBackOff", message=BACK_OFF), 'secret "function-db" not found'
+UNKNOWN_IMAGE = on_a_node(reason="ImagePullBackOff", message=f"{BACK_OFF}: {NOT_FOUND}")
+UNMADE = on_a_node(reason="CreateContainerConfigError", message=NO_SECRET)
 
 
 @cases(
@@ -207,18 +205,8 @@ UNPULLED, NO_SECRET = on_a_node(reason="ImagePullBackOff", message=BACK_OFF), 's
     ("late", [UNPULLED], 30, NO_IMAGE),
     ("late", [crashing(1, status=78, ready="True"), UNPULLED], 30, NO_IMAGE),
     ("late", [on_a_node(reason="ErrImageNeverPull")], 30, NO_IMAGE),
-    (
-        "late",
-        [on_a_node(reason="ImagePullBackOff", message=f"{BACK_OFF}: {NOT_FOUND}")],
-        30,
-        f"{NO_IMAGE}: not found",
-    ),
-    (
-        "late",
-        [on_a_node(reason="CreateContainerConfigError", message=NO_SECRET)],
-        30,
-        f"the container cannot be started: {NO_SECRET}",
-    ),
+    ("late", [UNKNOWN_IMAGE], 30, f"{NO_IMAGE}: not found"),
+    ("late", [UNMADE], 30, f"the container cannot be started: {NO_SECRET}"),
 )
 async def test_a_revision_is_given_up_for_what_its_pods_tell_after_so_many_seconds(
     tag, pods, seconds, why, knative

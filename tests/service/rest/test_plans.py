@@ -131,7 +131,7 @@ async def test_a_rejection_needs_a_reason_and_the_right_to_approve(client, world
     assert (await listed(client, "/plans"), (await client.post(path, headers=BOB)).status_code) == ([], 404)
     handled = (await client.json("/functions/zed/a"))["events"][0]
     assert handled.items() >= {"id": "delete zed/a", "status": "rejected", **why}.items()
-    assert world.automation.gate_counts()["rejected"] == 1
+    assert world.automation.parts.gates.counts()["rejected"] == 1
     again = await world.send(world.delete("delete zed/a"))
     assert (again.status, again.fields["rejected_by"]) == ("skipped", "bob")
 
