@@ -1,4 +1,4 @@
-"""Threads and places in them, shared fairly among third parties."""
+"""Threads and places in them, shared fairly among third parties, and counts that threads share."""
 
 import asyncio
 import threading

@@ -1,4 +1,4 @@
-"""What a function's specification sets, and how two of them differ."""
+"""What a function's specification sets, and that and its changes in people's words."""
 
 import json
 import re

@@ -403,6 +403,8 @@ def _secret(fields: Fields, name: str) -> SecretVariable:
     )
 
 
+# The specification as a whole, and the other commands for functions.
+
 _SECTIONS: Final = (
     *("source", "runtime", "scaling", "resources", "timeout_seconds", "env", "schedules", "on", "answers"),
     *("connections", "eventing", "build", "calls", "try", "rollout", "canary", "jobs", "durable", "http"),

@@ -52,7 +52,7 @@ from automation.events.types import LEGACY, NEWER, PING, TYPES, UNVERSIONED
 from automation.source.languages import RUNTIMES
 from components.settings.scan import SEVERITIES
 
-# Parses the `scan` of a build result and records every problem.
+# Parses events about builds: requests, cancellations, and results with their scans.
 
 _MOST: Final = 1_000_000
 _MESSAGE_CHARACTERS: Final = 500
@@ -372,6 +372,9 @@ RULES: Final[Mapping[str, Rule]] = {
     PING: _LATER,
 }
 """Rule of each event type."""
+
+
+# Any event: its attributes, and the rule of its type.
 
 
 def parse(

@@ -1,4 +1,4 @@
-"""Transitions by commands: deployed, rolled back, deleted; and what an environment allows."""
+"""Transitions of deployments: made, rolled back, deleted, healed; and what an environment allows."""
 
 import datetime
 from dataclasses import replace

@@ -334,6 +334,9 @@ class CodeChange:
         }
 
 
+# A plan that waits for approval, as a function's record stores it.
+
+
 @dataclass(frozen=True, kw_only=True)
 class PendingApproval:
     """An event that waits for approval because of its plan, and a summary of that plan."""

@@ -1,4 +1,4 @@
-"""Rollouts: a new revision gets the traffic in steps, or is given up; and which revisions are remembered."""
+"""Rollouts: a new revision is tried, gets the traffic in steps, or is given up; and which are remembered."""
 
 import datetime
 from collections.abc import Callable

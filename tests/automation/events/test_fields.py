@@ -145,7 +145,7 @@ def test_data_without_a_payload_is_the_payload_and_a_repeated_event_is_one_call(
 
 def test_an_event_may_set_limits_for_its_run():
     changes = read(JOB, data(JOB, payload=1, job={"tries": 3})).changes
-    assert (changes.tries, changes.timeout_seconds) == (3, None)
+    assert (changes.tries, changes.timeout_seconds, changes.node_selector) == (3, None, None)
 
 
 def event(reason, version="1", message="m", **more):

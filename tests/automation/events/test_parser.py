@@ -83,6 +83,7 @@ def test_attributes_are_kept_and_times_are_in_utc():
     ("time", ["", "yesterday", "2026-01-31", "2026-01-31T12:00:00", "9999-12-31T23:59:59-23:59"]),
     ("time", [1, datetime.datetime(2026, 1, 1)]),
     ("subject", ["a\nb"]),
+    ("dryrun", ["yes", 2]),
 )
 def test_a_bad_attribute_is_refused(name, values):
     assert {problems(START, IDS, **{name: value})[0].partition(": ")[0] for value in values} == {name}

@@ -248,6 +248,11 @@ BAD, NO_NAMES = "is not allowed; allowed:", "is not allowed; allowed: a list of 
     ({"on": ["*.paid"]}, "'*' stands at the end, for any rest; filters can do more"),
     ({"on": [{"filters": [{"like": {}}]}]}, "like is no filter; allowed: exact, prefix, suffix"),
     ({"on": ["a"] * 21}, "spec.on: too much; at most 20 entries"),
+    ({"on": [5]}, f"spec.on[0]: 5 {BAD} a type, or an object"),
+    ({"on": [{"type": 5}]}, f"spec.on[0].type: 5 {BAD} 1 to 1024"),
+    ({"on": [{"filters": 5}]}, f"spec.on[0].filters: 5 {BAD} a list of filters"),
+    ({"calls": {"mask": 5}}, f"spec.calls.mask: 5 {BAD} a list of"),
+    (source("inline", code=5), f"spec.source.inline.code: 5 {BAD} the handler's source"),
     ({"answers": {"mayCircle": True}}, "spec.answers.types: missing"),
 )
 def test_a_mistake_is_reported_with_what_is_allowed(sections, told):

@@ -236,6 +236,13 @@ def test_deliveries_are_scheduled_once_for_updates_in_a_row(monkeypatch, is_take
     assert [call.args[0] for call in schedule.call_args_list] == ["stack"] * visits
 
 
+def test_records_are_cleared_of_sent_events_one_after_the_other_with_a_pause(monkeypatch):
+    monkeypatch.setattr(outbox, "time", Mock(monotonic=lambda: 100))
+    (box := outbox.Outbox(None, None)).start((settled := []).append)
+    assert [box._attend(stack) for stack in "abcb"] == [None, pytest.approx(0.2), pytest.approx(0.4), None]
+    assert settled == ["a", "b"]
+
+
 def test_retries_begin_after_a_quarter_of_a_second_and_double_with_each_failure_in_a_row():
     down = DependencyUnavailable("down")
     sender = outbox.OutboxSender("outbox", Mock(side_effect=[down, down, None, down]))
