@@ -15,7 +15,7 @@ from requests.adapters import BaseAdapter, HTTPAdapter
 
 from automation import schemas
 from automation.events.model import Sender
-from automation.events.parser import _RULES, NOTICES, SERVED
+from automation.events.parser import _RULES, SERVED
 from automation.events.types import TYPES
 from service import openapi
 from service.app import create_app
@@ -158,8 +158,7 @@ def tried():
     """Return the types to try: one for each way in which data is read, in a long search all."""
     by_reader = {}
     for name in SERVED:
-        reader = _RULES[name].build
-        by_reader.setdefault("notice" if reader in NOTICES else reader.__qualname__, name)
+        by_reader.setdefault(_RULES[name].build.__qualname__, name)
     return SERVED if SEARCHING else by_reader.values()
 
 
