@@ -8,6 +8,7 @@ import tempfile
 import urllib.request
 import uuid
 from collections.abc import Callable, Iterator
+from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import AbstractContextManager
 from pathlib import Path
 
@@ -118,22 +119,31 @@ def make(
     real_kubeconfig: str,
     shared_providers: KubernetesProviders,
     tmp_path_factory: pytest.TempPathFactory,
-) -> Make:
+) -> Iterator[Make]:
     """Makes environments with these keys of the stack, each with its service ready; destroyed afterwards.
 
-    Each is `dev`, in a namespace of a random name, and has a relay of its own.
+    Each is `dev`, in a namespace of a random name, and has a relay of its own. The next test does not wait
+    for the half minute in which a namespace goes.
     """
+    ends: list[Future[None]] = []
 
     @contextlib.contextmanager
     def made(**keys: str) -> Iterator[Environment]:
         folder = tmp_path_factory.mktemp("platform")
         engine = Engine(FileBackend(str(folder)), {"kubernetes": shared_providers}, passphrase="tests")
-        with running(HOST) as relay:
+        config, held = {"kubernetes:kubeconfig": real_kubeconfig}, contextlib.ExitStack()
+        try:
+            relay = held.enter_context(running(HOST))
             texts = settings(images, storage[0], relay.url, registries) | keys
-            with up(texts, engine, {"kubernetes:kubeconfig": real_kubeconfig}, server, relay) as namespace:
-                yield Environment(namespace, server, relay, storage[1])
+            namespace = held.enter_context(up(texts, engine, config, server, relay))
+            yield Environment(namespace, server, relay, storage[1])
+        finally:
+            ends.append(threads.submit(held.close))
 
-    return made
+    with ThreadPoolExecutor() as threads:
+        yield made
+    for end in ends:
+        end.result()
 
 
 @pytest.fixture(scope="session")

@@ -157,7 +157,8 @@ class Builder:
         reference = f"{self._registry}/{OWN}/{name}"
         self._run("tag", image, f"localhost/{name}")
         digest = self._folder / "digest"
-        self._run("push", "--tls-verify=false", "--digestfile", digest, image, f"docker://{reference}:1")
+        options = ("--tls-verify=false", "--compression-level=1", f"--digestfile={digest}")
+        self._run("push", *options, image, f"docker://{reference}:1")
         self._references.append(f"{reference}@{digest.read_text()}")
         return self._references[-1]
 

@@ -1,5 +1,6 @@
 """Packages that others have published, for builds in pods, which reach the tests' own registries only."""
 
+import json
 import os
 import re
 import shutil
@@ -34,10 +35,18 @@ def _python(project: Path, folder: Path, _: str) -> dict[str, bytes]:
 def _npm(project: Path, folder: Path, url: str) -> dict[str, bytes]:
     shutil.copy(project / "package.json", folder)
     _run("npm", "install", "--no-audit", "--no-fund", "--ignore-scripts", f"--prefix={folder}")
-    found = {}
-    for package in (each.parent for each in folder.glob("node_modules/*/package.json")):
-        files = {str(path.relative_to(package)): path.read_bytes() for path in package.rglob("*.*")}
-        found |= npm_package(url, files)
+    found: dict[str, bytes] = {}
+    for package in (each.parent for each in folder.glob("**/node_modules/*/package.json")):
+        paths = (path.relative_to(package) for path in package.rglob("*") if path.is_file())
+        files = {
+            str(path): (package / path).read_bytes() for path in paths if "node_modules" not in path.parts
+        }
+        (name, about), tarball = npm_package(url, files).items()
+        if name in found:  # in another version
+            packument = json.loads(about)
+            packument["versions"] |= json.loads(found[name])["versions"]
+            about = json.dumps(packument).encode()
+        found |= dict([(name, about), tarball])
     return found
 
 

@@ -1,6 +1,8 @@
 """Where code alone has changed, a Job or the service makes the image that a build would give."""
 
+import functools
 import gzip
+import hashlib
 import io
 import json
 import shutil
@@ -104,12 +106,20 @@ def contents(environment: Environment, build: dict) -> tuple:
     config = json.loads(fetched(f"{repository}/blobs/{manifest['config']['digest']}"))
     files = {}
     for layer in manifest["layers"]:
-        packed = gzip.decompress(fetched(f"{repository}/blobs/{layer['digest']}"))
-        with tarfile.open(fileobj=io.BytesIO(packed)) as members:
-            for member in members:
-                told = members.extractfile(member).read() if member.isfile() else member.linkname
-                files[member.name.strip("/")] = member.type, member.mode, member.uid, member.gid, told
+        files |= files_of(f"{repository}/blobs/{layer['digest']}")
     return files, config["config"]
+
+
+@functools.cache  # all images have the same base
+def files_of(layer: str) -> dict[str, tuple]:
+    files = {}
+    with tarfile.open(fileobj=io.BytesIO(gzip.decompress(fetched(layer)))) as members:
+        for member in members:
+            told = member.linkname
+            if member.isfile():
+                told = hashlib.file_digest(members.extractfile(member), "sha256").hexdigest()
+            files[member.name.strip("/")] = member.type, member.mode, member.uid, member.gid, told
+    return files
 
 
 def fetched(path: str) -> bytes:

@@ -7,8 +7,11 @@ from collections.abc import Iterator
 import pytest
 
 from tests.cluster.server import eventually
+from tests.node import published
 from tests.node.conftest import Make
 from tests.node.environment import Environment
+from tests.node.web_projects import WEB_PROJECTS
+from tests.registries import Registries
 
 SERVING = "/apis/serving.knative.dev/v1/namespaces/{}/services"
 
@@ -18,46 +21,45 @@ pytestmark = [pytest.mark.node, pytest.mark.timeout(450)]
 @pytest.fixture(scope="module")
 def environment(make: Make) -> Iterator[Environment]:
     """One of their own: other tests use up the common one's quota of functions."""
-    with make() as made:
+    with make(buildRequestsMillicores="100", buildThirdPartyLimit="5") as made:
         yield made
 
 
-WSGI = """def app(environ, start_response):
-    start_response("200 OK", [])
-    return [environ["PATH_INFO"].encode()]
-"""
-FETCH = "export default { fetch: (request) => new Response(new URL(request.url).pathname) };\n"
-MUX = """package main
+@pytest.fixture(scope="module")
+def started(
+    environment: Environment, registries: Registries, tmp_path_factory: pytest.TempPathFactory
+) -> dict[str, str]:
+    """The Knative Service of each project whose language is here; all are built at once."""
+    found = {}
+    for name, project in WEB_PROJECTS.items():
+        if shutil.which(project.tool):
+            folder = tmp_path_factory.mktemp(name)
+            for path, text in project.files.items():
+                (folder / path).write_text(text)
+            published.offer(registries, folder, tmp_path_factory.mktemp("packages"))
+            environment.put_files(name, project.files)
+            found[name] = environment.send("build.start", name)["service_name"]
+    return found
 
-import "net/http"
 
-func main() {
-	http.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) { w.Write([]byte(r.URL.Path)) })
-	http.ListenAndServe(":3000", nil)
-}
-"""
-
-
-@pytest.mark.parametrize(
-    ("program", "file", "code"),
-    [("python3", "app.py", WSGI), ("node", "index.mjs", FETCH), ("go", "main.go", MUX)],
-    ids=["python", "nodejs", "go"],
-)
-def test_a_web_application_has_all_paths_but_the_platforms_own(
-    environment: Environment, program, file, code
+@pytest.mark.parametrize("name", WEB_PROJECTS)
+def test_a_web_application_answers_and_is_counted(
+    environment: Environment, started: dict[str, str], name: str
 ) -> None:
-    if not shutil.which(program):
-        pytest.skip(f"{program} is not on the PATH")
-    name = f"web-{program}"
-    environment.put_files(name, {file: code})
-    service = environment.send("build.start", name)["service_name"]
+    project = WEB_PROJECTS[name]
+    if name not in started:
+        pytest.skip(f"{project.tool} is not on the PATH")
     eventually(lambda: environment.reported("build.complete", name), seconds=180)
+    template = environment.get(f"{SERVING}/{started[name]}")["spec"]["template"]
+    metrics = "/metrics" if name.startswith("url-") else "/_knative-lambda/metrics"
 
-    with environment.running(service, environment.get(f"{SERVING}/{service}")["spec"]["template"]) as url:
-        answers = []
-        for path in ("/orders/17", "/health", "/_knative-lambda/metrics"):
-            with urllib.request.urlopen(url.rstrip("/") + path, timeout=40) as answer:
-                answers.append(answer.read().decode())
+    with environment.running(started[name], template) as url:
+        answer, counted = (get(url + path) for path in (project.path, metrics))
 
-    assert answers[:2] == ["/orders/17", "/health"]
-    assert "knative_lambda_function_invocations_total" in answers[2]
+    assert answer == project.answer
+    assert "knative_lambda_function_invocations_total" in counted
+
+
+def get(url: str) -> str:
+    with urllib.request.urlopen(url, timeout=40) as answer:
+        return answer.read().decode()
