@@ -10,17 +10,29 @@ import time
 import uuid
 from argparse import Namespace
 from collections.abc import Callable, Iterator, Mapping
+from datetime import UTC, datetime
+from difflib import get_close_matches
 from pathlib import Path
 from typing import Any, Final, Self
-from urllib.parse import quote, urlencode, urlsplit
+from urllib.parse import quote, urlencode, urljoin, urlsplit
 
-from kn_lambda import versions
 from kn_lambda.errors import CommandError, Exit, NotReached
+from kn_lambda.function_names import ids_of, name_of, named
 from kn_lambda.output import Output
-from kn_lambda.port_forwarding import Tunnel
 from kn_lambda.proxies import Way
-from kn_lambda.response_errors import Answer, not_ours, refusal
-from kn_lambda.retries import ALIVE_SECONDS, NOBODY, UPLOADS, Patience, asked_seconds, is_away, is_temporary
+from kn_lambda.responses import (
+    ALIVE_SECONDS,
+    NOBODY,
+    UPLOADS,
+    Answer,
+    Patience,
+    asked_seconds,
+    is_away,
+    is_temporary,
+    not_ours,
+    other_version,
+    refusal,
+)
 from kn_lambda.settings import Settings, address, find
 
 EVENT: Final = "application/cloudevents+json"
@@ -28,9 +40,10 @@ SOURCE: Final = "kn-lambda"
 CALL: Final = "io.knative.lambda.invoke.sync"
 """Type of an event that the function itself answers."""
 _UNKNOWN: Final = re.compile(r"^there is no function ([\w.-]+/[\w.-]+)")
+_STREAM: Final = "text/event-stream"
 _ANSWER_SECONDS: Final = 60
 _VERSION_SECONDS: Final = 1
-_SAFE: Final = "-._~"
+_PAGE: Final = 100
 _BROKEN: Final = (BrokenPipeError, ConnectionResetError, ssl.SSLEOFError)
 
 
@@ -41,8 +54,7 @@ class Service:
         """`say` takes messages for the user. Raises CommandError."""
         self.settings = settings
         self._say = say
-        self._token = settings.token
-        self._tunnel: Tunnel | None = None
+        self._tunnel = None
         self._has_answered = False
         if not (settings.server or settings.kube):
             raise CommandError(
@@ -51,6 +63,8 @@ class Service:
                 "start a local platform with `run`, or add a service with `context set`",
             )
         if not settings.server:
+            from kn_lambda.port_forwarding import Tunnel
+
             self._tunnel = Tunnel(settings.kube, say)
         self.url = self._tunnel.url if self._tunnel else address(settings.server)
         self._way = Way.to(self.url)
@@ -67,9 +81,45 @@ class Service:
         if self._tunnel:
             self._tunnel.wait()
 
-    def get(self, path: str, **query: object) -> Any:
-        """Return the JSON at a path. Raises CommandError."""
+    def named(self, name: str) -> str:
+        """Return a function's whole name. Raises CommandError."""
+        return named(name, self.settings)
+
+    def get(self, path: str, **query: object) -> dict[str, Any]:
+        """Return the object at a path. Raises CommandError."""
         return self.ask("GET", path, query=query).json()
+
+    def find(self, path: str, *absent: int) -> dict[str, Any]:
+        """Return the object at a path; empty for 404 and the statuses `absent`. Raises CommandError."""
+        answer = self.ask("GET", path, accept=(404, *absent))
+        return answer.json() if answer.status == 200 else {}
+
+    def listed(self, kind: str, wanted: int = _PAGE, **query: object) -> Iterator[dict[str, Any]]:
+        """Yield all functions or runs, by pages that are not longer than `wanted`. Raises CommandError."""
+        query["limit"] = max(min(wanted, _PAGE), 1)
+        while True:
+            page = self.get(f"/{kind}", **query)
+            yield from page[kind]
+            if not page["continue"]:
+                return
+            query["continue"] = page["continue"]
+
+    def latest_runs(self, name: str = "") -> list[dict[str, Any]]:
+        """Return the latest runs of a function, or of all; none from a service that keeps none."""
+        try:
+            return list(self.get("/runs", **(ids_of(name) if name else {"limit": _PAGE}))["runs"])
+        except CommandError:
+            return []
+
+    def changed(self, path: str, seen: Answer, seconds: int = 30) -> Answer:
+        """Return the response at a path once it differs from the one seen, or 304 after so many seconds."""
+        tag = seen.headers.get("etag", "")
+        return self.ask("GET", path, query={"wait": seconds}, headers={"If-None-Match": tag} if tag else {})
+
+    def post(self, path: str, body: Mapping[str, Any] | None = None) -> dict[str, Any]:
+        """Send an object, or nothing, and return the one of the response. Raises CommandError."""
+        content = b"" if body is None else json.dumps(body).encode()
+        return self.ask("POST", path, content, headers={"Content-Type": "application/json"}).json()
 
     def ask(
         self,
@@ -153,32 +203,37 @@ class Service:
     def version(self) -> str:
         """Return the service's version; empty if it does not tell it at once."""
         try:
-            with contextlib.closing(self._way.connection(_VERSION_SECONDS)) as connection:
-                connection.request("GET", self._target("/health", {}), headers=self._headers({}))
-                told = _answer(connection.getresponse()).json()
+            answer = self._once("GET", self._target("/health", {}), None, {}, _VERSION_SECONDS)
         except (OSError, http.client.HTTPException):
             return ""
-        return str(told.get("version") or "") if isinstance(told, dict) else ""
+        return str(answer.field("version") or "")
 
     def _stream(self, path: str, query: Mapping[str, object], last: str) -> Iterator[tuple[str, str, str]]:
-        headers = {"Accept": "text/event-stream", **({"Last-Event-ID": last} if last else {})}
+        headers = {"Accept": _STREAM, **({"Last-Event-ID": last} if last else {})}
         with contextlib.closing(self._way.connection(_ANSWER_SECONDS)) as connection:
-            connection.request("GET", self._target(path, query), headers=self._headers(headers))
+            connection.request("GET", target := self._target(path, query), headers=self._headers(headers))
             response = connection.getresponse()
             self._has_answered = True
-            if response.status == 200:
+            if response.status == 200 and _STREAM in response.getheader("content-type", _STREAM):
                 yield from _events(response)
                 return
-            answer = _answer(response)
+            answer = self._answer(response, "GET", target)
             if is_temporary(answer):
                 raise _Later(answer)
+            if answer.status == 200 and not answer.is_page:
+                raise answer.unexpected("a stream of events")
             raise not_ours(answer, self.url) if answer.status < 400 else self._refusal(answer, path)
 
     def _once(
-        self, method: str, target: str, body: bytes | Path | None, headers: Mapping[str, str]
+        self,
+        method: str,
+        target: str,
+        body: bytes | Path | None,
+        headers: Mapping[str, str],
+        seconds: int = _ANSWER_SECONDS,
     ) -> Answer:
         with contextlib.ExitStack() as stack:
-            connection = stack.enter_context(contextlib.closing(self._way.connection(_ANSWER_SECONDS)))
+            connection = stack.enter_context(contextlib.closing(self._way.connection(seconds)))
             content = stack.enter_context(body.open("rb")) if isinstance(body, Path) else body
             length = {"Content-Length": str(body.stat().st_size)} if isinstance(body, Path) else {}
             try:
@@ -186,28 +241,31 @@ class Service:
             except _BROKEN as error:
                 # A proxy may refuse a long body before it has all of it (RFC 9110, 15.5.14).
                 with contextlib.suppress(OSError, http.client.HTTPException):
-                    return _answer(connection.getresponse())
+                    return self._answer(connection.getresponse(), method, target)
                 raise error
-            answer = _answer(connection.getresponse())
+            answer = self._answer(connection.getresponse(), method, target)
             self._has_answered = True
             return answer
+
+    def _answer(self, response: http.client.HTTPResponse, method: str, target: str) -> Answer:
+        headers = {name.lower(): value for name, value in response.getheaders()}
+        url = urljoin(self.url, target.partition("?")[0])
+        return Answer(response.status, headers, response.read(), f"{method} {url}")
 
     def _refusal(self, answer: Answer, path: str) -> CommandError:
         """Return the error for a response, with both versions if that may be why."""
         error = refusal(answer, path)
         error.message = _UNKNOWN.sub(lambda found: found[0] + self._meant(found[1]), error.message)
-        note = versions.difference(self.version()) if answer.is_not_understood else ""
+        note = other_version(self.version()) if answer.is_not_understood else ""
         return CommandError(f"{error.message}\n  {note}", error.status, error.hint) if note else error
 
     def _meant(self, name: str) -> str:
         """Return the function whose name is most like one that there is not; empty: none is."""
-        from difflib import get_close_matches
-
         target = self._target("/functions", {"third_party_id": name.partition("/")[0], "limit": 100})
         try:
             page = self._once("GET", target, None, {}).json()
-            known = [f"{one['third_party_id']}/{one['parser_id']}" for one in page["functions"]]
-        except (OSError, http.client.HTTPException, KeyError, TypeError, CommandError):
+            known = [name_of(one) for one in page["functions"]]
+        except (OSError, http.client.HTTPException, TypeError, CommandError):
             return ""
         near = get_close_matches(name, known, 1, cutoff=0.8)
         return f" (did you mean {near[0]}?)" if near else ""
@@ -230,7 +288,7 @@ class Service:
         return self._way.target(urlsplit(self.url).path + path + (f"?{urlencode(said)}" if said else ""))
 
     def _headers(self, headers: Mapping[str, str]) -> dict[str, str]:
-        token = {"Authorization": f"Bearer {self._token}"} if self._token else {}
+        token = {"Authorization": f"Bearer {self.settings.token}"} if self.settings.token else {}
         return {**self._way.request_headers, **headers, **token}
 
     def _unreached(self, error: Exception) -> CommandError:
@@ -248,21 +306,23 @@ class _Later(Exception):
 
 def service_of(given: Namespace) -> Service:
     """Return the service configured by flags, variables and files. Raises CommandError."""
-    said = {name: getattr(given, name, None) for name in ("server", "context")}
-    return Service(find(said, os.environ, Path.cwd()), Output(quiet=given.quiet).say)
+    return Service(settings_of(given), Output(quiet=given.quiet).say)
+
+
+def settings_of(given: Namespace) -> Settings:
+    """Return the settings of a command. Raises CommandError."""
+    return find({"server": given.server, "context": given.context}, os.environ, Path.cwd())
 
 
 def event(kind: str, data: Any, *, id: str = "", subject: str = "", **extensions: object) -> dict[str, Any]:
     """Return a structured event with the current time."""
-    import datetime
-
     return {
         "specversion": "1.0",
         "id": id or str(uuid.uuid4()),
         "source": SOURCE,
         "type": kind,
         **({"subject": subject} if subject else {}),
-        "time": datetime.datetime.now(datetime.UTC).isoformat(),
+        "time": datetime.now(UTC).isoformat(),
         "datacontenttype": "application/json",
         **{name: value for name, value in extensions.items() if value},
         "data": data,
@@ -271,12 +331,12 @@ def event(kind: str, data: Any, *, id: str = "", subject: str = "", **extensions
 
 def path_of(*parts: object) -> str:
     """Return a path of quoted parts."""
-    return "".join(f"/{quote(str(part), safe=_SAFE)}" for part in parts)
+    return "".join(f"/{quote(str(part), safe='')}" for part in parts)
 
 
-def _answer(response: http.client.HTTPResponse) -> Answer:
-    headers = {name.lower(): value for name, value in response.getheaders()}
-    return Answer(response.status, headers, response.read())
+def function_path(name: str, *parts: object) -> str:
+    """Return the path of a function, or of a part of it."""
+    return path_of("functions", *name.split("/"), *parts)
 
 
 def _events(response: http.client.HTTPResponse) -> Iterator[tuple[str, str, str]]:

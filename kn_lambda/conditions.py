@@ -3,7 +3,6 @@
 from collections.abc import Iterable, Mapping
 from typing import Any
 
-from kn_lambda import platform_code
 from kn_lambda.client import Service
 from kn_lambda.output import Output, shown
 
@@ -12,7 +11,6 @@ Json = Mapping[str, Any]
 
 def status_of(found: Json) -> Json:
     """Return the status of a function; an earlier service sends none, so it is judged here by its record."""
-    platform_code.use()
     from automation.functions import status
 
     told: Json = found.get("status") or status.status_of(found).as_json()
@@ -21,8 +19,7 @@ def status_of(found: Json) -> Json:
 
 def of_environment(service: Service) -> list[Json]:
     """Return what is wrong with the environment; an earlier service does not tell."""
-    answer = service.ask("GET", "/status", accept=(404, 405))
-    return list(answer.json()["conditions"]) if answer.status == 200 else []
+    return list(service.find("/status", 405).get("conditions", ()))
 
 
 def commands(conditions: Iterable[Json]) -> list[str]:

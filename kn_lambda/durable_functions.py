@@ -3,12 +3,11 @@
 import re
 from collections.abc import Mapping
 from pathlib import Path, PurePosixPath
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
+from automation.source.code import Code
+from automation.source.handler_files import SCRIPTS, is_beside
 from kn_lambda.function_folders import detected
-
-if TYPE_CHECKING:
-    from automation.source.code import Code
 
 _SDK: Final = re.compile(r"\baws_durable_execution_sdk_python\b|@aws/durable-execution-sdk-js\b")
 _IMPORTED: Final = re.compile(
@@ -17,12 +16,11 @@ _IMPORTED: Final = re.compile(
 """The last names of modules that a file imports, in Python, and from its project in JavaScript."""
 
 
-def file_with_sdk(code: "Code", handler: str) -> str:
+def file_with_sdk(code: Code, handler: str) -> str:
     """Return the file by which a function is durable: its handler's, or one that this imports; else nothing.
 
     Functions may share a folder with its packages: that an SDK is among these says nothing of one of them.
     """
-    from automation.source.handler_files import SCRIPTS, is_beside
 
     def text(path: str) -> str:
         return Path(code.members[path].place).read_text("utf-8", "replace")

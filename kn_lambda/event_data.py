@@ -9,8 +9,9 @@ import sys
 from pathlib import Path
 from typing import Any, Final
 
-from kn_lambda import platform_code
+import textfiles
 from kn_lambda.errors import CommandError, Exit
+from textfiles import json_comments
 
 _BEGINNINGS: Final = ("{", "[", '"')
 """How JSON begins that is not a single word. A mistake in it is not to make a text of it."""
@@ -30,9 +31,6 @@ def data_of(text: str, *, is_text: bool = False, is_bytes: bool = False) -> Any:
     place, content = _content(text)
     if is_bytes:
         return content
-    platform_code.use()
-    import textfiles
-    from textfiles import json_comments
 
     is_argument = place == _ARGUMENT
     try:

@@ -17,12 +17,22 @@ if TYPE_CHECKING:
     """Names of a flag, and argparse's settings."""
 
 
-def _flag(words: str, text: str, **settings: Any) -> Flag:
-    return tuple(words.split()), {"help": text, **settings}
+def _flag(words: str, text: str, metavar: str | None = None, default: Any = "", **settings: Any) -> Flag:
+    return tuple(words.split()), {"help": text, "metavar": metavar, "default": default, **settings}
 
 
-def _switch(words: str, text: str) -> Flag:
-    return _flag(words, text, action="store_true")
+def _number(words: str, text: str, default: int | None = None) -> Flag:
+    return _flag(words, text, "N", default, type=int)
+
+
+def _switch(words: str, text: str, **settings: Any) -> Flag:
+    return tuple(words.split()), {"help": text, "action": "store_true", **settings}
+
+
+def _place(name: str, text: str, metavar: str = "", **settings: Any) -> Flag:
+    """Return a positional argument. One with a default may be left out."""
+    optional = {"nargs": "?"} if "default" in settings else {}
+    return (name,), {"help": text, "metavar": metavar or name.upper(), **optional, **settings}
 
 
 def _count(text: str) -> int | str:
@@ -31,91 +41,69 @@ def _count(text: str) -> int | str:
 
 
 _OF_A_FUNCTION = "THIRD_PARTY/NAME, or NAME alone"
-_HERE = _flag("name", f"{_OF_A_FUNCTION} (default: this folder's)", metavar="NAME", nargs="?", default=None)
+_HERE = _place("name", f"{_OF_A_FUNCTION} (default: this folder's)", default=None)
 _FOLLOW = _switch("-f --follow", "wait for new ones")
 _YES = _switch("-y --yes", "do not ask")
-_REASON = _flag("--reason", "the reason, which is recorded", metavar="TEXT", default="")
-_ID = _flag("--id", "the event's id; repeated events with one id take effect once", default="")
-_DATA = _flag(
-    "data",
-    "JSON; @FILE or - (standard input) with JSON, a text or bytes",
-    metavar="DATA",
-    nargs="?",
-    default="",
-)
-_LETTER = _flag("letter", "its id", metavar="LETTER")
-_SOME_LETTER = _flag("letter", "one of them (default: all)", metavar="LETTER", nargs="?", default="")
-_CAUSE = _flag("--cause", "only those of this cause, such as timeout", metavar="CAUSE", default="")
+_REASON = _flag("--reason", "the reason, which is recorded", "TEXT")
+_ID = _flag("--id", "the event's id; repeated events with one id take effect once")
+_DATA = _place("data", "JSON; @FILE or - (standard input) with JSON, a text or bytes", default="")
+_LETTER = _place("letter", "its id")
+_SOME_LETTER = _place("letter", "one of them (default: all)", default="")
+_CAUSE = _flag("--cause", "only those of this cause, such as timeout", "CAUSE")
 _POISON = _switch("--poison", "in the separate queue of those that failed after every replay")
 _LETTERS_PLAN = _switch("--plan", "list the letters that it would take, and change nothing")
-_RUN = _flag("run", "its id, or the beginning of it", metavar="RUN")
-_OF_EVENTS = _flag("--correlation", "only those of events with this correlation id", metavar="ID", default="")
-_BUILD = _flag(
-    "build",
-    "its id, or a function's name for the latest (default: this folder's)",
-    metavar="BUILD",
-    nargs="?",
-    default=None,
-)
-_CONTEXT = _flag("context_name", "the context's name", metavar="NAME")
-_FOLDER = _flag("folder", "the project's folder", metavar="FOLDER", nargs="?", default=".")
+_RUN = _place("run", "its id, or the beginning of it")
+_OF_EVENTS = _flag("--correlation", "only those of events with this correlation id", "ID")
+_BUILD = _place("build", "its id, or a function's name for the latest (default: this folder's)", default=None)
+_CONTEXT = _place("context_name", "the context's name", "NAME")
+_FOLDER = _place("folder", "the project's folder", default=".")
 _SEVERAL = (
-    _flag("more", "further ones", metavar="FOLDER...", nargs="*", default=[]),
+    _place("more", "further ones", "FOLDER...", nargs="*", default=[]),
     _switch("--changed", "of all functions in and below the folders, those that differ from what runs"),
 )
-_KEY = _flag("key", "the variable's name", metavar="KEY")
+_KEY = _place("key", "the variable's name")
 _CLUSTER = (
-    _flag("--kube-context", "the cluster, by its context in kubeconfig", metavar="NAME", default=""),
-    _flag(
-        "--namespace",
-        "the functions' namespace in it (default: the service tells it)",
-        metavar="NAME",
-        default="",
-    ),
+    _flag("--kube-context", "the cluster, by its context in kubeconfig", "NAME"),
+    _flag("--namespace", "the functions' namespace in it (default: the service tells it)", "NAME"),
 )
-_HANDLER = _flag("--handler", "the handler, such as app.main; auto: as found in the code", default="")
+_HANDLER = _flag("--handler", "the handler, such as app.main; auto: as found in the code")
 _CHANGES = (
     _switch("--plan", "show the changes with permissions and cost, and change nothing"),
-    _flag("--plan-id", "apply exactly this plan, or nothing", metavar="ID", default=""),
+    _flag("--plan-id", "apply exactly this plan, or nothing", "ID"),
     _ID,
     _REASON,
 )
 _WAITS = (
     _switch("--no-wait", "do not wait until it is ready"),
-    _flag("--timeout", "how long to wait, such as 90s or 5m", metavar="TIME", default="10m"),
+    _flag("--timeout", "how long to wait, such as 90s or 5m", "TIME", default="10m"),
 )
 _JOB = (
     _switch("--job", "run it as a Job, for hours if need be; the function has to allow `jobs`"),
-    _flag("--timeout", "how long the Job may take, such as 6h (default: as the function says)", default=""),
-    _flag("--memory", "the Job's memory, such as 16Gi", default=""),
-    _flag("--cpu", "the Job's cores, such as 4", default=""),
-    _flag("--gpu", "the Job's GPUs", type=int, metavar="N"),
+    _flag("--timeout", "how long the Job may take, such as 6h (default: as the function says)"),
+    _flag("--memory", "the Job's memory, such as 16Gi"),
+    _flag("--cpu", "the Job's cores, such as 4"),
+    _number("--gpu", "the Job's GPUs"),
 )
 _SPEC = (
-    _flag("--name", "the function's name (default: function.yaml's, or the folder's)", default=""),
-    _flag("--env", "a variable; others are unchanged", metavar="KEY=VALUE", action="append", default=[]),
+    _flag("--name", "the function's name (default: function.yaml's, or the folder's)"),
+    _flag("--env", "a variable; others are unchanged", "KEY=VALUE", action="append", default=[]),
     _flag(
         "--secret",
         "a variable from `secret set KEY`, or from another Secret",
-        metavar="KEY[=SECRET/ENTRY]",
+        "KEY[=SECRET/ENTRY]",
         action="append",
         default=[],
     ),
-    _flag("--unset", "a variable to remove", metavar="KEY", action="append", default=[]),
-    _flag("--min", "fewest instances; auto takes it back", type=_count, metavar="N"),
-    _flag("--max", "most instances; auto takes it back", type=_count, metavar="N"),
-    _flag(
-        "--canary", "traffic percentages for this deployment, such as 10,50", metavar="PERCENTS", default=""
-    ),
+    _flag("--unset", "a variable to remove", "KEY", action="append", default=[]),
+    _flag("--min", "fewest instances; auto takes it back", "N", type=_count, default=None),
+    _flag("--max", "most instances; auto takes it back", "N", type=_count, default=None),
+    _flag("--canary", "traffic percentages for this deployment, such as 10,50", "PERCENTS"),
     _HANDLER,
-    _flag("--runtime", "such as python3.14 (default: detected from the files)", default=""),
-    _flag("--image", "deploy this image instead of code", default=""),
+    _flag("--runtime", "such as python3.14 (default: detected from the files)"),
+    _flag("--image", "deploy this image instead of code"),
     _switch("--force", "build even if the code is unchanged"),
-    _flag(
-        "--try",
-        "try it on the last calls first; it waits unless all are answered the same",
-        dest="tries",
-        action="store_true",
+    _switch(
+        "--try", "try it on the last calls first; it waits unless all are answered the same", dest="tries"
     ),
 )
 
@@ -124,7 +112,7 @@ _STATES = ("failed", "sent-again", "succeeded", "waiting", "running", "cancelled
 FLAGS: dict[str, tuple[Flag, ...]] = {
     "run": (_switch("--fresh", "delete the functions of earlier runs first"),),
     "init": (
-        _flag("folder", "the new folder", metavar="FOLDER", nargs="?", default="hello"),
+        _place("folder", "the new folder", default="hello"),
         _flag(
             "--template",
             "what starts it: a call (default), an event, a request, the clock; or steps that wait",
@@ -137,15 +125,15 @@ FLAGS: dict[str, tuple[Flag, ...]] = {
     ),
     "dev": (
         _FOLDER,
-        _flag("--port", "where it listens", type=int, default=8080, metavar="N"),
-        _flag("--event", "data for a call after each start", metavar="DATA", default=""),
+        _number("--port", "where it listens", default=8080),
+        _flag("--event", "data for a call after each start", "DATA"),
         _HANDLER,
     ),
     "deploy": (_FOLDER, *_SPEC, *_CHANGES, *_WAITS, _YES, *_SEVERAL),
     "plan": (_FOLDER, *_SPEC, _switch("--expect-no-changes", "exit with 7 if there are changes")),
     "trial": (_HERE,),
-    "approve": (_flag("plan", "its id, or the beginning of it", metavar="PLAN", nargs="?", default=""),),
-    "reject": (_flag("plan", "its id, or the beginning of it", metavar="PLAN"), _REASON),
+    "approve": (_place("plan", "its id, or the beginning of it", default=""),),
+    "reject": (_place("plan", "its id, or the beginning of it"), _REASON),
     "invoke": (
         _HERE,
         _DATA,
@@ -156,31 +144,30 @@ FLAGS: dict[str, tuple[Flag, ...]] = {
         _ID,
     ),
     "send": (
-        _flag("type", "the event's type, such as order.paid", metavar="TYPE"),
+        _place("type", "the event's type, such as order.paid"),
         _DATA,
-        _flag("--subject", "what it is about; for types of the platform THIRD_PARTY/NAME", default=""),
-        _flag("--source", "where it comes from (default: kn-lambda)", default=""),
+        _flag("--subject", "what it is about; for types of the platform THIRD_PARTY/NAME"),
+        _flag("--source", "where it comes from (default: kn-lambda)"),
         _ID,
         _switch("--show-curl", "print the curl command instead of sending the event"),
     ),
     "logs": (
         _HERE,
         _FOLLOW,
-        _flag("--tail", "number of latest lines", type=int, metavar="N"),
-        _flag("--since", "maximum age, such as 10m", metavar="TIME", default=""),
-        _flag("--revision", "only this revision", metavar="N", default=""),
-        _flag("--grep", "only lines with this text", metavar="TEXT", default=""),
+        _number("--tail", "number of latest lines"),
+        _flag("--since", "maximum age, such as 10m", "TIME"),
+        _flag("--revision", "only this revision", "N"),
+        _flag("--grep", "only lines with this text", "TEXT"),
         _flag(
             "--correlation",
             "of all functions, the lines about events with this correlation id (default: of the last hour)",
-            metavar="ID",
-            default="",
+            "ID",
         ),
     ),
     "build ls": (
-        _flag("name", f"of one function: {_OF_A_FUNCTION}", metavar="NAME", nargs="?", default=""),
+        _place("name", f"of one function: {_OF_A_FUNCTION}", default=""),
         _OF_EVENTS,
-        _flag("--limit", "how many", type=int, default=20, metavar="N"),
+        _number("--limit", "how many", default=20),
     ),
     "build logs": (_BUILD,),
     "build cancel": (_BUILD,),
@@ -189,103 +176,75 @@ FLAGS: dict[str, tuple[Flag, ...]] = {
         _flag(
             "--phase",
             "absent, building, ready, updating, failed, or deleted, which are not listed without it",
-            default="",
         ),
-        _flag("--third-party", "only this third party", default=""),
-        _flag("--limit", "maximum number", type=int, default=1000, metavar="N"),
+        _flag("--third-party", "only this third party"),
+        _number("--limit", "maximum number", default=1000),
     ),
     "get": (_HERE, _switch("-w --watch", "print it again after each change")),
     "history": (_HERE,),
     "events": (_HERE, _FOLLOW),
     "rollback": (
         _HERE,
-        _flag("revision", "its number (default: what ran before)", metavar="REVISION", nargs="?", default=""),
-        _flag("--event", "the revision of this event", metavar="ID", default=""),
+        _place("revision", "its number (default: what ran before)", default=""),
+        _flag("--event", "the revision of this event", "ID"),
         *_CHANGES,
         *_WAITS,
     ),
     "promote": (
         _HERE,
-        _flag(
-            "percent",
-            "its share (default: the next step)",
-            type=int,
-            metavar="PERCENT",
-            nargs="?",
-            default=None,
-        ),
+        _place("percent", "its share (default: the next step)", type=int, default=None),
         _switch("--all", "all of the traffic, without further steps"),
-        _flag("--trial", "roll out what waits after this trial instead", metavar="ID", default=""),
+        _flag("--trial", "roll out what waits after this trial instead", "ID"),
         *_CHANGES,
     ),
     "diff": (
         _HERE,
-        _flag(
-            "revisions", "one or two numbers (default: the last two)", metavar="REVISION", nargs="*", type=int
-        ),
+        _place("revisions", "one or two numbers (default: the last two)", "REVISION", nargs="*", type=int),
         _switch("--drift", "changes by others to the function's objects"),
     ),
     "why": (
-        _flag(
+        _place(
             "name",
             "a function, or one of its revisions (default: this folder's)",
-            metavar="NAME[@REVISION]",
-            nargs="?",
+            "NAME[@REVISION]",
             default=None,
         ),
     ),
     "runs ls": (
-        _flag(
-            "name",
-            f"{_OF_A_FUNCTION} (default: this folder's, or all)",
-            metavar="NAME",
-            nargs="?",
-            default="",
-        ),
+        _place("name", f"{_OF_A_FUNCTION} (default: this folder's, or all)", default=""),
         _switch("--all", "also the last calls that went well"),
         _switch("--slow", "of all those, the slowest first"),
-        _flag(
-            "--grep", "of all those, the ones with this in event, answer or error", metavar="TEXT", default=""
-        ),
-        _flag("-A --all-functions", "also in a function's folder", dest="everywhere", action="store_true"),
-        _flag("--state", "only those in this state", choices=_STATES, default=""),
+        _flag("--grep", "of all those, the ones with this in event, answer or error", "TEXT"),
+        _switch("-A --all-functions", "also in a function's folder", dest="everywhere"),
+        _flag("--state", "only those in this state", choices=_STATES),
         _OF_EVENTS,
-        _flag("--limit", "how many", type=int, default=20, metavar="N"),
+        _number("--limit", "how many", default=20),
     ),
     "runs show": (_RUN,),
     "runs logs": (_RUN, _FOLLOW),
     "runs cancel": (_RUN,),
     "runs retry": (
-        _flag("run", "its id, or the beginning of it", metavar="RUN", nargs="?", default=""),
+        _place("run", "its id, or the beginning of it", default=""),
         _flag(
             "--all",
             "all failed calls of a function (default: this folder's); no Jobs and no durable runs",
-            metavar="NAME",
+            "NAME",
             nargs="?",
             const=None,
-            default="",
         ),
         _switch("--plan", "list the calls that it would take, and send nothing"),
         _YES,
-        _flag(
-            "--from",
-            "a durable function: keep what was done before this step",
-            dest="step",
-            metavar="STEP",
-            default="",
-        ),
+        _flag("--from", "a durable function: keep what was done before this step", "STEP", dest="step"),
     ),
     "runs callback": (
         _RUN,
-        _flag(
-            "step", "its name, if the run waits for several answers", metavar="STEP", nargs="?", default=""
-        ),
+        _place("step", "its name, if the run waits for several answers", default=""),
         _DATA,
-        _flag("--fail", "answer with an error", metavar="TEXT", default=""),
+        _flag("--fail", "answer with an error", "TEXT"),
     ),
     "runs check": (
         _HERE,
-        _flag("--code", "with the code in this folder, before it is deployed", metavar="FOLDER", default=""),
+        _flag("--code", "with the code in this folder, before it is deployed", "FOLDER"),
     ),
     "runs move": (_HERE, _switch("--plan", "say what becomes of them, and change nothing")),
     "secret set": (_HERE, _KEY, *_CLUSTER),
@@ -295,8 +254,8 @@ FLAGS: dict[str, tuple[Flag, ...]] = {
     "dead show": (_LETTER, _POISON),
     "dead replay": (_SOME_LETTER, _CAUSE, _POISON, _LETTERS_PLAN, _YES),
     "dead purge": (_SOME_LETTER, _CAUSE, _POISON, _LETTERS_PLAN, _YES),
-    "delete": (_flag("names", _OF_A_FUNCTION, metavar="NAME", nargs="+"), _YES, *_CHANGES),
-    "console": (_flag("name", f"a function: {_OF_A_FUNCTION}", metavar="NAME", nargs="?", default=""),),
+    "delete": (_place("names", _OF_A_FUNCTION, "NAME", nargs="+"), _YES, *_CHANGES),
+    "console": (_place("name", f"a function: {_OF_A_FUNCTION}", default=""),),
     "env restore": (
         _switch("--plan", "say what comes back, how, and what cannot; change nothing"),
         _YES,
@@ -305,13 +264,13 @@ FLAGS: dict[str, tuple[Flag, ...]] = {
     "context use": (_CONTEXT,),
     "context set": (
         _CONTEXT,
-        _flag("--third-party", "third party of functions named without one", default=""),
-        _flag("--kube-context", "connect through this context of kubeconfig", default=""),
-        _flag("--namespace", "the service's namespace in that cluster", default=""),
+        _flag("--third-party", "third party of functions named without one"),
+        _flag("--kube-context", "connect through this context of kubeconfig"),
+        _flag("--namespace", "the service's namespace in that cluster"),
         _switch("--token-stdin", "read the token from standard input"),
     ),
     "context rm": (_CONTEXT,),
-    "completion": (_flag("shell", "bash, zsh or fish", choices=("bash", "zsh", "fish"), metavar="SHELL"),),
+    "completion": (_place("shell", "bash, zsh or fish", choices=("bash", "zsh", "fish")),),
 }
 EXAMPLES = {
     "init": ("init hello", "init shop --template request --language typescript"),
@@ -348,21 +307,21 @@ COMMON = (
     _flag(
         "-o --output",
         "the result as table, json, yaml or name",
+        "FORMAT",
         choices=("table", "json", "yaml", "name"),
         default="table",
-        metavar="FORMAT",
     ),
-    _flag("-c --context", "the context to use, see `context ls`", metavar="NAME"),
-    _flag("--server", "address of the automation service", metavar="URL"),
+    _flag("-c --context", "the context to use, see `context ls`", "NAME", default=None),
+    _flag("--server", "address of the automation service", "URL", default=None),
     _switch("-q --quiet", "print only the result and errors"),
     _switch("-v --verbose", "print details of errors"),
     _switch("--no-input", "ask nothing"),
     _flag(
         "--color",
         "colours: auto, always or never",
+        "WHEN",
         choices=("auto", "always", "never"),
         default="auto",
-        metavar="WHEN",
     ),
 )
 
@@ -391,18 +350,14 @@ def seconds(text: str) -> float:
     return float(number) * _UNITS[unit]
 
 
-def _places(command: str) -> list[dict[str, Any]]:
-    """Return the positional arguments of a command."""
-    return [settings for words, settings in FLAGS.get(command, ()) if not words[0].startswith("-")]
-
-
 def parser(command: str) -> Parser:
     """Return the parser of one command. Building all of them takes longer than most commands."""
     text = COMMANDS[command][0]
     examples = copyable("".join(f"\n  kn-lambda {example}" for example in EXAMPLES.get(command, ())))
     places = [
         f"[{one['metavar']}]" if one.get("nargs") in ("?", "*") else one["metavar"]
-        for one in _places(command)
+        for words, one in FLAGS.get(command, ())
+        if not words[0].startswith("-")
     ]
     found = Parser(
         prog=f"kn-lambda {command}",

@@ -3,15 +3,17 @@
 import re
 from collections.abc import Collection
 from pathlib import Path, PurePosixPath
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
+from automation.source.code import Code, folders_of
+from automation.source.handler_files import USUAL, defines, is_beside, is_there, main
+from automation.source.languages import Detected, UnknownLanguage, detect
 from kn_lambda.errors import CommandError, Exit
 from kn_lambda.function_yaml import MANIFESTS
 
-if TYPE_CHECKING:
-    from automation.source.code import Code
-    from automation.source.languages import Detected
-
+_DEPTH: Final = 2
+"""How far down functions are looked for, such as `services/orders`."""
+_USUAL: Final = ("parser", "main", "handler", "index")
 PROJECTS: Final = {
     "python": ("requirements.txt", "pyproject.toml", "Pipfile", "setup.py", "setup.cfg"),
     "nodejs": ("package.json",),
@@ -19,19 +21,14 @@ PROJECTS: Final = {
     "dockerfile": ("Dockerfile",),
 }
 """Files that make one project of their folder, by language."""
-_DEPTH: Final = 2
-"""How far down functions are looked for, such as `services/orders`."""
-_USUAL: Final = ("parser", "main", "handler", "index")
 
 
-def refuse(folder: Path, code: "Code", handler: str) -> None:
+def refuse(folder: Path, code: Code, handler: str) -> None:
     """Raise CommandError for a folder that is no function and holds some.
 
     A named handler or function.yaml makes one function of it, and so does a manifest of its language, unless
     no handler belongs to that: functions may share their packages.
     """
-    from automation.source.handler_files import main
-
     found = detected(code)
     projects = PROJECTS[found.language.name] if found else ()
     if handler or any(name in code for name in (*MANIFESTS, *projects)) or (not found and main(code)):
@@ -47,10 +44,8 @@ def refuse(folder: Path, code: "Code", handler: str) -> None:
         )
 
 
-def _functions(code: "Code", depth: int) -> dict[str, str]:
+def _functions(code: Code, depth: int) -> dict[str, str]:
     """Return the files with handlers by the folders of their functions; none is inside of another."""
-    from automation.source.code import folders_of
-
     functions: dict[str, str] = {}
     for name in sorted(each for each in folders_of(code) if each.count("/") < depth):
         if not name.startswith(tuple(f"{each}/" for each in functions)) and (
@@ -60,26 +55,22 @@ def _functions(code: "Code", depth: int) -> dict[str, str]:
     return functions
 
 
-def detected(code: "Code", handler: str = "") -> "Detected | None":
+def detected(code: Code, handler: str = "") -> Detected | None:
     """Return the language and the file with the handler; None if they are not clear."""
-    from automation.source.languages import UnknownLanguage, detect
-
     try:
         return detect(code, None, handler)
     except UnknownLanguage:
         return None
 
 
-def _inside(code: "Code", folder: str) -> "Code":
+def _inside(code: Code, folder: str) -> Code:
     return code.chosen(
         {path.removeprefix(f"{folder}/"): path for path in code if path.startswith(f"{folder}/")}
     )
 
 
-def entry_of(code: "Code") -> str:
+def entry_of(code: Code) -> str:
     """Return the file with the handler if the folder looks like a function: no package, tests or tools."""
-    from automation.source.handler_files import is_beside
-
     found = detected(code)
     own = found is not None and found.entry in code and "/" not in found.entry and "__init__.py" not in code
     return (
@@ -89,17 +80,13 @@ def entry_of(code: "Code") -> str:
     )
 
 
-def _has_handler(code: "Code", path: str) -> bool:
+def _has_handler(code: Code, path: str) -> bool:
     """Return whether a file has a handler by one of the names that are for nothing else."""
-    from automation.source.handler_files import USUAL, defines
-
     return any(defines(code, path, name) for name in (USUAL, "lambda_handler"))
 
 
-def _is_function(code: "Code", entry: str, others: Collection[str]) -> bool:
+def _is_function(code: Code, entry: str, others: Collection[str]) -> bool:
     """Return whether the file at the top is the function's: by its name, or because others belong to it."""
-    from automation.source.handler_files import is_there
-
     if not entry or "/" in entry:
         return False
     if PurePosixPath(entry).stem in _USUAL and is_there(code, entry):
@@ -110,7 +97,7 @@ def _is_function(code: "Code", entry: str, others: Collection[str]) -> bool:
     )
 
 
-def _names(code: "Code", path: str, word: str) -> bool:
+def _names(code: Code, path: str, word: str) -> bool:
     """Return whether a source file has this word."""
     text = code.head(path).decode("utf-8", "replace")
     return re.search(rf"(?<![\w-]){re.escape(word)}(?![\w-])", text) is not None

@@ -1,14 +1,14 @@
 """`function.yaml`: a function's specification in its folder."""
 
 import re
-from collections.abc import Callable, Mapping
+from collections.abc import Mapping
 from decimal import Decimal
 from difflib import get_close_matches
 from enum import Enum, auto
 from pathlib import Path
 from typing import Any, Final
 
-from kn_lambda import platform_code
+import textfiles
 from kn_lambda.errors import CommandError, Exit
 
 MANIFESTS: Final = ("function.yaml", "function.yml")
@@ -52,10 +52,7 @@ def manifest_of(folder: Path) -> dict[str, Any]:
         return {}
     import yaml
 
-    platform_code.use()
-    import textfiles
-
-    reader = _Values(_kind_of)
+    reader = _Values()
     try:
         found = reader.read(text := textfiles.read(path)) or {}
     except (OSError, textfiles.UnreadableText) as error:
@@ -156,17 +153,16 @@ class _Kind(Enum):
 
 
 class _Values:
-    """Reads YAML so that values arrive as they were written; `kind_of` tells the kind of a place.
+    """Reads YAML so that values arrive as they were written.
 
     YAML 1.1 makes numbers of `12:30` and `01234`, and truth values of `no` and `on`. Here everything is a
     text but true, false, null and plain decimal numbers. What could not arrive as it was written is a
     problem, such as `1.10`, which loses its zero as a number.
     """
 
-    def __init__(self, kind_of: Callable[[_Place], _Kind]) -> None:
+    def __init__(self) -> None:
         self.problems: list[str] = []
         """What is wrong, each with its place and the remedy."""
-        self._kind_of = kind_of
 
     def read(self, text: str) -> Any:
         """Return the document, None if it is empty. Raises yaml.YAMLError and RecursionError."""
@@ -207,7 +203,7 @@ class _Values:
     def _scalar(self, tag: str, text: str, place: _Place, *, is_plain: bool) -> Any:
         if tag == "null":
             return None
-        kind = self._kind_of(place)
+        kind = _kind_of(place)
         if kind is _Kind.SETTING and is_plain:
             return _setting(text)
         if tag == "str" or kind is _Kind.TEXT:

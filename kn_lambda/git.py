@@ -1,4 +1,4 @@
-"""The Git commit that a folder's code is from, for the function's history."""
+"""Runs Git, and tells the commit that a folder's code is from, for the function's history."""
 
 import os
 import subprocess
@@ -7,12 +7,13 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Any, Final
 
-from kn_lambda.gitignore import GIT, OF_HOOKS
-
 _SECONDS: Final = 5
 """A deployment does not wait longer for a text."""
 _CHARACTERS: Final = 200
-_PROGRAM: Final = (*GIT, "--literal-pathspecs", "-c", "log.showSignature=false")
+_GIT: Final = ("git", "-c", "safe.bareRepository=explicit")
+"""A clone can hold a folder that looks like a repository, whose configuration has Git run programs."""
+_OF_HOOKS: Final = {"GIT_DIR", "GIT_WORK_TREE", "GIT_INDEX_FILE", "GIT_PREFIX", "GIT_COMMON_DIR"}
+"""Variables by which Git tells its hooks of a repository, whatever folder is asked for."""
 _FORMAT: Final = "--format=%H%n%an%n%s"
 
 
@@ -58,15 +59,17 @@ def _git(place: Path, command: str, *options: str) -> str:
 
 
 def _said(folder: Path, *words: str) -> str:
-    own = {name: value for name, value in os.environ.items() if name not in OF_HOOKS}
+    options = ("--literal-pathspecs", "-c", "log.showSignature=false")
+    return (run(folder, *options, *words, seconds=_SECONDS) or b"").decode("utf-8", "replace")
+
+
+def run(folder: Path, *words: str, text: str = "", also: int = 0, seconds: int | None = None) -> bytes | None:
+    """Return what Git prints for a text on its input; None unless it ends in time, with 0 or `also`."""
+    own = {name: value for name, value in os.environ.items() if name not in _OF_HOOKS}
+    own["GIT_OPTIONAL_LOCKS"] = "0"
+    command, given = [*_GIT, "-C", str(folder), *words], os.fsencode(text)
     try:
-        found = subprocess.run(
-            [*_PROGRAM, "-C", folder, *words],
-            env={**own, "GIT_OPTIONAL_LOCKS": "0"},
-            capture_output=True,
-            timeout=_SECONDS,
-            check=True,
-        )
+        done = subprocess.run(command, env=own, input=given, capture_output=True, timeout=seconds)
     except (OSError, subprocess.SubprocessError):
-        return ""
-    return found.stdout.decode("utf-8", "replace")
+        return None
+    return done.stdout if done.returncode in (0, also) else None

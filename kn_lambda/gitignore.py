@@ -14,15 +14,15 @@ import contextlib
 import os
 import posixpath
 import re
-import subprocess
 import unicodedata
 import warnings
-from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence, Set
+from collections.abc import Collection, Iterable, Iterator, Mapping, Set
 from fnmatch import fnmatchcase
 from pathlib import Path, PurePosixPath
 from typing import TYPE_CHECKING, Final
 
-from kn_lambda import platform_code
+import textfiles
+from kn_lambda import git
 from kn_lambda.errors import CommandError, Exit
 
 if TYPE_CHECKING:
@@ -35,10 +35,6 @@ _SETTINGS: Final = (".env*", *(f"!.env*.{kind}" for kind in ("example", "sample"
 """Files with passwords, by custom; those of the other names are there to be shared."""
 _ANY: Final = "\0"
 """A file name that only patterns for all files match."""
-GIT: Final = ("git", "-c", "safe.bareRepository=explicit")
-"""A clone can hold a folder that looks like a repository, whose configuration has Git run programs."""
-OF_HOOKS: Final = {"GIT_DIR", "GIT_WORK_TREE", "GIT_INDEX_FILE", "GIT_PREFIX", "GIT_COMMON_DIR"}
-"""Variables by which Git tells its hooks of a repository, whatever folder is asked for."""
 MODULES: Final = "node_modules"
 _SOURCES: Final = (".py", ".js", ".mjs", ".cjs", ".ts", ".mts", ".cts", ".go")
 _NAMED: Final[Mapping[str, re.Pattern[str]]] = {
@@ -53,6 +49,13 @@ _NAMED: Final[Mapping[str, re.Pattern[str]]] = {
 }
 """How manifests name files of the project, by the manifests' names; `words` are several."""
 _GLOB: Final = re.compile(r"[*?\[]")
+_MISSING: Final = re.compile(
+    r"no module named|cannot find (?:module|package)|no such file|no matching files|is not in std"
+    r"|no required module provides",
+    re.IGNORECASE,
+)
+"""How languages and their tools say that a file or a module is not there."""
+_MISSING_NAME: Final = re.compile(r"['\"`]([^'\"`\n]+)['\"`]|\b(?:open|pattern|package) ([^\s:;'\"`]+)")
 
 
 def decided(folder: Path, paths: Iterable[str]) -> dict[str, bool]:
@@ -96,7 +99,7 @@ def _in_folder(folder: Path, paths: Collection[str], others: Iterable[str]) -> s
     answers = {inner: _answer(folder / inner) for inner in repositories}
     found = {f"{inner}{path}" for inner, answer in answers.items() for path in answer or ()}
     if answers[""] is None:
-        found |= _by_patterns(folder, paths, _places(folder))
+        found |= _by_patterns(folder, paths, up_to_top(folder))
     return found & set(paths)
 
 
@@ -104,8 +107,7 @@ def sent(repository: Path, paths: Iterable[Path]) -> list[Path]:
     """Return those of these files that are in a repository, and not to stay on this machine."""
     inside = [path for path in paths if path.resolve().is_relative_to(repository)]
     names = {composed(path.relative_to(repository).as_posix()): path for path in inside}
-    command = [*GIT, "-C", str(repository), "check-ignore", "-z", "--stdin"]
-    ignored = _asked(command, "\0".join(names), 1)
+    ignored = _names(git.run(repository, "check-ignore", "-z", "--stdin", text="\0".join(names), also=1))
     left_out = set(ignored if ignored is not None else _by_patterns(repository, names, [repository]))
     return [path for name, path in names.items() if name not in left_out | settings(names)]
 
@@ -121,7 +123,7 @@ def by_name(folder: Path, paths: Iterable[str], wanted: str = _ANY) -> set[str]:
 
     Patterns that ignore a file called `wanted` as well do not count.
     """
-    lines = [line for place in reversed(_places(folder)) for line in _lines_of(place)]
+    lines = [line for place in reversed(up_to_top(folder)) for line in _lines_of(place)]
     kept = [line for line in lines if line.startswith("!") or not _spec([line]).match_file(wanted)]
     spec = _spec(kept)
     return {path for path in paths if spec.match_file(PurePosixPath(path).name)}
@@ -129,22 +131,11 @@ def by_name(folder: Path, paths: Iterable[str], wanted: str = _ANY) -> set[str]:
 
 def _answer(folder: Path) -> list[str] | None:
     """Return what Git ignores in a folder; None if it does not say."""
-    command = [*GIT, "-C", str(folder), "ls-files", "-z", "--others", "--ignored", "--exclude-standard"]
-    return _asked(command)
+    return _names(git.run(folder, "ls-files", "-z", "--others", "--ignored", "--exclude-standard"))
 
 
-def _asked(command: Sequence[str], text: str = "", none_found: int = 0) -> list[str] | None:
-    """Return the names that Git prints; None if it fails. `none_found` is its status for none."""
-    environment = {name: value for name, value in os.environ.items() if name not in OF_HOOKS}
-    try:
-        done = subprocess.run(
-            command, env=environment, capture_output=True, check=False, input=os.fsencode(text)
-        )
-    except OSError:
-        return None
-    if done.returncode not in (0, none_found):
-        return None
-    return composed(os.fsdecode(done.stdout)).split("\0")[:-1]
+def _names(printed: bytes | None) -> list[str] | None:
+    return None if printed is None else composed(os.fsdecode(printed)).split("\0")[:-1]
 
 
 def _by_patterns(folder: Path, paths: Collection[str], above: Iterable[Path]) -> set[str]:
@@ -168,7 +159,7 @@ def repository_of(folder: Path) -> Path | None:
     return next((each for each in (folder, *folder.parents) if (each / _REPOSITORY).exists()), None)
 
 
-def _places(folder: Path) -> list[Path]:
+def up_to_top(folder: Path) -> list[Path]:
     """Return the folders from this one up to the top of its repository; only this one if there is none."""
     above = [folder, *folder.parents]
     return above[: above.index(repository_of(folder) or folder) + 1]
@@ -185,9 +176,6 @@ def _lines_of(folder: Path) -> Iterator[str]:
 
 def _lines(path: Path) -> list[str]:
     """Return the lines of an ignore file; none if it is not there. Raises CommandError."""
-    platform_code.use()
-    import textfiles
-
     try:
         return composed(textfiles.read(path)).split("\n") if path.is_file() else []
     except (OSError, textfiles.UnreadableText) as error:
@@ -271,3 +259,23 @@ def _belonging(folder: Path, name: str, file: str, ignored: Set[str], hidden: Se
     else:
         return set()
     return {file} - {""} | inner - by_name(folder, inner, posixpath.basename(file or name))
+
+
+def remedy_for_missing(reason: str, left_out: Iterable[str]) -> str:
+    """Return what to do if the reason of a failure is a missing file that was left out; else nothing."""
+    if not _MISSING.search(reason):
+        return ""
+    wanted = [match[1] or match[2] for match in _MISSING_NAME.finditer(reason)]
+    for name in left_out:
+        if any(_is_wanted(name, each) for each in wanted):
+            return f"; {name} was left out: a line !{name} in {OWN_FILE} sends it, --secret gives a Secret"
+    return ""
+
+
+def _is_wanted(left_out: str, wanted: str) -> bool:
+    """Return whether a file, or a folder/, is the one that a program or a module's name asks for."""
+    if left_out.endswith("/"):
+        return any(f"/{left_out}" in f"/{each}/" for each in (wanted, wanted.replace(".", "/")))
+    stem = posixpath.splitext(left_out)[0]
+    names = (wanted, posixpath.splitext(wanted)[0], wanted.replace(".", "/"))
+    return any(f"/{each}".endswith(f"/{end}") for each in names for end in (left_out, stem))

@@ -11,8 +11,6 @@ if TYPE_CHECKING:
     from argparse import Namespace
     from collections.abc import Sequence
 
-    from kn_lambda.errors import CommandError
-
 
 def main(words: Sequence[str] | None = None) -> int:
     """Run a command and return the exit status."""
@@ -21,6 +19,9 @@ def main(words: Sequence[str] | None = None) -> int:
         words = [*words[1:], "--help"]
     if not words or words[0] in ("-h", "--help"):
         return _printed(overview())
+    from kn_lambda import platform_code
+
+    platform_code.use()
     if words[0] == "--version":
         from kn_lambda.commands.version import overview as version
 
@@ -34,7 +35,10 @@ def main(words: Sequence[str] | None = None) -> int:
     try:
         return _carried_out(words)
     except CommandError as error:
-        return _failed(error)
+        from kn_lambda.output import Output
+
+        Output().error(error)
+        return error.status
 
 
 def _carried_out(words: list[str]) -> int:
@@ -50,7 +54,7 @@ def _carried_out(words: list[str]) -> int:
 
     given = parser(command).parse_intermixed_args(rest)
     if not {"name", "build", "all"}.isdisjoint(vars(given)):
-        from kn_lambda.current_folder import complete
+        from kn_lambda.function_names import complete
 
         complete(given)
     return _run(does, given)
@@ -112,16 +116,6 @@ def _run(does: str, given: Namespace) -> int:
         output.say(f"{output.paint('red', 'error')}: {type(error).__name__}: {error}")
         output.say("  this is a bug in kn-lambda; run it again with --verbose for details")
         return Exit.DEFECT
-
-
-def _failed(error: CommandError) -> int:
-    from kn_lambda.output import Output, shown_lines
-
-    output = Output()
-    output.say(f"{output.paint('red', 'error')}: {shown_lines(error.message)}")
-    if error.hint:
-        output.say(f"  {error.remedy}")
-    return error.status
 
 
 def _printed(text: str) -> int:

@@ -13,9 +13,15 @@ from functools import partial
 from pathlib import Path
 from typing import Any, Final
 
-from kn_lambda import platform_code
+from packaging.utils import canonicalize_name
+
+from automation.source.go import folders_in
+from automation.source.handler_files import InvalidManifest
+from automation.source.monorepos import FILE, of_python, workspace_packages
+from automation.source.nodejs_packages import LOCKS
+from automation.source.python import PROJECT, toml_of
 from kn_lambda.gitignore import named_in, repository_of, sent
-from kn_lambda.imports_above.search import search
+from kn_lambda.imports_above import search
 from kn_lambda.package_json import (
     MANIFEST,
     READ_BY_TOOLS,
@@ -59,9 +65,6 @@ def beside(folder: Path, files: Iterable[Path] = ()) -> Beside:
 
     `files` are the function's own, whose imports are followed.
     """
-    platform_code.use()
-    from automation.source.handler_files import InvalidManifest
-
     folder, found = folder.resolve(), Beside()
     repository = repository_of(folder)
     if repository is None or not folder.is_dir():
@@ -119,9 +122,6 @@ def joined(
 
     `made` is a folder for a file of ours; `running` returns the files that the function has now.
     """
-    platform_code.use()
-    from automation.source.monorepos import FILE
-
     folder = folder.resolve()
     top = around.top(folder)
     (made / FILE).write_text(folder.relative_to(top).as_posix() + "\n")
@@ -162,7 +162,6 @@ def needs_of(package: Path, repository: Path, *, is_home: bool = False) -> Itera
 
     With `is_home` they count for a folder below, and the package may be the top of a workspace.
     """
-    platform_code.use()
     above = [each for each in package.parents if each.is_relative_to(repository)]
     above = [package, *above] if is_home else above
     if any((package / name).is_file() for name in _PYTHON):
@@ -174,15 +173,11 @@ def needs_of(package: Path, repository: Path, *, is_home: bool = False) -> Itera
 
 
 def _of_python(package: Path, above: Iterable[Path]) -> Iterator[Needs]:
-    from packaging.utils import canonicalize_name
-
-    from automation.source.monorepos import of_python, workspace_packages
-    from automation.source.python import PROJECT
 
     manifests = {name: (package / name).read_bytes() for name in _PYTHON if (package / name).is_file()}
     yield Needs([package / path for _, path in of_python(manifests)])
     for top in above:
-        if workspace := _uv_workspace(top):
+        if workspace := _table(_project(top), "tool", "uv", "workspace"):
             members = matching(top, workspace.get("members", ()), workspace.get("exclude", ()), PROJECT)
             if package in (top, *members):
                 wanted = set(map(canonicalize_name, workspace_packages(manifests)))
@@ -195,19 +190,13 @@ def _of_python(package: Path, above: Iterable[Path]) -> Iterator[Needs]:
             return
 
 
-def _uv_workspace(folder: Path) -> dict[str, Any]:
-    return _table(_project(folder), "tool", "uv", "workspace")
-
-
 def _project(folder: Path) -> Mapping[str, Any]:
-    from automation.source.python import PROJECT, toml_of
 
     path = folder / PROJECT
     return toml_of({PROJECT: path.read_bytes()}, PROJECT) if path.is_file() else {}
 
 
 def _of_node(package: Path, above: Iterable[Path]) -> Iterator[Needs]:
-    from automation.source.nodejs_packages import LOCKS
 
     wanted = dependencies_of(package)
     yield Needs([package / match[1] for said in wanted.values() if (match := _PATH.fullmatch(str(said)))])
@@ -225,7 +214,6 @@ def _of_node(package: Path, above: Iterable[Path]) -> Iterator[Needs]:
 
 
 def _of_go(package: Path, above: Iterable[Path]) -> Iterator[Needs]:
-    from automation.source.go import folders_in
 
     if (package / "vendor").is_dir():
         return

@@ -5,13 +5,19 @@ On a terminal, control characters in texts of users and functions are escaped.
 
 import json
 import os
+import shutil
 import sys
 import unicodedata
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
-from typing import Any, Final, TextIO
+from datetime import UTC, datetime, timedelta
+from typing import TYPE_CHECKING, Any, Final, TextIO
 
+from kn_lambda.errors import CommandError
 from kn_lambda.hints import copyable
+
+if TYPE_CHECKING:
+    from automation.logs.messages import Message
 
 TABLE: Final = "table"
 JSON: Final = "json"
@@ -27,10 +33,9 @@ Other characters without a picture of their own stay: emoji and many scripts are
 """
 _TURNING: Final = {"LRE", "RLE", "LRO", "RLO", "PDF", "LRI", "RLI", "FSI", "PDI"}
 """Classes of characters that change the direction of the text after them."""
-
-
 _NARROWEST: Final = 30
 """Characters of a column; a narrower one is put below its row."""
+_FEW: Final = 6
 
 
 @dataclass
@@ -51,7 +56,8 @@ class Output:
         elif self.format == YAML:
             import yaml
 
-            yaml.safe_dump(data, self.out, sort_keys=False, allow_unicode=True)
+            plain = json.loads(json.dumps(data))  # YAML knows no subclasses of dict
+            yaml.safe_dump(plain, self.out, sort_keys=False, allow_unicode=True)
         elif self.format == NAME:
             self.out.writelines(f"{shown(name)}\n" for name in names)
         elif text:
@@ -81,10 +87,41 @@ class Output:
         plain = os.environ.get("NO_COLOR") or os.environ.get("TERM") == "dumb" or os.environ.get("CI")
         return (stream or self.err).isatty() and not plain
 
+    def error(self, error: CommandError, about: str = "") -> None:
+        """Say an error with its remedy, however quiet the command is."""
+        loud = Output(colour=self.colour)
+        loud.say(f"{loud.paint('red', 'error')}: {about and f'{about}: '}{shown_lines(error.message)}")
+        if error.hint:
+            loud.say(f"  {error.remedy}")
+
+    def logged(self, message: "Message") -> str:
+        """Return a function's log message, with further lines for an error's trace."""
+        text = shown_lines("\n".join(filter(None, (message.text, message.stack))))
+        level = self.paint("red" if message.is_error else "dim", message.level)
+        return f"{level}: {text}" if level else text
+
+    def age(self, moment: str | None) -> str:
+        """Return the age of a time of RFC 3339; without a terminal the time itself."""
+        if not moment or not self.out.isatty():
+            return moment or ""
+        from automation.functions import texts
+
+        return texts.age(moment, datetime.now(UTC))
+
+    def when(self, moment: str | None) -> str:
+        """Return a time of RFC 3339 as people say it, past or to come; without a terminal the time itself."""
+        if not moment or not self.out.isatty():
+            return second(moment)
+        from automation.functions import texts
+
+        now = datetime.now(UTC)
+        is_ahead = datetime.fromisoformat(moment) > now + timedelta(seconds=1)
+        return texts.ahead(moment, now) if is_ahead else texts.when(moment, now)
+
 
 def shown(text: object) -> str:
     """Return a text for one line: what would change the terminal or turn the text around is escaped."""
-    return "".join(_escaped(letter) if _is_control(letter) else letter for letter in str(text))
+    return "".join(one.encode("unicode_escape").decode() if _is_control(one) else one for one in str(text))
 
 
 def shown_lines(text: object) -> str:
@@ -98,16 +135,14 @@ def _is_control(letter: str) -> bool:
     return unicodedata.category(letter) in _CONTROLS or unicodedata.bidirectional(letter) in _TURNING
 
 
-def _escaped(letter: str) -> str:
-    return letter.encode("unicode_escape").decode()
-
-
 def table(head: Sequence[str], rows: Iterable[Sequence[object]]) -> str:
-    """Return lines in columns. Empty cells and None are dashes.
+    """Return lines in columns; nothing without rows. Empty cells and None are dashes.
 
     On a terminal the last column goes on below itself; lines in files and pipes stay whole.
     """
     lines = [list(head), *([shown("-" if cell in (None, "") else cell) for cell in row] for row in rows)]
+    if not lines[1:]:
+        return ""
     widths = [max(map(len, column)) for column in zip(*lines, strict=True)]
     whole = ["  ".join(map(str.ljust, line, widths)).rstrip() for line in lines]
     return "\n".join(_folded(line, sum(widths[:-1]) + 2 * (len(widths) - 1)) for line in whole)
@@ -115,12 +150,11 @@ def table(head: Sequence[str], rows: Iterable[Sequence[object]]) -> str:
 
 def _folded(line: str, margin: int) -> str:
     """Return a line as wide as the terminal; what does not fit goes on behind the margin."""
-    import shutil
-    import textwrap
-
     columns = shutil.get_terminal_size().columns
     if len(line) <= columns or not sys.stdout.isatty():
         return line
+    import textwrap
+
     if columns - margin < _NARROWEST:
         parts = textwrap.wrap(line[margin:], max(columns - 2, _NARROWEST), break_on_hyphens=False)
         return "\n  ".join([line[:margin].rstrip(), *parts])
@@ -138,33 +172,12 @@ def pairs(found: Mapping[str, object]) -> str:
     )
 
 
-def age(moment: str | None, *, terminal: bool = True) -> str:
-    """Return the age of a time of RFC 3339; without a terminal the time itself."""
-    if not moment or not terminal:
-        return moment or ""
-    import datetime
-
-    from kn_lambda import platform_code
-
-    platform_code.use()
-
-    from automation.functions import texts
-
-    return texts.age(moment, datetime.datetime.now(datetime.UTC))
+def few(names: Sequence[str]) -> str:
+    """Return names for one line."""
+    more = len(names) - _FEW
+    return ", ".join(names[:_FEW]) + (f" and {more} more" if more > 0 else "")
 
 
-def when(moment: str | None, output: Output) -> str:
-    """Return a time of RFC 3339 as people say it, past or to come; without a terminal the time itself."""
-    if not moment or not output.out.isatty():
-        return f"{moment[:19]}Z" if moment else ""
-    import datetime
-
-    from kn_lambda import platform_code
-
-    platform_code.use()
-
-    from automation.functions import texts
-
-    now = datetime.datetime.now(datetime.UTC)
-    is_ahead = datetime.datetime.fromisoformat(moment) > now + datetime.timedelta(seconds=1)
-    return texts.ahead(moment, now) if is_ahead else texts.when(moment, now)
+def second(moment: str | None) -> str:
+    """Return a time of RFC 3339 in UTC without its fraction."""
+    return f"{moment[:19]}Z" if moment else ""

@@ -27,8 +27,7 @@ def change(service: Service, kind: str, data: Any, given: Namespace, name: str =
         dryrun=given.plan or None,
         planid=given.plan_id or None,
     )
-    answer: dict[str, Any] = service.send(sent).json()
-    return answer
+    return service.send(sent).json()
 
 
 def told(answer: Mapping[str, Any], output: Output, names: list[str], service: Service | None = None) -> Exit:

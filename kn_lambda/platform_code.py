@@ -17,6 +17,6 @@ IS_CHECKOUT: Final = ROOT != _PACKED
 
 
 def use() -> None:
-    """Add the platform's packages to the import path."""
-    if str(ROOT) not in sys.path:
+    """Put the platform's packages on the import path. `main` does that before it imports a command."""
+    if sys.path[:1] != [str(ROOT)]:  # first: the current folder may have a `service.py` of its own
         sys.path.insert(0, str(ROOT))

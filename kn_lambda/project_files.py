@@ -18,29 +18,24 @@ import tarfile
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import IO, TYPE_CHECKING, Final
+from typing import Final
 
-from kn_lambda import function_folders, gitignore, platform_code
+from automation.errors import InvalidEvent
+from automation.source.archives import parser_of
+from automation.source.code import Code, Member, folders_of
+from automation.source.handler_files import is_beside, main
+from automation.source.nodejs_packages import name_of
+from kn_lambda import function_folders, gitignore
 from kn_lambda.durable_functions import file_with_sdk
 from kn_lambda.errors import CommandError, Exit
-from kn_lambda.gitignore import MODULES, named_files
-from kn_lambda.stale_builds import outdated
-
-if TYPE_CHECKING:
-    from automation.source.code import Code
+from kn_lambda.gitignore import MODULES, OWN_FILE, named_files
+from kn_lambda.output import few
 
 _LEVEL: Final = 6
-_READ: Final = 1 << 20
 _SHOWN: Final = 6
-
-
-@dataclass(frozen=True)
-class Packed:
-    """An archive file."""
-
-    path: Path
-    sha256: str
-    files: int
+_SCRIPTS: Final = (".ts", ".mts", ".cts", ".tsx", ".js", ".mjs", ".cjs", ".jsx")
+_SLACK_SECONDS: Final = 10
+"""Git writes files in any order, and takes some time for many."""
 
 
 @dataclass(frozen=True)
@@ -64,7 +59,7 @@ class Contents:
     def told(self) -> str:
         """What was left out or is old, in one line for each reason; empty if nothing is."""
         reasons = {
-            f"a line !NAME in {gitignore.OWN_FILE} sends one": self.left_out,
+            f"a line !NAME in {OWN_FILE} sends one": self.left_out,
             "links are followed within the same Git repository; copy what is needed": self.foreign,
         }
         told = [f"left out: {few(names)} ({why})" for why, names in reasons.items() if names]
@@ -72,15 +67,9 @@ class Contents:
             names, first = ", ".join(self.sent_before), self.sent_before[0]
             told.append(
                 f"sent, as the function has them: {names} "
-                f"(in {gitignore.OWN_FILE} a line {first} leaves it out, and !{first} sends it)"
+                f"(in {OWN_FILE} a line {first} leaves it out, and !{first} sends it)"
             )
         return "\n".join(filter(None, [*told, outdated(self.files)]))
-
-
-def few(names: Sequence[str]) -> str:
-    """Return names for one line."""
-    more = len(names) - _SHOWN
-    return ", ".join(names[:_SHOWN]) + (f" and {more} more" if more > 0 else "")
 
 
 def files_of(folder: Path, handler: str = "") -> Mapping[str, Path]:
@@ -100,14 +89,9 @@ def contents_of(
     `handler` is the function's, if it is known. `running` returns the files that it has now: those are sent
     on, unless `.funcignore` names them. Raises CommandError, for functions also if it is a folder of several.
     """
-    platform_code.use()
-    from automation.errors import InvalidEvent
-    from automation.source.archives import parser_of
-    from automation.source.code import Code, Member
-
     if folder.is_file():
         return Contents({folder.name: folder})
-    found = _listing_of(folder)
+    _add(found := _Listing(), folder, {folder.resolve()})
     members = {
         path.relative_to(folder).as_posix(): Member(size=size, place=str(path))
         for path, size in found.sizes.items()
@@ -132,9 +116,7 @@ def contents_of(
         raise CommandError("; ".join([error.message, *error.details]), Exit.MISUSED) from error
     left_out = _summary(stay, code)
     if not code.members:
-        rest = (
-            f" but {', '.join(left_out[:_SHOWN])}, which Git or {gitignore.OWN_FILE} ignores" if stay else ""
-        )
+        rest = f" but {', '.join(left_out[:_SHOWN])}, which Git or {OWN_FILE} ignores" if stay else ""
         rest += f" but {few(foreign)}, links to what is elsewhere: copy what is needed" if foreign else ""
         raise CommandError(f"{folder} holds no files{rest}", Exit.MISUSED, "init hello")
     files = {name: Path(member.place) for name, member in code.members.items()}
@@ -149,20 +131,13 @@ def contents_of(
 
 @dataclass(frozen=True)
 class _Listing:
-    """Files and links with their sizes in bytes, by path."""
+    """Files and links, broken ones too, with their sizes in bytes, by path."""
 
     sizes: dict[Path, int] = field(default_factory=dict)
     followed: list[Path] = field(default_factory=list)
     """Links to folders whose files are in the listing."""
     others: set[Path] = field(default_factory=set)
     """Links to what is elsewhere, which are in the listing like files."""
-
-
-def _listing_of(folder: Path) -> _Listing:
-    """Return what is in a folder; broken links are listed too."""
-    found = _Listing()
-    _add(found, folder, {folder.resolve()})
-    return found
 
 
 def _add(found: _Listing, folder: Path, around: set[Path]) -> None:
@@ -208,7 +183,7 @@ def _refuse_broken(path: Path) -> None:
 
 
 def _staying(
-    folder: Path, code: "Code", names: Mapping[str, str], links: Collection[str], handler: str
+    folder: Path, code: Code, names: Mapping[str, str], links: Collection[str], handler: str
 ) -> set[str]:
     """Return the files that are not to be shared; `names` are those on the disk, by place.
 
@@ -230,8 +205,6 @@ def _staying(
 
 def _summary(left_out: Collection[str], kept: Collection[str]) -> list[str]:
     """Return the names of what was left out: of a folder if nothing in it was kept."""
-    from automation.source.code import folders_of
-
     gone = folders_of(left_out) - folders_of(kept)
     return sorted(
         {f"{folder}/" for folder in gone if posixpath.dirname(folder) not in gone}
@@ -239,9 +212,8 @@ def _summary(left_out: Collection[str], kept: Collection[str]) -> list[str]:
     )
 
 
-def pack(files: Mapping[str, Path], target: Path) -> Packed:
-    """Write files as a tar without owners and times, so that equal files give an equal archive."""
-    digest = hashlib.sha256()
+def pack(files: Mapping[str, Path], target: Path) -> str:
+    """Write a tar, and return its SHA-256. Without owners and times equal files give an equal one."""
     with (
         target.open("wb") as raw,
         gzip.GzipFile(fileobj=raw, mode="wb", compresslevel=_LEVEL, mtime=0, filename="") as packed,
@@ -254,11 +226,29 @@ def pack(files: Mapping[str, Path], target: Path) -> Packed:
             with path.open("rb") as content:
                 archive.addfile(member, content)
     with target.open("rb") as written:
-        for piece in _pieces(written):
-            digest.update(piece)
-    return Packed(target, digest.hexdigest(), len(files))
+        return hashlib.file_digest(written, "sha256").hexdigest()
 
 
-def _pieces(file: IO[bytes]) -> Iterator[bytes]:
-    while piece := file.read(_READ):
-        yield piece
+def outdated(files: Mapping[str, Path]) -> str:
+    """Return a sentence if a source is newer than what the project's build wrote, which is used as it is."""
+    if "package.json" not in files:
+        return ""
+    package = {"package.json": files["package.json"].read_bytes()}
+    built = main(package)
+    folder = f"{built.partition('/')[0]}/"
+    if built not in files or "/" not in built or not name_of(package):
+        return ""
+    newest = max(path.stat().st_mtime for name, path in files.items() if name.startswith(folder))
+    newer = [
+        name
+        for name, path in files.items()
+        if "/" in name
+        and name.endswith(_SCRIPTS)
+        and not name.startswith((folder, "node_modules/"))
+        and not is_beside(name)
+        and path.stat().st_mtime > newest + _SLACK_SECONDS
+    ]
+    remedy = (
+        f"run `npm run {name_of(package)}`, or name {folder} in {OWN_FILE} to have it built with the function"
+    )
+    return f"{folder} is older than {newer[0]}: {remedy}" if newer else ""

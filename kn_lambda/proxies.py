@@ -7,7 +7,6 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Final, Self
 from urllib.parse import SplitResult, unquote, urlsplit
-from urllib.request import getproxies_environment, proxy_bypass
 
 from kn_lambda.errors import CommandError, Exit
 
@@ -27,9 +26,8 @@ class Way:
     def to(cls, url: str) -> Self:
         """Return the way to a URL. Raises CommandError for a proxy that is not supported."""
         server = urlsplit(url)
-        named = getproxies_environment()
-        text = named.get(server.scheme, "")
-        if not text or _is_near(server.hostname or "", named):
+        text = "" if _is_this_machine(server.hostname or "") else _proxy_for(server)
+        if not text:
             return cls(server)
         proxy = urlsplit(text if "://" in text else f"http://{text}")
         if proxy.scheme != "http" or not proxy.hostname:
@@ -78,15 +76,22 @@ class Way:
         return f"{address} (through the proxy {self.proxy.hostname})" if self.proxy else address
 
 
-def _is_near(host: str, named: dict[str, str]) -> bool:
-    """Return whether the environment exempts a host. This machine always is."""
-    try:
-        number = ipaddress.ip_address(host)
-    except ValueError:
-        return host == "localhost" or bool(proxy_bypass(host, named))
-    return number.is_loopback or any(
-        number in network for network in map(_network, named.get("no", "").split(",")) if network
-    )
+def _is_this_machine(host: str) -> bool:
+    network = _network(host)
+    return network.is_loopback if network else host == "localhost"
+
+
+def _proxy_for(server: SplitResult) -> str:
+    """Return the proxy that the environment names for a server; empty if there is none, or it is exempt."""
+    from urllib.request import getproxies_environment, proxy_bypass
+
+    named, host = getproxies_environment(), server.hostname or ""
+    if address := _network(host):
+        networks = filter(None, map(_network, named.get("no", "").split(",")))
+        is_exempt = any(address.network_address in network for network in networks)
+    else:
+        is_exempt = bool(proxy_bypass(host, named))
+    return "" if is_exempt else named.get(server.scheme, "")
 
 
 def _network(text: str) -> ipaddress.IPv4Network | ipaddress.IPv6Network | None:

@@ -10,9 +10,10 @@ from collections.abc import Callable, Iterable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any, Final
 
-from kn_lambda.client import Service, path_of
+from kn_lambda.client import Service, function_path
 from kn_lambda.errors import CommandError
-from kn_lambda.response_errors import refusal
+from kn_lambda.function_names import name_of
+from kn_lambda.responses import refusal
 
 Plan = dict[str, Any]
 """What the service says of a function, see `Restoration` in its OpenAPI document."""
@@ -29,11 +30,6 @@ _TRIES: Final = 10
 _FULL: Final = 429
 """Status of a service without room for a further build: others end in time."""
 _ERRORS: Final = (409, 500, 503)
-
-
-def name_of(plan: Plan) -> str:
-    """Return the function's name."""
-    return f"{plan['third_party_id']}/{plan['parser_id']}"
 
 
 def place_of(plan: Plan) -> tuple[int, float]:
@@ -57,8 +53,7 @@ def plans(service: Service, say: Callable[[str], None] = lambda text: None) -> l
 
 def undelivered(service: Service) -> str:
     """Return why the Broker takes no events; empty if it does, or if an older service cannot tell."""
-    answer = service.ask("GET", "/broker", accept=(404, 503))
-    why = answer.json().get("why") if answer.status == 200 else ""
+    why = service.find("/broker", 503).get("why")
     return f"the Broker takes no events: {why}" if why else ""
 
 
@@ -96,7 +91,7 @@ def carry_out(service: Service, planned: Iterable[Plan]) -> Iterator[Plan]:
                     return {**before, "action": "impossible", "why": refusal(answer, _path(name)).message}
             elif answer.status != _FULL:  # a build that fails is not repeated
                 tries[name, action] += 1 if action == "heal" else _TRIES
-        return dict(service.get(_path(name)))
+        return service.get(_path(name))
 
     with ThreadPoolExecutor(_TOGETHER) as pool:
         try:
@@ -113,13 +108,8 @@ def carry_out(service: Service, planned: Iterable[Plan]) -> Iterator[Plan]:
 
 def all_functions(service: Service) -> Iterator[dict[str, Any]]:
     """Yield all functions as the service lists them."""
-    after = ""
-    while True:
-        page = service.get("/functions", limit=_PAGE, **({"continue": after} if after else {}))
-        yield from (one for one in page["functions"] if one["phase"] != "deleted")
-        if not (after := page["continue"]):
-            return
+    return (one for one in service.listed("functions") if one["phase"] != "deleted")
 
 
 def _path(name: str) -> str:
-    return f"{path_of('functions', *name.split('/'))}/restore"
+    return function_path(name, "restore")

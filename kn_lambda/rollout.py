@@ -1,16 +1,17 @@
 """Waits for a build and for the rollout of its revision."""
 
-import shlex
+import contextlib
 import time
-from pathlib import Path
+from collections.abc import Iterator
 from typing import Any
 
-from kn_lambda import conditions, platform_code
-from kn_lambda.client import Service, path_of
+from kn_lambda import conditions
+from kn_lambda.client import Service, function_path
 from kn_lambda.errors import CommandError, Exit
 from kn_lambda.flags import seconds
 from kn_lambda.output import Output, shown
-from kn_lambda.trial_texts import tell
+from kn_lambda.responses import Answer
+from kn_lambda.run_texts import examples
 
 
 def deadline(text: str) -> float:
@@ -34,29 +35,25 @@ def wait(
     With `turn` only until the build has left its queue. Raises CommandError with the reason if the revision
     fails, waits after its trial, or has given its place to another one, and after the timeout.
     """
-    platform_code.use()
     from automation.functions.status import Level, Reason, outcome, own_trial
 
-    path = path_of("functions", *name.split("/"))
-    seen, told, has_verdict = "", "", False
+    path = function_path(name)
+    seen: Answer | None = None
+    told, has_verdict = "", False
     while True:
         left = deadline - time.monotonic()
         if left <= 0:
             raise CommandError(
                 f"{name} is not ready yet; the deployment continues", Exit.LATE, f"get {name} --watch"
             )
-        headers = {"If-None-Match": seen} if seen else {}
-        answer = service.ask(
-            "GET", path, query={"wait": min(30, int(left) + 1)} if seen else {}, headers=headers
-        )
+        answer = service.changed(path, seen, min(30, int(left) + 1)) if seen else service.ask("GET", path)
         if answer.status == 304:
             continue
-        seen = answer.headers.get("etag", "")
-        found: dict[str, Any] = answer.json()
+        seen, found = answer if "etag" in answer.headers else None, answer.json()
         stands, tried = outcome(found, revision, build, trial), own_trial(found, build, trial)
         if tried.get("verdict") and not (has_verdict or turn):
             has_verdict = True
-            tell(service, name, tried, output)
+            _tell_verdict(service, name, tried, output)
         if stands is None or (turn and (found["build"] or {}).get("status") != "queued"):
             return found
         if stands.reason is Reason.TRIED:
@@ -77,10 +74,23 @@ def wait(
             time.sleep(0.3)
 
 
-def sample_in(folder: Path) -> str:
-    """Return data for a first call of a folder's function, as it is typed."""
-    event = folder / "event.json"
-    return shlex.quote(f"@{event}") if event.is_file() else "'{}'"
+def _tell_verdict(service: Service, name: str, tried: dict[str, Any], output: Output) -> None:
+    output.say(shown(tried["verdict"]["text"]))
+    found = service.get(function_path(name, "trial"))
+    for line in examples(found["calls"] if found["id"] == tried["id"] else ()):
+        output.say(shown(line))
+
+
+@contextlib.contextmanager
+def going_on(name: str, build: str = "") -> Iterator[None]:
+    """Have Ctrl-C say that it ends the waiting only, and how to go on with that."""
+    try:
+        yield
+    except KeyboardInterrupt:
+        stopping = f"\n  to stop it: kn-lambda build cancel {build}" if build else ""
+        raise KeyboardInterrupt(
+            f"the deployment of {name} goes on\n  to follow it: kn-lambda get {name} --watch{stopping}"
+        ) from None
 
 
 def report(name: str, found: dict[str, Any], output: Output, seconds: float, sample: str = "'{}'") -> None:
@@ -88,7 +98,6 @@ def report(name: str, found: dict[str, Any], output: Output, seconds: float, sam
 
     `sample` is data for a first call, as it is typed.
     """
-    platform_code.use()
     from automation.events.configuration import callers
     from automation.functions.settings_texts import is_web, kind_of
     from automation.functions.texts import share

@@ -1,13 +1,15 @@
-"""Texts about runs: failed calls, Jobs and runs of durable functions."""
+"""Texts about runs: failed calls, Jobs, runs of durable functions, and the calls of trials."""
 
-import datetime
 import json
+from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
+from datetime import UTC, datetime
 from shlex import quote
 from typing import Any, Final
 
-from kn_lambda import platform_code
-from kn_lambda.output import Output, shown, shown_lines, table, when
+from automation.functions import texts
+from kn_lambda.function_names import name_of
+from kn_lambda.output import Output, second, shown, shown_lines, table
 
 RUN_CHARACTERS: Final = 8
 """Beginning of a run's id that is printed; it is enough to name the run."""
@@ -15,46 +17,42 @@ OPEN: Final = ("waiting", "running")
 """States of runs that have not ended."""
 _RESULT_CHARACTERS: Final = 80
 """Longest result in the table of steps."""
+_EXAMPLES: Final = 3
+"""Calls that `deploy` names of those that fare alike."""
+_WAYS: Final = 5
+_EVENT_CHARACTERS: Final = 40
+
+Json = Mapping[str, Any]
 
 
-def function_of(run: Mapping[str, Any]) -> str:
-    """Return the name of a run's function."""
-    return f"{run['third_party_id']}/{run['parser_id']}"
-
-
-def place_of(run: Mapping[str, Any]) -> str:
+def place_of(run: Json) -> str:
     """Return the place in the code where a run failed, such as `prices.py:14`; empty: not known."""
     frames = run["error"]["frames"]
     return f"{frames[-1]['file']}:{frames[-1]['line']}" if frames else ""
 
 
-def why(run: Mapping[str, Any]) -> str:
+def why(run: Json) -> str:
     """Return why a run is as it is, on one line: its error, or what it waits for."""
     if waits := run.get("waits_for"):
         more = f", and {len(waits) - 1} more" if len(waits) > 1 else ""
-        return f"{_awaited(waits[0])}{more}"
+        return f"{texts.awaited(waits[0])}{more}"
     told = str(run.get("obstacle") or first_line(run["error"]["message"]))
-    return f"next try {_ahead(run['next_try_at'])}: {told}" if run.get("next_try_at") else told
+    moment = run.get("next_try_at")
+    return f"next try {texts.ahead(moment, datetime.now(UTC))}: {told}" if moment else told
 
 
-def about(run: Mapping[str, Any]) -> str:
+def about(run: Json) -> str:
     """Return what tells a call from others, on one line: subject, error, the beginning of its data."""
-    platform_code.use()
-    from automation.functions import texts
-
     data, subject = (run.get("data_preview") or "")[:_RESULT_CHARACTERS], texts.subject_of(run)
     return "  ".join(filter(None, (subject, why(run), data))) or f"{texts.event_of(run)} {run['event']['id']}"
 
 
-def took(run: Mapping[str, Any]) -> str:
+def took(run: Json) -> str:
     """Return how long a run's last call took; empty: not known."""
-    platform_code.use()
-    from automation.functions import texts
-
     return "" if run.get("duration_ms") is None else texts.seconds(run["duration_ms"] / 1000)
 
 
-def next_command(run: Mapping[str, Any]) -> str:
+def next_command(run: Json) -> str:
     """Return the command that is likely to come next; empty if the run ended well."""
     name = run["id"][:RUN_CHARACTERS]
     asks = [one for one in run.get("waits_for") or () if one["type"] == "callback"]
@@ -68,7 +66,7 @@ def next_command(run: Mapping[str, Any]) -> str:
     return f"retry {name}" + (f" --from {quote(failed[-1]['name'] or failed[-1]['id'])}" if failed else "")
 
 
-def lines_of(run: Mapping[str, Any], output: Output) -> Iterator[str]:
+def lines_of(run: Json, output: Output) -> Iterator[str]:
     """Yield the lines that tell of a run, what matters most first."""
     error = run["error"]
     if error["message"]:
@@ -79,13 +77,13 @@ def lines_of(run: Mapping[str, Any], output: Output) -> Iterator[str]:
     yield _story(run, output)
     for one in run.get("waits_for") or ():
         until = f", and ends {_at(one['until'], output)}" if one["until"] else ""
-        yield f"waits for {shown(_awaited(one))}; that began {_at(one['began_at'], output)}{until}"
+        yield f"waits for {shown(texts.awaited(one))}; that began {_at(one['began_at'], output)}{until}"
         if one["question"]:
             yield f"  question: {shown(one['question'])}"
     if run.get("obstacle"):
         yield shown(run["obstacle"])
     if far := run.get("progress"):
-        yield f"progress: {shown(_far(far))}"
+        yield f"progress: {shown(texts.progress(far))}"
     event = run["event"]
     yield f"event {shown(event['type'])} {shown(event['id'])} from {shown(event['source'])}"
     for name in ("data", "result"):
@@ -104,7 +102,7 @@ def lines_of(run: Mapping[str, Any], output: Output) -> Iterator[str]:
             yield f"{moment}  {level}{shown_lines(line['text'])}"
 
 
-def _rows(steps: Sequence[Mapping[str, Any]]) -> Iterator[Sequence[object]]:
+def _rows(steps: Sequence[Json]) -> Iterator[Sequence[object]]:
     """Yield the rows of steps, each below the one that it is a part of."""
     depths: dict[str, int] = {}
     for one in steps:
@@ -117,18 +115,18 @@ def _rows(steps: Sequence[Mapping[str, Any]]) -> Iterator[Sequence[object]]:
         yield (
             "  " * depth + (one["name"] or one["type"]),
             one["state"],
-            _second(one["began_at"]),
-            f"until {_second(one['until'])}" if one["until"] else _second(one["ended_at"]),
+            second(one["began_at"]),
+            f"until {second(one['until'])}" if one["until"] else second(one["ended_at"]),
             one["attempts"] or "",
             result if len(result) <= _RESULT_CHARACTERS else f"{result[:_RESULT_CHARACTERS]}…",
         )
 
 
-def _story(run: Mapping[str, Any], output: Output) -> str:
+def _story(run: Json, output: Output) -> str:
     """Return what became of a run, in a sentence."""
     revision = f", revision {run['revision']}" if run["revision"] else ""
     tries = "once" if run["attempts"] == 1 else f"{run['attempts']} times"
-    what = f"{function_of(run)}{revision}"
+    what = f"{name_of(run)}{revision}"
     if run["kind"] == "job":
         cost = f", for ${run['cost_usd']:.4f}" if run.get("cost_usd") else ""
         begun = f"begun {tries}" if run["attempts"] else "not begun yet"
@@ -143,37 +141,34 @@ def _story(run: Mapping[str, Any], output: Output) -> str:
     return f"{what} failed {tries}{more}, last {_at(run['ended_at'], output)}{following}"
 
 
-def _far(said: Mapping[str, Any]) -> str:
-    platform_code.use()
-    from automation.functions import texts
-
-    return texts.progress(said)
-
-
-def _awaited(step: Mapping[str, Any]) -> str:
-    platform_code.use()
-    from automation.functions import texts
-
-    return texts.awaited(step)
-
-
-def _ahead(moment: str) -> str:
-    platform_code.use()
-    from automation.functions import texts
-
-    return texts.ahead(moment, datetime.datetime.now(datetime.UTC))
-
-
 def _at(moment: str, output: Output) -> str:
     """Return a time as the end of a sentence."""
-    return when(moment, output) if output.out.isatty() else f"at {_second(moment)}"
-
-
-def _second(moment: str | None) -> str:
-    """Return a time of RFC 3339 in UTC without its fraction."""
-    return f"{moment[:19]}Z" if moment else ""
+    return output.when(moment) if output.out.isatty() else f"at {second(moment)}"
 
 
 def first_line(text: str) -> str:
     """Return the first line of a text."""
     return text.partition("\n")[0]
+
+
+def examples(calls: Sequence[Json]) -> Iterator[str]:
+    """Yield lines with some calls of a trial for each way to differ or to fail."""
+    alike = defaultdict[str, list[Json]](list)
+    for one in (one for one in calls if one["kind"] in ("fails", "differs")):
+        alike[one["what"]].append(one)
+    for group in sorted(alike.values(), key=lambda group: (group[0]["kind"] != "fails", -len(group)))[:_WAYS]:
+        for one in group[:_EXAMPLES]:
+            yield f"  {one['id'][:RUN_CHARACTERS]}  {event_of(one)}: {how(one)}"
+        if more := group[_EXAMPLES:]:
+            yield f"  and {len(more)} more like these"
+
+
+def how(call: Json) -> str:
+    """Return how a call differs or fails."""
+    return ": ".join(filter(None, (call["what"], call["example"])))
+
+
+def event_of(call: Json) -> str:
+    """Return what tells a call from others."""
+    text: str = call["subject"] or call["data"] or "a call"
+    return text if len(text) <= _EVENT_CHARACTERS else f"{text[:_EVENT_CHARACTERS]}…"

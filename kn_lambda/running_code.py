@@ -3,21 +3,22 @@
 import io
 import posixpath
 import tarfile
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Collection, Mapping
 from typing import Any
 
-from kn_lambda import platform_code
-from kn_lambda.client import Service, path_of
+from kn_lambda.client import Service, function_path
 
 
-def archive_of(service: Service, name: Sequence[str], revision: int) -> tarfile.TarFile | None:
+def archive_of(service: Service, name: str, revision: int) -> tarfile.TarFile | None:
     """Return the code of a revision; None if it is not kept. Raises CommandError."""
-    path = path_of("functions", *name, "revisions", revision, "code")
-    answer = service.ask("GET", path, accept=(404,))
-    return None if answer.status == 404 else tarfile.open(fileobj=io.BytesIO(answer.body))
+    answer = service.ask("GET", function_path(name, "revisions", revision, "code"), accept=(404,))
+    try:
+        return None if answer.status == 404 else tarfile.open(fileobj=io.BytesIO(answer.body))
+    except tarfile.ReadError:
+        raise answer.unexpected("an archive") from None
 
 
-def files_of(service: Service, name: Sequence[str], function: Mapping[str, Any]) -> Collection[str]:
+def files_of(service: Service, name: str, function: Mapping[str, Any]) -> Collection[str]:
     """Return the paths of the files that a function has, relative to its folder.
 
     They are those of the newest revision that became ready.
@@ -27,7 +28,6 @@ def files_of(service: Service, name: Sequence[str], function: Mapping[str, Any])
     archive = archive_of(service, name, running["revision"]) if running else None
     if archive is None:
         return ()
-    platform_code.use()
     from automation.source.monorepos import FILE
 
     with archive:

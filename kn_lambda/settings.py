@@ -13,7 +13,8 @@ from pathlib import Path
 from typing import Any, Final
 from urllib.parse import urlsplit
 
-from kn_lambda import local_platforms, platform_code
+import textfiles
+from kn_lambda import local_platforms
 from kn_lambda.errors import CommandError, Exit
 from kn_lambda.local_platforms import LOCAL, REVIEWER, TOKENS
 
@@ -79,9 +80,6 @@ def read_config(path: Path) -> dict[str, Any]:
     if not os.path.exists(path):  # Path.exists raises in another user's home.
         return {}
     import yaml
-
-    platform_code.use()
-    import textfiles
 
     try:
         found = yaml.safe_load(textfiles.read(path)) or {}

@@ -4,31 +4,31 @@ import json
 import time
 from argparse import Namespace
 
-from kn_lambda.client import Service, path_of, service_of
+from kn_lambda.client import Service, function_path, path_of, service_of
 from kn_lambda.errors import CommandError, Exit
-from kn_lambda.function_names import named
-from kn_lambda.output import Output, age, shown, shown_lines, table
+from kn_lambda.function_names import ids_of, name_of
+from kn_lambda.output import Output, shown, shown_lines, table
 
 
 def list_builds(given: Namespace, output: Output) -> None:
     """List builds, newest first."""
     with service_of(given) as service:
-        owner = named(given.name, service.settings) if given.name else ("", "")
-        wanted = {"third_party_id": owner[0], "parser_id": owner[1], "correlation_id": given.correlation}
-        found = service.get("/builds", **wanted, limit=given.limit)["builds"]
-    terminal = output.out.isatty()
+        name = given.name and service.named(given.name)
+        found = service.get("/builds", **ids_of(name), correlation_id=given.correlation, limit=given.limit)[
+            "builds"
+        ]
     rows = [
         (
             one["build_id"],
-            f"{one['third_party_id']}/{one['parser_id']}",
+            name_of(one),
             one["status"],
             f"{one['duration']:.0f}s" if one["duration"] else "",
-            age(one["requested_at"], terminal=terminal),
+            output.age(one["requested_at"]),
             one["message"] or "",
         )
         for one in found
     ]
-    text = table(("BUILD", "FUNCTION", "STATUS", "TOOK", "ASKED", "WHY"), rows) if rows else ""
+    text = table(("BUILD", "FUNCTION", "STATUS", "TOOK", "ASKED", "WHY"), rows)
     output.result(found, text, [one["build_id"] for one in found])
     if not rows:
         first = "no builds; the first one: kn-lambda deploy FOLDER"
@@ -86,7 +86,7 @@ def retry(given: Namespace, output: Output) -> None:
 def _posted(given: Namespace, output: Output, what: str) -> None:
     with service_of(given) as service:
         build = _build(service, given.build)
-        answer = service.ask("POST", path_of("builds", build, what)).json()
+        answer = service.post(path_of("builds", build, what))
     output.result(answer, shown(answer["message"]), [answer.get("build_id", build)])
 
 
@@ -94,10 +94,10 @@ def _build(service: Service, text: str) -> str:
     """Return a build's id. A function's name selects its latest build."""
     if text.startswith("build-") and "/" not in text:
         return text
-    name = named(text, service.settings)
-    build = service.get(path_of("functions", *name))["build"]
+    name = service.named(text)
+    build = service.get(function_path(name))["build"]
     if not build:
-        raise CommandError(f"{'/'.join(name)} has no builds", Exit.UNKNOWN)
+        raise CommandError(f"{name} has no builds", Exit.UNKNOWN)
     return str(build["build_id"])
 
 

@@ -10,16 +10,14 @@ import signal
 import sys
 from argparse import Namespace
 from collections.abc import Iterable, Iterator, Mapping
+from itertools import islice
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 from kn_lambda.command_list import ALIASES, COMMANDS
 from kn_lambda.errors import CommandError
 from kn_lambda.flags import COMMON, FLAGS
-from kn_lambda.output import Output
-
-if TYPE_CHECKING:
-    from kn_lambda.client import Service
+from kn_lambda.output import Output, shown
 
 _BASH: Final = r"""
 _kn_lambda() {
@@ -83,20 +81,9 @@ FOLDERS: Final = ":folders"
 """Words that have the shell offer these itself."""
 _SECONDS: Final = 3
 """Longest wait for the service: the shell is blocked meanwhile."""
+_MOST: Final = 1000
 _RUN: Final = re.compile(r"[0-9a-f]{6,16}")
-_ENV: Final = (
-    "new",
-    "doctor",
-    "restore",
-    "up",
-    "preview",
-    "refresh",
-    "destroy",
-    "config",
-    "stack",
-    "state",
-    "cancel",
-)
+_ENV: Final = "new doctor restore up preview refresh destroy config stack state cancel"
 
 
 def print_offers(words: list[str]) -> int:
@@ -129,7 +116,7 @@ def _joined(words: list[str]) -> tuple[list[str], str]:
 def _after(typed: list[str], current: str) -> Iterator[Offer]:
     name = ALIASES.get(typed[0], typed[0]) if typed else ""
     if name == "env" and f"env {' '.join(typed[1:2])}" not in COMMANDS:
-        yield from ((word, "") for word in _ENV if len(typed) == 1)
+        yield from ((word, "") for word in _ENV.split() if len(typed) == 1)
         return
     if typed[1:] and name in COMMANDS and (name == "env" or not COMMANDS[name][1]):
         name = ALIASES.get(f"{name} {typed[1]}", f"{name} {typed[1]}")
@@ -197,7 +184,8 @@ def _contexts() -> Iterator[Offer]:
 def _known(name: str, current: str, typed: Iterable[str]) -> Iterator[Offer]:
     """Yield what the service has of a kind."""
     from kn_lambda.client import Service, path_of
-    from kn_lambda.output import shown
+    from kn_lambda.function_names import name_of
+    from kn_lambda.restoration import all_functions
     from kn_lambda.run_texts import RUN_CHARACTERS, why
     from kn_lambda.settings import find
 
@@ -218,18 +206,11 @@ def _known(name: str, current: str, typed: Iterable[str]) -> Iterator[Offer]:
             yield from ((one["name"], one["state"]) for one in steps if one["name"])
         elif name == "plan":
             plans = service.get("/plans")["plans"]
-            yield from ((one["plan_id"], f"{one['third_party_id']}/{one['parser_id']}") for one in plans)
+            yield from ((one["plan_id"], name_of(one)) for one in plans)
         else:
-            yield from _functions(service, current)
-
-
-def _functions(service: "Service", current: str) -> Iterator[Offer]:
-    """Yield functions by their short names, unless another third party's or a whole name is begun."""
-    from kn_lambda.commands.ls import functions
-    from kn_lambda.output import Output
-
-    own = f"{service.settings.third_party}/"
-    given = Namespace(third_party="", phase="", limit=1000)
-    for one in functions(service, given, Output(quiet=True)):
-        name = f"{one['third_party_id']}/{one['parser_id']}"
-        yield (name if "/" in current else name.removeprefix(own)), one["phase"]
+            # Short names, unless a whole one is begun. Those of other third parties are whole.
+            own = "" if "/" in current else f"{service.settings.third_party}/"
+            yield from (
+                (name_of(one).removeprefix(own), one["phase"])
+                for one in islice(all_functions(service), _MOST)
+            )

@@ -5,22 +5,21 @@ import webbrowser
 from argparse import Namespace
 from http import HTTPStatus
 
-from kn_lambda import platform_code
-from kn_lambda.client import path_of, service_of
+from kn_lambda.client import function_path, service_of
 from kn_lambda.errors import CommandError, Exit
-from kn_lambda.function_names import named
 from kn_lambda.output import Output
+from service.sign_in_links import MINUTES, link
 
 
 def console(given: Namespace, output: Output) -> None:
     """Print a page's URL and open it. A port forwarding stays open until Ctrl-C."""
     with service_of(given) as service:
-        page = ("functions", *named(given.name, service.settings)) if given.name else ()
+        page = function_path(service.named(given.name)) if given.name else ""
         # Without a session the console returns its sign-in page, which is enough to know that it is enabled.
         found = service.ask("GET", "/console", accept=(HTTPStatus.UNAUTHORIZED, HTTPStatus.NOT_FOUND))
         if found.status == HTTPStatus.NOT_FOUND:
             raise CommandError("this service has no console: its setting CONSOLE is off", Exit.UNKNOWN)
-        address = service.url.rstrip("/") + path_of("console", *page)
+        address = f"{service.url}/console{page}"
         output.result({"url": address}, address, [address])
         # A script's log is no place for a link that signs in, unless it leads to this machine.
         if service.settings.token and (output.out.isatty() or "api" in service.settings.cluster):
@@ -34,9 +33,6 @@ def console(given: Namespace, output: Output) -> None:
 
 def _signing_in(address: str, token: str, output: Output) -> str:
     """Say and return a link to the address that signs in by itself."""
-    platform_code.use()
-    from service.sign_in_links import MINUTES, link
-
     found = link(address, token, time.time())
     output.say(f"  to sign in, once and within {MINUTES} minutes: {found}")
     return found

@@ -1,4 +1,4 @@
-"""`context ls|use|set|rm`: configured automation services."""
+"""`context ls|use|set|rm` and `login`: configured automation services, and their tokens."""
 
 import os
 import shlex
@@ -6,7 +6,8 @@ from argparse import Namespace
 from pathlib import Path
 from typing import Any
 
-from kn_lambda import local_platforms, platform_code, prompts
+import textfiles
+from kn_lambda import local_platforms, prompts
 from kn_lambda.errors import CommandError, Exit
 from kn_lambda.local_platforms import LOCAL
 from kn_lambda.output import Output, shown, table
@@ -15,7 +16,7 @@ from kn_lambda.settings import address, config_file, context_of, read_config, st
 
 def list_contexts(given: Namespace, output: Output) -> None:
     """List all contexts, and mark the current one."""
-    config = configured()
+    config = _configured()
     contexts: dict[str, Any] = {LOCAL: {"server": "the platform on this machine"}, **config["contexts"]}
     current, _ = context_of({"context": given.context}, os.environ)
     rows = [
@@ -31,7 +32,7 @@ def list_contexts(given: Namespace, output: Output) -> None:
 
 def use(given: Namespace, output: Output) -> None:
     """Select a context."""
-    config = configured()
+    config = _configured()
     if given.context_name not in (LOCAL, *config["contexts"]):
         raise CommandError(f"there is no context {given.context_name!r}", Exit.UNKNOWN, "context ls")
     write_config(config_file(os.environ), {**config, "current": given.context_name})
@@ -43,13 +44,13 @@ def set_context(given: Namespace, output: Output) -> None:
     if given.context_name == LOCAL:
         _choose_local(given, output)
         return
-    config = configured()
+    config = _configured()
     kube = {"context": given.kube_context, "namespace": given.namespace}
     said = {
         "server": address(given.server) if given.server else "",
         "kube": {key: value for key, value in kube.items() if value},
         "third_party": given.third_party,
-        "token": read_token() if given.token_stdin else "",
+        "token": _read_token() if given.token_stdin else "",
     }
     known = config["contexts"].get(given.context_name, {})
     context = {**known, **{key: value for key, value in said.items() if value}}
@@ -81,7 +82,7 @@ def _choose_local(given: Namespace, output: Output) -> None:
 
 def remove(given: Namespace, output: Output) -> None:
     """Delete a context."""
-    config = configured()
+    config = _configured()
     if config["contexts"].pop(given.context_name, None) is None:
         raise CommandError(f"there is no context {given.context_name!r}", Exit.UNKNOWN, "context ls")
     if config.get("current") == given.context_name:
@@ -90,16 +91,13 @@ def remove(given: Namespace, output: Output) -> None:
     output.say(f"{given.context_name} is forgotten")
 
 
-def configured() -> dict[str, Any]:
+def _configured() -> dict[str, Any]:
     """Return the contexts, and which one is the current one."""
     return {"contexts": {}, **read_config(config_file(os.environ))}
 
 
-def read_token() -> str:
+def _read_token() -> str:
     """Read the token from standard input, without echo on a terminal."""
-    platform_code.use()
-    import textfiles
-
     try:
         return textfiles.decode(prompts.hidden("token"), "the standard input").partition("\n")[0].strip()
     except textfiles.UnreadableText as error:
@@ -109,3 +107,14 @@ def read_token() -> str:
 def _place(context: dict[str, Any]) -> str:
     kube = context.get("kube", {})
     return f"{kube.get('namespace', '')} in {kube.get('context', 'kubeconfig')}"
+
+
+def login(given: Namespace, output: Output) -> None:
+    """Store a token for the current context."""
+    config = _configured()
+    name, _ = context_of({"context": given.context}, os.environ)
+    if name not in config["contexts"]:
+        raise CommandError("the platform on this machine needs no token", Exit.MISUSED, "context ls")
+    config["contexts"][name]["token"] = _read_token()
+    write_config(config_file(os.environ), config)
+    output.say(f"the token is saved for {name}")

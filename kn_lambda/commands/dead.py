@@ -6,11 +6,9 @@ from argparse import Namespace
 from collections.abc import Mapping
 from typing import Any, Final
 
-from kn_lambda import platform_code
 from kn_lambda.client import Service, path_of, service_of
-from kn_lambda.commands.runs import runs_of
 from kn_lambda.errors import CommandError, Exit
-from kn_lambda.output import Output, age, pairs, shown, table, when
+from kn_lambda.output import Output, pairs, shown, table
 from kn_lambda.prompts import can_ask, confirmed
 from kn_lambda.run_texts import RUN_CHARACTERS, why
 
@@ -36,10 +34,9 @@ def list_letters(given: Namespace, output: Output) -> None:
 
 def _print(service: Service, letters: list[dict[str, Any]], output: Output) -> list[str]:
     """Print letters, each with its failed call if that is among the latest; return these runs."""
-    platform_code.use()
     from automation.dead_letters import texts
 
-    known = {one["id"]: one for one in runs_of(service)} if any(map(texts.run_of, letters)) else {}
+    known = {one["id"]: one for one in service.latest_runs()} if any(map(texts.run_of, letters)) else {}
     runs = [known.get(texts.run_of(one)) for one in letters]
     rows = [
         (
@@ -47,16 +44,14 @@ def _print(service: Service, letters: list[dict[str, Any]], output: Output) -> l
             texts.function_of(one),
             texts.title_of(one),
             run and run["id"][:RUN_CHARACTERS],
-            age(one["kept_at"], terminal=output.out.isatty()),
+            output.age(one["kept_at"]),
             one["replays"],
             one["cause"],
             why(run) if run else texts.WORDS.get(one["cause"], "").lower(),
         )
         for one, run in zip(letters, runs, strict=True)
     ]
-    text = (
-        table(("LETTER", "FUNCTION", "CALL", "RUN", "AGE", "REPLAYS", "CAUSE", "WHY"), rows) if rows else ""
-    )
+    text = table(("LETTER", "FUNCTION", "CALL", "RUN", "AGE", "REPLAYS", "CAUSE", "WHY"), rows)
     output.result(list(map(_released, letters)), text, [one["id"] for one in letters])
     return [run["id"][:RUN_CHARACTERS] for run in runs if run]
 
@@ -68,18 +63,17 @@ def _released(letter: Mapping[str, Any]) -> dict[str, Any]:
 
 def show(given: Namespace, output: Output) -> None:
     """Print a dead letter: what it is, why it was given up, its data, and its failed call."""
-    platform_code.use()
     from automation.dead_letters import texts
 
     with service_of(given) as service:
         found = service.get(path_of("api", "dlq", "letters", _whole(service, given)), **_place(given))
         run = texts.run_of(found)[:RUN_CHARACTERS]
-        has_run = run and service.ask("GET", path_of("runs", run), accept=(404,)).status == 200
+        has_run = run and service.find(path_of("runs", run))
     data, poison = texts.data_of(found), " --poison" if given.poison else ""
     told = {
         "function": texts.function_of(found),
         "call": ", ".join(dict.fromkeys((texts.kind_of(found), texts.title_of(found)))),
-        "given up": when(found["kept_at"], output),
+        "given up": output.when(found["kept_at"]),
         "replays": found["replays"] or None,
         "why": f"{texts.WORDS.get(found['cause'], '').lower()} ({found['cause']})",
         "answer": texts.error_of(found) or found["error_data"],
@@ -102,14 +96,14 @@ def replay(given: Namespace, output: Output) -> None:
             _plan(service, chosen, "sent again", _MOST, output)
             return
         if letter:
-            told = _post(service, path_of("api", "dlq", "letters", letter, "replay"), _place(given))
+            told = service.post(path_of("api", "dlq", "letters", letter, "replay"), _place(given))
         else:
             # Scripts have always sent all of them.
             if not (given.yes or can_ask(given, output)):
                 output.say("nobody can be asked, so all are sent; from version 0.4.0 on this wants --yes")
                 given.yes = True
             agreed = _agreed(service, chosen, "send {} again", _MOST, given, output)
-            told = _post(service, f"{_PATH}/replay", agreed)
+            told = service.post(f"{_PATH}/replay", agreed)
     failed = [f"{one['id'][:12]}: {one['error']}" for one in told["failures"]]
     output.result(told, "\n".join([f"{told['replayed']} sent again", *map(shown, failed)]))
     if told["stopped"]:
@@ -128,7 +122,7 @@ def purge(given: Namespace, output: Output) -> None:
             _plan(service, chosen, "deleted", _MOST_PURGED, output)
             return
         agreed = _agreed(service, chosen, "delete {}", _MOST_PURGED, given, output)
-        told = _post(service, f"{_PATH}/purge", {"confirm": True, **agreed})
+        told = service.post(f"{_PATH}/purge", {"confirm": True, **agreed})
     output.result(told, f"{told['purged']} thrown away")
 
 
@@ -166,11 +160,6 @@ def _chosen(given: Namespace, letter: str = "") -> dict[str, str]:
 def _require_one_choice(given: Namespace) -> None:
     if given.letter and given.cause:
         raise CommandError("give a dead letter or --cause, not both", Exit.MISUSED, "dead ls")
-
-
-def _post(service: Service, path: str, body: Mapping[str, Any]) -> Any:
-    content = json.dumps(body).encode()
-    return service.ask("POST", path, content, headers={"Content-Type": "application/json"}).json()
 
 
 def _whole(service: Service, given: Namespace) -> str:

@@ -15,13 +15,10 @@ from typing import Any, Final
 
 from kn_lambda import rollout
 from kn_lambda.client import Service, service_of
-from kn_lambda.commands.deploy import deploy, specification
-from kn_lambda.commands.runs_check import tell_waiting
-from kn_lambda.current_folder import is_function
+from kn_lambda.commands.deploy import deploy, specification, tell_ready
 from kn_lambda.errors import CommandError, Exit, NotReached
-from kn_lambda.function_folders import PROJECTS
-from kn_lambda.output import Output, shown, shown_lines, table
-from kn_lambda.project_files import few
+from kn_lambda.function_names import is_function
+from kn_lambda.output import Output, few, shown, table
 
 _OF_ONE: Final = ("name", "image", "id", "plan_id")
 """Flags that cannot mean several functions."""
@@ -102,6 +99,8 @@ def _functions_in(folder: Path, unclear: list[Path]) -> list[Path]:
 
     Projects without any are added to `unclear`: they may be libraries, or have their handlers deep inside.
     """
+    from kn_lambda.function_folders import PROJECTS
+
     if not os.access(folder, os.R_OK | os.X_OK):
         return []
     if is_function(folder):
@@ -144,10 +143,7 @@ def _alone(one: _Deployment, output: Output) -> Iterator[None]:
         raise
     except CommandError as error:
         one.result, one.exit = _UNFINISHED.get(error.status, _FAILED), error.status
-        loud = Output(colour=output.colour)
-        loud.say(f"{loud.paint('red', 'error')}: {one.folder}: {shown_lines(error.message)}")
-        if error.hint:
-            loud.say(f"  {error.remedy}")
+        output.error(error, str(one.folder))
 
 
 def _send(one: _Deployment, given: Namespace, output: Output) -> None:
@@ -174,9 +170,7 @@ def _wait(one: _Deployment, service: Service, given: Namespace, output: Output, 
     if one.result == _UNCHANGED:
         return
     one.result = _READY
-    rollout.report(one.name, found, output, time.monotonic() - began, rollout.sample_in(one.folder))
-    if found["revision"] > 1:
-        tell_waiting(service, one.name, found["revision"], output)
+    tell_ready(service, one.name, found, one.folder, began, output)
 
 
 def _report(deployments: list[_Deployment], output: Output) -> None:
@@ -194,4 +188,4 @@ def _report(deployments: list[_Deployment], output: Output) -> None:
         }
         for one in deployments
     ]
-    output.result(data, table(("NAME", "RESULT", "URL"), rows) if rows else "", [one.name for one in changed])
+    output.result(data, table(("NAME", "RESULT", "URL"), rows), [one.name for one in changed])

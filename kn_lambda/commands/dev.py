@@ -7,13 +7,14 @@ from argparse import Namespace
 from pathlib import Path
 from typing import Any
 
+from components.manifests.function import WEB
 from kn_lambda import child_processes
-from kn_lambda.dev.file_changes import Watched
-from kn_lambda.dev.process import LOCAL, Served, call, handler_of, is_ready, serving, spec_of
+from kn_lambda.dev_process import LOCAL, Served, call, handler_of, is_ready, serving, spec_of
 from kn_lambda.durable_functions import is_durable
 from kn_lambda.errors import CommandError, Exit
 from kn_lambda.event_data import data_of
-from kn_lambda.output import Output, shown_lines
+from kn_lambda.file_changes import Watched
+from kn_lambda.output import Output
 from kn_lambda.project_files import contents_of, files_of
 
 
@@ -35,15 +36,13 @@ def dev(given: Namespace, output: Output) -> int:
                         _greet(folder.name, served, given, event, output)
                     watched.wait()
             except CommandError as error:
-                output.say(f"{output.paint('red', 'error')}: {shown_lines(error.message)}")
+                output.error(error)
                 watched.wait()
             output.say("a file has changed: restarting")
 
 
 def _greet(name: str, served: Served, given: Namespace, event: Any, output: Output) -> None:
     """Say where the function answers, and call it if an event is given."""
-    from components.manifests.function import WEB
-
     url, is_web = f"http://{LOCAL}:{given.port}", served.handler.startswith(WEB)
     output.say(f"{name} is available at {url}; Ctrl-C ends it")
     if is_web:

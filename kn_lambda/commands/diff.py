@@ -1,12 +1,12 @@
 """`diff`: differences between two revisions, or changes by others."""
 
 import difflib
+import json
 from argparse import Namespace
 from typing import Any, Final
 
-from kn_lambda.client import Service, path_of, service_of
+from kn_lambda.client import Service, function_path, service_of
 from kn_lambda.errors import CommandError, Exit
-from kn_lambda.function_names import named
 from kn_lambda.output import Output, shown
 from kn_lambda.running_code import archive_of
 
@@ -17,12 +17,12 @@ _COLOURS: Final = {"+": "green", "-": "red", "@": "dim"}
 def diff(given: Namespace, output: Output) -> None:
     """Print the differences in code and configuration of two revisions, or changes by others."""
     with service_of(given) as service:
-        name = named(given.name, service.settings)
+        name = service.named(given.name)
         if given.drift:
             _drift(service, name, output)
             return
-        found = service.get(path_of("functions", *name))["revisions"]
-        old, new = _two(given.revisions, found, "/".join(name))
+        found = service.get(function_path(name))["revisions"]
+        old, new = _two(given.revisions, found, name)
         texts = [_text_of(service, name, one) for one in (old, new)]
     titles = [f"revision {one['revision']}" for one in (old, new)]
     lines = [
@@ -60,10 +60,8 @@ def _two(wanted: list[int], found: list[dict[str, Any]], name: str) -> tuple[dic
     return known[numbers[0]], known[numbers[1]]
 
 
-def _text_of(service: Service, name: tuple[str, str], revision: dict[str, Any]) -> dict[str, list[str]]:
+def _text_of(service: Service, name: str, revision: dict[str, Any]) -> dict[str, list[str]]:
     """Return text lines by path: the code, if it is still stored, and the configuration."""
-    import json
-
     code = archive_of(service, name, revision["revision"])
     # Where the code is there, its image says nothing more.
     keys = ("handler", "configuration", *(["image_uri"] if code is None else []))
@@ -79,8 +77,8 @@ def _text_of(service: Service, name: tuple[str, str], revision: dict[str, Any]) 
     return texts
 
 
-def _drift(service: Service, name: tuple[str, str], output: Output) -> None:
-    found = service.ask("POST", path_of("functions", *name, "drift")).json()["drift"]
+def _drift(service: Service, name: str, output: Output) -> None:
+    found = service.post(function_path(name, "drift"))["drift"]
     if not found:
         output.result({"resources": []}, "")
         output.say("its objects are unchanged")

@@ -8,17 +8,18 @@ import os
 import socket
 from argparse import Namespace
 from collections.abc import Iterator
-from pathlib import Path
-from typing import Any, Final
+from typing import Final
 
-from kn_lambda import conditions, versions
-from kn_lambda.client import Service, service_of
+from kn_lambda import conditions
+from kn_lambda.client import Service, service_of, settings_of
 from kn_lambda.errors import CommandError, Exit
+from kn_lambda.function_names import name_of
 from kn_lambda.hints import copyable
 from kn_lambda.output import Output, shown_lines
 from kn_lambda.proxies import Way
-from kn_lambda.restoration import all_functions, name_of, undelivered
-from kn_lambda.settings import config_file, find, warn_of_readers
+from kn_lambda.responses import other_version
+from kn_lambda.restoration import all_functions, undelivered
+from kn_lambda.settings import config_file, warn_of_readers
 
 Hop = tuple[str, bool | None, str, str]
 """A check: subject, success, details and remedy. Without a success it is a note, which fails nothing."""
@@ -55,7 +56,7 @@ def doctor(given: Namespace, output: Output) -> int:
 
 
 def _hops(given: Namespace) -> Iterator[Hop]:
-    settings = find({"server": given.server, "context": given.context}, os.environ, Path.cwd())
+    settings = settings_of(given)
     origin = settings.origins.get("server") or settings.origins.get("kube") or "nowhere"
     cluster = " ".join(f"{name} {value}" for name, value in settings.kube.items())
     where = settings.server or cluster or "no automation service is configured"
@@ -90,16 +91,12 @@ def _service(service: Service) -> Iterator[Hop]:
     yield "network", True, f"{place} takes connections", ""
     try:
         ready = service.ask("GET", "/ready", accept=(503,)).json()
+        version = str(ready["version"] or "")
     except CommandError as error:
-        yield (
-            "service",
-            False,
-            error.message,
-            "the server is not an automation service, or its certificate is not trusted",
-        )
+        remedy = "the server is not an automation service, or its certificate is not trusted"
+        yield "service", False, error.message, remedy
         return
-    version = str(ready.get("version") or "")
-    yield "service", True, versions.difference(version) or f"version {version}", ""
+    yield "service", True, other_version(version) or f"version {version}", ""
     for name, state in ready.get("dependencies", {}).items():
         yield name, state == "ok", state, "see the service's log"
     yield from _token(service)
@@ -107,7 +104,7 @@ def _service(service: Service) -> Iterator[Hop]:
 
 def _token(service: Service) -> Iterator[Hop]:
     try:
-        who: dict[str, Any] = service.get("/whoami")
+        who = service.get("/whoami")
     except CommandError as error:
         yield "token", False, error.message, "kn-lambda login < TOKEN_FILE"
         return
@@ -119,20 +116,14 @@ def _token(service: Service) -> Iterator[Hop]:
         yield "events", not why, why or "the Broker takes them", mend
         yield from _unknown(service, who.get("namespace", ""))
         yield from _functions(service)
-    missing = {"read", "deploy"} - set(who["rights"])
-    if missing:
-        yield (
-            "rights",
-            False,
-            f"the token lacks {', '.join(sorted(missing))}",
-            "ask for a token with these permissions, see API_TOKENS_FILE",
-        )
+    if missing := sorted({"read", "deploy"} - set(who["rights"])):
+        remedy = "ask for a token with these permissions, see API_TOKENS_FILE"
+        yield "rights", False, f"the token lacks {', '.join(missing)}", remedy
 
 
 def _unknown(service: Service, namespace: str) -> Iterator[Hop]:
     """Name the functions that run while the state does not know them. An older service cannot tell."""
-    answer = service.ask("GET", "/unknown-functions", accept=(404,))
-    for one in answer.json()["functions"] if answer.status == 200 else ():
+    for one in service.find("/unknown-functions").get("functions", ()):
         labels = f"third-party-id={one['third_party_id']},parser-id={one['parser_id']}"
         yield (
             "function",

@@ -1,6 +1,6 @@
-"""`env`: environments in clusters. It needs the extra `platform`.
+"""`env`, `run` and `demo`: platforms in clusters and on this machine. They need the extra `platform`.
 
-The engine takes this process over, so that it gets its signals and ends as it needs to.
+Their programs take this process over, so that they get its signals and end as they need to.
 """
 
 import json
@@ -9,6 +9,8 @@ import shlex
 import shutil
 import subprocess
 import sys
+from argparse import Namespace
+from importlib.metadata import Distribution, distribution
 from importlib.util import find_spec
 from pathlib import Path
 from typing import Any, Final, NoReturn
@@ -16,28 +18,31 @@ from typing import Any, Final, NoReturn
 from kn_lambda import platform_code
 from kn_lambda.errors import CommandError, Exit
 from kn_lambda.hints import program
-from kn_lambda.installation import platform_command
 from kn_lambda.output import Output
+from kn_lambda.settings import state_folder
 
 _PROGRAM: Final = "Pulumi.yaml"
 _ENGINE: Final = {"ENGINE_COMMAND": "kn-lambda env"}
 """How the engine names itself."""
 _PYTHON: Final = (sys.executable, "-P", "-m")
 """Runs a module. Without -P one of the same name in the current folder would run in its place."""
+_NAME: Final = "knative-lambda"
+_TOOLS: Final = {"uv-receipt.toml": "uv tool install", "pipx_metadata.json": "pipx install --force"}
+"""Commands of tools that give a program an environment of its own, by the file that they keep in it."""
 
 
 def env(words: list[str]) -> int:
     """Run the engine's command line with the platform's program. `new` and `doctor` are not the engine's."""
     if words[:1] == ["new"]:
         return _new(words[1:])
-    refuse_without("pulumi")
+    _refuse_without("pulumi")
     elsewhere = any(word.startswith(("-C", "--cwd")) or word in ("-h", "--help") for word in words)
     if words and not elsewhere and not has_program():
         raise CommandError(
             f"{Path.cwd()} has no {_PROGRAM}, the program of an environment", Exit.MISUSED, "env new"
         )
     command = words if words[:1] == ["doctor"] else ["engine", *words]
-    return become(command, **_ENGINE)
+    return _become(command, **_ENGINE)
 
 
 def has_program() -> bool:
@@ -58,7 +63,7 @@ def lost_functions() -> list[dict[str, Any]] | None:
 
 
 def _run(module: str, *words: str, stdout: int | None = None) -> "subprocess.CompletedProcess[bytes]":
-    refuse_without("pulumi")
+    _refuse_without("pulumi")
     return subprocess.run([*_PYTHON, module, *words], env=_environment(**_ENGINE), stdout=stdout, check=False)
 
 
@@ -82,21 +87,18 @@ def _new(words: list[str]) -> int:
     return Exit.DONE
 
 
-def become(command: list[str], **variables: str) -> NoReturn:
+def _become(command: list[str], **variables: str) -> NoReturn:
     """Have a module of the platform take this process over, with its arguments."""
     sys.stdout.flush()
     os.execve(sys.executable, [*_PYTHON, *command], _environment(**variables))  # noqa: S606
 
 
 def _environment(**variables: str) -> dict[str, str]:
-    return {**os.environ, **variables, "PYTHONPATH": _path()}
+    path = os.pathsep.join(filter(None, [str(platform_code.ROOT), os.environ.get("PYTHONPATH")]))
+    return {**os.environ, **variables, "PYTHONPATH": path}
 
 
-def _path() -> str:
-    return os.pathsep.join(filter(None, [str(platform_code.ROOT), os.environ.get("PYTHONPATH")]))
-
-
-def refuse_without(package: str) -> None:
+def _refuse_without(package: str) -> None:
     """Raise CommandError if the extra `platform` is not installed, by one of its packages."""
     if find_spec(package) is None:
         raise CommandError(
@@ -104,3 +106,50 @@ def refuse_without(package: str) -> None:
             Exit.MISUSED,
             f"install it: {platform_command()}",
         )
+
+
+def run(given: Namespace, output: Output) -> NoReturn:
+    """Run a local platform with the examples until Ctrl-C."""
+    _local("run", *(["--fresh"] if given.fresh else []))
+
+
+def _local(*command: str) -> NoReturn:
+    """Run the local platform. Its data is in the checkout, or in the user's state folder."""
+    _refuse_without("aiohttp")
+    work = [] if platform_code.IS_CHECKOUT else ["--work", str(state_folder(os.environ))]
+    _become(["local", *work, *command])
+
+
+def demo(given: Namespace, output: Output) -> NoReturn:
+    """Deploy every example once, and stop."""
+    _local("demo")
+
+
+def platform_command(prefix: Path = Path(sys.prefix)) -> str:
+    """Return the command that adds the extra `platform`, from where the package came from.
+
+    The package is in no public index, and one of its name there would be somebody else's.
+    """
+    if platform_code.IS_CHECKOUT:
+        checkout = shlex.quote(f"{platform_code.ROOT}[platform]")
+        return f"{shlex.quote(sys.executable)} -m pip install -e {checkout}"
+    package = distribution(_NAME)
+    return f"{_installer(package, prefix)} {shlex.quote(f'{_NAME}[platform]{_origin(package)}')}"
+
+
+def _installer(package: Distribution, prefix: Path) -> str:
+    for file, command in _TOOLS.items():
+        if (prefix / file).exists():
+            return command
+    python = shlex.quote(sys.executable)
+    by_uv = (package.read_text("INSTALLER") or "").strip() == "uv"
+    return f"uv pip install --python {python}" if by_uv else f"{python} -m pip install"
+
+
+def _origin(package: Distribution) -> str:
+    """Return the URL of the package, as installers record it (PEP 610). Empty if it came from an index."""
+    recorded = json.loads(package.read_text("direct_url.json") or "{}")
+    if not recorded:
+        return ""
+    url, repository = recorded["url"], recorded.get("vcs_info")
+    return f" @ {repository['vcs']}+{url}@{repository['commit_id']}" if repository else f" @ {url}"

@@ -1,21 +1,19 @@
 """`env restore`: brings all functions back after a loss of their cluster, their namespace or their images."""
 
-import os
 import time
 from argparse import Namespace
 from collections import Counter
 from collections.abc import Iterable
-from pathlib import Path
 from typing import Any, Final
 
 from kn_lambda import restoration
-from kn_lambda.client import Service, service_of
+from kn_lambda.client import Service, service_of, settings_of
 from kn_lambda.commands import env
 from kn_lambda.commands.secret import secret_of, secrets_of
 from kn_lambda.errors import CommandError, Exit, NotReached
+from kn_lambda.function_names import name_of
 from kn_lambda.output import Output, shown, table
-from kn_lambda.restoration import Plan, name_of
-from kn_lambda.settings import find
+from kn_lambda.restoration import Plan
 
 _WORDS: Final = {
     "heal": "put back at once",
@@ -63,8 +61,7 @@ def restore(given: Namespace, output: Output) -> int:
 
 def _is_local(given: Namespace) -> bool:
     """Whether the service is that of a platform on this machine, which no stack here is about."""
-    said = {name: getattr(given, name) for name in ("server", "context")}
-    return "api" in find(said, os.environ, Path.cwd()).cluster
+    return "api" in settings_of(given).cluster
 
 
 def _plan_without_service(output: Output) -> int:
@@ -112,7 +109,7 @@ def _functions(given: Namespace, output: Output) -> int:
         left = [one for one in planned if one["action"] == "impossible"]
         left += _carry_out(service, planned, output)
     rows = [(name_of(one), one["why"]) for one in left]
-    output.result(left, table(("NOT BACK", "WHY"), rows) if rows else "", [name_of(one) for one in left])
+    output.result(left, table(("NOT BACK", "WHY"), rows), [name_of(one) for one in left])
     if not left:
         output.say(f"all functions run ({time.monotonic() - began:.1f} s)")
     return Exit.FAILED if left else Exit.DONE
@@ -191,6 +188,6 @@ def _details(one: dict[str, Any]) -> Iterable[str]:
         yield f"{name_of(one)}: {one['why']}"
     for each in one.get("missing_secrets", ()):
         name, key = each["secret"], each["key"]
-        own = secret_of((one["third_party_id"], one["parser_id"]))
+        own = secret_of(name_of(one))
         remedy = f": kn-lambda secret set {name_of(one)} {key}" if name == own else ""
         yield f"{name_of(one)} waits for {key} in the Secret {name}{remedy}"

@@ -4,16 +4,14 @@ import shlex
 from argparse import Namespace
 from pathlib import Path
 
-from kn_lambda import function_names, platform_code
+from console.starter_code import starter
+from kn_lambda import function_names
 from kn_lambda.errors import CommandError, Exit
 from kn_lambda.output import Output
 
 
 def init(given: Namespace, output: Output) -> None:
     """Write a function to start from into a new folder."""
-    platform_code.use()
-    from console.starter_code import starter
-
     folder = Path(given.folder)
     if folder.exists() and (not folder.is_dir() or any(folder.iterdir())):
         raise CommandError(f"{folder} exists and is not empty", Exit.MISUSED, "give another name")

@@ -2,12 +2,14 @@
 
 import json
 from argparse import Namespace
+from collections.abc import Mapping
+from typing import Any
 
-from kn_lambda.client import Service, path_of, service_of
+from automation.logs import messages
+from kn_lambda.client import Service, function_path, service_of
 from kn_lambda.errors import CommandError, Exit
 from kn_lambda.flags import seconds
-from kn_lambda.function_names import named
-from kn_lambda.log_lines import has, print_line
+from kn_lambda.function_names import name_of
 from kn_lambda.output import Output, shown
 
 
@@ -18,39 +20,52 @@ def logs(given: Namespace, output: Output) -> None:
         if given.correlation:
             _print_way(service, given, since, output)
             return
-        name = named(given.name, service.settings)
+        name = service.named(given.name)
         wanted = {"follow": "true" if given.follow else "", "tail": given.tail, "since": since}
-        path, printed = path_of("functions", *name, "logs"), False
+        path, printed = function_path(name, "logs"), False
         for kind, data, _ in service.lines(path, revision=given.revision, **wanted):
             if kind == "message":
                 line = json.loads(data)
-                if has(line, given.grep):
-                    print_line(line, line["pod"][-5:], output)
+                if _has(line, given.grep):
+                    _print_line(line, line["pod"][-5:], output)
                     printed = True
             elif kind == "unread" or (kind == "state" and given.follow and not json.loads(data)["pods"]):
                 output.say(shown(json.loads(data)["message"]))
                 printed |= kind == "unread"
     if not printed and not given.follow:
         with_text = f" with {shown(given.grep)}" if given.grep else ""
-        output.say(f"{'/'.join(name)} has no log lines{with_text}; they are kept for some days")
+        output.say(f"{name} has no log lines{with_text}; they are kept for some days")
 
 
 def _print_way(service: Service, given: Namespace, since: int | None, output: Output) -> None:
     """Print the lines of all functions that an event with a correlation id came to, or of one of them."""
     if given.follow or given.tail or given.revision:
         raise CommandError("--correlation goes with --since and --grep only", Exit.MISUSED, "logs --help")
-    only = named(given.name, service.settings) if given.name else None
+    only = service.named(given.name) if given.name else None
     found = service.get("/logs", correlation_id=given.correlation, since=since)
     lines = [
-        (f"{line['third_party_id']}/{line['parser_id']}", line)
+        (name_of(line), line)
         for line in found["lines"]
-        if has(line, given.grep) and only in (None, (line["third_party_id"], line["parser_id"]))
+        if _has(line, given.grep) and only in (None, name_of(line))
     ]
     width = max((len(name) for name, _ in lines), default=0)
     for name, line in lines:
-        print_line(line, name.ljust(width), output)
+        _print_line(line, name.ljust(width), output)
     if not lines:
         output.say(f"no function has told of {shown(given.correlation)} in the last {given.since or 'hour'}")
         output.say("  to look further back: --since 12h")
     if not found["complete"]:
         output.say("not all lines could be searched; a shorter time by --since may help")
+
+
+def _has(line: Mapping[str, Any], text: str) -> bool:
+    """Return whether a line has a text, as it was written or as it is printed."""
+    message = messages.read(line["text"])
+    return any(text in each for each in (line["text"], message.text, message.stack))
+
+
+def _print_line(line: Mapping[str, Any], place: str, output: Output) -> None:
+    """Print a line as the service tells it, after its time and the place that it is from."""
+    zone = " UTC" if output.out.isatty() else ""
+    place = output.paint("dim", f"{line['time'][11:19]}{zone} {place}", output.out)
+    output.line(line, f"{place}  {output.logged(messages.read(line['text']))}")

@@ -7,20 +7,18 @@ from itertools import islice
 from shlex import quote
 from typing import Any, Final
 
-from kn_lambda import current_folder
+from automation.logs import messages
 from kn_lambda.client import Service, path_of, service_of
 from kn_lambda.errors import CommandError, Exit
 from kn_lambda.event_data import data_of
-from kn_lambda.function_names import named
-from kn_lambda.log_lines import message_of, painted
-from kn_lambda.output import Output, age, shown, table
+from kn_lambda.function_names import function_name, ids_of, name_of
+from kn_lambda.output import Output, shown, table
 from kn_lambda.prompts import confirmed
 from kn_lambda.run_texts import (
     OPEN,
     RUN_CHARACTERS,
     about,
     first_line,
-    function_of,
     lines_of,
     next_command,
     place_of,
@@ -28,8 +26,6 @@ from kn_lambda.run_texts import (
     why,
 )
 
-_PATH: Final = "/runs"
-_PAGE: Final = 100
 _MOST: Final = 100
 """Failed calls that are sent again at one time."""
 _SEARCHED: Final = 1000
@@ -39,31 +35,19 @@ _CALL_ENDS: Final = "the event was "
 """What a runtime's last line for a call has."""
 
 
-def runs_of(service: Service, name: str = "") -> list[dict[str, Any]]:
-    """Return the latest runs of a function, or of all; none from a service that keeps none."""
-    third_party, _, parser = name.partition("/")
-    asked = {"third_party_id": third_party, "parser_id": parser} if name else {"limit": _PAGE}
-    try:
-        found: list[dict[str, Any]] = service.get(_PATH, **asked)["runs"]
-    except CommandError:
-        return []
-    return found
-
-
 def list_runs(given: Namespace, output: Output) -> None:
     """List runs, the latest first: failed calls, Jobs, those of durable functions, and the last calls."""
-    here = "" if given.name or given.everywhere or given.correlation else current_folder.function_name()
+    here = "" if given.name or given.everywhere or given.correlation else function_name()
     said = {"all": given.all and "true", "slowest": given.slow and "true", "text": given.grep}
     wanted = {name: value for name, value in said.items() if value}
     with service_of(given) as service:
-        name = given.name or here
-        function = named(name, service.settings) if name else ("", "")
+        function = service.named(given.name or here) if given.name or here else ""
         most = max(given.limit, _SEARCHED) if given.state else given.limit
         runs = _runs(service, function, most, correlation_id=given.correlation, **wanted)
-        found = list(islice((one for one in runs if given.state in ("", one["state"])), given.limit))
+        found = list(islice((one for one in runs if given.state in ("", one["state"])), max(given.limit, 0)))
     (_print_calls if wanted else _print)(found, output)
     if here:
-        output.say(f"  this is of {'/'.join(function)}; of all functions: kn-lambda runs ls -A")
+        output.say(f"  this is of {function}; of all functions: kn-lambda runs ls -A")
     if found:
         output.say(f"  next: kn-lambda runs show {found[0]['id'][:RUN_CHARACTERS]}")
     elif given.state:
@@ -84,13 +68,12 @@ def list_runs(given: Namespace, output: Output) -> None:
 
 
 def _print_calls(found: Sequence[Mapping[str, Any]], output: Output) -> None:
-    terminal = output.out.isatty()
     rows = [
         (
             one["id"][:RUN_CHARACTERS],
-            function_of(one),
+            name_of(one),
             one["revision"],
-            age(one["ended_at"], terminal=terminal),
+            output.age(one["ended_at"]),
             took(one),
             one["state"],
             about(one),
@@ -98,18 +81,17 @@ def _print_calls(found: Sequence[Mapping[str, Any]], output: Output) -> None:
         for one in found
     ]
     titles = ("RUN", "FUNCTION", "REVISION", "LAST", "TOOK", "STATE", "EVENT")
-    output.result(found, table(titles, rows) if rows else "", [one["id"] for one in found])
+    output.result(found, table(titles, rows), [one["id"] for one in found])
 
 
 def _print(found: Sequence[Mapping[str, Any]], output: Output) -> None:
-    terminal = output.out.isatty()
     rows = [
         (
             one["id"][:RUN_CHARACTERS],
-            function_of(one),
+            name_of(one),
             one["kind"],
             one["revision"],
-            age(one["ended_at"], terminal=terminal),
+            output.age(one["ended_at"]),
             one["attempts"] + one["more"],
             one["state"],
             place_of(one),
@@ -118,7 +100,7 @@ def _print(found: Sequence[Mapping[str, Any]], output: Output) -> None:
         for one in found
     ]
     titles = ("RUN", "FUNCTION", "KIND", "REVISION", "LAST", "CALLS", "STATE", "PLACE", "WHY")
-    output.result(found, table(titles, rows) if rows else "", [one["id"] for one in found])
+    output.result(found, table(titles, rows), [one["id"] for one in found])
 
 
 def show(given: Namespace, output: Output) -> None:
@@ -138,7 +120,7 @@ def logs(given: Namespace, output: Output) -> None:
             for kind, data, _ in service.lines(path, follow="true" if given.follow else ""):
                 if kind == "message":
                     line = json.loads(data)
-                    output.line(line, painted(message_of(line["text"]), output))
+                    output.line(line, output.logged(messages.read(line["text"])))
                 if given.follow and _may_be_over(kind, data):
                     found = service.get(path_of("runs", given.run))
                     if found["state"] not in OPEN:
@@ -151,7 +133,7 @@ def logs(given: Namespace, output: Output) -> None:
 def cancel(given: Namespace, output: Output) -> None:
     """Cancel a Job, or a run of a durable function."""
     with service_of(given) as service:
-        told = service.ask("POST", path_of("runs", given.run, "cancel"), b"").json()
+        told = service.post(path_of("runs", given.run, "cancel"))
     output.result(told, shown(told["message"]), [told["run_id"]])
 
 
@@ -179,12 +161,9 @@ def retry(given: Namespace, output: Output) -> int:
 
 def _retry_all(service: Service, given: Namespace, output: Output) -> int:
     """Send failed calls of a function again, once the user has agreed to their number."""
-    function = named(given.all, service.settings)
-    name = "/".join(function)
+    name = service.named(given.all)
     runs = (
-        one
-        for one in _runs(service, function, _SEARCHED)
-        if (one["kind"], one["state"]) == ("call", "failed")
+        one for one in _runs(service, name, _SEARCHED) if (one["kind"], one["state"]) == ("call", "failed")
     )
     found = list(islice(runs, _MOST))[::-1]
     calls = f"{len(found)} failed {'call' if len(found) == 1 else 'calls'} of {name}"
@@ -216,8 +195,7 @@ def _retry_all(service: Service, given: Namespace, output: Output) -> int:
 def _sent_again(service: Service, run: str, step: str = "") -> dict[str, Any]:
     """Return what came of a run's event. It is sent once: the function may have run."""
     path, query = path_of("runs", run, "retry"), {"from": step}
-    answer: dict[str, Any] = service.ask("POST", path, b"", query=query, repeatable=False).json()
-    return answer
+    return service.ask("POST", path, b"", query=query, repeatable=False).json()
 
 
 def _error(answer: Mapping[str, Any]) -> str:
@@ -235,8 +213,7 @@ def callback(given: Namespace, output: Output) -> None:
         raise CommandError(f"an answer is JSON: {data} is written {meant}", Exit.MISUSED, " ".join(words))
     said = {"error": given.fail} if given.fail else {"result": data_of(data)}
     with service_of(given) as service:
-        body = json.dumps({"step": step, **said}).encode()
-        told = service.ask("POST", path_of("runs", given.run, "answer"), body).json()
+        told = service.post(path_of("runs", given.run, "answer"), {"step": step, **said})
     output.result(told, shown(told["message"]), [told["run_id"]])
     output.say(f"  next: kn-lambda runs show {given.run}")
 
@@ -248,19 +225,5 @@ def _may_be_over(kind: str, data: str) -> bool:
     return kind in ("", "end") or _CALL_ENDS in data
 
 
-def _runs(service: Service, function: tuple[str, str], limit: int, **asked: str) -> Iterator[dict[str, Any]]:
-    after = ""
-    while limit > 0:
-        third_party, parser = function
-        page = service.get(
-            _PATH,
-            third_party_id=third_party,
-            parser_id=parser,
-            limit=min(limit, _PAGE),
-            **{"continue": after, **asked},
-        )
-        yield from page["runs"][:limit]
-        limit -= len(page["runs"])
-        after = page["continue"]
-        if not after:
-            return
+def _runs(service: Service, name: str, limit: int, **asked: str) -> Iterator[dict[str, Any]]:
+    return islice(service.listed("runs", limit, **ids_of(name), **asked), max(limit, 0))

@@ -1,6 +1,5 @@
 """`runs check|move`: what other code makes of a function's durable runs that wait."""
 
-import json
 import shlex
 import socket
 import tempfile
@@ -10,10 +9,8 @@ from itertools import islice
 from pathlib import Path
 from typing import Any, Final
 
-from kn_lambda.client import Service, path_of, service_of
-from kn_lambda.dev.process import LOCAL, call, is_ready, serving
+from kn_lambda.client import Service, function_path, service_of
 from kn_lambda.errors import CommandError, Exit
-from kn_lambda.function_names import named
 from kn_lambda.output import Output, table
 from kn_lambda.run_texts import RUN_CHARACTERS
 
@@ -31,8 +28,8 @@ def check(given: Namespace, output: Output) -> None:
         _check_code(given, output)
         return
     with service_of(given) as service:
-        name = "/".join(named(given.name, service.settings))
-        found = service.ask("POST", _path(name, "check"), b"").json()
+        name = service.named(given.name)
+        found = service.post(_path(name, "check"))
     output.result(found, _listed(found))
     if not found["count"]:
         output.say(_NONE.format(name))
@@ -50,8 +47,8 @@ def _check_code(given: Namespace, output: Output) -> None:
     if not folder.is_dir():
         raise CommandError(f"{given.code} is not a folder", Exit.MISUSED, "runs check NAME --code .")
     with service_of(given) as service:
-        name = "/".join(named(given.name, service.settings))
-        questions = service.ask("GET", _path(name, "questions")).json()["questions"]
+        name = service.named(given.name)
+        questions = service.get(_path(name, "questions"))["questions"]
         if not questions:
             output.result({"count": 0, "verdicts": []}, "")
             output.say(f"no run of {name} waits")
@@ -61,8 +58,7 @@ def _check_code(given: Namespace, output: Output) -> None:
             {"run": one["run"], "entries": one["entries"], "replays": list(islice(made, len(one["calls"])))}
             for one in questions
         ]
-        body = json.dumps({"answers": answers}).encode()
-        found = service.ask("POST", _path(name, "answers"), body).json()
+        found = service.post(_path(name, "answers"), {"answers": answers})
     output.result(found, _listed(found))
     runs = "1 run waits" if found["count"] == 1 else f"{found['count']} runs wait"
     output.say(f"{runs}; replayed with the code in {given.code}: {found['replayed']}")
@@ -72,6 +68,8 @@ def _check_code(given: Namespace, output: Output) -> None:
 
 def _replays(folder: Path, calls: Sequence[Any], output: Output) -> list[Any]:
     """Return what a folder's function answers to calls for replays. Raises CommandError."""
+    from kn_lambda.dev_process import LOCAL, call, is_ready, serving
+
     with socket.create_server((LOCAL, 0)) as free:
         port = free.getsockname()[1]
     with (
@@ -100,8 +98,8 @@ def move(given: Namespace, output: Output) -> None:
         check(given, output)
         return
     with service_of(given) as service:
-        name = "/".join(named(given.name, service.settings))
-        found = service.ask("POST", _path(name, "move"), b"").json()
+        name = service.named(given.name)
+        found = service.post(_path(name, "move"))
     left = [one for one in found["verdicts"] if one["verdict"] != _CONTINUES]
     output.result(found, _listed({**found, "verdicts": left}))
     if not found["count"]:
@@ -121,15 +119,14 @@ def suggest_check(plan: Mapping[str, Any], given: Namespace, name: str, output: 
 
 def tell_waiting(service: Service, name: str, revision: int, output: Output) -> None:
     """Say how many runs wait on revisions before this one, if any do."""
-    answer = service.ask("GET", _path(name), accept=(404, 503))
-    revisions = answer.json()["revisions"] if answer.status == 200 else {}
+    revisions = service.find(_path(name), 503).get("revisions", {})
     if count := sum(runs for number, runs in revisions.items() if int(number) < revision):
         output.say(_waiting(count))
         output.say(f"  to see which could go on with this one: kn-lambda runs check {name}")
 
 
 def _path(name: str, *what: str) -> str:
-    return path_of("functions", *name.split("/"), "waiting-runs", *what)
+    return function_path(name, "waiting-runs", *what)
 
 
 def _waiting(count: int) -> str:
@@ -149,4 +146,4 @@ def _listed(found: Mapping[str, Any]) -> str:
         )
         for one in found["verdicts"]
     ]
-    return table(("VERDICT", "RUNS", "REVISION", "ONE OF THEM", "WHY"), rows) if rows else ""
+    return table(("VERDICT", "RUNS", "REVISION", "ONE OF THEM", "WHY"), rows)

@@ -9,24 +9,22 @@ from argparse import Namespace
 from collections.abc import Callable
 from typing import Any, Final
 
-from kn_lambda import platform_code, prompts
-from kn_lambda.client import Service, path_of, service_of
+from kn_lambda import prompts
+from kn_lambda.client import Service, function_path, path_of, service_of
 from kn_lambda.cluster import Cluster, Conflict
-from kn_lambda.current_folder import folder_of
 from kn_lambda.errors import CommandError, Exit
-from kn_lambda.function_names import named
+from kn_lambda.function_names import folder_of
 from kn_lambda.output import Output
 
 _KEY: Final = re.compile(r"[A-Za-z_][A-Za-z0-9_]*")
 _TRIES: Final = 5
 
 
-def secret_of(name: tuple[str, str]) -> str:
+def secret_of(name: str) -> str:
     """Return the name of a function's own Secret."""
-    platform_code.use()
     from components import naming
 
-    return naming.function_secret(*name)
+    return naming.function_secret(*name.split("/"))
 
 
 def secrets_of(given: Namespace, service: Service) -> tuple[Cluster, str, str]:
@@ -48,7 +46,7 @@ class _Secret:
     """The Secret of one function."""
 
     def __init__(self, given: Namespace, service: Service) -> None:
-        self.function = named(given.name, service.settings)
+        self.function = service.named(given.name)
         self.name = secret_of(self.function)
         self._cluster, self._namespace, self._path = secrets_of(given, service)
 
@@ -117,7 +115,7 @@ def list_keys(given: Namespace, output: Output) -> None:
         keys = sorted(secret.read())
     output.result(keys, "\n".join(keys), keys)
     if not keys:
-        output.say(f"{'/'.join(secret.function)} has no secrets")
+        output.say(f"{secret.function} has no secrets")
 
 
 def remove(given: Namespace, output: Output) -> None:
@@ -130,7 +128,7 @@ def remove(given: Namespace, output: Output) -> None:
             )
         if given.key in _uses(service, secret):
             raise CommandError(
-                f"{'/'.join(secret.function)} uses {given.key}, and could not start without it",
+                f"{secret.function} uses {given.key}, and could not start without it",
                 Exit.MISUSED,
                 f"deploy {folder_of(given.name)} --unset {given.key}",
             )
@@ -141,6 +139,5 @@ def remove(given: Namespace, output: Output) -> None:
 
 def _uses(service: Service, secret: _Secret) -> set[str]:
     """Return the keys that the function's variables are taken from."""
-    answer = service.ask("GET", path_of("functions", *secret.function), accept=(404,))
-    found = answer.json().get("configuration", {}).get("secrets", ()) if answer.status == 200 else ()
+    found = service.find(function_path(secret.function)).get("configuration", {}).get("secrets", ())
     return {one["key"] for one in found if one["secret"] == secret.name}

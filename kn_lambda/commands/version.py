@@ -4,13 +4,13 @@ import os
 import sys
 from pathlib import Path
 
-from kn_lambda import versions
+from service import VERSION
 
 
 def overview() -> str:
     """Return this version, for scripts alone. A terminal gets the service's too, if that answers at once."""
     service = _of_service() if sys.stdout.isatty() else ""
-    return f"{versions.own()}\n{service}".rstrip()
+    return f"{VERSION}\n{service}".rstrip()
 
 
 def _of_service() -> str:

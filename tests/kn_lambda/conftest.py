@@ -10,7 +10,7 @@ from typing import NamedTuple
 
 import pytest
 
-from kn_lambda import client, local_platforms, restoration, retries, rollout
+from kn_lambda import client, local_platforms, responses, restoration, rollout
 from kn_lambda.commands import build, env_restore
 from kn_lambda.main import main
 from kn_lambda.settings import Settings
@@ -45,7 +45,7 @@ def here(home):
 @pytest.fixture
 def clock(monkeypatch):
     clock = Clock()
-    for module in (client, retries, rollout, restoration, build, env_restore):
+    for module in (client, responses, rollout, restoration, build, env_restore):
         monkeypatch.setattr(module, "time", clock)
     return clock
 

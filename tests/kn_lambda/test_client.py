@@ -7,7 +7,7 @@ import threading
 
 import pytest
 
-from kn_lambda import retries
+from kn_lambda import responses
 from kn_lambda.client import Service, event
 from kn_lambda.cluster import Cluster, Conflict
 from kn_lambda.errors import Exit
@@ -48,7 +48,7 @@ def test_a_refusal_says_why_and_which(status, meaning, server, service):
     ((200, HTML, b"<form>"), Exit.UNREACHED, "answers with a page for browsers"),
     ((401, {}, b""), Exit.UNREACHED, "does not know this token"),
     ((413, HTML, b"<h1>nginx</h1>"), Exit.MISUSED, "too long"),
-    (answer(), Exit.DEFECT, "KeyError: 'functions'\n  this is a bug in kn-lambda"),
+    (answer(functions=3), Exit.DEFECT, "TypeError: …\n  this is a bug in kn-lambda"),
     (answer(403, error="no"), Exit.UNREACHED, "error: no"),
     (answer(404, error="\x1b[31mred\x1b[0m"), Exit.UNKNOWN, r"error: \x1b[31mred\x1b[0m"),
 )
@@ -125,7 +125,7 @@ def test_a_stream_is_taken_up_where_it_broke_off(server, service):
     (answer(503, AT_ONCE, error="busy"), "busy"),
 )
 def test_a_request_is_sent_again_and_why_is_said(first, why, ends, last, server, service, monkeypatch):
-    monkeypatch.setattr(retries, "SILENCE_SECONDS", -1)
+    monkeypatch.setattr(responses, "SILENCE_SECONDS", -1)
     server.answers = [first, first, last]
     assert ends(service)
     assert service.said == [f"{why.format(server.url)}; trying again for 60 s"]
@@ -196,7 +196,7 @@ class Handler(http.server.BaseHTTPRequestHandler):
     def do_GET(self):
         # It writes before it serves, and hangs while nobody reads.
         print("Handling connection for 80 " + "." * 5000, flush=True)
-        self.wfile.write(b'HTTP/1.0 200 OK\\r\\ncontent-length: 6\\r\\n\\r\\n"done"')
+        self.wfile.write(b'HTTP/1.0 200 OK\\r\\ncontent-length: 11\\r\\n\\r\\n{{"done": 1}}')
         if self.path == "/end":
             print('E1222 14:06:08.8 988 portforward.go:424] "Unhandled Error" err="an error"')
             print("error: lost connection to pod", flush=True)
@@ -217,7 +217,7 @@ server.serve_forever()
 def test_a_tunnel_lasts_longer_than_its_pod_and_ends_with_the_command(kubectl, here):
     kubectl(KUBECTL)
     with Service(IN_A_CLUSTER, (said := []).append) as service:
-        assert {service.get(path) for path in [*["/x"] * 40, "/end", "/x"]} == {"done"}
+        assert all(service.get(path) for path in [*["/x"] * 40, "/end", "/x"])
     call, port = "--context=kind port-forward service/knative-lambda-builder", service.url.rpartition(":")[2]
     assert (here / "calls").read_text() == f"{call} :80\n{call} {port}:80\n"
     assert said[0].endswith("is started again: a warning error: lost connection to pod")
@@ -228,7 +228,7 @@ def test_a_tunnel_waits_for_a_pod_that_is_being_replaced(kubectl, here):
     kubectl(KUBECTL)
     written(here, "pending")
     with Service(IN_A_CLUSTER, (said := []).append) as service:
-        assert (service.get("/x"), said) == ("done", ["the service is starting; trying again for 60 s"])
+        assert (service.get("/x"), said) == ({"done": 1}, ["the service is starting; trying again for 60 s"])
 
 
 def test_a_tunnel_that_never_opens_says_why(kubectl):

@@ -10,10 +10,9 @@ import pytest
 
 from kn_lambda import prompts
 from kn_lambda.command_list import ALIASES, COMMANDS
-from kn_lambda.current_folder import complete
 from kn_lambda.errors import Exit
 from kn_lambda.flags import EXAMPLES, FLAGS, parser, seconds
-from kn_lambda.function_names import named, of_folder
+from kn_lambda.function_names import complete, named, of_folder
 from kn_lambda.hints import copyable
 from kn_lambda.output import pairs, shown, shown_lines, table
 from kn_lambda.settings import Settings
@@ -173,7 +172,7 @@ def test_a_folder_gives_its_function_a_name_unless_letters_would_be_lost(folder,
 @cases(("hello", "demo", "demo"), ("acme/hello", "demo", "acme"), ("hello", "", ""))
 def test_a_name_without_a_third_party_takes_that_of_the_settings(name, default, third_party):
     with refused("" if third_party else "has no third party"):
-        assert named(name, Settings(third_party=default)) == (third_party, "hello")
+        assert named(name, Settings(third_party=default)) == f"{third_party}/hello"
 
 
 RESULT = answer(functionName="f", result={"statusCode": 200, "body": "hi"})

@@ -15,7 +15,7 @@ from kn_lambda.commands.build import follow_build
 from kn_lambda.durable_functions import change_of
 from kn_lambda.errors import Exit
 from kn_lambda.git import commit_of, lacks
-from kn_lambda.missing_files import remedy
+from kn_lambda.gitignore import remedy_for_missing
 from kn_lambda.output import Output
 from tests.automation import worlds
 from tests.automation.functions.rollouts import CANARY, image, look, run, sound
@@ -187,7 +187,7 @@ def test_a_deployment_over_a_colleagues_commit_is_asked_for(flags, typed, answer
 def test_a_failure_for_want_of_a_file_that_stayed_here_names_the_way_out(reason, file):
     left_out = ["config/", "local_settings.py", "main.log", "prices.csv", "secrets.json", "shop/keys.py"]
     said = file and f"; {file} was left out: a line !{file} in .funcignore sends it"
-    assert remedy(reason, left_out) == saying(said)
+    assert remedy_for_missing(reason, left_out) == saying(said)
 
 
 def told(state, **parts):

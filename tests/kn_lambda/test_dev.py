@@ -16,8 +16,8 @@ import pytest
 
 from automation.source.nodejs import COMPILER
 from kn_lambda.child_processes import tied
-from kn_lambda.dev.file_changes import Watched
 from kn_lambda.errors import Exit
+from kn_lambda.file_changes import Watched
 from kn_lambda.project_files import files_of
 from tests.automation.tables import cases
 from tests.kn_lambda.world import CALL, PYTHON, commit, git, handlers, saying, written

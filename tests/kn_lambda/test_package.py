@@ -14,7 +14,8 @@ from pathlib import Path
 
 import pytest
 
-from kn_lambda import installation, platform_code
+from kn_lambda import platform_code
+from kn_lambda.commands import env
 from tests.automation.tables import cases
 from tests.kn_lambda.world import ROOT, written
 
@@ -127,11 +128,11 @@ COMMIT = {"url": URL, "vcs_info": {"vcs": "git", "requested_revision": "main", "
 )
 def test_the_platform_is_added_as_the_client_was(tool, file, origin, command, source, tmp_path, monkeypatch):
     monkeypatch.setattr(platform_code, "IS_CHECKOUT", False)
-    monkeypatch.setattr(installation, "distribution", lambda name: PathDistribution(tmp_path))
+    monkeypatch.setattr(env, "distribution", lambda name: PathDistribution(tmp_path))
     recorded = {"direct_url.json": json.dumps(origin)} if origin else {}
     written(tmp_path, {"INSTALLER": f"{tool}\n"}, file, recorded)
-    assert installation.platform_command(tmp_path) == f"{command} 'knative-lambda[platform]{source}'"
+    assert env.platform_command(tmp_path) == f"{command} 'knative-lambda[platform]{source}'"
 
 
 def test_an_editable_checkout_stays_editable():
-    assert installation.platform_command().endswith(f" -m pip install -e '{platform_code.ROOT}[platform]'")
+    assert env.platform_command().endswith(f" -m pip install -e '{platform_code.ROOT}[platform]'")

@@ -189,8 +189,8 @@ def test_an_archive_has_no_files_of_tools_and_the_same_bytes_whenever_they_were_
     (here / "run.sh").chmod(0o755)
     first = pack(files_of(here), home / "a")
     os.utime(here / "parser.py", (1, 1))
-    assert pack(files_of(here), home / "b").sha256 == first.sha256
-    with tarfile.open(first.path) as archive:
+    assert pack(files_of(here), home / "b") == first
+    with tarfile.open(home / "a") as archive:
         modes = [(member.name, member.mode) for member in archive]
     assert modes == [("data/ä.csv", 0o644), ("parser.py", 0o644), ("run.sh", 0o755)]
 

@@ -1,33 +1,33 @@
-"""`invoke`: a call of a function, and its response.
-
-JSON may have comments. With `-o json` a call that fails prints its `error`, with `code` and `message`.
-"""
+"""`invoke` and `send`: a call of a function with its response, and an event of any type."""
 
 import json
+import shlex
 from argparse import Namespace
 from collections.abc import Mapping
-from typing import Any
+from typing import Any, Final
 
-from kn_lambda import platform_code
-from kn_lambda.client import event, service_of
+from kn_lambda.client import EVENT, event, service_of
 from kn_lambda.errors import CommandError, Exit
 from kn_lambda.event_data import data_of, payload_of
 from kn_lambda.flags import seconds
-from kn_lambda.function_names import named
+from kn_lambda.function_names import ids_of
 from kn_lambda.output import Output, shown, shown_lines
-from kn_lambda.response_errors import refusal
+from kn_lambda.responses import refusal
 from kn_lambda.run_texts import RUN_CHARACTERS
+
+_PLATFORMS: Final = ("io.knative.lambda.", "network.notifi.lambda.")
+"""Beginnings of the platform's types, whose subject is a function. Functions take events of other types."""
 
 
 def invoke(given: Namespace, output: Output) -> int:
-    """Call a function. Standard output gets only its response."""
+    """Call a function. Standard output gets only its response, or with `-o json` its `error`."""
     data = data_of(given.data, is_text=given.text, is_bytes=given.bytes)
     if isinstance(data, bytes) and not given.bytes:
         output.say(f"the data is no text: {len(data)} bytes are sent")
     if given.job:
         return _start_job(given, data, output)
     with service_of(given) as service:
-        name = "/".join(named(given.name, service.settings))
+        name = service.named(given.name)
         kind = "async" if vars(given)["async"] else "sync"
         sent = event(f"io.knative.lambda.invoke.{kind}", payload_of(data), id=given.id, subject=name)
         answer = service.send(sent, accept=(400, 404, 409, 422, 500, 504))
@@ -37,18 +37,19 @@ def invoke(given: Namespace, output: Output) -> int:
         if correlation := answer.headers.get("x-correlation-id"):
             output.say(f"  next: kn-lambda logs --correlation {shown(correlation)}")
         return Exit.DONE
-    if "functionName" not in told:
+    if answer.status >= 400 and "functionName" not in told:
         message = refusal(answer, "/functions").message
         output.result({"error": {"code": told.get("error_type", ""), "message": message}}, "")
         hint = f"get {name}" if answer.status == 409 else "ls"
         status = Exit.UNKNOWN if answer.status == 404 else Exit.FAILED
         raise CommandError(message, status, hint)
-    result = told.get("result", {}).get("body")
     if error := told.get("error"):
+        result = told.get("result", {}).get("body")
         output.result(result if result is not None else told, "" if result is None else _text(result))
         raise CommandError(
             f"{name}: {error['code']}: {error['message']}", Exit.FAILED, f"runs show {_run(name, sent)}"
         )
+    result = told["result"].get("body")
     output.result(result, _text(result), [name])
     return Exit.DONE
 
@@ -64,13 +65,12 @@ def _start_job(given: Namespace, data: Any, output: Output) -> int:
         **({"gpu": given.gpu} if given.gpu else {}),
     }
     with service_of(given) as service:
-        third_party, parser = named(given.name, service.settings)
-        name, ids = f"{third_party}/{parser}", {"third_party_id": third_party, "parser_id": parser}
-        said = {**ids, "payload": {} if data is None else data, "job": job}
+        name = service.named(given.name)
+        said = {**ids_of(name), "payload": {} if data is None else data, "job": job}
         sent = event("network.notifi.lambda.job.start", said, id=given.id, subject=name)
         told = service.send(sent).json()
     if "run_id" not in told:
-        raise CommandError(str(told.get("message") or told.get("error")), Exit.FAILED, "deploy")
+        raise CommandError(told["message"], Exit.FAILED, "deploy")
     run = told["run_id"][:RUN_CHARACTERS]
     output.result(told, shown(told["message"]), [told["run_id"]])
     output.say(f"  next: kn-lambda runs logs {run} --follow")
@@ -79,7 +79,6 @@ def _start_job(given: Namespace, data: Any, output: Output) -> int:
 
 def _run(name: str, sent: Mapping[str, Any]) -> str:
     """Return the beginning of the id of a call's run, as lists print it."""
-    platform_code.use()
     from automation.events.model import FunctionId
     from automation.runs.record import run_id
 
@@ -88,3 +87,34 @@ def _run(name: str, sent: Mapping[str, Any]) -> str:
 
 def _text(result: Any) -> str:
     return shown_lines(result) if isinstance(result, str) else json.dumps(result, ensure_ascii=False)
+
+
+def send(given: Namespace, output: Output) -> int:
+    """Send an event of any type."""
+    data = data_of(given.data)
+    if isinstance(data, bytes):
+        raise CommandError("the data of an event is JSON or a text", Exit.MISUSED, "`invoke` takes bytes")
+    with service_of(given) as service:
+        is_foreign, subject = not given.type.startswith(_PLATFORMS), given.subject
+        if subject and not is_foreign:
+            subject = service.named(subject)
+        whose = {"thirdpartyid": service.settings.third_party} if is_foreign else {}
+        sent = event(given.type, data, id=given.id, subject=subject, **whose)
+        sent |= {"source": given.source} if given.source else {}
+        if given.show_curl:
+            token = ' -H "Authorization: Bearer $KN_LAMBDA_TOKEN"' if service.settings.token else ""
+            body = shlex.quote(json.dumps(sent, ensure_ascii=False))
+            output.result(sent, f"curl {service.url}/events{token} -H 'Content-Type: {EVENT}' -d {body}")
+            return Exit.DONE
+        answer = service.send(sent)
+    told = answer.json()
+    is_call = "functionName" in told or "ce-type" in answer.headers
+    text = told.get("message") or json.dumps(told) if is_call else told["message"]
+    output.result(told, shown(text), [sent["id"]])
+    if answer.status >= 400:
+        return Exit.FAILED
+    if told.get("status") == "acknowledged":
+        output.say("  to call a function: kn-lambda invoke NAME")
+    elif told.get("takers") and (correlation := answer.headers.get("x-correlation-id")):
+        output.say(f"  next: kn-lambda logs --correlation {shown(correlation)}")
+    return Exit.WAITS if told.get("status") == "parked" else Exit.DONE

@@ -19,7 +19,7 @@ from typing import Final
 from kn_lambda import child_processes
 from kn_lambda.errors import CommandError, Exit
 from kn_lambda.monorepo_files import Beside
-from kn_lambda.project_files import few
+from kn_lambda.output import few
 from kn_lambda.settings import cache_folder
 
 _ENVIRONMENTS: Final = (".venv", "venv")

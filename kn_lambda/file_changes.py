@@ -11,7 +11,8 @@ from collections.abc import Callable, Collection, Mapping
 from pathlib import Path
 from typing import Final
 
-from kn_lambda import platform_code
+from automation.source.archives import named
+from automation.source.code import held
 from kn_lambda.errors import CommandError
 from kn_lambda.gitignore import MODULES
 
@@ -89,8 +90,4 @@ def _version(path: str | Path) -> tuple[int, ...]:
 @functools.cache
 def _is_leftover(name: str) -> bool:
     """Return whether it is a swap file, a backup, a cache or the like, which no function is made of."""
-    platform_code.use()
-    from automation.source.archives import named
-    from automation.source.code import held
-
     return not named(held({name: b""}))

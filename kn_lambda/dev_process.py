@@ -3,6 +3,7 @@
 import contextlib
 import json
 import os
+import re
 import shutil
 import subprocess
 import sys
@@ -13,25 +14,37 @@ import urllib.request
 import uuid
 from collections.abc import Callable, Iterator, Mapping
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Final, NamedTuple
+from typing import Any, Final, NamedTuple
 
+from automation.events.configuration import MIXED, NEW, Configuration
+from automation.events.field_readers import Fields
+from automation.events.function_spec import requests
+from automation.logs import messages
+from automation.source import base_images, go, languages, monorepos, nodejs, python
+from automation.source.base_images import Toolchain
+from automation.source.code import held
+from automation.source.go import GO_FOLDER, GO_MAIN, Place
+from automation.source.handler_arguments import reads_envelope
+from automation.source.handler_files import InvalidManifest
+from components.manifests.function import WEB, health_path
+from components.manifests.function_variables import RESERVED
 from kn_lambda import child_processes, platform_code
-from kn_lambda.dev.nodejs import command as nodejs_command
-from kn_lambda.dev.packages import installed, own_python, refuse_uninstalled
+from kn_lambda.dev_packages import installed, own_python, refuse_uninstalled
 from kn_lambda.errors import CommandError, Exit
 from kn_lambda.function_yaml import manifest_of, variables_of
-from kn_lambda.gitignore import MODULES, repository_of
-from kn_lambda.log_lines import message_of, painted
+from kn_lambda.gitignore import MODULES, up_to_top
 from kn_lambda.monorepo_files import beside, joined
 from kn_lambda.output import Output
-from kn_lambda.project_files import contents_of, files_of
-
-if TYPE_CHECKING:
-    from automation.events.configuration import Configuration
-    from automation.source.go import Place
+from kn_lambda.project_files import contents_of, files_of, outdated
 
 LOCAL: Final = "127.0.0.1"
 _START_SECONDS: Final = 20
+_MADE: Final = re.compile(r"(?s)(FROM \S+ AS build\n.*\n)RUN ([^\n]+)\n(FROM .+)")
+"""A Dockerfile with a stage that makes the code: what it installs, its last command, and the other stage."""
+_COMPILER: Final = "compiler"
+
+Installer = Callable[[str], Path | None]
+"""Carries out a stage's installations; returns the folder that stands for `/app`, if there were any."""
 
 
 class Served(NamedTuple):
@@ -53,7 +66,6 @@ def serving(
     """
     spec = spec_of(folder)
     command, handler, new = _program(folder, place, handler_of(spec, named), output.say)
-    from components.manifests.function import WEB
 
     if _says_http(spec):
         handler = WEB + handler.removeprefix(WEB)
@@ -79,9 +91,6 @@ def serving(
 
 def _says_http(spec: Mapping[str, Any]) -> bool:
     """Return whether a specification has its handler answer requests. Raises CommandError."""
-    from automation.events.field_readers import Fields
-    from automation.events.function_spec import requests
-
     fields = Fields(spec, [], "spec")
     said = requests(fields)
     if fields.problems:
@@ -111,8 +120,6 @@ def handler_of(spec: Mapping[str, Any], named: str) -> str:
 
 def is_ready(served: Served, port: int) -> bool:
     """Wait until the function listens. Return False if it ended before."""
-    from components.manifests.function import health_path
-
     deadline = time.monotonic() + _START_SECONDS
     while served.process.poll() is None and time.monotonic() < deadline:
         try:
@@ -148,7 +155,7 @@ def call(port: int, data: Any, *, as_event: bool = False) -> dict[str, Any]:
 
 def _program(
     folder: Path, place: Path, named: str, report: Callable[[str], None]
-) -> tuple[list[str], str, "Configuration"]:
+) -> tuple[list[str], str, Configuration]:
     """Return the command that serves the folder, the handler's name and how a new function begins.
 
     Raises CommandError.
@@ -157,13 +164,6 @@ def _program(
     long.
     """
     files = files_of(folder, named)
-    platform_code.use()
-    from automation.events.configuration import MIXED, NEW
-    from automation.source import base_images, go, languages, monorepos, nodejs, python
-    from automation.source.base_images import Toolchain
-    from automation.source.code import held
-    from automation.source.handler_arguments import reads_envelope
-    from automation.source.handler_files import InvalidManifest
 
     code = held({name: path.read_bytes() for name, path in files.items()})
     around = beside(folder, files.values())
@@ -205,12 +205,12 @@ def _program(
         shutil.copytree(wrapper, place / "wrapper")
         (place / "code").symlink_to(folder)
     # Packages of a monorepo are installed by its own tool, which may do that in a folder above.
-    homes = _above(folder) if around.installed else [folder]
+    homes = up_to_top(folder) if around.installed else [folder]
     if language == languages.NODEJS.name:
         home = next((each for each in homes if (each / MODULES).exists()), folder)
         if not (home / MODULES).exists():
             refuse_uninstalled(folder, around, "npm install")
-        return nodejs_command(folder, place, files, build, report, home), handler, new
+        return _nodejs_command(folder, place, files, build, report, home), handler, new
     environment = own_python(homes)
     if environment is None:
         refuse_uninstalled(folder, around, "uv sync, or pip in an environment .venv")
@@ -220,23 +220,19 @@ def _program(
     return [interpreter, str(place / "wrapper")], handler, new
 
 
-def _above(folder: Path) -> list[Path]:
-    """Return the folder and those above it in its Git repository."""
-    top = repository_of(folder) or folder
-    return [each for each in (folder, *folder.parents) if each.is_relative_to(top)]
+def _copy(files: Mapping[str, Path], target: Path) -> None:
+    for name, path in files.items():
+        (target / name).parent.mkdir(parents=True, exist_ok=True)
+        shutil.copy(path, target / name)
 
 
 def _compiled(
-    files: Mapping[str, Path], place: Path, wrapper: Path, at: "Place", generated: Mapping[str, bytes]
+    files: Mapping[str, Path], place: Path, wrapper: Path, at: Place, generated: Mapping[str, bytes]
 ) -> str:
     """Compile a Go function as its image's build does, and return the program."""
-    from automation.source.go import GO_FOLDER, GO_MAIN
-
     build = place / "build"
     shutil.rmtree(build, ignore_errors=True)
-    for name, path in files.items():
-        (build / name).parent.mkdir(parents=True, exist_ok=True)
-        shutil.copy(path, build / name)
+    _copy(files, build)
     module = build / at.module
     shutil.copytree(wrapper, module / GO_FOLDER, ignore=shutil.ignore_patterns("go.mod"))
     main = generated[f"generated/{GO_MAIN}"]
@@ -250,13 +246,11 @@ def _compiled(
     return str(target)
 
 
-def _variables(spec: Mapping[str, Any], new: "Configuration") -> dict[str, str]:
+def _variables(spec: Mapping[str, Any], new: Configuration) -> dict[str, str]:
     """Return those of a new function with a specification, without the platform's own.
 
     Variables from Secrets are taken from the terminal.
     """
-    from components.manifests.function_variables import RESERVED
-
     said = {**dict(new.env), **variables_of(spec.get("env"))}
     return {
         name: text or ""
@@ -270,6 +264,72 @@ def _tell(process: "subprocess.Popen[bytes]", output: Output, link: str, folder:
     assert process.stdout is not None
     with process.stdout as said:
         for raw in said:
-            line = message_of(raw.decode(errors="replace").rstrip("\n").replace(link, folder))
+            line = messages.read(raw.decode(errors="replace").rstrip("\n").replace(link, folder))
             if not line.is_routine:
-                output.say(painted(line, output))
+                output.say(output.logged(line))
+
+
+def _nodejs_command(
+    folder: Path,
+    place: Path,
+    files: Mapping[str, Path],
+    build: Mapping[str, bytes],
+    report: Callable[[str], None],
+    home: Path,
+) -> list[str]:
+    """Return the command that serves the function; `place` has the wrapper. Raises CommandError.
+
+    `home` is the folder whose packages it uses if there are some: its own, or one above in a monorepo.
+    """
+
+    def install(stage: str) -> Path | None:
+        text = {"Dockerfile": stage.encode()}
+        return installed(folder, files, {**build, **text}, place / "wrapper", "node", report)
+
+    main, code, modules = str(place / "wrapper" / "main.js"), place / "code", place / MODULES
+    modules.unlink(missing_ok=True)
+    code.unlink() if code.is_symlink() else shutil.rmtree(code, ignore_errors=True)
+    text = build["Dockerfile"].decode()
+    if made := _MADE.fullmatch(text):
+        _make(folder, home, place, files, made, install, report)
+        return ["node", "--enable-source-maps", main]
+    if old := outdated(files):
+        report(old)
+    code.symlink_to(folder)
+    app = None if (home / MODULES).exists() else install(text)
+    if app is None:
+        return ["node", main]
+    # Node.js looks for packages in the folders above the code: here those above the link to it.
+    modules.symlink_to(app / "code" / MODULES)
+    return ["node", "--preserve-symlinks", main]
+
+
+def _make(
+    folder: Path,
+    home: Path,
+    place: Path,
+    files: Mapping[str, Path],
+    made: re.Match[str],
+    install: Installer,
+    report: Callable[[str], None],
+) -> None:
+    """Make the code in a copy of the project, with the packages that are in its folder if there are some."""
+    preparation, last, function = made.groups()
+    code, compiler = place / "code", place / _COMPILER
+    _copy(files, code)
+    own = home / MODULES
+    compiles = f"/{_COMPILER}\n" in preparation
+    tools = install(preparation) if compiles or not own.exists() else None
+    if compiles and tools:
+        compiler.unlink(missing_ok=True)
+        compiler.symlink_to(tools / _COMPILER)
+    elif tools:
+        own = tools / "code" / MODULES
+    if own.exists():
+        (code / MODULES).symlink_to(own)
+    report(f"building {folder.name}")
+    child_processes.run(["sh", "-c", last], place)
+    if compiles and not own.exists() and (app := install(function.replace("--from=build /app/code", "code"))):
+        own = app / "code" / MODULES
+    if own.exists() and not (code / MODULES).exists():  # The project's own build removes it.
+        (code / MODULES).symlink_to(own)
