@@ -72,7 +72,8 @@ def run(command: Sequence[str], cwd: Path, env: Mapping[str, str] | None = None)
     """Run a program to its end, and return what it says. Raises CommandError with that if it fails."""
     with started(command, env, cwd) as process:
         assert process.stdout is not None
-        said = process.stdout.read().decode(errors="replace").strip()
+        with process.stdout:
+            said = process.stdout.read().decode(errors="replace").strip()
         if process.wait():
             raise CommandError(said or f"{command[0]} ended with status {process.returncode}")
     return said

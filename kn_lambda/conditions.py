@@ -1,12 +1,17 @@
 """Shows how a function or an environment is, as `automation.functions.status` has judged it."""
 
+import re
 from collections.abc import Iterable, Mapping
-from typing import Any
+from typing import Any, Final
 
 from kn_lambda.client import Service
+from kn_lambda.function_names import folder_of
 from kn_lambda.output import Output, shown
 
 Json = Mapping[str, Any]
+
+_UNKNOWN_FOLDER: Final = re.compile(r"FOLDER(?= --name (\S+))")
+"""The service cannot know where a function's code is."""
 
 
 def status_of(found: Json) -> Json:
@@ -25,7 +30,7 @@ def of_environment(service: Service) -> list[Json]:
 def commands(conditions: Iterable[Json]) -> list[str]:
     """Return the commands that may come next, the likely one first."""
     found = (remedy["command"] for one in conditions for remedy in one["remedies"])
-    return list(dict.fromkeys(filter(None, found)))
+    return [_UNKNOWN_FOLDER.sub(lambda said: folder_of(said[1]), one) for one in dict.fromkeys(found) if one]
 
 
 def advise(found: Iterable[str], output: Output) -> None:

@@ -4,6 +4,7 @@ import contextlib
 import json
 import os
 import re
+import shlex
 import shutil
 import subprocess
 import sys
@@ -174,7 +175,7 @@ def _program(
         if detected.language is languages.DOCKERFILE:
             raise CommandError(
                 f"{folder.name} has a Dockerfile of its own, which is not built here; a container engine "
-                f"does that: docker build {folder}",
+                f"does that: docker build {shlex.quote(str(folder))}",
                 Exit.MISUSED,
             )
         makers: dict[str, Callable[..., tuple[str, Mapping[str, bytes]]]]

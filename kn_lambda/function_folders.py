@@ -1,6 +1,7 @@
 """Tells a folder of functions from a function with folders."""
 
 import re
+import shlex
 from collections.abc import Collection
 from pathlib import Path, PurePosixPath
 from typing import Final
@@ -40,7 +41,7 @@ def refuse(folder: Path, code: Code, handler: str) -> None:
             f"{folder} is a folder of functions: {', '.join(functions)}; name one of them, give --changed "
             "for all that differ from what runs, or --handler if all are one function",
             Exit.MISUSED,
-            f"deploy {folder / next(iter(functions))}",
+            f"deploy {shlex.quote(str(folder / next(iter(functions))))}",
         )
 
 

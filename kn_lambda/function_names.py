@@ -2,6 +2,7 @@
 
 import contextlib
 import re
+import shlex
 import unicodedata
 from argparse import Namespace
 from collections.abc import Mapping
@@ -108,7 +109,7 @@ def folder_of(name: str) -> str:
     with contextlib.suppress(CommandError, OSError):
         if function_name() in (name, own):
             return "."
-    return own if Path(own).is_dir() else "FOLDER"
+    return shlex.quote(own) if Path(own).is_dir() else "FOLDER"
 
 
 def _take_number(given: Namespace, number: str, after: str) -> None:

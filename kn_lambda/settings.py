@@ -6,6 +6,7 @@ configuration file, and a platform that runs on this machine.
 
 import contextlib
 import os
+import shlex
 import stat
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field, replace
@@ -187,4 +188,5 @@ def warn_of_readers(path: Path) -> str:
         open_to_others = path.stat().st_mode & (stat.S_IRWXG | stat.S_IRWXO)
     except OSError:
         return ""
-    return f"{path} contains tokens, and other users can read it: chmod 600 {path}" if open_to_others else ""
+    remedy = f"chmod 600 {shlex.quote(str(path))}"
+    return f"{path} contains tokens, and other users can read it: {remedy}" if open_to_others else ""

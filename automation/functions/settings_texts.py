@@ -21,7 +21,11 @@ def kind_of(revision: Mapping[str, Any]) -> str:
         return "a server, by its Procfile or script `start`: it answers requests, and gets events as POST /"
     if revision["handler"].startswith(WEB):
         return "a web application: it answers requests, and gets events as POST /"
-    return "a handler for requests and events" if is_web(revision) else "a handler for events"
+    if "durable" in revision["configuration"]:
+        return "a durable handler for events: it refuses requests"
+    if is_web(revision):
+        return "a handler for requests and events"
+    return "a handler: JSON by POST / is an event; GET, forms and other paths are requests of the web"
 
 
 def settings_of(found: Mapping[str, Any]) -> Iterator[tuple[str, str]]:

@@ -6,7 +6,7 @@ from argparse import Namespace
 
 from kn_lambda.client import Service, function_path, path_of, service_of
 from kn_lambda.errors import CommandError, Exit
-from kn_lambda.function_names import ids_of, name_of
+from kn_lambda.function_names import folder_of, ids_of, name_of
 from kn_lambda.output import Output, shown, shown_lines, table
 
 
@@ -31,7 +31,8 @@ def list_builds(given: Namespace, output: Output) -> None:
     text = table(("BUILD", "FUNCTION", "STATUS", "TOOK", "ASKED", "WHY"), rows)
     output.result(found, text, [one["build_id"] for one in found])
     if not rows:
-        first = "no builds; the first one: kn-lambda deploy FOLDER"
+        begin = f"deploy {folder_of(name)}" if name else "init hello && kn-lambda deploy hello"
+        first = f"no builds; the first one: kn-lambda {begin}"
         output.say(f"no build is of {shown(given.correlation)}" if given.correlation else first)
 
 

@@ -10,7 +10,7 @@ from kn_lambda.client import EVENT, event, service_of
 from kn_lambda.errors import CommandError, Exit
 from kn_lambda.event_data import data_of, payload_of
 from kn_lambda.flags import seconds
-from kn_lambda.function_names import ids_of
+from kn_lambda.function_names import folder_of, ids_of
 from kn_lambda.output import Output, shown, shown_lines
 from kn_lambda.responses import refusal
 from kn_lambda.run_texts import RUN_CHARACTERS
@@ -70,7 +70,7 @@ def _start_job(given: Namespace, data: Any, output: Output) -> int:
         sent = event("network.notifi.lambda.job.start", said, id=given.id, subject=name)
         told = service.send(sent).json()
     if "run_id" not in told:
-        raise CommandError(told["message"], Exit.FAILED, "deploy")
+        raise CommandError(told["message"], Exit.FAILED, f"deploy {folder_of(name)}")
     run = told["run_id"][:RUN_CHARACTERS]
     output.result(told, shown(told["message"]), [told["run_id"]])
     output.say(f"  next: kn-lambda runs logs {run} --follow")
@@ -108,13 +108,13 @@ def send(given: Namespace, output: Output) -> int:
             return Exit.DONE
         answer = service.send(sent)
     told = answer.json()
-    is_call = "functionName" in told or "ce-type" in answer.headers
-    text = told.get("message") or json.dumps(told) if is_call else told["message"]
+    text = json.dumps(told) if "functionName" in told else told["message"]
     output.result(told, shown(text), [sent["id"]])
     if answer.status >= 400:
         return Exit.FAILED
     if told.get("status") == "acknowledged":
-        output.say("  to call a function: kn-lambda invoke NAME")
+        known = subject if subject and not is_foreign else "NAME"
+        output.say(f"  to call a function: kn-lambda invoke {known}")
     elif told.get("takers") and (correlation := answer.headers.get("x-correlation-id")):
         output.say(f"  next: kn-lambda logs --correlation {shown(correlation)}")
     return Exit.WAITS if told.get("status") == "parked" else Exit.DONE

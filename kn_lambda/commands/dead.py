@@ -172,5 +172,6 @@ def _whole(service: Service, given: Namespace) -> str:
     letters = service.get(f"{_PATH}/letters", count=_MOST, **query)["letters"]
     found = sorted({str(one["id"]) for one in letters if one["id"].startswith(beginning)})
     if len(found) > 1:
-        raise CommandError(f"{len(found)} dead letters begin with {beginning}", Exit.MISUSED, "dead ls")
+        hint = "dead ls --poison" if given.poison else "dead ls"
+        raise CommandError(f"{len(found)} dead letters begin with {beginning}", Exit.MISUSED, hint)
     return found[0] if found else beginning

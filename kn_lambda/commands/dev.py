@@ -1,6 +1,7 @@
 """`dev`: runs a folder's function on this machine with its image's wrapper, and restarts it after changes."""
 
 import json
+import shlex
 import socket
 import tempfile
 from argparse import Namespace
@@ -61,7 +62,7 @@ def _refuse_durable(folder: Path, given: Namespace) -> None:
             f"{folder.name} is durable, and its runs are kept by a platform: start one by `kn-lambda run` in "
             f"another terminal, then deploy {folder.name} there after each change",
             Exit.MISUSED,
-            f"deploy {given.folder}",
+            f"deploy {shlex.quote(given.folder)}",
         )
 
 

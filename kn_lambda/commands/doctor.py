@@ -106,7 +106,8 @@ def _token(service: Service) -> Iterator[Hop]:
     try:
         who = service.get("/whoami")
     except CommandError as error:
-        yield "token", False, error.message, "kn-lambda login < TOKEN_FILE"
+        is_set = service.settings.origins.get("token") == "environment"  # which wins over a stored one
+        yield "token", False, error.message, "set another KN_LAMBDA_TOKEN" if is_set else "kn-lambda login"
         return
     rights = ", ".join(who["rights"])
     yield "token", True, f"{who['name'] or 'without a name'}: permissions: {rights}", ""

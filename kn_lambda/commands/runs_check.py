@@ -11,6 +11,7 @@ from typing import Any, Final
 
 from kn_lambda.client import Service, function_path, service_of
 from kn_lambda.errors import CommandError, Exit
+from kn_lambda.function_names import folder_of
 from kn_lambda.output import Output, table
 from kn_lambda.run_texts import RUN_CHARACTERS
 
@@ -45,7 +46,8 @@ def _check_code(given: Namespace, output: Output) -> None:
     """Replay runs with code on this machine, before it is deployed."""
     folder = Path(given.code).resolve()
     if not folder.is_dir():
-        raise CommandError(f"{given.code} is not a folder", Exit.MISUSED, "runs check NAME --code .")
+        hint = f"runs check {given.name} --code {folder_of(given.name)}"
+        raise CommandError(f"{given.code} is not a folder", Exit.MISUSED, hint)
     with service_of(given) as service:
         name = service.named(given.name)
         questions = service.get(_path(name, "questions"))["questions"]

@@ -5,6 +5,7 @@ They are in one Secret of the function, which the user's own account writes. The
 
 import base64
 import re
+import shlex
 from argparse import Namespace
 from collections.abc import Callable
 from typing import Any, Final
@@ -86,7 +87,7 @@ def set_value(given: Namespace, output: Output) -> None:
         raise CommandError(
             "give the key alone: others can read arguments, and the shell keeps them",
             Exit.MISUSED,
-            f"secret set {given.name} {given.key.partition('=')[0]}",
+            f"secret set {given.name} {given.key.partition('=')[0]}{_cluster_flags(given)}",
         )
     if not _KEY.fullmatch(given.key):
         raise CommandError(
@@ -124,7 +125,9 @@ def remove(given: Namespace, output: Output) -> None:
         secret = _Secret(given, service)
         if given.key not in secret.read():
             raise CommandError(
-                f"there is no {given.key} in {secret}", Exit.UNKNOWN, f"secret ls {given.name}"
+                f"there is no {given.key} in {secret}",
+                Exit.UNKNOWN,
+                f"secret ls {given.name}{_cluster_flags(given)}",
             )
         if given.key in _uses(service, secret):
             raise CommandError(
@@ -141,3 +144,9 @@ def _uses(service: Service, secret: _Secret) -> set[str]:
     """Return the keys that the function's variables are taken from."""
     found = service.find(function_path(secret.function)).get("configuration", {}).get("secrets", ())
     return {one["key"] for one in found if one["secret"] == secret.name}
+
+
+def _cluster_flags(given: Namespace) -> str:
+    """Return the flags that chose the cluster, for a hint."""
+    flags = {"--kube-context": given.kube_context, "--namespace": given.namespace}
+    return "".join(f" {flag} {shlex.quote(value)}" for flag, value in flags.items() if value)

@@ -1,14 +1,11 @@
 """The settings and commands of docs/recipes.md are taken. Its code is run by tests/e2e/platforms."""
 
-import shlex
-
 import pytest
 
-from kn_lambda.command_list import COMMANDS
-from kn_lambda.flags import parser
 from kn_lambda.function_yaml import manifest_of
 from tests.docs.pages import ROOT, blocks, section
 from tests.docs.test_functions_page import taken
+from tests.kn_lambda.world import parsed
 
 PAGE = (ROOT / "docs" / "recipes.md").read_text()
 
@@ -24,8 +21,6 @@ def test_a_function_yaml_is_taken(tmp_path, title, setting):
 
 @pytest.mark.parametrize("line", "".join(blocks(PAGE, "sh")).splitlines())
 def test_a_command_is_taken(line):
-    program, *words = shlex.split(line, comments=True)
-    length = 2 if " ".join(words[:2]) in COMMANDS else 1
+    program, _, words = line.partition(" ")
 
-    assert program == "kn-lambda"
-    assert parser(" ".join(words[:length])).parse_intermixed_args(words[length:])
+    assert (program, bool(parsed(words))) == ("kn-lambda", True)

@@ -1,26 +1,14 @@
 """A person at a terminal: their home, their folder, their service and their command line."""
 
-import io
-import os
-import shlex
 import socket
-import sys
 from pathlib import Path
-from typing import NamedTuple
 
 import pytest
 
-from kn_lambda import client, local_platforms, responses, restoration, rollout
+from kn_lambda import client, file_changes, responses, restoration, rollout
 from kn_lambda.commands import build, env_restore
-from kn_lambda.main import main
 from kn_lambda.settings import Settings
-from tests.kn_lambda.world import Clock, serving, written
-
-
-class Ended(NamedTuple):
-    status: int
-    out: str
-    err: str
+from tests.kn_lambda.world import Clock, at_home, entered, serving, written
 
 
 @pytest.fixture
@@ -28,12 +16,7 @@ def home(tmp_path, monkeypatch):
     """A home without settings. Its person is in the empty folder `project/hello`."""
     home = tmp_path / "home"
     (home / "project" / "hello").mkdir(parents=True)
-    for name in [name for name in os.environ if name.startswith(("KN_LAMBDA", "XDG_", "GIT_", "CI"))]:
-        monkeypatch.delenv(name)
-    monkeypatch.setenv("HOME", str(home))
-    monkeypatch.setenv("GIT_CONFIG_SYSTEM", os.devnull)
-    monkeypatch.setattr(local_platforms, "_CHECKOUT", home / "checkout")
-    monkeypatch.chdir(home / "project" / "hello")
+    at_home(monkeypatch, home, home / "project" / "hello")
     return home
 
 
@@ -45,18 +28,24 @@ def here(home):
 @pytest.fixture
 def clock(monkeypatch):
     clock = Clock()
-    for module in (client, responses, rollout, restoration, build, env_restore):
+    for module in (client, responses, rollout, restoration, build, env_restore, file_changes):
         monkeypatch.setattr(module, "time", clock)
     return clock
 
 
-@pytest.fixture
-def server(home, clock, monkeypatch):
-    """The service that the variables name, with the third party `shop`. Waiting for it takes no time."""
+@pytest.fixture(scope="module")
+def listening():
     with serving() as server:
-        monkeypatch.setenv("KN_LAMBDA_SERVER", server.url)
-        monkeypatch.setenv("KN_LAMBDA_THIRD_PARTY", "shop")
         yield server
+
+
+@pytest.fixture
+def server(listening, home, clock, monkeypatch):
+    """The service that the variables name, with the third party `shop`. Waiting for it takes no time."""
+    listening.seen, listening.answers, listening.handler = [], [], lambda request: None
+    monkeypatch.setenv("KN_LAMBDA_SERVER", listening.url)
+    monkeypatch.setenv("KN_LAMBDA_THIRD_PARTY", "shop")
+    return listening
 
 
 @pytest.fixture
@@ -77,22 +66,13 @@ def nobody():
 
 
 @pytest.fixture
-def cli(server, monkeypatch, capsys):
+def cli(server, capsys):
     """Run a command line, which has to take all these answers. With `typed` a person is at a terminal."""
 
     def run(line, *answers, piped=b"", typed=None):
         server.answers = list(answers)
         keys = piped if typed is None else f"{typed}\n".encode()
-        with monkeypatch.context() as patch:
-            patch.setattr(sys, "stdin", io.TextIOWrapper(io.BytesIO(keys)))
-            for stream in () if typed is None else (sys.stdin, sys.stdout, sys.stderr):
-                patch.setattr(stream, "isatty", lambda: True)
-                patch.setenv("NO_COLOR", "1")
-            try:
-                status = main(shlex.split(line))
-            except SystemExit as end:
-                status = end.code
-        ended = Ended(status, *capsys.readouterr())
+        ended = entered(line, capsys, keys, is_terminal=typed is not None)
         assert not server.answers, ended
         return ended
 

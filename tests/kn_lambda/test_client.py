@@ -16,7 +16,17 @@ from kn_lambda.settings import Settings
 from service import VERSION
 from service.errors import NotFound, refuse_routing
 from tests.automation.tables import cases
-from tests.kn_lambda.world import CALL, answer, left_by_a_platform, refused, saying, serving, stream, written
+from tests.kn_lambda.world import (
+    CALL,
+    answer,
+    handlers,
+    left_by_a_platform,
+    refused,
+    saying,
+    serving,
+    stream,
+    written,
+)
 
 DONE, END = answer(status="done"), stream(end={})
 AT_ONCE, HTML = {"retry-after": "0"}, {"content-type": "text/html"}
@@ -54,6 +64,31 @@ def test_a_refusal_says_why_and_which(status, meaning, server, service):
 )
 def test_other_answers_are_explained_without_a_further_request(found, status, said, cli, server):
     assert (cli("ls", found), len(server.seen)) == ((status, "", saying(said)), 1)
+
+
+OF_ANOTHER = {
+    "json": ((200, {"content-type": "application/json"}, b'{"hello":\n "world"}'), '{"hello": "world"}'),
+    "list": ((200, {"content-type": "application/json"}, b"[1]"), "[1]"),
+    "text": ((200, {"content-type": "text/plain"}, b"OK" * 500), "OK" * 150 + "…"),
+}
+ASKING = (
+    "ls, get f, history f, events f, why f, diff f, trial f, logs f, logs --correlation c, invoke f, "
+    "invoke f --job, send a.b, deploy, plan, deploy --image f:1, approve, approve p, reject p, promote f, "
+    "rollback f, delete f --yes, build ls, build logs build-1, build cancel f, runs ls, runs show r, "
+    "runs logs r, runs cancel r, runs retry r, runs check f, runs move f, dead ls, dead show l, "
+    "dead purge --yes, env restore"
+)
+
+
+@cases(**OF_ANOTHER)
+def test_the_answer_of_another_server_is_shown_with_the_remedy(found, came, cli, server):
+    server.handler = lambda request: found
+    written(".", handlers("parser.py"))
+    for line in ASKING.split(", "):
+        said = saying(f"{server.url}/… answers 200 without …\n…own address by --server")
+        assert (line, *cli(line)) == (line, Exit.UNREACHED, "", said)
+    assert f": {came}\n" in cli("ls").err
+    assert cli("doctor")[:2] == (Exit.UNREACHED, saying("fail  service…not an automation service"))
 
 
 def no_path():

@@ -1,7 +1,6 @@
 """What all commands share: how they are found, their help, flags, names, data, questions and texts."""
 
 import re
-import shlex
 import subprocess
 import sys
 from importlib import import_module
@@ -13,12 +12,11 @@ from kn_lambda.command_list import ALIASES, COMMANDS
 from kn_lambda.errors import Exit
 from kn_lambda.flags import EXAMPLES, FLAGS, parser, seconds
 from kn_lambda.function_names import complete, named, of_folder
-from kn_lambda.hints import copyable
 from kn_lambda.output import pairs, shown, shown_lines, table
 from kn_lambda.settings import Settings
 from service import VERSION
 from tests.automation.tables import cases
-from tests.kn_lambda.world import ROOT, answer, handlers, refused, saying, written
+from tests.kn_lambda.world import ROOT, answer, handlers, parsed, refused, saying, written
 
 PAGE = (ROOT / "docs" / "kn-lambda.md").read_text()
 GROUPS = {name.split()[0] for name in COMMANDS}
@@ -26,15 +24,6 @@ IN_TABLES = [one for row in re.findall(r"(?m)^\| .+ \| (.+) \|$", PAGE) for one 
 DOCUMENTED = re.findall(r"(?m)^kn-lambda (.+?)(?: +#.*| < .*)?$", PAGE)
 DOCUMENTED += [line for line in IN_TABLES if line.split()[0] in GROUPS]
 SHOWN_BY_HELP = [re.split(" [<>]", line)[0] for lines in EXAMPLES.values() for line in lines]
-OWN = ".venv/bin/kn-lambda"
-
-
-def parsed(line):
-    words = shlex.split(line)
-    length = 2 if " ".join(words[:2]) in COMMANDS else 1
-    command = " ".join(words[:length])
-    assert COMMANDS[command][1]
-    return command == "env" or parser(command).parse_intermixed_args(words[length:])
 
 
 @cases(*sorted(name for name, (_, does) in COMMANDS.items() if does and name != "env"))
@@ -232,25 +221,6 @@ def test_a_hidden_value_is_all_but_the_end_of_its_last_line(sent, found, here, m
 def test_only_a_terminal_is_told_the_services_version_too(typed, answers, more, cli, server):
     assert cli("--version", *answers, typed=typed)[:2] == (0, f"{VERSION}\n{more.replace('URL', server.url)}")
     assert len(server.seen) == len(answers)
-
-
-@cases(
-    (OWN, None, "  next: kn-lambda ls", f"  next: {OWN} ls"),
-    (OWN, None, "no: kn-lambda init a && kn-lambda ls", f"no: {OWN} init a && {OWN} ls"),
-    (OWN, "/usr/bin/kn-lambda", "`kn-lambda run`", f"`{OWN} run`"),
-    (OWN, OWN, "kn-lambda ls", "kn-lambda ls"),
-    ("'/my files/kn-lambda'", None, "kn-lambda --help", "'/my files/kn-lambda' --help"),
-    (OWN, None, "kn-lambda is in /bin/kn-lambda ls", "kn-lambda is in /bin/kn-lambda ls"),
-    ("pytest", None, "kn-lambda ls", "kn-lambda ls"),
-    ("kn-lambda -c prd", None, "kn-lambda runs show 1", "kn-lambda runs show --context prd 1"),
-    ("kn-lambda --server=http://a", None, "kn-lambda get f", "kn-lambda get --server http://a f"),
-    ("kn-lambda -c prd", None, "kn-lambda init f", "kn-lambda init f"),
-    ("kn-lambda -c prd", None, "kn-lambda ls --context b", "kn-lambda ls --context b"),
-)
-def test_a_hint_has_the_program_and_the_platform_that_were_typed(typed, on_path, text, told, monkeypatch):
-    monkeypatch.setattr("sys.argv", shlex.split(typed))
-    monkeypatch.setattr("shutil.which", lambda name: on_path)
-    assert copyable(text) == told
 
 
 @cases(

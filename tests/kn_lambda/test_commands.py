@@ -5,10 +5,11 @@ from dataclasses import replace
 
 from automation.functions.description import describe
 from automation.functions.state import BuildStatus
+from components.manifests.function import WEB
 from kn_lambda.errors import Exit
 from tests.automation import worlds
 from tests.automation.tables import cases
-from tests.kn_lambda.world import CALL, Like, answer, archive, page, saying, stream
+from tests.kn_lambda.world import CALL, Like, answer, archive, ctrl_c, page, saying, stream
 
 AT, LATER = "2026-01-01T00:00:01Z", "2026-01-01T00:00:02Z"
 COMMAND = "io.knative.lambda.command."
@@ -51,7 +52,7 @@ PLANS = answer(plans=[PENDING | {"summary": ["2 more instances"]}])
 BUILD = HELLO | {"build_id": "build-1", "status": "failed", "duration": 12.4, "requested_at": AT}
 BUILDS = answer(builds=[BUILD | {"message": "no module tea"}])
 KNOWN = HELLO | {"revision": 3, "build_status": "succeeded", "desired_at": ""}
-FUNCTIONS = page("functions", [KNOWN | {"parser_id": one, "phase": one} for one in ("deleted", "ready")], "")
+FUNCTIONS = [KNOWN | {"parser_id": one, "phase": one} for one in ("deleted", "ready")]
 EVENT = {"source": "ci", "id": "e-1", "type": f"{COMMAND}service.update", "status": "done", "reason": ""}
 RUN = {"id": "f00", "event": {"source": "shop", "id": "e-2", "type": "order.paid"}, "state": "failed"}
 EVENTS = [answer(events=[EVENT | {"handled_at": LATER}])]
@@ -85,9 +86,26 @@ def test_it_is_asked_for_what_was_named(line, answers, target, cli, server):
     assert (cli(line, *answers).status, server.seen[-1].target) == (0, target)
 
 
-def test_functions_are_listed_without_those_that_were_deleted(cli):
-    status, out, _ = cli("ls", FUNCTIONS, NONE)
-    assert (status, [line.split()[0] for line in out.splitlines()]) == (0, ["NAME", "shop/ready"])
+@cases(("", "ready ready", ""), ("--limit 2", "ready ready", ""), ("--limit 1", "ready", "the first 1 are"))
+def test_functions_are_listed_without_those_that_were_deleted(flag, names, said, cli):
+    out = "".join(f"shop/{name}\n" for name in names.split())
+    pages = page("functions", FUNCTIONS, "2"), page("functions", FUNCTIONS)
+    assert cli(f"ls -o name {flag}", *pages) == (0, out, saying(said))
+
+
+@cases(("get hello --watch", "function ", 2), ("events hello --follow", "e-1", 1))
+def test_a_function_is_followed_from_the_version_that_was_seen(line, text, count, cli, server, clock):
+    found = describe(worlds.grown()) | {"events": [EVENT | {"handled_at": LATER}]}
+    versions = [
+        answer(200, {"etag": "1"}, **found),
+        (304, {}, b""),
+        answer(200, {"etag": "2"}, **found),
+        None,
+    ]
+    server.handler = lambda request: answer(runs=[]) if "/runs" in request.target else versions.pop(0)
+    clock.events[0] = ctrl_c
+    assert cli(line).out.count(text) == count
+    assert [one.headers.get("If-None-Match") for one in server.seen[-3:]] == ["1", "1", "2"]
 
 
 def test_revisions_are_listed_with_their_builds(cli):
@@ -108,6 +126,20 @@ def test_the_build_of_a_function_is_that_of_the_revision_that_runs(newest, statu
     state = replace(state, deployment=replace(state.deployment, **newest), previous=(older,))
     lines = cli("get hello", answer(**describe(state))).out.splitlines()
     assert told in next(line for line in lines if line.startswith("build "))
+
+
+@cases(
+    ("parser.handler", {}, "a handler: JSON by POST / is an event; GET, forms and other paths are requests"),
+    ("parser.handler", {"http": {}}, "a handler for requests and events"),
+    ("parser.handler", {"durable": {}}, "a durable handler for events: it refuses requests"),
+    (f"{WEB}app.app", {}, "a web application"),
+    ("Dockerfile", {}, "a server of its own"),
+)
+def test_a_function_is_told_with_its_kind(handler, configuration, kind, cli):
+    found = describe(worlds.grown())
+    found["revisions"][0] |= {"handler": handler, "configuration": configuration}
+    assert cli("get hello", answer(**found)).out == saying(f"\nkind … {kind}")
+    assert f"handler: {handler}" in cli("get hello -o yaml", answer(**found)).out
 
 
 def test_the_last_two_revisions_are_compared_line_by_line(cli):

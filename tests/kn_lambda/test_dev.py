@@ -11,16 +11,18 @@ import sys
 import time
 import venv
 from pathlib import Path
+from unittest import mock
 
 import pytest
 
 from automation.source.nodejs import COMPILER
+from emulator.ports import free_port
 from kn_lambda.child_processes import tied
 from kn_lambda.errors import Exit
 from kn_lambda.file_changes import Watched
 from kn_lambda.project_files import files_of
 from tests.automation.tables import cases
-from tests.kn_lambda.world import CALL, PYTHON, commit, git, handlers, saying, written
+from tests.kn_lambda.world import CALL, PYTHON, Like, ctrl_c, handlers, saying, written
 from tests.on_the_path import needs
 from tests.registries import serving
 from tests.runtimes.versions import Missing, packages
@@ -38,8 +40,7 @@ class Dev:
     """A `kn-lambda dev` that calls its function after each start."""
 
     def __init__(self, folder, log, variables):
-        with socket.create_server(("127.0.0.1", 0)) as free:
-            self.port, self.said = free.getsockname()[1], log.read_text
+        self.port, self.said = free_port(0), log.read_text
         options = ["-o", "json", "--event", "{}", "--port", str(self.port)]
         command = [sys.executable, "-c", AS_A_SHELL, "-m", "kn_lambda", "dev", folder, *options]
         with log.open("w") as err:
@@ -59,6 +60,12 @@ class Dev:
         self.process.send_signal(by)
         self.process.stdout.close()
         return self.process.wait()
+
+
+@pytest.fixture(autouse=True)
+def own_python(monkeypatch):
+    """The `python3` of version managers is a script, which takes longer than a function's start."""
+    monkeypatch.setenv("PATH", str(Path(sys.executable).parent), prepend=":")
 
 
 @pytest.fixture
@@ -81,6 +88,13 @@ def dev(folder, tmp_path_factory):
         each.end()
 
 
+def once(cli, clock):
+    """Run the current folder in this process, until it waits for a change."""
+    clock.events[0] = ctrl_c
+    with mock.patch.object(signal, "signal"):
+        return cli(f"dev --event {{}} --port {free_port(0)}")
+
+
 def returning(value, before=""):
     return {"parser.py": f"{before}\ndef handler(event, context):\n    return {value}\n"}
 
@@ -97,8 +111,9 @@ STATE = returning('[event.get("type"), os.getenv("MODE"), round(context.remainin
     ({"parser.py": "def handler(event):\n    return event.type"}, "", CALL),
     (returning("tea.PRICE", "import tea") | {"lib/tea.py": "PRICE = 3"}, "env: {PYTHONPATH: lib}", 3),
 )
-def test_a_function_runs_as_a_new_deployment_of_it_would(files, spec, expected, dev):
-    assert dev(files, {"function.yaml": spec and f"spec: {{{spec}}}"}).answer() == expected
+def test_a_function_runs_as_a_new_deployment_of_it_would(files, spec, expected, cli, clock):
+    written(".", files, {"function.yaml": spec and f"spec: {{{spec}}}"})
+    assert json.loads(once(cli, clock).out) == expected
 
 
 def test_the_saved_code_runs_each_time_with_the_paths_of_the_project(dev, folder):
@@ -112,11 +127,11 @@ def test_the_saved_code_runs_each_time_with_the_paths_of_the_project(dev, folder
 
 
 @needs("go")
-def test_go_says_what_is_wrong_line_by_line(dev):
+def test_go_says_what_is_wrong_line_by_line(cli, clock):
     code = 'package hello\n\nimport "example.com/none"\n\nfunc Handler(event any) any { return none.X }\n'
-    running = dev({"go.mod": "module example.com/hello\n\ngo 1.24\n", "parser.go": code})
-    running.wait_for("to add it:\n\tgo get example.com/none\n")
-    assert running.said().startswith("compiling hello\nerror: parser.go:3:8: ")
+    written(".", {"go.mod": "module example.com/hello\n\ngo 1.24\n", "parser.go": code})
+    said = "compiling hello\nerror: parser.go:3:8: …to add it:\n\tgo get example.com/none\n…"
+    assert once(cli, clock).err == Like(said)
 
 
 @cases(
@@ -227,9 +242,8 @@ def test_typescript_is_compiled(dev, folder):
 
 
 @pytest.fixture
-def watched(here):
-    git(here, "init", "-b", "main")
-    commit(here, "first", handlers("parser.py"), {"lib/words.py": "WORDS = 1\n", ".gitignore": "*.log\n"})
+def watched(here, clock):
+    written(here, handlers("parser.py"), {"lib/words.py": "WORDS = 1\n", ".gitignore": "*.log\n"})
     return Watched(here, lambda: files_of(here).values())
 
 
@@ -260,11 +274,14 @@ def test_a_saved_file_is_a_change_each_time(save, watched):
 SITE = ".venv/lib/python3.14/site-packages"
 INSTALL = f"mkdir -p node_modules/one {SITE}; touch .venv/pyvenv.cfg"
 EDIT = "echo '# more' >> parser.py"
-COMMIT = "git -c user.name=Ada -c user.email=a@b commit -qam second"
+COMMIT = "git add -A; git -c user.name=Ada -c user.email=a@b commit -qm it"
 
 
 @cases(
-    {f"git checkout -qb other; {EDIT}; {COMMIT}; git checkout -q main": True},
+    {
+        f"git init -qb main; {COMMIT}": False,
+        f"git checkout -qb b; {EDIT}; {COMMIT}; git checkout -q main": True,
+    },
     {"touch more.py": True},
     {"rm lib/words.py": True},
     {"mv lib library": True},
@@ -272,11 +289,7 @@ COMMIT = "git -c user.name=Ada -c user.email=a@b commit -qam second"
     {"touch -t 200001010000 parser.py": True},
     {"mkdir new": False, "touch new/module.py": True},
     {"rm -r parser.py lib .gitignore": True, EDIT: True},
-    *(
-        {f"touch {name}": False, EDIT: True}
-        for name in (".parser.py.swp", "parser.py~", "calls.log", ".git/x")
-    ),
-    {"touch 4913; rm 4913": False, EDIT: True},
+    {"mkdir .git; touch .parser.py.swp parser.py~ calls.log .git/x 4913; rm 4913": False, EDIT: True},
     {"ln -s ada@host.1234 .#parser.py": False, EDIT: True},  # a lock of Emacs
     {INSTALL: True, "touch node_modules/one/index.js; mkdir .venv/bin": False},
     {INSTALL: True, "mkdir node_modules/two": True, f"mkdir {SITE}/two": True},

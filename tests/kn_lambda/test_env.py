@@ -189,8 +189,8 @@ def test_secrets_that_only_people_can_bring_back_are_named(lost, cli, kubectl):
     assert (status, [line.strip() for line in out.splitlines() if "Secret" in line]) == (0, [named])
 
 
-@pytest.fixture(params=["directly", pytest.param("by kubectl", marks=needs("kubectl"))])
-def secret(request, kubeconfig, local_api, home, cli, server, monkeypatch):
+@pytest.fixture
+def secret(kubeconfig, local_api, home, cli, server, monkeypatch):
     """Run `secret` with the API server of a local platform. The function uses the key USED."""
     data = left_by_a_platform(home / "checkout/.local/run", server.url, local_api.url)
     context = json.loads(kubeconfig.read_text())["current-context"]
@@ -198,8 +198,7 @@ def secret(request, kubeconfig, local_api, home, cli, server, monkeypatch):
     monkeypatch.delenv("KN_LAMBDA_SERVER")
     used = {"secrets": [{"name": "USED", "secret": SECRET, "key": "USED"}]}
     server.handler = lambda request: answer(namespace=local_api.namespace, configuration=used)
-    flags = "" if request.param == "directly" else f"--kube-context {context}"
-    return lambda line, value=b"x": cli(f"secret {line} {flags}", piped=value)
+    return lambda line, value=b"x": cli(f"secret {line.replace('CONTEXT', context)}", piped=value)
 
 
 def stored(local_api):
@@ -213,6 +212,16 @@ def test_values_are_stored_listed_and_deleted(secret, local_api):
     assert stored(local_api) == {"ONE": b"changed", "TWO": b"-----\nkey\n-----\n"}
     assert secret("ls hello")[:2] == (0, "ONE\nTWO\n")
     assert [secret(f"rm hello {key}").status for key in ("ONE", "TWO")] == [0, 0]
+    assert local_api.get(f"secrets/{SECRET}").status == 404
+
+
+@needs("kubectl")
+def test_another_cluster_is_asked_by_kubectl(secret, local_api):
+    for value in (b"first", b"changed"):
+        assert secret("set hello ONE --kube-context CONTEXT", value).status == 0
+    assert stored(local_api) == {"ONE": b"changed"}
+    assert secret("set hello A --kube-context CONTEXT --namespace nowhere") == (3, "", saying("nowhere"))
+    assert secret("rm hello ONE --kube-context CONTEXT").status == 0
     assert local_api.get(f"secrets/{SECRET}").status == 404
 
 

@@ -4,6 +4,7 @@ import contextlib
 import json
 import os
 import shlex
+import shutil
 import signal
 import subprocess
 import sys
@@ -84,6 +85,9 @@ def test_a_platform_that_was_installed_runs_the_main_job_from_any_folder(wheel, 
     installed = Installed(tmp_path, str(wheel))
     # What the extra `platform` brings, as it is pinned here.
     (installed.packages / "platform.pth").write_text(sysconfig.get_path("purelib") + "\n")
+    for example in (installed.packages / "kn_lambda/_source/examples").glob("*/"):
+        if example.name != "hello":  # each would be built, and nobody calls them here
+            shutil.rmtree(example)
     with (tmp_path / "log").open("w") as log:
         platform = installed.start("run", stdout=log, stderr=log, start_new_session=True)
     try:
@@ -91,7 +95,7 @@ def test_a_platform_that_was_installed_runs_the_main_job_from_any_folder(wheel, 
         while installed.run("ls")[0]:
             assert platform.poll() is None, (tmp_path / "log").read_text()
             assert time.monotonic() < deadline, (tmp_path / "log").read_text()
-            time.sleep(0.5)
+            time.sleep(1)
 
         assert installed.run("init", "mine")[0] == 0
         assert installed.run("deploy", "mine")[0] == 0

@@ -4,13 +4,21 @@ import contextlib
 import http.server
 import io
 import json
+import os
 import re
+import shlex
 import subprocess
+import sys
 import tarfile
 from pathlib import Path
 from typing import NamedTuple
 
+import pytest
+
+from kn_lambda import local_platforms
 from kn_lambda.errors import CommandError
+from kn_lambda.flags import parser
+from kn_lambda.main import _command, main
 from tests.automation import tables
 from tests.servers import answering
 
@@ -114,6 +122,9 @@ class Like(str):
     def __eq__(self, text):
         return bool(re.fullmatch(".*".join(map(re.escape, self.split("…"))), text, re.DOTALL))
 
+    def __ne__(self, text):
+        return not self == text
+
 
 def saying(text):
     """Stand for any text that has this in it, where … is anything; for an empty one if this is empty."""
@@ -158,3 +169,39 @@ def left_by_a_platform(data, service, api):
     addresses = json.dumps({"service": service, "api": api})
     access = {"api-token": "local-token\n", "kubeconfig": '{"users": [{"user": {"token": "own"}}]}'}
     return written(data, {"addresses.json": addresses}, access)
+
+
+class Ended(NamedTuple):
+    status: int
+    out: str
+    err: str
+
+
+def parsed(line):
+    """Return the arguments of a command line, without `kn-lambda`, as the real parser takes them."""
+    command, rest = _command(shlex.split(line, comments=True))
+    return command == "env" or "--help" in rest or parser(command).parse_intermixed_args(rest)
+
+
+def entered(line, capsys, keys=b"", *, is_terminal=False):
+    """Run a command line in this process, with these keys on its standard input."""
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(sys, "stdin", io.TextIOWrapper(io.BytesIO(keys)))
+        patch.setenv("NO_COLOR", "1")
+        for stream in (sys.stdin, sys.stdout, sys.stderr) if is_terminal else ():
+            patch.setattr(stream, "isatty", lambda: True)
+        try:
+            status = main(shlex.split(line))
+        except SystemExit as end:
+            status = end.code
+    return Ended(status, *capsys.readouterr())
+
+
+def at_home(monkeypatch, home, folder):
+    """Be a person with this home, in this folder, without the variables and platforms of who runs this."""
+    for name in [name for name in os.environ if name.startswith(("KN_LAMBDA", "XDG_", "GIT_", "CI"))]:
+        monkeypatch.delenv(name)
+    monkeypatch.setenv("HOME", str(home))
+    monkeypatch.setenv("GIT_CONFIG_SYSTEM", os.devnull)
+    monkeypatch.setattr(local_platforms, "_CHECKOUT", home / "checkout")
+    monkeypatch.chdir(folder)
