@@ -6,6 +6,7 @@ function, or call it, share one. The platform traces and knows of a scheduler; o
 
 import asyncio
 import itertools
+import os
 import uuid
 from pathlib import Path
 
@@ -14,11 +15,15 @@ import pytest
 import pytest_asyncio
 from aiohttp import web
 
-from local.client import Client
-from local.deploy import Deployment, Example
+from kn_lambda import local_platforms
+from kn_lambda.errors import Exit
+from kn_lambda.settings import state_folder
+from local.client import Client, selector
+from local.deploy import THIRD_PARTY, Deployment, Example
 from local.event_recorder import EventRecorder
 from local.processes import Session
 from local.settings import tracing_environment
+from tests.kn_lambda.world import at_home, entered, saying
 from tests.service.otlp import Collector
 
 _numbers = itertools.count(1)
@@ -27,6 +32,8 @@ ECHO = """
 def handler(event, context):
     if event["do"] == "fail":
         raise ValueError("on purpose")
+    if event["do"] == "parse":
+        return {"eventEntries": [event["block"]]}
     return {"type": context.event.type, "said": event["do"], "schedule": context.metadata.get("schedule")}
 """
 
@@ -78,7 +85,7 @@ async def session(tmp_path_factory, collector, scheduler):
     settings = {"OTEL_BSP_SCHEDULE_DELAY": "100", "SCHEDULER_URL": scheduler.url, "TMPDIR": str(folder)}
     settings |= tracing_environment(collector.endpoint)
     session = Session(
-        data=folder / "data", cache=folder / "cache", service_environment=settings, dead_letter_api=True
+        data=folder / "run", cache=folder / "cache", service_environment=settings, dead_letter_api=True
     )
     try:
         await session.start()
@@ -104,6 +111,50 @@ async def http():
     # A kept connection may be closed by its server in the moment in which the next test uses it.
     async with aiohttp.ClientSession(connector=aiohttp.TCPConnector(force_close=True)) as http:
         yield http
+
+
+class Terminal:
+    """`kn-lambda` in this process: tests/e2e/platforms types it into a shell."""
+
+    def __init__(self, capsys):
+        self._capsys = capsys
+
+    def enters(self, line, keys=b""):
+        """Return exit status, standard output and the rest. The platform's event loop has to go on."""
+        return entered(line, self._capsys, keys)
+
+    async def __call__(self, line, status=Exit.DONE, keys=b""):
+        ended = await asyncio.to_thread(self.enters, line, keys)
+        assert ended.status == status, (line, ended)
+        return ended
+
+    async def sees(self, text, line):
+        """Enter a line again until it says the text: events take their time."""
+        async with asyncio.timeout(60):
+            while saying(text) != "".join((ended := await asyncio.to_thread(self.enters, line))[1:]):
+                await asyncio.sleep(0.2)
+        return ended
+
+
+@pytest.fixture
+def kn(session, tmp_path, monkeypatch, capsys):
+    """A terminal in an empty folder and home, from which the platform is found as that of `make run` is."""
+    at_home(monkeypatch, tmp_path, tmp_path)
+    with local_platforms.found_everywhere(session.data.parent, state_folder(os.environ)):
+        yield Terminal(capsys)
+
+
+async def eventually(condition, pause=0.05):
+    """Poll until the condition holds; its value is returned."""
+    async with asyncio.timeout(60):
+        while not (value := await condition()):
+            await asyncio.sleep(pause)
+        return value
+
+
+async def objects(client, path, parser_id):
+    """Return a function's objects of a kind."""
+    return (await client.api("GET", f"{path}?labelSelector={selector(THIRD_PARTY, parser_id)}"))["items"]
 
 
 class Parser:

@@ -6,12 +6,15 @@ import json
 import aiohttp
 import pytest
 
-from local.deploy import THIRD_PARTY
-from tests.e2e.test_main_path import HELLO, eventually, post
+from kn_lambda.errors import Exit
+from local.client import SERVICES
+from local.deploy import THIRD_PARTY, DeployFailed
+from tests.e2e.conftest import eventually, objects
+from tests.e2e.test_main_path import HELLO, post
 
 pytestmark = pytest.mark.asyncio(loop_scope="session")
 
-NOT_THERE = "there-is-no-such-package-as-this==0.0.1"
+NO_PACKAGE = "this is no requirement"
 
 
 class Reader:
@@ -46,15 +49,16 @@ def reader(http, session):
     return Reader(http, session)
 
 
-async def begin(parser, client, http, session):
-    await client.put_code(parser.folder, parser.id)
-    status, body = await post(http, session, "build.start", parser.id)
-    assert status == 200, body
-    return body["build_id"]
-
-
-async def test_a_log_followed_from_the_start_is_the_one_that_is_kept(parser, client, http, session, reader):
-    build_id = await begin(parser.write(HELLO), client, http, session)
+async def test_a_build_is_started_once_and_the_log_that_is_followed_is_kept(
+    parser, client, http, session, reader
+):
+    await client.put_code(parser.write(HELLO).folder, parser.id)
+    (_, first), (status, again) = [
+        await post(http, session, "build.start", parser.id, event_id=parser.id) for _ in range(2)
+    ]
+    assert (first["status"], status, again["status"]) == ("started", 200, "skipped")
+    assert (again["event_id"], again["job_name"]) == (parser.id, first["job_name"])
+    build_id = first["build_id"]
 
     lines, outcome = read((await reader.log(build_id))[1])
     _, build = await reader.json(f"/builds/{build_id}")
@@ -68,28 +72,32 @@ async def test_a_log_followed_from_the_start_is_the_one_that_is_kept(parser, cli
     assert text.splitlines() == [line for _, line in lines]
 
 
-async def test_the_log_of_a_failed_build_outlives_its_pod_and_says_why(parser, client, http, session, reader):
-    build_id = await begin(parser.write(HELLO, NOT_THERE), client, http, session)
-    lines, outcome = read((await reader.log(build_id))[1])
-    labels = f"build.notifi.network/parser-id={parser.id}"
-
+async def test_a_failed_build_makes_no_service_and_its_log_outlives_its_pod(parser, client, reader, kn):
     async def gone():
-        return not (await client.api("GET", f"/api/v1/pods?labelSelector={labels}"))["items"]
+        return not await objects(client, "/api/v1/pods", parser.id)
 
+    with pytest.raises(DeployFailed, match=r"(?s)dependency_install.*Invalid requirement"):
+        await parser.write(HELLO, NO_PACKAGE).deployment().deploy()
+    await kn.sees(f"the last build failed: …{NO_PACKAGE}", f"get {parser.id}")
     await eventually(gone)
-    _, build = await reader.json(f"/builds/{build_id}")
+
     _, found = await reader.json(f"/builds?third_party_id={THIRD_PARTY}&parser_id={parser.id}&status=failed")
-
+    (build_id,) = (one["build_id"] for one in found["builds"])
+    lines, outcome = read((await reader.log(build_id))[1])
     assert (outcome["status"], outcome["reason"]) == ("failed", "dependency_install")
-    assert any("there-is-no-such-package" in line for _, line in lines)
-    assert read((await reader.log(build_id))[1])[0] == lines
-    assert "there-is-no-such-package" in build["logs_preview"]
-    assert [one["build_id"] for one in found["builds"]] == [build_id]
+    assert any(NO_PACKAGE in line for _, line in lines)
+    assert NO_PACKAGE in (await reader.json(f"/builds/{build_id}"))[1]["logs_preview"]
+    assert NO_PACKAGE in (await kn(f"build logs {parser.id}", Exit.FAILED)).out
+    assert await objects(client, SERVICES, parser.id) == []
 
 
-async def test_a_cancelled_build_ends_its_readers(parser, client, http, session, reader):
-    build_id = await begin(parser.write(HELLO), client, http, session)
+async def test_a_first_build_takes_no_calls_and_its_end_is_that_of_its_readers(
+    parser, client, http, session, reader, kn
+):
+    await client.put_code(parser.write(HELLO).folder, parser.id)
+    build_id = (await post(http, session, "build.start", parser.id))[1]["build_id"]
     reading = asyncio.create_task(reader.log(build_id))
+    assert '"code": "conflict"' in (await kn(f"invoke {parser.id} --async -o json", Exit.FAILED)).out
 
     status, body = await reader.json(f"/builds/{build_id}/cancel", "POST")
 

@@ -7,9 +7,8 @@ import uuid
 import pytest
 
 from emulator.addresses import NAMESPACE
-from local.client import selector
 from local.deploy import THIRD_PARTY
-from tests.e2e.conftest import ECHO
+from tests.e2e.conftest import objects
 
 pytestmark = pytest.mark.asyncio(loop_scope="session")
 
@@ -49,16 +48,9 @@ async def test_a_sender_who_waits_gets_the_functions_answer(function, http, sess
     assert bad[2]["error"]["message"] == "ValueError: on purpose"
 
 
-async def test_a_function_that_there_is_not_or_not_yet_is_a_clear_error(parser, client, http, session):
-    status, _, body = await post(http, session.addresses.service, invocation("sync", parser.id, {}))
+async def test_a_function_that_there_is_not_is_a_clear_error(http, session):
+    status, _, body = await post(http, session.addresses.service, invocation("sync", "nobody", {}))
     assert (status, body["error_type"]) == (404, "not_found")
-
-    await client.put_code(parser.write("import time; time.sleep(1)\n" + ECHO).folder, parser.id)
-    start = {**invocation("x", parser.id, {}), "type": "network.notifi.lambda.build.start"}
-    start["data"] = {"third_party_id": THIRD_PARTY, "parser_id": parser.id}
-    await post(http, session.addresses.service, start)
-    status, _, body = await post(http, session.addresses.service, invocation("async", parser.id, {}))
-    assert (status, body["error_type"]) == (409, "conflict")
 
 
 @pytest.mark.parametrize("kind", ["async", "scheduled", "retry"])
@@ -86,10 +78,7 @@ async def test_a_schedule_runs_a_function_until_it_is_taken_away(function, clien
             http, session.addresses.service, {**change, "data": {"spec": {"schedules": schedules}}}
         )
         assert status == 200, body
-        labels = selector(THIRD_PARTY, function.id)
-        return [
-            item["spec"] for item in (await client.api("GET", f"{PINGS}?labelSelector={labels}"))["items"]
-        ]
+        return [item["spec"] for item in await objects(client, PINGS, function.id)]
 
     (source,) = await schedule(
         {"name": "often", "schedule": "* * * * * *", "timeZone": "UTC", "payload": {"do": function.id}}

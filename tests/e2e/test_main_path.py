@@ -16,8 +16,9 @@ from automation.builds.unreported import finding
 from automation.settings import AutomationSettings
 from emulator.addresses import CONTEXT_BUCKET, NAMESPACE, SOURCE_BUCKET
 from local.client import JOBS, SERVICES, selector
-from local.deploy import PREFIX, THIRD_PARTY, DeployFailed
+from local.deploy import PREFIX, THIRD_PARTY
 from local.progress import Phase
+from tests.e2e.conftest import eventually, new_parser, objects
 
 pytestmark = pytest.mark.asyncio(loop_scope="session")
 
@@ -38,56 +39,33 @@ async def post(http, session, suffix: str, parser_id: str, *, event_id: str | No
         return response.status, await response.json()
 
 
-async def eventually(condition, seconds: float = 60, pause: float = 0.02):
-    """Poll until the condition holds; its value is returned."""
-    async with asyncio.timeout(seconds):
-        while not (value := await condition()):
-            await asyncio.sleep(pause)
-        return value
-
-
-async def test_an_event_turns_code_into_a_running_function_and_a_delete_leaves_nothing(
-    parser, client, session
+async def test_code_becomes_a_function_the_newest_edit_a_revision_and_a_delete_leaves_nothing(
+    parser, client, http, session
 ):
-    deployment = parser.write(HELLO).deployment({"name": "Ada"})
-    await deployment.deploy()
-    await deployment.call()
-    assert deployment.answer == {"hello": "Ada"}
-
-    await deployment.delete()
-
-    labels = selector(THIRD_PARTY, parser.id)
-    for path in ("/api/v1/pods", "/apis/serving.knative.dev/v1/revisions", "/apis/batch/v1/jobs"):
-        assert (await client.api("GET", f"{path}?labelSelector={labels}"))["items"] == []
-    contexts = Path(session.data, "buckets", CONTEXT_BUCKET)
-    kept = [path for path in contexts.rglob("*") if parser.id in str(path) and path.is_file()]
-    staying = {"builds", "provenance", "logs", "code"}  # histories, and code that can run again
-    assert [path for path in kept if staying.isdisjoint(path.relative_to(contexts).parts)] == []
-
-
-async def test_edited_code_rolls_out_as_a_new_revision(parser, client):
     first = parser.write(HELLO).deployment({"name": "Ada"})
     await first.deploy()
-    second = parser.write(HELLO.replace("hello", "goodbye")).deployment({"name": "Ada"})
-    await second.deploy()
-    await second.call()
+    await first.call()
+    assert first.answer == {"hello": "Ada"}
 
-    assert second.answer == {"goodbye": "Ada"}
-    service = (await client.api("GET", f"{SERVICES}?labelSelector={selector(THIRD_PARTY, parser.id)}"))[
-        "items"
+    await client.put_code(parser.write(HELLO.replace("hello", "superseded")).folder, parser.id)
+    _, superseded = await post(http, session, "build.start", parser.id)
+    newer = parser.write(HELLO.replace("hello", "goodbye")).deployment({"name": "Ada"})
+    await newer.deploy()
+    await newer.call()
+    assert newer.answer == {"goodbye": "Ada"}
+    assert superseded["job_name"] not in [
+        job["metadata"]["name"] for job in await objects(client, JOBS, parser.id)
     ]
-    assert len(service) == 1
-    assert service[0]["status"]["latestReadyRevisionName"].endswith("-00002")
+    (service,) = await objects(client, SERVICES, parser.id)
+    assert service["status"]["latestReadyRevisionName"].endswith("-00002")
 
-
-async def test_a_build_that_fails_says_why_and_makes_no_service(parser, client, http, session):
-    parser.write(HELLO, requirements="this is no requirement\n")
-    deployment = parser.deployment()
-    with pytest.raises(DeployFailed, match=r"(?s)dependency_install.*Invalid requirement"):
-        await deployment.deploy()
-
-    labels = selector(THIRD_PARTY, parser.id)
-    assert (await client.api("GET", f"{SERVICES}?labelSelector={labels}"))["items"] == []
+    await newer.delete()
+    for path in ("/api/v1/pods", "/apis/serving.knative.dev/v1/revisions", JOBS):
+        assert await objects(client, path, parser.id) == []
+    contexts = Path(session.data, "buckets", CONTEXT_BUCKET)
+    kept = [path for path in contexts.rglob("*") if parser.id in str(path) and path.is_file()]
+    staying = {"builds", "provenance", "logs", "runs", "code"}  # histories, and code that can run again
+    assert [path for path in kept if staying.isdisjoint(path.relative_to(contexts).parts)] == []
 
 
 async def test_a_builds_end_can_be_told_from_outside_should_its_monitor_not_have_told(function, session):
@@ -112,75 +90,42 @@ async def test_a_builds_end_can_be_told_from_outside_should_its_monitor_not_have
     assert log.strip()
 
 
-async def test_a_repeated_event_is_skipped_and_still_tells_the_job(parser, client, http, session):
-    await client.put_code(parser.write(HELLO).folder, parser.id)
-    event_id = str(uuid.uuid4())
-    status, first = await post(http, session, "build.start", parser.id, event_id=event_id)
-    assert (status, first["status"]) == (200, "started")
-
-    status, second = await post(http, session, "build.start", parser.id, event_id=event_id)
-    assert (status, second["status"]) == (200, "skipped")
-    assert second["event_id"] == event_id
-    assert second["job_name"] == first["job_name"]
-
-
 async def test_equal_content_is_not_built_twice(function, client):
     again = function.deployment()
     await again.deploy()
 
     assert again.timeline.notes[Phase.START].startswith("skipped")
-    jobs = (await client.api("GET", f"{JOBS}?labelSelector={selector(THIRD_PARTY, function.id)}"))["items"]
-    assert len(jobs) == 1
+    assert len(await objects(client, JOBS, function.id)) == 1
 
 
-async def test_a_newer_build_supersedes_the_one_under_way(parser, client, http, session):
-    await client.put_code(parser.write(HELLO).folder, parser.id)
-    _, first = await post(http, session, "build.start", parser.id)
-    newer = parser.write(HELLO.replace("hello", "newer")).deployment({"name": "Ada"})
-    await newer.deploy()
-    await newer.call()
-
-    assert newer.answer == {"newer": "Ada"}
-    jobs = (await client.api("GET", f"{JOBS}?labelSelector={selector(THIRD_PARTY, parser.id)}"))["items"]
-    assert first["job_name"] not in [job["metadata"]["name"] for job in jobs]
-
-
-async def test_a_service_that_dies_between_two_events_goes_on_where_it_was(parser, client, recorder, session):
-    """The build goes on without the service, the broker redelivers, and the function still comes up."""
-    await client.put_code(parser.write(HELLO).folder, parser.id)
-    event_id = await client.send(PREFIX + "build.start", third_party_id=THIRD_PARTY, parser_id=parser.id,
-                                 data={"third_party_id": THIRD_PARTY, "parser_id": parser.id})  # fmt: skip
-    started = await recorder.first(lambda s: s.type.endswith(".reply") and s.data.get("event_id") == event_id)
-    assert started.data["status"] == "started"
-
-    await session.restart_service(kill=True)
-
-    async def ready():
-        labels = selector(THIRD_PARTY, parser.id)
-        services = (await client.api("GET", f"{SERVICES}?labelSelector={labels}"))["items"]
-        return [s for s in services if s.get("status", {}).get("latestReadyRevisionName")]
-
-    assert await eventually(ready)
-
-
-async def test_a_service_that_dies_in_the_middle_of_an_update_does_it_again(parser, client, session):
-    """What it left (a lock, an object that nobody recorded) is in nobody's way when the broker redelivers."""
-    await client.put_code(parser.write(HELLO).folder, parser.id)
+async def test_a_service_that_dies_between_two_events_and_in_an_update_goes_on(
+    tmp_path, client, recorder, session
+):
+    """Builds go on, and the broker redelivers. A lock or an unrecorded object is in nobody's way."""
+    between, within = (new_parser(tmp_path, client, recorder).write(HELLO) for _ in range(2))
     state = Path(session.data, "state", ".pulumi")
-    await client.send(PREFIX + "build.start", third_party_id=THIRD_PARTY, parser_id=parser.id,
-                      data={"third_party_id": THIRD_PARTY, "parser_id": parser.id})  # fmt: skip
+
+    async def start(parser):
+        ids = {"third_party_id": THIRD_PARTY, "parser_id": parser.id}
+        return await client.send(PREFIX + "build.start", data=ids, **ids)
 
     async def begun():
         traces = (*(state / "locks").rglob("*.json"), *(state / "stacks").rglob("*.json"))
-        return any(parser.id in str(path) for path in traces)
-
-    await eventually(begun, pause=0.001)
-    await session.restart_service(kill=True)
+        return any(within.id in str(path) for path in traces)
 
     async def ready():
-        labels = selector(THIRD_PARTY, parser.id)
-        services = (await client.api("GET", f"{SERVICES}?labelSelector={labels}"))["items"]
-        return [s for s in services if s.get("status", {}).get("latestReadyRevisionName")]
+        services = [one for each in (between, within) for one in await objects(client, SERVICES, each.id)]
+        return sum("latestReadyRevisionName" in one.get("status", {}) for one in services) == 2
+
+    for parser in (between, within):
+        await client.put_code(parser.folder, parser.id)
+    event_id = await start(between)
+    started = await recorder.first(lambda s: s.type.endswith(".reply") and s.data.get("event_id") == event_id)
+    assert started.data["status"] == "started"
+    await start(within)
+    await eventually(begun, pause=0.001)
+
+    await session.restart_service(kill=True)
 
     assert await eventually(ready)
 

@@ -11,13 +11,6 @@ from local.deploy import PREFIX, THIRD_PARTY
 
 pytestmark = pytest.mark.asyncio(loop_scope="session")
 
-PARSER = """
-def handler(event):
-    if "block" not in event:
-        raise ValueError("there is no block")
-    return {"eventEntries": [event["block"]]}
-"""
-
 
 @pytest_asyncio.fixture(loop_scope="session")
 async def answers(client, session):
@@ -42,12 +35,13 @@ def trigger(end, url):
 
 
 async def test_the_scheduler_hears_how_each_run_ended_also_when_it_was_away(
-    parser, client, scheduler, answers
+    function, client, scheduler, answers
 ):
-    await parser.write(PARSER).deployment().deploy()
-
-    for data in ({"contextId": "good", "block": 7}, {"contextId": "bad"}, {"block": 8}):
-        await client.send(PREFIX + "parser.start", third_party_id=THIRD_PARTY, parser_id=parser.id, data=data)
+    good, bad = {"do": "parse", "block": 7}, {"do": "fail"}
+    for data in ({"contextId": "good", **good}, {"contextId": "bad", **bad}, good):
+        await client.send(
+            PREFIX + "parser.start", third_party_id=THIRD_PARTY, parser_id=function.id, data=data
+        )
     async with asyncio.timeout(60):
         told = [await scheduler.told.get() for _ in range(2)]
 
@@ -56,7 +50,7 @@ async def test_the_scheduler_hears_how_each_run_ended_also_when_it_was_away(
             "contextId": "bad",
             "succeeded": False,
             "eventEntries": [],
-            "errorMessage": "ValueError: there is no block",
+            "errorMessage": "ValueError: on purpose",
         },
         {"contextId": "good", "succeeded": True, "eventEntries": [7], "errorMessage": ""},
     ]

@@ -8,8 +8,9 @@ import secrets
 
 import pytest
 
-from local.client import JOBS, SERVICES, selector
+from local.client import JOBS, SERVICES
 from local.deploy import PREFIX, THIRD_PARTY
+from tests.e2e.conftest import eventually, objects
 from tests.service.otlp import values
 
 pytestmark = pytest.mark.asyncio(loop_scope="session")
@@ -44,14 +45,16 @@ STATE = "vendor=opaque"
 
 async def called(client, http, session, parser, traceparent):
     """Call the function as soon as it is ready; return its answer's data."""
-    services = f"{SERVICES}?labelSelector={selector(THIRD_PARTY, parser)}"
-    async with asyncio.timeout(60):
-        while not (ready := (await client.api("GET", services))["items"]) or not ready[0]["status"].get(
-            "url"
-        ):
-            await asyncio.sleep(0.05)
+
+    async def urls():
+        return [
+            one["status"]["url"]
+            for one in await objects(client, SERVICES, parser)
+            if one["status"].get("url")
+        ]
+
     headers = {
-        "Host": ready[0]["status"]["url"].split("://")[1].rstrip("/"),
+        "Host": (await eventually(urls))[0].split("://")[1].rstrip("/"),
         "Ce-Specversion": "1.0",
         "Ce-Id": secrets.token_hex(8),
         "Ce-Type": PREFIX + "parser.start",
@@ -106,7 +109,7 @@ async def test_a_functions_life_is_one_trace_through_every_part(session, client,
     await client.put_code(parser.write(CODE).folder, parser.id)
     await send(http, session, "build.start", parser.id, f"00-{trace}-{sender}-01")
     await arrived(collector, sender, {complete, told, "update stack"})
-    job = await job_of(client, parser.id)
+    (job,) = await objects(client, JOBS, parser.id)
     answer = await called(client, http, session, parser.id, f"00-{trace}-{caller}-01")
     await arrived(collector, caller, {"receive_cloudevent"})
 
@@ -135,10 +138,3 @@ def below_of(collector, parent):
     """Return (name, span) of all spans below a span id."""
     found = [span for span in collector.spans.values() if span.parent_span_id.hex() == parent]
     return [each for span in found for each in [(span.name, span), *below_of(collector, span.span_id.hex())]]
-
-
-async def job_of(client, parser):
-    """Return the one Job of a parser."""
-    labels = selector(THIRD_PARTY, parser)
-    (job,) = (await client.api("GET", f"{JOBS}?labelSelector={labels}"))["items"]
-    return job

@@ -4,12 +4,11 @@ import asyncio
 import json
 import os
 import re
-import subprocess
-import sys
-from functools import partial
+import shlex
 from pathlib import Path
+from unittest import mock
+from urllib.request import Request, urlopen
 
-import httpx
 import pytest
 
 from emulator.node import confinement
@@ -24,30 +23,21 @@ pytestmark = [
 ]
 
 PAGES = (
-    "/functions/trials/tried/trial",
-    "/functions/trials/tried/runs?all=true",
-    "/functions/trials/tried/runs?slowest=true",
-    "/functions/trials/tried/runs?text=total",
+    "/functions/demo/tried/trial",
+    "/functions/demo/tried/runs?all=true",
+    "/functions/demo/tried/runs?slowest=true",
+    "/functions/demo/tried/runs?text=total",
     "/runs/{call}",
 )
 
 
-def typed(addresses, folder, *words, token=""):
-    variables = {
-        "PATH": os.environ["PATH"],
-        "HOME": str(folder),
-        "PYTHONPATH": os.getcwd(),
-        "KN_LAMBDA_SERVER": addresses.service,
-        "KN_LAMBDA_TOKEN": token or Path(addresses.data, "api-token").read_text().strip(),
-        "KN_LAMBDA_THIRD_PARTY": "trials",
-    }
-    command = [sys.executable, "-m", "kn_lambda", *words]
-    done = subprocess.run(command, env=variables, cwd=folder, capture_output=True, text=True, check=False)
-    return done.returncode, done.stdout or done.stderr
+def at_the_terminal(terminal, addresses, folder):
+    def kn(*words, token=""):
+        with mock.patch.dict(os.environ, KN_LAMBDA_TOKEN=token):
+            status, out, err = terminal.enters(shlex.join(words))
+        return status, out or err
 
-
-def at_the_terminal(addresses, folder):
-    kn, file, reader = partial(typed, addresses, folder), folder / "mine.txt", "reader-of-trials-0123456789"
+    file, reader = folder / "mine.txt", "reader-of-trials-0123456789"
     file.write_text("mine")
     with Path(addresses.data, "api-tokens").open("a") as tokens:
         tokens.write(f"{reader} rights=read\n")
@@ -72,15 +62,13 @@ def at_the_terminal(addresses, folder):
     for token, sees_data in ((reader, False), (Path(addresses.data, "api-token").read_text().strip(), True)):
         for page in PAGES:
             address = f"{addresses.service}/console{page.format(call=call)}"
-            answer = httpx.get(address, headers={"Authorization": f"Bearer {token}"})
-            assert (answer.status_code, bool(re.search("price|instead", answer.text))) == (200, sees_data), (
-                page
-            )
+            with urlopen(Request(address, headers={"Authorization": f"Bearer {token}"})) as answer:
+                assert bool(re.search(b"price|instead", answer.read())) == sees_data, page
 
     trial = json.loads(kn("trial", "tried", "-o", "json")[1])["id"]
     assert kn("promote", "tried", "--trial", trial)[0] == Exit.DONE
     assert json.loads(kn("get", "tried", "-o", "json")[1])["revision"] == 2
 
 
-async def test_new_code_is_tried_without_effects_and_waits_for_a_word(session, tmp_path):
-    await asyncio.to_thread(at_the_terminal, session.addresses, tmp_path)
+async def test_new_code_is_tried_without_effects_and_waits_for_a_word(kn, session, tmp_path):
+    await asyncio.to_thread(at_the_terminal, kn, session.addresses, tmp_path)

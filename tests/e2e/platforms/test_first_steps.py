@@ -14,6 +14,8 @@ import pytest
 
 from console.starter_code import TEMPLATES
 from tests.docs.pages import ROOT, blocks, section
+from tests.kn_lambda.world import at_home, entered
+from tests.runtimes.toolchains import GO_SETTINGS
 
 pytestmark = pytest.mark.long
 
@@ -54,20 +56,21 @@ class Terminal:
 
     def sees(self, text, command):
         """Type a command again until it prints the text: events take their time."""
-        until(lambda: text in self.types(command), self.output.read_text, seconds=60)
+        until(lambda: text in self.types(command), self.output.read_text, seconds=60, pause=1)
 
 
 def variables(home):
     own = {name: value for name, value in os.environ.items() if not name.startswith(("KN_LAMBDA", "XDG_"))}
     path = [each for each in own["PATH"].split(":") if not os.path.exists(f"{each}/kn-lambda")]
-    return {**own, "HOME": str(home), "PATH": ":".join(path)}
+    # Else Go would compile its standard library for this home.
+    return {**own, "HOME": str(home), "PATH": ":".join(path), "GOCACHE": GO_SETTINGS["GOCACHE"]}
 
 
-def until(found, told=str, seconds=500):
+def until(found, told=str, seconds=500, pause=0.05):
     deadline = time.monotonic() + seconds
     while not (result := found()):
         assert time.monotonic() < deadline, told()
-        time.sleep(0.2)
+        time.sleep(pause)
     return result
 
 
@@ -171,15 +174,20 @@ ANSWERS = {
 @pytest.mark.parametrize(
     ("language", "program"), [("python", "bash"), ("nodejs", "node"), ("typescript", "node"), ("go", "go")]
 )
-def test_every_starting_point_answers_its_own_event(terminal, language, program):
+def test_every_starting_point_answers_its_own_event(home, language, program, tmp_path, monkeypatch, capsys):
+    def types(line):
+        status, out, err = entered(line, capsys)
+        assert status == 0, err
+        return out
+
     if not shutil.which(program):
         pytest.skip(f"{program} is not installed")
     names = {f"{name}-{language}": name for name, one in TEMPLATES.items() if language not in one.lacks}
-    terminal.types("source .venv/bin/activate")
+    at_home(monkeypatch, home, tmp_path)
     for name, template in names.items():
-        terminal.types(f"kn-lambda init {name} --template {template} --language {language}")
+        types(f"init {name} --template {template} --language {language}")
 
-    terminal.types(f"kn-lambda deploy {' '.join(names)}")
+    types(f"deploy {' '.join(names)}")
 
     for name, template in names.items():
-        assert ANSWERS[template] in terminal.types(f"kn-lambda invoke {name} @{name}/event.json")
+        assert ANSWERS[template] in types(f"invoke {name} @{name}/event.json")

@@ -10,6 +10,8 @@ from pathlib import Path
 import psutil
 import pytest
 
+from tests.runtimes.toolchains import GO_SETTINGS
+
 ROOT = Path(__file__).resolve().parents[3]
 COMMAND = ("-m", "local")
 WITH_DEPENDENCIES = ("block-summary", "block-age-nodejs", "block-size-go")
@@ -38,7 +40,7 @@ def start_demo(work: Path, *command: str) -> subprocess.Popen:
         stdout=subprocess.PIPE,
         stderr=subprocess.STDOUT,
         text=True,
-        env={**os.environ, "PYTHONUNBUFFERED": "1"},
+        env={**os.environ, "PYTHONUNBUFFERED": "1", "GOCACHE": GO_SETTINGS["GOCACHE"]},
     )
 
 

@@ -1,6 +1,7 @@
-"""Functions, and what they need, outlive the platform, however it ended."""
+"""Functions, and what they need, outlive the platform, however it ended, and the loss of their objects."""
 
 import asyncio
+import contextlib
 import os
 import shutil
 import signal
@@ -8,92 +9,92 @@ import signal
 import pytest
 
 from emulator.addresses import OBJECTS
-from local.client import SERVICES, Client
-from local.deploy import Deployment, Example
+from emulator.images import ImageStore
+from kn_lambda import restoration
+from kn_lambda.client import Service
+from kn_lambda.settings import Settings
+from local.client import JOBS, SERVICES, TRIGGERS, Client
+from local.deploy import THIRD_PARTY, Deployment, Example
 from local.event_recorder import EventRecorder
 from local.processes import Session
-from local.progress import Phase
-from tests.e2e.conftest import new_parser
+from tests.e2e.conftest import new_parser, objects
 
 pytestmark = pytest.mark.long
 
-SECRETS = "/api/v1/namespaces/knative-lambda-local/secrets"
+CORE = "/api/v1/namespaces/knative-lambda-local"
+BY_HAND = f"{CORE}/secrets/by-hand"
 
 
-async def test_a_function_answers_after_each_new_start_and_is_not_built_again(tmp_path):
-    def session():
-        return Session(data=tmp_path / "data", cache=tmp_path / "cache")
+@contextlib.asynccontextmanager
+async def platform(work, taken=""):
+    """Run the platform of a folder, while somebody else has the port of an address that it had."""
+    session = Session(data=work / "run", cache=work / "cache")
+    async with contextlib.AsyncExitStack() as stack:
+        if taken:
+            port = int(taken.rpartition(":")[2])
+            await stack.enter_async_context(await asyncio.start_server(lambda *_: None, "127.0.0.1", port))
+        stack.push_async_callback(session.stop)
+        await session.start()
+        yield session, await stack.enter_async_context(Client(session.addresses, session.token))
 
-    first, second, third = session(), session(), session()
-    try:
-        await first.start()
-        async with Client(first.addresses, first.token) as client, EventRecorder(client) as recorder:
-            function = new_parser(tmp_path, client, recorder).write("def handler(event): return 'here'")
-            await function.deployment().deploy()
-            await client.api("POST", SECRETS, {"metadata": {"name": "by-hand"}})
-            before = (await client.api("GET", SERVICES))["items"]
+
+async def answers(functions, client):
+    """Call functions by events, and return what they answered."""
+    async with EventRecorder(client) as recorder:
+        calls = [
+            Deployment(Example(one.folder, {}, {}), client, recorder, lambda _: None) for one in functions
+        ]
+        await asyncio.gather(*(one.call() for one in calls))
+    return [one.answer for one in calls]
+
+
+async def specs(client):
+    return [found["spec"] for found in (await client.api("GET", SERVICES))["items"]]
+
+
+async def lose_and_restore(functions, session, client):
+    """Delete all objects of the functions and the image of one, and have them brought back."""
+    image = (await specs(client))[0]["template"]["spec"]["containers"][0]["image"]
+    for path in (SERVICES, TRIGGERS, f"{CORE}/configmaps", f"{CORE}/serviceaccounts", JOBS):
+        for found in [each for one in functions for each in await objects(client, path, one.id)]:
+            await client.api("DELETE", f"{path}/{found['metadata']['name']}")
+    ImageStore(session.data / "images").remove("sha256:" + image.rpartition(":")[2])
+
+    token = (session.data / "api-token").read_text().strip()
+    with Service(Settings(server=session.addresses.service, token=token)) as service:
+        planned = await asyncio.to_thread(restoration.plans, service)
+        done = await asyncio.to_thread(lambda: list(restoration.carry_out(service, planned)))
+        again = await asyncio.to_thread(restoration.plans, service)
+    assert [one["action"] for one in (*planned, *done, *again)] == ["heal"] * 2 + ["none"] * 4
+    revisions = [(await client.function(THIRD_PARTY, one.id))["revision"] for one in functions]
+    assert sorted(revisions) == [1, 2], "one was built again"
+
+
+async def test_functions_answer_after_a_kill_a_loss_a_copy_and_a_move(tmp_path):
+    """One story, as each start takes seconds."""
+    work, copied, moved = (tmp_path / name for name in ("first", "copied", "moved"))
+    async with platform(work) as (first, client):
+        async with EventRecorder(client) as recorder:
+            codes = (f"def handler(event): return {number}" for number in (1, 2))
+            functions = [new_parser(tmp_path, client, recorder).write(code) for code in codes]
+            await asyncio.gather(*(one.deployment().deploy() for one in functions))
+        await client.api("POST", f"{CORE}/secrets", {"metadata": {"name": "by-hand"}})
+        before = await specs(client)
         for pid in first.pids.values():
             os.kill(pid, signal.SIGKILL)
-        await first.stop()
 
-        await second.start()
-        assert second.addresses == first.addresses
-        async with Client(second.addresses, second.token) as client:
-            after = (await client.api("GET", SERVICES))["items"]
-            assert [found["spec"] for found in after] == [found["spec"] for found in before]
-            await client.api("GET", f"{SECRETS}/by-hand")
-            assert await answer(function.folder, client) == "here"
-        await second.stop()
+    async with platform(work) as (session, client):
+        assert (session.addresses, await specs(client)) == (first.addresses, before)
+        assert await answers(functions, client) == [1, 2]
+        await lose_and_restore(functions, session, client)
+        assert await answers(functions, client) == [1, 2]
 
-        # Without its objects, as of an earlier version, and with its ports taken.
-        (tmp_path / "data" / OBJECTS).unlink()
-        port = int(first.addresses.eventing.rsplit(":", 1)[1])
-        taken = await asyncio.start_server(lambda *_: None, "127.0.0.1", port)
-        async with taken:
-            await third.start()
-            assert third.addresses.eventing != first.addresses.eventing
-            async with Client(third.addresses, third.token) as client:
-                assert await answer(function.folder, client) == "here"
-    finally:
-        for each in (first, second, third):
-            await each.stop()
+    shutil.copytree(work, copied)
+    async with platform(copied, taken=first.addresses.api) as (_, client):  # as beside the first one
+        await client.api("GET", BY_HAND)
+        assert await answers(functions, client) == [1, 2]
 
-
-async def test_a_function_answers_after_its_platform_was_copied_or_moved(tmp_path):
-    first, copied, moved = tmp_path / "first", tmp_path / "copied", tmp_path / "moved"
-    session = Session(data=first / "run", cache=first / "cache")
-    try:
-        await session.start()
-        async with Client(session.addresses, session.token) as client, EventRecorder(client) as recorder:
-            function = new_parser(tmp_path, client, recorder).write("def handler(event): return 'here'")
-            await function.deployment().deploy()
-            await client.api("POST", SECRETS, {"metadata": {"name": "by-hand"}})
-        port = int(session.addresses.api.rsplit(":", 1)[1])
-        await session.stop()
-
-        shutil.copytree(first, copied)
-        taken = await asyncio.start_server(lambda *_: None, "127.0.0.1", port)
-        async with taken:  # as by the first one, beside which the copy runs
-            await answers(session := Session(data=copied / "run", cache=copied / "cache"), function.folder)
-        await session.stop()
-
-        first.rename(moved)
-        await answers(session := Session(data=moved / "run", cache=moved / "cache"), function.folder)
-    finally:
-        await session.stop()
-
-
-async def answers(session, folder):
-    """Start a platform, whose function answers and whose Secret is there."""
-    await session.start()
-    async with Client(session.addresses, session.token) as client:
-        await client.api("GET", f"{SECRETS}/by-hand")
-        assert await answer(folder, client) == "here"
-
-
-async def answer(folder, client):
-    """Call a function by an event, and return what it answered."""
-    async with EventRecorder(client) as recorder:
-        deployment = Deployment(Example(folder, {}, {}), client, recorder, lambda _: None)
-        await deployment.call(Phase.ANSWER)
-    return deployment.answer
+    (work.rename(moved) / "run" / OBJECTS).unlink()  # as of an earlier version
+    async with platform(moved, taken=first.addresses.eventing) as (session, client):
+        assert session.addresses.eventing != first.addresses.eventing
+        assert await answers(functions, client) == [1, 2]
