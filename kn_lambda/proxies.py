@@ -87,8 +87,8 @@ def _proxy_for(server: SplitResult) -> str:
 
     named, host = getproxies_environment(), server.hostname or ""
     if address := _network(host):
-        networks = filter(None, map(_network, named.get("no", "").split(",")))
-        is_exempt = any(address.network_address in network for network in networks)
+        networks = map(_network, named.get("no", "").split(","))
+        is_exempt = any(network and address.network_address in network for network in networks)
     else:
         is_exempt = bool(proxy_bypass(host, named))
     return "" if is_exempt else named.get(server.scheme, "")

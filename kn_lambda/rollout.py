@@ -2,7 +2,7 @@
 
 import contextlib
 import time
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from typing import Any
 
 from kn_lambda import conditions
@@ -74,7 +74,7 @@ def wait(
             time.sleep(0.3)
 
 
-def _tell_verdict(service: Service, name: str, tried: dict[str, Any], output: Output) -> None:
+def _tell_verdict(service: Service, name: str, tried: Mapping[str, Any], output: Output) -> None:
     output.say(shown(tried["verdict"]["text"]))
     found = service.get(function_path(name, "trial"))
     for line in examples(found["calls"] if found["id"] == tried["id"] else ()):

@@ -4,7 +4,6 @@ import contextlib
 import json
 import os
 import shlex
-import shutil
 import signal
 import subprocess
 import sys
@@ -85,9 +84,6 @@ def test_a_platform_that_was_installed_runs_the_main_job_from_any_folder(wheel, 
     installed = Installed(tmp_path, str(wheel))
     # What the extra `platform` brings, as it is pinned here.
     (installed.packages / "platform.pth").write_text(sysconfig.get_path("purelib") + "\n")
-    for example in (installed.packages / "kn_lambda/_source/examples").glob("*/"):
-        if example.name != "hello":  # each would be built, and nobody calls them here
-            shutil.rmtree(example)
     with (tmp_path / "log").open("w") as log:
         platform = installed.start("run", stdout=log, stderr=log, start_new_session=True)
     try:

@@ -82,6 +82,7 @@ async def test_functions_answer_after_a_kill_a_loss_a_copy_and_a_move(tmp_path):
         before = await specs(client)
         for pid in first.pids.values():
             os.kill(pid, signal.SIGKILL)
+    (work / "run.lock").write_text("")  # This process lives on, which a killed command line does not.
 
     async with platform(work) as (session, client):
         assert (session.addresses, await specs(client)) == (first.addresses, before)
