@@ -6,6 +6,7 @@ configuration file, and a platform that runs on this machine.
 
 import contextlib
 import os
+import shlex
 import stat
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field, replace
@@ -13,7 +14,8 @@ from pathlib import Path
 from typing import Any, Final
 from urllib.parse import urlsplit
 
-from kn_lambda import local_platforms, platform_code
+import textfiles
+from kn_lambda import local_platforms
 from kn_lambda.errors import CommandError, Exit
 from kn_lambda.local_platforms import LOCAL, REVIEWER, TOKENS
 
@@ -79,9 +81,6 @@ def read_config(path: Path) -> dict[str, Any]:
     if not os.path.exists(path):  # Path.exists raises in another user's home.
         return {}
     import yaml
-
-    platform_code.use()
-    import textfiles
 
     try:
         found = yaml.safe_load(textfiles.read(path)) or {}
@@ -189,4 +188,5 @@ def warn_of_readers(path: Path) -> str:
         open_to_others = path.stat().st_mode & (stat.S_IRWXG | stat.S_IRWXO)
     except OSError:
         return ""
-    return f"{path} contains tokens, and other users can read it: chmod 600 {path}" if open_to_others else ""
+    remedy = f"chmod 600 {shlex.quote(str(path))}"
+    return f"{path} contains tokens, and other users can read it: {remedy}" if open_to_others else ""

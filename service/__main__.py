@@ -15,7 +15,7 @@ from typing import Final
 from starlette.applications import Starlette
 
 from automation.assembly import create
-from automation.tracing import OFF, Tracer
+from automation.ports import OFF, Tracer
 from service.app import create_app
 from service.collectors import Scraped, of_drift, of_durable_runs, of_gates, of_outbox, of_troubles
 from service.server import run
@@ -44,13 +44,13 @@ def application(settings: Settings) -> Starlette:
     metrics = app.state.metrics
     metrics.watch_state(automation.parts.stacks.is_unsafe)
     metrics.named.register(Scraped(of_troubles, lambda: automation.troubles))
-    if automation.outbox:
-        metrics.registry.register(Scraped(of_outbox, automation.outbox.numbers))
+    if automation.parts.outbox:
+        metrics.registry.register(Scraped(of_outbox, automation.parts.outbox.numbers))
     metrics.registry.register(Scraped(of_durable_runs, automation.durable_runs.numbers))
     if settings.automation.gates.rules:
-        metrics.registry.register(Scraped(of_gates, automation.gate_counts))
+        metrics.registry.register(Scraped(of_gates, automation.parts.gates.counts))
     if settings.automation.drift.checks_per_minute:
-        metrics.registry.register(Scraped(of_drift, automation.drift_counts))
+        metrics.registry.register(Scraped(of_drift, automation.drift.counts))
     if settings.http.console_program:
         from console.rendering import name_program
 

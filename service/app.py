@@ -13,7 +13,7 @@ from starlette.requests import Request
 from starlette.responses import Response
 
 from automation.app import Automation
-from automation.tracing import OFF, Tracer
+from automation.ports import OFF, Tracer
 from service import durable_sdk_api, event_schemas, routing
 from service.authorization import Gate, Guard
 from service.dead_letter_client import DeadLetters

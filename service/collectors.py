@@ -14,8 +14,7 @@ from automation.background.troubles import Troubles
 from automation.durable.runs import Numbers
 from automation.events.model import FunctionId
 from automation.events.model import Kind as EventKind
-from automation.outbox.outbox import OutboxStats
-from automation.outbox.sinks import OUTCOMES
+from automation.outbox.outbox import OUTCOMES, OutboxStats
 
 MAX_NAMED: Final = 200
 """Series of one metric. Where more functions are in trouble, it is not their own."""

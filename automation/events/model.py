@@ -6,7 +6,7 @@ import hashlib
 import json
 import uuid
 from collections.abc import Mapping, Sequence
-from dataclasses import asdict, dataclass, field, replace
+from dataclasses import dataclass, field, replace
 from typing import Any, Final, Self
 
 from automation.events.configuration import EVERYTHING, PLAIN, Configuration, JobChanges, JobLimits, Layers
@@ -144,10 +144,6 @@ class Commit:
     edited: bool = False
     """Whether the code has changes that were not committed."""
 
-    def as_json(self) -> dict[str, object]:
-        """Return the commit as the REST API shows it."""
-        return asdict(self)
-
 
 @dataclass(frozen=True, kw_only=True)
 class EventMeta:
@@ -240,6 +236,12 @@ class BuildComplete:
     """Compressed size of the image in the registry, in bytes; None: not known."""
     scan: Scan | None = None
     """Scan of the image; None: not given."""
+
+
+MAX_POD_EVENTS: Final = 10
+
+POD_EVENT_CHARACTERS: Final = 500
+"""Longest line. The lines are stored in the function's stack."""
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -7,6 +7,10 @@ import signal
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Any, Final, NamedTuple
 
+from automation.events.model import (
+    MAX_POD_EVENTS,
+    POD_EVENT_CHARACTERS,
+)
 from components.manifests.function import CONTAINER
 from monitor.build_log import clean, tail
 from monitor.pod_status import PULL_FAILURES
@@ -128,18 +132,19 @@ def last_end(pods: Iterable[Json], since: datetime.datetime) -> ProcessEnd | Non
 
 def ends(pod: Json) -> Iterator[ProcessEnd]:
     """Yield how the function's container has ended last, unless its pod was taken away."""
-    for container, ended in _ended(pod):
-        if ended.get("finishedAt") and not (
-            "deletionTimestamp" in pod["metadata"] and ended["exitCode"] in _STOPPED
-        ):
-            at = datetime.datetime.fromisoformat(ended["finishedAt"])
-            revision = pod["metadata"].get("labels", {}).get(_REVISION, "")
-            how, said = _why(pod, ended)
-            yield ProcessEnd(at, f"{how}: {said}" if said else how, "running" in container["state"], revision)
+    container = status_of_container(pod, CONTAINER)
+    ended = last_termination(container)
+    if ended.get("finishedAt") and not (
+        "deletionTimestamp" in pod["metadata"] and ended["exitCode"] in _STOPPED
+    ):
+        at = datetime.datetime.fromisoformat(ended["finishedAt"])
+        revision = pod["metadata"].get("labels", {}).get(_REVISION, "")
+        how, said = _why(pod, ended)
+        yield ProcessEnd(at, f"{how}: {said}" if said else how, "running" in container["state"], revision)
 
 
 def status_of_container(pod: Json, name: str) -> Json:
-    """Return the status of a pod's container; empty before it has one."""
+    """Return the status of a pod's container; empty before it has one. A run's is an init container."""
     status = pod.get("status", {})
     found = (*(status.get("containerStatuses") or ()), *(status.get("initContainerStatuses") or ()))
     return next((one for one in found if one["name"] == name), {})
@@ -159,20 +164,14 @@ def start_failure(container: Json) -> str:
 
 def _crash(pod: Json) -> tuple[str, bool]:
     """Return how the function's container crashes, empty if it does not, and whether it always will."""
-    for container, ended in _ended(pod):
+    container = status_of_container(pod, CONTAINER)
+    if ended := last_termination(container):
         how, said = _why(pod, ended)
         if ended["exitCode"] == _NEVER_STARTS:
             return f"the code cannot be loaded: {said}", True
         if container["restartCount"] >= _RESTARTS:
             return f"the container ends with {how} at every start" + (f": {said}" if said else ""), False
     return "", False
-
-
-def _ended(pod: Json) -> Iterator[tuple[Json, Json]]:
-    """Yield the function's container with its last end. In a run's pod it is among the init containers."""
-    container = status_of_container(pod, CONTAINER)
-    if ended := last_termination(container):
-        yield container, ended
 
 
 def _why(pod: Json, ended: Json) -> tuple[str, str]:
@@ -271,3 +270,34 @@ def is_over(job: Json, now: datetime.datetime) -> bool:
     if found is None or found["type"] != _FAILS:
         return found is not None
     return datetime.datetime.fromisoformat(found["lastTransitionTime"]) + _PATIENCE < now
+
+
+# The Kubernetes events of a build's pod as lines of text.
+
+
+def event_lines(events: Iterable[Mapping[str, Any]]) -> tuple[str, ...]:
+    """Return a pod's latest events, newest last, such as `FailedScheduling: 0/3 nodes are available`.
+
+    `events` are objects of the core API; secrets in their messages are masked as in logs.
+    """
+    latest = sorted(events, key=_last_seen)[-MAX_POD_EVENTS:]
+    return tuple(map(_line, latest))
+
+
+def _line(event: Mapping[str, Any]) -> str:
+    message = " ".join(clean(event.get("message") or "").split())
+    count = (event.get("series") or {}).get("count") or event.get("count") or 1
+    often = f" ({count} times)" if count > 1 else ""
+    return f"{event.get('reason') or 'Event'}: {message}"[: POD_EVENT_CHARACTERS - len(often)] + often
+
+
+def _last_seen(event: Mapping[str, Any]) -> tuple[str, int]:
+    """Return the sort key of an event: the time it was last seen, then its resource version.
+
+    The scheduler and the kubelet fill in different fields. Most times are in whole seconds, so the resource
+    version decides within a second.
+    """
+    series = event.get("series") or {}
+    seen = series.get("lastObservedTime") or event.get("lastTimestamp") or event.get("eventTime")
+    written = event["metadata"].get("resourceVersion") or "0"
+    return str(seen or event["metadata"].get("creationTimestamp") or "")[:19], int(written)

@@ -1,4 +1,4 @@
-"""Rollouts: a new revision gets the traffic in steps, or is given up; and which revisions are remembered."""
+"""Rollouts: a new revision is tried, gets the traffic in steps, or is given up; and which are remembered."""
 
 import datetime
 from collections.abc import Callable
@@ -6,22 +6,30 @@ from dataclasses import replace
 from typing import Final
 
 from automation.errors import InvalidEvent
-from automation.events.configuration import MIXED, NEW, Configuration, FailureLimit, RolloutPolicy
-from automation.events.model import BuildRequest, FunctionDeploy, FunctionPromote, FunctionRollback, Reply
-from automation.functions import layers, replies, trials
+from automation.events.configuration import FailureLimit, RolloutPolicy
+from automation.events.model import (
+    BuildComplete,
+    FunctionDeploy,
+    FunctionPromote,
+    FunctionRollback,
+    Reply,
+)
+from automation.functions import replies
 from automation.functions.replies import Decision
 from automation.functions.state import (
     ApplyStack,
     Deployment,
     FunctionState,
-    Requested,
     Rollout,
     RolloutObserved,
     Trial,
     TrialEnded,
 )
-from automation.functions.transition import Transition, with_author
-from components.manifests.function_variables import RESERVED_IF_DURABLE, refusal
+from automation.functions.transition import Transition, author_of, with_author
+from automation.functions.verdicts import Verdict
+from automation.source.languages import DOCKERFILE
+from components import naming
+from components.manifests.function import WEB
 
 # When a new revision is given up: it fails for a while, is late, or too many of its calls fail.
 
@@ -230,7 +238,7 @@ def roll_out(
     reply: Callable[[FunctionState], Reply],
 ) -> Decision:
     """Roll out what an event leads to and answer by `reply`, unless it has to pass a trial first."""
-    trial = trials.begun(transition, state, deployment, steps)
+    trial = _trial(transition, state, deployment, steps)
     if trial and not trial.passes:
         return transition.commit(replace(state, trial=trial), replies.held(state.function, trial))
     state = (
@@ -247,7 +255,7 @@ def end_trial(transition: Transition) -> Decision:
         return before, ()
     trial = replace(before.trial, verdict=ended.verdict)
     state = _tried(transition, before, trial) if trial.passes else replace(before, trial=trial)
-    apply = ApplyStack(cause=transition.cause, message=f"trial {trial.id}: {ended.verdict.text}")
+    apply = ApplyStack(message=f"trial {trial.id}: {ended.verdict.text}")
     return with_author(before, state, None), (apply,)
 
 
@@ -308,8 +316,7 @@ def observe(transition: Transition) -> Decision:
     if deployment is None or state.applied is None or seen.number != state.applied.number:
         return state, ()
     if rollout is not None and rollout.awaits_stable:
-        after = _joined(state, rollout, seen, transition.now)
-        return after, _applied(transition, after)
+        return _applied(state, _joined(state, rollout, seen, transition.now))
     if seen.ready and not deployment.revision:
         deployment = replace(deployment, revision=seen.revision, ready_at=transition.now)
     after = replace(state, deployment=deployment)
@@ -323,38 +330,25 @@ def observe(transition: Transition) -> Decision:
             if reason
             else _advanced(after, rollout, seen.ready, at, transition.now)
         )
-    return after, _applied(transition, after)
+    return _applied(state, after)
 
 
-def _applied(transition: Transition, after: FunctionState) -> tuple[ApplyStack, ...]:
-    """Return the command that applies what an observation has changed."""
-    before = transition.state
-    message = _progress_message(before, after) if after != before else ""
-    return (ApplyStack(cause=transition.cause, message=message),) if message else ()
+def _applied(before: FunctionState, after: FunctionState) -> Decision:
+    """Return the decision to apply what an observation has changed."""
+    return after, (ApplyStack(message=_progress_message(before, after)),) if after != before else ()
 
 
 def promote(transition: Transition) -> Decision:
     """Give the newest deployment the share of traffic that the event requests."""
-    request, state = transition.stimulus, transition.state
-    assert isinstance(request, Requested)
-    event = request.event
-    assert isinstance(event, FunctionPromote)
-    if transition.outdated:
-        return replies.outdated(state, event.meta)
-    if event.trial:
+    event, state = transition.event(FunctionPromote), transition.state
+    if event.trial and state.deployment:
         return _promote_tried(transition, event)
     if state.deployment is None or state.rollout is None or state.rollout.has_arrived:
         return replies.nothing_to_promote(state, event.meta)
     if event.percent < WHOLE and not state.rollout.stable_revision:
         return replies.nothing_to_promote(state, event.meta)
     after = replace(_share(state, state.rollout, event.percent, transition.now), desired_at=transition.time)
-    return transition.commit(after, replies.promoted(after, state.deployment, event.percent))
-
-
-def refuse_promotion(transition: Transition) -> Decision:
-    """Answer that no revision can get traffic."""
-    outdated = transition.outdated
-    return (replies.outdated if outdated else replies.nothing_to_promote)(transition.state, transition.meta)
+    return transition.commit(after, replies.promoted(after, event.percent))
 
 
 def wants_a_look(state: FunctionState) -> bool:
@@ -457,76 +451,49 @@ def _progress_message(before: FunctionState, after: FunctionState) -> str:
     return f"revision {new.number} is ready and has {after.rollout.percent} % of the traffic"
 
 
-# The desired configuration, and how a running function gets it without a build.
-
-DEFAULT_HANDLER: Final = "parser.handler"
-"""The handler of an image that was built elsewhere."""
+# Which deployments are tried on past calls before they get traffic; `automation/trial_watcher.py` does that.
 
 
-def present(state: FunctionState) -> Configuration:
-    """Return the configuration that an event changes: NEW for a new function, or one that was deleted."""
-    return NEW if state.is_gone else state.configuration
-
-
-def configured(transition: Transition, event: BuildRequest) -> FunctionState:
-    """Return the state with the configuration and the handler of the event; a build.start changes neither.
-
-    Raises InvalidEvent for a variable that is the platform's own in a durable function, for `http` in one,
-    and if the storage can hold no runs of a function that becomes durable.
-    """
-    state = transition.state
-    configuration, build = present(state), transition.request.build
-    if configuration is NEW and build and build.reads_envelope:
-        configuration = MIXED
-    if isinstance(event, FunctionDeploy) and event.layers:
-        found = layers.applied(state, configuration, event.layers)
-        configuration, state = found.configuration, layers.without(state, found)
-    elif isinstance(event, FunctionDeploy):
-        configuration = configuration.changed(event.configuration, event.said)
-    if isinstance(event, FunctionDeploy):
-        if configuration.durable and (taken := event.configuration.variables & RESERVED_IF_DURABLE):
-            raise InvalidEvent(f"spec.env: {refusal(min(taken))}")
-        if configuration.durable and (configuration.http or configuration.public):
-            raise InvalidEvent(
-                "spec.http: a durable function answers no requests; take `durable` or `http` away"
-            )
-        if configuration.durable and not present(state).durable and transition.request.not_durable:
-            raise InvalidEvent(f"spec.durable: {transition.request.not_durable}")
-    return replace(
-        state,
-        desired_at=transition.time,
-        deleted_at=None,
-        removed=None,
-        configuration=configuration,
-        handler=handler_of(event, state),
+def _trial(
+    transition: Transition, state: FunctionState, candidate: Deployment, canary: tuple[int, ...]
+) -> Trial | None:
+    """Return the trial that a deployment has to pass; None if nobody wants one, or nothing could differ."""
+    request, running = transition.request, state.serving
+    event = request.event
+    is_built = isinstance(event, BuildComplete) and candidate.build_id != ""
+    is_asked = state.tries_build if is_built else isinstance(event, FunctionDeploy) and event.tries
+    if request.passes_trial or not (is_asked or request.differing_calls is not None):
+        return None
+    if running is None or not may_differ(running, candidate):
+        return None
+    why = why_untried(running, candidate)
+    return Trial(
+        id=naming.digest(str(state.function), event.meta.source, event.meta.id),
+        candidate=replace(candidate, cause=transition.cause),
+        beside=running.number,
+        began_at=transition.now,
+        is_asked=is_asked,
+        is_built=is_built,
+        differing_calls=request.differing_calls,
+        canary=canary,
+        author=author_of(state, request),
+        verdict=Verdict(unjudged=why) if why else None,
     )
 
 
-def handler_of(event: BuildRequest, state: FunctionState) -> str | None:
-    """Return the handler that the event names, else the one named before."""
-    said = event.handler if isinstance(event, FunctionDeploy) else None
-    return state.handler if said is None else said
+def may_differ(running: Deployment, candidate: Deployment) -> bool:
+    """Whether a deployment may answer otherwise in a trial: scale and Secrets make no difference there."""
+    one, other = ((each.image, each.handler, each.configuration.env) for each in (running, candidate))
+    return one != other
 
 
-def reconfigured(
-    transition: Transition, state: FunctionState, running: Deployment, handler: str = ""
-) -> Decision:
-    """Roll out the running image with the desired configuration, and with the handler if given.
-
-    The event's canary shares apply if that makes a new revision.
-    """
-    wanted = replace(
-        running, configuration=state.configuration, handler=handler or running.handler, restored=0
-    )
-    if wanted == replace(running, restored=0):
-        return transition.commit(state, replies.already_runs(state, running))
-    if wanted.runs_as(running):  # Schedules and rollout options apply without a new revision.
-        told = replace(running, configuration=state.configuration)
-        return transition.commit(replace(state, deployment=told), replies.updated(state.function, told))
-    wanted = replace(wanted, reason=transition.reason)
-    return roll_out(transition, state, wanted, transition.canary, _updated)
-
-
-def _updated(state: FunctionState) -> Reply:
-    assert state.deployment is not None
-    return replies.updated(state.function, state.deployment)
+def why_untried(*deployments: Deployment) -> str:
+    """Return why no calls of such functions are tried; empty: they are."""
+    for one in deployments:
+        if one.configuration.durable:
+            return "durable functions are not tried; `kn-lambda runs check` replays their runs"
+        if one.configuration.http or one.handler.startswith(WEB):
+            return "web functions are not tried"
+        if one.handler == DOCKERFILE.manifest:
+            return "servers of a function's own are not tried"
+    return ""

@@ -9,15 +9,175 @@ import zlib
 from collections import OrderedDict
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, replace
-from typing import Final
+from typing import Final, Protocol
 
 from automation.errors import DependencyUnavailable, PlatformError
-from automation.events.model import FunctionEvent, OutboxEvent
+from automation.events.model import FunctionEvent, FunctionId, Kind, OutboxEvent
 from automation.functions.state import FunctionState
+from automation.outbox.cloudevents import Message, message
 from automation.outbox.sent_events import OutboxConfig, StateChange, outbox_events
-from automation.outbox.sinks import MAX_DELAY_SECONDS, Sinks, retry_delay
+from automation.threads import Counts
 
 _LOG: Final = logging.getLogger(__name__)
+
+
+# Destinations of events by kind, and how long events wait before they are sent again.
+#
+# The events of a stack wait longer after each failure. A circuit breaker spares the sink: after failures in
+# a row it gets no requests for a while, then one as a test.
+
+FIRST_DELAY_SECONDS: Final = 0.25
+MAX_DELAY_SECONDS: Final = 60.0
+"""Delay before a retry, from 0.25 to 60 seconds; it doubles with each one."""
+
+
+def retry_delay(failures: int) -> float:
+    """Return the seconds until the events of a stack are sent again, after this many failures in a row."""
+    return min(FIRST_DELAY_SECONDS * 2.0 ** min(failures - 1, 10), MAX_DELAY_SECONDS)
+
+
+@dataclass(frozen=True, kw_only=True)
+class BreakerPolicy:
+    """Options of a circuit breaker."""
+
+    failures: int
+    """Failures in a row that open the breaker."""
+    open_seconds: float
+    """Seconds for which the breaker stays open, also after each test that fails."""
+
+
+BROKER_POLICY: Final = BreakerPolicy(failures=5, open_seconds=10.0)
+"""Shorter than for the scheduler, because all events wait for the Broker."""
+
+
+class Breaker:
+    """The circuit breaker of one sink, thread-safe.
+
+    Its state is not stored: a restart costs a few failed requests.
+    """
+
+    def __init__(self, patience: BreakerPolicy, clock: Callable[[], float] = time.monotonic) -> None:
+        self._patience = patience
+        self._clock = clock
+        self._lock = threading.Lock()
+        self._failures = 0
+        self._tried_again_at = 0.0
+
+    def allows(self) -> bool:
+        """Whether a request may be sent; while the breaker is open, one in each period may."""
+        with self._lock:
+            if self._failures < self._patience.failures:
+                return True
+            now = self._clock()
+            if now < self._tried_again_at:
+                return False
+            self._tried_again_at = now + self._patience.open_seconds
+            return True
+
+    def succeeded(self) -> None:
+        """Record a successful request; closes the breaker."""
+        with self._lock:
+            self._failures = 0
+
+    def failed(self) -> None:
+        """Record a failed request."""
+        with self._lock:
+            self._failures += 1
+            self._tried_again_at = self._clock() + self._patience.open_seconds
+
+    @property
+    def is_open(self) -> bool:
+        """Whether the breaker is open."""
+        with self._lock:
+            return self._failures >= self._patience.failures
+
+
+OUTCOMES: Final = ("sent", "failed", "refused")
+"""Accepted; failed, to be sent again; refused for good."""
+
+
+class EventRefused(Exception):
+    """The sink refuses this event: sending it again would not help."""
+
+
+class EventSink(Protocol):
+    """An address that accepts events."""
+
+    def send(self, message: Message) -> None:
+        """Send an event once, within seconds. Raises DependencyUnavailable, EventRefused."""
+
+    def close(self) -> None:
+        """Close all connections."""
+
+
+@dataclass(frozen=True)
+class GuardedSink:
+    """A sink with its circuit breaker."""
+
+    sink: EventSink
+    breaker: Breaker
+
+    def send(self, wrapped: Message) -> None:
+        """Send once, unless the circuit breaker is open. Raises the sink's errors."""
+        if not self.breaker.allows():
+            raise DependencyUnavailable(
+                "the event sink failed several times in a row; its circuit breaker is open"
+            )
+        try:
+            self.sink.send(wrapped)
+        except DependencyUnavailable:
+            self.breaker.failed()
+            raise
+        except EventRefused:
+            self.breaker.succeeded()
+            raise
+        self.breaker.succeeded()
+
+
+class Sinks:
+    """Sends events in order; thread-safe."""
+
+    def __init__(self, broker: GuardedSink, scheduler: GuardedSink | None = None) -> None:
+        self._broker = broker
+        self._scheduler = scheduler
+        self.counts = Counts[tuple[str, str]]()
+        """Number of events by kind and outcome."""
+
+    def send(self, function: FunctionId, events: Iterable[OutboxEvent]) -> list[OutboxEvent]:
+        """Send events, in order for each sink; return those that were accepted or refused."""
+        failed: set[int] = set()
+        done = []
+        for event in events:
+            sink = self._scheduler if event.kind is Kind.CALLBACKS else self._broker
+            if id(sink) not in failed:
+                outcome = _sent(sink, function, event)
+                self.counts.add((event.kind.value, outcome))
+                if outcome == "failed":
+                    failed.add(id(sink))  # later events of this sink must wait
+                else:
+                    done.append(event)
+        return done
+
+    def close(self) -> None:
+        """Close all connections."""
+        for guarded in filter(None, (self._broker, self._scheduler)):
+            guarded.sink.close()
+
+
+def _sent(guarded: GuardedSink | None, function: FunctionId, event: OutboxEvent) -> str:
+    """Send one event, and return one of OUTCOMES."""
+    extra = {"kl_event_id": event.id, "kl_event_type": event.type, "kl_function": str(function)}
+    try:
+        if guarded is None:
+            raise EventRefused("its sink is no longer configured")
+        guarded.send(message(event, function))
+    except DependencyUnavailable as error:
+        _LOG.warning("an event could not be sent", extra={**extra, "kl_error": error.message})
+        return "failed"
+    except EventRefused as error:
+        _LOG.error("an event was refused and is given up", extra={**extra, "kl_error": str(error)})
+        return "refused"
+    return "sent"
 
 
 # A thread that sends the events of its stacks in order, and retries after failures.
@@ -38,10 +198,9 @@ Raises PlatformError for a retry.
 class OutboxSender:
     """Processes stacks one at a time when they are due, on a thread that starts on first use."""
 
-    def __init__(self, name: str, attend: Attend, clock: Callable[[], float] = time.monotonic) -> None:
+    def __init__(self, name: str, attend: Attend) -> None:
         self._name = name
         self._attend = attend
-        self._clock = clock
         self._changed = threading.Condition()
         self._due: dict[str, float] = {}
         self._heap: list[tuple[float, str]] = []
@@ -57,8 +216,11 @@ class OutboxSender:
         with self._changed:
             if self._closing or (stack not in self._due and len(self._due) >= LONGEST_LIST):
                 return False
-            self._begin()
-            due = min(self._clock() + seconds, self._due.get(stack, float("inf")))
+            if self._thread is None:
+                # A daemon thread: a sink that does not answer must not keep the process running.
+                self._thread = threading.Thread(target=self._run, name=self._name, daemon=True)
+                self._thread.start()
+            due = min(time.monotonic() + seconds, self._due.get(stack, float("inf")))
             self._due[stack] = due
             heapq.heappush(self._heap, (due, stack))
             self._changed.notify()
@@ -71,12 +233,6 @@ class OutboxSender:
             self._changed.notify()
         if self._thread is not None:
             self._thread.join(seconds)
-
-    def _begin(self) -> None:
-        if self._thread is None:
-            # A daemon thread: a sink that does not answer must not keep the process running.
-            self._thread = threading.Thread(target=self._run, name=self._name, daemon=True)
-            self._thread.start()
 
     def _run(self) -> None:
         while (stack := self._next()) is not None:
@@ -99,7 +255,7 @@ class OutboxSender:
         """Drop entries that were scheduled again; return the seconds until the first one, if any."""
         while self._heap and self._due.get(self._heap[0][1]) != self._heap[0][0]:
             heapq.heappop(self._heap)
-        return self._heap[0][0] - self._clock() if self._heap else None
+        return self._heap[0][0] - time.monotonic() if self._heap else None
 
     def _attend_to(self, stack: str) -> None:
         delay: float | None = None
@@ -107,21 +263,15 @@ class OutboxSender:
             delay = self._attend(stack)
             self._tries.pop(stack, None)
         except PlatformError as error:
-            delay = self._next_delay(stack)
-            _LOG.debug(
-                "the events of a stack are sent again later",
-                extra={"kl_stack": stack, "kl_error": error.message},
-            )
+            tries = self._tries[stack] = self._tries.get(stack, 0) + 1
+            delay, extra = retry_delay(tries), {"kl_stack": stack, "kl_error": error.message}
+            _LOG.debug("the events of a stack are sent again later", extra=extra)
         except Exception:
             # A defect in one stack must not block the events of the others.
             _LOG.exception("the events of a stack are not sent", extra={"kl_stack_name": stack})
             delay = MAX_DELAY_SECONDS
         if delay is not None:
             self.schedule(stack, delay)
-
-    def _next_delay(self, stack: str) -> float:
-        tries = self._tries[stack] = self._tries.get(stack, 0) + 1
-        return retry_delay(tries)
 
 
 LONGEST: Final = 256
@@ -175,10 +325,7 @@ class Outbox:
         self._lanes = [OutboxSender(f"outbox-{number}", self._attend) for number in range(_LANES)]
 
     def start(self, settle: Settle) -> None:
-        """Set the function that sends and removes a record's events.
-
-        To be called once, before anything is sent.
-        """
+        """Set the function that sends and removes a record's events: once, before anything is sent."""
         self._settle = settle
 
     def note(
@@ -213,10 +360,7 @@ class Outbox:
                     self._handed.pop(stack, None)
 
     def found(self, stack: str, state: FunctionState, now: datetime.datetime) -> bool:
-        """Schedule the events of a record that was read, once they are old enough.
-
-        Return whether there are any.
-        """
+        """Schedule the events of a record that was read, once they are old; return whether there are any."""
         if not state.outbox:
             return False
         age = now - state.outbox[-1].at
@@ -251,7 +395,7 @@ class Outbox:
         """Return current numbers."""
         with self._lock:
             oldest = min(self._waiting.values(), default=None)
-            return OutboxStats(self._sinks.counts, len(self._waiting), oldest)
+            return OutboxStats(self._sinks.counts(), len(self._waiting), oldest)
 
     def close(self, seconds: float) -> None:
         """Send the events that are due, for at most `seconds` for each sender, and stop."""

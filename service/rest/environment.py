@@ -14,8 +14,7 @@ from starlette.requests import Request
 from starlette.responses import JSONResponse, Response
 
 from automation.errors import PlatformError
-from automation.functions.environment_status import Surroundings, conditions_of
-from automation.functions.status import Condition
+from automation.functions.status import Condition, Surroundings, conditions_of
 from service import VERSION
 from service.parts import Service
 from service.routing import Endpoint

@@ -12,10 +12,10 @@ from starlette.requests import Request
 from starlette.responses import JSONResponse, Response
 
 from automation.app import Automation
+from automation.background.drift import Restoration
 from automation.events.field_readers import NAME, OBJECT_NAME, Syntax
 from automation.events.model import EventMeta, FunctionId
 from automation.function_stacks.function_list import DEFAULT_LIMIT, MAX_LIMIT, Query
-from automation.functions.restoration import Restoration
 from automation.functions.state import Phase
 from service.errors import NotFound
 from service.parts import Service

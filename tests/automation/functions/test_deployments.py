@@ -6,7 +6,6 @@ from automation.events.configuration import Configuration, Durable, FailureLimit
 from automation.events.model import Commit, FunctionId, Sender
 from automation.events.parser import parse
 from automation.functions import layers, replies
-from automation.functions.build_results import problems_of_image
 from automation.functions.deployments import admit
 from automation.functions.state import BuildStatus
 from components.settings.builds import BuildSettings
@@ -34,7 +33,7 @@ from tests.automation.functions.stories import (
     start,
 )
 from tests.automation.tables import cases, refused
-from tests.automation.worlds import DIGEST, FUNCTION
+from tests.automation.worlds import DIGEST
 
 NEW, SOUND, GROWN, RUNNING = (Function(one()) for one in (worlds.absent, sound, worlds.grown, worlds.running))
 OURS = "registry.test/knative-lambdas"
@@ -58,7 +57,8 @@ def test_images_come_from_allowed_registries_and_not_of_others_code(name, usuall
     functions = FunctionSettings(image_sources=("ghcr.io/us/",))
     for place, allowed in (("own-first", usually), ("own", where_code_is_apart)):
         environment = settings(functions=functions, build=BuildSettings(source_place=place))
-        assert (problems_of_image(name, FUNCTION, environment) == []) is allowed
+        with refused("" if allowed else "spec.source.image"):
+            admit(deploy(image=name), environment)
 
 
 def secret(name):
@@ -78,12 +78,7 @@ ALLOWED = "is not allowed; allowed: Secrets of third party acme, whose names beg
     ("acme", secret("function-acme"), STRICT, ALLOWED),
     ("acme", {"connections": ("orders-db", "stock", "functions")}, STRICT, ""),
     ("other", {"connections": ("stock",)}, STRICT, "stock is not known here; known: functions, orders-db;"),
-    (
-        "acme",
-        {"connections": ("a", "b")},
-        STRICT,
-        "a, b is not known here; known: functions, orders-db, stock;",
-    ),
+    ("acme", {"connections": ("a", "b")}, STRICT, "a, b is not known here; … functions, orders-db, stock;"),
     ("acme", {"connections": ("mail",)}, replace(STRICT, environment="local"), ""),
 )
 def test_secrets_and_connections_are_those_that_the_environment_allows(whose, wanted, environment, problem):
@@ -239,11 +234,7 @@ def test_variables_follow_file_and_flags(deployments, variables):
     ({"resources": {"limits": {"memory": "64Mi"}}}, {}, "resources.limits.memory"),
     ({"durable": {"retentionDays": 3}}, {}, "durable"),
     ({"jobs": {"tries": 1}}, {"jobs": object()}, "jobs"),
-    (
-        {"runtime": {"language": "python", "handler": "app.start"}},
-        {"handler": "app.start"},
-        "runtime.handler",
-    ),
+    ({"runtime": {"handler": "app.start"}}, {"handler": "app.start"}, "runtime.handler"),
 )
 def test_a_section_that_left_the_file_goes_with_a_line(file, set_by_the_event, gone):
     after, told = deployed(replace(deployed(worlds.absent(), file)[0], **set_by_the_event), {})

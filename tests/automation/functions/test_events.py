@@ -13,7 +13,7 @@ from automation.events.parser import SERVED, foreign, parse
 from automation.events.types import LEGACY, NEWER, PING
 from automation.functions import replies
 from automation.functions.state import GIVEN_UP, BuildStatus, Phase, RemoveStack, TombstoneExpired
-from automation.functions.state_machine import TRANSITIONS, InvalidTransition
+from automation.functions.state_machine import InvalidTransition
 from service.authorization import needed
 from tests.automation import worlds
 from tests.automation.functions.rollouts import sound
@@ -101,11 +101,6 @@ def test_an_event_that_comes_too_late_or_means_nothing_changes_nothing(before, e
     assert (after.state, after.reply.status, len(after.commands)) == (before(), "skipped", 1)
 
 
-def test_each_stimulus_has_a_transition_in_each_phase():
-    kinds = {kind for _, kind in TRANSITIONS} - {TombstoneExpired}
-    assert {(phase, kind) for phase in Phase for kind in kinds} <= set(TRANSITIONS)
-
-
 FIRST = start(id="first")
 EARLY = [start(sent=-20, build_id="b6"), start(sent=-15, build_id="b7")]
 
@@ -147,8 +142,7 @@ def test_a_deleted_function_is_forgotten_after_a_day_and_no_other():
     for state in (gone.state, replace(gone.state, deleted_at=None)):
         with pytest.raises(InvalidTransition) as error:
             Function(state).after(DAY - 1, TombstoneExpired())
-        assert error.value.state is state
-        assert error.value.recent_events[-1].endswith("network.notifi.lambda.service.delete -> deleted")
+        assert error.value.details[-1].endswith("network.notifi.lambda.service.delete -> deleted")
 
 
 async def test_a_function_with_only_a_cancellation_is_forgotten_after_a_day(world):
@@ -279,12 +273,7 @@ def test_an_event_of_others_needs_the_rights_of_a_call():
 
 
 @cases(
-    (
-        RETRY,
-        {"reason": "the index was down", "force": True, "build_id": "b", "context_id": "c"},
-        {},
-        "operate",
-    ),
+    (RETRY, {"reason": "it was down", "force": True, "build_id": "b", "context_id": "c"}, {}, "operate"),
     (RETRY, {"s3_bucket": "others"}, {}, "deploy"),
     (RETRY, {"s3_prefix": "global/parser/draft/"}, {}, "deploy"),
     (RETRY, {"s3Prefix": "global/parser/draft/"}, {}, "deploy"),

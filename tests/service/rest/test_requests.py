@@ -11,7 +11,7 @@ from starlette.responses import Response, StreamingResponse
 from automation.calls.calls import ProcessEnds
 from automation.errors import DependencyUnavailable, PlatformError
 from automation.events.model import FunctionId
-from automation.outbox.sinks import EventRefused
+from automation.outbox.outbox import EventRefused
 from service import VERSION, routing
 from service.authorization import Guard
 from service.doors import Door
