@@ -8,14 +8,14 @@ from dataclasses import replace
 from functools import partial
 from typing import Any, Final, cast
 
-from automation import carry_out, pending_plans, planning
+from automation import carry_out, pending_plans, planning, provenance
 from automation.adapters.kubernetes import DRIFT
 from automation.background.checks import Dependencies
 from automation.background.drift import DriftChecker, Restorer
 from automation.background.log_collector import FunctionLogCollector
 from automation.background.troubles import Troubles
+from automation.builds.history import Builds
 from automation.builds.kept_code import CodeArchive
-from automation.builds.queries import Builds
 from automation.calls.calls import Caller, ProcessEnds, SignedCalls
 from automation.calls.foreign_events import ForeignEvents, holds_events
 from automation.calls.jobs import JobRuns
@@ -57,18 +57,17 @@ from automation.functions.plan_summary import Line
 from automation.functions.restoration import Action, Restoration
 from automation.functions.state import BuildAdmitted, FunctionState, InternalStimulus, TrialEnded
 from automation.functions.status import Status
-from automation.logs.kept import KeptLogs
 from automation.logs.queries import CorrelatedLogs, FunctionLogs
+from automation.logs.sources import KeptLogs
 from automation.observations import Observations
 from automation.outbox import cloudevents
 from automation.outbox.outbox import Outbox
 from automation.outbox.sinks import EventRefused
 from automation.parts import Parts
 from automation.periodic_tasks import BUILDS, LOGS, ROLLOUTS, RUNS, TRIALS, PeriodicTasks
-from automation.provenance import chains
-from automation.provenance.recorder import ProvenanceQueries
+from automation.provenance import ProvenanceQueries
 from automation.runs import list as run_list
-from automation.runs.kept_calls import Filter
+from automation.runs.calls import Filter
 from automation.runs.list import Runs
 from automation.runs.record import Run
 from automation.threads import BoundedExecutor
@@ -183,7 +182,7 @@ class Automation:
 
     def provenance(self, function: FunctionId, revision: int) -> dict[str, Any] | None:
         """Return the provenance of a revision; None if it is not recorded. Raises PlatformError."""
-        return chains.of_revision(self.state(function), revision)
+        return provenance.of_revision(self.state(function), revision)
 
     @property
     def outbox(self) -> Outbox | None:

@@ -60,8 +60,8 @@ def assemble(parts: Parts) -> Automation:
 def connect(settings: AutomationSettings, tracer: Tracer = OFF) -> Parts:
     """Return the clients of the outside systems that the settings name."""
     # Imported here, because the adapters load boto3, which is slow.
-    from automation.adapters import broker, function_stacks, registries
-    from automation.adapters.broker import HttpDeadLetterSink, HttpFunctions
+    from automation.adapters import function_stacks, http, registries
+    from automation.adapters.http import HttpDeadLetterSink, HttpFunctions
     from automation.adapters.kubernetes import (
         KubernetesBuildLogs,
         KubernetesBuilds,
@@ -72,12 +72,11 @@ def connect(settings: AutomationSettings, tracer: Tracer = OFF) -> Parts:
         KubernetesTaskTurns,
         KubernetesTopology,
     )
-    from automation.adapters.loki import Loki
-    from automation.adapters.metrics import PrometheusCalls
+    from automation.adapters.observability import Loki, PrometheusCalls
     from automation.adapters.s3 import S3Objects, S3Store, StorageConditions
     from automation.builds import preparation
 
-    scheduler, refused = broker.scheduler_sink(settings), settings.refused_events_url
+    scheduler, refused = http.scheduler_sink(settings), settings.refused_events_url
     prometheus = settings.functions.prometheus_uri
     return Parts(
         settings=settings,
@@ -95,8 +94,8 @@ def connect(settings: AutomationSettings, tracer: Tracer = OFF) -> Parts:
         turns=lambda task: KubernetesTaskTurns(settings, task),
         subscriptions=KubernetesSubscriptions(settings),
         functions=HttpFunctions(settings),
-        broker=broker.starts(settings),
-        outbox=broker.outbox(settings) if settings.outbox_kinds else None,
+        broker=http.starts(settings),
+        outbox=http.outbox(settings) if settings.outbox_kinds else None,
         scheduler=SchedulerCallbacks(scheduler) if scheduler else None,
         dead_letters=HttpDeadLetterSink(refused, connections=STARTS) if refused else None,
         topology=None if settings.environment == "local" else KubernetesTopology(settings),
@@ -110,11 +109,11 @@ def connect(settings: AutomationSettings, tracer: Tracer = OFF) -> Parts:
 def _call_history(settings: AutomationSettings) -> CallHistory | None:
     """Return the source of call statistics: Prometheus, or in `local` without it the functions' pods."""
     if settings.functions.prometheus_uri:
-        from automation.adapters.metrics import PrometheusHistory
+        from automation.adapters.observability import PrometheusHistory
 
         return PrometheusHistory(settings.functions.prometheus_uri, settings.namespace)
     if settings.environment == "local":
-        from automation.adapters.metrics import PodMetrics
+        from automation.adapters.observability import PodMetrics
 
         return CallCounter(PodMetrics(settings))
     return None

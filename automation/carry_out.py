@@ -12,7 +12,7 @@ from dataclasses import dataclass, replace
 from typing import Final
 
 from automation import planning
-from automation.builds import preparation, recorder
+from automation.builds import history, preparation
 from automation.builds.preparation import Prepared
 from automation.errors import DependencyUnavailable, InvalidEvent, PlatformError, ReplicaOutdated
 from automation.events.model import (
@@ -410,6 +410,6 @@ def _update(command: ApplyStack, change: _Change, parts: Parts) -> None:
         parts.stacks.up(record.stack, program, **said, restore=command.restore)
     for each in parts.observers:
         each.after(record.state, state, change.event)
-    recorder.record_spans(parts.tracer, record.state, state, change.event, change.now)
+    history.record_spans(parts.tracer, record.state, state, change.event, change.now)
     if parts.outbox:
         parts.outbox.recorded(record.stack, state)

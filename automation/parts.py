@@ -8,12 +8,13 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 from typing import Final, Protocol
 
+from automation import provenance
 from automation.background.checks import Topology
 from automation.builds.archive import Archive, BuiltImages
+from automation.builds.history import BuildRecorder, UpdateObserver
 from automation.builds.kept_code import KeptCode
 from automation.builds.preparation import Wrappers
 from automation.builds.queue import BuildQueueReader, BuildSlots
-from automation.builds.recorder import BuildRecorder, UpdateObserver
 from automation.calls.calls import FunctionClient
 from automation.calls.foreign_events import DeadLetters
 from automation.calls.jobs import RunCluster
@@ -23,17 +24,15 @@ from automation.calls.subscribers import SubscriptionSource
 from automation.durable.journal import OpenRuns
 from automation.function_stacks import records
 from automation.function_stacks.function_list import FunctionList
-from automation.logs.kept import CollectedLogs
-from automation.logs.lines import PodLogs
+from automation.logs.sources import CollectedLogs, PodLogs
 from automation.outbox.outbox import Outbox
 from automation.outbox.sinks import EventSink
 from automation.pending_plans import ApprovalGates, PendingPlans
 from automation.periodic_tasks import ScanCursor
 from automation.ports import BuildObserver, DeploymentEngine, Destination, LiveLogs, Objects, SourceStore
-from automation.provenance import recorder as provenance
-from automation.provenance.recorder import ProvenanceStore
+from automation.provenance import ProvenanceStore
 from automation.rollouts import CallCounts, FunctionTriggers, RolloutObserver, ServiceObserver
-from automation.runs.kept_calls import KeptCalls
+from automation.runs.calls import KeptCalls
 from automation.runs.list import RunStore
 from automation.settings import AutomationSettings
 from automation.tracing import OFF, Tracer

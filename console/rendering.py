@@ -12,7 +12,7 @@ from typing import Any, Final
 from jinja2 import Environment, FileSystemLoader, StrictUndefined, pass_context
 from jinja2.runtime import Context
 
-from automation.dead_letters import texts as letter_texts
+from automation.dead_letters import views as letter_texts
 from automation.functions import failures, status, texts
 from console import graphs, plan_texts, run_steps, times
 from console.command_lines import command_of

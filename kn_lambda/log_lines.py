@@ -7,13 +7,13 @@ from kn_lambda import platform_code
 from kn_lambda.output import Output, shown_lines
 
 if TYPE_CHECKING:
-    from automation.logs.messages import Message
+    from automation.logs.lines import Message
 
 
 def message_of(raw: str) -> "Message":
     """Return what a line says."""
     platform_code.use()
-    from automation.logs.messages import read
+    from automation.logs.lines import read
 
     return read(raw)
 

@@ -207,7 +207,7 @@ def _project(folder: Path) -> Mapping[str, Any]:
 
 
 def _of_node(package: Path, above: Iterable[Path]) -> Iterator[Needs]:
-    from automation.source.nodejs_packages import LOCKS
+    from automation.source.nodejs_project import LOCKS
 
     wanted = dependencies_of(package)
     yield Needs([package / match[1] for said in wanted.values() if (match := _PATH.fullmatch(str(said)))])

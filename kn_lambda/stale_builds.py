@@ -14,7 +14,7 @@ _SLACK_SECONDS: Final = 10
 def outdated(files: Mapping[str, Path]) -> str:
     """Return a sentence if a source is newer than all files beside package.json's main; else nothing."""
     from automation.source.handler_files import is_beside, main
-    from automation.source.nodejs_packages import name_of
+    from automation.source.nodejs_project import name_of
 
     if "package.json" not in files:
         return ""

@@ -240,7 +240,7 @@ def create_app(automation: Automation, settings: AppSettings, tracer: Tracer = O
 
 def _identities(settings: IdentitySettings) -> "Identities":
     """Return the verifier of ID tokens; the provider's keys are fetched with the first token."""
-    from automation.adapters.identity_provider import keys_of
+    from automation.adapters.http import keys_of
     from service import identity
 
     keys = identity.IssuerKeys(functools.partial(keys_of, settings.issuer), time.monotonic)

@@ -17,7 +17,7 @@ from typing import Final
 from starlette.requests import Request
 
 from automation import long_messages
-from automation.adapters.broker import HttpDeadLetterSink
+from automation.adapters.http import HttpDeadLetterSink
 from automation.dead_letters.letters import explained, explanations, is_worth_a_retry
 from automation.errors import InvalidEvent, PlatformError
 from automation.outbox.sinks import EventRefused

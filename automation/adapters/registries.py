@@ -15,7 +15,8 @@ from botocore.config import Config
 from botocore.credentials import EnvProvider
 from botocore.exceptions import BotoCoreError, ClientError
 
-from automation.adapters import code_layer, http_proxy, registry_client
+from automation.adapters import code_layer, registry_client
+from automation.adapters.http import proxied_pool
 from automation.adapters.registry_client import TIMEOUT, AccessRefused, ImageName, Repository, login_in
 from automation.errors import DependencyUnavailable
 from automation.ports import Destination
@@ -47,7 +48,7 @@ class OciRegistry(Destination):
         reached = settings.registry_options.push_address or settings.registry
         self._host = reached
         scheme = "http" if settings.registry_options.insecure else "https"
-        self._http = http_proxy.pool(f"{scheme}://{reached}/v2", timeout=TIMEOUT, retries=RETRY)
+        self._http = proxied_pool(f"{scheme}://{reached}/v2", timeout=TIMEOUT, retries=RETRY)
 
     def find(self, image: str) -> Pushed | None:
         """See Destination. None without permission to read; images of other registries need another login.
@@ -138,7 +139,7 @@ class Ecr(Destination):
 
     def push_code(self, image: str, reused: str, context: IO[bytes]) -> Pushed:
         host, name, *_ = ImageName.parse(image)
-        with http_proxy.pool(f"https://{host}/v2", timeout=TIMEOUT, retries=RETRY) as http:
+        with proxied_pool(f"https://{host}/v2", timeout=TIMEOUT, retries=RETRY) as http:
             login = partial(registry_client.login_of, self._client)
             repository = Repository(http, host, name, login, insecure=False)
             return code_layer.push(repository, reused, image, context)

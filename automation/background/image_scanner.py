@@ -12,6 +12,7 @@ from collections.abc import Callable, Iterable, Mapping
 from dataclasses import replace
 from typing import Final
 
+from automation import provenance
 from automation.calls.jobs import RunCluster
 from automation.errors import PlatformError
 from automation.events.model import FunctionId
@@ -22,7 +23,6 @@ from automation.functions.record import RECORD
 from automation.functions.state import FunctionState, ImageScanned
 from automation.periodic_tasks import ScanCursor
 from automation.ports import DeploymentEngine, LiveLogs
-from automation.provenance import recorder
 from automation.settings import AutomationSettings
 from components.manifests import rescan
 from components.manifests.kaniko import as_pods_know
@@ -97,7 +97,7 @@ class ImageScanner:
     def _reports(self) -> Mapping[str, Scan]:
         log = self._logs.scanned(rescan.NAME)
         try:
-            return reports(recorder.whole(log).decode("utf-8", "replace")) if log else {}
+            return reports(provenance.whole(log).decode("utf-8", "replace")) if log else {}
         except ValueError as error:
             _LOG.warning("the reports of a scan cannot be read", extra={"kl_error": str(error)})
             return {}

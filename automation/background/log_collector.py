@@ -18,11 +18,10 @@ from automation.errors import PlatformError
 from automation.events.model import FunctionId
 from automation.functions.pods import last_end
 from automation.functions.state import FunctionState
-from automation.logs.kept import DAY, HOUR
-from automation.logs.lines import SECOND, PodLine, PodLogs, PodReader, restarts_of, revision_of
+from automation.logs.lines import SECOND, PodLine
+from automation.logs.sources import DAY, HOUR, PodLogs, PodReader, restarts_of, revision_of
 from automation.periodic_tasks import ReplicaTurn, ScanCursor
-from automation.runs.calls import Call, PodCalls
-from automation.runs.kept_calls import is_durable, tells_calls
+from automation.runs.calls import Call, PodCalls, is_durable, tells_calls
 from automation.runs.list import PROCESS_ENDED, FailedCalls, OpenEvents, fewer
 from automation.runs.record import FAILED, Entry
 

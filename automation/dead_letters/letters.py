@@ -15,7 +15,7 @@ from automation.events.field_readers import header_attributes
 from automation.events.http_binding import PREFIX, REQUIRED, TRACE, is_structured
 
 if TYPE_CHECKING:
-    from automation.dead_letters.filters import StoredLetter
+    from automation.dead_letters.views import StoredLetter
 
 
 # The reason of a dead letter, and its cause, which is finer: from the last answer of its receiver.

@@ -10,16 +10,6 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 from typing import Any, Final, Protocol
 
-from automation.dead_letters.filters import (
-    CATEGORIES,
-    TRANSIENT,
-    NotReplayable,
-    Query,
-    StoredLetter,
-    describe,
-    detail,
-    replay,
-)
 from automation.dead_letters.letters import (
     SUBSCRIBER_DOWN,
     Causes,
@@ -30,6 +20,16 @@ from automation.dead_letters.letters import (
     TakenMessage,
     TargetRefuses,
     Visit,
+)
+from automation.dead_letters.views import (
+    CATEGORIES,
+    TRANSIENT,
+    NotReplayable,
+    Query,
+    StoredLetter,
+    describe,
+    detail,
+    replay,
 )
 
 MAX_HELD_BYTES: Final = 16 * 1024 * 1024

@@ -1,52 +1,135 @@
-"""Lines of functions' pods, and the calls that they belong to."""
+"""Lines of functions' logs: what each says to people, and the call that it belongs to. Pure."""
 
+import contextlib
 import datetime
 import json
 import re
 from collections import defaultdict, deque
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from typing import Any, Final, NamedTuple, Protocol
+from dataclasses import dataclass
+from typing import Any, Final, NamedTuple
 
-from automation.builds.logs import Lines
-from automation.events.model import FunctionId
-from automation.functions.pods import KEPT_CALLS
-from automation.functions.state import FunctionState
-from automation.logs import messages
-from components.manifests.function import NUMBER
+from automation.functions import texts
 
-# Reads the log of a pod, piece by piece and over restarts of its container.
+# What a line says to people, for terminal, console and runs alike.
 
-PIECE_BYTES: Final = 256 * 1024
-"""Limit for the first reading."""
-FAST_BYTES: Final = 2 * 1024 * 1024
-"""Highest limit for a log that is read on and on: for each reading nodes begin at its beginning."""
-BURST_BYTES: Final = 16 * 1024 * 1024
-"""Highest limit, for pods that write much in one second: logs can only be requested from whole seconds."""
+_HANDLED: Final = "the event was handled"
+_NOT_HANDLED: Final = "the event was not handled"
+"""A runtime's last line for a call has one of these."""
+_OF_A_RUNTIME: Final = '{"timestamp":'
+"""How all lines of the runtimes begin."""
+QUIET: Final = ("", "debug", "info")
+"""Levels that report no error."""
+_SHOWN_APART: Final = frozenset({"timestamp", "level", "message", "stack"})
+_OF_RUNTIMES: Final = frozenset(
+    {
+        "logger",
+        "service",
+        "third_party_id",
+        "parser_id",
+        "correlation_id",
+        "invocation",
+        "cloudevent",
+        "trace_id",
+        "span_id",
+        "trace_flags",
+    }
+)
+"""What the runtimes add to each line; with other loggers, such as winston, these names are its own."""
+_PLAIN: Final = re.compile(r"[^\s\"=]+")
+_UUID: Final = re.compile(r"([0-9a-f]{8})(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}")
+_NAME_CHARACTERS: Final = 60
+_PATH_CHARACTERS: Final = 200
+
+
+@dataclass(frozen=True, kw_only=True)
+class Message:
+    """A line that a function printed, or a message of its logger or its runtime."""
+
+    level: str = ""
+    """Empty: the function's code printed the line."""
+    text: str
+    """The message with its fields: `charging order=17 shop="north gate"`."""
+    stack: str = ""
+    is_routine: bool = False
+    """Whether it only says that the runtime does its work."""
+    failed_event: tuple[str, str] | None = None
+    """Source and id of the event whose failed call it ends."""
+
+    @property
+    def is_error(self) -> bool:
+        """Whether it reports an error."""
+        return self.level not in QUIET
+
+
+def parts_of(raw: str) -> tuple[str, Mapping[str, Any] | None]:
+    """Return what was printed in a line, and the JSON object after that; None: it has none.
+
+    Code that prints without a line end, as progress bars do, has the runtime's next line follow in the same.
+    """
+    for start in dict.fromkeys((0, raw.rfind(_OF_A_RUNTIME))):
+        if start >= 0 and raw.startswith("{", start):
+            with contextlib.suppress(ValueError, RecursionError):
+                return raw[:start], json.loads(raw[start:])
+    return raw, None
+
+
+def read(raw: str) -> Message:
+    """Return what a line says. Text that is not a logger's JSON is kept unchanged."""
+    printed, told = parts_of(raw)
+    if told is None or not {"level", "message"} <= told.keys():
+        return Message(text=raw)
+    level, message = str(told["level"]), told["message"]
+    event: Any = told.get("cloudevent")
+    ends_call = isinstance(event, dict) and message in (_HANDLED, _NOT_HANDLED)
+    failed = ends_call and message == _NOT_HANDLED
+    said = [_call(told)] if ends_call else [str(message), *_fields(told)]
+    return Message(
+        level=level,
+        text=" ".join((printed, *said)).strip(),
+        stack=str(told.get("stack") or "").rstrip(),
+        is_routine=level in QUIET and told.get("logger") == "wrapper" and not printed,
+        failed_event=(str(event.get("source", "")), str(event.get("id", ""))) if failed else None,
+    )
+
+
+def request_of(told: Mapping[str, Any]) -> str:
+    """Return method and path in the last line of a request of the web; empty for other calls."""
+    http = told.get("http")
+    return f"{http.get('method')} {http.get('path')}"[:_PATH_CHARACTERS] if isinstance(http, dict) else ""
+
+
+def _call(told: Mapping[str, Any]) -> str:
+    """Return a call in one line: `order.paid 17 was handled in 3 ms`."""
+    event, call = told["cloudevent"], told.get("invocation")
+    name = str(event.get("subject") or event.get("id") or "")
+    if name == f"{told.get('third_party_id')}/{told.get('parser_id')}":  # as calls have it
+        name = str(event.get("id") or "")
+    name = _UUID.sub(r"\1", name)[:_NAME_CHARACTERS]
+    what = f"{texts.call_kind(str(event.get('type') or 'parser.start'))} {name}".strip()
+    ms = call.get("duration_ms") if isinstance(call, dict) else None
+    took = texts.seconds(ms / 1000) if isinstance(ms, int | float) else ""
+    done = "was handled"
+    if request := request_of(told):
+        what, done = request, f"was answered with {told['http'].get('status')}"
+    if told["message"] == _HANDLED:
+        return f"{what} {done}" + (f" in {took}" if took else "")
+    error = str(told.get("error") or "").partition("\n")[0]
+    return f"{what} failed" + (f" after {took}" if took else "") + (f": {error}" if error else "")
+
+
+def _fields(told: Mapping[str, Any]) -> Iterator[str]:
+    """Yield a line's fields; an error is left out if the line's stack has it."""
+    hidden = _SHOWN_APART | _OF_RUNTIMES if "parser_id" in told else _SHOWN_APART
+    for name, value in told.items():
+        if name in hidden or (name == "error" and str(value) in str(told.get("stack"))):
+            continue
+        plain = isinstance(value, str) and _PLAIN.fullmatch(value)
+        yield f"{name}={value if plain else json.dumps(value, ensure_ascii=False)}"
+
+
 SECOND: Final = 10**9
 """Nanoseconds in a second."""
-
-_REVISION: Final = "serving.knative.dev/revision"
-_TAILS: Final = 8
-_CALLS_END: Final = f"{KEPT_CALLS}\n".encode()
-
-Json = Mapping[str, Any]
-
-
-class PodLogs(Protocol):
-    """Logs of functions' pods. Every method but `close` raises DependencyUnavailable."""
-
-    def pods(self, function: FunctionId | None, address: str = "") -> Sequence[Json]:
-        """Return the pods of a function, or of all, as Kubernetes manifests; the one that has an address."""
-
-    def read(self, pod: str, *, since: int, tail: int, limit: int, previous: bool) -> bytes:
-        """Return the first `limit` bytes of the log of a pod's function, each line with its time in front.
-
-        `since` is in seconds since 1970, `tail` the number of last lines; 0 means all. `previous` reads the
-        container before the last restart. The result is empty if there is no such container.
-        """
-
-    def close(self) -> None:
-        """Release connections."""
 
 
 class PodLine(NamedTuple):
@@ -58,102 +141,6 @@ class PodLine(NamedTuple):
     revision: int | None
     """Number of the deployment; None: not known."""
     text: str
-
-
-class PodReader:
-    """Read position in a pod's log; it begins after the time `last`, in nanoseconds since 1970."""
-
-    def __init__(self, logs: PodLogs, name: str, revision: int | None, last: int) -> None:
-        self._logs = logs
-        self._name = name
-        self.revision = revision
-        self.last = last
-        self._restarts = 0
-        self._limit = PIECE_BYTES
-        self._lines = Lines()
-        self.kept_calls: list[str] = []
-        """What the last reading had of `KEPT_CALLS`, which is not among its lines."""
-
-    def read(self, restarts: int, tail: int = 0) -> tuple[list[PodLine], bool]:
-        """Return the next lines, and whether there are more already. Raises DependencyUnavailable.
-
-        `restarts` is the present number of the container's restarts.
-        """
-        found: list[PodLine] = []
-        self.kept_calls = []
-        if restarts > self._restarts and self._read(found, tail, previous=True):
-            return found, True
-        self._restarts = restarts
-        return found, self._read(found, tail)
-
-    def _read(self, found: list[PodLine], tail: int, *, previous: bool = False) -> bool:
-        limit, before = self._limit, self.last
-        asked = tail
-        for _ in range(_TAILS):  # lines with calls do not count among the last ones
-            data = self._logs.read(
-                self._name, since=before // SECOND, tail=asked, limit=limit, previous=previous
-            )
-            needed = tail + data.count(_CALLS_END)
-            if not 0 < data.count(b"\n") == asked < needed:
-                break
-            asked = needed
-        for at, text in _stamped(data):
-            if at > before:
-                self.last = max(self.last, at)
-                lines = self._lines.feed(self._without_calls(text) if text.endswith(_CALLS_END) else text)
-                found += [PodLine(at, self._name, self.revision, line.text) for line in lines]
-        full = len(data) >= limit
-        if not full:
-            self._limit = PIECE_BYTES
-        elif self.last > before:
-            self._limit = max(limit, min(2 * limit, FAST_BYTES))
-        elif limit < BURST_BYTES:
-            self._limit = 2 * limit
-        else:
-            self._limit, self.last = PIECE_BYTES, (before // SECOND + 1) * SECOND
-        return full
-
-    def _without_calls(self, line: bytes) -> bytes:
-        """Take the calls out of a line, and return what the function has printed before them."""
-        printed, _, calls = line.removesuffix(_CALLS_END).rpartition(b'{"calls":"')
-        self.kept_calls.append(calls.decode("utf-8", "replace"))
-        return printed and printed + b"\n"
-
-
-def restarts_of(pod: Json) -> int:
-    """Return the number of restarts of a pod's container."""
-    status = pod.get("status", {})
-    statuses = [*(status.get("containerStatuses") or ()), *(status.get("initContainerStatuses") or ())]
-    return max((one["restartCount"] for one in statuses), default=0)
-
-
-def revision_of(state: FunctionState, pod: Json) -> int | None:
-    """Return the deployment number of a pod."""
-    number = pod["metadata"].get("annotations", {}).get(NUMBER)  # of a run's pod
-    return int(number) if number else revision_named(state, pod["metadata"]["labels"].get(_REVISION))
-
-
-def revision_named(state: FunctionState, name: str | None) -> int | None:
-    """Return the deployment number of a Knative revision; one that was never ready is the newest."""
-    newest = state.deployment
-    if newest is None:
-        return None
-    known = (one.number for one in (newest, *state.previous) if one.revision and one.revision == name)
-    return next(known, None if newest.revision else newest.number)
-
-
-def _stamped(data: bytes) -> Iterator[tuple[int, bytes]]:
-    """Yield complete lines with their times; an incomplete last line is left for the next read."""
-    for line in data.split(b"\n")[:-1]:
-        stamp, _, text = line.partition(b" ")
-        yield _nanoseconds(stamp.decode()), text + b"\n"
-
-
-def _nanoseconds(stamp: str) -> int:
-    """Return an RFC 3339 time, with any number of decimals, in nanoseconds since 1970."""
-    moment = datetime.datetime.fromisoformat(stamp)
-    fraction = stamp.partition(".")[2].rstrip("Z").partition("+")[0].partition("-")[0]
-    return int(moment.replace(microsecond=0).timestamp()) * SECOND + int(fraction.ljust(9, "0") or 0)
 
 
 # Finds the lines of single calls in the log of a pod.
@@ -240,7 +227,7 @@ def correlated(lines: Iterable[PodLine], correlation_id: str) -> Sequence[PodLin
 
 def told_in(text: str) -> Mapping[str, Any] | None:
     """Return a line's JSON object; None for other lines."""
-    return messages.parts_of(text)[1]
+    return parts_of(text)[1]
 
 
 def last_of_call(line: PodLine) -> Mapping[str, Any] | None:

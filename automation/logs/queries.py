@@ -14,14 +14,12 @@ from automation.errors import PlatformError, Saturated
 from automation.events.model import FunctionId
 from automation.function_stacks.function_list import FunctionList
 from automation.functions.state import FunctionState
-from automation.logs.kept import UNKEPT_SECONDS, KeptLines
-from automation.logs.lines import (
-    SECOND,
-    EventLines,
-    PodLine,
+from automation.logs.lines import SECOND, EventLines, PodLine, correlated
+from automation.logs.sources import (
+    UNKEPT_SECONDS,
+    KeptLines,
     PodLogs,
     PodReader,
-    correlated,
     restarts_of,
     revision_named,
     revision_of,

@@ -14,8 +14,7 @@ from typing import Any, Final
 from automation.errors import PlatformError
 from automation.events import model
 from automation.events.model import FunctionId
-from automation.logs.lines import NOT_HANDLED, PodLine, RecentLines, last_of_call, moment_of
-from automation.logs.messages import request_of
+from automation.logs.lines import NOT_HANDLED, PodLine, RecentLines, last_of_call, moment_of, request_of
 from automation.ports import Objects
 from automation.runs import record
 from automation.runs.record import FAILED, SUCCEEDED, Cause, Entry, Listed, Run, milliseconds, own_frames

@@ -24,7 +24,7 @@ from typing import Any, Final, NamedTuple, Self
 
 from automation.events import model
 from automation.events.model import FunctionId
-from automation.logs import messages
+from automation.logs import lines
 from components.manifests.broker import RETRIES, RETRY_SECONDS
 from components.naming import DURABLE_RUNS
 
@@ -467,7 +467,7 @@ def _durable(history: list[Entry]) -> Run:
 
 def _line(at: int, text: str) -> Mapping[str, Any]:
     """Return a log line as JSON; the runtimes' own lines are JSON with level and message."""
-    message, moment = messages.read(text), datetime.datetime.fromtimestamp(at / 10**9, datetime.UTC)
+    message, moment = lines.read(text), datetime.datetime.fromtimestamp(at / 10**9, datetime.UTC)
     return {"time": moment.isoformat(), "level": message.level, "text": message.text}
 
 

@@ -14,9 +14,9 @@ from typing import Final
 
 from automation.source import base_images
 from automation.source.base_images import IMAGE, Dependencies, Toolchain, checked, end, in_steps, with_version
-from automation.source.handler_files import GO_NAMES, InvalidManifest, text_of, within
+from automation.source.handler_code import GO_LISTENS, GO_PROGRAM
+from automation.source.handler_files import GO_NAMES, GO_TEXT, InvalidManifest, text_of, within
 from automation.source.languages import GO
-from automation.source.web_applications import GO_LISTENS, GO_PROGRAM
 from components.manifests.kaniko import OUTPUT_FOLDER
 from components.settings.builds import GO_PROXY
 
@@ -135,10 +135,6 @@ _VERSION: Final = re.compile(r"(?:go)?(\d+\.\d+)")
 
 _CONSTRAINT: Final = re.compile(r"^//go:build[ \t]+([^\r\n]+)", re.MULTILINE)
 _TRUE: Final = re.compile(r"linux|unix|amd64|arm64|gc|timetzdata|go1\.\d+")
-TEXT: Final = re.compile(
-    r'"(?:\\.|[^"\\\n])*"|`[^`]*`|\'(?:\\.|[^\'\\\n])+\'|//[^\n]*|/\*(?:.*?\*/|.*)', re.DOTALL
-)
-"""Strings and comments of Go."""
 _IMPORT: Final = re.compile(r'^import\b[^"(\n]*(?:"([^"\n]+)"|\(([^)]*)\))', re.MULTILINE)
 _IMPORTED: Final = re.compile(r'^[^"/\n]*"([^"\n]+)"', re.MULTILINE)
 _PACKAGE: Final = re.compile(r"^[ \t]*package[ \t]+([A-Za-z_][A-Za-z0-9_]*)", re.MULTILINE)
@@ -263,7 +259,9 @@ def program(code: Mapping[str, bytes], entry: str, named: str = "") -> GoProgram
         if path.endswith(".go") and posixpath.dirname(path) == folder and not path.endswith("_test.go")
     )
     texts = {path: text_of(code, path) for path in package_files}
-    sources = {path: TEXT.sub("", text) for path, text in texts.items() if path == entry or _is_built(text)}
+    sources = {
+        path: GO_TEXT.sub("", text) for path, text in texts.items() if path == entry or _is_built(text)
+    }
     imports = {path: imports_of(texts[path]) for path in sources}
     for path, found in imports.items():
         if any(one.startswith(_DURABLE_SDK) for one in found):
@@ -305,7 +303,7 @@ def _server(module: str, listening: Mapping[str, str], imports: Mapping[str, set
             return f'{serve}(nil)("", {found["server"]}.Handler)'
         return f"{serve}({found[0]})" if found["listens"] else found[0]
 
-    outside_texts = re.compile(f"{TEXT.pattern}|(?P<listens>{GO_LISTENS.pattern})", re.DOTALL)
+    outside_texts = re.compile(f"{GO_TEXT.pattern}|(?P<listens>{GO_LISTENS.pattern})", re.DOTALL)
     return GoProgram(
         handler=GO_PROGRAM,
         in_code=True,

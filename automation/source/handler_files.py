@@ -67,7 +67,7 @@ def within(name: str, said: str, remedy: str = "") -> str:
 
 
 def package_of(code: Mapping[str, bytes], path: str = "package.json") -> dict[str, Any]:
-    """Return a package.json; empty if it is missing, or invalid, which `nodejs_packages` reports."""
+    """Return a package.json; empty if it is missing, or invalid, which `nodejs_project` reports."""
     try:
         found = json_of(code, path) if path in code else {}
     except InvalidManifest:
@@ -109,6 +109,10 @@ _PYTHON_TEXT: Final = re.compile(
     r'''""".*?"""|\'\'\'.*?\'\'\'|"(?:\\.|[^"\\\n])*"|'(?:\\.|[^'\\\n])*'|#[^\n]*''', re.DOTALL
 )
 """Strings and comments of Python."""
+GO_TEXT: Final = re.compile(
+    r'"(?:\\.|[^"\\\n])*"|`[^`]*`|\'(?:\\.|[^\'\\\n])+\'|//[^\n]*|/\*(?:.*?\*/|.*)', re.DOTALL
+)
+"""Strings and comments of Go."""
 
 _BESIDE: Final = re.compile(
     r"""\..* | .*_test\.go

@@ -11,7 +11,7 @@ from pathlib import PurePosixPath
 from types import MappingProxyType
 from typing import Final
 
-from automation.source import base_images, handler_files, nodejs_packages, typescript, web_applications
+from automation.source import base_images, handler_code, handler_files, nodejs_project
 from automation.source.code import Code, held
 from components.manifests.function import OWN_SERVER, WEB
 
@@ -160,7 +160,7 @@ def detect(paths: Collection[str], language: str | None = None, named: str = "")
                 f"{named} is named as the handler, and {only.entry} has no {function}; add it there"
             )
         name = named.rpartition(".")[2]
-        is_web = name and web_applications.is_named(code, only.entry, name)
+        is_web = name and handler_code.is_application(code, only.entry, name)
         return replace(only, application=name) if is_web else only
     if found:
         raise UnknownLanguage(_ambiguous(found))
@@ -169,7 +169,9 @@ def detect(paths: Collection[str], language: str | None = None, named: str = "")
 
 def _application(code: Code, found: list[Detected], candidates: list[Language]) -> Detected | None:
     """Return the project's web application, unless one of the files found may have a handler."""
-    web = web_applications.find(code, [each.entry for each in found], [each.name for each in candidates])
+    web = handler_code.find_application(
+        code, [each.entry for each in found], [each.name for each in candidates]
+    )
     if web is None:
         return None
     language = LANGUAGES[web.language]
@@ -179,7 +181,7 @@ def _application(code: Code, found: list[Detected], candidates: list[Language]) 
 
 def _own_server(code: Code, candidates: list[Language]) -> Detected:
     """Return the project's own server, which is asked for whatever else it has. Raises UnknownLanguage."""
-    web = web_applications.own_server(code, [each.name for each in candidates])
+    web = handler_code.own_server(code, [each.name for each in candidates])
     if web is None:
         raise UnknownLanguage(
             f"{OWN_SERVER} is named as the handler, and nothing starts a server in Python or JavaScript; "
@@ -294,19 +296,19 @@ def _entry(code: Code, language: Language, function: str) -> str:
 def _is_compiled(code: Code, path: str, function: str) -> bool:
     """Return whether a source is what a script makes the project's main file of, or has no handler."""
     return path.endswith(handler_files.TYPESCRIPT) and (
-        bool(nodejs_packages.written(code)) or not handler_files.defines(code, path, function)
+        bool(nodejs_project.written(code)) or not handler_files.defines(code, path, function)
     )
 
 
 def _built(code: Code, entry: str, named: str) -> str:
     """Return the entry file, or the one that the project's own build is to write if no other can run."""
-    written = nodejs_packages.written(code, named)
+    written = nodejs_project.written(code, named)
     if not written or not entry:
         return written or entry
     is_handler = handler_files.exports(code.head(entry).decode("utf-8", "replace"))
-    runs = is_handler and not nodejs_packages.is_tool(code, entry) and typescript.is_plain(code, entry)
+    runs = is_handler and not nodejs_project.is_tool(code, entry) and nodejs_project.is_plain(code, entry)
     beside = not named and handler_files.defines(code, entry, handler_files.USUAL)
-    return entry if runs or (beside and nodejs_packages.is_library(code, written, entry)) else written
+    return entry if runs or (beside and nodejs_project.is_library(code, written, entry)) else written
 
 
 def _in_module(code: Code, function: str) -> str:

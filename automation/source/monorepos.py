@@ -20,7 +20,7 @@ from automation.source import python
 from automation.source.code import Code
 from automation.source.handler_files import SCRIPTS, InvalidManifest, is_beside, json_of, within
 from automation.source.languages import NODEJS, PYTHON, Language
-from automation.source.typescript import TYPES
+from automation.source.nodejs_project import TYPES
 
 FILE: Final = ".funcfolder"
 """Names the function's folder in one line."""

@@ -1,6 +1,6 @@
 """Builds functions in JavaScript and TypeScript: the handler's name and the Dockerfile. Pure.
 
-Packages are installed by the tool that wrote the lock (nodejs_packages.py), with the whole project in place.
+Packages are installed by the tool that wrote the lock (nodejs_project.py), with the whole project in place.
 If only manifests can affect the installation, it is a layer of its own before the code. Packages with install
 scripts are then installed again with the project in place, as on its author's machine. npm's hidden lock
 lists these packages; for other tools the build searches the installed packages.
@@ -24,18 +24,20 @@ from typing import Final, NamedTuple
 from automation.source import monorepos
 from automation.source.base_images import IMAGE, Dependencies, Toolchain, checked, end
 from automation.source.code import Code
-from automation.source.handler_files import TYPESCRIPT as SOURCES
-from automation.source.handler_files import InvalidManifest, package_of
-from automation.source.nodejs_packages import (
+from automation.source.handler_files import TYPESCRIPT, InvalidManifest, package_of
+from automation.source.nodejs_project import (
+    COMPILER,
     GROUPS,
+    TYPESCRIPT_COMPILER,
     Packages,
     has_build,
+    has_metadata,
+    is_plain,
     is_used,
     lacks_compiler,
     name_of,
     read,
 )
-from automation.source.typescript import COMPILER, TYPESCRIPT, has_metadata, is_plain
 from components.manifests.function import OWN_SERVER
 from components.settings.builds import INDEX_URL
 
@@ -83,9 +85,9 @@ def files(
     is_server = named == OWN_SERVER
     built = has_build(code) if is_server else made or is_used(code, entry)
     # Packages beside the function are imported by name, which a search in their sources could not follow.
-    beside = any(path.endswith(SOURCES) and not path.startswith(f"{folder}/") for path in whole if folder)
+    beside = any(path.endswith(TYPESCRIPT) and not path.startswith(f"{folder}/") for path in whole if folder)
     compiled = not (built or is_server) and (
-        not is_plain(code, entry, tools.base_image) or (beside and entry.endswith(SOURCES))
+        not is_plain(code, entry, tools.base_image) or (beside and entry.endswith(TYPESCRIPT))
     )
     handler = named or f"{_stem(entry) if made or compiled else _module(code, entry)}.handler"
     if not HANDLER.fullmatch(handler):
@@ -215,7 +217,7 @@ def _building(tools: Toolchain, entry: str, packages: Packages | None, folder: s
 def _compiling(tools: Toolchain, entry: str, *, metadata: bool) -> str:
     """Return the stage that compiles TypeScript. Its first layers are the same for all functions."""
     registry = f"--registry={mirror} " if (mirror := _mirror(tools)) else ""
-    packages = f"{COMPILER} {TYPESCRIPT}" if metadata else COMPILER
+    packages = f"{COMPILER} {TYPESCRIPT_COMPILER}" if metadata else COMPILER
     return (
         f"{_stage(tools)}WORKDIR /app/compiler\n"
         f"RUN npm install --no-package-lock --ignore-scripts {_NPM} {registry}{packages}\n"

@@ -37,20 +37,20 @@ def list_letters(given: Namespace, output: Output) -> None:
 def _print(service: Service, letters: list[dict[str, Any]], output: Output) -> list[str]:
     """Print letters, each with its failed call if that is among the latest; return these runs."""
     platform_code.use()
-    from automation.dead_letters import texts
+    from automation.dead_letters import views
 
-    known = {one["id"]: one for one in runs_of(service)} if any(map(texts.run_of, letters)) else {}
-    runs = [known.get(texts.run_of(one)) for one in letters]
+    known = {one["id"]: one for one in runs_of(service)} if any(map(views.run_of, letters)) else {}
+    runs = [known.get(views.run_of(one)) for one in letters]
     rows = [
         (
             one["id"][:12],
-            texts.function_of(one),
-            texts.title_of(one),
+            views.function_of(one),
+            views.title_of(one),
             run and run["id"][:RUN_CHARACTERS],
             age(one["kept_at"], terminal=output.out.isatty()),
             one["replays"],
             one["cause"],
-            why(run) if run else texts.WORDS.get(one["cause"], "").lower(),
+            why(run) if run else views.WORDS.get(one["cause"], "").lower(),
         )
         for one, run in zip(letters, runs, strict=True)
     ]
@@ -69,20 +69,20 @@ def _released(letter: Mapping[str, Any]) -> dict[str, Any]:
 def show(given: Namespace, output: Output) -> None:
     """Print a dead letter: what it is, why it was given up, its data, and its failed call."""
     platform_code.use()
-    from automation.dead_letters import texts
+    from automation.dead_letters import views
 
     with service_of(given) as service:
         found = service.get(path_of("api", "dlq", "letters", _whole(service, given)), **_place(given))
-        run = texts.run_of(found)[:RUN_CHARACTERS]
+        run = views.run_of(found)[:RUN_CHARACTERS]
         has_run = run and service.ask("GET", path_of("runs", run), accept=(404,)).status == 200
-    data, poison = texts.data_of(found), " --poison" if given.poison else ""
+    data, poison = views.data_of(found), " --poison" if given.poison else ""
     told = {
-        "function": texts.function_of(found),
-        "call": ", ".join(dict.fromkeys((texts.kind_of(found), texts.title_of(found)))),
+        "function": views.function_of(found),
+        "call": ", ".join(dict.fromkeys((views.kind_of(found), views.title_of(found)))),
         "given up": when(found["kept_at"], output),
         "replays": found["replays"] or None,
-        "why": f"{texts.WORDS.get(found['cause'], '').lower()} ({found['cause']})",
-        "answer": texts.error_of(found) or found["error_data"],
+        "why": f"{views.WORDS.get(found['cause'], '').lower()} ({found['cause']})",
+        "answer": views.error_of(found) or found["error_data"],
         "data": None if data is None else json.dumps(data, ensure_ascii=False),
         "run": run if has_run else None,
     }

@@ -294,7 +294,7 @@ def _mind_others(found: Mapping[str, Any], given: Namespace, name: str, output: 
 def _refuse_secrets(files: Mapping[str, Path]) -> None:
     """Raise CommandError for a token in clear text: the service refuses it too, but then it has been sent."""
     from automation.source.handler_files import InvalidManifest
-    from automation.source.nodejs_packages import refuse_secrets
+    from automation.source.nodejs_project import refuse_secrets
 
     settings = (".npmrc", ".yarnrc", ".yarnrc.yml")
     try:

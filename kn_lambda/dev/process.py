@@ -162,7 +162,7 @@ def _program(
     from automation.source import base_images, go, languages, monorepos, nodejs, python
     from automation.source.base_images import Toolchain
     from automation.source.code import held
-    from automation.source.handler_arguments import reads_envelope
+    from automation.source.handler_code import reads_envelope
     from automation.source.handler_files import InvalidManifest
 
     code = held({name: path.read_bytes() for name, path in files.items()})

@@ -15,7 +15,7 @@ _ENDS: Final = ("", *_SCRIPTS, ".json", *(f"/index{end}" for end in _SCRIPTS), f
 
 def add(needed: Needed, folder: Path, sources: Sequence[Path], above: Sequence[Path]) -> None:
     """Add the files that the function's sources import, and those that these do."""
-    from automation.source.typescript import IMPORT, TYPES
+    from automation.source.nodejs_project import IMPORT, TYPES
 
     queue, read = list(sources), functools.cache(settings_of)
     needed.settings |= dict.fromkeys(read(folder).files)

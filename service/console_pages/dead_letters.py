@@ -17,9 +17,9 @@ from typing import Any, Final
 from starlette.requests import Request
 from starlette.responses import Response
 
-from automation.dead_letters import texts
-from automation.dead_letters.filters import MAX_COUNT
+from automation.dead_letters import views
 from automation.dead_letters.letters import CAUSES, DeadLetterQueue
+from automation.dead_letters.views import MAX_COUNT
 from automation.errors import DependencyUnavailable, InvalidEvent, PlatformError, StackBusy
 from automation.functions.texts import with_subject
 from automation.runs.list import MAX_LIMIT, Query
@@ -80,7 +80,7 @@ class Failed:
 def rows_of(runs: Iterable[Json], letters: Iterable[Json]) -> list[Failed]:
     """Return letters, each with its failed call, then the calls without a letter."""
     failed = {one["id"]: one for one in runs}
-    pairs = ((failed.get(texts.run_of(one)), one) for one in letters)
+    pairs = ((failed.get(views.run_of(one)), one) for one in letters)
     rows = [Failed(run=with_subject(run, letter) if run else None, letter=letter) for run, letter in pairs]
     paired = {row.run["id"] for row in rows if row.run}
     return [*rows, *(Failed(run=one) for one in failed.values() if one["id"] not in paired)]
@@ -138,7 +138,7 @@ def endpoints(console: Console) -> list[Endpoint]:
         _, letter = _filter_of(request.path_params)
         where = _place(request.query_params)
         found = await DeadLetterRequests(console.letters, request).get(f"/letters/{letter}", place=where)
-        run = await console.automation.runs.find(texts.run_of(found)) if texts.run_of(found) else None
+        run = await console.automation.runs.find(views.run_of(found)) if views.run_of(found) else None
         # Only the page of a call that has failed offers what can be done with its letter.
         if run and (run.kind, run.state, run.has_event, run.next_try_at) == (CALL, FAILED, False, None):
             return redirect_to(f"/console/runs/{run.id}")

@@ -9,8 +9,7 @@ from typing import Final
 from automation.app import Automation
 from automation.errors import DependencyUnavailable, PlatformError
 from automation.events.model import FunctionId
-from automation.logs import messages
-from automation.logs.lines import SECOND, PodLine
+from automation.logs.lines import SECOND, PodLine, read
 from automation.logs.queries import Query
 from automation.runs.record import run_id
 from service.console_pages.shared_queries import Shared
@@ -102,7 +101,7 @@ class RecentLines:
 def line_of(function: FunctionId, line: PodLine) -> LogLine:
     """Return a line of a pod's log as pages show it."""
     at = datetime.datetime.fromtimestamp(line.at / SECOND, datetime.UTC)
-    said = messages.read(line.text)
+    said = read(line.text)
     return LogLine(
         at=f"{at:%H:%M:%S}",
         revision=line.revision,

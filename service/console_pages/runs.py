@@ -10,14 +10,13 @@ from starlette.requests import Request
 from starlette.responses import Response
 
 from automation.app import Automation
-from automation.dead_letters import texts
+from automation.dead_letters import views
 from automation.durable.runs import awaited_answer
 from automation.errors import PlatformError
 from automation.events.model import FunctionId
 from automation.functions.failures import grouped, message_of, place_of
 from automation.functions.texts import with_subject
-from automation.logs.lines import SECOND
-from automation.logs.messages import QUIET
+from automation.logs.lines import QUIET, SECOND
 from automation.runs.list import Query
 from automation.runs.record import ANSWERED, DURABLE, FAILED, JOB, RUNNING, WAITING, Run
 from console.run_steps import Times, tree
@@ -104,7 +103,7 @@ def endpoints(console: Console) -> list[Endpoint]:
             "message": message_of(run),
             "went_well": found.went_well,
             "reads": reads or letter is not None or found.went_well,
-            "data": texts.data_of(letter) if letter else run["data"],
+            "data": views.data_of(letter) if letter else run["data"],
             "throw_away": letter and dead_letters.address(letter["place"], "purge", letter=letter["id"]),
             "where": place_of(run),
             "same": next((one for one in grouped(runs) if one.kind == own.kind), own),

@@ -20,9 +20,9 @@ from urllib.parse import quote
 from starlette.requests import Request
 from starlette.responses import JSONResponse, Response
 
-from automation.dead_letters.filters import MAX_COUNT, Query, read
 from automation.dead_letters.letters import DeadLetterQueue, Message, inside
 from automation.dead_letters.replays import Admit, DeadLetterManager, NotAllowed, Report
+from automation.dead_letters.views import MAX_COUNT, Query, read
 from automation.errors import InvalidEvent
 from automation.events.http_binding import PREFIX, is_structured
 from automation.events.parser import CHANGING

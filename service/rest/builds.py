@@ -12,8 +12,8 @@ from starlette.responses import JSONResponse, Response
 
 from automation.app import Automation
 from automation.builds.archive import STATUSES, Entry
+from automation.builds.history import DEFAULT_LIMIT, MAX_LIMIT, Query
 from automation.builds.logs import Piece
-from automation.builds.queries import DEFAULT_LIMIT, MAX_LIMIT, Query
 from automation.events.field_readers import BUILD_ID, NAME, Syntax
 from service.cloudevents import Received, answer_body
 from service.errors import NotFound, StateConflict

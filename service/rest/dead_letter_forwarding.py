@@ -10,7 +10,7 @@ from urllib.parse import urlsplit
 from starlette.requests import Request
 from starlette.responses import Response
 
-from automation.adapters.broker import DeadLetterClient, DeadLetterResponse
+from automation.adapters.http import DeadLetterClient, DeadLetterResponse
 from automation.calls.calls import ProcessEnds
 from automation.dead_letters.letters import SUBSCRIBER_DOWN
 from automation.threads import BoundedExecutor

@@ -9,8 +9,7 @@ from starlette.responses import JSONResponse, Response
 from automation.app import Automation
 from automation.errors import InvalidEvent
 from automation.events.field_readers import ATTRIBUTE, Syntax
-from automation.provenance import attestations as envelope
-from automation.provenance.chains import hex_of
+from automation.provenance import PAYLOAD_TYPE, hex_of
 from service.errors import NotFound
 from service.rest.authorization import Endpoint
 from service.rest.builds import the_build
@@ -66,7 +65,7 @@ def endpoints(automation: Automation) -> list[Endpoint]:
 def _media_type(attestation: bytes) -> str:
     """Return the content type: a signed envelope, which begins with `payloadType`, or a plain statement."""
     signed = attestation.startswith(b'{"payloadType"')
-    return "application/vnd.dsse.envelope.v1+json" if signed else envelope.PAYLOAD_TYPE
+    return "application/vnd.dsse.envelope.v1+json" if signed else PAYLOAD_TYPE
 
 
 def _asked(asked: QueryParams) -> tuple[str, str]:

@@ -15,14 +15,14 @@ from starlette.responses import JSONResponse, Response
 from automation import long_messages
 from automation.app import Automation
 from automation.calls.messages import FAILS, as_entry, shown
-from automation.dead_letters import texts
+from automation.dead_letters import views
 from automation.errors import PlatformError
 from automation.events.field_readers import NAME, Syntax
 from automation.events.http_binding import STRUCTURED
 from automation.events.model import Invocation
 from automation.logs.lines import SECOND, PodLine, progress
 from automation.logs.queries import Query as LogQuery
-from automation.runs.kept_calls import Filter
+from automation.runs.calls import Filter
 from automation.runs.list import DEFAULT_LIMIT, MAX_LIMIT, Page, Query
 from automation.runs.record import DURABLE, JOB, RUNNING, SENT_AGAIN, WAITING, Run
 from service.errors import NotFound, StateConflict
@@ -80,7 +80,7 @@ def endpoints(
         found = await the_run(automation, request)
         told = await whole(automation, found)
         letter = await run_events.letter_of(letters, request, found)
-        return JSONResponse({**told, "data": texts.data_of(letter)} if letter else told)
+        return JSONResponse({**told, "data": views.data_of(letter)} if letter else told)
 
     async def retry(request: Request) -> Response:
         found = await the_run(automation, request)

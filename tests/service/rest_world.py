@@ -5,8 +5,8 @@ import contextlib
 
 import uvicorn
 
-from automation.adapters.metrics import PrometheusHistory
-from automation.builds.queries import Builds
+from automation.adapters.observability import PrometheusHistory
+from automation.builds.history import Builds
 from components.settings.approval_rules import GateSettings
 from components.settings.functions import FunctionSettings
 from service.app import create_app

@@ -12,7 +12,7 @@ import time
 
 import pytest
 
-from automation.adapters.identity_provider import keys_of
+from automation.adapters.http import keys_of
 from automation.errors import DependencyUnavailable
 from service import identity
 from service.errors import NotIdentified, Unauthorized

@@ -10,10 +10,9 @@ import pytest
 
 from automation.events.configuration import Configuration
 from automation.functions.pods import KEPT_CALLS
-from automation.logs.lines import PodReader
+from automation.logs.sources import PodReader
 from automation.runs import calls
-from automation.runs.calls import Call, PodCalls
-from automation.runs.kept_calls import Filter
+from automation.runs.calls import Call, Filter, PodCalls
 from automation.runs.list import Query
 from automation.runs.record import FAILED, Cause, Entry, milliseconds
 from components.manifests.kept_calls import Keeping

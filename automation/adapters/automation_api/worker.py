@@ -226,7 +226,7 @@ EVENT, DONE, FAILED, BROKEN = "event", "done", "failed", "broken"
 """Messages from the worker: any number of events, then one of the others."""
 
 
-# Worker process that carries out orders, one after the other. `__main__` starts it.
+# Worker process that carries out orders, one after the other. `_Process` starts it.
 #
 # The Automation API runs an inline program in the process that calls it, with side effects. After a failed
 # update its event loop and thread stay for good. It changes the SDK's log levels for the whole process.
@@ -343,7 +343,7 @@ class _Process:
         self._connection, theirs = Pipe()
         with theirs:
             self._process = subprocess.Popen(
-                [sys.executable, "-m", __package__, str(theirs.fileno())],
+                [sys.executable, "-c", f"from {__name__} import main; main({theirs.fileno()})"],
                 stdin=subprocess.DEVNULL,
                 pass_fds=[theirs.fileno()],
                 env={**inherited_environment(), "PYTHONPATH": _import_path()},

@@ -6,9 +6,8 @@ from functools import partial
 
 import pytest
 
-from automation.adapters import broker, http_proxy
-from automation.adapters.broker import DeadLetterClient, HttpDeadLetterSink, HttpFunctions, HttpSink
-from automation.adapters.identity_provider import keys_of
+from automation.adapters import http
+from automation.adapters.http import DeadLetterClient, HttpDeadLetterSink, HttpFunctions, HttpSink, keys_of
 from automation.calls.messages import MAX_ANSWER_BYTES, CallBrokenOff, ResponseWithheld
 from automation.errors import DependencyUnavailable
 from automation.outbox.cloudevents import Message
@@ -47,9 +46,9 @@ def test_a_refusal_of_an_event_or_a_letter_is_for_good_unless_a_retry_may_help(
 
 
 def test_a_scheduler_that_fails_five_times_is_left_alone_for_a_minute(server, closed, monkeypatch):
-    monkeypatch.setattr(broker, "Breaker", partial(Breaker, clock=lambda: times[len(tries)]))
+    monkeypatch.setattr(http, "Breaker", partial(Breaker, clock=lambda: times[len(tries)]))
     times, tries, server.handler = (*[0.0] * 8, 59.9, 60.0), [], lambda _: Answer(503)
-    webhook = broker.scheduler_sink(settings(delivery=DeliverySettings(scheduler_uri=server.url)))
+    webhook = http.scheduler_sink(settings(delivery=DeliverySettings(scheduler_uri=server.url)))
     closed(webhook.sink)
     for _ in times:
         with pytest.raises(DependencyUnavailable):
@@ -139,7 +138,7 @@ def test_a_response_that_does_not_begin_or_does_not_end_within_the_time_limit_is
 def test_a_function_is_reached_if_something_behind_its_gateway_takes_the_request(
     how, why, faults, closed, monkeypatch
 ):
-    monkeypatch.setattr(broker, "_LOOK", 30 if why else 0.2)
+    monkeypatch.setattr(http, "_LOOK", 30 if why else 0.2)
     faults.fail("GET", "/health", how(faults))
     said = closed(gateway(faults.url)).obstacle(NAME)
     assert (bool(said), why in said) == (bool(why), True)
@@ -174,5 +173,5 @@ def test_keys_are_fetched_through_the_environments_proxy_unless_the_host_is_exce
         monkeypatch.setenv("no_proxy", "near.example.com")
         with refused("403", DependencyUnavailable):
             keys_of("https://accounts.example.com")
-    with http_proxy.pool("https://near.example.com") as pool:
+    with http.proxied_pool("https://near.example.com") as pool:
         assert (asked, pool.proxy) == ([("accounts.example.com:443", "Basic YW5uOnBhc3M=")], None)

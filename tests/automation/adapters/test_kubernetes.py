@@ -16,7 +16,7 @@ from automation.adapters.kubernetes import (
     KubernetesSubscriptions,
     KubernetesTaskTurns,
 )
-from automation.adapters.metrics import PodMetrics
+from automation.adapters.observability import PodMetrics
 from automation.calls.subscribers import Said
 from automation.errors import DependencyUnavailable
 from automation.events.model import FunctionId

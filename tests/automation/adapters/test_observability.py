@@ -10,10 +10,10 @@ import time
 
 import pytest
 
-from automation.adapters import loki, metrics
-from automation.adapters.metrics import PrometheusCalls, PrometheusHistory
+from automation.adapters import observability
+from automation.adapters.observability import PrometheusCalls, PrometheusHistory
 from automation.errors import DependencyUnavailable
-from automation.logs.kept import HOUR, MINUTE
+from automation.logs.sources import HOUR, MINUTE
 from automation.rollouts import Calls
 from components.manifests.function import METRICS_PATH
 from components.settings.functions import FunctionSettings
@@ -46,7 +46,7 @@ def loki_with(server, closed, monkeypatch):
             return result(*({"stream": {"pod": pod}, "values": values[pod]} for pod in values))
 
         server.handler, functions = answer, FunctionSettings(loki_uri=server.url, **options)
-        return closed(loki.Loki(settings(functions=functions, loki_login_file=login)))
+        return closed(observability.Loki(settings(functions=functions, loki_login_file=login)))
 
     monkeypatch.setattr(time, "time_ns", lambda: HOUR)
     return make
@@ -56,7 +56,7 @@ def loki_with(server, closed, monkeypatch):
 def test_lines_of_all_pods_are_in_order_over_all_pages_wherever_loki_has_the_pod(
     is_label, loki_with, server, monkeypatch
 ):
-    monkeypatch.setattr(loki, "PAGE", 4)
+    monkeypatch.setattr(observability, "PAGE", 4)
     lines = [(1 + number // 3, f"{POD}{number % 2}", f"line {number:02}") for number in range(20)]
     other = (5, "lambda-tp1-parser1-more-00001-deployment-a", "of another function")
     found = list(loki_with([*lines, other], is_label).lines(FUNCTION, 2, 0))
@@ -91,7 +91,7 @@ def test_loki_gets_a_tenant_and_a_login_and_its_errors_are_in_the_message(
 )
 def test_metrics_are_read_at_the_port_and_path_in_a_pods_annotations(annotations, place):
     pod = {"metadata": {"annotations": annotations}, "status": {"podIP": "127.1.2.3"}}
-    assert metrics.address(pod) == f"http://127.1.2.3:{place}"
+    assert observability.address(pod) == f"http://127.1.2.3:{place}"
 
 
 def test_the_calls_of_a_revision_are_counted_with_the_failed_ones_or_the_error_is_told(

@@ -7,8 +7,8 @@ import pytest
 from automation.background import log_collector
 from automation.background.log_collector import TURN, FunctionLogCollector
 from automation.errors import DependencyUnavailable
-from automation.logs import lines
-from automation.logs.kept import KeptLogs
+from automation.logs import sources
+from automation.logs.sources import KeptLogs
 from automation.runs.list import Query, RunStore
 from tests.automation.conftest import Clock
 from tests.automation.fakes import BEGAN, Pods, stamp
@@ -79,7 +79,7 @@ def test_lines_of_a_running_pod_are_stored_together_once_the_first_is_old_enough
 
 
 def test_lines_of_a_burst_are_all_stored_in_one_round(world, monkeypatch):
-    monkeypatch.setattr(lines, "PIECE_BYTES", 200)
+    monkeypatch.setattr(sources, "PIECE_BYTES", 200)
     monkeypatch.setattr(log_collector, "ROUND_CHARACTERS", 300)
     for number in range(200):
         world.write("a", 1 + number / 100, f"line {number}")

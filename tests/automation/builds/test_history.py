@@ -8,9 +8,9 @@ from types import SimpleNamespace
 
 import pytest
 
-from automation.builds import archive, recorder
+from automation.builds import archive, history
+from automation.builds.history import BuildQueries, Query
 from automation.builds.kept_code import CodeArchive
-from automation.builds.queries import BuildQueries, Query
 from automation.errors import DependencyUnavailable, RevisionNotFound
 from automation.events.configuration import Configuration
 from automation.events.model import FunctionId
@@ -188,7 +188,7 @@ STEPS = {"wait for pod": (-60, -42), "run kaniko": (-42, -2), "report": (-2, 0)}
     never_ran=(RUNNING, worlds.failed(duration_seconds=5.0, reason="image_pull"), {}),
 )
 def test_spans_exist_for_steps_with_known_times(build, event, steps):
-    found = [(one.name, one.began, one.ended) for one in recorder.build_steps(build, event, NOW)]
+    found = [(one.name, one.began, one.ended) for one in history.build_steps(build, event, NOW)]
     assert found == [(name, *map(at, times)) for name, times in steps.items()]
 
 
@@ -198,7 +198,7 @@ def spans(before, after, event=None):
         return f"below {name}"
 
     found, states = [], (replace(worlds.building(), build=one) for one in (before, after))
-    recorder.record_spans(SimpleNamespace(past=past), *states, event, NOW)
+    history.record_spans(SimpleNamespace(past=past), *states, event, NOW)
     return found
 
 

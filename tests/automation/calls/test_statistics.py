@@ -7,7 +7,7 @@ from unittest.mock import Mock
 
 import pytest
 
-from automation.adapters.metrics import durations
+from automation.adapters.observability import durations
 from automation.calls import statistics
 from automation.calls.statistics import CallCounter, CallStatistics, Instance, quantile
 from automation.errors import DependencyUnavailable

@@ -12,7 +12,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from automation.dead_letters import filters, letters, texts
+from automation.dead_letters import letters, views
 from automation.dead_letters.letters import CAUSES, Visit, receive
 from automation.dead_letters.local_folder import FolderLetters, FolderSessions, FolderSettings, refused_event
 from automation.dead_letters.replays import DeadLetterManager, Rules
@@ -39,11 +39,11 @@ def kept(letter, now=NOW):
 
 
 def described(letter, now=NOW):
-    return filters.describe(kept(letter, now), most_replays=3)
+    return views.describe(kept(letter, now), most_replays=3)
 
 
 def replayed(letter):
-    return filters.replay(kept(letter), described(letter))
+    return views.replay(kept(letter), described(letter))
 
 
 @given(
@@ -181,9 +181,7 @@ def test_causes_have_count_period_types_and_subjects():
     causes, subjects = letters.Causes(), [f"acme/f{number % 7}" for number in range(9)]
     for number, subject in enumerate(subjects):
         causes.add(described(binary(knativeerrorcode="504", subject=subject), at(number)))
-    causes.add(
-        filters.describe(replace(kept(binary(knativeerrorcode="400")), timestamp=None), most_replays=3)
-    )
+    causes.add(views.describe(replace(kept(binary(knativeerrorcode="400")), timestamp=None), most_replays=3))
 
     timeout, invalid = causes.documents()
 
@@ -210,17 +208,17 @@ def test_causes_have_count_period_types_and_subjects():
     ],
 )
 def test_letters_are_chosen_by_their_attributes_and_age(fields, is_meant):
-    assert filters.read(fields, count=1).matches(described(binary()), at(3600)) is is_meant
+    assert views.read(fields, count=1).matches(described(binary()), at(3600)) is is_meant
 
 
 def test_a_filter_takes_any_known_cause_and_all_mistakes_of_a_request_are_told_at_once():
     for cause in (*CAUSES, "time*"):
-        assert filters.read({"filter": f"cause={cause}"}, count=1).wanted == {"cause": cause}
+        assert views.read({"filter": f"cause={cause}"}, count=1).wanted == {"cause": cause}
     with pytest.raises(InvalidEvent) as unknown:
-        filters.read({"filter": "cause=timout"}, count=1)
+        views.read({"filter": "cause=timout"}, count=1)
     with pytest.raises(InvalidEvent) as many:
-        filters.read(
-            {"filter": "colour=red", "maxAge": "soon", "count": filters.MAX_COUNT + 1, "limit": 5}, count=1
+        views.read(
+            {"filter": "colour=red", "maxAge": "soon", "count": views.MAX_COUNT + 1, "limit": 5}, count=1
         )
 
     assert "allowed: subscriber_down" in unknown.value.details[0]
@@ -331,7 +329,7 @@ CALL = {"function": "shop/prices", "type": "order.paid", "subject": None, "run_i
 
 
 def test_causes_all_have_a_text():
-    assert set(texts.WORDS) == set(CAUSES)
+    assert set(views.WORDS) == set(CAUSES)
 
 
 @pytest.mark.parametrize(
@@ -348,7 +346,7 @@ def test_causes_all_have_a_text():
 def test_a_letter_is_named_as_its_sender_knows_it(letter, function, title):
     letter = {"type": "network.notifi.lambda.parser.start", "subject": "prices", **letter}
 
-    assert (texts.function_of(letter), texts.title_of(letter)) == (function, title)
+    assert (views.function_of(letter), views.title_of(letter)) == (function, title)
 
 
 @pytest.mark.parametrize(
@@ -365,4 +363,4 @@ def test_a_letter_is_named_as_its_sender_knows_it(letter, function, title):
     ],
 )
 def test_data_is_what_the_handler_got(letter, data):
-    assert texts.data_of(letter) == data
+    assert views.data_of(letter) == data

@@ -7,9 +7,9 @@ import pytest
 from automation.errors import DependencyUnavailable
 from automation.events.model import FunctionId
 from automation.logs import queries
-from automation.logs.kept import HOUR, MINUTE, KeptLogs
 from automation.logs.lines import SECOND, PodLine
 from automation.logs.queries import CorrelatedLogs
+from automation.logs.sources import HOUR, MINUTE, KeptLogs
 from tests.automation.fakes import BEGAN, Pods
 from tests.automation.memory import MemoryObjects
 from tests.automation.runs.test_failed_calls import told

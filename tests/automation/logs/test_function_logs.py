@@ -8,7 +8,7 @@ import pytest
 
 from automation.builds.logs import MAX_LINE_BYTES
 from automation.errors import DependencyUnavailable
-from automation.logs import lines, queries
+from automation.logs import queries, sources
 from automation.logs.lines import PodLine
 from automation.logs.queries import FunctionLog, Query
 from tests.automation import worlds
@@ -97,7 +97,7 @@ def test_the_last_lines_of_a_restarted_container_come_first(pods):
 
 
 def test_the_last_lines_of_a_restarted_container_are_read_in_full(pods, monkeypatch):
-    monkeypatch.setattr(lines, "PIECE_BYTES", 200)
+    monkeypatch.setattr(sources, "PIECE_BYTES", 200)
     said = [f"frame {number}" for number in range(60)]
     for number, text in enumerate(said):
         pods.write("a", 1 + number / 100, text)
@@ -137,7 +137,7 @@ def test_lines_are_chosen_by_tail_and_revision(pods):
 
 
 def test_lines_beyond_one_read_are_complete_and_in_order(pods, monkeypatch):
-    monkeypatch.setattr(lines, "PIECE_BYTES", 200)
+    monkeypatch.setattr(sources, "PIECE_BYTES", 200)
     written = [(pod, number) for number in range(60) for pod in "ab"]
     for pod, number in written:
         # Sixty lines in one second are far more than one piece.

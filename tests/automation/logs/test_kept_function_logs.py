@@ -5,8 +5,8 @@ import time
 
 import pytest
 
-from automation.logs.kept import HOUR, SPAN, KeptLogs
 from automation.logs.lines import SECOND, PodLine
+from automation.logs.sources import HOUR, SPAN, KeptLogs
 from tests.automation.memory import MemoryObjects
 from tests.automation.worlds import FUNCTION
 

@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from automation.logs.messages import read
+from automation.logs.lines import read
 
 IDS = {"third_party_id": "shop", "parser_id": "orders", "service": {"name": "f"}, "logger": "function"}
 EVENT = {"source": "shop", "id": "e-1", "type": "order.paid", "subject": "17"}

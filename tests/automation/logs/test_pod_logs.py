@@ -2,8 +2,8 @@
 
 import pytest
 
-from automation.logs import lines
-from automation.logs.lines import PodReader, restarts_of
+from automation.logs import sources
+from automation.logs.sources import PodReader, restarts_of
 
 
 class Logs:
@@ -39,7 +39,7 @@ def test_the_last_lines_before_a_restart_come_first():
 
 
 def test_a_line_that_was_cut_off_is_read_again(monkeypatch):
-    monkeypatch.setattr(lines, "PIECE_BYTES", 30)
+    monkeypatch.setattr(sources, "PIECE_BYTES", 30)
     reader = PodReader(Logs((1, "first"), (2, "second")), "pod", 1, 0)
 
     assert texts(reader) == (["first"], True)

@@ -9,11 +9,11 @@ from cryptography.exceptions import InvalidSignature
 from cryptography.hazmat.primitives.asymmetric import ec, ed25519
 from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat
 
+from automation import provenance
 from automation.errors import DependencyUnavailable
 from automation.events.scan_policy import Finding, Scan
 from automation.functions import record
 from automation.functions.state import Reuse
-from automation.provenance import attestations, chains, recorder
 from components.settings.scan import ScanSettings
 from tests.automation import worlds
 from tests.automation.conftest import CODE, DIGEST
@@ -88,16 +88,16 @@ async def test_chains_of_a_rollback_and_of_an_image_built_elsewhere_outlive_thei
 
 
 async def test_a_chain_of_an_earlier_version_has_gaps_and_a_search_finds_a_limited_number(world):
-    state, store = record.loads(record.dumps(worlds.grown())), recorder.ProvenanceStore(world.archive)
-    found = chains.of_revision(state, 3)
+    state, store = record.loads(record.dumps(worlds.grown())), provenance.ProvenanceStore(world.archive)
+    found = provenance.of_revision(state, 3)
     assert (found["event"], found["source"]["location"], found["image"]["uri"]) == (
         None,
         None,
         state.deployment.image,
     )
-    for one in (replace(state.deployment, number=number) for number in range(recorder.MAX_FOUND + 1)):
-        store.put_chain(chains.of(state, one), one)
-    assert len(store.by_digest(DIGEST)) == recorder.MAX_FOUND
+    for one in (replace(state.deployment, number=number) for number in range(provenance.MAX_FOUND + 1)):
+        store.put_chain(provenance.chain_of(state, one), one)
+    assert len(store.by_digest(DIGEST)) == provenance.MAX_FOUND
 
 
 async def test_what_could_not_be_stored_is_stored_with_the_repeated_event(world):
@@ -134,11 +134,9 @@ async def test_a_statement_has_event_code_and_job_of_the_image(world):
 
 
 def test_an_image_with_replaced_code_is_attested_as_derived_from_its_base():
-    builder = attestations.Builder(
-        environment="dev", namespace="ns", executor_image="k:1", context_bucket="c"
-    )
+    builder = provenance.Builder(environment="dev", namespace="ns", executor_image="k:1", context_bucket="c")
     build, reuse = replace(worlds.build(), digest=DIGEST), Reuse(image=f"r.test/f@{OTHER}", by_service=True)
-    told = attestations.of(worlds.FUNCTION, build, builder, reuse)["predicate"]["buildDefinition"]
+    told = provenance.statement_of(worlds.FUNCTION, build, builder, reuse)["predicate"]["buildDefinition"]
     assert told["buildType"] == "https://build.notifi.network/code-layer/v1"
     assert told["internalParameters"].keys() == {"namespace", "build_id", "handler"}
     assert told["resolvedDependencies"][1] == {
@@ -160,7 +158,7 @@ def pem(key):
 
 async def test_a_statement_is_signed_as_dsse_says_and_its_changes_are_detected(make_world, tmp_path):
     """The example is that of secure-systems-lab/dsse, protocol.md, "Test Vectors"."""
-    covered = attestations.pre_authentication
+    covered = provenance.pre_authentication
     assert (
         covered("http://example.com/HelloWorld", b"hello world")
         == b"DSSEv1 29 http://example.com/HelloWorld 11 hello world"
@@ -193,7 +191,7 @@ async def test_a_key_that_cannot_be_used_stops_no_rollout_and_is_told_with_the_r
     with refused(
         "openssl genpkey -algorithm ed25519" if text and b"KEY" in text else "…", DependencyUnavailable
     ):
-        attestations.FileSigner(tmp_path / "key.pem").sign(b"")
+        provenance.FileSigner(tmp_path / "key.pem").sign(b"")
 
 
 SBOM = json.dumps({"bomFormat": "CycloneDX", "specVersion": "1.6", "components": []}, indent=2).encode()
@@ -234,5 +232,5 @@ async def test_a_build_without_a_scan_or_a_valid_sbom_has_none_and_the_function_
 
 def test_an_sbom_is_limited_in_size():
     with refused("longer than", ValueError):
-        recorder.read_sbom(endless := MemoryStream(b" " * 2**20 for _ in range(1000)))
+        provenance.read_sbom(endless := MemoryStream(b" " * 2**20 for _ in range(1000)))
     assert endless.closed

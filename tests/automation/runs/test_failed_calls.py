@@ -4,8 +4,7 @@ import datetime
 import json
 from dataclasses import replace
 
-from automation.logs.lines import MAX_LINES, SECOND, PodLine
-from automation.logs.messages import read
+from automation.logs.lines import MAX_LINES, SECOND, PodLine, read
 from automation.runs.list import MAX_ALIKE, MAX_RECORDED, FailedCalls, OpenEvents, fewer
 from tests.automation.worlds import FUNCTION, NOW, at
 

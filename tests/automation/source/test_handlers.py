@@ -8,7 +8,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from automation.builds import preparation
-from automation.source import handler_arguments, handler_files, languages
+from automation.source import handler_code, handler_files, languages
 from automation.source.languages import LANGUAGES, UnknownLanguage, detect
 from runtimes.python.wrapper.handlers import FALLBACK_FUNCTIONS
 from tests.automation.source.projects import JS, PY, code, context
@@ -316,14 +316,14 @@ def test_a_named_handler_is_an_application_if_its_code_says_so(named, name):
 )
 def test_a_handler_is_refused_where_there_is_no_doubt_that_it_cannot_be_called(entry, text, problem):
     with refused(problem and f"{entry} …{problem}… `"):
-        handler_arguments.refuse_arguments(code({entry: text}), entry, "a.handler")
+        handler_code.refuse_arguments(code({entry: text}), entry, "a.handler")
 
 
 def test_the_wrappers_look_for_the_same_functions():
     """A handler that only a wrapper knows would be refused."""
     script = (Path(__file__).parents[3] / "runtimes/nodejs/wrapper/handlers.js").read_text()
-    assert handler_arguments.PYTHON == FALLBACK_FUNCTIONS
-    assert f"const FALLBACKS = {list(handler_arguments.NODEJS)};" in script
+    assert handler_code.PYTHON == FALLBACK_FUNCTIONS
+    assert f"const FALLBACKS = {list(handler_code.NODEJS)};" in script
 
 
 @cases(
@@ -347,4 +347,4 @@ def test_the_wrappers_look_for_the_same_functions():
     ("a.go", "package a\n\nfunc handler(event Event) string { return event.source }", False),
 )
 def test_a_handler_that_reads_the_events_attributes_is_told_from_one_that_reads_data(entry, text, reads):
-    assert handler_arguments.reads_envelope(code({entry: text}), entry, "a.handler") is reads
+    assert handler_code.reads_envelope(code({entry: text}), entry, "a.handler") is reads

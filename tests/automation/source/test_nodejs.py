@@ -4,7 +4,7 @@ import json
 import re
 from dataclasses import replace
 
-from automation.source import nodejs, typescript
+from automation.source import nodejs, nodejs_project
 from automation.source.base_images import Toolchain
 from automation.source.languages import detect
 from tests.automation.source.projects import JS, code, context, in_order
@@ -324,7 +324,7 @@ def test_typescript_that_node_cannot_run_is_compiled_in_a_build_stage(line, othe
 
 @cases(("node:20-slim", False), ("node:22.17", False), ("node:22.18", True), ("node:22", True), ("own", True))
 def test_typescript_is_always_compiled_for_older_versions_of_node(image, plain):
-    assert typescript.is_plain(code(SOURCE), "src/index.ts", image) is plain
+    assert nodejs_project.is_plain(code(SOURCE), "src/index.ts", image) is plain
 
 
 @cases(True, False)

@@ -7,7 +7,7 @@ import subprocess
 
 import pytest
 
-from automation.source.typescript import COMPILER, TYPESCRIPT
+from automation.source.nodejs_project import COMPILER, TYPESCRIPT_COMPILER
 from tests.runtimes.conftest import npm, write
 from tests.runtimes.toolchains import ROOT
 
@@ -192,4 +192,4 @@ export const handler = () => [types, Object.keys(new Order(new Shop('a')))];
 """
     files = {**FILES, "src/index.ts": source, "tsconfig.json": json.dumps({"compilerOptions": settings})}
 
-    assert build(files, TYPESCRIPT).started().send({}).result == [["Shop"], ["shop"]]
+    assert build(files, TYPESCRIPT_COMPILER).started().send({}).result == [["Shop"], ["shop"]]

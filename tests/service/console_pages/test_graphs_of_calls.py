@@ -10,7 +10,7 @@ from xml.etree import ElementTree
 
 import pytest
 
-from automation.adapters import metrics as adapter
+from automation.adapters import observability as adapter
 from automation.calls import statistics
 from tests.service.clients import eventually
 from tests.service.console_world import HOSTILE, shows, words

@@ -6,7 +6,7 @@ import re
 
 import pytest
 
-from automation.adapters import metrics
+from automation.adapters import observability
 from components.manifests.observability import objectives
 from components.manifests.observability.dashboards.panels import LOKI
 from components.manifests.observability.prometheus_rules import alerts, groups
@@ -146,7 +146,7 @@ def test_an_hour_of_calls_is_recorded_in_full(promtool, instances, number):
 
 def test_an_hour_of_the_consoles_list_has_each_call_once(promtool):
     """Two hours, one after the other: an instance that stays, and one that comes for five calls."""
-    query = metrics.day_query(SCOPE.namespace)
+    query = observability.day_query(SCOPE.namespace)
     hours = [(query, minute, {f"{{{CALLS}}}": number}) for minute, number in ((60, 60), (120, 65))]
     promtool([objectives.calls_rule(SCOPE)], evaluated(calls("0+1x120", "_x70 5 5 stale"), *hours))
 
@@ -171,7 +171,7 @@ def test_one_question_of_the_console_tells_of_a_minute(promtool):
     given = {
         f'knative_lambda_function_{name},{OURS},function="f"}}': values for name, values in series.items()
     }
-    query = metrics.query(SCOPE.namespace, "f")
+    query = observability.query(SCOPE.namespace, "f")
     asked = [
         (query, at, {f'{{series="{name}"}}': told[name] for name in told}) for at, told in minutes.items()
     ]

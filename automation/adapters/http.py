@@ -1,10 +1,11 @@
-"""Events and calls by HTTP: to the Broker, to the scheduler, to functions and to the sink of dead letters."""
+"""Clients by HTTP: of the Broker, the scheduler, functions, dead letters and the identity provider."""
 
+import json
 import time
 from collections.abc import Mapping
 from dataclasses import dataclass
-from typing import Final
-from urllib.parse import urlsplit
+from typing import Any, Final
+from urllib.parse import unquote, urlsplit
 
 import urllib3
 from urllib3.exceptions import ConnectTimeoutError, HTTPError, ReadTimeoutError
@@ -27,7 +28,9 @@ from automation.outbox.sent_events import OutboxConfig
 from automation.outbox.sinks import BROKER_POLICY, Breaker, EventRefused, GuardedSink, Sinks
 from automation.settings import AutomationSettings
 from components.manifests.function import HEALTH
+from components.settings import identity
 from kubernetes_client.http import Connections
+from kubernetes_client.proxies import proxy_for
 
 # Sends events to the Broker, and reports to the scheduler: HTTP POST, over kept-alive connections.
 
@@ -244,3 +247,54 @@ def _reachable(url: str) -> tuple[str, str]:
         return url, parts.netloc
     port = f":{parts.port}" if parts.port else ""
     return parts._replace(netloc=f"127.0.0.1{port}").geturl(), parts.netloc
+
+
+# Connections to servers that may be outside of the cluster: through the proxy that the environment names.
+
+
+def proxied_pool(url: str, **options: Any) -> urllib3.PoolManager:
+    """Return connections for a URL and those that its server names."""
+    try:
+        proxy = proxy_for(url, None)
+    except ValueError:  # One of another kind, such as SOCKS: there may be a direct way as well.
+        proxy = None
+    if not proxy:
+        return urllib3.PoolManager(**options)
+    login = urllib3.util.parse_url(proxy).auth
+    headers = urllib3.make_headers(proxy_basic_auth=unquote(login)) if login else None
+    return urllib3.ProxyManager(proxy, proxy_headers=headers, **options)
+
+
+# Fetches the signing keys of an identity provider, by OpenID Connect Discovery 1.0.
+
+IDENTITY_SECONDS: Final = 2.5
+"""Maximum wait for each of the two responses: a user waits for a page meanwhile."""
+_SHOWN: Final = 200
+
+
+def keys_of(issuer: str) -> dict[str, Any]:
+    """Return an issuer's JSON Web Key Set (RFC 7517). Raises DependencyUnavailable."""
+    try:
+        # Used once an hour, so no connection is kept.
+        with proxied_pool(issuer, timeout=urllib3.Timeout(total=IDENTITY_SECONDS), retries=False) as pool:
+            about = _document(pool, f"{issuer.rstrip('/')}/.well-known/openid-configuration")
+            if about.get("issuer") != issuer:
+                raise ValueError(
+                    f"it calls itself {about.get('issuer')}; set IDENTITY_ISSUER to exactly that"
+                )
+            return _document(pool, str(about.get("jwks_uri")))
+    except (HTTPError, ValueError) as error:
+        why = str(error)[:_SHOWN]
+        raise DependencyUnavailable(f"the identity provider does not tell its keys: {why}") from error
+
+
+def _document(pool: urllib3.PoolManager, url: str) -> dict[str, Any]:
+    if not identity.is_trusted(url):
+        raise ValueError(f"{url} is no https URL")
+    answer = pool.request("GET", url, redirect=False)
+    if answer.status != 200:
+        raise ValueError(f"{url} answers with status {answer.status}")
+    found = json.loads(answer.data)
+    if not isinstance(found, dict):
+        raise ValueError(f"{url} holds no JSON object")
+    return found

@@ -1,0 +1,278 @@
+"""Where the lines of functions' logs are read: in their pods, and in the bucket that keeps them."""
+
+import bisect
+import datetime
+import gzip
+import time
+from collections.abc import Iterator, Mapping, Sequence
+from itertools import groupby, takewhile
+from typing import Any, Final, NamedTuple, Protocol, Self
+
+from automation.builds.logs import Lines
+from automation.events.model import FunctionId
+from automation.functions.pods import KEPT_CALLS
+from automation.functions.state import FunctionState
+from automation.logs.lines import SECOND, PodLine
+from automation.ports import Objects
+from components.manifests.function import NUMBER
+
+# Reads the log of a pod, piece by piece and over restarts of its container.
+
+PIECE_BYTES: Final = 256 * 1024
+"""Limit for the first reading."""
+FAST_BYTES: Final = 2 * 1024 * 1024
+"""Highest limit for a log that is read on and on: for each reading nodes begin at its beginning."""
+BURST_BYTES: Final = 16 * 1024 * 1024
+"""Highest limit, for pods that write much in one second: logs can only be requested from whole seconds."""
+
+_REVISION: Final = "serving.knative.dev/revision"
+_TAILS: Final = 8
+_CALLS_END: Final = f"{KEPT_CALLS}\n".encode()
+
+Json = Mapping[str, Any]
+
+
+class PodLogs(Protocol):
+    """Logs of functions' pods. Every method but `close` raises DependencyUnavailable."""
+
+    def pods(self, function: FunctionId | None, address: str = "") -> Sequence[Json]:
+        """Return the pods of a function, or of all, as Kubernetes manifests; the one that has an address."""
+
+    def read(self, pod: str, *, since: int, tail: int, limit: int, previous: bool) -> bytes:
+        """Return the first `limit` bytes of the log of a pod's function, each line with its time in front.
+
+        `since` is in seconds since 1970, `tail` the number of last lines; 0 means all. `previous` reads the
+        container before the last restart. The result is empty if there is no such container.
+        """
+
+    def close(self) -> None:
+        """Release connections."""
+
+
+class PodReader:
+    """Read position in a pod's log; it begins after the time `last`, in nanoseconds since 1970."""
+
+    def __init__(self, logs: PodLogs, name: str, revision: int | None, last: int) -> None:
+        self._logs = logs
+        self._name = name
+        self.revision = revision
+        self.last = last
+        self._restarts = 0
+        self._limit = PIECE_BYTES
+        self._lines = Lines()
+        self.kept_calls: list[str] = []
+        """What the last reading had of `KEPT_CALLS`, which is not among its lines."""
+
+    def read(self, restarts: int, tail: int = 0) -> tuple[list[PodLine], bool]:
+        """Return the next lines, and whether there are more already. Raises DependencyUnavailable.
+
+        `restarts` is the present number of the container's restarts.
+        """
+        found: list[PodLine] = []
+        self.kept_calls = []
+        if restarts > self._restarts and self._read(found, tail, previous=True):
+            return found, True
+        self._restarts = restarts
+        return found, self._read(found, tail)
+
+    def _read(self, found: list[PodLine], tail: int, *, previous: bool = False) -> bool:
+        limit, before = self._limit, self.last
+        asked = tail
+        for _ in range(_TAILS):  # lines with calls do not count among the last ones
+            data = self._logs.read(
+                self._name, since=before // SECOND, tail=asked, limit=limit, previous=previous
+            )
+            needed = tail + data.count(_CALLS_END)
+            if not 0 < data.count(b"\n") == asked < needed:
+                break
+            asked = needed
+        for at, text in _stamped(data):
+            if at > before:
+                self.last = max(self.last, at)
+                lines = self._lines.feed(self._without_calls(text) if text.endswith(_CALLS_END) else text)
+                found += [PodLine(at, self._name, self.revision, line.text) for line in lines]
+        full = len(data) >= limit
+        if not full:
+            self._limit = PIECE_BYTES
+        elif self.last > before:
+            self._limit = max(limit, min(2 * limit, FAST_BYTES))
+        elif limit < BURST_BYTES:
+            self._limit = 2 * limit
+        else:
+            self._limit, self.last = PIECE_BYTES, (before // SECOND + 1) * SECOND
+        return full
+
+    def _without_calls(self, line: bytes) -> bytes:
+        """Take the calls out of a line, and return what the function has printed before them."""
+        printed, _, calls = line.removesuffix(_CALLS_END).rpartition(b'{"calls":"')
+        self.kept_calls.append(calls.decode("utf-8", "replace"))
+        return printed and printed + b"\n"
+
+
+def restarts_of(pod: Json) -> int:
+    """Return the number of restarts of a pod's container."""
+    status = pod.get("status", {})
+    statuses = [*(status.get("containerStatuses") or ()), *(status.get("initContainerStatuses") or ())]
+    return max((one["restartCount"] for one in statuses), default=0)
+
+
+def revision_of(state: FunctionState, pod: Json) -> int | None:
+    """Return the deployment number of a pod."""
+    number = pod["metadata"].get("annotations", {}).get(NUMBER)  # of a run's pod
+    return int(number) if number else revision_named(state, pod["metadata"]["labels"].get(_REVISION))
+
+
+def revision_named(state: FunctionState, name: str | None) -> int | None:
+    """Return the deployment number of a Knative revision; one that was never ready is the newest."""
+    newest = state.deployment
+    if newest is None:
+        return None
+    known = (one.number for one in (newest, *state.previous) if one.revision and one.revision == name)
+    return next(known, None if newest.revision else newest.number)
+
+
+def _stamped(data: bytes) -> Iterator[tuple[int, bytes]]:
+    """Yield complete lines with their times; an incomplete last line is left for the next read."""
+    for line in data.split(b"\n")[:-1]:
+        stamp, _, text = line.partition(b" ")
+        yield _nanoseconds(stamp.decode()), text + b"\n"
+
+
+def _nanoseconds(stamp: str) -> int:
+    """Return an RFC 3339 time, with any number of decimals, in nanoseconds since 1970."""
+    moment = datetime.datetime.fromisoformat(stamp)
+    fraction = stamp.partition(".")[2].rstrip("Z").partition("+")[0].partition("-")[0]
+    return int(moment.replace(microsecond=0).timestamp()) * SECOND + int(fraction.ljust(9, "0") or 0)
+
+
+# Keeps the lines of functions' logs in a bucket, whose lifecycle deletes them.
+#
+#     logs/{third party}/{parser}/{time of the last line}/{of the first}/{revision}/{pod}     compressed lines
+#
+# Times are in nanoseconds, so that a listing from a time on has all lines since then. Each object holds lines
+# of one pod that are at most SPAN apart: a reader can put those of several pods in order as it goes.
+
+FOLDER: Final = "logs/"
+SPAN: Final = 300 * SECOND
+MINUTE: Final = 60 * SECOND
+HOUR: Final = 60 * MINUTE
+DAY: Final = 24 * HOUR
+UNKEPT_SECONDS: Final = 120
+"""Age of a line from which on it is kept, unless its storage is away."""
+_ENOUGH: Final = 50
+"""Objects after which an earlier time is not tried for the last lines: each has up to minutes of a pod."""
+_UNKNOWN: Final = 0
+
+
+class KeptLines(Protocol):
+    """Lines of pods that may be gone."""
+
+    def lines(self, function: FunctionId, since: int, tail: int) -> Iterator[PodLine]:
+        """Yield a function's lines after a time in nanoseconds, in their order; the last `tail`, 0: all.
+
+        Raises DependencyUnavailable.
+        """
+
+    def holding(self, function: FunctionId, text: str, since: int, until: int) -> Iterator[Sequence[PodLine]]:
+        """Yield lines between two times that were kept with others that hold a text, the latest ones first.
+
+        Lines of a piece are in their order. Some pieces are empty, so that a caller may stop.
+
+        Raises DependencyUnavailable.
+        """
+
+
+class CollectedLogs(KeptLines, Protocol):
+    """Lines that another system collects."""
+
+    def close(self) -> None:
+        """Release connections."""
+
+
+class _Chunk(NamedTuple):
+    last: int
+    first: int
+    revision: int | None
+    pod: str
+    key: str
+
+    @classmethod
+    def of(cls, key: str) -> Self:
+        last, first, revision, pod = key.split("/")[-4:]
+        return cls(int(last), int(first), int(revision) or None, pod, key)
+
+
+class KeptLogs:
+    """See KeptLines."""
+
+    def __init__(self, objects: Objects) -> None:
+        self._objects = objects
+
+    def put(self, function: FunctionId, lines: Sequence[PodLine]) -> None:
+        """Store lines of one pod, in their order. Raises DependencyUnavailable."""
+        for (_, revision), group in groupby(lines, lambda line: (line.at // SPAN, line.revision)):
+            part = list(group)
+            place = f"{part[-1].at:020d}/{part[0].at:020d}/{revision or _UNKNOWN}/{part[0].pod}"
+            text = "".join(f"{line.at} {line.text}\n" for line in part)
+            body = gzip.compress(text.encode("utf-8", "replace"), 6, mtime=0)
+            self._objects.put(_folder(function) + place, body, "application/gzip")
+
+    def lines(self, function: FunctionId, since: int, tail: int) -> Iterator[PodLine]:
+        """See KeptLines."""
+        if tail:
+            yield from self._last(function, since, tail)
+            return
+        held: list[PodLine] = []
+        for chunk in self._chunks(function, since):
+            held.sort(key=_place)
+            complete = bisect.bisect_right(held, chunk.last - SPAN, key=lambda line: line.at)
+            yield from held[:complete]
+            held = held[complete:] + [line for line in self._read(chunk) if line.at > since]
+        yield from sorted(held, key=_place)
+
+    def holding(self, function: FunctionId, text: str, since: int, until: int) -> Iterator[Sequence[PodLine]]:
+        """See KeptLines. The object before one with the text has the beginnings of its calls."""
+        begun = set[str]()
+        chunks = takewhile(lambda chunk: chunk.last < until + SPAN, self._chunks(function, since))
+        for chunk in reversed(list(chunks)):
+            lines = [line for line in self._read(chunk) if since < line.at < until]
+            holds = any(text in line.text for line in lines)
+            yield lines if holds or chunk.pod in begun else ()
+            (begun.add if holds else begun.discard)(chunk.pod)
+
+    def ends(self, function: FunctionId, since: int) -> dict[str, int]:
+        """Return the time of the last kept line by pod, of those with any since a time.
+
+        Raises DependencyUnavailable.
+        """
+        return {chunk.pod: chunk.last for chunk in self._chunks(function, since)}
+
+    def _last(self, function: FunctionId, since: int, count: int) -> list[PodLine]:
+        now, found = time.time_ns(), list[PodLine]()
+        for back in (HOUR, DAY, now):  # a listing begins with the oldest, and most readers want the newest
+            chunks = list(self._chunks(function, max(since, now - back)))
+            if len(chunks) >= _ENOUGH or now - back <= since:
+                break
+        for chunk in reversed(chunks):
+            if len(found) >= count and chunk.last < found[-count].at:
+                break
+            found = sorted([*(line for line in self._read(chunk) if line.at > since), *found], key=_place)
+        return found[-count:]
+
+    def _chunks(self, function: FunctionId, since: int) -> Iterator[_Chunk]:
+        folder = _folder(function)
+        return map(_Chunk.of, self._objects.keys(folder, after=f"{folder}{max(0, since):020d}"))
+
+    def _read(self, chunk: _Chunk) -> Iterator[PodLine]:
+        text = gzip.decompress(self._objects.get(chunk.key) or gzip.compress(b"")).decode()
+        for line in text.split("\n")[:-1]:
+            at, _, said = line.partition(" ")
+            yield PodLine(int(at), chunk.pod, chunk.revision, said)
+
+
+def _place(line: PodLine) -> tuple[int, str]:
+    return line.at, line.pod
+
+
+def _folder(function: FunctionId) -> str:
+    return f"{FOLDER}{function.third_party_id}/{function.parser_id}/"
