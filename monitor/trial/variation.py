@@ -5,10 +5,11 @@ only once it was seen often enough, since a false alarm costs more trust than a 
 """
 
 import datetime
+import functools
 import json
 import re
 from collections import defaultdict
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from typing import Any, TypeGuard
 
 SECONDS = 30.0
@@ -18,6 +19,7 @@ _ROOM = 3
 _ENOUGH = 12
 """Different words from which on their lengths, their case and their beginning count."""
 _TIME = re.compile(r"\d{4}-\d\d-\d\d[T ]\d\d:\d\d(?::\d\d(?:[.,]\d+)?)?(?:Z|[+-]\d\d:?\d\d)?")
+_SORTED = json.JSONEncoder(sort_keys=True)
 _WORD = re.compile(rf"{_TIME.pattern}|[A-Za-z0-9]+|.", re.DOTALL)
 
 
@@ -26,18 +28,21 @@ class Variation:
 
     def __init__(self, pairs: Sequence[tuple[Any, Any]]) -> None:
         self._types = {_type(each) for pair in pairs for each in pair}
-        self._steps = [one - other for one, other in pairs if _is_number(one) and _is_number(other)]
+        steps = [one - other for one, other in pairs if _is_number(one) and _is_number(other)]
+        self._steps = min(steps, default=0), max(steps, default=0)
         texts = [tuple(map(_WORD.findall, pair)) for pair in pairs if all(isinstance(x, str) for x in pair)]
         self._is_free = any(len(one) != len(other) for one, other in texts)
-        self._lengths = [len(each) for pair in pairs for each in pair if isinstance(each, str)]
-        self._words = defaultdict[tuple[int, int], set[str]](set)
-        """What varied in texts of some number of words, by that number and the word's position."""
+        lengths = [len(each) for pair in pairs for each in pair if isinstance(each, str)]
+        self._lengths = min(lengths, default=0), max(lengths, default=0)
+        seen = defaultdict[tuple[int, int], set[str]](set)
         self._seconds = SECONDS
         for one, other in (pair for pair in texts if len(pair[0]) == len(pair[1])):
             for at, both in enumerate(zip(one, other, strict=True)):
                 if both[0] != both[1]:
-                    self._words[len(one), at].update(both)
+                    seen[len(one), at].update(both)
                     self._seconds = max(self._seconds, _ROOM * (_apart(*both) or 0))
+        self._words = {place: _likeness(words) for place, words in seen.items()}
+        """What varied in texts of some number of words, by that number and the word's position."""
         own, others = ({text_of(each) for each in side} for side in zip(*pairs, strict=True))
         self.is_choice = 2 * len(own & others) >= len(others)
         """Whether both processes take their values from the same few."""
@@ -51,35 +56,41 @@ class Variation:
         return self._allows_text(old, new) if isinstance(old, str) and isinstance(new, str) else True
 
     def _allows_number(self, old: float, new: float) -> bool:
-        step = max(map(abs, self._steps), default=0)
+        step = max(map(abs, self._steps))
         if abs(new - old) <= _ROOM * step or is_clock(old, new):
             return True
         # One process may always be ahead, as with its id or age. Then only a nearly fixed number tells.
-        is_chance = min(self._steps, default=0) < 0 < max(self._steps, default=0)
+        is_chance = self._steps[0] < 0 < self._steps[1]
         return not (is_chance or _unit(old) or (1000 * step < abs(old) < 10 * abs(new - old)))
 
     def _allows_text(self, old: str, new: str) -> bool:
         before, after = _WORD.findall(old), _WORD.findall(new)
         if self._is_free:  # as base64 and sentences of chance are
-            return min(self._lengths) // 2 <= len(new) <= 2 * max(self._lengths)
+            return self._lengths[0] // 2 <= len(new) <= 2 * self._lengths[1]
         return len(before) == len(after) and all(
-            one == other or self._allows_word(one, other, self._words[len(before), at])
+            one == other or self._allows_word(one, other, (len(before), at))
             for at, (one, other) in enumerate(zip(before, after, strict=True))
         )
 
-    def _allows_word(self, old: str, new: str, seen: set[str]) -> bool:
+    def _allows_word(self, old: str, new: str, place: tuple[int, int]) -> bool:
         if _TIME.fullmatch(old):
             apart = _apart(old, new)
             return apart is not None and apart <= self._seconds
-        if len(seen) < _ENOUGH:
-            return bool(seen)
-        lengths, beginnings, letters = set(map(len, seen)), {one[0] for one in seen}, "".join(seen)
-        return (
-            min(lengths) <= len(new) <= max(lengths)
-            and (len(beginnings) > 1 or new[0] in beginnings)
-            and not (letters.islower() and new != new.lower())
-            and not (letters.isupper() and new != new.upper())
-        )
+        return place in self._words and self._words[place](new)
+
+
+def _likeness(seen: set[str]) -> Callable[[str], bool]:
+    """Return the test whether a word is like these. They are looked through once: each try adds two."""
+    if len(seen) < _ENOUGH:
+        return lambda word: True
+    lengths, beginnings, letters = set(map(len, seen)), {one[0] for one in seen}, "".join(seen)
+    is_lower, is_upper = letters.islower(), letters.isupper()
+    return lambda word: (
+        min(lengths) <= len(word) <= max(lengths)
+        and (len(beginnings) > 1 or word[0] in beginnings)
+        and not (is_lower and word != word.lower())
+        and not (is_upper and word != word.upper())
+    )
 
 
 def is_clock(old: Any, new: Any) -> bool:
@@ -92,7 +103,7 @@ def is_clock(old: Any, new: Any) -> bool:
 
 def text_of(value: Any) -> str:
     """Return a text by which values can be counted and sorted."""
-    return json.dumps(value, sort_keys=True)
+    return _SORTED.encode(value)
 
 
 def _unit(number: float) -> float:
@@ -100,6 +111,7 @@ def _unit(number: float) -> float:
     return next((unit for unit in (1, 1e3, 1e6, 1e9) if 1.5e9 < number / unit < 3e9), 0)
 
 
+@functools.lru_cache(maxsize=16_384)  # each round of a trial judges all tries again
 def _apart(one: str, other: str) -> float | None:
     """Return the seconds between two times that are written alike, but for fractions; else None."""
     if not (_TIME.fullmatch(one) and _TIME.fullmatch(other)):
