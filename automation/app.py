@@ -8,7 +8,7 @@ from dataclasses import replace
 from functools import partial
 from typing import Any, Final, cast
 
-from automation import carry_out, pending_plans, planning, provenance
+from automation import carry_out, pending_plans, planning
 from automation.adapters.kubernetes import DRIFT
 from automation.background.checks import Dependencies
 from automation.background.drift import DriftChecker, Restorer
@@ -106,7 +106,7 @@ class Automation:
         self.code = CodeArchive(parts.store, self.state, settings)
         self.ends = ProcessEnds(parts.pod_logs.pods)
         self.event_ways = CorrelatedLogs(parts.pod_logs, lines, parts.directory)
-        self.evidence = ProvenanceQueries(parts.ledger, self.provenance)
+        self.evidence = ProvenanceQueries(parts.objects, self.state)
         self.function_logs = FunctionLogs(parts.pod_logs, self.state, lines)
         self.runs = Runs(parts.runs)
         self.troubles = Troubles(
@@ -179,10 +179,6 @@ class Automation:
     def state(self, function: FunctionId) -> FunctionState:
         """Return the recorded state of a function; an unknown one is absent. Raises PlatformError."""
         return records.read(self.parts.stacks, function).state
-
-    def provenance(self, function: FunctionId, revision: int) -> dict[str, Any] | None:
-        """Return the provenance of a revision; None if it is not recorded. Raises PlatformError."""
-        return provenance.of_revision(self.state(function), revision)
 
     @property
     def outbox(self) -> Outbox | None:

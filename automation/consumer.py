@@ -16,10 +16,11 @@ import itertools
 import logging
 import random
 import time
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Awaitable, Callable, Iterator, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
-from typing import Any, Final, ParamSpec, Protocol, TypeVar
+from functools import partial
+from typing import Any, Final, NamedTuple, Protocol, TypeVar
 from urllib.parse import quote, urljoin
 
 import urllib3
@@ -30,8 +31,6 @@ from automation.dead_letters.letters import (
     REJECTED,
     Letter,
     Letters,
-    LettersFull,
-    LettersUnavailable,
     Message,
     explanations,
     inside,
@@ -147,7 +146,7 @@ class Ingress:
 
     async def take(self, event: Letter) -> None:
         """Return once the event is stored, or no queue accepts its type. Raises DependencyUnavailable."""
-        message = published(event, datetime.datetime.now(datetime.UTC))
+        message = published(event, _now())
         key = message.routing_key.encode()[:255].decode(errors="ignore")
         try:
             await self._link.publish(amqp(message), self._exchange, key, mandatory=False)
@@ -233,7 +232,6 @@ DEAD: Final = "dead_lettered"
 DROPPED: Final = "dropped"
 """Accepted by its receiver; stored as a dead letter; without a receiver."""
 
-_Given = ParamSpec("_Given")
 _T = TypeVar("_T")
 
 logger = logging.getLogger(__name__)
@@ -257,8 +255,7 @@ class DispatcherConfig:
     """An event that fails again after this many replays is poison."""
 
 
-@dataclass(frozen=True)
-class SubscriberResponse:
+class SubscriberResponse(NamedTuple):
     """Response of a subscriber; status 0 means none, for the reason in `body`."""
 
     status: int
@@ -289,13 +286,9 @@ class Dispatcher:
         # The default pool has a thread for each CPU and four more: fewer than events under way.
         self._threads = ThreadPoolExecutor(route.prefetch)
         self._ending = asyncio.Event()
-        self._consuming = False
-        self._under_way: set[asyncio.Task[None]] = set()
-
-    @property
-    def consuming(self) -> bool:
+        self.consuming = False
         """Whether RabbitMQ sends events at the moment."""
-        return self._consuming
+        self._under_way: set[asyncio.Task[None]] = set()
 
     @property
     def under_way(self) -> int:
@@ -336,10 +329,10 @@ class Dispatcher:
             queue = await channel.get_queue(self._route.queue, ensure=True)
             tag = await queue.consume(self._take)
             logger.info("taking events from %s", self._route.queue)
-            self._consuming = True
+            self.consuming = True
             waits = [asyncio.create_task(event.wait()) for event in (closed, self._ending)]
             await asyncio.wait(waits, return_when=asyncio.FIRST_COMPLETED)
-            self._consuming = False
+            self.consuming = False
             for task in waits:
                 task.cancel()
             if closed.is_set():
@@ -382,7 +375,9 @@ class Dispatcher:
         if is_taken := 200 <= answer.status < 300:
             await self._publish_reply(answer)
         else:
-            await self._dead_letter(message, destination, answer)
+            # Until the letter is stored the event stays unacknowledged.
+            letter = await self._letter(message, destination, answer)
+            await self._patiently("a dead letter cannot be kept", lambda: self._letters.put(letter))
         outcome = DELIVERED if is_taken else DEAD
         self._counts.count_delivery(destination.receiver, outcome, time.monotonic() - began)
 
@@ -424,26 +419,11 @@ class Dispatcher:
         for wait in self._waits():
             try:
                 await self._replies.publish(amqp(replied), exchange, key, mandatory=False)
+                return
             except FAILURES as error:
                 logger.warning("a reply cannot be published yet: %s", repr(error))
                 await self._replies.drop()
                 await asyncio.sleep(wait)
-            else:
-                return
-
-    async def _dead_letter(
-        self, message: Message, destination: Destination, answer: SubscriberResponse
-    ) -> None:
-        """Return once the dead letter is stored; until then the event stays unacknowledged."""
-        letter = await self._letter(message, destination, answer)
-        for wait in self._waits():
-            try:
-                await self._letters.put(letter)
-            except (LettersFull, LettersUnavailable) as error:
-                logger.warning("a dead letter cannot be kept yet: %s", error.message)
-                await asyncio.sleep(wait)
-            else:
-                return
 
     async def _letter(
         self, message: Message, destination: Destination, answer: SubscriberResponse
@@ -461,15 +441,18 @@ class Dispatcher:
         route = self._route
         return keep(letter, retries=route.retries, most_replays=route.most_replays, now=_now())
 
-    async def _read(
-        self, message: Message, function: Callable[_Given, _T], *given: _Given.args, **named: _Given.kwargs
-    ) -> _T:
-        """Return a function's result for a message; retry while a dependency is unavailable."""
+    async def _read(self, message: Message, function: Callable[..., _T], *given: Any) -> _T:
+        """Return a function's result for a message, which may be long."""
+        read = partial(long_messages.run, len(message.body), function, *given)
+        return await self._patiently("an event cannot be read", read)
+
+    async def _patiently(self, what: str, do: Callable[[], Awaitable[_T]]) -> _T:
+        """Do something, again and again while a dependency is unavailable."""
         for wait in self._waits():
             try:
-                return await long_messages.run(len(message.body), function, *given, **named)
+                return await do()
             except DependencyUnavailable as error:
-                logger.warning("an event cannot be read yet: %s", error.message)
+                logger.warning("%s yet: %s", what, error.message)
                 await asyncio.sleep(wait)
         raise AssertionError("the waits have no end")
 

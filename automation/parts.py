@@ -8,7 +8,6 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 from typing import Final, Protocol
 
-from automation import provenance
 from automation.background.checks import Topology
 from automation.builds.archive import Archive, BuiltImages
 from automation.builds.history import BuildRecorder, UpdateObserver
@@ -30,7 +29,7 @@ from automation.outbox.sinks import EventSink
 from automation.pending_plans import ApprovalGates, PendingPlans
 from automation.periodic_tasks import ScanCursor
 from automation.ports import BuildObserver, DeploymentEngine, Destination, LiveLogs, Objects, SourceStore
-from automation.provenance import ProvenanceStore
+from automation.provenance import ProvenanceRecorder
 from automation.rollouts import CallCounts, FunctionTriggers, RolloutObserver, ServiceObserver
 from automation.runs.calls import KeptCalls
 from automation.runs.list import RunStore
@@ -106,7 +105,6 @@ class Parts:
     gates: ApprovalGates = field(init=False)
     kept_calls: KeptCalls = field(init=False)
     kept_code: KeptCode = field(init=False)
-    ledger: ProvenanceStore = field(init=False)
     observers: tuple[UpdateObserver, ...] = field(init=False)
     """Those who keep something of each update."""
     open_runs: OpenRuns = field(init=False)
@@ -127,7 +125,6 @@ class Parts:
         self.plans = PendingPlans(objects, self.stacks, clock)
         self.gates = ApprovalGates(settings.gates, self.plans)
         self.kept_code = KeptCode(self.store, settings)
-        self.ledger = ProvenanceStore(self.archive)
         self.open_runs = OpenRuns(objects)
         self.runs = RunStore(objects, clock)
         self.kept_calls = KeptCalls(
@@ -142,7 +139,7 @@ class Parts:
         self.rollouts = RolloutObserver(self.services, self.triggers, self.functions.obstacle)
         self.observers = (
             BuildRecorder(self.archive, self.build_logs, clock),
-            provenance.create(self.ledger, self.build_logs, settings),
+            ProvenanceRecorder(self.archive, self.build_logs, settings),
             self.kept_code,
             self.kept_calls,
             self.built_images,

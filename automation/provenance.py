@@ -1,6 +1,7 @@
 """Where revisions come from: their chains of event, code, Job and update, attestations and SBOMs."""
 
 import base64
+import contextlib
 import datetime
 import hashlib
 import json
@@ -8,18 +9,16 @@ import logging
 import re
 import time
 from collections.abc import Callable, Iterator, Mapping
-from dataclasses import dataclass
 from itertools import islice
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
-from automation.builds import archive
 from automation.builds.archive import Archive, Entry
 from automation.errors import DependencyUnavailable, PlatformError
 from automation.events.model import Event, FunctionId
 from automation.events.scan_policy import COMPLETE
 from automation.functions.state import Build, Deployment, FunctionState, Reuse
-from automation.ports import ByteStream, LiveLogs
+from automation.ports import ByteStream, LiveLogs, Objects
 from automation.settings import AutomationSettings
 from automation.threads import BoundedExecutor
 
@@ -80,13 +79,6 @@ def chain_of(state: FunctionState, deployment: Deployment) -> dict[str, Any]:
     }
 
 
-def newest(before: FunctionState, after: FunctionState) -> Deployment | None:
-    """Return the deployment that a change added; None if it added none."""
-    old, new = before.deployment, after.deployment
-    is_known = old and new and (old.number, old.deployed_at) == (new.number, new.deployed_at)
-    return None if is_known else new
-
-
 def chain_keys(chain: dict[str, Any], deployment: Deployment) -> Iterator[str]:
     """Yield the keys of a chain: one for each known digest and event."""
     moment = int(deployment.deployed_at.timestamp() * 1000)
@@ -117,11 +109,6 @@ def by_event(event_id: str) -> str:
     return f"{FOLDER}event/{hashlib.sha256(event_id.encode()).hexdigest()}/"
 
 
-def dump_chain(chain: dict[str, Any]) -> bytes:
-    """Return the chain as JSON text."""
-    return json.dumps(chain, separators=(",", ":")).encode()
-
-
 # The provenance of a build as an in-toto Statement v1 with a SLSA Provenance v1 predicate.
 #
 # Formats: in-toto/attestation, spec/v1/statement.md and spec/v1/resource_descriptor.md; slsa.dev,
@@ -140,30 +127,11 @@ CONTEXT_DIGEST: Final = "contextHash"
 """Our own digest: SHA-256 of all paths and contents of a context, not of its archive's bytes."""
 
 
-@dataclass(frozen=True, kw_only=True)
-class Builder:
-    """Fields of a statement that are the same for all builds of an environment."""
-
-    environment: str
-    namespace: str
-    executor_image: str
-    context_bucket: str
-
-    @property
-    def id(self) -> str:
-        """URI of the builder: the automation service of an environment."""
-        return f"{BUILDER}/{self.environment}/{self.namespace}"
-
-
 def statement_of(
-    function: FunctionId, build: Build, builder: Builder, reuse: Reuse | None = None
-) -> dict[str, Any] | None:
-    """Return the statement about a build's image; None if its digest is unknown.
-
-    `reuse` says how an earlier image was reused; None: it was built.
-    """
-    if not build.digest:
-        return None
+    function: FunctionId, build: Build, settings: AutomationSettings, reuse: Reuse | None
+) -> dict[str, Any]:
+    """Return the statement about a build's image; `reuse` says how an earlier one was reused, if it was."""
+    builder = f"{BUILDER}/{settings.environment}/{settings.namespace}"
     return {
         "_type": STATEMENT,
         "subject": [
@@ -174,18 +142,15 @@ def statement_of(
         ],
         "predicateType": PREDICATE,
         "predicate": {
-            "buildDefinition": _definition(function, build, builder, reuse),
-            "runDetails": {"builder": {"id": builder.id}, "metadata": _metadata(build)},
+            "buildDefinition": _definition(function, build, settings, reuse),
+            "runDetails": {"builder": {"id": builder}, "metadata": _metadata(build)},
         },
     }
 
 
-def dump_statement(statement: dict[str, Any]) -> bytes:
-    """Return the statement as JSON text; equal statements give equal texts."""
-    return json.dumps(statement, separators=(",", ":"), sort_keys=True).encode()
-
-
-def _definition(function: FunctionId, build: Build, builder: Builder, reuse: Reuse | None) -> dict[str, Any]:
+def _definition(
+    function: FunctionId, build: Build, settings: AutomationSettings, reuse: Reuse | None
+) -> dict[str, Any]:
     asked = {
         "event": {"id": build.cause, "source": build.cause_source} if build.cause else None,
         "third_party_id": function.third_party_id,
@@ -196,10 +161,10 @@ def _definition(function: FunctionId, build: Build, builder: Builder, reuse: Reu
     }
     made_by = {
         "job": "" if reuse and reuse.by_service else build.job_name,
-        "namespace": builder.namespace,
+        "namespace": settings.namespace,
         "build_id": build.build_id,
         "handler": build.handler,
-        "executor_image": "" if reuse else builder.executor_image,
+        "executor_image": "" if reuse else settings.build.executor_image,
     }
     return {
         "buildType": REUSE_TYPE if reuse else BUILD_TYPE,
@@ -208,7 +173,7 @@ def _definition(function: FunctionId, build: Build, builder: Builder, reuse: Reu
         "resolvedDependencies": [
             {
                 "name": "context",
-                "uri": f"s3://{builder.context_bucket}/{build.context_key}",
+                "uri": f"s3://{settings.context_bucket}/{build.context_key}",
                 "digest": {CONTEXT_DIGEST: build.content_hash},
             },
             *([_reused(reuse.image)] if reuse else []),
@@ -234,10 +199,6 @@ def _timestamp(moment: datetime.datetime) -> str:
     return moment.astimezone(datetime.UTC).isoformat(timespec="seconds").replace("+00:00", "Z")
 
 
-if TYPE_CHECKING:
-    from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
-
-
 # Signed statements: DSSE envelopes with one Ed25519 signature.
 #
 # Format: secure-systems-lab/dsse, protocol.md and envelope.md, v1.0.2. The signature covers `DSSEv1 {length
@@ -247,13 +208,30 @@ PAYLOAD_TYPE: Final = "application/vnd.in-toto+json"
 """Payload type of in-toto statements (in-toto/attestation, spec/v1/envelope.md)."""
 
 
-def sealed(body: bytes, signer: "FileSigner") -> bytes:
-    """Return a statement in a signed envelope, as JSON text."""
-    signature = signer.sign(pre_authentication(PAYLOAD_TYPE, body))
+def sealed(body: bytes, key_file: Path) -> bytes:
+    """Return a statement in a signed envelope, as JSON text. Raises DependencyUnavailable.
+
+    The file has an Ed25519 key, as unencrypted PKCS #8 in PEM. It is read each time, so that it can be
+    replaced.
+    """
+    # Imported here because loading it takes time, and only signing needs it.
+    from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
+    from cryptography.hazmat.primitives.serialization import load_pem_private_key
+
+    try:
+        key = load_pem_private_key(key_file.read_bytes(), password=None)
+    except (OSError, ValueError, TypeError) as error:
+        raise DependencyUnavailable(f"{key_file} cannot be read as a PEM private key: {error}") from error
+    if not isinstance(key, Ed25519PrivateKey):
+        raise DependencyUnavailable(
+            f"{key_file} holds a key of another kind; make one by `openssl genpkey -algorithm ed25519`"
+        )
+    signature = key.sign(pre_authentication(PAYLOAD_TYPE, body))
+    hint = hashlib.sha256(key.public_key().public_bytes_raw()).hexdigest()  # for verifiers; it is not signed
     envelope = {
         "payloadType": PAYLOAD_TYPE,
         "payload": base64.b64encode(body).decode(),
-        "signatures": [{"keyid": signer.key_id, "sig": base64.b64encode(signature).decode()}],
+        "signatures": [{"keyid": hint, "sig": base64.b64encode(signature).decode()}],
     }
     return json.dumps(envelope, separators=(",", ":")).encode()
 
@@ -262,109 +240,6 @@ def pre_authentication(payload_type: str, body: bytes) -> bytes:
     """Return the bytes that a signature covers; lengths are in bytes."""
     kind = payload_type.encode()
     return b"DSSEv1 %d %s %d %s" % (len(kind), kind, len(body), body)
-
-
-class FileSigner:
-    """An Ed25519 key in a PEM file, as unencrypted PKCS #8.
-
-    The file is read for each signature, so that it can be replaced. `sign` raises DependencyUnavailable if
-    the file is missing or holds anything else.
-    """
-
-    def __init__(self, path: Path) -> None:
-        self._path = path
-
-    @property
-    def key_id(self) -> str:
-        """An unsigned hint for verifiers: SHA-256 of the public key's 32 bytes, in hex."""
-        return hashlib.sha256(self._key().public_key().public_bytes_raw()).hexdigest()
-
-    def sign(self, data: bytes) -> bytes:
-        """Return the signature."""
-        return self._key().sign(data)
-
-    def _key(self) -> "Ed25519PrivateKey":
-        # Imported here because loading it takes time, and only signing needs it.
-        from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
-        from cryptography.hazmat.primitives.serialization import load_pem_private_key
-
-        try:
-            key = load_pem_private_key(self._path.read_bytes(), password=None)
-        except (OSError, ValueError, TypeError) as error:
-            raise DependencyUnavailable(
-                f"{self._path} cannot be read as a PEM private key: {error}"
-            ) from error
-        if not isinstance(key, Ed25519PrivateKey):
-            raise DependencyUnavailable(
-                f"{self._path} holds a key of another kind; make one by `openssl genpkey -algorithm ed25519`"
-            )
-        return key
-
-
-# Stores provenance chains, attestations and SBOMs as objects in a bucket.
-
-MAX_FOUND: Final = 100
-"""Maximum number of revisions in the result of one search."""
-
-_JSON: Final = "application/json"
-
-
-class ProvenanceStore:
-    """Provenance in a bucket. Every method raises DependencyUnavailable."""
-
-    def __init__(self, archive: Archive) -> None:
-        self._archive = archive
-        self._objects = archive.objects
-
-    def put_chain(self, chain: dict[str, Any], deployment: Deployment) -> None:
-        """Store a chain under each of its keys."""
-        body = dump_chain(chain)
-        self._archive.put_objects(*((key, body, _JSON) for key in chain_keys(chain, deployment)))
-
-    def has_chain(self, chain: dict[str, Any], deployment: Deployment) -> bool:
-        """Return whether the chain is stored under each of its keys."""
-        return all(key in islice(self._objects.keys(key), 1) for key in chain_keys(chain, deployment))
-
-    def by_digest(self, digest: str) -> list[Mapping[str, Any]]:
-        """Return revisions whose image or source has this digest, in any order. Raises ValueError."""
-        folders = [by_digest(kind, digest) for kind in ("image", "source")]
-        return list(islice((chain for folder in folders for chain in self._in(folder)), MAX_FOUND))
-
-    def by_event(self, event_id: str) -> list[Mapping[str, Any]]:
-        """Return revisions that an event requested or rolled out, in any order."""
-        return list(islice(self._in(by_event(event_id)), MAX_FOUND))
-
-    def put_attestation(self, entry: Entry, body: bytes) -> None:
-        """Store the attestation of a build."""
-        self._objects.put(attestation_key(entry), body, _JSON)
-
-    def attestation(self, entry: Entry) -> bytes | None:
-        """Return the attestation of a build; None if there is none."""
-        return self._objects.get(attestation_key(entry))
-
-    def put_sbom(self, entry: Entry, body: bytes) -> None:
-        """Store the SBOM of a build's image."""
-        self._objects.put(sbom_key(entry), body, _JSON)
-
-    def sbom(self, entry: Entry) -> bytes | None:
-        """Return the SBOM of a build's image; None if there is none."""
-        return self._objects.get(sbom_key(entry))
-
-    def _in(self, folder: str) -> Iterator[Mapping[str, Any]]:
-        for key in islice(self._objects.keys(folder), MAX_FOUND):
-            body = self._objects.get(key)
-            if body:
-                yield json.loads(body)
-
-
-def attestation_key(entry: Entry) -> str:
-    """Return the key of a build's attestation, which is kept as long as the build's entry."""
-    return f"builds/attestations/{entry.build_id}/{entry.job_name}.json"
-
-
-def sbom_key(entry: Entry) -> str:
-    """Return the key of the SBOM of a build's image, which is kept as long as the build's entry."""
-    return f"builds/sboms/{entry.build_id}/{entry.job_name}.json"
 
 
 # Reads the software bill of materials (SBOM) of an image from the log of its scanner.
@@ -376,14 +251,6 @@ MAX_BYTES: Final = 9 * 1024 * 1024
 """Maximum size of an SBOM: kubelets cut the logs of containers at 10 MiB."""
 SECONDS: Final = 15.0
 """Time limit for reading an SBOM: the function's other events wait meanwhile."""
-
-
-def read_sbom(log: ByteStream | None) -> bytes | None:
-    """Return the SBOM in a scanner's log, and close the log; None if there is no log.
-
-    Raises ValueError if the log is no SBOM, too long or too slow, and DependencyUnavailable.
-    """
-    return None if log is None else _checked(whole(log))
 
 
 def whole(log: ByteStream) -> bytes:
@@ -402,7 +269,8 @@ def whole(log: ByteStream) -> bytes:
     return bytes(body)
 
 
-def _checked(body: bytes) -> bytes:
+def checked_sbom(body: bytes) -> bytes:
+    """Return a scanner's log if it is an SBOM. Raises ValueError."""
     try:
         found = json.loads(body)
     except (ValueError, RecursionError) as error:
@@ -412,129 +280,114 @@ def _checked(body: bytes) -> bytes:
     return body
 
 
-_LOG: Final = logging.getLogger(__name__)
-
-
 # Stores the chain of every revision, and the attestation and SBOM of every image.
 #
 # Chains and attestations are stored after the update that records the revision or the image, and before the
 # event is answered. An unanswered event is delivered again, and anything missing is then stored. A failure is
 # logged and otherwise ignored, as for all build records: the function's record has the chain.
 
+MAX_FOUND: Final = 100
+"""Maximum number of revisions in the result of one search."""
+
+_JSON: Final = "application/json"
+_LOG: Final = logging.getLogger(__name__)
+
+Chain = Mapping[str, Any]
+"""See `chain_of`."""
+
 
 class ProvenanceRecorder:
-    """See UpdateObserver. Without a signer, attestations are statements without an envelope."""
+    """An UpdateObserver. Without a key in the settings, attestations are statements without an envelope."""
 
-    def __init__(
-        self, ledger: ProvenanceStore, live: LiveLogs, builder: Builder, signer: FileSigner | None = None
-    ) -> None:
-        self._ledger = ledger
+    def __init__(self, archive: Archive, live: LiveLogs, settings: AutomationSettings) -> None:
+        self._archive = archive
+        self._objects = archive.objects
         self._live = live
-        self._builder = builder
-        self._signer = signer
+        self._settings = settings
 
     def before(self, old: FunctionState, new: FunctionState) -> None:
         """See UpdateObserver. The SBOM is in a pod's log, which goes with its Job if the image is refused."""
         build = new.build
         if build and build.scan and build.scan.status == COMPLETE and build != old.build:
-            job = build.job_name
-            entry = archive.entry_of(new.function, build)
-            self._tried("sbom", new, lambda: self._keep_sbom(entry, read_sbom(self._live.scanned(job))))
+            with _tried("sbom", new):
+                if log := self._live.scanned(build.job_name):
+                    self._objects.put(_key("sboms", build), checked_sbom(whole(log)), _JSON)
 
     def after(self, old: FunctionState, new: FunctionState, event: Event | None) -> None:
         """See UpdateObserver."""
-        repeated = old == new
-        deployment = new.deployment if repeated else newest(old, new)
-        if deployment:
-            made = deployment
-            self._tried("chain", new, lambda: self._keep_chain(new, made, repeated=repeated))
+        repeated, was, now = old == new, old.deployment, new.deployment
+        if now and (repeated or not was or (was.number, was.deployed_at) != (now.number, now.deployed_at)):
+            with _tried("chain", new):
+                self._keep_chain(chain_of(new, now), now, repeated=repeated)
         if new.build and new.build.digest and (repeated or new.build != old.build):
-            self._tried("attestation", new, lambda: self._attest(new, repeated=repeated))
+            with _tried("attestation", new):
+                if not (repeated and self._objects.get(_key("attestations", new.build))):
+                    self._attest(new, new.build)
 
-    def _keep_chain(self, state: FunctionState, deployment: Deployment, *, repeated: bool) -> None:
-        chain = chain_of(state, deployment)
-        if not (repeated and self._ledger.has_chain(chain, deployment)):
-            self._ledger.put_chain(chain, deployment)
+    def _keep_chain(self, chain: dict[str, Any], deployment: Deployment, *, repeated: bool) -> None:
+        keys, body = list(chain_keys(chain, deployment)), json.dumps(chain, separators=(",", ":")).encode()
+        if not (repeated and all(key in islice(self._objects.keys(key), 1) for key in keys)):
+            self._archive.put_objects(*((key, body, _JSON) for key in keys))
 
-    def _keep_sbom(self, entry: Entry, body: bytes | None) -> None:
-        if body:
-            self._ledger.put_sbom(entry, body)
-
-    def _attest(self, state: FunctionState, *, repeated: bool) -> None:
-        build = state.build
-        statement = statement_of(state.function, build, self._builder, state.reuse) if build else None
-        if build is None or statement is None:
-            return
-        entry = archive.entry_of(state.function, build)
-        if repeated and self._ledger.attestation(entry):
-            return
-        body = dump_statement(statement)
-        self._ledger.put_attestation(entry, sealed(body, self._signer) if self._signer else body)
-
-    def _tried(self, what: str, state: FunctionState, keep: Callable[[], None]) -> None:
-        try:
-            keep()
-        except (PlatformError, ValueError) as error:
-            extra = {"kl_what": what, "kl_function": str(state.function), "kl_error": str(error)}
-            _LOG.warning("something of a function's provenance is not kept", extra=extra)
+    def _attest(self, state: FunctionState, build: Build) -> None:
+        statement = statement_of(state.function, build, self._settings, state.reuse)
+        body = json.dumps(statement, separators=(",", ":"), sort_keys=True).encode()
+        key_file = self._settings.attestation_key_file
+        self._objects.put(_key("attestations", build), sealed(body, key_file) if key_file else body, _JSON)
 
 
-def create(ledger: ProvenanceStore, live: LiveLogs, settings: AutomationSettings) -> ProvenanceRecorder:
-    """Return the recorder for these settings."""
-    builder = Builder(
-        environment=settings.environment,
-        namespace=settings.namespace,
-        executor_image=settings.build.executor_image,
-        context_bucket=settings.context_bucket,
-    )
-    key = settings.attestation_key_file
-    return ProvenanceRecorder(ledger, live, builder, FileSigner(key) if key else None)
+@contextlib.contextmanager
+def _tried(what: str, state: FunctionState) -> Iterator[None]:
+    try:
+        yield
+    except (PlatformError, ValueError) as error:
+        extra = {"kl_what": what, "kl_function": str(state.function), "kl_error": str(error)}
+        _LOG.warning("something of a function's provenance is not kept", extra=extra)
 
 
-# Answers the service's queries about provenance, in worker threads. For one event loop.
-
-Chain = Mapping[str, Any]
-"""See `chain.of`."""
+def _key(kind: str, build: Build | Entry) -> str:
+    """Return the key of a build's attestation or SBOM, which is kept as long as the build's entry."""
+    return f"builds/{kind}/{build.build_id}/{build.job_name}.json"
 
 
 class ProvenanceQueries:
-    """Reads provenance from functions' records and from the bucket.
+    """Reads provenance from functions' records and from the bucket. For one event loop.
 
-    `remembered` returns the chain of a revision from the function's record; None if it has none. Every method
-    but `close` raises DependencyUnavailable or Saturated.
+    Every method but `close` raises DependencyUnavailable or Saturated.
     """
 
-    def __init__(
-        self, ledger: ProvenanceStore, remembered: Callable[[FunctionId, int], Chain | None]
-    ) -> None:
-        self._ledger = ledger
-        self._remembered = remembered
+    def __init__(self, objects: Objects, state_of: Callable[[FunctionId], FunctionState]) -> None:
+        self._objects = objects
+        self._state_of = state_of
         self._readers = BoundedExecutor()
 
     async def of_revision(self, function: FunctionId, revision: int) -> Chain | None:
         """Return the chain of a revision; None if the function's record does not have it."""
-        return await self._readers.run(lambda: self._remembered(function, revision))
+        return await self._readers.run(lambda: of_revision(self._state_of(function), revision))
 
     async def by_digest(self, digest: str) -> list[Chain]:
         """Return revisions by the digest of their image or source, newest first. Raises ValueError."""
-        return await self._readers.run(lambda: _newest_first(self._ledger.by_digest(digest)))
+        return await self._readers.run(
+            lambda: self._in(by_digest("image", digest), by_digest("source", digest))
+        )
 
     async def by_event(self, event_id: str) -> list[Chain]:
         """Return revisions that an event requested or rolled out, newest first."""
-        return await self._readers.run(lambda: _newest_first(self._ledger.by_event(event_id)))
+        return await self._readers.run(lambda: self._in(by_event(event_id)))
 
     async def attestation(self, build: Entry) -> bytes | None:
         """Return the stored attestation of a build; None if there is none."""
-        return await self._readers.run(lambda: self._ledger.attestation(build))
+        return await self._readers.run(lambda: self._objects.get(_key("attestations", build)))
 
     async def sbom(self, build: Entry) -> bytes | None:
         """Return the stored SBOM of a build's image; None if there is none."""
-        return await self._readers.run(lambda: self._ledger.sbom(build))
+        return await self._readers.run(lambda: self._objects.get(_key("sboms", build)))
 
     def close(self) -> None:
         """Accept no more queries."""
         self._readers.close()
 
-
-def _newest_first(found: list[Chain]) -> list[Chain]:
-    return sorted(found, key=lambda chain: str(chain["update"]["at"]), reverse=True)
+    def _in(self, *folders: str) -> list[Chain]:
+        keys = islice((key for folder in folders for key in self._objects.keys(folder)), MAX_FOUND)
+        found = [json.loads(body) for body in map(self._objects.get, keys) if body]
+        return sorted(found, key=lambda chain: str(chain["update"]["at"]), reverse=True)

@@ -1,6 +1,7 @@
 """`make bench-trials`: how often unchanged code raises an alarm, and what keeping calls costs a call."""
 
 import collections
+import contextlib
 import statistics
 import tempfile
 from pathlib import Path
@@ -31,8 +32,7 @@ UNSTEADY = (
 
 def false_alarms(work: Path) -> dict[str, int]:
     """Try functions against themselves; return how many trials ended how."""
-    with bank() as server:
-        bench = Workbench(work, server.url)
+    with bank() as server, contextlib.closing(Workbench(work, server.url)) as bench:
         names = [name for name in UNSTEADY if not bench.missing(name)]
         calls = {name: bench.kept(name, orders(100), Keeping(requests=True)) for name in names}
         found: collections.Counter[str] = collections.Counter()

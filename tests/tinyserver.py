@@ -103,6 +103,7 @@ class TinyServer:
 
         class Handling(BaseHTTPRequestHandler):
             protocol_version = "HTTP/1.1"
+            disable_nagle_algorithm = True  # else each body waits 40 ms behind its headers
 
             def setup(self) -> None:
                 owner.connections += 1

@@ -37,11 +37,13 @@ NAME: Final = "knative-lambda-{task}"
 """ConfigMap with what all replicas know of a task. The API server compares its version."""
 DRIFT: Final = "drift"
 _JOB_OF_POD: Final = "batch.kubernetes.io/job-name"
-_UNSEEN: Final = "functions cannot be looked at"
 
 
 class InCluster:
     """A client for the namespace that functions are deployed to, with the paths of its collections."""
+
+    _WHAT = "functions cannot be looked at"
+    """What errors begin with."""
 
     def __init__(self, settings: AutomationSettings) -> None:
         self._client = Client(lambda: connect(Source(kubeconfig=settings.kubeconfig)))
@@ -59,15 +61,27 @@ class InCluster:
         return f"{api}/namespaces/{self._namespace}/{below}"
 
     def _find(self, path: str) -> dict[str, Any] | None:
-        with contextlib.suppress(NotFound):
+        with translated(self._WHAT), contextlib.suppress(NotFound):
             return self._client.get(path)
         return None
 
-    def _pods_of(self, job: str) -> list[dict[str, Any]]:
-        return list(self._client.list(self._pods, labels=f"{_JOB_OF_POD}={job}")["items"])
+    def _patch(self, path: str, change: Json) -> bool:
+        """Change an object; return False if there is none."""
+        with translated(self._WHAT), contextlib.suppress(NotFound):
+            self._client.patch(path, change, "merge")
+            return True
+        return False
 
-    def _refusal(self, job: str) -> str:
-        return refused(self._client.list(self._events, fields=refusals_of(job))["items"])
+    def _pods_of(self, job: str) -> list[dict[str, Any]]:
+        return self._all(self._pods, f"{_JOB_OF_POD}={job}")
+
+    def _all(self, path: str, labels: str, **query: Any) -> list[dict[str, Any]]:
+        with translated(self._WHAT):
+            return list(self._client.pages(path, labels=labels, **query))
+
+    def refusal(self, job: str) -> str:
+        """Return why the cluster last refused a Job's pod; empty if it did not."""
+        return refused(self._all(self._events, "", fields=refusals_of(job)))
 
     def _read_shared(self, task: str) -> tuple[Mapping[str, str], str]:
         """Return what all replicas know of a task, and the version of its ConfigMap; empty: there is none."""
@@ -80,15 +94,14 @@ class InCluster:
         labels = {"app.kubernetes.io/name": "knative-lambda", "app.kubernetes.io/component": task}
         metadata = {"name": name, "namespace": self._namespace, "labels": labels}
         body = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata, "data": data}
-        try:
+        with translated(self._WHAT), contextlib.suppress(Conflict, NotFound):
             if version:
                 metadata["resourceVersion"] = version
                 written = self._client.patch(f"{path}/{name}", body, "merge")
             else:
                 written = self._client.create(path, body)
-        except (Conflict, NotFound):
-            return ""
-        return str(written["metadata"]["resourceVersion"])
+            return str(written["metadata"]["resourceVersion"])
+        return ""
 
 
 class KubernetesRollouts(InCluster):
@@ -99,7 +112,7 @@ class KubernetesRollouts(InCluster):
 
     def functions(self) -> list[FunctionId]:
         # Services of people's own programs have no number of a deployment.
-        with translated(_UNSEEN):
+        with translated(self._WHAT):
             return [
                 FunctionId.labelled(one)
                 for one in self._client.pages(self._services, labels=IDENTIFIED, limit=_PAGE)
@@ -107,8 +120,7 @@ class KubernetesRollouts(InCluster):
             ]
 
     def service(self, function: FunctionId) -> dict[str, Any] | None:
-        with translated(_UNSEEN):
-            return self._find(f"{self._services}/{function.name}")
+        return self._find(f"{self._services}/{function.name}")
 
     def pods(self, revision: str) -> list[dict[str, Any]]:
         return self._all(self._pods, f"serving.knative.dev/revision={revision}")
@@ -118,13 +130,10 @@ class KubernetesRollouts(InCluster):
         for one in self._all(path, function.selector):
             name, notes = one["metadata"]["name"], one["metadata"].get("annotations") or {}
             if name in revisions and notes.get(MIN_SCALE, "0") != "0":
-                with translated(_UNSEEN):
-                    change = {"metadata": {"annotations": {MIN_SCALE: "0"}}}
-                    self._client.patch(f"{path}/{name}", change, "merge")
+                self._patch(f"{path}/{name}", {"metadata": {"annotations": {MIN_SCALE: "0"}}})
 
     def trigger(self, name: str) -> dict[str, Any] | None:
-        with translated(_UNSEEN):
-            return self._find(self._path("/apis/eventing.knative.dev/v1", f"triggers/{name}"))
+        return self._find(self._path("/apis/eventing.knative.dev/v1", f"triggers/{name}"))
 
     def earlier_replica(self, port: str) -> str:
         labels = selector_text(platform_labels("service"))
@@ -134,10 +143,6 @@ class KubernetesRollouts(InCluster):
             if not has_ended and all(each.get("name") != port for each in ports):
                 return str(pod["metadata"]["name"])
         return ""
-
-    def _all(self, path: str, labels: str) -> list[dict[str, Any]]:
-        with translated(_UNSEEN):
-            return list(self._client.pages(path, labels=labels))
 
 
 @contextlib.contextmanager
@@ -172,6 +177,8 @@ _BROKER_PATIENCE: Final = BreakerPolicy(failures=1, open_seconds=20)
 class KubernetesBuilds(InCluster):
     """See BuildObserver."""
 
+    _WHAT = "builds cannot be looked at"
+
     def __init__(self, settings: AutomationSettings) -> None:
         super().__init__(settings)
         self._broker_url = settings.delivery.broker_uri
@@ -179,24 +186,25 @@ class KubernetesBuilds(InCluster):
 
     def builds(self) -> list[BuildObjects]:
         pods: dict[str, list[dict[str, Any]]] = defaultdict(list)
-        for pod in self._all(self._pods):
+        for pod in self._of_builds(self._pods):
             labels = pod["metadata"].get("labels") or {}
             pods[labels.get(_JOB_OF_POD) or labels.get("job-name", "")].append(pod)
         # Jobs are read after pods, so that a Job's state is never older than that of its pods. The next
         # reconciliation sees a pod's end that this one missed.
         return [
-            BuildObjects(job, tuple(pods.get(job["metadata"]["name"], ()))) for job in self._all(self._jobs)
+            BuildObjects(job, tuple(pods.get(job["metadata"]["name"], ())))
+            for job in self._of_builds(self._jobs)
         ]
 
     def log(self, pod: str) -> str:
-        with translated("builds cannot be looked at"):
+        with translated(self._WHAT):
             return self._client.text(
                 f"{self._pods}/{pod}/log", container=kaniko.EXECUTOR, tailLines=str(MAX_LINES)
             )
 
     def pod_events(self, pod: str) -> tuple[str, ...]:
         about = f"involvedObject.kind=Pod,involvedObject.name={pod}"
-        with translated("builds cannot be looked at"):
+        with translated(self._WHAT):
             found = self._client.list(self._events, fields=about, limit=str(_PAGE))
         return build_events.event_lines(found["items"])
 
@@ -212,21 +220,20 @@ class KubernetesBuilds(InCluster):
             raise DependencyUnavailable(f"the broker did not take it: {answer.status or ''} {answer.detail}")
 
     def jobs(self) -> list[dict[str, Any]]:
-        return list(self._all(self._jobs, fields=_UNFINISHED))
+        return list(self._of_builds(self._jobs, fields=_UNFINISHED))
 
     def job_names(self) -> frozenset[str]:
-        return frozenset(job["metadata"]["name"] for job in self._all(self._jobs))
+        return frozenset(job["metadata"]["name"] for job in self._of_builds(self._jobs))
 
     def lacks_nodes(self) -> bool:
         return any(
             condition.get("reason") == "Unschedulable"
-            for pod in self._all(self._pods, fields="status.phase=Pending")
+            for pod in self._of_builds(self._pods, fields="status.phase=Pending")
             for condition in pod["status"].get("conditions") or ()
         )
 
     def admissions(self) -> Admissions:
-        with translated("builds cannot be looked at"):
-            data, version = self._read_shared(_TURNS)
+        data, version = self._read_shared(_TURNS)
         return Admissions(
             jobs=frozenset(data.get(_JOBS, "").split()),
             version=version,
@@ -236,12 +243,11 @@ class KubernetesBuilds(InCluster):
     def record_admissions(self, turns: Admissions) -> str:
         lines = (f"{one.job_name} {one.third_party_id} {one.at.isoformat()}" for one in turns.reserved)
         data = {_JOBS: " ".join(sorted(turns.jobs)), _RESERVED: "\n".join(lines)}
-        with translated("builds cannot be looked at"):
-            return self._write_shared(_TURNS, data, turns.version)
+        return self._write_shared(_TURNS, data, turns.version)
 
-    def _all(self, path: str, fields: str = "") -> Iterator[dict[str, Any]]:
+    def _of_builds(self, path: str, fields: str = "") -> Iterator[dict[str, Any]]:
         """Yield a collection page by page."""
-        with translated("builds cannot be looked at"):
+        with translated(self._WHAT):
             yield from self._client.pages(path, fields=fields, labels=_BUILDS, limit=_PAGE)
 
 
@@ -258,45 +264,46 @@ COPY_SECONDS: Final = 10.0
 """Read timeout of a log that is read up to its current end."""
 
 _PIECE_BYTES: Final = 64 * 1024
-NOTHING_TO_READ: Final = frozenset({400, 404})
-"""Statuses for a container that has not started, whatever the pod says, and for a pod that was just
-deleted."""
+
+
+@contextlib.contextmanager
+def _if_there_is_a_log() -> Iterator[None]:
+    """Pass over a container that has not started, whatever its pod says, and a pod that was just deleted."""
+    try:
+        yield
+    except ApiError as error:
+        if error.code not in (400, 404):
+            raise
 
 
 class KubernetesBuildLogs(InCluster):
     """See LiveLogs."""
 
+    _WHAT = "the build's log cannot be read"
+
     def open(self, job_name: str, *, follow: bool) -> LiveLog | None:
         return self._open(job_name, kaniko.EXECUTOR, follow=follow)
 
     def obstacle(self, job_name: str) -> str:
-        with translated("the build's log cannot be read"):
-            if pod := self._pod(job_name):
-                return waits(pod)
-            return self._refusal(job_name)
+        pod = self._pod(job_name)
+        return waits(pod) if pod else self.refusal(job_name)
 
     def scanned(self, job_name: str) -> ByteStream | None:
         found = self._open(job_name, scan.SCANNER, follow=False)
         return found.stream if found else None
 
     def _open(self, job_name: str, container: str, *, follow: bool) -> LiveLog | None:
-        with translated("the build's log cannot be read"):
-            pod = self._pod(job_name)
-            state = _state(pod, container)
-            if not state.keys() & {"running", "terminated"}:
-                return None
-            try:
-                stream = self._client.stream(
-                    f"{self._pods}/{pod['metadata']['name']}/log",
-                    QUIET_SECONDS if follow else COPY_SECONDS,
-                    container=container,
-                    follow="true" if follow else "false",
-                )
-            except ApiError as error:
-                if error.code not in NOTHING_TO_READ:
-                    raise
-                return None
-        return LiveLog(_Response(stream), ended="terminated" in state)
+        pod = self._pod(job_name)
+        state = _state(pod, container)
+        if state.keys() & {"running", "terminated"}:
+            path, seconds = (
+                f"{self._pods}/{pod['metadata']['name']}/log",
+                QUIET_SECONDS if follow else COPY_SECONDS,
+            )
+            with translated(self._WHAT), _if_there_is_a_log():
+                stream = self._client.stream(path, seconds, container=container, follow=str(follow).lower())
+                return LiveLog(_Response(stream), ended="terminated" in state)
+        return None
 
     def _pod(self, job_name: str) -> dict[str, Any]:
         """Return the latest pod of a Job; an empty one if there is none."""
@@ -344,12 +351,13 @@ def _state(pod: dict[str, Any], container: str) -> dict[str, Any]:
 class KubernetesFunctionLogs(InCluster):
     """See PodLogs."""
 
+    _WHAT = "the function's log cannot be read"
+
     def pods(self, function: FunctionId | None, address: str = "") -> list[dict[str, Any]]:
         labels = f"app.kubernetes.io/component=function,{function.selector if function else IDENTIFIED}"
         # Pods that have ended keep their address in their status, and others may have it by now.
         fields = f"status.podIP={address},status.phase=Running" if address else ""
-        with translated("the function's log cannot be read"):
-            return list(self._client.pages(self._pods, labels=labels, fields=fields))
+        return self._all(self._pods, labels, fields=fields)
 
     def read(self, pod: str, *, since: int, tail: int, limit: int, previous: bool) -> bytes:
         query = {"container": CONTAINER, "timestamps": "true", "limitBytes": str(limit)}
@@ -360,17 +368,13 @@ class KubernetesFunctionLogs(InCluster):
             query["tailLines"] = str(tail)
         if previous:
             query["previous"] = "true"
-        with translated("the function's log cannot be read"):
-            try:
-                response = self._client.stream(f"{self._pods}/{pod}/log", COPY_SECONDS, **query)
-            except ApiError as error:
-                if error.code not in NOTHING_TO_READ:
-                    raise
-                return b""
+        with translated(self._WHAT), _if_there_is_a_log():
+            response = self._client.stream(f"{self._pods}/{pod}/log", COPY_SECONDS, **query)
             try:
                 return response.read()
             finally:
                 response.release_conn()
+        return b""
 
 
 # Creates and reads the Jobs of runs and of trials.
@@ -382,46 +386,39 @@ SETTLED: Final = "build.notifi.network/settled"
 class KubernetesJobRuns(InCluster):
     """See RunCluster."""
 
+    _WHAT = "runs and trials cannot be looked at or changed"
+
     def create(self, job: Json) -> bool:
-        with translated("runs cannot be looked at or changed"):
-            try:
-                self._client.create(self._jobs, dict(job))
-            except AlreadyExists:
-                return False
-        return True
+        with translated(self._WHAT), contextlib.suppress(AlreadyExists):
+            self._client.create(self._jobs, dict(job))
+            return True
+        return False
 
     def jobs(self) -> Sequence[Json]:
         labels = f"app.kubernetes.io/component={job_run.COMPONENT},{job_run.RUN},!{SETTLED},{IDENTIFIED}"
-        with translated("runs cannot be looked at or changed"):
-            found = list(self._client.pages(self._jobs, labels=labels, limit=_PAGE))
+        found = self._all(self._jobs, labels, limit=_PAGE)
         return [job for job in found if job_run.ASKED_AT in (job["metadata"].get("annotations") or {})]
 
     def pod(self, job: str) -> Json | None:
-        with translated("runs cannot be looked at or changed"):
-            return next(iter(self._pods_of(job)), None)
-
-    def refusal(self, job: str) -> str:
-        with translated("runs cannot be looked at or changed"):
-            return self._refusal(job)
+        return next(iter(self._pods_of(job)), None)
 
     def begin(self, job: str) -> bool:
-        return self._patch(job, {"spec": {"suspend": False}})
+        return self._patch(f"{self._jobs}/{job}", {"spec": {"suspend": False}})
 
     def settle(self, job: str) -> None:
         lifetime = {"ttlSecondsAfterFinished": job_run.SETTLED_SECONDS}
-        self._patch(job, {"metadata": {"labels": {SETTLED: "true"}}, "spec": lifetime})
+        self._patch(f"{self._jobs}/{job}", {"metadata": {"labels": {SETTLED: "true"}}, "spec": lifetime})
 
     def delete(self, job: str) -> None:
-        with translated("runs cannot be looked at or changed"), contextlib.suppress(NotFound):
+        with translated(self._WHAT), contextlib.suppress(NotFound):
             self._client.delete(f"{self._jobs}/{job}", {"propagationPolicy": "Background"})
 
     def trials(self) -> Sequence[Json]:
         labels = f"app.kubernetes.io/component={trial.COMPONENT},{IDENTIFIED}"
-        with translated("trials cannot be looked at or changed"):
-            return list(self._client.pages(self._jobs, labels=labels, limit=_PAGE))
+        return self._all(self._jobs, labels, limit=_PAGE)
 
     def provide(self, config_map: Json) -> None:
-        with translated("trials cannot be looked at or changed"), contextlib.suppress(AlreadyExists):
+        with translated(self._WHAT), contextlib.suppress(AlreadyExists):
             self._client.create(self._path("/api/v1", "configmaps"), dict(config_map))
 
     def answer(self, pod: str) -> Json | None:
@@ -431,24 +428,11 @@ class KubernetesJobRuns(InCluster):
         return self._logged(pod, trial.CALLER, REPORTED)
 
     def _logged(self, pod: str, container: str, message: str) -> Json | None:
-        with translated("runs cannot be looked at or changed"):
-            try:
-                text = self._client.text(f"{self._pods}/{pod}/log", container=container)
-            except ApiError as error:
-                if error.code not in NOTHING_TO_READ:
-                    raise
-                return None
+        text = ""
+        with translated(self._WHAT), _if_there_is_a_log():
+            text = self._client.text(f"{self._pods}/{pod}/log", container=container)
         lines = (json.loads(line) for line in text.splitlines() if message in line and line.startswith("{"))
         return next((line for line in lines if line.get("msg") == message), None)
-
-    def _patch(self, job: str, change: Json) -> bool:
-        """Change a Job; return False if there is none."""
-        with translated("runs cannot be looked at or changed"):
-            try:
-                self._client.patch(f"{self._jobs}/{job}", change, "merge")
-            except NotFound:
-                return False
-        return True
 
 
 # Follows what functions say of events in the cluster, which has it as annotations of Knative Services.
@@ -460,12 +444,12 @@ class KubernetesSubscriptions(InCluster):
     """See SubscriptionSource."""
 
     def all(self) -> tuple[dict[FunctionId, Said], str]:
-        with translated(_UNSEEN):
+        with translated(self._WHAT):
             found = self._client.list(self._services, labels=_SELECTED)
         return dict(map(_read, found["items"])), found["metadata"]["resourceVersion"]
 
     def changes(self, version: str, seconds: float) -> Iterator[tuple[FunctionId, Said]]:
-        with translated(_UNSEEN), contextlib.suppress(Gone):
+        with translated(self._WHAT), contextlib.suppress(Gone):
             for kind, one in self._client.watch(self._services, version, seconds=seconds, labels=_SELECTED):
                 function, said = _read(one)
                 yield function, Said() if kind == "DELETED" else said
@@ -482,16 +466,15 @@ class KubernetesTaskTurns(InCluster):
     def __init__(self, settings: AutomationSettings, task: str = DRIFT) -> None:
         super().__init__(settings)
         self._task = task
+        self._WHAT = f"the turn of {task} cannot be read or taken"
 
     def place(self) -> Place:
-        with translated(f"the turn of {self._task} cannot be read or taken"):
-            data, version = self._read_shared(self._task)
+        data, version = self._read_shared(self._task)
         return Place(last=data.get("last", ""), at=_time(data.get("at", "")), version=version)
 
     def move(self, place: Place) -> bool:
         data = {"last": place.last, "at": place.at.isoformat() if place.at else ""}
-        with translated(f"the turn of {self._task} cannot be read or taken"):
-            return bool(self._write_shared(self._task, data, place.version))
+        return bool(self._write_shared(self._task, data, place.version))
 
 
 def _time(text: str) -> datetime.datetime | None:
@@ -504,17 +487,18 @@ def _time(text: str) -> datetime.datetime | None:
 
 # Reads what RabbitMQ's topology operator has declared, and has it try again, as any change does.
 
-_WHAT: Final = "RabbitMQ's objects cannot be looked at"
 _TRIED: Final = "build.notifi.network/tried-again-at"
 
 
 class KubernetesTopology(InCluster):
     """See Topology."""
 
+    _WHAT = "RabbitMQ's objects cannot be looked at"
+
     def undeclared(self, *, ours: bool) -> list[str]:
         own = selector_text(platform_labels("rabbitmq"))
         paths = [self._path("/apis/rabbitmq.com/v1beta1", plural) for plural in KINDS]
-        with translated(_WHAT), contextlib.suppress(NotFound):  # as without this operator
+        with translated(self._WHAT), contextlib.suppress(NotFound):  # as without this operator
             return [
                 f"{path}/{one['metadata']['name']}"
                 for path in paths
@@ -525,5 +509,4 @@ class KubernetesTopology(InCluster):
 
     def declare(self, undeclared: str) -> None:
         now = datetime.datetime.now(datetime.UTC).isoformat(timespec="seconds")
-        with translated(_WHAT), contextlib.suppress(NotFound):
-            self._client.patch(undeclared, {"metadata": {"annotations": {_TRIED: now}}}, "merge")
+        self._patch(undeclared, {"metadata": {"annotations": {_TRIED: now}}})

@@ -14,7 +14,7 @@ from prometheus_client.parser import text_string_to_metric_families
 from urllib3.exceptions import HTTPError
 
 from automation.adapters import http
-from automation.adapters.kubernetes import InCluster, translated
+from automation.adapters.kubernetes import InCluster
 from automation.calls.statistics import (
     HOURS,
     MINUTES,
@@ -237,15 +237,14 @@ _PORTS: Final = "node.local/ports"
 class PodMetrics(InCluster):
     """See Instances."""
 
+    _WHAT = "functions' pods cannot be listed"
+
     def __init__(self, settings: AutomationSettings) -> None:
         super().__init__(settings)
         self._http = urllib3.PoolManager(timeout=urllib3.Timeout(total=POD_SECONDS), retries=False)
 
     def look(self) -> Iterator[Instance]:
-        with translated("functions' pods cannot be listed"):
-            selected = f"app.kubernetes.io/component=function,{IDENTIFIED}"
-            pods = list(self._client.pages(self._pods, labels=selected))
-        for pod in pods:
+        for pod in self._all(self._pods, f"app.kubernetes.io/component=function,{IDENTIFIED}"):
             if pod.get("status", {}).get("phase") != "Running":
                 continue
             # A request fails if the pod is about to end, or if a foreign image has other metrics.

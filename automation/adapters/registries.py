@@ -200,34 +200,26 @@ class Ecr(Destination):
         }
 
     def _ask(self, place: str, call: Callable[[], Any], absent: set[str]) -> dict[str, Any] | None:
-        """Return the response; None if nothing was found, _DENIED without permission to read."""
+        """Return the response; None for one of the errors `absent`, _DENIED without permission."""
         try:
             return dict(call())
-        except ClientError as error:
-            code = error_code(error)
+        except (ClientError, BotoCoreError) as error:
+            code = error_code(error) if isinstance(error, ClientError) else ""
             if code in absent:
                 return None
             if code in _DENIALS:
                 _LOG.warning("registry not looked at", extra={"kl_repository": place, "kl_error": code})
                 return _DENIED
-            raise _unavailable(place, error) from error
-        except BotoCoreError as error:
-            raise _unavailable(place, error) from error
+            said = str(error)[:_TEXT_CHARACTERS]
+            raise DependencyUnavailable(f"ECR did not answer for {place}: {said}") from error
 
     def _must(self, place: str, right: str, call: Callable[[], Any]) -> None:
-        try:
-            call()
-        except ClientError as error:
-            if error_code(error) == "RepositoryAlreadyExistsException":
-                return  # another replica was faster
-            if error_code(error) in _DENIALS:
-                raise DependencyUnavailable(
-                    f"the repository {place} is missing and cannot be made: give the service's role {right}, "
-                    "or make the repository"
-                ) from error
-            raise _unavailable(place, error) from error
-        except BotoCoreError as error:
-            raise _unavailable(place, error) from error
+        """Make a request that needs a right; another replica may have been faster."""
+        if self._ask(place, call, {"RepositoryAlreadyExistsException"}) is _DENIED:
+            raise DependencyUnavailable(
+                f"the repository {place} is missing and cannot be made: give the service's role {right}, "
+                "or make the repository"
+            )
 
     @property
     def _client(self) -> Any:
@@ -254,7 +246,3 @@ class Ecr(Destination):
             if found and found.access_key == self._settings.access_key_id:
                 providers.remove(EnvProvider.METHOD)
         return boto3.Session(botocore_session=session)
-
-
-def _unavailable(place: str, error: Exception) -> DependencyUnavailable:
-    return DependencyUnavailable(f"ECR did not answer for {place}: {str(error)[:_TEXT_CHARACTERS]}")

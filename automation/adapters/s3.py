@@ -10,7 +10,7 @@ import logging
 import threading
 from collections import deque
 from collections.abc import Iterable, Iterator, Sequence
-from concurrent.futures import Executor, Future, ThreadPoolExecutor
+from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import contextmanager
 from typing import IO, Any, Final, NamedTuple
 
@@ -26,7 +26,6 @@ from automation.settings import AutomationSettings
 from automation.source.archives import parser_of
 from automation.source.code import PIECE_BYTES, Code, Member
 from automation.source.languages import object_name
-from components import naming
 from components.naming import DURABLE_RUNS
 from state_storage import s3_contention
 from state_storage.s3_client import S3Client
@@ -38,6 +37,7 @@ _NOT_THERE: Final = frozenset({"NoSuchKey", "NoSuchBucket", "404"})
 _DENIED: Final = frozenset({"AccessDenied", "AllAccessDisabled", "403"})
 _CHANGED: Final = frozenset({"PreconditionFailed", "412", "NoSuchKey", "InvalidRange"})
 _TEXT_CHARACTERS: Final = 256
+_LOG: Final = logging.getLogger(__name__)
 
 
 @contextmanager
@@ -91,6 +91,19 @@ AHEAD_BYTES: Final = 8 * 1024 * 1024
 _AHEAD_PIECES: Final = 32
 
 
+class Piece(NamedTuple):
+    """A part of an object, or the whole."""
+
+    member: Member
+    offset: int
+    length: int
+
+    @property
+    def span(self) -> tuple[int, int] | None:
+        """Where it begins and ends; None if it is the whole object."""
+        return None if self.length == self.member.size else (self.offset, self.offset + self.length)
+
+
 class S3Store:
     """A SourceStore: reads code from any bucket that the credentials allow, and stores contexts in one."""
 
@@ -100,7 +113,6 @@ class S3Store:
         self._limits = settings.source_limits
         self._s3 = client(settings)
         self._threads = ThreadPoolExecutor(_READERS, thread_name_prefix="s3")
-        self._reads = Reads(self._s3, self._threads)
 
     def read(self, source: Source) -> Code:
         folder = source.key.rstrip("/") + "/"
@@ -150,8 +162,43 @@ class S3Store:
         self._threads.shutdown(cancel_futures=True)
         self._s3.client.close()
 
+    def _contents(self, bucket: str, wanted: Sequence[Member]) -> Iterator[Iterable[bytes]]:
+        """See code.Opener."""
+        if len(wanted) == 1 and wanted[0].size <= PIECE_BYTES:
+            # A single file, the usual case: handing it to a thread and back gains nothing.
+            yield [self._piece(bucket, piece) for piece in _pieces(wanted[0])]
+            return
+        ahead = self._ahead(bucket, itertools.chain.from_iterable(map(_pieces, wanted)))
+        for member in wanted:
+            yield itertools.islice(ahead, _count(member))
+
+    def _ahead(self, bucket: str, pieces: Iterator[Piece]) -> Iterator[bytes]:
+        waiting: deque[tuple[Future[bytes], int]] = deque()
+        under_way = 0
+        try:
+            for piece in pieces:
+                while waiting and (under_way + piece.length > AHEAD_BYTES or len(waiting) >= _AHEAD_PIECES):
+                    pending, length = waiting.popleft()
+                    yield pending.result()
+                    under_way -= length
+                waiting.append((self._threads.submit(self._piece, bucket, piece), piece.length))
+                under_way += piece.length
+            while waiting:
+                yield waiting.popleft()[0].result()
+        finally:
+            for pending, _ in waiting:
+                pending.cancel()
+
+    def _piece(self, bucket: str, piece: Piece) -> bytes:
+        member, place = piece.member, f"s3://{bucket}/{piece.member.place}"
+        with translated(place, listed=True):
+            data = self._s3.get(bucket, member.place, member.version, piece.span)
+        if data is None or len(data) != piece.length:
+            raise DependencyUnavailable(f"{place} was changed while it was read; send the event again")
+        return data
+
     def _folder(self, bucket: str, members: dict[str, Member]) -> Code:
-        return Code(members, lambda wanted: self._reads.contents(bucket, wanted))
+        return Code(members, lambda wanted: self._contents(bucket, wanted))
 
     def _single(self, source: Source) -> Code:
         """Return a single object as code. The request that finds a small object also returns its content."""
@@ -224,62 +271,6 @@ def _client(settings: AutomationSettings, session: botocore.session.Session) -> 
     return made
 
 
-class Piece(NamedTuple):
-    """A part of an object, or the whole."""
-
-    member: Member
-    offset: int
-    length: int
-
-    @property
-    def span(self) -> tuple[int, int] | None:
-        """Where it begins and ends; None if it is the whole object."""
-        return None if self.length == self.member.size else (self.offset, self.offset + self.length)
-
-
-class Reads:
-    """Reads objects in order, with a client and threads that all reads share."""
-
-    def __init__(self, client: S3Client, threads: Executor) -> None:
-        self._s3 = client
-        self._threads = threads
-
-    def contents(self, bucket: str, wanted: Sequence[Member]) -> Iterator[Iterable[bytes]]:
-        """See code.Opener."""
-        if len(wanted) == 1 and wanted[0].size <= PIECE_BYTES:
-            # A single file, the usual case: handing it to a thread and back gains nothing.
-            yield [self._piece(bucket, piece) for piece in _pieces(wanted[0])]
-            return
-        ahead = self._ahead(bucket, itertools.chain.from_iterable(map(_pieces, wanted)))
-        for member in wanted:
-            yield itertools.islice(ahead, _count(member))
-
-    def _ahead(self, bucket: str, pieces: Iterator[Piece]) -> Iterator[bytes]:
-        waiting: deque[tuple[Future[bytes], int]] = deque()
-        under_way = 0
-        try:
-            for piece in pieces:
-                while waiting and (under_way + piece.length > AHEAD_BYTES or len(waiting) >= _AHEAD_PIECES):
-                    pending, length = waiting.popleft()
-                    yield pending.result()
-                    under_way -= length
-                waiting.append((self._threads.submit(self._piece, bucket, piece), piece.length))
-                under_way += piece.length
-            while waiting:
-                yield waiting.popleft()[0].result()
-        finally:
-            for pending, _ in waiting:
-                pending.cancel()
-
-    def _piece(self, bucket: str, piece: Piece) -> bytes:
-        member, place = piece.member, f"s3://{bucket}/{piece.member.place}"
-        with translated(place, listed=True):
-            data = self._s3.get(bucket, member.place, member.version, piece.span)
-        if data is None or len(data) != piece.length:
-            raise DependencyUnavailable(f"{place} was changed while it was read; send the event again")
-        return data
-
-
 def _count(member: Member) -> int:
     return -(-member.size // PIECE_BYTES)
 
@@ -337,7 +328,7 @@ class S3Objects:
 
     def _place(self, key: str) -> tuple[str, str]:
         """Return the bucket of a key, and the key there."""
-        bucket, folder = self._lasting if key.startswith(naming.DURABLE_RUNS) else self._brief
+        bucket, folder = self._lasting if key.startswith(DURABLE_RUNS) else self._brief
         return bucket, folder + key
 
 
@@ -362,10 +353,7 @@ def _translated(key: str) -> Iterator[None]:
     try:
         yield
     except (ClientError, BotoCoreError, OSError) as error:
-        raise DependencyUnavailable(f"storage failed at {key}: {str(error)[:_TEXT_CHARACTERS]}") from error
-
-
-_LOG: Final = logging.getLogger(__name__)
+        raise DependencyUnavailable(f"storage failed at {key}: {_text(error)}") from error
 
 
 # Whether the storage can hold the journals of durable runs.

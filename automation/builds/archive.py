@@ -7,7 +7,7 @@ from collections.abc import Iterable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, fields, replace
 from itertools import groupby, islice
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 from automation.errors import PlatformError
 from automation.events import model
@@ -18,13 +18,9 @@ from automation.ports import ByteStream, Objects
 # Statuses of builds, as lists and the REST API have them.
 
 PENDING: Final = "pending"
-
 RUNNING: Final = "running"
-
 SUCCEEDED: Final = "succeeded"
-
 FAILED: Final = "failed"
-
 STATUSES: Final = (PENDING, RUNNING, SUCCEEDED, FAILED)
 """Statuses of the contract (1.6). A cancelled or superseded build is `failed`, with that as its reason."""
 
@@ -130,8 +126,7 @@ class Entry:
         return f"{INDEX}{down:014d}/{'/'.join(names)}/{self.status if self.ended else _STARTED}"
 
 
-@dataclass(frozen=True)
-class Listed:
+class Listed(NamedTuple):
     """A build as listed in the index."""
 
     third_party_id: str
@@ -140,11 +135,6 @@ class Listed:
     job_name: str
     status: str | None
     """Final status; None: the index has no end of the build."""
-
-    @property
-    def key(self) -> str:
-        """Key of the build's entry."""
-        return entry_key(self.build_id, self.job_name)
 
 
 def entry_key(build_id: str, job_name: str) -> str:
@@ -224,12 +214,12 @@ def _utc(moment: datetime.datetime) -> str:
 
 
 def dump_entry(entry: Entry) -> bytes:
-    """Return the entry as JSON for `loads`."""
+    """Return the entry as JSON for `load_entry`."""
     return json.dumps(vars(entry), separators=(",", ":")).encode()
 
 
 def load_entry(body: bytes) -> Entry:
-    """Return the entry from the JSON of `dumps`, without unknown fields. Raises ValueError."""
+    """Return the entry from the JSON of `dump_entry`, without unknown fields. Raises ValueError."""
     data: dict[str, Any] = json.loads(body)
     known = {field.name for field in fields(Entry)}
     try:
@@ -251,13 +241,8 @@ class Archive:
     """Archive of builds. Every method but `close` raises DependencyUnavailable."""
 
     def __init__(self, objects: Objects) -> None:
-        self._objects = objects
+        self.objects = objects
         self._threads = ThreadPoolExecutor(_THREADS, thread_name_prefix="entries")
-
-    @property
-    def objects(self) -> Objects:
-        """Client of the bucket."""
-        return self._objects
 
     def put(self, *kept: Entry) -> None:
         """Store entries and their index keys."""
@@ -267,50 +252,49 @@ class Archive:
 
     def put_objects(self, *objects: tuple[str, bytes, str]) -> None:
         """Store objects with these keys, contents and types, in parallel because an event waits for them."""
-        for _ in self._threads.map(lambda one: self._objects.put(*one), objects):
+        for _ in self._threads.map(lambda one: self.objects.put(*one), objects):
             pass  # raises the first error, after all writes were submitted
 
     def find(self, build_id: str) -> Entry | None:
         """Return the latest build with an id; None if there is none."""
-        keys = islice(self._objects.keys(entries_folder(build_id)), _SAME_ID)
-        found = [entry for entry in self._load(keys) if entry]
-        return max(found, key=lambda entry: entry.requested_at, default=None)
+        keys = islice(self.objects.keys(entries_folder(build_id)), _SAME_ID)
+        return max(self._load(keys), key=lambda entry: entry.requested_at, default=None)
 
     def correlated(self, correlation_id: str) -> list[Entry]:
         """Return the builds with a correlation id, newest first."""
         folder = builds_of_correlation(correlation_id)
-        names = (key.split("/")[-2:] for key in islice(self._objects.keys(folder), MAX_SCANNED))
-        found = [entry for entry in self._load(entry_key(*name) for name in names) if entry]
+        names = (key.split("/")[-2:] for key in islice(self.objects.keys(folder), MAX_SCANNED))
+        found = self._load(entry_key(*name) for name in names)
         return sorted(found, key=lambda entry: entry.requested_at, reverse=True)
 
     def reload(self, entry: Entry) -> Entry | None:
         """Return the present entry of a build; None if there is none."""
-        return next(self._load([entry.key]))
+        return next(iter(self._load([entry.key])), None)
 
     def load(self, builds: Iterable[Listed]) -> list[Entry]:
         """Return the entries of listed builds, without deleted ones."""
-        return [entry for entry in self._load(build.key for build in builds) if entry]
+        return self._load(entry_key(build.build_id, build.job_name) for build in builds)
 
     def index(self) -> Iterator[Listed]:
         """Yield builds from the first MAX_SCANNED index keys, newest first."""
-        yield from listed_entries(islice(self._objects.keys(INDEX), MAX_SCANNED))
+        yield from listed_entries(islice(self.objects.keys(INDEX), MAX_SCANNED))
 
     def put_log(self, entry: Entry, body: bytes) -> None:
         """Store a build's log, and replace an earlier one."""
-        self._objects.put(entry.log_key, body, "text/plain; charset=utf-8")
+        self.objects.put(entry.log_key, body, "text/plain; charset=utf-8")
 
     def open_log(self, entry: Entry) -> ByteStream | None:
         """Return a build's stored log; None if there is none."""
-        return self._objects.stream(entry.log_key)
+        return self.objects.stream(entry.log_key)
 
     def close(self) -> None:
         """Release threads and connections."""
         self._threads.shutdown(wait=False, cancel_futures=True)
-        self._objects.close()
+        self.objects.close()
 
-    def _load(self, keys: Iterable[str]) -> Iterator[Entry | None]:
-        bodies = self._threads.map(self._objects.get, keys)
-        return (load_entry(body) if body else None for body in bodies)
+    def _load(self, keys: Iterable[str]) -> list[Entry]:
+        """Return the entries with these keys, without deleted ones."""
+        return [load_entry(body) for body in self._threads.map(self.objects.get, keys) if body]
 
 
 # Remembers the images of a third party's builds, so that other functions of it are made of them.

@@ -1,12 +1,12 @@
 """The history of builds: recorded as they begin and end, in the archive and as spans, and queried."""
 
+import contextlib
 import datetime
 import logging
 from collections.abc import Callable, Iterator
-from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, replace
 from itertools import islice
-from typing import Final, Protocol
+from typing import Final, NamedTuple, Protocol
 
 from automation.builds import archive
 from automation.builds.archive import Archive, Entry, Listed
@@ -16,10 +16,11 @@ from automation.builds.logs import (
     MAX_LOG_BYTES,
     Log,
     LogFollower,
+    OpenLogs,
     Piece,
     read_tail,
 )
-from automation.errors import PlatformError, Saturated
+from automation.errors import PlatformError
 from automation.events.model import BuildComplete, BuildFailed, Event, FunctionId
 from automation.functions.state import Build, BuildStatus, FunctionState
 from automation.ports import LiveLogs
@@ -61,17 +62,18 @@ class BuildRecorder:
         """See UpdateObserver."""
         build = _ending(old, new)
         if build:
-            self._tried("log", build, lambda: self._keep_log(archive.entry_of(old.function, build), old))
+            with _tried("log", build):
+                self._keep_log(archive.entry_of(old.function, build), old)
 
     def after(self, old: FunctionState, new: FunctionState, event: Event | None) -> None:
         """See UpdateObserver."""
         build = new.build or old.build
         if build:
-            self._tried("entry", build, lambda: self._archive.put(*self._entries(old, new, event)))
+            with _tried("entry", build):
+                self._archive.put(*self._entries(old, new, event))
         if new.build and new.reuse and new.reuse.by_service and new.build != old.build:
-            # There is no pod whose log could be read.
-            entry = archive.entry_of(new.function, new.build)
-            self._tried("log", new.build, lambda: self._archive.put_log(entry, _told(new)))
+            with _tried("log", new.build):  # there is no pod whose log could be read
+                self._archive.put_log(archive.entry_of(new.function, new.build), _told(new))
 
     def _entries(self, old: FunctionState, new: FunctionState, event: Event | None) -> Iterator[Entry]:
         """Yield the entries of a build that the change has ended early, and of the current build."""
@@ -95,12 +97,14 @@ class BuildRecorder:
         if found or state.reuse:
             self._archive.put_log(entry, log or _told(state))
 
-    def _tried(self, what: str, build: Build, keep: Callable[[], None]) -> None:
-        try:
-            keep()
-        except (PlatformError, ValueError) as error:
-            extra = {"kl_what": what, "kl_job": build.job_name, "kl_error": str(error)}
-            _LOG.warning("something of a build is not kept", extra=extra)
+
+@contextlib.contextmanager
+def _tried(what: str, build: Build) -> Iterator[None]:
+    try:
+        yield
+    except (PlatformError, ValueError) as error:
+        extra = {"kl_what": what, "kl_job": build.job_name, "kl_error": str(error)}
+        _LOG.warning("something of a build is not kept", extra=extra)
 
 
 def _told(state: FunctionState) -> bytes:
@@ -151,8 +155,7 @@ def _given_up(function: FunctionId, build: Build, *, deleted: bool) -> Entry:
 _MESSAGE_CHARACTERS: Final = 256
 
 
-@dataclass(frozen=True)
-class Step:
+class Step(NamedTuple):
     """A step of a build."""
 
     name: str
@@ -223,7 +226,7 @@ def _since(build: Build) -> datetime.datetime:
 # Queries builds: ended ones from the archive, running ones from their functions' records.
 #
 # A list reads the index, with one request for a thousand keys. It reads a function's stack only if the index
-# has no end of the build, which is usually still running. `Builds` asks in threads of its own.
+# has no end of the build, which is usually still running.
 
 DEFAULT_LIMIT: Final = 30
 MAX_LIMIT: Final = 100
@@ -246,42 +249,59 @@ class Query:
     limit: int = DEFAULT_LIMIT
 
 
-class BuildQueries:
-    """Queries of builds; `state_of` returns a function's record.
+class Builds:
+    """Reads builds and their logs; `state_of` returns a function's record.
 
-    Every method raises DependencyUnavailable.
+    Coroutines are for one event loop, and raise Saturated if too many wait. All raise DependencyUnavailable.
     """
 
     def __init__(
-        self, archive: Archive, live: LiveLogs, state_of: Callable[[FunctionId], FunctionState]
+        self,
+        archive: Archive,
+        live: LiveLogs,
+        state_of: Callable[[FunctionId], FunctionState],
+        *,
+        max_followers: int = MAX_FOLLOWERS,
     ) -> None:
         self._archive = archive
         self._live = live
         self._state_of = state_of
+        self._readers = BoundedExecutor()
+        self._logs = OpenLogs(max_followers)
 
-    def builds(self, query: Query) -> list[Entry]:
+    async def list(self, query: Query) -> list[Entry]:
         """Return builds, latest request first."""
-        return list(islice(self._matching(query), query.limit))
+        return await self._readers.run(lambda: [*islice(self._matching(query), query.limit)])
 
-    def build(self, build_id: str) -> Entry | None:
-        """Return the latest build with an id, with its present status; None if there is none."""
-        found = self._archive.find(build_id)
-        return self._present(found) if found else None
+    async def find(self, build_id: str, *, preview: bool = False) -> Entry | None:
+        """Return the latest build with an id, with the end of its log if asked; None if there is none."""
+        return await self._readers.run(lambda: self._find(build_id, preview=preview))
 
-    def refreshed(self, entry: Entry) -> Entry | None:
-        """Return a build's present entry, found by its Job because ids may repeat; None if deleted."""
-        kept = self._archive.reload(entry)
-        return self._present(kept) if kept else None
+    async def latest(self, function: FunctionId) -> Build | None:
+        """Return a function's last build."""
+        return await self._readers.run(lambda: self._state_of(function).build)
 
-    def with_preview(self, build_id: str) -> Entry | None:
-        """Return the latest build with an id, with the end of its log if that is available."""
-        found = self.build(build_id)
-        if found is None or found.logs_preview:
-            return found
-        try:
-            return replace(found, logs_preview=self._end_of_log(found) or None)
-        except PlatformError:
-            return found
+    def log(self, entry: Entry, *, after: int = 0) -> Log[Piece]:
+        """Return a build's log, from the line after number `after`. Raises Saturated."""
+
+        def look() -> Entry | None:
+            kept = self._archive.reload(entry)  # by its Job, because ids may repeat
+            return self._present(kept) if kept else None
+
+        return self._logs.open(LogFollower(entry, self._archive, self._live, look, after=after))
+
+    def close(self) -> None:
+        """Close all open logs; the archive and the clients for live logs stay open."""
+        self._logs.close()
+        self._readers.close()
+
+    def _find(self, build_id: str, *, preview: bool) -> Entry | None:
+        kept = self._archive.find(build_id)
+        found = self._present(kept) if kept else None
+        if found and preview and not found.logs_preview:
+            with contextlib.suppress(PlatformError):
+                return replace(found, logs_preview=self._end_of_log(found) or None)
+        return found
 
     def _matching(self, query: Query) -> Iterator[Entry]:
         if query.correlation_id:
@@ -320,57 +340,3 @@ def _may_match(build: Listed | Entry, query: Query) -> bool:
         and query.parser_id in ("", build.parser_id)
         and (not query.status or build.status in (None, query.status))
     )
-
-
-class Builds:
-    """Reads builds and their logs. For one event loop."""
-
-    def __init__(
-        self,
-        archive: Archive,
-        live: LiveLogs,
-        state_of: Callable[[FunctionId], FunctionState],
-        *,
-        max_followers: int = MAX_FOLLOWERS,
-    ) -> None:
-        self._archive = archive
-        self._live = live
-        self._state_of = state_of
-        self._catalogue = BuildQueries(archive, live, state_of)
-        self._readers = BoundedExecutor()
-        self._followers = ThreadPoolExecutor(max_followers, thread_name_prefix="follower")
-        self._max_followers = max_followers
-        self._following: set[LogFollower] = set()
-
-    async def list(self, query: Query) -> list[Entry]:
-        """Return builds, latest request first. Raises DependencyUnavailable or Saturated."""
-        return await self._readers.run(lambda: self._catalogue.builds(query))
-
-    async def find(self, build_id: str, *, preview: bool = False) -> Entry | None:
-        """Return the latest build with an id, with the end of its log if asked; None if there is none.
-
-        Raises DependencyUnavailable or Saturated.
-        """
-        ask = self._catalogue.with_preview if preview else self._catalogue.build
-        return await self._readers.run(lambda: ask(build_id))
-
-    async def latest(self, function: FunctionId) -> Build | None:
-        """Return a function's last build. Raises DependencyUnavailable or Saturated."""
-        return await self._readers.run(lambda: self._state_of(function).build)
-
-    def log(self, entry: Entry, *, after: int = 0) -> Log[Piece]:
-        """Return a build's log, from the line after number `after`. Raises Saturated."""
-        if len(self._following) >= self._max_followers:
-            raise Saturated(f"{self._max_followers} logs are being read, which is the limit; come back later")
-        following = LogFollower(
-            entry, self._archive, self._live, lambda: self._catalogue.refreshed(entry), after=after
-        )
-        self._following.add(following)
-        return Log(following, self._followers, lambda: self._following.discard(following))
-
-    def close(self) -> None:
-        """Close all open logs; the archive and the clients for live logs stay open."""
-        for following in tuple(self._following):
-            following.close()
-        self._readers.close()
-        self._followers.shutdown(wait=False, cancel_futures=True)

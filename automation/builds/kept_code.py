@@ -52,7 +52,7 @@ class KeptCode:
 
     def hashes(self, stack: str) -> frozenset[str]:
         """Return the hashes of the code that is kept for a stack's function."""
-        folder = self._folder(stack)
+        folder = _inside(self._settings, stack, "")
         keys = (key.removeprefix(folder.key) for key in self._store.keys(folder))
         return frozenset(name.removesuffix(_SUFFIX) for name in keys)
 
@@ -76,17 +76,12 @@ class KeptCode:
 
     def _keep(self, function: FunctionId, hashes: Iterable[str]) -> None:
         for digest in hashes:
-            self._store.copy(context_place(self._settings, function, digest), self._place(function, digest))
+            context = context_place(self._settings, function, digest)
+            self._store.copy(context, kept_place(self._settings, function, digest))
 
     def _remove(self, function: FunctionId, hashes: Iterable[str]) -> None:
         for digest in hashes:
-            self._store.remove(self._place(function, digest))
-
-    def _place(self, function: FunctionId, digest: str) -> Source:
-        return kept_place(self._settings, function, digest)
-
-    def _folder(self, stack: str) -> Source:
-        return _inside(self._settings, stack, "")
+            self._store.remove(kept_place(self._settings, function, digest))
 
 
 def read_code(store: SourceStore, settings: AutomationSettings, function: FunctionId, digest: str) -> Code:

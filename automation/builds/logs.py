@@ -13,7 +13,7 @@ from dataclasses import dataclass, field
 from typing import Final, Generic, NamedTuple, Protocol, TypeVar
 
 from automation.builds.archive import Archive, Entry
-from automation.errors import DependencyUnavailable, PlatformError
+from automation.errors import DependencyUnavailable, PlatformError, Saturated
 from automation.ports import ByteStream, LiveLogs
 from monitor.build_log import MASK, clean
 
@@ -263,6 +263,28 @@ class Log(Generic[_T]):
         else:
             loop = asyncio.get_running_loop()
             self._next.add_done_callback(lambda _: loop.call_soon_threadsafe(self._release))
+
+
+class OpenLogs:
+    """The logs that are being read, each in a thread. For one event loop."""
+
+    def __init__(self, most: int = MAX_FOLLOWERS) -> None:
+        self._most = most
+        self._threads = ThreadPoolExecutor(most, thread_name_prefix="follower")
+        self._open: set[Reading[object]] = set()
+
+    def open(self, reading: Reading[_T]) -> Log[_T]:
+        """Return a log that the caller closes. Raises Saturated."""
+        if len(self._open) >= self._most:
+            raise Saturated(f"{self._most} logs are being read, which is the limit; come back later")
+        self._open.add(reading)
+        return Log(reading, self._threads, lambda: self._open.discard(reading))
+
+    def close(self) -> None:
+        """Close all logs."""
+        for reading in tuple(self._open):
+            reading.close()
+        self._threads.shutdown(wait=False, cancel_futures=True)
 
 
 # How much of a build's log is kept after the build: its last lines.

@@ -22,7 +22,7 @@ from automation.ports import OPEN, Destination, Source, SourceStore, free_tag
 from automation.settings import AutomationSettings
 from automation.source import archives, base_images, build_context, handler_code, languages, monorepos, python
 from automation.source.code import Code, held
-from automation.source.handler_files import InvalidManifest, json_of, text_of
+from automation.source.handler_files import package_of, text_of
 from automation.source.image_layers import COMPILED
 from automation.source.languages import GO, LANGUAGES, NODEJS, PYTHON, Detected, Language
 from components import naming
@@ -135,14 +135,8 @@ def _python(code: Mapping[str, bytes], folder: PurePosixPath) -> _Said:
 
 
 def _nodejs(code: Mapping[str, bytes], folder: PurePosixPath) -> _Said:
-    try:
-        package = json_of(code, str(folder / "package.json"))
-    except InvalidManifest:
-        package = {}  # is reported by the `nodejs` module, or there is none
-    return (
-        *_managers(code, folder, NODEJS),
-        ("package.json", _at(package, "engines", "node"), _range),
-    )
+    package = package_of(code, str(folder / "package.json"))
+    return *_managers(code, folder, NODEJS), ("package.json", _at(package, "engines", "node"), _range)
 
 
 def _managers(code: Mapping[str, bytes], folder: PurePosixPath, language: Language) -> _Said:
@@ -323,6 +317,7 @@ def prepare(
         notes, reads_envelope = [], False
         if detected.language is languages.DOCKERFILE:
             made, built = build_context.of_folder(code, limits), event
+            failed.callback(made.archive.close)
         else:
             chosen, asked = event.runtime, event.runtime or ""
             if not chosen:
@@ -335,13 +330,10 @@ def prepare(
             failed.callback(made.archive.close)
             handler_code.refuse_arguments(code, detected.entry, made.handler)
             reads_envelope = handler_code.reads_envelope(code, detected.entry, made.handler)
-            failed.pop_all()
             # The resolved runtime is recorded for retries, and shown in the reply.
             built = replace(event, runtime=tools.runtime or None)
             notes = [*_notes(code, detected, asked, tools.runtime)]
-    location = "" if repeated or brought is not None else f"s3://{source.bucket}/{source.key}"
-    with contextlib.ExitStack() as failed:
-        failed.callback(made.archive.close)
+        location = "" if repeated or brought is not None else f"s3://{source.bucket}/{source.key}"
         build = _build(built, made, settings, destination, location)
         failed.pop_all()
     build = replace(build, named=detected.named, notes=tuple(notes), reads_envelope=reads_envelope)
@@ -359,12 +351,9 @@ def _notes(code: Code, detected: Detected, asked: str, runtime: str) -> Iterator
 
 
 def with_names(code: Code, language: str | None) -> Code:
-    """Return the files.
-
-    A single object without a name becomes the entry file of the language, by default Python's.
-    """
-    unnamed = code.members.keys() == {languages.UNNAMED}
-    return code.renamed(languages.unnamed_entry(language)) if unnamed else code
+    """Return the files; a single object without a name becomes the language's entry file, or Python's."""
+    entry = LANGUAGES.get(language or PYTHON.name, PYTHON).entries[0]
+    return code.chosen({entry: languages.UNNAMED}) if code.members.keys() == {languages.UNNAMED} else code
 
 
 def _context_of(function: FunctionId, build: Build, store: SourceStore, settings: AutomationSettings) -> Code:

@@ -25,10 +25,8 @@ from components.manifests import kaniko
 
 # Reads the environment's build queue from the Jobs in the cluster.
 #
-# Several replicas admit builds at once. To keep within the limits, a replica records an admission before it
-# starts the Job. All admissions are in one object, and the API server rejects a write to an outdated version
-# of it. A recorded admission counts as a running build, and any replica may carry it out. So does a
-# reservation: its build does not wait, and its Job is being created (`builds.queue`).
+# A recorded admission counts as a running build, and any replica may carry it out. So does a reservation: its
+# build does not wait, and its Job is being created.
 
 FRESH: Final = datetime.timedelta(seconds=5)
 """Age up to which a queue may be reused."""
@@ -106,15 +104,12 @@ class BuildQueueReader:
     def counted(self, reserved: Iterable[Reservation]) -> tuple[Reservation, ...]:
         """Return the reservations that still count."""
         now = self._clock()
-        return tuple(one for one in reserved if self._counts(one, now))
+        fresh = (one for one in reserved if now - one.at < RESERVED_FOR)
+        return tuple(one for one in fresh if one.at > self._released.get(one.job_name, _LONG_AGO))
 
     def release(self, job_name: str) -> None:
         """No longer count this process's reservation for a build: its Job exists, or will not."""
         self._released[job_name] = self._clock()
-
-    def _counts(self, one: Reservation, now: datetime.datetime) -> bool:
-        released = self._released.get(one.job_name)
-        return now - one.at < RESERVED_FOR and (released is None or one.at > released)
 
 
 def build_queue(
@@ -162,16 +157,10 @@ def _build_job(job: Json) -> BuildJob | None:
     )
 
 
-# Reserves capacity for new builds that need not wait.
+# Starts new builds that need not wait, and queued ones when capacity is free.
 #
 # A build that waits has a suspended Job, which a second update of the function's stack starts. With a
 # reserved slot the Job may run from the first update on.
-
-
-# Starts queued builds when capacity is free.
-#
-# Every replica does it, after events and periodically. An admission is recorded in the cluster before the
-# build starts, so that any replica can finish what another one began (`builds.queue`).
 
 _TRIES: Final = 5
 """Tries of one reservation after another replica has changed the admissions."""

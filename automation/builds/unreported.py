@@ -55,19 +55,12 @@ class Finding:
     pod: str
     """The pod's name, for its log; empty if there is no pod left."""
 
-    def event(self, log: str) -> Message:
-        """Return the monitor's event for this result; `log` is the end of the build's log, if any."""
-        return message(self.build, self.verdict, pod_uid=self.uid, pod_name=self.pod, log=log)
-
 
 class UnreportedBuilds:
     """Reports overdue builds, one round at a time, in one thread."""
 
     def __init__(
-        self,
-        observer: BuildObserver,
-        latest_build: LatestBuild,
-        clock: Callable[[], datetime.datetime],
+        self, observer: BuildObserver, latest_build: LatestBuild, clock: Callable[[], datetime.datetime]
     ) -> None:
         self._observer = observer
         self._latest_build = latest_build
@@ -82,7 +75,10 @@ class UnreportedBuilds:
         returns True. Raises DependencyUnavailable if the Jobs cannot be listed.
         """
         builds, now = self._observer.builds(), self._clock()
-        findings = {build.job["metadata"]["uid"]: _found(build, now) for build in builds}
+        findings: dict[str, Finding | None] = {}
+        for build in builds:
+            with Isolated("a build cannot be judged", kl_job=build.job["metadata"]["name"]):
+                findings[build.job["metadata"]["uid"]] = finding(build, now)
         self._settled = self._settled.intersection(findings)
         new = {uid: found for uid, found in findings.items() if found and uid not in self._settled}
         return sum(self._settle(uid, found) for uid, found in new.items() if not ended())
@@ -97,7 +93,8 @@ class UnreportedBuilds:
             if not build.is_live:
                 self._settled |= {uid}
                 return False
-            self._observer.report(found.event(self._log_of(found)))
+            pod = {"pod_uid": found.uid, "pod_name": found.pod, "log": self._log_of(found)}
+            self._observer.report(message(found.build, found.verdict, **pod))
             _LOG.warning("a build that nobody had reported is reported", extra=extra)
             return True
         return False
@@ -113,17 +110,13 @@ class UnreportedBuilds:
             return ""
 
 
-def _found(build: BuildObjects, now: datetime.datetime) -> Finding | None:
-    """Return the same as `finding`; None for objects that nobody foresaw."""
-    with Isolated("a build cannot be judged", kl_job=build.job["metadata"]["name"]):
-        return finding(build, now)
-    return None
-
-
 def finding(found: BuildObjects, now: datetime.datetime) -> Finding | None:
     """Return a build's overdue result; None if it is not overdue, or its Job is being deleted."""
-    build = _described(found.job)
-    if build is None or found.job["metadata"].get("deletionTimestamp"):
+    try:
+        build = build_from(_environment(found.job))
+    except InvalidSettings:  # a Job without the platform's monitor
+        return None
+    if found.job["metadata"].get("deletionTimestamp"):
         return None
     function = FunctionId(build.third_party_id, build.parser_id)
     for pod in found.pods:
@@ -173,14 +166,6 @@ def _told_of(function: FunctionId, build: model.Build) -> Build:
         traceparent=build.traceparent,
         tracestate=build.tracestate,
     )
-
-
-def _described(job: Json) -> Build | None:
-    """Return the description of a build from its Job; None for a Job without the platform's monitor."""
-    try:
-        return build_from(_environment(job))
-    except InvalidSettings:
-        return None
 
 
 def _environment(job: Json) -> dict[str, str]:

@@ -42,7 +42,6 @@ from automation.threads import BoundedExecutor
 
 FOLDER: Final = "runs/signed/"
 MAX_TRIES: Final = 100
-_FAILS: Final = 400
 
 _LOG: Final = logging.getLogger(__name__)
 
@@ -99,7 +98,7 @@ class SignedCalls:
 
 def _is_final(reply: Reply) -> bool:
     """Return whether a repetition gets this reply. A run with an id knows its event itself."""
-    return reply.answer.status < _FAILS if reply.answer else "run_id" not in reply.fields
+    return reply.answer.status < messages.FAILS if reply.answer else "run_id" not in reply.fields
 
 
 def _until(time: float) -> bytes:
@@ -273,9 +272,8 @@ class Caller:
 
         Raises PlatformError.
         """
-        do = self._call if call.waits else self._start
         threads = self._calls if call.waits else self._starts
-        return await threads.run(lambda: do(call), call.function.third_party_id)
+        return await threads.run(lambda: self._take(call), call.function.third_party_id)
 
     async def begin(self, call: Invocation) -> Reply:
         """Begin the run of a durable function for an event that names it. Raises PlatformError."""
@@ -295,14 +293,19 @@ class Caller:
             raise FunctionNotReady(f"{call.function} is not durable any more: its Trigger is about to know")
         return self._durable.call(call, state, 0)
 
-    def _start(self, call: Invocation) -> Reply:
+    def _take(self, call: Invocation) -> Reply:
         state = self._find(call.function)
         require_deployment(state)
-        name = state.function.name
+        if call.waits and state.rollout and state.rollout.has_failed:
+            said = f"{call.function} does not work"
+            raise FunctionBroken(f"{said}: {state.rollout.failure}", public=said)
         if call.meta.dry_run:
-            return _planned(call)
+            return nothing_planned(f"{call.meta.type} would run {call.function}, and changes nothing of it")
         if self._durable and state.is_durable:
-            return self._durable.call(call, state, 0)
+            return self._durable.call(call, state, self._seconds if call.waits else 0)
+        return self._call(call, state) if call.waits else self._start(call, state.function.name)
+
+    def _start(self, call: Invocation, name: str) -> Reply:
         self._require_trigger(call.function)
         try:
             self._broker.send(messages.start(call))
@@ -314,18 +317,8 @@ class Caller:
             fields={"service_name": name, "invocation_id": call.invocation_id},
         )
 
-    def _call(self, call: Invocation) -> Reply:
-        state = self._find(call.function)
-        require_deployment(state)
-        if state.rollout and state.rollout.has_failed:
-            said = f"{call.function} does not work"
-            raise FunctionBroken(f"{said}: {state.rollout.failure}", public=said)
-        name = state.function.name
-        if call.meta.dry_run:
-            return _planned(call)
-        if self._durable and state.is_durable:
-            return self._durable.call(call, state, self._seconds)
-        now = self._now()
+    def _call(self, call: Invocation, state: FunctionState) -> Reply:
+        name, now = state.function.name, self._now()
         latest = now + datetime.timedelta(seconds=self._seconds - MARGIN_SECONDS)
         deadline = min(call.deadline or latest, latest)
         seconds = max(0.0, (deadline - now).total_seconds())
@@ -371,9 +364,3 @@ def require_deployment(state: FunctionState) -> Deployment:
 
 def _answer(call: Invocation, answer: FunctionAnswer) -> Reply:
     return Reply(status="answered", message=f"{call.function} answered {answer.status}", answer=answer)
-
-
-def _planned(call: Invocation) -> Reply:
-    """Return the reply to a dry run, which calls no function."""
-    message = f"{call.meta.type} would run {call.function}, and changes nothing of it"
-    return nothing_planned(message)

@@ -21,7 +21,7 @@ from typing import Any, Final, Protocol
 from automation import long_messages
 from automation.calls import subscribers as chains
 from automation.calls.messages import start_id
-from automation.calls.subscribers import Said, Subscribers
+from automation.calls.subscribers import Said, Subscribers, SubscriptionWatcher
 from automation.dead_letters.letters import Letter, explained, explanations, receive
 from automation.errors import DependencyUnavailable, InvalidEvent
 from automation.events.field_readers import OWNER, shown, third_party_of
@@ -78,16 +78,6 @@ class Trace:
         }
 
 
-class Watcher(Protocol):
-    """Keeps the table of subscribers."""
-
-    def require(self) -> None:
-        """Raise DependencyUnavailable until it is known."""
-
-    def close(self) -> None:
-        """Keep it no more."""
-
-
 class DeadLetters(Protocol):
     """Keeps events until they are sent again."""
 
@@ -105,7 +95,7 @@ class ForeignEvents:
         self,
         subscribers: Subscribers,
         broker: EventSink,
-        watcher: Watcher,
+        watcher: SubscriptionWatcher,
         triggers: FunctionTriggers,
         dead_letters: DeadLetters | None = None,
     ) -> None:

@@ -7,7 +7,7 @@ from dataclasses import replace
 from typing import Any, Final, NamedTuple, Protocol
 
 from automation.calls.calls import require_deployment
-from automation.calls.messages import request
+from automation.calls.messages import FAILS, request
 from automation.errors import FunctionNotReady, InvalidEvent, Saturated
 from automation.events.configuration import JobChanges, JobLimits, cores, octets
 from automation.events.model import FunctionId, Invocation, JobStart, Reply, text_of
@@ -15,6 +15,7 @@ from automation.events.types import NEWER
 from automation.functions.build_queue import BuildJob, BuildQueue
 from automation.functions.pods import has_silent_pod, is_over, job_end, last_end, waits
 from automation.functions.program import function_args
+from automation.functions.replies import ACCEPTED
 from automation.functions.state import FunctionState
 from automation.periodic_tasks import Isolated, ReplicaTurn, ScanCursor
 from automation.runs.list import RunStore
@@ -33,7 +34,6 @@ from automation.runs.record import (
 )
 from automation.settings import AutomationSettings, Limits
 from components.manifests import job_run
-from components.manifests import job_run as manifests
 from components.manifests.function import CONTAINER, NUMBER
 from components.prices import CORE_HOUR, GIB_HOUR
 from components.settings import approval_rules
@@ -114,9 +114,8 @@ def _job_of(job: Json) -> BuildJob:
 # Starts, cancels and repeats runs of functions as Jobs.
 #
 # The Job's name follows from the run and the number of the try, so a repeated event starts nothing twice.
-# Every Job waits first: `calls.jobs` gives them their turns.
+# Every Job waits first: `JobRunWatcher` gives them their turns.
 
-ACCEPTED: Final = "accepted"
 MAX_WAITING: Final = 10_000
 """Maximum number of runs that wait, half of it for one third party; others are refused."""
 
@@ -194,7 +193,7 @@ class JobRuns:
             return False
         self._store.add([replace(run.entry, kind=CANCELLED, at=self._now(), by=by, lines=(), stack="")])
         for job in self._cluster.jobs():
-            if job["metadata"]["labels"].get(manifests.RUN) == run.id:
+            if job["metadata"]["labels"].get(job_run.RUN) == run.id:
                 self._cluster.delete(job["metadata"]["name"])
         return True
 
@@ -232,8 +231,8 @@ class JobRuns:
             correlation_id=event["correlationid"],
             by=by,
         )
-        job = manifests.job(
-            manifests.RunArgs(
+        job = job_run.job(
+            job_run.RunArgs(
                 name=job_name(entry.run_id, number),
                 run_id=entry.run_id,
                 function=function_args(state, deployment, self._settings),
@@ -312,7 +311,6 @@ RUN_SECONDS: Final = 3.0
 
 TURN: Final = datetime.timedelta(seconds=15)
 """Time after which another replica goes on for one that is silent."""
-FAILS: Final = 400
 RETRYABLE: Final = 500
 """Statuses from which on a function's answer says that a further try may help."""
 _EPOCH: Final = datetime.datetime.fromtimestamp(0, datetime.UTC)

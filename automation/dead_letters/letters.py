@@ -7,22 +7,18 @@ import json
 import re
 from collections.abc import Callable, Iterable, Mapping
 from contextlib import AbstractAsyncContextManager
-from dataclasses import dataclass, field, replace
-from typing import TYPE_CHECKING, Any, Final, Protocol
+from dataclasses import dataclass, replace
+from typing import Any, Final, Protocol
 
 from automation.errors import DependencyUnavailable, InvalidEvent, StackBusy
 from automation.events.field_readers import header_attributes
 from automation.events.http_binding import PREFIX, REQUIRED, TRACE, is_structured
 
-if TYPE_CHECKING:
-    from automation.dead_letters.views import StoredLetter
-
-
 # The reason of a dead letter, and its cause, which is finer: from the last answer of its receiver.
 #
 # Functions and the service name the error in their answers. Of others only the HTTP status is known. A cause
 # is computed on each read and never stored. Its names come from the platform contract (section 4.4), where
-# that has one. Letters are counted by it, with their times, subjects and types.
+# that has one.
 
 RETRIES_EXHAUSTED: Final = "retry_exhausted"
 REJECTED: Final = "rejected"
@@ -82,25 +78,6 @@ _BY_NAME: Final[Mapping[str, str]] = {
 _ERROR: Final = re.compile(rb'"error" ?: ?{"code" ?: ?"(\w+)"|"error_type" ?: ?"(\w+)"')
 """Quotes inside of texts are escaped, so no text of a sender fits."""
 
-CAUSES: Final = (
-    SUBSCRIBER_DOWN,
-    TIMEOUT,
-    DEPENDENCY,
-    QUEUE_FULL,
-    CONFLICT,
-    SYSTEM,
-    VALIDATION,
-    RUNTIME,
-    DENIED,
-    NOT_FOUND,
-    OUTDATED,
-    REFUSED,
-    UNKNOWN,
-)
-
-_NAMED: Final = 6
-"""Maximum number of subjects, and of types, listed for a group: a queue may hold thousands."""
-
 
 def reason_of(headers: Mapping[str, Any]) -> str:
     """Return the reason of a stored letter: the one that was stored with it, else by RabbitMQ's own."""
@@ -119,7 +96,7 @@ def last_death(headers: Mapping[str, Any]) -> Mapping[str, Any]:
 
 
 def cause_of(attributes: Mapping[str, str]) -> str:
-    """Return the cause, one of CAUSES, from an event's attributes about its failed delivery."""
+    """Return the cause from an event's attributes about its failed delivery."""
     if named := _named(attributes.get("knativeerrordata", "")):
         return named
     code = attributes.get("knativeerrorcode", "")
@@ -138,50 +115,6 @@ def _named(encoded: str) -> str:
     except ValueError:
         return ""
     return _BY_NAME.get((found[1] or found[2]).decode(), "") if found else ""
-
-
-@dataclass
-class _Group:
-    count: int = 0
-    times: list[datetime.datetime] = field(default_factory=list)
-    """Times when the oldest and the newest letter were stored."""
-    subjects: dict[str, None] = field(default_factory=dict)
-    types: dict[str, None] = field(default_factory=dict)
-
-    def add(self, kept: "StoredLetter") -> None:
-        self.count += 1
-        if kept.kept_at:
-            times = [*self.times, kept.kept_at]
-            self.times = [min(times), max(times)]
-        for names, name in ((self.subjects, "subject"), (self.types, "type")):
-            if len(names) < _NAMED and kept.attributes.get(name):
-                names[kept.attributes[name]] = None
-
-
-class Causes:
-    """Counts dead letters by cause."""
-
-    def __init__(self) -> None:
-        self._groups: dict[str, _Group] = {}
-
-    def add(self, kept: "StoredLetter") -> None:
-        """Count a letter."""
-        self._groups.setdefault(kept.cause, _Group()).add(kept)
-
-    def documents(self) -> list[dict[str, Any]]:
-        """Return the groups as JSON, the largest first."""
-        found = sorted(self._groups.items(), key=lambda one: (-one[1].count, one[0]))
-        return [
-            {
-                "cause": cause,
-                "count": group.count,
-                "oldest": group.times[0].isoformat() if group.times else None,
-                "newest": group.times[1].isoformat() if group.times else None,
-                "subjects": list(group.subjects),
-                "types": list(group.types),
-            }
-            for cause, group in found
-        ]
 
 
 # A dead letter: an event that could not be delivered, as received and as stored.
@@ -209,7 +142,6 @@ REFUSAL: Final = "deadletter"
 
 _PREFIXES: Final = ("network.notifi.lambda.", "io.knative.lambda.")
 _RETRIED: Final = frozenset((404, 408, 409, 429))
-_MAX_KEY_BYTES: Final = 255
 _MAX_SHORT_BYTES: Final = 255
 """Maximum size of AMQP's short strings: routing keys, message ids, content types."""
 
@@ -243,7 +175,7 @@ class Letter:
 
     @property
     def cause(self) -> str:
-        """Cause, one of CAUSES."""
+        """Cause, one of `views.CAUSES`."""
         return cause_of(self.attributes)
 
     def age_seconds(self, now: datetime.datetime) -> float | None:
@@ -341,7 +273,7 @@ def _routing_key(letter: Letter, place: str) -> str:
     event_type = letter.attributes["type"]
     for prefix in _PREFIXES:
         event_type = event_type.removeprefix(prefix)
-    return f"{place}.{event_type}".encode()[:_MAX_KEY_BYTES].decode(errors="ignore")
+    return f"{place}.{event_type}".encode()[:_MAX_SHORT_BYTES].decode(errors="ignore")
 
 
 def inside(body: bytes) -> dict[str, str]:

@@ -4,7 +4,7 @@ import asyncio
 import datetime
 import ssl
 from collections.abc import AsyncIterator, Awaitable, Callable
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, suppress
 from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
@@ -141,11 +141,9 @@ class Link:
         """Close the connection; the next call opens a new one."""
         connection, self._connection, self._publishing = self._connection, None, None
         if connection is not None:
-            try:
+            with suppress(*FAILURES):  # the connection is not used again
                 async with asyncio.timeout(CONNECT_SECONDS):
                     await connection.close()
-            except FAILURES:
-                pass  # the connection is not used again
 
     async def _channel(self) -> AbstractChannel:
         connection = await self.connected()
@@ -237,7 +235,6 @@ class RabbitmqLetters:
             await self._link.publish(amqp(message), exchange, message.routing_key, mandatory=True)
 
     async def depth(self) -> int:
-        """Return how many messages are ready in the queue."""
         return await self._ready_in(self._settings.queue)
 
     async def _ready_in(self, name: str) -> int:
@@ -246,7 +243,6 @@ class RabbitmqLetters:
             return queue.declaration_result.message_count or 0
 
     async def poison(self) -> int:
-        """Return the number of poison letters."""
         return await self._ready_in(self._settings.poison_queue)
 
     async def check(self) -> None:
@@ -256,7 +252,6 @@ class RabbitmqLetters:
             await channel.get_exchange(self._settings.exchange, ensure=True)
 
     async def close(self) -> None:
-        """Close the connection."""
         await self._link.drop()
 
     @asynccontextmanager
@@ -346,7 +341,6 @@ class RabbitmqSession:
         return look.held, look.complete
 
     async def target(self) -> ReplayTarget:
-        """Return the number of events and of consumers of the target's queue."""
         async with await open_channel(self._connection) as channel:
             found = await channel.get_queue(self._settings.target_queue, ensure=True)
             result = found.declaration_result

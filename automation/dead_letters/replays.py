@@ -6,13 +6,13 @@ Each letter holds its own replay count and time of storage, so no other store is
 import asyncio
 import builtins
 import datetime
+from collections import defaultdict
 from collections.abc import Callable
 from dataclasses import dataclass, field
 from typing import Any, Final, Protocol
 
 from automation.dead_letters.letters import (
     SUBSCRIBER_DOWN,
-    Causes,
     DeadLetterQueue,
     Message,
     QueueSession,
@@ -34,6 +34,8 @@ from automation.dead_letters.views import (
 
 MAX_HELD_BYTES: Final = 16 * 1024 * 1024
 """Maximum size of the bodies in memory at one time; further letters wait for the next call."""
+_NAMED: Final = 6
+"""Maximum number of subjects, and of types, listed for a group: a queue may hold thousands."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -110,6 +112,32 @@ class Report:
         }
 
 
+@dataclass
+class Group:
+    """Letters of one cause, as they are counted."""
+
+    count: int = 0
+    times: list[datetime.datetime] = field(default_factory=list)
+    """Times when the oldest and the newest letter were stored."""
+    subjects: list[str] = field(default_factory=list)
+    types: list[str] = field(default_factory=list)
+
+    def add(self, kept: StoredLetter) -> None:
+        """Count a letter."""
+        self.count += 1
+        if kept.kept_at:
+            self.times = [min([*self.times, kept.kept_at]), max([*self.times, kept.kept_at])]
+        for names, name in ((self.subjects, "subject"), (self.types, "type")):
+            if len(names) < _NAMED and kept.attributes.get(name, "") not in ("", *names):
+                names.append(kept.attributes[name])
+
+    def document(self) -> dict[str, Any]:
+        """Return it as JSON."""
+        oldest, newest = [time.isoformat() for time in self.times] or (None, None)
+        names = {"subjects": self.subjects, "types": self.types}
+        return {"count": self.count, "oldest": oldest, "newest": newest, **names}
+
+
 class DeadLetterManager:
     """Manages dead letters. Only one call at a time has access to them, across all processes."""
 
@@ -123,22 +151,23 @@ class DeadLetterManager:
     async def status(self, place: DeadLetterQueue = DeadLetterQueue.WAITING) -> dict[str, Any]:
         """Return the number of letters by category and cause, and the state of the replay target, as JSON."""
         found: dict[str, int] = dict.fromkeys(CATEGORIES, 0)
-        causes = Causes()
+        causes = defaultdict[str, Group](Group)
 
         def count(message: Message) -> Visit:
             kept = self._describe(message)
             found[kept.category] += 1
-            causes.add(kept)
+            causes[kept.cause].add(kept)
             return Visit.PASS
 
         async with self._sessions.open(place) as session:
             _, complete = await session.look(count)
             target = await session.target()
+        largest_first = sorted(causes, key=lambda cause: (-causes[cause].count, cause))
         pressure = self._pressure(target.waiting, target.waiting, target.takers)
         return {
             "waiting": sum(found.values()),
             "categories": found,
-            "causes": causes.documents(),
+            "causes": [{"cause": cause, **causes[cause].document()} for cause in largest_first],
             "complete": complete,
             "target": {"waiting": target.waiting, "takers": target.takers, "pressure": pressure},
         }

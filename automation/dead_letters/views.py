@@ -11,7 +11,6 @@ from typing import Any, Final
 
 from automation.dead_letters import letters
 from automation.dead_letters.letters import (
-    CAUSES,
     EXPLANATIONS,
     REFUSAL,
     REJECTED,
@@ -39,6 +38,24 @@ PERMANENT: Final = "permanent"
 POISON: Final = "poison"
 CATEGORIES: Final = (TRANSIENT, PERMANENT, POISON)
 """A replay may succeed; fails until something is changed; failed again after too many replays."""
+
+WORDS: Final[Mapping[str, str]] = {
+    letters.SUBSCRIBER_DOWN: "The receiver did not answer",
+    letters.TIMEOUT: "The receiver took too long",
+    letters.DEPENDENCY: "A service that the receiver needs was unavailable",
+    letters.QUEUE_FULL: "The receiver was at its limit",
+    letters.CONFLICT: "The receiver was busy with another event",
+    letters.SYSTEM: "The receiver failed",
+    letters.VALIDATION: "The event was invalid",
+    letters.RUNTIME: "The function's code failed",
+    letters.DENIED: "The sender lacks a permission",
+    letters.NOT_FOUND: "The event's subject did not exist",
+    letters.OUTDATED: "The plan was outdated",
+    letters.REFUSED: "The receiver refused the event",
+    letters.UNKNOWN: "The cause is unknown",
+}
+"""Each cause in people's words."""
+CAUSES: Final = tuple(WORDS)
 
 _ADDED: Final = EXPLANATIONS | {REFUSAL}
 """Attributes that a replay removes. A replayed function response must not bring the event in it here
@@ -345,23 +362,6 @@ def _count(value: Any, problems: list[str]) -> int:
 # The input are letters as the REST API shows them; an earlier release's have no `call`.
 
 Json = Mapping[str, Any]
-
-WORDS: Final[Mapping[str, str]] = {
-    letters.SUBSCRIBER_DOWN: "The receiver did not answer",
-    letters.TIMEOUT: "The receiver took too long",
-    letters.DEPENDENCY: "A service that the receiver needs was unavailable",
-    letters.QUEUE_FULL: "The receiver was at its limit",
-    letters.CONFLICT: "The receiver was busy with another event",
-    letters.SYSTEM: "The receiver failed",
-    letters.VALIDATION: "The event was invalid",
-    letters.RUNTIME: "The function's code failed",
-    letters.DENIED: "The sender lacks a permission",
-    letters.NOT_FOUND: "The event's subject did not exist",
-    letters.OUTDATED: "The plan was outdated",
-    letters.REFUSED: "The receiver refused the event",
-    letters.UNKNOWN: "The cause is unknown",
-}
-"""Text by cause."""
 
 
 def function_of(letter: Json) -> str:

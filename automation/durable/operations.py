@@ -56,13 +56,14 @@ _ACTIONS: Final = {
     CALLBACK: {"START"},
     CHAINED_INVOKE: {"START"},
 }
-_DETAILS: Final = {
-    CONTEXT: "ContextDetails",
-    STEP: "StepDetails",
-    WAIT: "WaitDetails",
-    CALLBACK: "CallbackDetails",
-    CHAINED_INVOKE: "ChainedInvokeDetails",
+NAMES: Final = {
+    CONTEXT: "Context",
+    STEP: "Step",
+    WAIT: "Wait",
+    CALLBACK: "Callback",
+    CHAINED_INVOKE: "ChainedInvoke",
 }
+"""Types as the names of their details, options and events begin."""
 _TAGS: Final = frozenset(("n", "s", "i", "f", "b", "B", "u", "d", "dt", "D", "t", "l", "m", "br"))
 """Types of values, as the Python SDK writes them: `{"t": type, "v": value}`."""
 
@@ -148,7 +149,7 @@ class Operation:
             found["ExecutionDetails"] = {"InputPayload": self.input}
         else:
             details = {"Result": self.payload, "Error": self.error} | self._own_details(time)
-            found[_DETAILS[self.type]] = _told(details)
+            found[f"{NAMES[self.type]}Details"] = _told(details)
         return _told(found)
 
     def _own_details(self, time: Callable[[float | None], float | int | None]) -> dict[str, Any]:
@@ -236,19 +237,12 @@ def checked_error(error: Any) -> Json | None:
 
 
 _TEXTS: Final = {"name": "Name", "sub_type": "SubType", "parent_id": "ParentId"}
-_OPTIONS: Final = {
-    CONTEXT: "ContextOptions",
-    STEP: "StepOptions",
-    WAIT: "WaitOptions",
-    CALLBACK: "CallbackOptions",
-    CHAINED_INVOKE: "ChainedInvokeOptions",
-}
 
 
 def _options(kind: str, data: Json) -> Json:
-    options = data.get(_OPTIONS.get(kind, "")) or {}
+    options = (kind in NAMES and data.get(f"{NAMES[kind]}Options")) or {}
     if not isinstance(options, dict):
-        raise Refused(f"{_OPTIONS[kind]} is an object.")
+        raise Refused(f"{NAMES[kind]}Options is an object.")
     if kind == WAIT:
         _seconds(options, "WaitSeconds", 1)
     if kind == STEP and data["Action"] == "RETRY":

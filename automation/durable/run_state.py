@@ -25,6 +25,7 @@ from automation.durable.operations import (
     MOST_BYTES,
     MOST_FAILURES,
     MOST_OPERATIONS,
+    NAMES,
     PENDING,
     READY,
     STARTED,
@@ -156,7 +157,7 @@ class Call:
     """The call of the handler that is under way. Earlier versions read no snapshot with further fields."""
 
     id: str
-    """A secret, as its tokens are made of it; others know the call by `keys.invocation_id`."""
+    """A secret, as its tokens are made of it; others know the call by `invocation_id`."""
     at: float
     by: str = ""
     """The replica of the service that makes it; empty: it is detached."""
@@ -403,7 +404,8 @@ class Execution:
             case "callback":
                 self._answer_callback(data)
             case "invoked":
-                self._end_invocation(data)
+                if self.is_running and (operation := self.operations[data["operation"]]).is_open:
+                    self._end_by_others(operation, data["status"], data)
             case "moved":
                 self.revisions.append(data["revision"])
             case "stopped":
@@ -585,17 +587,14 @@ class Execution:
             details = {"CallbackId": operation.callback_id}
             details |= {"Timeout": timeout} if timeout else {}
             details |= {"HeartbeatTimeout": operation.seconds} if operation.seconds else {}
-        self._note(f"{_NAMES[update.type]}Started", operation, **details)
+        self._note(f"{NAMES[update.type]}Started", operation, **details)
 
     def _begin_invocation(self, operation: Operation, update: Update, target: Json | None) -> None:
         name, tenant = update.options["FunctionName"], update.options.get("TenantId")
         details = {"FunctionName": name, **({"TenantId": tenant} if tenant else {})}
         if target is None:
             self._note("ChainedInvokeStarted", operation, **details)
-            error = {
-                "ErrorType": "ResourceNotFoundException",
-                "ErrorMessage": f"Function not found: {name}",
-            }
+            error = {"ErrorType": "ResourceNotFoundException", "ErrorMessage": f"Function not found: {name}"}
             operation.end(FAILED, self.now, error=error)
             self._note("ChainedInvokeFailed", operation, Error={"Payload": error})
             return
@@ -629,28 +628,19 @@ class Execution:
                 operation.silent_at = self.now + operation.seconds
                 self._keep_time(operation)
             return
-        payload, error = data.get("payload"), data.get("error")
-        status = SUCCEEDED if data["outcome"] == "succeed" else FAILED
-        operation.end(status, self.now, payload, error)
         if by := data.get("by"):
             self.answered_by[operation.id] = by
-        self._change(operation, is_news=True)
-        told = (
-            {"Result": {"Payload": payload}} if status == SUCCEEDED else {"Error": {"Payload": error or {}}}
-        )
-        self._note(f"Callback{_EVENTS[status]}", operation, **told)
+        self._end_by_others(operation, SUCCEEDED if data["outcome"] == "succeed" else FAILED, data)
 
-    def _end_invocation(self, data: Json) -> None:
-        operation = self.operations[data["operation"]]
-        if not self.is_running or not operation.is_open:
-            return
-        status, payload, error = data["status"], data.get("payload"), data.get("error")
+    def _end_by_others(self, operation: Operation, status: str, data: Json) -> None:
+        """End a callback or the call of a function, with the `payload` or `error` of an entry."""
+        payload, error = data.get("payload"), data.get("error")
         operation.end(status, self.now, payload, error)
         self._change(operation, is_news=True)
         told = (
             {"Result": {"Payload": payload}} if status == SUCCEEDED else {"Error": {"Payload": error or {}}}
         )
-        self._note(f"ChainedInvoke{_EVENTS[status]}", operation, **told)
+        self._note(f"{NAMES[operation.type]}{_EVENTS[status]}", operation, **told)
 
     def _note_call(self, error: Json | None) -> None:
         assert self.call is not None
@@ -698,19 +688,7 @@ _KEPT: Final = (
     "_last_request",
 )
 """Attributes of a snapshot that are JSON as they are."""
-_EVENTS: Final = {
-    SUCCEEDED: "Succeeded",
-    FAILED: "Failed",
-    TIMED_OUT: "TimedOut",
-    STOPPED: "Stopped",
-}
-_NAMES: Final = {
-    CONTEXT: "Context",
-    STEP: "Step",
-    WAIT: "Wait",
-    CALLBACK: "Callback",
-    CHAINED_INVOKE: "ChainedInvoke",
-}
+_EVENTS: Final = {SUCCEEDED: "Succeeded", FAILED: "Failed", TIMED_OUT: "TimedOut", STOPPED: "Stopped"}
 _AWAITED: Final = (WAIT, CALLBACK, CHAINED_INVOKE)
 _NO_REQUEST: Final = ("", 0)
 _NO_OUTPUT: Final = {

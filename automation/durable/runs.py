@@ -241,8 +241,8 @@ def _step(run: Execution, one: Operation, inside: Sequence[Operation]) -> Step:
         id=one.id,
         parent=one.parent_id or None,
         name=one.name or ("/".join(one.target["function"]) if one.target else None),
-        ended_at=_maybe(one.ended_at),
-        until=_maybe(now.next_at) if run.is_running else None,
+        ended_at=_time(one.ended_at) if one.ended_at else None,
+        until=_time(due_at) if run.is_running and (due_at := now.next_at) else None,
         attempts=(asking or one).attempt,
         question=question_of(asking),
         by=run.answered_by.get(answered.id),
@@ -273,10 +273,6 @@ def _shown(text: str | None) -> tuple[Any, bool]:
 
 def _time(at: float) -> str:
     return datetime.datetime.fromtimestamp(at, datetime.UTC).isoformat()
-
-
-def _maybe(at: float | None) -> str | None:
-    return None if at is None else _time(at)
 
 
 # Asynchronous access to durable runs, in threads of their own: handlers wait for their checkpoints.
@@ -395,10 +391,10 @@ class DurableRuns:
 
     async def standings(self, runs: Sequence[str]) -> Mapping[str, Mapping[str, Any]]:
         """Return where runs stand, by their ids; nothing for those that cannot be read in time."""
-        return dict(zip(runs, await asyncio.gather(*map(self._standing, runs)), strict=True))
-
-    async def _standing(self, run: str) -> Mapping[str, Any]:
-        return await self._in_time(lambda: self._runs.read(run, standing)) or {}
+        found = await asyncio.gather(
+            *(self._in_time(partial(self._runs.read, run, standing)) for run in runs)
+        )
+        return {run: known or {} for run, known in zip(runs, found, strict=True)}
 
     async def _in_time(self, read: Callable[[], _T]) -> _T | None:
         with contextlib.suppress(PlatformError, Refused, TimeoutError):

@@ -9,8 +9,8 @@ from dataclasses import dataclass, replace
 from itertools import islice
 from typing import Any, Final, NamedTuple
 
-from automation.builds.logs import MAX_FOLLOWERS, Log
-from automation.errors import PlatformError, Saturated
+from automation.builds.logs import Log, OpenLogs
+from automation.errors import PlatformError
 from automation.events.model import FunctionId
 from automation.function_stacks.function_list import FunctionList
 from automation.functions.state import FunctionState
@@ -278,31 +278,21 @@ class FunctionLogs:
     """Opens logs of functions, for at most MAX_FOLLOWERS readers at a time. For one event loop."""
 
     def __init__(
-        self,
-        logs: PodLogs,
-        recorded: Callable[[FunctionId], FunctionState],
-        kept: KeptLines | None = None,
+        self, logs: PodLogs, recorded: Callable[[FunctionId], FunctionState], kept: KeptLines
     ) -> None:
         self._logs = logs
         self._recorded = recorded
         self._kept = kept
-        self._threads = ThreadPoolExecutor(MAX_FOLLOWERS, thread_name_prefix="function-log")
-        self._open: set[FunctionLog] = set()
+        self._open = OpenLogs()
 
     def open(self, function: FunctionId, query: Query) -> Log[Part]:
         """Return a function's log, which the caller closes. Raises Saturated."""
-        if len(self._open) >= MAX_FOLLOWERS:
-            raise Saturated(f"{MAX_FOLLOWERS} logs are being read, which is the limit; come back later")
         log = FunctionLog(self._logs, function, self._recorded, query, self._kept)
-        self._open.add(log)
-        reading = EventLog(log, query.event, query.until) if query.event else log
-        return Log(reading, self._threads, lambda: self._open.discard(log))
+        return self._open.open(EventLog(log, query.event, query.until) if query.event else log)
 
     def close(self) -> None:
         """Close all logs."""
-        for log in tuple(self._open):
-            log.close()
-        self._threads.shutdown(wait=False, cancel_futures=True)
+        self._open.close()
         self._logs.close()
 
 
@@ -340,9 +330,9 @@ class CorrelatedLines:
 
 
 class CorrelatedLogs:
-    """See the module. For one event loop."""
+    """Searches logs. For one event loop."""
 
-    def __init__(self, logs: PodLogs, kept: KeptLines | None, directory: FunctionList) -> None:
+    def __init__(self, logs: PodLogs, kept: KeptLines, directory: FunctionList) -> None:
         self._logs = logs
         self._kept = kept
         self._directory = directory
@@ -369,8 +359,7 @@ class CorrelatedLogs:
             for pod in pods.get(one, ()):
                 lines = self._present(pod, max(since, unkept))
                 yield lines if any(correlation_id in line.text for line in lines) else ()
-            if self._kept:
-                yield from self._kept.holding(one, correlation_id, since, until)
+            yield from self._kept.holding(one, correlation_id, since, until)
 
         def search(one: FunctionId) -> tuple[list[Step], bool]:
             near = dict[tuple[int, str, str], PodLine]()

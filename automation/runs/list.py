@@ -4,7 +4,7 @@ import datetime
 import heapq
 import logging
 import time
-from collections import OrderedDict, defaultdict
+from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, replace
@@ -43,7 +43,7 @@ class OpenEvents:
     """Events of one function whose calls failed, for all its pods: one of them may handle it at last."""
 
     def __init__(self) -> None:
-        self._open: OrderedDict[tuple[str, str], None] = OrderedDict()
+        self._open: dict[tuple[str, str], None] = {}
 
     def __bool__(self) -> bool:
         return bool(self._open)
@@ -53,7 +53,7 @@ class OpenEvents:
         is_known = (event.source, event.id) in self._open
         self._open[event.source, event.id] = None
         if len(self._open) > _TRIED_AGAIN:
-            self._open.popitem(last=False)
+            del self._open[next(iter(self._open))]
         return is_known
 
     def close(self, event: Cause) -> bool:
@@ -341,7 +341,7 @@ class Runs:
 
         try:
             await self._readers.run(keep)
-            self._forget(entry.run_id)
+            self._failed = {key: kept for key, kept in self._failed.items() if entry.run_id not in key.runs}
         except PlatformError as error:
             extra = {"kl_run": entry.run_id, "kl_error": error.message}
             _LOG.warning("a call is not kept as a run", extra=extra)
@@ -366,9 +366,6 @@ class Runs:
             goes_on = any(run.next_try_at or run.state not in (FAILED, SUCCEEDED) for run in runs)
             self._failed[failures] = now + (_SOONEST_SECONDS if goes_on else KEPT_SECONDS), runs
         return self._failed[failures][1]
-
-    def _forget(self, run_id: str) -> None:
-        self._failed = {key: kept for key, kept in self._failed.items() if run_id not in key.runs}
 
     def close(self) -> None:
         """Accept no more requests."""

@@ -162,15 +162,11 @@ def _readable() -> Iterator[None]:
 def _unpacked(code: Code, limits: Limits, files: contextlib.ExitStack, handler: str) -> Code:
     (path,) = code
     head = code.head(path)
-    offset, mark = _TAR
-    if head.startswith(_ZIP):
-        return _zip(_spooled(next(iter(code.stream())), files), limits, files, handler)
-    if head.startswith(_GZIP):
-        packed = _spooled(next(iter(code.stream())), files)
-        plain = _spooled(_decompressed(packed, limits), files)
-        return _tar(plain, limits, files, handler)
-    if head[offset:].startswith(mark):
-        return _tar(_spooled(next(iter(code.stream())), files), limits, files, handler)
+    if head.startswith((_ZIP, _GZIP)) or head[_TAR[0] :].startswith(_TAR[1]):
+        file = _spooled(next(iter(code.stream())), files)
+        if head.startswith(_GZIP):
+            file = _spooled(_decompressed(file, limits), files)
+        return (_zip if head.startswith(_ZIP) else _tar)(file, limits, files, handler)
     if _OTHERS.match(head):
         raise InvalidEvent(
             "the archive is packed in a way that is not read; use a zip, or a tar by `tar czf`"

@@ -182,31 +182,12 @@ class Toolchain:
         return "".join(f"ARG {name}\n" for name in PACKAGE_FILES) if self.private else ""
 
 
-@dataclass(frozen=True, kw_only=True)
-class Dependencies:
-    """Dependencies that are installed in the image."""
-
-    manifests: Sequence[str] = ()
-    """Files that the installation reads, in the order in which they are copied."""
-    install: bool = False
-    """Whether there are dependencies to install."""
-    local: bool = False
-    """Whether they point to files of the folder, so that the code has to be copied first."""
-
-
 def end(command: Sequence[str], folder: str = "") -> str:
     """Return the last instructions. The command starts in `folder`, the function's, if it is not there yet.
 
     So variables such as NODE_OPTIONS and PYTHONPATH may name files by their paths from there.
     """
     return f"{f'WORKDIR {folder}{chr(10)}' if folder else ''}{_END}ENTRYPOINT {json.dumps(command)}\n"
-
-
-def in_steps(*, copy_manifests: str, install: str, copy_code: str, dependencies: Dependencies) -> str:
-    """Return the instructions in the order that makes best use of the layer cache."""
-    if not dependencies.install:
-        return copy_code
-    return copy_code + install if dependencies.local else copy_manifests + install + copy_code
 
 
 def checked(name: str, value: str, pattern: re.Pattern[str]) -> str:

@@ -45,6 +45,7 @@ _PROGRAMS: Final = (b"#!", b"\x7fELF")
 """First bytes of scripts and of Linux programs."""
 _CODE: Final = "code/"
 _EXECUTABLE: Final = 0o111
+_USUAL: Final = Limits()
 
 File = tuple[str, int, Iterable[bytes]]
 """Path, size in bytes, and content in pieces."""
@@ -78,11 +79,7 @@ class Runtime:
 
 
 def assemble(
-    code: Code,
-    runtime: Runtime,
-    detected: Detected,
-    limits: Limits = Limits(),  # noqa: B008 - frozen
-    folder: str = "",
+    code: Code, runtime: Runtime, detected: Detected, limits: Limits = _USUAL, folder: str = ""
 ) -> BuildContext:
     """Return the build context of a parser in the detected language.
 
@@ -112,7 +109,7 @@ def assemble(
     )
 
 
-def of_folder(code: Code, limits: Limits = Limits()) -> BuildContext:  # noqa: B008 - frozen
+def of_folder(code: Code, limits: Limits = _USUAL) -> BuildContext:
     """Return the context of a folder with its own Dockerfile. Raises InvalidEvent, DependencyUnavailable."""
     if found := problems(code.sizes, limits):
         raise refusal(found)
@@ -124,12 +121,7 @@ def of_folder(code: Code, limits: Limits = Limits()) -> BuildContext:  # noqa: B
     )
 
 
-def detect(
-    code: Code,
-    language: str | None = None,
-    limits: Limits = Limits(),  # noqa: B008 - frozen
-    named: str = "",
-) -> Detected:
+def detect(code: Code, language: str | None = None, limits: Limits = _USUAL, named: str = "") -> Detected:
     """Return the language of a parser's files and the place of its handler. Raises InvalidEvent."""
     try:
         return languages.detect(code, language, named)
@@ -290,11 +282,6 @@ def files_of(unpacked: Code, handler: str) -> Code:
     return unpacked.chosen({path.removeprefix(folder): path for path in unpacked if path.startswith(folder)})
 
 
-def _pieces(content: IO[bytes]) -> Iterator[bytes]:
-    while piece := content.read(PIECE_BYTES):
-        yield piece
-
-
 def digest_of(made: IO[bytes], handler: str) -> str:
     """Return the SHA-256 of the parser's files, equal for every release of the platform."""
     total, executable = hashlib.sha256(), set[str]()
@@ -316,7 +303,7 @@ def _files(archive: tarfile.TarFile, handler: str, executable: set[str]) -> Iter
         path = member.name.removeprefix(folder)
         if member.mode & _EXECUTABLE:
             executable.add(path)
-        yield path, member.size, _pieces(content)
+        yield path, member.size, iter(functools.partial(content.read, PIECE_BYTES), b"")
 
 
 @contextlib.contextmanager

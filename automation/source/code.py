@@ -195,6 +195,10 @@ class Code(Mapping[str, bytes]):
             return self[path]
         return next(iter(next(self.opener([member]))), b"")
 
+    def text(self, path: str) -> str:
+        """Return the first piece of a file as text, to be searched; empty if there is no such file."""
+        return self.head(path).decode("utf-8", "replace") if path in self else ""
+
     def stream(self) -> Iterator[Iterable[bytes]]:
         """Return all contents in the order of paths, each in pieces to be read to the end before the next."""
         paths = sorted(self.members)
@@ -206,11 +210,6 @@ class Code(Mapping[str, bytes]):
         """Return the source with one more file."""
         members = {**self.members, path: Member(size=len(data), place=path)}
         return Code(members, self.opener, {**self.held, path: data})
-
-    def renamed(self, path: str) -> "Code":
-        """Return a source of one file with that file at another path."""
-        (old,) = self
-        return self.chosen({path: old})
 
     def chosen(self, paths: Mapping[str, str]) -> "Code":
         """Return a source with some of the files; `paths` maps new paths to old ones."""

@@ -13,7 +13,7 @@ from pathlib import PurePosixPath
 from typing import Final
 
 from automation.source import base_images
-from automation.source.base_images import IMAGE, Dependencies, Toolchain, checked, end, in_steps, with_version
+from automation.source.base_images import IMAGE, Toolchain, checked, end, with_version
 from automation.source.handler_code import GO_LISTENS, GO_PROGRAM
 from automation.source.handler_files import GO_NAMES, GO_TEXT, InvalidManifest, text_of, within
 from automation.source.languages import GO
@@ -154,6 +154,18 @@ class Place:
     def within(self, name: str) -> str:
         """Return the path of a file or folder of the module."""
         return posixpath.normpath(f"{self.module}/{name}")
+
+
+@dataclass(frozen=True, kw_only=True)
+class Dependencies:
+    """Modules that the build downloads."""
+
+    manifests: Sequence[str] = ()
+    """Files that the installation reads, in the order in which they are copied."""
+    install: bool = False
+    """Whether there are dependencies to install."""
+    local: bool = False
+    """Whether they point to files of the folder, so that the code has to be copied first."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -482,12 +494,12 @@ def dockerfile(
     go = "go" if place.workspace else "GOWORK=off go"
     # It only saves time: the build itself says what is wrong.
     warm = f"RUN cd {module} && {go} build {' '.join(compiled)} || true\n" if compiled else ""
-    steps = in_steps(
-        copy_manifests=_copies(dependencies.manifests),
-        install=f"RUN cd {module} && {go} mod download\n{'' if dependencies.local else warm}",
-        copy_code="COPY code ./code\n" + ("COPY modules ./code\n" if mended else ""),
-        dependencies=dependencies,
-    )
+    download = f"RUN cd {module} && {go} mod download\n"
+    steps = "COPY code ./code\n" + ("COPY modules ./code\n" if mended else "")
+    if dependencies.install and dependencies.local:
+        steps += download
+    elif dependencies.install:
+        steps = _copies(dependencies.manifests) + download + warm + steps
     return (
         f"FROM {checked('base_image', tools.base_image, IMAGE)} AS build\n{tools.arguments}"
         f'ENV CGO_ENABLED=0 GOFLAGS="{FLAGS}"{proxy}\n'

@@ -94,7 +94,7 @@ class Application(NamedTuple):
 
 def is_application(code: Code, entry: str, name: str) -> bool:
     """Return whether a handler that somebody has named is an application."""
-    text = _text(code, entry)
+    text = code.text(entry)
     if entry.endswith(".go"):
         return _go_application(code, entry, name) != ""
     found = _PYTHON.finditer(code_of(text)) if entry.endswith(".py") else _SCRIPT.finditer(text)
@@ -127,7 +127,7 @@ def own_server(code: Code, languages: list[str]) -> Application | None:
 
 def _commands(code: Code) -> Iterator[tuple[str, str]]:
     """Yield the project's own commands with their files: `web` of a Procfile, and the script `start`."""
-    if found := re.search(r"(?m)^\ufeff?web:[ \t]*(\S.*)", _text(code, "Procfile")):
+    if found := re.search(r"(?m)^\ufeff?web:[ \t]*(\S.*)", code.text("Procfile")):
         yield "Procfile", found[1]
     scripts = handler_files.package_of(code).get("scripts")
     if isinstance(scripts, dict) and scripts.get("start"):
@@ -149,10 +149,6 @@ def _usual(code: Code) -> Iterator[str]:
     yield from sorted(filter(_OF_PROJECT.fullmatch, code), key=lambda path: ("asgi" in path, path))
 
 
-def _text(code: Code, path: str) -> str:
-    return code.head(path).decode("utf-8", "replace") if path in code else ""
-
-
 def _may_have_handler(code: Code, entry: str) -> bool:
     """Return whether a wrapper may find a handler for events by this file."""
     if entry not in code:  # the project's own build is to write it, of a source with its name
@@ -161,7 +157,7 @@ def _may_have_handler(code: Code, entry: str) -> bool:
         return not sources or not _application(code, sources[0])
     if code.members[entry].size > PIECE_BYTES:
         return True
-    text = _text(code, entry)
+    text = code.text(entry)
     if entry.endswith(".py"):
         return _PYTHON_HANDLER.search(code_of(text)) is not None
     if _application(code, entry):
@@ -177,7 +173,7 @@ def _application(code: Code, path: str) -> str:
         return _go_application(code, path)
     if not path.endswith(".py"):
         return _script_application(code, path)
-    text = code_of(_text(code, path))
+    text = code_of(code.text(path))
     names = [
         name for each in (_PYTHON, _PYTHON_MADE) for found in each.finditer(text) for name in found.groups()
     ]
@@ -185,7 +181,7 @@ def _application(code: Code, path: str) -> str:
 
 
 def _script_application(code: Code, path: str) -> str:
-    text = _SCRIPT_COMMENT.sub("", _text(code, path))
+    text = _SCRIPT_COMMENT.sub("", code.text(path))
     if _RENAMED.search(text) or any(handler_files.exports_name(text, name) for name in _SCRIPT_HANDLERS):
         return ""
     made = _SCRIPT.findall(text)[:_MOST_MADE]
@@ -207,10 +203,10 @@ def _package(code: Code, entry: str) -> list[str]:
 
 
 def _go_application(code: Code, entry: str, named: str = "") -> str:
-    text = "\n".join(_text(code, path) for path in _package(code, entry))
+    text = "\n".join(code.text(path) for path in _package(code, entry))
     if (
         named in ("", GO_PROGRAM)
-        and re.search(r"(?m)^func main\(", _text(code, entry))
+        and re.search(r"(?m)^func main\(", code.text(entry))
         and GO_LISTENS.search(text)
     ):
         return GO_PROGRAM
@@ -251,7 +247,7 @@ def refuse_arguments(code: Code, entry: str, handler: str) -> None:
     """Raise InvalidEvent if the entry file certainly has no function that can be called as the handler."""
     if handler.startswith(WEB) or entry not in code or code.members[entry].size > PIECE_BYTES:
         return
-    text, name = code.head(entry).decode("utf-8", "replace"), handler.rpartition(".")[2]
+    text, name = code.text(entry), handler.rpartition(".")[2]
     check = {"py": _python, "go": _go}.get(entry.rpartition(".")[2], _nodejs)
     if problem := check(text, name):
         raise refusal([f"{entry} {problem}"])
@@ -349,7 +345,7 @@ def reads_envelope(code: Code, entry: str, handler: str) -> bool:
     """Return whether the handler's file clearly has it read the event's attributes from the event itself."""
     if handler.startswith(WEB) or entry not in code or code.members[entry].size > PIECE_BYTES:
         return False
-    text, name = code.head(entry).decode("utf-8", "replace"), re.escape(handler.rpartition(".")[2])
+    text, name = code.text(entry), re.escape(handler.rpartition(".")[2])
     # Most have none of these words, and to look for them is quicker than to leave out comments.
     if entry.endswith(".go") or not _MAYBE.search(text):
         return False

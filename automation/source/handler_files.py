@@ -185,13 +185,13 @@ def is_member(code: Code, path: str) -> bool:
     word = re.escape(folder)
     own = {f"{folder}/{folder}.py", f"{folder}/{folder}/__init__.py"} & code.members.keys()
     named = rf"|from[ \t]+{word}\b|import[ \t]+{word}\b" if not own else ""
-    text = code_of(code.head(path).decode("utf-8", "replace"))
+    text = code_of(code.text(path))
     return re.search(rf"^(?:from[ \t]*\.{named})", text, re.MULTILINE) is not None
 
 
 def defines(code: Code, path: str, name: str) -> bool:
     """Return whether the first piece of a source file seems to define or export a function of this name."""
-    text, word = code.head(path).decode("utf-8", "replace"), re.escape(name)
+    text, word = code.text(path), re.escape(name)
     if path.endswith(".py"):
         pattern = (
             rf"^(?:async[ \t]+)?def[ \t]+{word}[ \t]*\(\s*[\w*]|^{word}[ \t]*[:=]"
@@ -230,7 +230,7 @@ def lacks(code: Code, entry: str, function: str) -> bool:
         return False
     if code.members[entry].size > PIECE_BYTES:
         return False
-    text = code.head(entry).decode("utf-8", "replace")
+    text = code.text(entry)
     return re.search(rf"\b{re.escape(function)}\b", text) is None and not FROM_ELSEWHERE.search(text)
 
 
@@ -287,9 +287,5 @@ def _go_file(code: Code, module: str, function: str) -> str:
         return f"{module}.go"
     inner = [path for path in sources(code, f"{module}/", (".go",)) if defines(code, path, function)]
     package = re.compile(rf"^package[ \t]+{re.escape(module.rpartition('/')[2])}\b", re.MULTILINE)
-    top = (
-        path
-        for path in sources(code, "", (".go",))
-        if package.search(code.head(path).decode("utf-8", "replace"))
-    )
+    top = (path for path in sources(code, "", (".go",)) if package.search(code.text(path)))
     return next((path for path in (*inner, *top) if defines(code, path, function)), "")

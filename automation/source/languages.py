@@ -32,8 +32,6 @@ class Language:
     """Extensions of source files."""
     manifest: str
     """File that lists dependencies."""
-    lock: str = ""
-    """File that pins them."""
 
     @property
     def runtimes(self) -> tuple[str, ...]:
@@ -68,7 +66,6 @@ NODEJS: Final = Language(
     entries=handler_files.NODEJS_FILES,
     suffixes=(".js", ".mjs", ".cjs"),
     manifest="package.json",
-    lock="package-lock.json",
 )
 GO: Final = Language(
     name="go",
@@ -77,7 +74,6 @@ GO: Final = Language(
     entries=handler_files.GO_FILES,
     suffixes=(".go",),
     manifest="go.mod",
-    lock="go.sum",
 )
 LANGUAGES: Final[Mapping[str, Language]] = MappingProxyType(
     {each.name: each for each in (PYTHON, NODEJS, GO)}
@@ -234,11 +230,6 @@ def object_name(key: str) -> str:
     return name if name.endswith(_SUFFIXES) else UNNAMED
 
 
-def unnamed_entry(language: str | None) -> str:
-    """Return the entry file for an unnamed single object, in the event's language or else in Python."""
-    return LANGUAGES.get(language or PYTHON.name, PYTHON).entries[0]
-
-
 def _found(code: Code, candidates: list[Language], named: str) -> list[Detected]:
     """Return the possible languages and entry files: one, if the files are unambiguous."""
     function = named or handler_files.USUAL
@@ -305,7 +296,7 @@ def _built(code: Code, entry: str, named: str) -> str:
     written = nodejs_project.written(code, named)
     if not written or not entry:
         return written or entry
-    is_handler = handler_files.exports(code.head(entry).decode("utf-8", "replace"))
+    is_handler = handler_files.exports(code.text(entry))
     runs = is_handler and not nodejs_project.is_tool(code, entry) and nodejs_project.is_plain(code, entry)
     beside = not named and handler_files.defines(code, entry, handler_files.USUAL)
     return entry if runs or (beside and nodejs_project.is_library(code, written, entry)) else written

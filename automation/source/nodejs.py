@@ -22,7 +22,7 @@ from types import MappingProxyType
 from typing import Final, NamedTuple
 
 from automation.source import monorepos
-from automation.source.base_images import IMAGE, Dependencies, Toolchain, checked, end
+from automation.source.base_images import IMAGE, Toolchain, checked, end
 from automation.source.code import Code
 from automation.source.handler_files import TYPESCRIPT, InvalidManifest, package_of
 from automation.source.nodejs_project import (
@@ -117,16 +117,8 @@ def files(
                 "run `npm install --save-dev typescript`"
             )
         before = _building(tools, entry, needed, folder, name_of(code))
-    text = dockerfile(tools, handler, _dependencies(packages), packages or Packages(), before, folder)
+    text = dockerfile(tools, handler, packages, before, folder)
     return handler, {**own, "Dockerfile": text.encode()}
-
-
-def _dependencies(packages: Packages | None) -> Dependencies:
-    return Dependencies(
-        manifests=packages.manifests if packages else (),
-        install=packages is not None,
-        local=packages is not None and not packages.manifests,
-    )
 
 
 def _stem(entry: str) -> str:
@@ -174,23 +166,18 @@ def _home(code: Mapping[str, bytes], whole: Mapping[str, bytes], folder: str) ->
 
 
 def dockerfile(
-    tools: Toolchain,
-    handler: str,
-    dependencies: Dependencies,
-    packages: Packages = Packages(),  # noqa: B008 - frozen
-    before: str = "",
-    folder: str = "",
+    tools: Toolchain, handler: str, packages: Packages | None, before: str = "", folder: str = ""
 ) -> str:
     """Return the Dockerfile of a Node.js function; packages are in the code's folder. Raises ValueError.
 
     `before` is the stage that makes the code, if there is one; `folder` is the function's in a monorepo.
     """
-    steps = _steps(dependencies, packages, tools, _COPY_MADE if before else _COPY_CODE)
+    steps = _steps(packages, tools, _COPY_MADE if before else _COPY_CODE)
     command = ["node", *(["--enable-source-maps"] if before else []), "/app/wrapper/main.js"]
     return (
         f"{before}FROM {checked('base_image', tools.base_image, IMAGE)}\n{tools.arguments}"
         "ENV NODE_ENV=production PORT=8080\n"
-        f"WORKDIR /app/code\n{''.join(steps)}{'' if before else _prepare(packages)}"
+        f"WORKDIR /app/code\n{''.join(steps)}{'' if before or not packages else _prepare(packages)}"
         f'ENV HANDLER="{checked("handler", handler, HANDLER)}"\n'
         f"{end(command, posixpath.join('/app/code', folder).rstrip('/'))}"
     )
@@ -199,7 +186,7 @@ def dockerfile(
 def _building(tools: Toolchain, entry: str, packages: Packages | None, folder: str, script: str) -> str:
     """Return the stage that runs the project's own build. Developers' packages stay in it."""
     known = packages or Packages()
-    steps = "".join(_steps(_dependencies(packages), known, tools, _COPY_CODE))
+    steps = "".join(_steps(packages, tools, _COPY_CODE))
     # In a workspace they are in its top folder, too.
     installed = [
         posixpath.relpath(posixpath.join(known.place, each), folder or ".") for each in known.folders
@@ -235,15 +222,15 @@ def _mirror(tools: Toolchain) -> str:
     return checked("mirror", tools.mirror, INDEX_URL) if tools.mirror else ""
 
 
-def _steps(dependencies: Dependencies, packages: Packages, tools: Toolchain, copy_code: str) -> list[str]:
+def _steps(packages: Packages | None, tools: Toolchain, copy_code: str) -> list[str]:
     """Return the instructions in the order that makes best use of the layer cache."""
     copy_code = f"{_COPY_WRAPPER}{copy_code}"
-    if not dependencies.install:
+    if packages is None:
         return [copy_code, "WORKDIR /app\n"]
     install = _command(packages, _mirror(tools))
     if tools.private and _is_new_yarn(packages):
         install = f"{_YARN_CREDENTIALS} && {install} && rm ../.yarnrc.yml"
-    if dependencies.local:
+    if not packages.manifests:
         remove = "".join(f'rm -rf "{folder}" && ' for folder in packages.foreign)
         steps = [
             copy_code,
@@ -251,7 +238,7 @@ def _steps(dependencies: Dependencies, packages: Packages, tools: Toolchain, cop
             *_unprepared(packages, f"RUN {remove}{install}\n"),
         ]
     else:
-        names = " ".join(f"code/{name}" for name in dependencies.manifests)
+        names = " ".join(f"code/{name}" for name in packages.manifests)
         quiet = f"{_QUIET_YARN}{install}" if _is_new_yarn(packages) else f"{install} --ignore-scripts"
         steps = [f"COPY {names} ./\n", f"RUN {quiet}\n", copy_code]
         if packages.maybe_scripts:

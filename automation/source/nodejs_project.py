@@ -319,8 +319,7 @@ def is_library(code: Code, path: str, entry: str) -> bool:
         rf"""/{re.escape(posixpath.splitext(posixpath.basename(entry))[0])}(?:\.\w+)?['"]"""
     )
     return bool(sources) and not any(
-        defines(code, each, USUAL) or passed_on.search(code.head(each).decode("utf-8", "replace"))
-        for each in sources
+        defines(code, each, USUAL) or passed_on.search(code.text(each)) for each in sources
     )
 
 
@@ -419,7 +418,6 @@ COMPILER: Final = "esbuild@0.28.2"
 TYPESCRIPT_COMPILER: Final = "typescript@5.9.3"
 _SINCE: Final = (22, 18)
 """Version of Node.js that runs TypeScript."""
-
 _READ_BYTES: Final = 4 * 1024 * 1024
 
 _SYNTAX: Final = re.compile(
@@ -436,11 +434,8 @@ TYPES: Final = re.compile(
     r"""\b(?:im|ex)port\s+type\s+(?:\w+\s*,?\s*)?(?:\{[^}]*\}|\*(?:\s*as\s+\w+)?)?\s*from\s*(['"])[^'"\n]*\1"""
 )
 """Imports of TypeScript that are gone when the code runs."""
-
 _NAMES: Final = re.compile(r"""\b(?:im|ex)port\s*(?:\w+\s*,\s*)?\{([^}]*)\}\s*from\s*['"]\.""")
-
 _TYPE_NAMES: Final = re.compile(r"^[ \t]*export[ \t]+(?:interface|type)[ \t]+(\w+)", re.MULTILINE)
-
 _VALUE_NAMES: Final = re.compile(
     r"^[ \t]*export[ \t]+(?:const|let|var|class|function)[ \t]+(\w+)", re.MULTILINE
 )
@@ -448,22 +443,14 @@ _VALUE_NAMES: Final = re.compile(
 IMPORT: Final = re.compile(
     r"""\b(from|import|import\s*\(|require\s*\()\s*(['"])([^'"\n]+)\2(\s*(?:,\s*\{\s*)?(?:with|assert)\b)?"""
 )
-
 _MODULE: Final = re.compile(r"^[ \t]*(?:import|export)\b", re.MULTILINE)
-
 _COMMONJS: Final = re.compile(r"(?<![\w.$])(?:__dirname|__filename|require[ \t]*\()")
-
 _KINDS: Final = {".mts": "module", ".cts": "commonjs"}
 """Types of modules that a file's name decides on."""
-
 _EITHER: Final = re.compile(r"\bcreateRequire\b|\bimport\.meta\b|\btypeof[ \t]+(?:__|require)")
-
 _SETTINGS: Final = re.compile(r"(?:.*/)?tsconfig(?:\.[^/]*)?\.json")
-
 _METADATA: Final = re.compile(rb'"emitDecoratorMetadata"\s*:\s*true')
-
 _BASE: Final = re.compile(r'"baseUrl"\s*:\s*"([^"]+)"')
-
 _PATHS: Final = re.compile(r'"([^"]+)"\s*:\s*\[\s*"')
 """Keys of `paths` in tsconfig.json; other lists have names that no import has."""
 

@@ -1,9 +1,9 @@
 """Builds functions in Python: the installation of packages and the Dockerfile. Pure.
 
 Package managers read their own files, in the build and with the whole project in place
-(runtimes/python/wrapper/install_packages.py). Here the files are read only to choose the one that counts
-(`python_packages.py`), and to decide whether its packages can be a layer of their own. Packages go into a
-virtual environment: pip's `--target` would hide the standard library, and keep packages from child processes.
+(runtimes/python/wrapper/install_packages.py). Here the files are read only to choose the one that counts,
+and to decide whether its packages can be a layer of their own. Packages go into a virtual environment:
+pip's `--target` would hide the standard library, and keep packages from child processes.
 """
 
 import codecs
@@ -18,7 +18,7 @@ from urllib.parse import urlsplit
 from packaging.requirements import InvalidRequirement, Requirement
 from packaging.utils import canonicalize_name
 
-from automation.source.base_images import HANDLER, IMAGE, Dependencies, Toolchain, checked, end, in_steps
+from automation.source.base_images import HANDLER, IMAGE, Toolchain, checked, end
 from automation.source.handler_files import InvalidManifest, called, json_of, text_of
 from components.settings.builds import INDEX_URL
 
@@ -300,11 +300,7 @@ class Place:
 
 
 def files(
-    code: Mapping[str, bytes],
-    tools: Toolchain,
-    entry: str,
-    named: str = "",
-    place: Place = Place(),
+    code: Mapping[str, bytes], tools: Toolchain, entry: str, named: str = "", place: Place = Place()
 ) -> tuple[str, dict[str, bytes]]:
     """Return the handler's name and the generated files for an entry file.
 
@@ -314,51 +310,24 @@ def files(
     if not HANDLER.fullmatch(handler):
         raise InvalidManifest(f"{entry} is no module of letters, digits, - and _; give it a shorter path")
     needs = needs_of(code if place.project is None else place.project, tools.base_image)
-    dependencies = Dependencies(
-        manifests=needs.files, install=bool(needs.files), local=bool(place.folder) or not needs.alone
-    )
-    text = dockerfile(
-        tools,
-        handler,
-        dependencies,
-        ignored=needs.ignored,
-        itself=needs.itself,
-        groups=needs.groups,
-        place=place,
-    )
-    return handler, {"Dockerfile": text.encode()}
+    return handler, {"Dockerfile": dockerfile(tools, handler, needs, place).encode()}
 
 
-def dockerfile(
-    tools: Toolchain,
-    handler: str,
-    dependencies: Dependencies,
-    *,
-    ignored: Sequence[str] = (),
-    itself: bool = False,
-    groups: Sequence[str] = (),
-    place: Place = Place(),
-) -> str:
-    """Return the Dockerfile of a Python function. Raises ValueError.
-
-    `ignored` are other files that name packages, which are not installed. `itself` means that the project is
-    a package, too. `groups` are dependency groups that are installed with the main dependencies.
-    """
+def dockerfile(tools: Toolchain, handler: str, needs: Needs, place: Place = Place()) -> str:
+    """Return the Dockerfile of a Python function. Raises ValueError."""
     pip = _PIP + (_index(checked("mirror", tools.mirror, INDEX_URL)) if tools.mirror else "")
-    named = ",".join(("+".join((*dependencies.manifests[:1], *groups)), *ignored))
+    named = ",".join(("+".join((*needs.files[:1], *needs.groups)), *needs.ignored))
     inside = posixpath.join("code", place.home).rstrip("/")
-    up = posixpath.relpath(".", inside) + "/"
-    install = f"cd {inside} && python {up}{_INSTALLER}" if dependencies.local else f"python {_INSTALLER}"
-    steps = in_steps(
-        copy_manifests="".join(f"COPY code/{name} ./{name}\n" for name in dependencies.manifests),
-        install=f"RUN {install} {named} {pip}\n",
-        copy_code="COPY code ./code\n",
-        dependencies=dependencies,
-    )
-    if itself:
-        steps += f"RUN cd {inside} && python {up}{_INSTALLER} . {pip}\n"
-    installs = dependencies.install or itself
-    python = "/app/venv/bin/python" if installs else "python"
+    in_project = f"RUN cd {inside} && python {posixpath.relpath('.', inside)}/{_INSTALLER}"
+    steps = "COPY code ./code\n"
+    if needs.files and needs.alone and not place.folder:
+        manifests = "".join(f"COPY code/{name} ./{name}\n" for name in needs.files)
+        steps = f"{manifests}RUN python {_INSTALLER} {named} {pip}\n{steps}"
+    elif needs.files:
+        steps += f"{in_project} {named} {pip}\n"
+    if needs.itself:
+        steps += f"{in_project} . {pip}\n"
+    python = "/app/venv/bin/python" if needs.files or needs.itself else "python"
     return (
         f"FROM {checked('base_image', tools.base_image, IMAGE)}\n{tools.arguments}"
         "ENV PYTHONUNBUFFERED=1 PYTHONDONTWRITEBYTECODE=1 PORT=8080\n"

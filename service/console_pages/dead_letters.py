@@ -18,8 +18,8 @@ from starlette.requests import Request
 from starlette.responses import Response
 
 from automation.dead_letters import views
-from automation.dead_letters.letters import CAUSES, DeadLetterQueue
-from automation.dead_letters.views import MAX_COUNT
+from automation.dead_letters.letters import DeadLetterQueue
+from automation.dead_letters.views import CAUSES, MAX_COUNT
 from automation.errors import DependencyUnavailable, InvalidEvent, PlatformError, StackBusy
 from automation.functions.texts import with_subject
 from automation.runs.list import MAX_LIMIT, Query

@@ -3,8 +3,8 @@
 import math
 from typing import Final
 
-from automation.dead_letters.letters import CAUSES, REASONS
-from automation.dead_letters.views import CATEGORIES
+from automation.dead_letters.letters import REASONS
+from automation.dead_letters.views import CATEGORIES, CAUSES
 from service.request_metrics import RequestMetrics
 
 AGE_BUCKETS: Final = (1, 5, 15, 60, 300, 900, 3600, 4 * 3600, 24 * 3600, 7 * 24 * 3600)

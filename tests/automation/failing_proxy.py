@@ -107,6 +107,7 @@ def proxy(target: str, host: str = "127.0.0.1") -> Iterator[tuple[Proxy, str]]:
 
     class Handler(BaseHTTPRequestHandler):
         protocol_version = "HTTP/1.1"
+        disable_nagle_algorithm = True  # else each body waits 40 ms behind its headers
 
         def _answer(self) -> None:
             made.answer(self)

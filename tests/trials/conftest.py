@@ -1,3 +1,5 @@
+import contextlib
+
 import pytest
 
 from tests.trials import shop
@@ -12,4 +14,5 @@ def bank():
 
 @pytest.fixture(scope="session")
 def workbench(tmp_path_factory, bank):
-    return Workbench(tmp_path_factory.mktemp("trials"), bank.url)
+    with contextlib.closing(Workbench(tmp_path_factory.mktemp("trials"), bank.url)) as made:
+        yield made

@@ -65,8 +65,8 @@ def test_long_events_are_kept_up_to_a_limit(kept):
     assert (json.loads(long.sample["body"])["note"], "body" in longer.sample) == (noise, False)
 
 
-def test_of_many_calls_the_first_are_kept_and_those_that_fail(kept):
-    calls = kept([ORDER] * 140, BANK="http://127.0.0.1:1")
+def test_of_many_calls_the_first_are_kept_and_those_that_fail(kept, workbench):
+    calls = kept([ORDER] * 140, BANK=f"http://127.0.0.1:{workbench.nobody}")
 
     assert [one.event.id for one in calls[:100]] == [f"e{number}" for number in range(100)]
     assert 115 < len(calls) < 130

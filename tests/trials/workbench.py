@@ -3,8 +3,10 @@
 import contextlib
 import datetime
 import gzip
+import itertools
 import json
 import shutil
+import socket
 import uuid
 from collections.abc import Mapping, Sequence
 from pathlib import Path
@@ -20,6 +22,8 @@ from tests.runtimes.process import FunctionProcess
 from tests.runtimes.toolchains import toolchains
 
 FUNCTIONS = Path(__file__).with_name("functions")
+REMEMBER = ("cached", "ticket")
+"""Functions whose answers depend on earlier calls."""
 KEY = "a-key-of-the-bank"
 Change = Sequence[Sequence[str]] | Mapping[str, str]
 """Texts of the code with what takes their place, or variables."""
@@ -30,6 +34,17 @@ class Workbench:
 
     def __init__(self, folder: Path, bank: str) -> None:
         self._folder, self._bank, self._runtimes = folder, bank, toolchains(folder)
+        self._closed_port = socket.socket()
+        self._closed_port.bind(("127.0.0.1", 0))
+        self.nobody = self._closed_port.getsockname()[1]
+        """A port at which no server answers."""
+        self._old: dict[str, list[FunctionProcess]] = {}
+
+    def close(self) -> None:
+        """End what still runs."""
+        self._closed_port.close()
+        for one in itertools.chain(*self._old.values()):
+            one.close()
 
     def missing(self, name: str) -> str:
         """Return why a function cannot run here; empty if it can."""
@@ -46,7 +61,9 @@ class Workbench:
             for before, after in change:
                 assert before in file.read_text(), before
                 file.write_text(file.read_text().replace(before, after))
-        usual = {"BANK": self._bank, "KEY": KEY} if name.startswith("shop") else {}
+        usual = (
+            {"BANK": self._bank, "KEY": KEY} if name.startswith("shop") else {"MAIL_PORT": str(self.nobody)}
+        )
         return self._runtime(name).start_folder(source, usual | variables)
 
     def kept(self, name: str, events: Sequence[Any], keeping: Keeping, **variables: str) -> list[Call]:
@@ -66,16 +83,20 @@ class Workbench:
         return sorted(found, key=lambda call: int(call.event.id[1:]))
 
     def report(self, name: str, calls: Sequence[Call], change: Change = ()) -> dict[str, Any]:
-        """Try a changed function on calls, with the variables that a trial's pod has."""
+        """Try a changed function on calls, with the variables that a trial's pod has.
+
+        The old code goes on running for the next trial of the same function, which has the same calls.
+        """
         requests, file = [as_request(call, FunctionId("a", "b")) for call in calls], self._folder / "calls.gz"
         file.write_bytes(gzip.compress(json.dumps(requests).encode()))
         said = {"KNATIVE_LAMBDA_TRIAL": str(file), VARIABLE: "false", "LOG_LEVEL": "debug", "KEY": MASKED}
-        with contextlib.ExitStack() as ends:
-            three = [
-                ends.enter_context(contextlib.closing(self.start(name, own, PYTHONHASHSEED=seed, **said)))
-                for own, seed in (((), "1"), ((), "2"), (change, "1"))
-            ]
-            return caller.tried(requests, [caller.Function("127.0.0.1", one.started().port) for one in three])
+        if name in REMEMBER or name not in self._old:
+            for one in itertools.chain(*self._old.values()):
+                one.close()
+            self._old = {name: [self.start(name, PYTHONHASHSEED=seed, **said) for seed in "12"]}
+        with contextlib.closing(self.start(name, change, PYTHONHASHSEED="1", **said)) as new:
+            ports = [getattr(one, "port", 0) or one.started().port for one in (*self._old[name], new)]
+            return caller.tried(requests, [caller.Function("127.0.0.1", port) for port in ports])
 
     def _runtime(self, name: str) -> Any:
         return self._runtimes[{"js": "nodejs", "go": "go"}.get(name.rpartition("-")[2], "python")]

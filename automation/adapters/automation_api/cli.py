@@ -193,7 +193,8 @@ class Home:
     Plugins are shared with the user's PULUMI_HOME, so that none is downloaded twice.
     """
 
-    def __init__(self) -> None:
+    def __init__(self, reader: Stacks) -> None:
+        self._reader = reader
         self._folder = TemporaryDirectory(prefix="pulumi-home-", ignore_cleanup_errors=True)
         self.path = Path(self._folder.name)
         users = Path(os.environ.get("PULUMI_HOME") or "~/.pulumi").expanduser() / "plugins"
@@ -203,14 +204,6 @@ class Home:
     def close(self) -> None:
         """Remove it."""
         self._folder.cleanup()
-
-
-class Projects:
-    """Creates the folders for operations on stacks."""
-
-    def __init__(self, home: Home, reader: Stacks) -> None:
-        self._home = home
-        self._reader = reader
 
     @contextmanager
     def folder(
@@ -227,14 +220,14 @@ class Projects:
         secured = {name: {"secure": key.encrypt(value)} for name, value in secrets.items()}
         settings = {"encryptionsalt": salt or key.state, "config": {**config, **secured}}
         project = {"name": stack.project, "runtime": "python", "main": os.getcwd()}
-        with TemporaryDirectory(dir=self._home.path, prefix="work-") as folder:
+        with TemporaryDirectory(dir=self.path, prefix="work-") as folder:
             (Path(folder) / "Pulumi.yaml").write_text(yaml.safe_dump(project))
             (Path(folder) / f"Pulumi.{stack.name}.yaml").write_text(yaml.safe_dump(settings))
             yield folder
 
     def scratch(self) -> "TemporaryDirectory[str]":
         """Return a temporary folder for a backend that is only needed for one operation."""
-        return TemporaryDirectory(dir=self._home.path, prefix="scratch-")
+        return TemporaryDirectory(dir=self.path, prefix="scratch-")
 
 
 # Converts errors of the CLI, which are only text, to the engine's errors.
@@ -323,38 +316,25 @@ class Tally:
         self.changes: dict[str, int] = {}
         """Number of steps by kind."""
         self._on_event = on_event
-        self._steps: list[StepRecord] = []
-        self._diagnostics: list[str] = []
-
-    @property
-    def steps(self) -> tuple[StepRecord, ...]:
-        """The steps in the order in which they ended."""
-        return tuple(self._steps)
-
-    @property
-    def diagnostics(self) -> tuple[str, ...]:
+        self.steps: tuple[StepRecord, ...] = ()
+        """In the order in which they ended."""
+        self.diagnostics: tuple[str, ...] = ()
         """The errors, without colours."""
-        return tuple(self._diagnostics)
 
     def take(self, event: dict[str, Any]) -> None:
         """Record an event, and pass it on."""
         if "resOutputsEvent" in event:
-            self._note_step(event["resOutputsEvent"]["metadata"])
+            metadata = event["resOutputsEvent"]["metadata"]
+            if not is_default_provider(metadata["urn"]):
+                self.steps += (_step(metadata),)
         elif "diagnosticEvent" in event:
-            self._note_diagnostic(event["diagnosticEvent"])
+            text = _COLOR.sub("", event["diagnosticEvent"]["message"]).strip()
+            if event["diagnosticEvent"]["severity"] == "error" and text not in _NO_NEWS:
+                self.diagnostics += (text,)
         elif "summaryEvent" in event:
             self.changes = dict(event["summaryEvent"].get("resourceChanges") or {})
         if self._on_event is not None:
             self._on_event(event)
-
-    def _note_step(self, metadata: dict[str, Any]) -> None:
-        if not is_default_provider(metadata["urn"]):
-            self._steps.append(_step(metadata))
-
-    def _note_diagnostic(self, event: dict[str, Any]) -> None:
-        text = _COLOR.sub("", event["message"]).strip()
-        if event["severity"] == "error" and text not in _NO_NEWS:
-            self._diagnostics.append(text)
 
 
 def _step(metadata: dict[str, Any]) -> StepRecord:
@@ -435,14 +415,9 @@ class Running:
                 under_way = tuple(self._cancellations)
             for cancellation in under_way:
                 stop(cancellation)
-            if self._ended(time.monotonic() + seconds):
-                return
-
-    def _ended(self, deadline: float) -> bool:
-        with self._changed:
-            return self._changed.wait_for(
-                lambda: not self._cancellations, timeout=max(0.0, deadline - time.monotonic())
-            )
+            with self._changed:
+                if self._changed.wait_for(lambda: not self._cancellations, seconds):
+                    return
 
 
 # Checks the expected version of a stack while the CLI holds the stack's lock.

@@ -14,20 +14,18 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any, Final
 
-from pulumi.automation import CommandResult, PulumiCommand
+from pulumi.automation import CommandResult
 from pulumi.automation.errors import CommandError
 
 from automation.adapters.automation_api import cli
 from automation.adapters.automation_api.cli import (
     Home,
-    Projects,
     Running,
     StoppableCommand,
     Tally,
     inherited_environment,
 )
-from automation.adapters.automation_api.worker import Carrier, CarrierLost, Order, Workers
-from automation.functions.plans import Difference, Step
+from automation.adapters.automation_api.worker import CarrierLost, Order, Workers
 from engine import (
     Backend,
     BackendError,
@@ -44,12 +42,9 @@ from engine.cancellation import Cancellation
 from engine.errors import ConcurrentUpdateError, UpdateCanceled
 from engine.options import DEFAULTS, Options
 from engine.protocol import Program
-from engine.reporting.differences import Change, changes, reason
 from engine.reporting.events import EventSink
 from engine.stacks import Stacks
-from engine.state import checkpoint, urns
-from engine.values.paths import ABSENT
-from engine.values.signatures import SECRET, SIGNATURE, UNKNOWN_TEXTS
+from engine.state import checkpoint
 from state_storage.listing import ListedStack
 from state_storage.locks import StackMutexes
 from state_storage.stack_files import Storage
@@ -86,143 +81,6 @@ class Call:
         return "update" if self.operation == "up" else self.operation
 
 
-class Operations:
-    """Runs operations with the CLI on the stacks of one backend."""
-
-    def __init__(
-        self,
-        command: PulumiCommand,
-        carrier: Carrier,
-        *,
-        backend_url: str,
-        storage: Storage,
-        reader: Stacks,
-        home: Home,
-        passphrase: str,
-        parallel: int,
-    ) -> None:
-        self._command = command
-        self._carrier = carrier
-        self._url = backend_url
-        self._storage = storage
-        self._home = home
-        self._passphrase = passphrase
-        self._parallel = parallel
-        self._projects = Projects(home, reader)
-        self._turns = StackMutexes()
-        self._running = Running()
-
-    def change(self, call: Call) -> Tally:
-        """Run an operation that changes the stack; wait for its lock as long as the options say."""
-        deadline = time.monotonic() + call.options.lock_timeout
-        with (
-            self._running.stoppable(call.options.cancellation) as stop,
-            self._turns.taken(call.stack, call.options.lock_timeout, lambda: stop.cancelled),
-        ):
-            while True:
-                try:
-                    return self._carried_out(call, self._url, stop)
-                except ConcurrentUpdateError as error:
-                    if stop.cancelled:
-                        raise UpdateCanceled(f"{call.name} of {call.stack} was canceled") from error
-                    if time.monotonic() >= deadline:
-                        raise
-                time.sleep(_LOCK_POLL_SECONDS)
-
-    def preview(self, call: Call) -> Tally:
-        """Preview the stack. One that does not exist gets a temporary backend, to leave no trace of it."""
-        with self._running.stoppable(call.options.cancellation) as stop, ExitStack() as stack:
-            url = self._url
-            if self._storage.load(call.stack) is None:
-                url = f"file://{stack.enter_context(self._projects.scratch())}"
-            return self._carried_out(call, url, stop)
-
-    def run(self, stack: StackRef, *args: str, what: str, salt: str | None = None) -> CommandResult:
-        """Run another command of the CLI, on the stack. Raises EngineError."""
-        with (
-            self._turns.taken(stack),
-            self._running.stoppable(None) as stop,
-            self._projects.folder(stack, {}, {}, salt) as folder,
-        ):
-            return self._run(stack, args, what, folder, self._url, stop)
-
-    def close(self, grace_seconds: float) -> None:
-        """Stop running operations."""
-        self._running.close(grace_seconds)
-
-    def _carried_out(self, call: Call, url: str, stop: Cancellation) -> Tally:
-        if call.expect is not None:
-            cli.check(self._storage, call.stack, call.expect)
-        with self._projects.folder(call.stack, call.config or {}, call.secret_config or {}) as folder:
-            if url != self._url or self._storage.load(call.stack) is None:
-                self._run(call.stack, ("stack", "init", "--no-select"), "the creation", folder, url, stop)
-            return self._ordered(call, self._order(call, folder, url), stop)
-
-    def _order(self, call: Call, folder: str, url: str) -> Order:
-        options, program = call.options, call.program
-        if program is not None and call.expect is not None:
-            program = cli.Expecting(program, self._url, call.stack, call.expect)
-        arguments = {
-            "message": call.message,
-            "parallel": options.parallel or self._parallel,
-            # Resources to replace must be targets as well: the CLI would leave them unchanged otherwise.
-            "target": [*options.targets, *options.replace] if options.targets else [],
-            "target_dependents": options.target_dependents and bool(options.targets),
-            **call.arguments,
-        }
-        return Order(
-            operation=call.operation,
-            stack=call.stack.full_name,
-            work_dir=folder,
-            environment=self._environment(url),
-            program=program,
-            arguments={name: value for name, value in arguments.items() if value},
-            flags=call.flags,
-        )
-
-    def _ordered(self, call: Call, order: Order, stop: Cancellation) -> Tally:
-        tally = Tally(call.on_event)
-        try:
-            self._carrier(order, tally.take, stop)
-        except CarrierLost:
-            # The CLI may have ended without releasing its lock: remove the locks of dead processes.
-            self._storage.cancel_abandoned(call.stack, math.inf)
-            raise
-        except CommandError as error:
-            moved = None if call.expect is None else cli.moved(tally.diagnostics)
-            raise moved or cli.failed(
-                error,
-                call.name,
-                str(call.stack),
-                tally.diagnostics,
-                canceled=stop.cancelled,
-                terminated=stop.terminated,
-            ) from error
-        if stop.cancelled:
-            # The CLI reports success if it stopped between two waves of deletions.
-            raise UpdateCanceled(f"{call.name} of {call.stack} was canceled", tally.diagnostics)
-        return tally
-
-    def _run(
-        self, stack: StackRef, args: tuple[str, ...], what: str, folder: str, url: str, stop: Cancellation
-    ) -> CommandResult:
-        command = StoppableCommand(self._command, stop)
-        try:
-            return command.run([*args, "--stack", stack.full_name], folder, self._environment(url))
-        except CommandError as error:
-            raise cli.translated(error, what, str(stack)) from error
-
-    def _environment(self, url: str) -> dict[str, str]:
-        # The current variables of this process: a worker has those from the time of its start.
-        return {
-            **inherited_environment(),
-            "PULUMI_HOME": str(self._home.path),
-            "PULUMI_BACKEND_URL": url,
-            "PULUMI_CONFIG_PASSPHRASE": self._passphrase,
-            "PULUMI_SKIP_UPDATE_CHECK": "true",
-        }
-
-
 class AutomationApiEngine:
     """A StackEngine over Pulumi's CLI, which must be on the PATH (CliMissing otherwise).
 
@@ -232,30 +90,19 @@ class AutomationApiEngine:
     """
 
     def __init__(
-        self,
-        backend_url: str,
-        *,
-        passphrase: str = "",
-        parallel: int = 16,
-        workers: Workers | None = None,
+        self, backend_url: str, *, passphrase: str = "", parallel: int = 16, workers: Workers | None = None
     ) -> None:
-        self._own_workers: Workers | None = None
-        if workers is None:
-            workers = self._own_workers = Workers(cli.find())
+        self._owns_workers = workers is None
+        self._workers = workers or Workers(cli.find())
         backend = open_backend(backend_url)
+        self._url = _address(backend, backend_url)
         self._reader = Stacks(backend, passphrase=passphrase)
         self._storage = Storage(backend)
-        self._home = Home()
-        self._operations = Operations(
-            workers.command,
-            workers,
-            backend_url=_address(backend, backend_url),
-            storage=self._storage,
-            reader=self._reader,
-            home=self._home,
-            passphrase=passphrase,
-            parallel=parallel,
-        )
+        self._home = Home(self._reader)
+        self._passphrase = passphrase
+        self._parallel = parallel
+        self._turns = StackMutexes()
+        self._running = Running()
 
     def up(
         self,
@@ -308,7 +155,7 @@ class AutomationApiEngine:
             arguments=_chosen(options),
         )
         started = time.monotonic()
-        tally = self._operations.preview(call)
+        tally = self._preview(call)
         return PreviewResult(
             changes=tally.changes, duration_seconds=time.monotonic() - started, steps=tally.steps
         )
@@ -372,17 +219,15 @@ class AutomationApiEngine:
         return self._changed(call)
 
     def init(self, stack: StackRef) -> None:
-        self._operations.run(stack, "stack", "init", "--no-select", what="the creation")
+        self._command(stack, "stack", "init", "--no-select", what="the creation")
 
     def remove(self, stack: StackRef, force: bool = False) -> None:
         self._require(stack)
-        self._operations.run(
-            stack, "stack", "rm", "--yes", *(["--force"] if force else []), what="the removal"
-        )
+        self._command(stack, "stack", "rm", "--yes", *(["--force"] if force else []), what="the removal")
 
     def rename(self, stack: StackRef, new: StackRef) -> None:
         self._require(stack)
-        self._operations.run(stack, "stack", "rename", new.full_name, what="the renaming")
+        self._command(stack, "stack", "rename", new.full_name, what="the renaming")
 
     def outputs(self, stack: StackRef) -> StackOutputs:
         return self._reader.outputs(stack)
@@ -398,20 +243,12 @@ class AutomationApiEngine:
     ) -> tuple[str, ...]:
         salt = checkpoint.parse_document(deployment).salt
         if self._storage.load(stack) is None:
-            self._operations.run(stack, "stack", "init", "--no-select", what="the creation", salt=salt)
+            self._command(stack, "stack", "init", "--no-select", what="the creation", salt=salt)
         with tempfile.NamedTemporaryFile("w", suffix=".json", dir=self._home.path) as file:
             json.dump(deployment, file)
             file.flush()
-            done = self._operations.run(
-                stack,
-                "stack",
-                "import",
-                "--file",
-                file.name,
-                *(["--force"] if force else []),
-                what="the import",
-                salt=salt,
-            )
+            arguments = "stack", "import", "--file", file.name, *(["--force"] if force else [])
+            done = self._command(stack, *arguments, what="the import", salt=salt)
         return cli.warnings_in(done.stderr)
 
     def history(self, stack: StackRef, *, page_size: int = 0, page: int = 1) -> list[dict[str, Any]]:
@@ -438,14 +275,120 @@ class AutomationApiEngine:
 
     def close(self, grace_seconds: float = 0.0) -> None:
         """Start no new steps, and stop running ones after the grace period. Further use fails."""
-        self._operations.close(grace_seconds)
-        if self._own_workers is not None:
-            self._own_workers.close()
+        self._running.close(grace_seconds)
+        if self._owns_workers:
+            self._workers.close()
         self._home.close()
+
+    def _change(self, call: Call) -> Tally:
+        """Run an operation that changes the stack; wait for its lock as long as the options say."""
+        deadline = time.monotonic() + call.options.lock_timeout
+        with (
+            self._running.stoppable(call.options.cancellation) as stop,
+            self._turns.taken(call.stack, call.options.lock_timeout, lambda: stop.cancelled),
+        ):
+            while True:
+                try:
+                    return self._carried_out(call, self._url, stop)
+                except ConcurrentUpdateError as error:
+                    if stop.cancelled:
+                        raise UpdateCanceled(f"{call.name} of {call.stack} was canceled") from error
+                    if time.monotonic() >= deadline:
+                        raise
+                time.sleep(_LOCK_POLL_SECONDS)
+
+    def _preview(self, call: Call) -> Tally:
+        """Preview the stack. One that does not exist gets a temporary backend, to leave no trace of it."""
+        with self._running.stoppable(call.options.cancellation) as stop, ExitStack() as stack:
+            url = self._url
+            if self._storage.load(call.stack) is None:
+                url = f"file://{stack.enter_context(self._home.scratch())}"
+            return self._carried_out(call, url, stop)
+
+    def _command(self, stack: StackRef, *args: str, what: str, salt: str | None = None) -> CommandResult:
+        """Run another command of the CLI, on the stack. Raises EngineError."""
+        with (
+            self._turns.taken(stack),
+            self._running.stoppable(None) as stop,
+            self._home.folder(stack, {}, {}, salt) as folder,
+        ):
+            return self._run(stack, args, what, folder, self._url, stop)
+
+    def _carried_out(self, call: Call, url: str, stop: Cancellation) -> Tally:
+        if call.expect is not None:
+            cli.check(self._storage, call.stack, call.expect)
+        with self._home.folder(call.stack, call.config or {}, call.secret_config or {}) as folder:
+            if url != self._url or self._storage.load(call.stack) is None:
+                self._run(call.stack, ("stack", "init", "--no-select"), "the creation", folder, url, stop)
+            return self._ordered(call, self._order(call, folder, url), stop)
+
+    def _order(self, call: Call, folder: str, url: str) -> Order:
+        options, program = call.options, call.program
+        if program is not None and call.expect is not None:
+            program = cli.Expecting(program, self._url, call.stack, call.expect)
+        arguments = {
+            "message": call.message,
+            "parallel": options.parallel or self._parallel,
+            # Resources to replace must be targets as well: the CLI would leave them unchanged otherwise.
+            "target": [*options.targets, *options.replace] if options.targets else [],
+            "target_dependents": options.target_dependents and bool(options.targets),
+            **call.arguments,
+        }
+        return Order(
+            operation=call.operation,
+            stack=call.stack.full_name,
+            work_dir=folder,
+            environment=self._environment(url),
+            program=program,
+            arguments={name: value for name, value in arguments.items() if value},
+            flags=call.flags,
+        )
+
+    def _ordered(self, call: Call, order: Order, stop: Cancellation) -> Tally:
+        tally = Tally(call.on_event)
+        try:
+            self._workers(order, tally.take, stop)
+        except CarrierLost:
+            # The CLI may have ended without releasing its lock: remove the locks of dead processes.
+            self._storage.cancel_abandoned(call.stack, math.inf)
+            raise
+        except CommandError as error:
+            moved = None if call.expect is None else cli.moved(tally.diagnostics)
+            raise moved or cli.failed(
+                error,
+                call.name,
+                str(call.stack),
+                tally.diagnostics,
+                canceled=stop.cancelled,
+                terminated=stop.terminated,
+            ) from error
+        if stop.cancelled:
+            # The CLI reports success if it stopped between two waves of deletions.
+            raise UpdateCanceled(f"{call.name} of {call.stack} was canceled", tally.diagnostics)
+        return tally
+
+    def _run(
+        self, stack: StackRef, args: tuple[str, ...], what: str, folder: str, url: str, stop: Cancellation
+    ) -> CommandResult:
+        command = StoppableCommand(self._workers.command, stop)
+        try:
+            return command.run([*args, "--stack", stack.full_name], folder, self._environment(url))
+        except CommandError as error:
+            raise cli.translated(error, what, str(stack)) from error
+
+    def _environment(self, url: str) -> dict[str, str]:
+        # The current variables of this process: a worker has those from the time of its start.
+        return {
+            **inherited_environment(),
+            "PULUMI_HOME": str(self._home.path),
+            "PULUMI_BACKEND_URL": url,
+            "PULUMI_CONFIG_PASSPHRASE": self._passphrase,
+            "PULUMI_SKIP_UPDATE_CHECK": "true",
+        }
 
     def _changed(self, call: Call) -> UpdateResult:
         started = time.monotonic()
-        tally: Tally = self._operations.change(call)
+        tally = self._change(call)
         found = self._reader.outputs(call.stack)
         return UpdateResult(
             outputs=found.values,
@@ -485,51 +428,3 @@ def _excluded(options: Options) -> dict[str, Any]:
         "exclude": list(options.excludes),
         "exclude_dependents": options.exclude_dependents and bool(options.excludes),
     }
-
-
-# Converts an engine's step events to the steps of our plans.
-
-_UNCHANGED: Final = frozenset({"same", "read", "refresh"})
-_OWN: Final = "pulumi:"
-"""Type prefix of stacks and providers, which are no objects in a cluster."""
-
-
-def counts(metadata: Mapping[str, Any]) -> bool:
-    """Return whether a plan shows a step: a replacement once, components and providers not at all."""
-    state = metadata["new"] or metadata["old"]
-    of_program = bool(state.get("custom")) and not metadata["type"].startswith(_OWN)
-    return of_program and bool(metadata["logical"]) and metadata["op"] not in _UNCHANGED
-
-
-def step(metadata: Mapping[str, Any]) -> Step:
-    """Return a step with all details that a plan shows."""
-    old, new = metadata["old"] or {}, metadata["new"] or {}
-    return Step(
-        op=metadata["op"],
-        type=metadata["type"],
-        name=urns.parse(metadata["urn"]).name,
-        id=str(old.get("id") or ""),
-        reason=reason(metadata),
-        differences=tuple(map(_difference, changes(metadata))),
-        before=_plain(old.get("inputs") or {}),
-        after=_plain(new.get("inputs") or {}),
-    )
-
-
-def _difference(change: Change) -> Difference:
-    return Difference(
-        path=change.path, before=_plain(change.old), after=_plain(change.new), replaces=change.replaces
-    )
-
-
-def _plain(value: Any) -> Any:
-    """Return a value of an engine event as readable JSON, with placeholders for secret and unknown values."""
-    if value is ABSENT:
-        return None
-    if isinstance(value, Mapping):
-        if SIGNATURE in value:
-            return "[secret]" if value[SIGNATURE] == SECRET else "[special]"
-        return {key: _plain(item) for key, item in value.items() if not str(key).startswith("__")}
-    if isinstance(value, list):
-        return [_plain(item) for item in value]
-    return "[unknown]" if isinstance(value, str) and value in UNKNOWN_TEXTS else value

@@ -6,23 +6,20 @@ from collections.abc import Callable, Iterator, Mapping
 from functools import partial
 from typing import Any, Concatenate, Final, ParamSpec
 
-from automation.adapters.automation_api import engine
 from automation.adapters.automation_api.engine import AutomationApiEngine
 from automation.errors import DeployFailed
 from automation.function_stacks.stacks import ABANDONED_LOCK_SECONDS, translated
-from automation.functions.plans import Step
+from automation.functions.plans import Difference, Step
 from automation.ports import Listed, Snapshot, StackMoved
 from components.declarations import Program
 from components.kubernetes_objects import declare
-from engine import (
-    ConcurrentUpdateError,
-    StackNotFound,
-    StackRef,
-    UpdateFailed,
-    UpdateResult,
-)
+from engine import ConcurrentUpdateError, StackNotFound, StackRef, UpdateFailed, UpdateResult
 from engine import StackMoved as EngineStackMoved
 from engine.options import Options
+from engine.reporting.differences import Change, changes, reason
+from engine.state import urns
+from engine.values.paths import ABSENT
+from engine.values.signatures import SECRET, SIGNATURE, UNKNOWN_TEXTS
 
 _Arguments = ParamSpec("_Arguments")
 
@@ -56,30 +53,11 @@ class AutomationApiStacks:
     ) -> Snapshot:
         options = Options(refresh=True, excludes=_BUILDS) if restore else Options()
         config = {**self._config, **_TAKING_OVER} if restore else self._config
-        with _translated(stack):
-            result = self._in_turn(
-                self._engine.up,
-                self._ref(stack),
-                partial(declare, program),
-                config=config,
-                expect=expect,
-                message=message,
-                options=options,
-            )
-        return Snapshot(outputs=result.outputs, version=result.version)
+        return self._up(stack, program, config=config, expect=expect, message=message, options=options)
 
     def record(self, stack: str, outputs: Mapping[str, str], *, expect: str, message: str) -> Snapshot:
-        with _translated(stack):
-            result = self._in_turn(
-                self._engine.up,
-                self._ref(stack),
-                partial(declare, Program(outputs=outputs)),
-                config=self._config,
-                expect=expect,
-                message=message,
-                options=Options(excludes=_EVERYTHING),
-            )
-        return Snapshot(outputs=result.outputs, version=result.version)
+        program, options = Program(outputs=outputs), Options(excludes=_EVERYTHING)
+        return self._up(stack, program, config=self._config, expect=expect, message=message, options=options)
 
     def preview(self, stack: str, program: Program) -> tuple[Step, ...]:
         announced: list[Mapping[str, Any]] = []
@@ -92,7 +70,7 @@ class AutomationApiStacks:
             self._engine.preview(
                 self._ref(stack), partial(declare, program), config=self._config, on_event=note
             )
-        return tuple(engine.step(metadata) for metadata in announced if engine.counts(metadata))
+        return tuple(step(metadata) for metadata in announced if counts(metadata))
 
     def drift(self, stack: str) -> tuple[Step, ...]:
         found: list[Mapping[str, Any]] = []
@@ -105,7 +83,7 @@ class AutomationApiStacks:
         options = Options(preview_only=True, excludes=_BUILDS)
         with _translated(stack):
             self._engine.refresh(self._ref(stack), config=self._config, on_event=note, options=options)
-        return tuple(engine.step(metadata) for metadata in found if engine.counts(metadata))
+        return tuple(step(metadata) for metadata in found if counts(metadata))
 
     def remove(self, stack: str, *, expect: str) -> None:
         with _translated(stack), contextlib.suppress(StackNotFound):
@@ -127,6 +105,11 @@ class AutomationApiStacks:
 
     def close(self, grace_seconds: float) -> None:
         self._engine.close(grace_seconds)
+
+    def _up(self, stack: str, program: Program, **arguments: Any) -> Snapshot:
+        with _translated(stack):
+            result = self._in_turn(self._engine.up, self._ref(stack), partial(declare, program), **arguments)
+        return Snapshot(outputs=result.outputs, version=result.version)
 
     def _in_turn(
         self,
@@ -160,3 +143,51 @@ def _translated(stack: str) -> Iterator[None]:
         except UpdateFailed as error:
             said = f"the update of stack {stack} failed"
             raise DeployFailed(said, details=error.diagnostics, public=said) from error
+
+
+# Converts an engine's step events to the steps of our plans.
+
+_UNCHANGED: Final = frozenset({"same", "read", "refresh"})
+_OWN: Final = "pulumi:"
+"""Type prefix of stacks and providers, which are no objects in a cluster."""
+
+
+def counts(metadata: Mapping[str, Any]) -> bool:
+    """Return whether a plan shows a step: a replacement once, components and providers not at all."""
+    state = metadata["new"] or metadata["old"]
+    of_program = bool(state.get("custom")) and not metadata["type"].startswith(_OWN)
+    return of_program and bool(metadata["logical"]) and metadata["op"] not in _UNCHANGED
+
+
+def step(metadata: Mapping[str, Any]) -> Step:
+    """Return a step with all details that a plan shows."""
+    old, new = metadata["old"] or {}, metadata["new"] or {}
+    return Step(
+        op=metadata["op"],
+        type=metadata["type"],
+        name=urns.parse(metadata["urn"]).name,
+        id=str(old.get("id") or ""),
+        reason=reason(metadata),
+        differences=tuple(map(_difference, changes(metadata))),
+        before=_plain(old.get("inputs") or {}),
+        after=_plain(new.get("inputs") or {}),
+    )
+
+
+def _difference(change: Change) -> Difference:
+    return Difference(
+        path=change.path, before=_plain(change.old), after=_plain(change.new), replaces=change.replaces
+    )
+
+
+def _plain(value: Any) -> Any:
+    """Return a value of an engine event as readable JSON, with placeholders for secret and unknown values."""
+    if value is ABSENT:
+        return None
+    if isinstance(value, Mapping):
+        if SIGNATURE in value:
+            return "[secret]" if value[SIGNATURE] == SECRET else "[special]"
+        return {key: _plain(item) for key, item in value.items() if not str(key).startswith("__")}
+    if isinstance(value, list):
+        return [_plain(item) for item in value]
+    return "[unknown]" if isinstance(value, str) and value in UNKNOWN_TEXTS else value

@@ -8,7 +8,7 @@ import os
 import subprocess
 import sys
 import threading
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Iterator, Mapping
 from concurrent import futures
 from dataclasses import dataclass, field
 from multiprocessing import Pipe
@@ -163,10 +163,6 @@ class _Events(events_pb2_grpc.EventsServicer):
         self._on_event(event)
 
 
-Carrier = Callable[[Order, EventSink, Cancellation], None]
-"""Carries an order out, in this process or another. Raises CommandError, CarrierLost."""
-
-
 # Serializes an order for a worker process, with its program and the program's closures.
 
 
@@ -294,7 +290,7 @@ _END_SECONDS: Final = 10.0
 
 
 class Workers:
-    """A Carrier. Thread-safe. Starting a worker takes some 0.5 s of CPU; its first order imports SDKs."""
+    """Thread-safe. Starting a worker takes some 0.5 s of CPU; its first order imports SDKs."""
 
     def __init__(self, command: PulumiCommand) -> None:
         self.command = command
@@ -380,10 +376,8 @@ class _Process:
             self._process.wait()
 
     def _send(self, message: Any) -> None:
-        try:
+        with contextlib.suppress(OSError):  # the worker has ended; `_answer` raises the error
             self._connection.send(message)
-        except OSError:
-            return  # the worker has ended; `_answer` raises the error
 
     def _answer(self) -> Any:
         try:

@@ -10,7 +10,7 @@ import pytest
 from pulumi.automation import CommandResult
 from pulumi.automation.errors import CommandError
 
-from automation.adapters.automation_api import cli, engine
+from automation.adapters.automation_api import cli, function_stacks
 from automation.adapters.automation_api.worker import pack, unpack
 from engine import Engine, FileBackend, StackMoved, StackRef, errors
 from engine.cancellation import Cancellation
@@ -73,8 +73,8 @@ def test_a_plan_has_the_objects_that_change_once_each_without_secrets():
         step("create", "pulumi:providers:kubernetes"),
         step("create-replacement", logical=False),
     )
-    assert [engine.counts(one) for one in (step("create"), *others)] == [True, False, False, False]
-    told = engine.step(step(data={"mode": "new", "key": {SIGNATURE: SECRET, "ciphertext": "x"}}))
+    assert [function_stacks.counts(one) for one in (step("create"), *others)] == [True, False, False, False]
+    told = function_stacks.step(step(data={"mode": "new", "key": {SIGNATURE: SECRET, "ciphertext": "x"}}))
     assert (told.name, told.id, told.before) == ("settings", "ns/settings", {})
     assert told.after == {"data": {"mode": "new", "key": "[secret]"}}
 

@@ -1,8 +1,8 @@
 """Requests to the Broker, the scheduler, dead letters, functions' gateways and identity providers."""
 
 import contextlib
-import http.server
 from functools import partial
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
 import pytest
 
@@ -162,13 +162,13 @@ def test_keys_are_read_where_a_provider_says_that_can_be_trusted(others, problem
 
 
 def test_keys_are_fetched_through_the_environments_proxy_unless_the_host_is_excepted(monkeypatch):
-    class NoTunnel(http.server.BaseHTTPRequestHandler):
+    class NoTunnel(BaseHTTPRequestHandler):
         def do_CONNECT(self):
             asked.append((self.path, self.headers["Proxy-Authorization"]))
             self.send_error(403)
 
     asked = []
-    with answering(http.server.ThreadingHTTPServer(("127.0.0.1", 0), NoTunnel)) as proxy:
+    with answering(ThreadingHTTPServer(("127.0.0.1", 0), NoTunnel)) as proxy:
         monkeypatch.setenv("https_proxy", f"http://ann:pass@127.0.0.1:{proxy.server_port}")
         monkeypatch.setenv("no_proxy", "near.example.com")
         with refused("403", DependencyUnavailable):

@@ -5,11 +5,12 @@ import json
 import tarfile
 from dataclasses import replace
 from types import SimpleNamespace
+from unittest.mock import Mock
 
 import pytest
 
 from automation.builds import archive, history
-from automation.builds.history import BuildQueries, Query
+from automation.builds.history import Query
 from automation.builds.kept_code import CodeArchive
 from automation.errors import DependencyUnavailable, RevisionNotFound
 from automation.events.configuration import Configuration
@@ -31,10 +32,9 @@ def away(*_):
     raise DependencyUnavailable("it is away")
 
 
-def listed(world, **query):
-    return [
-        f"{one.third_party_id}/{one.parser_id} {one.status}" for one in world.catalogue.builds(Query(**query))
-    ]
+async def listed(world, **query):
+    found = await world.automation.builds.list(Query(**query))
+    return [f"{one.function} {one.status}" for one in found]
 
 
 def superseding(world, _):
@@ -56,16 +56,16 @@ async def test_a_build_is_found_from_its_start_and_with_its_end_and_log_without_
     end, said, kept, world
 ):
     started = await world.send(world.build_start())
-    running = world.catalogue.build(started.fields["build_id"])
+    running = await world.automation.builds.find(started.fields["build_id"])
     assert (running.status, running.ended_at, running.duration) == ("running", None, None)
     world.logs.logs[running.job_name] = LOG
     world.clock.forward(seconds=42)
     await world.send(end(world, started, **said))
     world.logs.logs.clear()
-    found = world.catalogue.with_preview(running.build_id)
+    found = await world.automation.builds.find(running.build_id, preview=True)
     assert {name: getattr(found, name) for name in kept} == kept
     assert (found.logs_preview, world.archive.open_log(found).read()) == (LOG.decode(), LOG)
-    assert listed(world)[-1] == f"tp1/p1 {found.status}"
+    assert (await listed(world))[-1] == f"tp1/p1 {found.status}"
 
 
 @cases(({"pod_name": "pod-1"}, ["Failed: no image"]), ({"pod_name": "another"}, []), ({}, []))
@@ -86,7 +86,7 @@ async def test_a_build_that_ends_before_its_node_has_its_log_says_what_it_reuses
     await world.deploy()
     world.put(CODE + b"# changed\n")
     started, _ = await world.deploy()
-    log = world.catalogue.with_preview(started.fields["build_id"]).logs_preview
+    log = (await world.automation.builds.find(started.fields["build_id"], preview=True)).logs_preview
     assert log == f"Nothing is built: the image is {IMAGE} with other code\n"
 
 
@@ -97,29 +97,37 @@ async def test_a_build_whose_end_is_not_stored_has_its_functions_and_is_stored_b
     started = await world.send(world.build_start())
     world.objects.put, id, event = away, started.fields["build_id"], end(world, started)
     await world.send(event)
-    assert (world.catalogue.build(id).status, listed(world)) == (status, [f"tp1/p1 {status}"])
-    assert (world.catalogue.build(id).image_uri == IMAGE) == (status == "succeeded")
+    assert ((await world.automation.builds.find(id)).status, (await listed(world))) == (
+        status,
+        [f"tp1/p1 {status}"],
+    )
+    assert ((await world.automation.builds.find(id)).image_uri == IMAGE) == (status == "succeeded")
     del world.objects.put
     assert ((await world.send(event)).status, world.archive.find(id).status) == ("skipped", status)
 
 
 async def test_lists_are_newest_first_are_filtered_and_read_the_stacks_of_builds_under_way_only(world):
     await world.send(dry(world.build_start()))
-    assert (world.objects.objects, world.catalogue.with_preview("nobody")) == ({}, None)
+    assert (world.objects.objects, (await world.automation.builds.find("nobody", preview=True))) == ({}, None)
     await world.send(world.build_failed(await world.send(world.build_start(build_id="b1"))))
     for function in (FunctionId("tp1", "p2"), FunctionId("tp2", "p3")):
         world.put(parser=function.parser_id)
         world.clock.forward(seconds=1)
         await world.send(world.build_start(function=function, build_id="b1"))
-    asked, (third, second, first) = [], ("tp2/p3 running", "tp1/p2 running", "tp1/p1 failed")
-    world.catalogue = BuildQueries(
-        world.archive, world.logs, lambda one: asked.append(one) or world.automation.state(one)
+    third, second, first = "tp2/p3 running", "tp1/p2 running", "tp1/p1 failed"
+    world.engine.outputs = reads = Mock(wraps=world.engine.outputs)
+    assert (await listed(world), reads.call_count) == ([third, second, first], 2)
+    assert ((await listed(world, third_party_id="tp1")), (await listed(world, parser_id="p2"))) == (
+        [second, first],
+        [second],
     )
-    assert (listed(world), len(asked)) == ([third, second, first], 2)
-    assert (listed(world, third_party_id="tp1"), listed(world, parser_id="p2")) == ([second, first], [second])
-    assert listed(world, status="running") == listed(world, limit=2) == [third, second]
-    assert [listed(world, status=one) for one in ("failed", "succeeded", "pending")] == [[first], [], []]
-    assert world.catalogue.build("b1").parser_id == "p3", "of builds with one id the latest"
+    assert (await listed(world, status="running")) == (await listed(world, limit=2)) == [third, second]
+    assert [(await listed(world, status=one)) for one in ("failed", "succeeded", "pending")] == [
+        [first],
+        [],
+        [],
+    ]
+    assert (await world.automation.builds.find("b1")).parser_id == "p3", "of builds with one id the latest"
 
 
 def entry(seconds, **fields):

@@ -13,9 +13,10 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from automation.dead_letters import letters, views
-from automation.dead_letters.letters import CAUSES, Visit, receive
+from automation.dead_letters.letters import Visit, receive
 from automation.dead_letters.local_folder import FolderLetters, FolderSessions, FolderSettings, refused_event
 from automation.dead_letters.replays import DeadLetterManager, Rules
+from automation.dead_letters.views import CAUSES
 from automation.errors import InvalidEvent
 from automation.events.http_binding import STRUCTURED
 from tests.automation.worlds import NOW, at
@@ -177,22 +178,28 @@ def test_a_cause_follows_from_the_error_in_the_answer(status, answer, cause):
         assert (found.cause, found.attributes["knativeerrordest"]) == (cause, "http://f")
 
 
-def test_causes_have_count_period_types_and_subjects():
-    causes, subjects = letters.Causes(), [f"acme/f{number % 7}" for number in range(9)]
-    for number, subject in enumerate(subjects):
-        causes.add(described(binary(knativeerrorcode="504", subject=subject), at(number)))
-    causes.add(views.describe(replace(kept(binary(knativeerrorcode="400")), timestamp=None), most_replays=3))
+def manager_of(waiting):
+    """Return a manager of these messages, from which those that it replays are removed."""
 
-    timeout, invalid = causes.documents()
+    async def look(wish):
+        held = [one for one in waiting if wish(one) is Visit.HOLD]
+        return [letters.TakenMessage(message=one, receipt=one) for one in held], True
 
-    assert (timeout["cause"], timeout["count"], timeout["types"]) == ("timeout", 9, ["order.created"])
-    assert (timeout["oldest"], timeout["newest"]) == (NOW.isoformat(), at(8).isoformat())
-    assert (timeout["subjects"], invalid["count"], invalid["oldest"], invalid["newest"]) == (
-        subjects[:6],
-        1,
-        None,
-        None,
-    )
+    session = Mock(look=look, target=AsyncMock(return_value=letters.ReplayTarget(waiting=0, takers=1)))
+    session.send = AsyncMock(side_effect=lambda held, message: waiting.remove(held.receipt))
+    sessions = Mock(open=lambda place: contextlib.nullcontext(session))
+    return DeadLetterManager(sessions, Rules(gap_seconds=0), Mock())
+
+
+async def test_causes_have_count_period_types_and_subjects():
+    subjects = [f"acme/f{number // 2}" for number in range(16)]
+    waiting = [kept(binary(knativeerrorcode="504", subject=one), at(n)) for n, one in enumerate(subjects)]
+    timeless = replace(kept(binary(knativeerrorcode="400")), timestamp=None)
+    timeout, invalid = (await manager_of([timeless, *waiting]).status())["causes"]
+    assert (timeout["cause"], timeout["count"], timeout["types"]) == ("timeout", 16, ["order.created"])
+    assert (timeout["oldest"], timeout["newest"]) == (NOW.isoformat(), at(15).isoformat())
+    assert timeout["subjects"] == subjects[:12:2]
+    assert (invalid["count"], invalid["oldest"], invalid["newest"]) == (1, None, None)
 
 
 @pytest.mark.parametrize(
@@ -241,18 +248,7 @@ async def test_scheduled_replays_of_events_that_failed_together_are_spread_over_
     waiting = [
         kept(binary(id=id, knativeerrorcode=code, knativeerrordest=to)) for id, (code, to) in failures.items()
     ]
-
-    async def look(wish):
-        return [
-            letters.TakenMessage(message=one, receipt=one) for one in waiting if wish(one) is Visit.HOLD
-        ], True
-
-    session = Mock(look=look, target=AsyncMock(return_value=letters.ReplayTarget(waiting=0, takers=1)))
-    session.send = AsyncMock(side_effect=lambda held, message: waiting.remove(held.receipt))
-    manager = DeadLetterManager(
-        Mock(open=lambda place: contextlib.nullcontext(session)), Rules(gap_seconds=0), Mock()
-    )
-
+    manager = manager_of(waiting)
     for left in (["b"], []):
         await manager.pass_schedule()
         assert [one.message_id for one in waiting] == left
@@ -326,10 +322,6 @@ def test_answers_that_failed_elsewhere_or_hold_no_event_are_letters_themselves_a
 
 
 CALL = {"function": "shop/prices", "type": "order.paid", "subject": None, "run_id": "1"}
-
-
-def test_causes_all_have_a_text():
-    assert set(views.WORDS) == set(CAUSES)
 
 
 @pytest.mark.parametrize(

@@ -17,6 +17,7 @@ from automation.functions.state import Reuse
 from components.settings.scan import ScanSettings
 from tests.automation import worlds
 from tests.automation.conftest import CODE, DIGEST
+from tests.automation.environments import settings
 from tests.automation.memory import MemoryStream
 from tests.automation.tables import cases, refused
 
@@ -31,7 +32,7 @@ async def built(world, id="asked", log=b"", **result):
     world.clock.forward(seconds=30)
     await world.send(world.build_complete(started, id=f"end-of-{id}", **result))
     world.logs.scans.clear()
-    return world.catalogue.build(started.fields["build_id"])
+    return await world.automation.builds.find(started.fields["build_id"])
 
 
 async def test_a_chain_has_event_code_job_and_image_and_is_found_by_each_without_reading_stacks(world):
@@ -88,7 +89,10 @@ async def test_chains_of_a_rollback_and_of_an_image_built_elsewhere_outlive_thei
 
 
 async def test_a_chain_of_an_earlier_version_has_gaps_and_a_search_finds_a_limited_number(world):
-    state, store = record.loads(record.dumps(worlds.grown())), provenance.ProvenanceStore(world.archive)
+    state, store = (
+        record.loads(record.dumps(worlds.grown())),
+        provenance.ProvenanceRecorder(world.archive, world.logs, world.settings),
+    )
     found = provenance.of_revision(state, 3)
     assert (found["event"], found["source"]["location"], found["image"]["uri"]) == (
         None,
@@ -96,8 +100,8 @@ async def test_a_chain_of_an_earlier_version_has_gaps_and_a_search_finds_a_limit
         state.deployment.image,
     )
     for one in (replace(state.deployment, number=number) for number in range(provenance.MAX_FOUND + 1)):
-        store.put_chain(provenance.chain_of(state, one), one)
-    assert len(store.by_digest(DIGEST)) == provenance.MAX_FOUND
+        store.after(worlds.building(), replace(state, deployment=one), None)
+    assert len(await world.evidence.by_digest(DIGEST)) == provenance.MAX_FOUND
 
 
 async def test_what_could_not_be_stored_is_stored_with_the_repeated_event(world):
@@ -109,7 +113,7 @@ async def test_what_could_not_be_stored_is_stored_with_the_repeated_event(world)
     del world.objects.put
     assert (await world.evidence.by_digest(DIGEST), (await world.send(event)).status) == ([], "skipped")
     assert [found["revision"] for found in await world.evidence.by_digest(DIGEST)] == [1]
-    assert await world.evidence.attestation(world.catalogue.build(world.latest_build().build_id))
+    assert await world.evidence.attestation(await world.automation.builds.find(world.latest_build().build_id))
 
 
 async def test_a_statement_has_event_code_and_job_of_the_image(world):
@@ -134,9 +138,8 @@ async def test_a_statement_has_event_code_and_job_of_the_image(world):
 
 
 def test_an_image_with_replaced_code_is_attested_as_derived_from_its_base():
-    builder = provenance.Builder(environment="dev", namespace="ns", executor_image="k:1", context_bucket="c")
     build, reuse = replace(worlds.build(), digest=DIGEST), Reuse(image=f"r.test/f@{OTHER}", by_service=True)
-    told = provenance.statement_of(worlds.FUNCTION, build, builder, reuse)["predicate"]["buildDefinition"]
+    told = provenance.statement_of(worlds.FUNCTION, build, settings(), reuse)["predicate"]["buildDefinition"]
     assert told["buildType"] == "https://build.notifi.network/code-layer/v1"
     assert told["internalParameters"].keys() == {"namespace", "build_id", "handler"}
     assert told["resolvedDependencies"][1] == {
@@ -148,7 +151,7 @@ def test_an_image_with_replaced_code_is_attested_as_derived_from_its_base():
 
 async def test_a_build_that_failed_or_has_no_digest_is_not_attested(world):
     await world.send(world.build_failed(await world.send(world.build_start(build_id="failed"))))
-    for build in (world.catalogue.build("failed"), await built(world, image_digest=None)):
+    for build in ((await world.automation.builds.find("failed")), await built(world, image_digest=None)):
         assert await world.evidence.attestation(build) is None
 
 
@@ -191,7 +194,7 @@ async def test_a_key_that_cannot_be_used_stops_no_rollout_and_is_told_with_the_r
     with refused(
         "openssl genpkey -algorithm ed25519" if text and b"KEY" in text else "…", DependencyUnavailable
     ):
-        provenance.FileSigner(tmp_path / "key.pem").sign(b"")
+        provenance.sealed(b"", tmp_path / "key.pem")
 
 
 SBOM = json.dumps({"bomFormat": "CycloneDX", "specVersion": "1.6", "components": []}, indent=2).encode()
@@ -232,5 +235,5 @@ async def test_a_build_without_a_scan_or_a_valid_sbom_has_none_and_the_function_
 
 def test_an_sbom_is_limited_in_size():
     with refused("longer than", ValueError):
-        provenance.read_sbom(endless := MemoryStream(b" " * 2**20 for _ in range(1000)))
+        provenance.whole(endless := MemoryStream(b" " * 2**20 for _ in range(1000)))
     assert endless.closed

@@ -9,7 +9,6 @@ import shlex
 import tarfile
 import tempfile
 from dataclasses import replace
-from functools import partial
 
 from hypothesis import example, given
 from hypothesis import strategies as st
@@ -17,10 +16,11 @@ from hypothesis import strategies as st
 from automation.errors import DependencyUnavailable
 from automation.functions.program import build_args
 from automation.source import build_context, go, image_layers, nodejs, python
-from automation.source.base_images import Dependencies, Toolchain
+from automation.source.base_images import Toolchain
 from automation.source.code import MAX_TEXT_BYTES, PIECE_BYTES, Code, Limits, Member, problems
 from automation.source.image_layers import CodePlace, Layer, NotReplaceable, place_of_code
 from automation.source.languages import PYTHON, Detected
+from automation.source.nodejs_project import Packages
 from components.manifests.kaniko import job
 from emulator.builder import arguments, dockerfile
 from emulator.builder.build_steps import Run, plan
@@ -240,11 +240,20 @@ def test_texts_are_edited_in_a_browser_and_all_else_of_the_archive_stays():
 
 # What the Dockerfiles of all languages have in common.
 
-GO = partial(go.dockerfile, in_code=True)
-DOCKERFILES, INSTALLED = (
-    (python.dockerfile, nodejs.dockerfile, GO),
-    Dependencies(manifests=("m",), install=True),
-)
+
+def of_python(tools, handler):
+    return python.dockerfile(tools, handler, python.Needs(("m",), alone=True))
+
+
+def of_nodejs(tools, handler):
+    return nodejs.dockerfile(tools, handler, Packages(manifests=("m",)))
+
+
+def of_go(tools, handler):
+    return go.dockerfile(tools, handler, go.Dependencies(manifests=("m",), install=True), in_code=True)
+
+
+DOCKERFILES = of_python, of_nodejs, of_go
 ANY = st.text(max_size=40) | st.text(alphabet="a1.:/@-_\\\"'$`;|&<>(){}[]#= \n\t\r", max_size=40)
 
 
@@ -264,23 +273,23 @@ def test_values_cannot_add_instructions_to_a_dockerfile(base, run, mirror, handl
     usual = replace(TOOLS, mirror="https://m" if mirror else "")
     for make in DOCKERFILES:
         try:
-            text = make(Toolchain(base_image=base, run_image=run, mirror=mirror), handler, INSTALLED)
+            text = make(Toolchain(base_image=base, run_image=run, mirror=mirror), handler)
         except ValueError as error:
             assert "allowed is" in str(error)  # noqa: PT017 - either is right
         else:
-            assert shape(text) == shape(make(usual, "parser.handler", INSTALLED))
+            assert shape(text) == shape(make(usual, "parser.handler"))
 
 
 @cases(
-    (python.dockerfile, "https://pypi.test:8443/a1._~+-/", ["--index-url={}"]),
-    (python.dockerfile, "http://pypi.test:80/simple", ["--index-url={}", "--trusted-host=pypi.test:80"]),
-    (nodejs.dockerfile, "http://npm.test/a1._~+-/", ["--registry={}"]),
-    (GO, "https://go.test|https://other.test:8/a1._~+-/,direct", ["GOPROXY={}"]),
-    (GO, "off", ["GOPROXY={}"]),
+    (of_python, "https://pypi.test:8443/a1._~+-/", ["--index-url={}"]),
+    (of_python, "http://pypi.test:80/simple", ["--index-url={}", "--trusted-host=pypi.test:80"]),
+    (of_nodejs, "http://npm.test/a1._~+-/", ["--registry={}"]),
+    (of_go, "https://go.test|https://other.test:8/a1._~+-/,direct", ["GOPROXY={}"]),
+    (of_go, "off", ["GOPROXY={}"]),
 )
 def test_images_mirrors_and_handlers_reach_the_builder_unchanged(make, mirror, options):
     image, handler = "aB1._:/-", "aB1._/-"
-    text = make(Toolchain(base_image=image, run_image=image, mirror=mirror), handler, INSTALLED)
+    text = make(Toolchain(base_image=image, run_image=image, mirror=mirror), handler)
     stages = dockerfile.parse(text).stages
     steps = [step for stage in stages for step in stage.steps]
     words = {f"{name}={expand(value, {})}" for step in steps for name, value in step.pairs}
@@ -300,7 +309,7 @@ def test_credentials_of_package_managers_are_files_for_the_build_and_not_in_the_
     for file in ("code/m", "wrapper/install_packages.py", "generated/a"):
         (tmp_path / file).parent.mkdir()
         (tmp_path / file).touch()
-    parsed = dockerfile.parse(make(replace(TOOLS, private=True), "parser.handler", INSTALLED))
+    parsed = dockerfile.parse(make(replace(TOOLS, private=True), "parser.handler"))
     bases = [Image("sha256:0", ImageConfig(), tmp_path)] * len(parsed.stages)
     given = arguments.parse(pod("credentials")["containers"][0]["args"]).build_args
     planned = plan(parsed, bases, tmp_path, build_args=given, labels={})
@@ -309,7 +318,7 @@ def test_credentials_of_package_managers_are_files_for_the_build_and_not_in_the_
     for name, file in files.items():
         assert {one.env[name] for one in actions if isinstance(one, Run)} == {f"/kaniko/packages/{file}"}
         assert name not in planned.config.env
-    assert "ARG" not in make(TOOLS, "parser.handler", INSTALLED)
+    assert "ARG" not in make(TOOLS, "parser.handler")
 
 
 def test_their_secret_is_mounted_in_the_executor_alone_below_the_folder_that_no_layer_gets():

@@ -70,7 +70,7 @@ def test_a_folder_without_a_clear_language_is_refused_with_the_remedy(paths, lan
         detect(paths.split(), language)
 
 
-NAMES = [name for one in LANGUAGES.values() for name in (*one.entries, one.manifest, one.lock)]
+NAMES = [name for one in LANGUAGES.values() for name in (*one.entries, one.manifest)]
 
 
 @given(
