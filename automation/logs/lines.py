@@ -157,6 +157,8 @@ NOT_HANDLED: Final = '"the event was not handled"'
 
 _LONGEST: Final = 10**9
 """Milliseconds that no call takes."""
+_YEARS: Final = range(1971, 2200)
+"""Of times that can be reckoned with, and that keys of lists can hold."""
 _RECENT: Final = 1000
 """Lines of a pod that are looked through for those of a call."""
 _LATE: Final = datetime.timedelta(milliseconds=50)
@@ -173,11 +175,13 @@ class RecentLines:
         """Add a line."""
         self._lines.append(line)
 
-    def of_call(self, call: str, began: datetime.datetime, most: int = MAX_LINES) -> list[PodLine]:
-        """Return the last lines of a call that ends now, in their order."""
+    def of_call(self, end: PodLine, said: Mapping[str, Any], most: int = MAX_LINES) -> list[PodLine]:
+        """Return the last lines, in their order, of the call that ends now with a line that says this."""
+        call, took = str(_call_in(said).get("id", "")), _call_in(said).get("duration_ms") or 0
+        began = moment_of(end, said) - datetime.timedelta(milliseconds=took)
         found = list[PodLine]()
         for line in reversed(self._lines):
-            told = told_in(line.text) or {}
+            told = told_in(line.text)
             moment = moment_of(line, told)
             if moment + _LATE < began or len(found) == most:
                 break
@@ -197,9 +201,7 @@ class EventLines:
         """Add the next line; return those of the call that ends with it, if it is one for the event."""
         told, found = last_of_call(line), list[PodLine]()
         if told and (told["cloudevent"].get("source"), told["cloudevent"].get("id")) == self._event:
-            call = _call_in(told)
-            began = moment_of(line, told) - datetime.timedelta(milliseconds=call.get("duration_ms") or 0)
-            found = [*self._recent.of_call(str(call.get("id", "")), began, _RECENT), line]
+            found = [*self._recent.of_call(line, told, _RECENT), line]
         self._recent.append(line)
         return found
 
@@ -215,30 +217,32 @@ def correlated(lines: Iterable[PodLine], correlation_id: str) -> Sequence[PodLin
     for line in lines:
         recent = pods[line.pod]
         if named.search(line.text):
-            told = told_in(line.text) or {}
-            call = _call_in(told)
-            if isinstance(lasted := call.get("duration_ms"), int | float):
-                began = moment_of(line, told) - datetime.timedelta(milliseconds=lasted)
-                found |= dict.fromkeys(recent.of_call(str(call.get("id", "")), began))
+            told = told_in(line.text)
+            if _is_duration(_call_in(told).get("duration_ms")):
+                found |= dict.fromkeys(recent.of_call(line, told))
             found[line] = None
         recent.append(line)
     return sorted(found, key=lambda line: (line.at, line.pod))
 
 
-def told_in(text: str) -> Mapping[str, Any] | None:
-    """Return a line's JSON object; None for other lines."""
-    return parts_of(text)[1]
+def told_in(text: str) -> Mapping[str, Any]:
+    """Return a line's JSON object; empty for other lines."""
+    return parts_of(text)[1] or {}
 
 
 def last_of_call(line: PodLine) -> Mapping[str, Any] | None:
     """Return what a line says if a runtime ends a call with it; functions may write lines that look so."""
     if NOT_HANDLED not in line.text and HANDLED not in line.text:
         return None
-    told = told_in(line.text) or {}
+    told = told_in(line.text)
     took = _call_in(told).get("duration_ms") or 0
     parts = (told.get("cloudevent"), told.get("invocation") or {})
     is_runtimes = told.get("logger") == "wrapper" and all(isinstance(part, dict) for part in parts)
-    return told if is_runtimes and isinstance(took, int | float) and 0 <= took < _LONGEST else None
+    return told if is_runtimes and _is_duration(took) else None
+
+
+def _is_duration(value: object) -> bool:
+    return isinstance(value, int | float) and 0 <= value < _LONGEST
 
 
 def _call_in(told: Mapping[str, Any]) -> Mapping[str, Any]:
@@ -247,14 +251,12 @@ def _call_in(told: Mapping[str, Any]) -> Mapping[str, Any]:
 
 
 def moment_of(line: PodLine, told: Mapping[str, Any]) -> datetime.datetime:
-    """Return the time in a line's JSON, else that of the line."""
-    try:
+    """Return the time in a line's JSON if it can be one, else that of the line."""
+    with contextlib.suppress(KeyError, ValueError, TypeError):
         found = datetime.datetime.fromisoformat(told["timestamp"])
-    except (KeyError, ValueError, TypeError):
-        found = None
-    return (
-        found if found and found.tzinfo else datetime.datetime.fromtimestamp(line.at / SECOND, datetime.UTC)
-    )
+        if found.tzinfo and found.year in _YEARS:
+            return found
+    return datetime.datetime.fromtimestamp(line.at / SECOND, datetime.UTC)
 
 
 # Finds in a function's log how far it is: the latest structured line with a field `progress`.
@@ -263,14 +265,8 @@ def moment_of(line: PodLine, told: Mapping[str, Any]) -> datetime.datetime:
 def progress(lines: Iterable[PodLine]) -> dict[str, Any] | None:
     """Return value, text and time of the latest progress; None if the function reports none."""
     for line in sorted(lines, key=lambda line: line.at, reverse=True):
-        if '"progress"' not in line.text:
-            continue
-        try:
-            told = json.loads(line.text)
-            value, text = told["progress"], str(told["message"])
-        except (ValueError, KeyError, TypeError):
-            continue
-        if isinstance(value, int | float | str):
+        told = told_in(line.text) if '"progress"' in line.text else {}
+        if "message" in told and isinstance(value := told.get("progress"), int | float | str):
             at = datetime.datetime.fromtimestamp(line.at / SECOND, datetime.UTC)
-            return {"value": value, "message": text, "at": at.isoformat()}
+            return {"value": value, "message": str(told["message"]), "at": at.isoformat()}
     return None

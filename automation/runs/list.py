@@ -96,15 +96,12 @@ class FailedCalls:
         )
 
     def _failed(self, line: PodLine, told: Mapping[str, Any], event: Cause) -> Entry:
-        entry = self._entry(line, told, event, FAILED)
-        began = entry.at - datetime.timedelta(milliseconds=entry.duration_ms or 0)
-        call = str((told.get("invocation") or {}).get("id", ""))
         return replace(
-            entry,
+            self._entry(line, told, event, FAILED),
             code=str(told.get("error_code", "")),
             message=str(told.get("error", "")),
             stack=str(told.get("stack", ""))[-MAX_STACK_CHARACTERS:],
-            lines=tuple((line.at, line.text[:MAX_CHARACTERS]) for line in self._recent.of_call(call, began)),
+            lines=tuple((one.at, one.text[:MAX_CHARACTERS]) for one in self._recent.of_call(line, told)),
         )
 
 
