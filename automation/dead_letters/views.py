@@ -25,7 +25,6 @@ from automation.errors import InvalidEvent
 from automation.events.http_binding import PREFIX, is_structured
 from automation.events.model import FunctionId
 from automation.functions import texts
-from automation.runs.record import run_id
 from components.manifests.function import START_EVENT, start_source
 
 # Metadata of a stored dead letter, and the event that a replay publishes.
@@ -100,6 +99,8 @@ class StoredLetter:
     @property
     def call(self) -> dict[str, Any] | None:
         """The call that it is the start event of, as the handler sees it; None: it is another event."""
+        from automation.runs.record import run_id  # `kn-lambda dead` starts without it
+
         said = self.attributes
         _, is_named, third_party = said.get("source", "").partition(start_source(""))
         if said.get("type") != START_EVENT or not (is_named and said.get("subject")):
