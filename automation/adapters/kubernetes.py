@@ -368,13 +368,14 @@ class KubernetesFunctionLogs(InCluster):
             query["tailLines"] = str(tail)
         if previous:
             query["previous"] = "true"
+        log = b""
         with translated(self._WHAT), _if_there_is_a_log():
             response = self._client.stream(f"{self._pods}/{pod}/log", COPY_SECONDS, **query)
             try:
-                return response.read()
+                log = response.read()
             finally:
                 response.release_conn()
-        return b""
+        return log
 
 
 # Creates and reads the Jobs of runs and of trials.

@@ -93,8 +93,9 @@ class UnreportedBuilds:
             if not build.is_live:
                 self._settled |= {uid}
                 return False
-            pod = {"pod_uid": found.uid, "pod_name": found.pod, "log": self._log_of(found)}
-            self._observer.report(message(found.build, found.verdict, **pod))
+            log = self._log_of(found)
+            event = message(found.build, found.verdict, pod_uid=found.uid, pod_name=found.pod, log=log)
+            self._observer.report(event)
             _LOG.warning("a build that nobody had reported is reported", extra=extra)
             return True
         return False
