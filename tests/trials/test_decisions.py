@@ -16,8 +16,10 @@ from automation.runs.record import Cause, milliseconds
 from automation.trial_watcher import TrialWatcher
 from components.settings.approval_rules import GateSettings
 from tests.automation.conftest import World
+from tests.automation.tables import cases
 
 NEW = b"def handler(event):\n    return 2\n"
+IMAGE = "registry.test/other:1"
 OTHER = "sha256:" + "b" * 64
 GATE = json.dumps([{"name": "answers", "when": {"calls_differ_above": 1}}])
 SAME, DIFFERS = ("same", ""), ("differs", "total")
@@ -85,42 +87,28 @@ async def world(tmp_path):
 @pytest.mark.parametrize("is_asked", [True, False])
 async def test_the_verdict_decides_which_revision_runs(world, is_asked, verdict, if_asked, at_a_gate):
     await world.begin("" if is_asked else GATE)
-
     assert (await world.change(tries=is_asked)).status == "held"
     assert (world.stands, len(world.jobs.all)) == ((1, "running"), 1)
     world.end(VERDICTS[verdict])
-
     revision = if_asked if is_asked else at_a_gate
     assert world.stands == (revision, "waiting" if revision == 1 else "rolled_out")
 
 
-@pytest.mark.parametrize(
-    ("fields", "status", "stands"),
-    [
-        ({"image": "registry.test/other:1"}, "held", (1, "running")),
-        ({"has_source": False, "configuration": Configuration(env=(("A", "1"),))}, "held", (1, "running")),
-        ({"has_source": False, "configuration": Configuration(max_scale=3)}, "updated", (2, None)),
-        (
-            {"image": "registry.test/other:1", "configuration": Configuration(durable=Durable())},
-            "held",
-            (1, "waiting"),
-        ),
-    ],
+@cases(
+    ({"image": IMAGE}, "held", (1, "running")),
+    ({"has_source": False, "configuration": Configuration(env=(("A", "1"),))}, "held", (1, "running")),
+    ({"has_source": False, "configuration": Configuration(max_scale=3)}, "updated", (2, None)),
+    ({"image": IMAGE, "configuration": Configuration(durable=Durable())}, "held", (1, "waiting")),
 )
-async def test_whatever_may_answer_otherwise_is_tried(world, fields, status, stands):
+async def test_whatever_may_answer_otherwise_is_tried(fields, status, stands, world):
     await world.begin()
-
-    assert ((await world.send(world.function_deploy(tries=True, **fields))).status, world.stands) == (
-        status,
-        stands,
-    )
+    assert (await world.send(world.function_deploy(tries=True, **fields))).status == status
+    assert world.stands == stands
 
 
 async def test_nothing_is_tried_unless_somebody_wants_it_and_something_runs(world):
     assert (await world.change(tries=True)).status == "service_created"
-    assert (
-        await world.send(world.function_deploy(image="registry.test/other:1"))
-    ).status == "service_created"
+    assert (await world.send(world.function_deploy(image=IMAGE))).status == "service_created"
 
 
 async def test_what_waits_is_rolled_out_by_its_name_alone_and_stays_its_authors(world):
@@ -132,36 +120,27 @@ async def test_what_waits_is_rolled_out_by_its_name_alone_and_stays_its_authors(
     )
     await world.send(world.build_complete(started, image_digest=OTHER))
     world.end(VERDICTS["one differs"])
-
     (condition,) = status_of(world.describe()).conditions
-    assert (
-        condition.line
-        == "a change waits after its trial: of the last 2 calls 1 answers the same, 1 differs (total)"
-    )
+    waits = "a change waits after its trial: of the last 2 calls 1 answers the same, 1 differs (total)"
+    assert condition.line == waits
     await world.send(dataclasses.replace(world.promotion(), trial=""))
     with pytest.raises(InvalidEvent, match=r"nothing of tp1/p1 waits in trial 00000000; trial .* does"):
         await world.send(world.promotion("00000000"))
     assert world.stands == (1, "waiting")
     await world.send(world.promotion())
-
     found = world.describe()
-    assert (world.stands, found["revisions"][0]["by"], found["rollout"]["percent"]) == (
-        (2, "rolled_out"),
-        "bo",
-        10,
-    )
+    assert (world.stands, found["revisions"][0]["by"]) == ((2, "rolled_out"), "bo")
+    assert found["rollout"]["percent"] == 10
 
 
-@pytest.mark.parametrize("verdict", ["two are harmed", "does not start", None])
-async def test_at_a_gate_a_promotion_waits_for_approval(world, verdict):
+@cases("two are harmed", "does not start", None)
+async def test_at_a_gate_a_promotion_waits_for_approval(verdict, world):
     await world.begin(GATE)
     await world.change()
     if verdict:
         world.end(VERDICTS[verdict])
-
     event = world.promotion()
     parked = await world.send(event)
-
     assert (parked.status, parked.fields["gates"], world.stands[0]) == ("parked", ["answers"], 1)
     assert parked.fields["summary"][-1]["text"] == (
         VERDICTS[verdict].text if verdict else "its trial has not ended"
@@ -173,14 +152,12 @@ async def test_at_a_gate_a_promotion_waits_for_approval(world, verdict):
     assert (world.stands, world.describe()["revisions"][0]["revision"]) == ((2, "rolled_out"), 2)
 
 
-@pytest.mark.parametrize("other", [lambda w: w.rollback("1"), lambda w: w.build_start(force=True)])
-async def test_another_change_takes_the_place_of_a_trial_and_of_its_job(world, other):
+@cases(lambda w: w.rollback("1"), lambda w: w.build_start(force=True))
+async def test_another_change_takes_the_place_of_a_trial_and_of_its_job(other, world):
     await world.begin()
     await world.change(tries=True)
-
     reply = await world.send(other(world))
     world.end(VERDICTS["same"])
-
     assert (world.stands, "is not rolled out any more" in reply.fields["notes"][0]) == ((1, "dropped"), True)
     watcher(world).round()
     assert world.jobs.all == {}
@@ -195,40 +172,26 @@ def ended(code, said=""):
 
 
 CRITICAL = ended(78, '{"level":"critical","message":"no cgi","logger":"wrapper"}\n')
-FAILED = {
-    "kind": "fails",
-    "what": "KeyError",
-    "stack": '  File "/app/code/a.py", line 8, in f',
-    "is_doubted": False,
-}
+FAILED = {"kind": "fails", "what": "KeyError", "stack": '  File "/app/code/a.py", line 8, in f'}
+FAILED["is_doubted"] = False
+NO_START = "not judged: the running code does not start without network and Secrets"
 
 
-@pytest.mark.parametrize(
-    ("containers", "report", "text"),
-    [
-        ({"old": {"ready": True}}, None, None),
-        ({"new": CRITICAL}, None, None),
-        ({"old": {"ready": True}, "new": CRITICAL}, None, "the new code does not start: no cgi"),
-        (
-            {"old": CRITICAL, "new": CRITICAL},
-            None,
-            "not judged: the running code does not start without network and Secrets: no cgi",
-        ),
-        (
-            {"guard": ended(1, "its pod reaches the network")},
-            None,
-            "the trial could not be made: its pod reaches the network",
-        ),
-        ({"caller": ended(0)}, None, "the trial could not be made: its report is lost"),
-        ({"caller": ended(0)}, {"silent": "new"}, "the new code does not start: it does not listen"),
-        (
-            {"caller": ended(0)},
-            {"calls": [FAILED], "slower": ""},
-            "the last call fails: KeyError in a.py, line 8",
-        ),
-    ],
+@cases(
+    ({"old": {"ready": True}}, None, None),
+    ({"new": CRITICAL}, None, None),
+    ({"old": {"ready": True}, "new": CRITICAL}, None, "the new code does not start: no cgi"),
+    ({"old": CRITICAL, "new": CRITICAL}, None, f"{NO_START}: no cgi"),
+    ({"guard": ended(1, "it has a network")}, None, "the trial could not be made: it has a network"),
+    ({"caller": ended(0)}, None, "the trial could not be made: its report is lost"),
+    ({"caller": ended(0)}, {"silent": "new"}, "the new code does not start: it does not listen"),
+    (
+        {"caller": ended(0)},
+        {"calls": [FAILED], "slower": ""},
+        "the last call fails: KeyError in a.py, line 8",
+    ),
 )
-async def test_the_pod_of_a_trial_tells_its_verdict(world, containers, report, text):
+async def test_the_pod_of_a_trial_tells_its_verdict(containers, report, text, world):
     await world.begin()
     sample = {"headers": {}, "body": "{}", "mask": []}
     call = Call(
@@ -239,13 +202,9 @@ async def test_the_pod_of_a_trial_tells_its_verdict(world, containers, report, t
     watcher(world).round()
     ((name, job),) = world.jobs.all.items()
     job["status"].clear()
-
     statuses = [{"name": each, "state": {}, **status} for each, status in containers.items()]
     world.jobs.pods[name] = {"metadata": {"name": name}, "status": {"containerStatuses": statuses}}
     world.jobs.answers[name] = report and json.loads(json.dumps(report))
     watcher(world).round()
-
-    assert ((world.describe()["trial"]["verdict"] or {}).get("text"), bool(world.jobs.all)) == (
-        text,
-        not text,
-    )
+    assert (world.describe()["trial"]["verdict"] or {}).get("text") == text
+    assert bool(world.jobs.all) == (not text)

@@ -5,6 +5,7 @@ import json
 import pytest
 
 from components.manifests.kept_calls import Keeping
+from tests.automation.tables import cases
 from tests.trials.shop import orders
 from tests.trials.workbench import KEY
 
@@ -22,7 +23,6 @@ def kept(request, workbench):
 
 def test_a_call_is_kept_with_its_event_its_answer_and_its_requests(kept, bank):
     (call,) = kept([ORDER], Keeping(requests=True))
-
     assert (call.event.id, call.event.subject, call.code) == ("e0", "order 0", "")
     assert json.loads(call.sample["body"]) == ORDER
     assert call.sample["headers"]["ce-id"] == "e0"
@@ -34,40 +34,27 @@ def test_a_call_is_kept_with_its_event_its_answer_and_its_requests(kept, bank):
 
 def test_what_is_masked_is_nowhere(kept):
     (call,) = kept([ORDER], Keeping(mask=("amount", "customer", "receipt", "subject", "to"), requests=True))
-
     assert json.loads(call.sample["body"])["customer"] == {"name": "masked", "age": 0}
-    assert json.loads(call.sample["answer"]) == {
-        "order": 17,
-        "receipt": "masked",
-        "thanks": "Thank you, masked",
-    }
+    answer = json.loads(call.sample["answer"])
+    assert answer == {"order": 17, "receipt": "masked", "thanks": "Thank you, masked"}
     assert json.loads(call.sample["requests"][1]["body"]) == {"order": 17, "amount": 0}
     assert [text for text in ("Ada", KEY, "EUR", "order 0") if text in repr(call)] == []
 
 
-@pytest.mark.parametrize(
-    ("keeping", "variables", "fields"),
-    [
-        (Keeping(), {}, [{"headers", "body", "answer", "odd", "mask"}]),
-        (Keeping(off=True), {}, []),
-        (Keeping(), {"K_REVISION": ""}, []),
-    ],
-)
-def test_what_is_kept_is_what_the_platform_says(kept, keeping, variables, fields):
-    assert [set(call.sample) for call in kept([ORDER], keeping, **variables)] == fields
+@cases((Keeping(off=True), {}), (Keeping(), {"K_REVISION": ""}))
+def test_nothing_is_kept_unless_the_platform_wants_it(keeping, variables, kept):
+    assert kept([ORDER], keeping, **variables) == []
 
 
-def test_long_events_are_kept_up_to_a_limit(kept):
+def test_events_are_kept_without_their_requests_and_up_to_a_limit(kept):
     noise = "".join(order["paid"] + str(hash(str(order))) for order in orders(600))
-
-    long, longer = kept([{**ORDER, "note": noise}, {**ORDER, "note": noise * 2}])
-
+    short, long, longer = kept([ORDER, {**ORDER, "note": noise}, {**ORDER, "note": noise * 2}])
+    assert set(short.sample) == {"headers", "body", "answer", "odd", "mask"}
     assert (json.loads(long.sample["body"])["note"], "body" in longer.sample) == (noise, False)
 
 
 def test_of_many_calls_the_first_are_kept_and_those_that_fail(kept, workbench):
     calls = kept([ORDER] * 140, BANK=f"http://127.0.0.1:{workbench.nobody}")
-
     assert [one.event.id for one in calls[:100]] == [f"e{number}" for number in range(100)]
     assert 115 < len(calls) < 130
     assert all(one.code and one.sample["odd"] for one in calls[105:115])

@@ -38,7 +38,7 @@ class Workbench:
         self._closed_port.bind(("127.0.0.1", 0))
         self.nobody = self._closed_port.getsockname()[1]
         """A port at which no server answers."""
-        self._old: dict[str, list[FunctionProcess]] = {}
+        self._old: dict[tuple[str, int], list[FunctionProcess]] = {}
 
     def close(self) -> None:
         """End what still runs."""
@@ -85,17 +85,19 @@ class Workbench:
     def report(self, name: str, calls: Sequence[Call], change: Change = ()) -> dict[str, Any]:
         """Try a changed function on calls, with the variables that a trial's pod has.
 
-        The old code goes on running for the next trial of the same function, which has the same calls.
+        The old code goes on running for the next trial of the same function and calls.
         """
         requests, file = [as_request(call, FunctionId("a", "b")) for call in calls], self._folder / "calls.gz"
         file.write_bytes(gzip.compress(json.dumps(requests).encode()))
         said = {"KNATIVE_LAMBDA_TRIAL": str(file), VARIABLE: "false", "LOG_LEVEL": "debug", "KEY": MASKED}
-        if name in REMEMBER or name not in self._old:
+        if name in REMEMBER or (name, len(calls)) not in self._old:
             for one in itertools.chain(*self._old.values()):
                 one.close()
-            self._old = {name: [self.start(name, PYTHONHASHSEED=seed, **said) for seed in "12"]}
+            self._old = {(name, len(calls)): [self.start(name, PYTHONHASHSEED=seed, **said) for seed in "12"]}
         with contextlib.closing(self.start(name, change, PYTHONHASHSEED="1", **said)) as new:
-            ports = [getattr(one, "port", 0) or one.started().port for one in (*self._old[name], new)]
+            ports = [
+                getattr(one, "port", 0) or one.started().port for one in (*self._old[name, len(calls)], new)
+            ]
             return caller.tried(requests, [caller.Function("127.0.0.1", port) for port in ports])
 
     def _runtime(self, name: str) -> Any:

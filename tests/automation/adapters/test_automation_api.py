@@ -9,6 +9,7 @@ import pulumi
 import pytest
 from pulumi.automation import CommandResult
 from pulumi.automation.errors import CommandError
+from pulumi_kubernetes.core.v1 import ConfigMap
 
 from automation.adapters.automation_api import cli, function_stacks
 from automation.adapters.automation_api.worker import pack, unpack
@@ -41,11 +42,7 @@ def test_an_update_fails_with_its_first_diagnostic_unless_it_was_canceled():
 
 
 def test_events_add_up_to_errors_without_colours_and_the_changes_of_the_summary():
-    texts = {
-        "<{%fg 1%}>no such image<{%reset%}>\n": "error",
-        "it takes long": "info",
-        "update failed": "error",
-    }
+    texts = {"<{%fg 1%}>no such image<{%reset%}>\n": "error", "slow": "info", "update failed": "error"}
     tally = cli.Tally((passed_on := []).append)
     for text, severity in texts.items():
         tally.take({"diagnosticEvent": {"severity": severity, "message": text}})
@@ -57,22 +54,12 @@ def test_events_add_up_to_errors_without_colours_and_the_changes_of_the_summary(
 def step(op="update", kind="kubernetes:core/v1:ConfigMap", logical=True, **inputs):
     """Return what the engine tells of a step that changes the inputs of an object."""
     old, new = ({"custom": True, "id": "ns/settings", "inputs": each} for each in ({}, inputs))
-    return {
-        "op": op,
-        "type": kind,
-        "urn": f"urn:pulumi:a::b::{kind}::settings",
-        "old": old,
-        "new": new,
-        "logical": logical,
-    }
+    urn = f"urn:pulumi:a::b::{kind}::settings"
+    return {"op": op, "type": kind, "urn": urn, "old": old, "new": new, "logical": logical}
 
 
 def test_a_plan_has_the_objects_that_change_once_each_without_secrets():
-    others = (
-        step("same"),
-        step("create", "pulumi:providers:kubernetes"),
-        step("create-replacement", logical=False),
-    )
+    others = step("same"), step("create", "pulumi:providers:kubernetes"), step("replace", logical=False)
     assert [function_stacks.counts(one) for one in (step("create"), *others)] == [True, False, False, False]
     told = function_stacks.step(step(data={"mode": "new", "key": {SIGNATURE: SECRET, "ciphertext": "x"}}))
     assert (told.name, told.id, told.before) == ("settings", "ns/settings", {})
@@ -96,31 +83,22 @@ def test_closures_are_packed_with_their_variables_or_refused_with_the_remedy():
         pack(lambda: next(generator))
 
 
-PROGRAM = """
-import sys
+def test_classes_of_an_sdk_are_packed_by_their_modules():
+    """Their packages have them under the names of their modules, where dill does not find them."""
+    assert unpack(packed := pack(lambda: ConfigMap))() is ConfigMap
+    assert len(packed) < 10_000
+
+
+PROGRAM = """import sys
 from automation.adapters import function_stacks
 from tests.automation.environments import settings
-
 function_stacks.create(settings(engine="embedded", backend_url=sys.argv[1])).check()
-assert not [name for name in sys.modules if name.startswith("automation.adapters.automation_api")]
-
-from automation.adapters.automation_api.worker import pack
-from pulumi_kubernetes.core.v1 import ConfigMap
-
-def program():
-    from pulumi import _types
-    return ConfigMap.__module__, sorted(_types.resource_types(ConfigMap))
-
-sys.stdout.buffer.write(pack(program))
+assert "automation.adapters.automation_api" not in sys.modules
 """
 
 
-def test_it_is_loaded_only_when_it_is_chosen_and_packs_classes_of_an_sdk_by_their_modules(tmp_path):
-    """Their packages have them under the names of their modules, where dill does not find them."""
-    packed = subprocess.check_output([sys.executable, "-c", PROGRAM, f"file://{tmp_path}"])
-    module, properties = unpack(packed)()
-    assert (module, "metadata" in properties) == ("pulumi_kubernetes.core.v1.ConfigMap", True)
-    assert len(packed) < 10_000
+def test_it_is_loaded_only_when_it_is_chosen(tmp_path):
+    assert subprocess.call([sys.executable, "-c", PROGRAM, f"file://{tmp_path}"]) == 0
 
 
 def test_an_engine_that_closes_stops_its_operations_and_neither_it_nor_a_canceled_one_begins():

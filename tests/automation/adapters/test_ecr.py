@@ -91,14 +91,10 @@ def test_missing_repositories_are_made_with_the_environments_policies_and_keep_t
     assert (destination.is_taken(image), closed(ecr(immutable=False)).is_taken(image)) == (True, False)
     for name, tags, days in (("knative-lambdas", "IMMUTABLE", 30), ("kaniko-cache", "MUTABLE", 3)):
         found = repositories(cloud)[name]
-        assert (found["imageTagMutability"], found["imageScanningConfiguration"]) == (
-            tags,
-            {"scanOnPush": True},
-        )
-        assert (
-            f'"countNumber": {days}}}'
-            in cloud.get_lifecycle_policy(repositoryName=name)["lifecyclePolicyText"]
-        )
+        assert found["imageTagMutability"] == tags
+        assert found["imageScanningConfiguration"] == {"scanOnPush": True}
+        policy = cloud.get_lifecycle_policy(repositoryName=name)["lifecyclePolicyText"]
+        assert f'"countNumber": {days}}}' in policy
 
 
 def test_an_existing_repository_is_not_changed(cloud, closed):
@@ -128,11 +124,8 @@ def test_ecr_says_what_a_tag_stands_for_and_is_asked_again_when_it_throttles_or_
             digest=image["imageDigest"], image_bytes=image["imageSizeInBytes"]
         )
     assert destination.find(f"{IMAGES}:absent") == Pushed(digest="", image_bytes=None)
-    assert [*map(destination.has, [f"{IMAGES}:t", f"{IMAGES}@{DIGEST}", "ghcr.io/a/b:t"])] == [
-        True,
-        False,
-        None,
-    ]
+    known = {f"{IMAGES}:t": True, f"{IMAGES}@{DIGEST}": False, "ghcr.io/a/b:t": None}
+    assert {image: destination.has(image) for image in known} == known
     between.fail("POST", "/", between.say(400, DENIED))
     assert destination.has(f"{IMAGES}:t") is None
 

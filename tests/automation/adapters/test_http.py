@@ -76,11 +76,7 @@ def gateway(url):
 
 @cases(
     (partial(HttpSink, seconds=5), lambda sink: sink.send(MESSAGE), "did not answer"),
-    (
-        partial(DeadLetterClient, connections=1),
-        lambda it: it.ask("GET", "/", {}, b""),
-        "letters' program did not",
-    ),
+    (partial(DeadLetterClient, connections=1), lambda it: it.ask("GET", "/", {}, b""), "program did not"),
     (gateway, lambda functions: functions.call(NAME, MESSAGE, 5), "could not be reached"),
 )
 def test_a_server_that_is_away_is_worth_a_retry(adapter, ask, problem, nobody, closed):
@@ -90,10 +86,8 @@ def test_a_server_that_is_away_is_worth_a_retry(adapter, ask, problem, nobody, c
 
 @cases(422, 502)
 def test_a_function_is_called_and_looked_at_by_its_host_name_below_localhost(status, server, closed):
-    functions, server.answers = (
-        closed(gateway(server.url)),
-        [Answer(status, "no", {"Ce-Type": "t"}), Answer(200)],
-    )
+    functions = closed(gateway(server.url))
+    server.answers = [Answer(status, "no", {"Ce-Type": "t"}), Answer(200)]
     answered = functions.call(NAME, MESSAGE, 5)
     assert (answered.status, answered.headers["ce-type"], answered.body) == (status, "t", b'"no"')
     assert (functions.obstacle(NAME), server.requests[1].path) == ("", "/health")
@@ -105,11 +99,7 @@ def test_a_function_is_called_and_looked_at_by_its_host_name_below_localhost(sta
 @cases(
     (lambda it: it.say(502, b"EOF"), CallBrokenOff, "its gateway says 502"),
     (lambda it: it.break_off, CallBrokenOff, "broke off"),
-    (
-        lambda it: it.say(200, bytes(MAX_ANSWER_BYTES + 1), Ce_Type="t"),
-        ResponseWithheld,
-        "has over 4194304 bytes",
-    ),
+    (lambda it: it.say(200, bytes(MAX_ANSWER_BYTES + 1), Ce_Type="t"), ResponseWithheld, "over 4194304"),
 )
 def test_what_is_no_whole_answer_of_the_function_is_an_error_of_its_own(how, error, problem, faults, closed):
     faults.fail("POST", "/", how(faults))

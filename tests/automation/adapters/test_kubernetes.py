@@ -92,10 +92,8 @@ def of(parser, component="function"):
 
 
 def test_a_build_has_no_log_before_it_begins_and_the_clusters_refusal_of_its_pod_is_its_obstacle(cluster):
-    logs, message = (
-        cluster.adapter(KubernetesBuildLogs),
-        'Error creating: pods "b-x" is forbidden: exceeded quota',
-    )
+    logs = cluster.adapter(KubernetesBuildLogs)
+    message = 'Error creating: pods "b-x" is forbidden: exceeded quota'
     cluster.put("Pod", "a-x", {"batch.kubernetes.io/job-name": "a"})
     assert (logs.open("a", follow=False), logs.open("b", follow=True), logs.obstacle("b")) == (None, None, "")
     cluster.put(
@@ -194,9 +192,8 @@ def test_a_cluster_that_cannot_be_reached_or_breaks_off_is_an_unavailable_depend
 
 def test_what_rabbitmqs_operator_could_not_declare_is_tried_again(server, closed):
     ready = {
-        "good": [{"type": "Ready", "status": "True"}],
-        "bad": [{"type": "Ready", "status": "False"}],
         "new": [],
+        **{name: [{"type": "Ready", "status": str(name == "good")}] for name in ("good", "bad")},
     }
     bindings = [{"metadata": {"name": name}, "status": {"conditions": ready[name]}} for name in ready]
     server.handler = lambda it: Answer(

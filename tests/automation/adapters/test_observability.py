@@ -97,10 +97,7 @@ def test_metrics_are_read_at_the_port_and_path_in_a_pods_annotations(annotations
 def test_the_calls_of_a_revision_are_counted_with_the_failed_ones_or_the_error_is_told(
     server, nobody, closed
 ):
-    counts = [
-        {"metric": {"status": status}, "value": [0, count]}
-        for status, count in (("success", "7"), ("error", "3"))
-    ]
+    counts = [{"metric": {"status": kind}, "value": [0, n]} for kind, n in (("success", "7"), ("error", "3"))]
     server.answers = [result(*counts), Answer(200, {"status": "error", "error": "too many samples"})]
     assert closed(PrometheusCalls(server.url, "ns")).calls("fn-00001") == Calls(total=10, failed=3)
     for url, problem in ((server.url, "too many samples"), (nobody, "does not tell of fn-00001's calls")):
@@ -139,12 +136,7 @@ def prometheus(faults, tmp_path):
     (tmp_path / "prometheus.yml").write_text(SCRAPES % faults.address)
     with socket.create_server(("127.0.0.1", 0)) as probe:
         address = f"127.0.0.1:{probe.getsockname()[1]}"
-    command = [
-        "prometheus",
-        "--config.file=prometheus.yml",
-        "--storage.tsdb.path=data",
-        f"--web.listen-address={address}",
-    ]
+    command = ["prometheus", "--config.file=prometheus.yml", f"--web.listen-address={address}"]
     with subprocess.Popen(command, cwd=tmp_path) as process:
         yield f"http://{address}"
         process.terminate()

@@ -72,10 +72,8 @@ def logins(folder, **entries):
 
 
 def test_a_registry_is_queried_with_a_token_for_the_pull_secret(faults, tmp_path):
-    file, plain = (
-        logins(tmp_path, **{f"https://{faults.address}/v1/": {"auth": ANN}}),
-        RegistrySettings(insecure=True),
-    )
+    file = logins(tmp_path, **{f"https://{faults.address}/v1/": {"auth": ANN}})
+    plain = RegistrySettings(insecure=True)
     challenge = f'Bearer realm="{faults.url}/token",service="images",scope="pull"'
     faults.fail("GET", "/manifests/t", faults.say(401, b"", WWW_Authenticate=challenge), times=1)
     faults.fail("GET", "/token?service=images&scope=pull", faults.say(200, b'{"token": "t0k3n"}'))
@@ -148,11 +146,8 @@ def test_a_compiler_is_kept_with_what_compiling_needs_anew_after_half_a_day_and_
         compiler_cache.main(image, {**INSECURE, "BUILDER_OUTPUT": str(tmp_path / output)}, ended)
         return (tmp_path / output / PACKED).exists()
 
-    image, packed, folder = (
-        f"{registry.address}/functions:compiler",
-        tmp_path / "first" / PACKED,
-        tmp_path / "used",
-    )
+    image, packed = f"{registry.address}/functions:compiler", tmp_path / "first" / PACKED
+    folder = tmp_path / "used"
     for file in (tmp_path / path for path in f"{NEEDED} {NEEDLESS}".split()):
         file.parent.mkdir(parents=True, exist_ok=True)
         file.write_text("content")
@@ -194,8 +189,5 @@ def test_an_error_in_the_code_needs_no_build_and_any_other_leads_to_one(said, er
     (tmp_path / "context.tar.gz").write_bytes(made.archive)
     with pytest.raises(error) as failure:
         compiler_cache.compiled(tmp_path / "context.tar.gz", tmp_path, {"GOROOT": str(tmp_path / "go")})
-    assert (
-        said in capfd.readouterr().out
-        if error is NotCompiled
-        else "compiler ended with 1" in str(failure.value)
-    )
+    assert said in capfd.readouterr().out
+    assert str(failure.value).endswith("exit status 1" if error is NotCompiled else "compiler ended with 1")

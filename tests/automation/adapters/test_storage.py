@@ -3,9 +3,9 @@
 import io
 import itertools
 import os
+import runpy
 import shutil
-import subprocess
-import sys
+from unittest.mock import patch
 
 import pytest
 
@@ -72,10 +72,8 @@ def whole(code):
 
 
 def test_a_folder_is_read_as_files_without_leftovers_and_a_single_object_as_one(store_with):
-    folder, leftovers = (
-        {"parser.py": b"code", "lib/a.py": b""},
-        (".DS_Store", "__pycache__/a.pyc", ".venv/pyvenv.cfg"),
-    )
+    folder = {"parser.py": b"code", "lib/a.py": b""}
+    leftovers = (".DS_Store", "__pycache__/a.pyc", ".venv/pyvenv.cfg")
     files = {f"p1/{name}": data for name, data in (folder | dict.fromkeys(leftovers, b"x")).items()}
     store = store_with(files | {"p12/main.py": b"main", "p2": b"one"}, build=BuildSettings(max_files=2))
     store.check()
@@ -117,11 +115,8 @@ def test_contexts_are_stored_copied_and_removed_alone_or_by_folder_however_often
     store = store_with({"a": b"code"})
     for key in ("c/p1/a", "c/p1/b", "c/p12/a", "c/p12/a2", "c/p12/a2"):
         store.put_context(key, io.BytesIO(b"archive"))
-    assert [store.copy(source(name), source(f"c/a b/{to}", CONTEXTS)) for name, to in ("a1", "a2", "b3")] == [
-        1,
-        1,
-        0,
-    ]
+    for name, to in ("a1", "a2", "b3"):
+        assert store.copy(source(name), source(f"c/a b/{to}", CONTEXTS)) is (name == "a")
     for _ in range(2):
         store.remove_contexts("c/p1/")
         store.remove_context("c/p12/a")
@@ -164,10 +159,8 @@ def test_durable_runs_are_stored_beside_the_stacks(url, buckets, closed):
     for key in ("runs/r1", "durable/r2"):
         objects.put(key, b"other", "text/plain")
     assert [objects.create("durable/r1", body) for body in (b"first", b"second")] == [True, False]
-    assert (objects.get("durable/r1"), b"".join(iter(objects.stream("durable/r2").read, b""))) == (
-        b"first",
-        b"other",
-    )
+    assert objects.get("durable/r1") == b"first"
+    assert b"".join(iter(objects.stream("durable/r2").read, b"")) == b"other"
     assert [*objects.keys("durable/")] == ["durable/r1", *objects.keys("durable/", after="durable/r1")]
     objects.delete("durable/r2")
     assert [objects.get("durable/r2"), (buckets / "states/dev/durable/r1").read_bytes()] == [None, b"first"]
@@ -190,13 +183,13 @@ def test_functions_may_be_durable_once_the_storage_is_known_to_create_an_object_
 def test_the_context_is_downloaded_as_in_its_container_or_the_monitor_is_told_why_not(url, buckets, tmp_path):
     def download(key):
         keys = {"AWS_ACCESS_KEY_ID": "local", "AWS_SECRET_ACCESS_KEY": "local-secret", "AWS_REGION": "auto"}
-        environ = {**os.environ, **keys, "S3_ENDPOINT": url, "S3_FORCE_PATH_STYLE": "true"}
-        command = [sys.executable, "-m", context_download.__name__, f"s3://contexts/{key}", tmp_path / "file"]
-        ended = subprocess.run(command, env=environ, capture_output=True, text=True, check=False)
-        return ended.returncode, *ended.stderr.splitlines()
+        environment = patch.dict(os.environ, keys, S3_ENDPOINT=url, S3_FORCE_PATH_STYLE="true")
+        with environment, patch("sys.argv", ["", f"s3://contexts/{key}", tmp_path / "file"]):
+            runpy.run_path(context_download.__file__, run_name="__main__")
 
     (buckets / CONTEXTS / "a b.tar.gz").write_bytes(b"content")
-    assert (download("a b.tar.gz"), (tmp_path / "file").read_bytes()) == ((0,), b"content")
-    status, line = download("none.tar.gz")
-    assert line.startswith("getting the build context s3://contexts/none.tar.gz failed: ")
-    assert (status, classify("", Exit(1, "Error", line)).reason) == (1, Reason.S3_ACCESS)
+    download("a b.tar.gz")
+    assert (tmp_path / "file").read_bytes() == b"content"
+    with refused("getting the build context s3://contexts/none.tar.gz failed: ", SystemExit) as ended:
+        download("none.tar.gz")
+    assert classify("", Exit(1, "Error", ended.value.code)).reason == Reason.S3_ACCESS

@@ -42,14 +42,9 @@ def failing(client, closed, monkeypatch):
     with proxy(client.meta.endpoint_url) as (between, url):
 
         def make(request, how, times=1_000_000):
-            monkeypatch.setattr(
-                s3, "_READ_SECONDS", 0.1 if how == "stall" else 30
-            )  # it is waited for five times
-            between.fail(
-                *request.split(),
-                getattr(between, how) if isinstance(how, str) else between.refuse(*how),
-                times,
-            )
+            monkeypatch.setattr(s3, "_READ_SECONDS", 0.1 if how == "stall" else 30)  # five times
+            fault = getattr(between, how) if isinstance(how, str) else between.refuse(*how)
+            between.fail(*request.split(), fault, times)
             return closed(s3.S3Store(over_s3(url, source_bucket=OURS, context_bucket=CONTEXTS)))
 
         make.requests = between.requests
@@ -81,7 +76,7 @@ def test_an_error_that_passes_is_retried_unseen_and_a_small_file_takes_one_reque
     (LIST, (503, "SlowDown"), OURS, DependencyUnavailable, "SlowDown"),
     ("big.bin", (500, "InternalError"), OURS, DependencyUnavailable, "InternalError"),
     *(
-        ("parser.py", how, OURS, DependencyUnavailable, "did not answer")
+        ("parser.py", how, OURS, DependencyUnavailable, "not answer")
         for how in ("drop", "break_off", "stall")
     ),
     ("parser.py", (404, "NoSuchKey"), OURS, DependencyUnavailable, "changed while it was read"),

@@ -75,10 +75,8 @@ async def test_a_failed_build_is_recorded_and_emitted_with_its_pods_events_if_th
     world.observer.pod_events = lambda name: ("Failed: no image",) if name == "pod-1" else away()
     await world.send(world.build_failed(await world.send(world.build_start()), **pod))
     assert (archive.entry_of(world.function, world.recorded.build).pod_events or []) == lines
-    assert (
-        cloudevents.of_build(world.recorded, world.recorded.build, "failed", NOW).get("podEvents", [])
-        == lines
-    )
+    emitted = cloudevents.of_build(world.recorded, world.recorded.build, "failed", NOW)
+    assert emitted.get("podEvents", []) == lines
 
 
 async def test_a_build_that_ends_before_its_node_has_its_log_says_what_it_reuses(make_world):
@@ -97,10 +95,8 @@ async def test_a_build_whose_end_is_not_stored_has_its_functions_and_is_stored_b
     started = await world.send(world.build_start())
     world.objects.put, id, event = away, started.fields["build_id"], end(world, started)
     await world.send(event)
-    assert ((await world.automation.builds.find(id)).status, (await listed(world))) == (
-        status,
-        [f"tp1/p1 {status}"],
-    )
+    assert (await world.automation.builds.find(id)).status == status
+    assert await listed(world) == [f"tp1/p1 {status}"]
     assert ((await world.automation.builds.find(id)).image_uri == IMAGE) == (status == "succeeded")
     del world.objects.put
     assert ((await world.send(event)).status, world.archive.find(id).status) == ("skipped", status)
@@ -117,16 +113,11 @@ async def test_lists_are_newest_first_are_filtered_and_read_the_stacks_of_builds
     third, second, first = "tp2/p3 running", "tp1/p2 running", "tp1/p1 failed"
     world.engine.outputs = reads = Mock(wraps=world.engine.outputs)
     assert (await listed(world), reads.call_count) == ([third, second, first], 2)
-    assert ((await listed(world, third_party_id="tp1")), (await listed(world, parser_id="p2"))) == (
-        [second, first],
-        [second],
-    )
+    assert await listed(world, third_party_id="tp1") == [second, first]
+    assert await listed(world, parser_id="p2") == [second]
     assert (await listed(world, status="running")) == (await listed(world, limit=2)) == [third, second]
-    assert [(await listed(world, status=one)) for one in ("failed", "succeeded", "pending")] == [
-        [first],
-        [],
-        [],
-    ]
+    for status, found in {"failed": [first], "succeeded": [], "pending": []}.items():
+        assert await listed(world, status=status) == found
     assert (await world.automation.builds.find("b1")).parser_id == "p3", "of builds with one id the latest"
 
 
@@ -139,14 +130,10 @@ async def test_entries_are_found_by_their_requests_time_whenever_they_are_stored
     ended = entry(1, status="succeeded", ended_at=at(60).isoformat())
     world.archive.put(entry(1), entry(3), entry(2), ended)
     assert (world.archive.find("build-1"), world.archive.find("another")) == (entry(3), None)
-    assert [(one.job_name, one.status) for one in world.archive.index()][1:] == [
-        ("job-2", None),
-        ("job-1", "succeeded"),
-    ]
-    assert (world.archive.correlated("c-1"), world.archive.correlated("c-2")) == (
-        [entry(3), entry(2), ended],
-        [],
-    )
+    index = [(one.job_name, one.status) for one in world.archive.index()]
+    assert index == [("job-3", None), ("job-2", None), ("job-1", "succeeded")]
+    assert world.archive.correlated("c-1") == [entry(3), entry(2), ended]
+    assert world.archive.correlated("c-2") == []
     (once,) = archive.listed_entries(sorted([entry(1).index_key, ended.index_key]))
     assert once.status == "succeeded"
 
@@ -181,16 +168,8 @@ STEPS = {"wait for pod": (-60, -42), "run kaniko": (-42, -2), "report": (-2, 0)}
 @cases(
     success=(RUNNING, SUCCESS, STEPS),
     waited=(WAITED, SUCCESS, {"wait for turn": (-90, -60), **STEPS}),
-    in_an_older_ones_place=(
-        replace(WAITED, queued_at=at(-500)),
-        SUCCESS,
-        {"wait for turn": (-100, -60), **STEPS},
-    ),
-    a_nodes_clock=(
-        RUNNING,
-        CLOCK_AHEAD,
-        {"wait for pod": (-60, -60), "run kaniko": (-60, 0), "report": (0, 0)},
-    ),
+    took_a_place=(replace(WAITED, queued_at=at(-500)), SUCCESS, {"wait for turn": (-100, -60), **STEPS}),
+    node_ahead=(RUNNING, CLOCK_AHEAD, {"wait for pod": (-60, -60), "run kaniko": (-60, 0), "report": (0, 0)}),
     no_times_told=(RUNNING, worlds.complete(), {}),
     cancelled=(WAITED, worlds.cancel(), {"wait for turn": (-90, -60)}),
     never_ran=(RUNNING, worlds.failed(duration_seconds=5.0, reason="image_pull"), {}),
@@ -216,11 +195,8 @@ def spans(before, after, event=None):
     (None, "deleted", ""),
 )
 def test_a_build_has_a_span_below_its_event_at_any_end(after, status, failure):
-    attributes = {
-        "lambda.function": "tp1/parser1",
-        "build.job_name": RUNNING.job_name,
-        "build.status": status,
-    }
+    attributes = {"lambda.function": "tp1/parser1", "build.job_name": RUNNING.job_name}
+    attributes["build.status"] = status
     assert spans(RUNNING, after) == [
         ("build", PARENT, attributes | ({"error.type": "oom"} if failure else {}), failure)
     ]
@@ -306,11 +282,7 @@ async def test_code_that_was_kept_since_the_state_was_read_is_not_removed(world)
 @cases(
     ("s3://states?region=eu-west-1", "", ("states", "")),
     ("s3://states/team/a/?region=eu-west-1", "", ("states", "team/a/")),
-    (
-        "s3://states?endpoint=http%3A%2F%2Fminio%3A9000&s3ForcePathStyle=true",
-        "http://minio:9000/",
-        ("states", ""),
-    ),
+    ("s3://states?endpoint=http%3A%2F%2Fs3%3A9000&s3ForcePathStyle=true", "http://s3:9000/", ("states", "")),
     ("s3://states?endpoint=minio:9000&disableSSL=true", "http://minio:9000", ("states", "")),
     ("s3://states?region=eu-west-1", "http://minio:9000", ("contexts", "")),
     ("file:///states", "", ("contexts", "")),

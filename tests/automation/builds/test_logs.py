@@ -42,10 +42,8 @@ def test_lines_are_counted_from_one_and_are_the_same_in_any_pieces_and_in_the_ke
 
 @cases(
     a_progress_bar=([b"10 %\r20 %\r", b"\ndone"], ["10 %", "20 %", "done"]),
-    secrets=(
-        [b"\x1b[31mred\x1b[0m https://user:pw@host/ AKIAABCDEFGHIJKLMNOP"],
-        ["red https://***@host/ ***"],
-    ),
+    colours=([b"\x1b[31mred\x1b[0m"], ["red"]),
+    secrets=([b"https://user:pw@host/ AKIAABCDEFGHIJKLMNOP"], ["https://***@host/ ***"]),
     a_key=([KEY], ["a", "***", "***", "***", "***", "b"]),
     the_longest_line=([b"x", FULL[1:], b"\n"], [FULL.decode()]),
     a_longer_one=([b"x", FULL, b"\n"], [FULL.decode(), "x"]),
@@ -61,10 +59,8 @@ def test_a_long_log_is_kept_by_its_end_with_the_number_of_left_out_lines():
 
 
 RUNNING = entry_of(worlds.FUNCTION, worlds.build())
-FAILED, AGAIN = (
-    replace(RUNNING, status="failed", reason="oom"),
-    replace(RUNNING, image_uri="registry.test/x:2"),
-)
+FAILED = replace(RUNNING, status="failed", reason="oom")
+AGAIN = replace(RUNNING, image_uri="registry.test/x:2")
 LOG, LINES = b"one\ntwo\nthree\n", ["1 one", "2 two", "3 three"]
 
 
@@ -109,12 +105,7 @@ def whole():
     no_log=([], [FAILED], {}, []),
     followed=([None, live(b"one\ntw", b"o\n"), whole()], [*[RUNNING] * 6, FAILED], {}, LINES),
     its_pod_deleted=([live(b"one\nhalf of tw", stream=Breaking)], [RUNNING, FAILED], {"stored": LOG}, LINES),
-    a_broken_connection=(
-        [live(b"one\ntwo\nthr", stream=Breaking), whole()],
-        [RUNNING, RUNNING, FAILED],
-        {},
-        LINES,
-    ),
+    broken_off=([live(b"one\ntwo\nthr", stream=Breaking), whole()], [RUNNING, RUNNING, FAILED], {}, LINES),
     no_node=(
         [*[None] * 2 * LOOKS, whole()],
         [*[RUNNING] * (2 * LOOKS + 1), FAILED],

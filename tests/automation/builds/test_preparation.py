@@ -119,16 +119,15 @@ async def test_a_function_keeps_its_version_until_an_event_or_its_files_name_ano
     def as_by_releases_that_recorded_no_default():
         world.record(build=replace(world.recorded.build, runtime=""))
 
-    assert await built() == "python3.14"
+    assert await built(language="python") == "python3.14"
     as_by_releases_that_recorded_no_default()
-    assert [await built(), await built(runtime="python3.13"), await built()] == [
-        "python3.11",
-        *["python3.13"] * 2,
-    ]
+    assert await built() == "python3.11"
+    assert await built(runtime="python3.13") == await built() == "python3.13"
     world.put(b"3.12\n", ".python-version")
     assert await built() == "python3.12"
     as_by_releases_that_recorded_no_default()
     assert await built() == "python3.11", "it was built against its file, which says the same"
+    assert await built(runtime="python3.9") == "python3.11"
     world.put(b"3.10\n", ".python-version")
     for _ in range(2):
         reply = await world.send(world.build_start(force=True))
@@ -223,10 +222,8 @@ async def test_a_folder_with_a_dockerfile_is_built_by_it_and_has_no_handler(worl
     by_itself, named = [
         await world.send(world.function_deploy(code=code, handler=one)) for one in (None, "orders.Handler")
     ]
-    assert ("own Dockerfile: no handler is named" in by_itself.message, "Dockerfile" in named.message) == (
-        True,
-        False,
-    )
+    assert "own Dockerfile: no handler is named" in by_itself.message
+    assert "Dockerfile" not in named.message
 
 
 async def test_the_kind_and_the_platforms_paths_follow_each_revisions_code_and_specification(world):
@@ -238,16 +235,12 @@ async def test_the_kind_and_the_platforms_paths_follow_each_revisions_code_and_s
     assert await kind(world.build_start()) == events
     world.ready()
     assert await kind(world.build_start(), parser_py=b"app = Flask(__name__)\n") == ("web:parser.app", *web)
-    assert await kind(world.function_deploy(has_source=False, handler="parser.app")) == (
-        "web:parser.app",
-        *web,
-    )
+    named = world.function_deploy(has_source=False, handler="parser.app")
+    assert await kind(named) == ("web:parser.app", *web)
     assert await kind(world.rollback()) == events
     answering = Configuration(http=True)
-    assert await kind(world.function_deploy(has_source=False, configuration=answering)) == (
-        "web:parser.handler",
-        *web,
-    )
+    declared = world.function_deploy(has_source=False, configuration=answering)
+    assert await kind(declared) == ("web:parser.handler", *web)
     with refused("a durable function answers no requests"):
         await world.send(world.function_deploy(configuration=replace(answering, durable=Durable())))
 
@@ -279,9 +272,7 @@ async def test_a_function_runs_on_nodes_of_the_architecture_of_its_build_or_for_
 def test_every_language_has_its_wrapper_without_leftovers_and_a_missing_folder_is_named(tmp_path):
     found = read_wrappers(Path(runtimes.__file__).parent)
     assert all(WRAPPERS[language].keys() <= files.keys() for language, files in found.items())
-    assert (found.keys(), [path for files in found.values() for path in files if path.endswith(".pyc")]) == (
-        WRAPPERS.keys(),
-        [],
-    )
+    assert found.keys() == WRAPPERS.keys()
+    assert [path for files in found.values() for path in files if path.endswith(".pyc")] == []
     with refused("set RUNTIMES_FOLDER", FileNotFoundError):
         read_wrappers(tmp_path)

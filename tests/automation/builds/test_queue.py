@@ -67,10 +67,8 @@ async def test_a_build_waits_for_days_keeps_its_settings_and_has_its_deadline_fr
     build, pod = world.latest_build(), world.cluster.the("Job")["spec"]["template"]["spec"]
     assert (build.status, build.started_at, running(world)) == ("running", world.clock.now, ["tp1/p1"])
     assert (build.lost_at - build.started_at).total_seconds() == 1800 + 300
-    assert (done_to_jobs(world), pod["containers"][0]["image"]) == (
-        ["create", "update"],
-        "registry.test/kaniko:1",
-    )
+    assert done_to_jobs(world) == ["create", "update"]
+    assert pod["containers"][0]["image"] == "registry.test/kaniko:1"
 
 
 async def test_builds_wait_at_a_visible_place_or_are_refused_until_the_end_of_one_makes_room(world):
@@ -107,11 +105,8 @@ async def test_newer_code_takes_the_place_of_its_functions_waiting_build(world):
     world.clock.forward(seconds=60)
     world.put(CODE + b"# newer")
     await world.send(world.build_start())
-    assert (world.latest_build().queued_at, len(world.observer.jobs()), len(world.contexts())) == (
-        since,
-        2,
-        2,
-    )
+    assert (world.latest_build().queued_at, len(world.observer.jobs())) == (since, 2)
+    assert len(world.contexts()) == 2
 
 
 @cases(World.cancel, World.delete)
@@ -167,10 +162,8 @@ async def test_a_build_whose_function_is_busy_keeps_its_turn(world):
 async def test_the_queue_has_jobs_that_have_not_ended_and_counts_turns_and_reservations_as_running(world):
     await start(world, "tp1/p1")
     job, limits = world.cluster.the("Job"), world.settings.build_limits
-    name, ended = (
-        job["metadata"]["name"],
-        job | {"status": {"conditions": [{"type": "Failed", "status": "True"}]}},
-    )
+    name = job["metadata"]["name"]
+    ended = job | {"status": {"conditions": [{"type": "Failed", "status": "True"}]}}
     deleted = job | {"metadata": job["metadata"] | {"deletionTimestamp": "2026-01-31T12:00:00Z"}}
     assert build_queue([ended, deleted], limits).jobs == ()
     reserved = [Reservation(one, "tp1", world.clock.now) for one in (name, "b")]
@@ -192,11 +185,8 @@ async def test_a_build_with_a_free_slot_runs_by_one_update_and_the_next_one_wait
     assert ((await one_slot.send(dry(event))).status, one_slot.observer.given) == ("planned", Admissions())
     reply, build, taken = await one_slot.send(event), one_slot.latest_build(), one_slot.observer.given
     assert (reply.status, build.status) == ("started", "running")
-    assert (build.queued_at, build.started_at, done_to_jobs(one_slot)) == (
-        None,
-        one_slot.clock.now,
-        ["create"],
-    )
+    assert (build.queued_at, build.started_at) == (None, one_slot.clock.now)
+    assert done_to_jobs(one_slot) == ["create"]
     for again in (event, one_slot.build_start()):
         await one_slot.send(again)
         assert one_slot.observer.given == taken, "only new builds take slots"

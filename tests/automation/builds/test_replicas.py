@@ -25,17 +25,8 @@ class Killed(BaseException):
 
 
 ERRORS = {"killed": Killed, "unavailable": DependencyUnavailable, "busy": StackBusy}
-HAPPENINGS = (
-    *ERRORS,
-    "come",
-    "record",
-    "record",
-    "end",
-    "give up",
-    "time",
-    *["rounds"] * 4,
-    *["nothing"] * 12,
-)
+HAPPENINGS = (*ERRORS, "come", "record", "record", "end", "give up", "time")
+HAPPENINGS += ("rounds",) * 4 + ("nothing",) * 12
 
 
 class Replica:
@@ -114,12 +105,8 @@ class Cluster:
     def create(self, function, number, *, waits):
         name, notes = function.parser_id, {kaniko.PRIORITY: list(Priority)[number % len(Priority)]}
         labels = {f"{LABEL}third-party-id": function.third_party_id, f"{LABEL}parser-id": name}
-        metadata = {
-            "name": name,
-            "labels": labels,
-            "annotations": notes,
-            "creationTimestamp": self.clock().isoformat(),
-        }
+        metadata = {"name": name, "labels": labels, "annotations": notes}
+        metadata["creationTimestamp"] = self.clock().isoformat()
         self.all[name] = {"metadata": metadata, "spec": {"suspend": waits}}
         self.recorded |= set() if waits else {name}
 

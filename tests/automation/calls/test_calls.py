@@ -26,6 +26,7 @@ from tests.automation import worlds
 from tests.automation.calls.ended_pods import a_pod
 from tests.automation.fakes import ANSWER, Broker, Functions
 from tests.automation.memory import MemoryObjects
+from tests.automation.tables import cases
 from tests.automation.worlds import NOW, at
 
 NEWER, NAME, GREETER = "io.knative.lambda.", "lambda-acme-greeter", FunctionId("acme", "greeter")
@@ -67,16 +68,12 @@ def world():
     world.caller.close()
 
 
-@pytest.mark.parametrize("kind", ["async", "scheduled", "retry"])
-async def test_a_call_becomes_the_event_that_the_functions_trigger_wants(world, kind):
+@cases("async", "scheduled", "retry")
+async def test_a_call_becomes_the_event_that_the_functions_trigger_wants(kind, world):
     reply = await world.take(kind, invocationId="i-1")
-
     (event,) = world.broker.sent
-    assert (event["type"], event["source"], event["subject"]) == (
-        START_EVENT,
-        "network.notifi.acme",
-        "greeter",
-    )
+    assert (event["type"], event["source"]) == (START_EVENT, "network.notifi.acme")
+    assert event["subject"] == "greeter"
     assert (event["data"], event["correlationid"], event["causationid"]) == ({"a": 1}, "c-1", "e 1")
     assert (reply.status, reply.fields) == ("accepted", {"service_name": NAME, "invocation_id": "i-1"})
 
@@ -84,7 +81,6 @@ async def test_a_call_becomes_the_event_that_the_functions_trigger_wants(world, 
 async def test_a_repeated_event_is_the_same_call(world):
     for id in "112":
         await world.take("async", {"id": id})
-
     first, again, other = world.broker.sent
     assert (first == again, first["id"] == other["id"]) == (True, False)
     assert json.loads(first["invocation"])["invocationId"] != json.loads(other["invocation"])["invocationId"]
@@ -93,7 +89,6 @@ async def test_a_repeated_event_is_the_same_call(world):
 def test_the_handler_sees_the_original_event_and_a_schedule_as_such():
     original = json.loads(json.loads(messages.start(call("async"), subject="order 7").body)["invocation"])
     ping = worlds.with_meta(call("async"), type="dev.knative.sources.ping")
-
     assert (original["id"], original["source"], original["subject"]) == ("e 1", "ci", "order 7")
     assert json.loads(messages.request(ping, None).body)["type"] == f"{NEWER}invoke.scheduled"
 
@@ -106,34 +101,26 @@ async def test_a_call_is_not_accepted_before_the_broker_has_it_and_can_deliver_i
     ]:
         with pytest.raises(error, match=said):
             await world.take("async")
-
     assert (world.broker.sent, world.trigger.call_args.args) == ([], (GREETER,))
 
 
-@pytest.mark.parametrize("kind", ["sync", "async"])
-async def test_no_function_is_called_in_a_dry_run_nor_one_that_is_unknown_or_being_built(world, kind):
+@cases("sync", "async")
+async def test_no_function_is_called_in_a_dry_run_nor_one_that_is_unknown_or_being_built(kind, world):
     planned = await world.take(kind, {"dryrun": True})
     with pytest.raises(errors.FunctionUnknown, match="no function acme/nobody"):
         await world.take(kind, functionName="nobody")
     world.state = FunctionState(function=GREETER, build=worlds.build())
     with pytest.raises(FunctionNotReady, match="acme/greeter is building"):
         await world.take(kind)
-
-    assert (planned.status, planned.kind, world.broker.sent, world.functions.called) == (
-        "planned",
-        "plan",
-        [],
-        [],
-    )
+    assert (planned.status, planned.kind, world.broker.sent) == ("planned", "plan", [])
+    assert world.functions.called == []
 
 
 async def test_a_synchronous_call_of_a_function_that_never_started_fails_with_the_reason(world):
     failed = Rollout(policy=RolloutPolicy(), began_at=NOW, failure="no module named requests")
     world.state = replace(world.state, rollout=failed)
-
     with pytest.raises(FunctionNotReady, match="acme/greeter does not work: no module named") as refused:
         await world.take()
-
     assert refused.value.retry_after is None, "waiting alone mends nothing"
     assert (await world.take("async")).status == "accepted", "it may work when its turn comes"
     world.state = replace(world.state, rollout=replace(failed, stable=1, stable_revision="fn-00001"))
@@ -143,53 +130,41 @@ async def test_a_synchronous_call_of_a_function_that_never_started_fails_with_th
 async def test_a_gateway_that_knows_no_ready_revision_does_not_answer_for_the_function(world):
     world.functions.answer = response(404, b"no route")
     assert (await world.take()).answer.status == 404, "an image of others may say so itself"
-
     world.state = replace(world.state, deployment=replace(world.state.deployment, content_hash="c"))
-
     with pytest.raises(FunctionNotReady, match="acme/greeter is not ready yet"):
         await world.take()
 
 
-@pytest.mark.parametrize(
-    ("deadline", "told", "seconds"),
-    [
-        pytest.param(None, at(19.5), 20, id="the service's own time"),
-        pytest.param(at(5).isoformat(), at(5), 5.5, id="the sender's, if that is shorter"),
-        pytest.param(at(3600).isoformat(), at(19.5), 20, id="and not if it is longer"),
-    ],
+@cases(
+    the_services_own_time=(None, at(19.5), 20),
+    the_senders_if_that_is_shorter=(at(5).isoformat(), at(5), 5.5),
+    and_not_if_it_is_longer=(at(3600).isoformat(), at(19.5), 20),
 )
 async def test_a_synchronous_call_has_its_callers_deadline_and_the_functions_answer(
-    world, deadline, told, seconds
+    deadline, told, seconds, world
 ):
     world.functions.answer = replace(
         ANSWER, headers={**ANSWER.headers, "content-type": "a/b", "set-cookie": "a=1"}
     )
-
     answer = (await world.take(metadata={"deadlineAt": deadline, "retryCount": 1})).answer
-
     ((name, event, waited),) = world.functions.called
     assert (name, event["type"], event["source"], waited) == (NAME, f"{NEWER}invoke.sync", "ci", seconds)
     assert event["data"]["metadata"] == {"deadlineAt": told.isoformat(), "retryCount": 1}
     assert answer == FunctionAnswer(status=200, headers={**ANSWER.headers, "content-type": "a/b"}, body=b"{}")
 
 
-@pytest.mark.parametrize(
-    ("status", "body", "kind", "content", "code", "retryable"),
-    [
-        (200, b'{"n":1}', "success", {"n": 1}, None, None),
-        (201, b"done", "success", "done", None, None),
-        *[(status, b"", "error", None, "RUNTIME_ERROR", False) for status in (404, 415, 422)],
-        *[(status, b"oh", "error", "oh", "RUNTIME_ERROR", True) for status in (429, 500)],
-        (504, b"", "timeout", None, "TIMEOUT_ERROR", True),
-    ],
+@cases(
+    (200, b'{"n":1}', "success", {"n": 1}, None, None),
+    (201, b"done", "success", "done", None, None),
+    *[(status, b"", "error", None, "RUNTIME_ERROR", False) for status in (404, 415, 422)],
+    *[(status, b"oh", "error", "oh", "RUNTIME_ERROR", True) for status in (429, 500)],
+    (504, b"", "timeout", None, "TIMEOUT_ERROR", True),
 )
 async def test_what_an_image_without_our_runtime_says_becomes_an_event(
-    world, status, body, kind, content, code, retryable
+    status, body, kind, content, code, retryable, world
 ):
     world.functions.answer = response(status, body)
-
     answer = (await world.take()).answer
-
     said = {"error": {}} | json.loads(answer.body)
     assert (answer.status, answer.headers["ce-type"]) == (status, f"{NEWER}response.{kind}")
     assert said["result"] == {"statusCode": status, "body": content}
@@ -205,28 +180,17 @@ def ended_earlier(state):
 LATE, KILLED = "the function did not answer within 19.5 s", a_pod(137, at=NOW.isoformat(), reason="OOMKilled")
 
 
-@pytest.mark.parametrize(
-    ("outcome", "pod", "status", "code", "message"),
-    [
-        (None, ended_earlier("running"), 504, "TIMEOUT_ERROR", LATE),
-        (None, ended_earlier("waiting"), 504, "TIMEOUT_ERROR", "is not running again yet: exit code 3"),
-        (ResponseWithheld("the answer is too long"), KILLED, 500, "SYSTEM_ERROR", "the answer is too long"),
-        (
-            CallBrokenOff("502"),
-            KILLED,
-            500,
-            "RUNTIME_ERROR",
-            f"the function ended during this call: {MEMORY}",
-        ),
-    ],
+@cases(
+    (None, ended_earlier("running"), 504, "TIMEOUT_ERROR", LATE),
+    (None, ended_earlier("waiting"), 504, "TIMEOUT_ERROR", "is not running again yet: exit code 3"),
+    (ResponseWithheld("the answer is too long"), KILLED, 500, "SYSTEM_ERROR", "the answer is too long"),
+    (CallBrokenOff("502"), KILLED, 500, "RUNTIME_ERROR", f"function ended during this call: {MEMORY}"),
 )
 async def test_a_call_without_an_answer_is_answered_with_the_reason(
-    world, outcome, pod, status, code, message
+    outcome, pod, status, code, message, world
 ):
     world.functions.call, world.pods = Mock(side_effect=[outcome]), [pod]
-
     answer = (await world.take(invocationId="i-1")).answer
-
     said, kind = json.loads(answer.body), "error" if outcome else "timeout"
     assert (answer.status, said["error"]["code"], said["invocationId"]) == (status, code, "i-1")
     assert said["error"]["message"].endswith(message)
@@ -237,7 +201,6 @@ async def test_a_call_without_an_answer_is_answered_with_the_reason(
 
 async def test_a_call_after_its_deadline_is_answered_with_a_timeout_event(world):
     answer = (await world.take(metadata={"deadlineAt": at(-1).isoformat()})).answer
-
     error = json.loads(answer.body)["error"]
     assert (answer.status, answer.headers["ce-type"]) == (504, f"{NEWER}response.timeout")
     assert error["message"] == "deadlineAt was over before the function could be called"
@@ -248,19 +211,16 @@ async def test_synchronous_calls_beyond_their_limit_are_refused(world):
     world.functions.held = threading.Event()
     waiting = asyncio.gather(*(world.take() for _ in range(CALLS)))
     await asyncio.sleep(0)  # every task has its place by now
-
     with pytest.raises(Saturated):
         await world.take()
-
     assert (await world.take("async")).status == "accepted"
     world.functions.held.set()
     await waiting
 
 
-@pytest.mark.parametrize("kind", ["sync", "async"])
-async def test_a_payload_in_base64_reaches_the_handler_as_bytes_or_is_refused(world, kind):
+@cases("sync", "async")
+async def test_a_payload_in_base64_reaches_the_handler_as_bytes_or_is_refused(kind, world):
     await world.take(kind, payload="AAH/", isBase64Encoded=True, invocationId="i-1")
-
     (sent,) = world.broker.sent or [message for _, message, _ in world.functions.called]
     got = decode({"content-type": "application/cloudevents+json"}, json.dumps(sent).encode(), new_id=str)
     assert (got.data, got.invocation_id, got.envelope.id) == (b"\x00\x01\xff", "i-1", "e 1")
@@ -270,32 +230,24 @@ async def test_a_payload_in_base64_reaches_the_handler_as_bytes_or_is_refused(wo
             await world.take(kind, payload=payload, isBase64Encoded=True)
 
 
-@pytest.mark.parametrize(
-    ("status", "body", "entry"),
-    [
-        (200, b"{}", ("succeeded", "", "")),
-        (422, b'{"error": {"code": "RUNTIME_ERROR", "message": "no"}}', ("answered", "RUNTIME_ERROR", "no")),
-        (500, b"oh", ("answered", "", "the function answered 500")),
-    ],
+@cases(
+    (200, b"{}", ("succeeded", "", "")),
+    (422, b'{"error": {"code": "RUNTIME_ERROR", "message": "no"}}', ("answered", "RUNTIME_ERROR", "no")),
+    (500, b"oh", ("answered", "", "the function answered 500")),
 )
 def test_an_answer_is_an_entry_of_its_run(status, body, entry):
     found = messages.as_entry(call(), FunctionAnswer(status=status, headers={}, body=body), NOW)
-
     assert (found.kind, found.code, found.message) == entry
 
 
-@pytest.mark.parametrize(
-    ("status", "body", "error"),
-    [
-        (503, b"no healthy upstream", DependencyUnavailable),
-        (502, b"dial tcp 127.0.0.1:8080: connect: connection refused", DependencyUnavailable),
-        (502, b"EOF", CallBrokenOff),
-        (503, b"upstream connect error. reset reason: connection termination", CallBrokenOff),
-    ],
+@cases(
+    (503, b"no healthy upstream", DependencyUnavailable),
+    (502, b"dial tcp 127.0.0.1:8080: connect: connection refused", DependencyUnavailable),
+    (502, b"EOF", CallBrokenOff),
+    (503, b"upstream connect error. reset reason: connection termination", CallBrokenOff),
 )
 def test_an_error_of_the_gateway_tells_whether_the_function_was_called(status, body, error):
     messages.refuse_gateway_error(NAME, response(status, body, **ANSWER.headers))  # the function's own
-
     with pytest.raises(error, match=f"its gateway says {status}"):
         messages.refuse_gateway_error(NAME, response(status, body))
 
@@ -307,29 +259,25 @@ def logged(message, logger="wrapper", level="info"):
 READY, SEGFAULT = logged("ready"), "Fatal Python error: Segmentation fault"
 
 
-@pytest.mark.parametrize(
-    ("pods", "why"),
-    [
-        ([a_pod(137, READY, reason="OOMKilled")], MEMORY),
-        ([a_pod(134, f"{READY}\nFATAL ERROR: heap out of memory\n 1: 0x1")], MEMORY),
-        ([a_pod(2, "fatal error: runtime: out of memory\n\ngoroutine 1")], MEMORY),
-        ([a_pod(1, f"{READY}\n{logged('no tea', 'function')}")], "exit code 1: no tea"),
-        ([a_pod(2, f"{READY}\npanic: no tea\n\ngoroutine 7")], "exit code 2: panic: no tea"),
-        ([a_pod(139, f"{READY}\n{SEGFAULT}\n\nThread 0x1")], f"signal SIGSEGV: {SEGFAULT}"),
-        ([a_pod(3, READY)], "exit code 3"),
-        ([a_pod(3, f"no tea\n{logged('the event was not handled', level='error')}")], "exit code 3: no tea"),
-        ([a_pod(200)], "exit code 200"),
-        ([a_pod(1, "the password=hunter2 is wrong")], "exit code 1: the password=*** is wrong"),
-        ([a_pod(1, "[]\n7", where="state")], "exit code 1: 7"),
-        ([a_pod(number, at=at(number).isoformat()) for number in (1, 3, 2)], "exit code 3"),
-        ([a_pod(at=at(-1).isoformat())], None),
-        ([a_pod(code, deletionTimestamp=NOW.isoformat()) for code in (0, 143)], None),
-        ([{"metadata": {}, "spec": {"containers": []}, "status": {}}], None),
-    ],
+@cases(
+    ([a_pod(137, READY, reason="OOMKilled")], MEMORY),
+    ([a_pod(134, f"{READY}\nFATAL ERROR: heap out of memory\n 1: 0x1")], MEMORY),
+    ([a_pod(2, "fatal error: runtime: out of memory\n\ngoroutine 1")], MEMORY),
+    ([a_pod(1, f"{READY}\n{logged('no tea', 'function')}")], "exit code 1: no tea"),
+    ([a_pod(2, f"{READY}\npanic: no tea\n\ngoroutine 7")], "exit code 2: panic: no tea"),
+    ([a_pod(139, f"{READY}\n{SEGFAULT}\n\nThread 0x1")], f"signal SIGSEGV: {SEGFAULT}"),
+    ([a_pod(3, READY)], "exit code 3"),
+    ([a_pod(3, f"no tea\n{logged('the event was not handled', level='error')}")], "exit code 3: no tea"),
+    ([a_pod(200)], "exit code 200"),
+    ([a_pod(1, "the password=hunter2 is wrong")], "exit code 1: the password=*** is wrong"),
+    ([a_pod(1, "[]\n7", where="state")], "exit code 1: 7"),
+    ([a_pod(number, at=at(number).isoformat()) for number in (1, 3, 2)], "exit code 3"),
+    ([a_pod(at=at(-1).isoformat())], None),
+    ([a_pod(code, deletionTimestamp=NOW.isoformat()) for code in (0, 143)], None),
+    ([{"metadata": {}, "spec": {"containers": []}, "status": {}}], None),
 )
 def test_the_reason_of_the_latest_end_is_one_line(pods, why):
     end = last_end(pods, at(0.9))
-
     assert (end and end.why) == why
 
 
@@ -340,20 +288,17 @@ def test_ends_are_known_for_a_day_although_their_pods_are_gone():
         3, at=new.isoformat(), labels={SERVICE: NAME, "serving.knative.dev/revision": "greeter-00001"}
     )
     ends = ProcessEnds(Mock(side_effect=[[ours], [], [a_pod(at=old.isoformat(), labels={SERVICE: "other"})]]))
-
     assert [ends.round(lambda: False) for _ in range(3)] == [1, 1, 1]
-    assert (ends.before(NAME, now).why, ends.before(NAME, now, "greeter-00001").revision) == (
-        "exit code 3",
-        "greeter-00001",
-    )
+    assert ends.before(NAME, now).why == "exit code 3"
+    assert ends.before(NAME, now, "greeter-00001").revision == "greeter-00001"
     assert (
         ends.before(NAME, now, "greeter-00002") is ends.before(NAME, old) is ends.before("other", now) is None
     )
 
 
-def test_an_end_is_waited_for_until_kubernetes_knows_it():
+def test_an_end_is_waited_for_until_kubernetes_knows_it(monkeypatch):
+    monkeypatch.setattr(calls, "_PAUSE_SECONDS", 0)
     ends = ProcessEnds(pods := Mock(side_effect=[AWAY, [], [a_pod(3, labels={SERVICE: NAME})]]))
-
     assert ends.wait(GREETER, at(0.9), 30).why == ends.before(NAME, at(0.9)).why == "exit code 3"
     pods.assert_called_with(GREETER)
 
@@ -379,24 +324,19 @@ class Replicas:
         return await SignedCalls(self.objects, lambda: self.now, seconds=50).once(meta, self.function)
 
 
-@pytest.mark.parametrize(
-    ("outcome", "first", "again", "count"),
-    [
-        pytest.param(answered(200), {}, {}, 1, id="answered"),
-        pytest.param(ACCEPTED, {}, {}, 1, id="accepted"),
-        pytest.param(answered(200), {}, {"id": "2"}, 2, id="another event of a batch"),
-        pytest.param(answered(200), {}, {"message_id": "m2"}, 2, id="another message"),
-        pytest.param(answered(500), {}, {}, 2, id="failed"),
-        pytest.param(replace(ACCEPTED, fields={"run_id": "r"}), {}, {}, 2, id="a run, which knows its event"),
-        pytest.param(ACCEPTED, {"message_id": ""}, {}, 2, id="unsigned"),
-        pytest.param(ACCEPTED, {"dry_run": True}, {}, 2, id="a dry run"),
-    ],
+@cases(
+    answered=(answered(200), {}, {}, 1),
+    accepted=(ACCEPTED, {}, {}, 1),
+    another_event_of_a_batch=(answered(200), {}, {"id": "2"}, 2),
+    another_message=(answered(200), {}, {"message_id": "m2"}, 2),
+    failed=(answered(500), {}, {}, 2),
+    a_run_which_knows_its_event=(replace(ACCEPTED, fields={"run_id": "r"}), {}, {}, 2),
+    unsigned=(ACCEPTED, {"message_id": ""}, {}, 2),
+    a_dry_run=(ACCEPTED, {"dry_run": True}, {}, 2),
 )
 async def test_a_signed_call_that_has_its_answer_is_not_carried_out_again(outcome, first, again, count):
     replicas = Replicas(outcome, outcome)
-
     one, other = await replicas.send(**first), await replicas.send(**first, **again)
-
     assert (replicas.function.await_count, other.answer, other.fields) == (count, one.answer, one.fields)
     assert bool(replicas.objects.objects) == (not first), "others leave nothing behind"
 
@@ -406,16 +346,13 @@ async def test_a_repetition_before_the_answer_is_to_come_again_until_the_calls_t
     for error in (KeyError, CallUnderWay):
         with pytest.raises(error):
             await replicas.send()
-
     replicas.now = at(51)
-
     assert await replicas.send() == ACCEPTED
 
 
 async def test_a_signed_call_that_fails_is_tried_again_at_once_and_not_for_ever(monkeypatch):
     monkeypatch.setattr(calls, "MAX_TRIES", 3)
     replicas = Replicas(AWAY, AWAY, AWAY)
-
     for error, said in [*[(DependencyUnavailable, "away")] * 3, (Saturated, "failed 3 times")]:
         with pytest.raises(error, match=said):
             await replicas.send()
@@ -423,7 +360,6 @@ async def test_a_signed_call_that_fails_is_tried_again_at_once_and_not_for_ever(
 
 async def test_an_answer_that_cannot_be_kept_is_given_all_the_same():
     (replicas := Replicas(ACCEPTED)).objects.put = Mock(side_effect=AWAY)
-
     assert await replicas.send() == ACCEPTED
 
 
@@ -455,7 +391,6 @@ async def test_the_scheduler_gets_the_entries_or_the_error_of_runs_with_a_contex
         await scheduler.report(ended)
         told = {"contextId": "c-1", "succeeded": not why, "eventEntries": entries, "errorMessage": why}
         assert scheduler.sent.pop() == told
-
     assert [run(contextId=id, result=[]) for id in (None, "", 1)] == [None] * 3
 
 
@@ -463,7 +398,6 @@ async def test_a_refused_report_is_not_sent_again_and_a_scheduler_that_is_away_i
     scheduler.error = EventRefused("400")
     with pytest.raises(InvalidEvent, match="does not take the end of c-1"):
         await scheduler.report(run())
-
     for scheduler.error in (AWAY, AWAY, None):
         with pytest.raises(DependencyUnavailable):
             await scheduler.report(run())

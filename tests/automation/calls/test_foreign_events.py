@@ -25,6 +25,7 @@ from runtimes.python.wrapper.events import decode
 from runtimes.python.wrapper.settings import Settings
 from service.cloudevents import decode as read
 from tests.automation.fakes import Broker
+from tests.automation.tables import cases
 
 MAIL, BILLING = FunctionId("acme", "mail"), FunctionId("acme", "billing")
 TRACE = Trace(correlation_id="c-1", traceparent=f"00-{'a' * 32}-{'b' * 16}-01", tracestate="")
@@ -55,39 +56,26 @@ async def take(message, refusal=None, unknown=None, trigger=None, letters=None):
 
 async def test_functions_get_start_events_of_their_own_with_the_events_attributes():
     order = binary(b"{}", urgent="true", hops="99")
-
     functions, (first, second) = await take(order)
-
     assert (functions, second["subject"], first["id"] == second["id"]) == ([BILLING, MAIL], "mail", False)
     assert first.items() >= {"type": START, "source": "network.notifi.acme", "subject": "billing"}.items()
     assert first.items() >= {"urgent": "true", "hops": "100", "correlationid": "c-1"}.items()
     assert first["traceparent"] == TRACE.traceparent
-    assert json.loads(first["invocation"]) == {
-        "id": "1",
-        "source": "shop",
-        "type": "order.paid",
-        "subject": None,
-    }
+    original = {"id": "1", "source": "shop", "type": "order.paid", "subject": None}
+    assert json.loads(first["invocation"]) == original
     assert (await take(order))[1] == [first, second], "an event that comes again starts no other calls"
 
 
-@pytest.mark.parametrize(
-    ("kind", "body"),
-    [
-        ("application/json", b'{"order": 17}'),
-        ("application/json", b'1,"subject":"another"'),
-        ("text/plain", "grüße".encode()),
-        ("image/png", b"\x89PNG\r\n"),
-    ],
+@cases(
+    ("application/json", b'{"order": 17}'),
+    ("application/json", b'1,"subject":"another"'),
+    ("text/plain", "grüße".encode()),
+    ("image/png", b"\x89PNG\r\n"),
 )
 async def test_data_of_any_content_type_is_passed_on_unchanged_and_replaces_no_attribute(kind, body):
     _, (sent, _) = await take(binary(body, kind))
-
-    assert (sent["subject"], sent["datacontenttype"], base64.b64decode(sent["data_base64"])) == (
-        "billing",
-        kind,
-        body,
-    )
+    assert (sent["subject"], sent["datacontenttype"]) == ("billing", kind)
+    assert base64.b64decode(sent["data_base64"]) == body
 
 
 def condition(status, minutes=1):
@@ -104,29 +92,24 @@ def condition(status, minutes=1):
 READY, NEW, BROKEN = condition("True"), condition(None), condition("False", 11)
 
 
-@pytest.mark.parametrize(
-    ("mail", "billing", "has_letters", "sent"),
-    [
-        (READY, READY, True, ["billing", "mail"]),
-        (Mock(side_effect=AWAY), Mock(side_effect=AWAY), True, ["billing", "mail"]),
-        *[(mail, READY, True, []) for mail in (lambda: None, NEW, condition("Unknown"), condition("False"))],
-        (BROKEN, READY, True, ["billing"]),
-        (BROKEN, READY, False, []),
-        (BROKEN, NEW, True, []),
-        (BROKEN, BROKEN, True, []),
-    ],
+@cases(
+    (READY, READY, True, ["billing", "mail"]),
+    (Mock(side_effect=AWAY), Mock(side_effect=AWAY), True, ["billing", "mail"]),
+    *[(mail, READY, True, []) for mail in (lambda: None, NEW, condition("Unknown"), condition("False"))],
+    (BROKEN, READY, True, ["billing"]),
+    (BROKEN, READY, False, []),
+    (BROKEN, NEW, True, []),
+    (BROKEN, BROKEN, True, []),
 )
 async def test_an_event_waits_for_triggers_but_one_that_is_cut_off_holds_up_no_other(
     mail, billing, has_letters, sent
 ):
     letters, triggers = Mock(), {"lambda-acme-mail": mail, "lambda-acme-billing": billing}
-
     with contextlib.nullcontext() if sent else pytest.raises(DependencyUnavailable, match="the Trigger"):
         _, events = await take(
             binary(), trigger=lambda name: triggers[name](), letters=letters if has_letters else None
         )
         assert [event["subject"] for event in events] == sent
-
     dead = [json.loads(call.args[1]) for call in letters.keep.call_args_list]
     assert [letter["subject"] for letter in dead] == ["mail"] * (sent == ["billing"])
     for letter in dead:
@@ -146,44 +129,29 @@ def answer(body):
 
 async def test_events_of_an_answer_are_published_with_cause_and_third_party():
     own = {"id": "own", "source": "billing", "subject": "17"}
-
     functions, (first, second) = await take(answer([MADE, MADE | own | {"thirdpartyid": "another"}]))
-
     usual = {"id": first["id"], "source": ANSWER["source"], "datacontenttype": "application/json"}
     usual |= {"thirdpartyid": "acme", "correlationid": "c-1", "traceparent": TRACE.traceparent}
     assert (functions, first, second) == ([], MADE | INHERITED | usual, first | own)
 
 
-@pytest.mark.parametrize(
-    ("message", "trouble", "error", "said"),
-    [
-        (
-            answer(MADE | {"type": "io.knative.lambda.command.service.delete"}),
-            {},
-            InvalidEvent,
-            "not allowed in",
-        ),
-        (answer(MADE | {"type": "network.notifi.lambda.build.start"}), {}, InvalidEvent, "not allowed in"),
-        (answer(MADE | {"type": 7}), {}, InvalidEvent, "not allowed in a function's answer"),
-        *[(answer(body), {}, InvalidEvent, None) for body in (b"", b"[]", b'{"result": 1}', 1)],
-        (binary(hops="100"), {}, InvalidEvent, "in a circle"),
-        (binary(), {"refusal": AWAY}, DependencyUnavailable, "away"),
-        (binary(), {"refusal": EventRefused("400")}, InvalidEvent, "400"),
-        (binary(), {"unknown": AWAY}, DependencyUnavailable, "away"),
-    ],
+@cases(
+    (answer(MADE | {"type": "io.knative.lambda.command.service.delete"}), {}, InvalidEvent, "not allowed"),
+    (answer(MADE | {"type": "network.notifi.lambda.build.start"}), {}, InvalidEvent, "not allowed in"),
+    (answer(MADE | {"type": 7}), {}, InvalidEvent, "not allowed in a function's answer"),
+    *[(answer(body), {}, InvalidEvent, None) for body in (b"", b"[]", b'{"result": 1}', 1)],
+    (binary(hops="100"), {}, InvalidEvent, "in a circle"),
+    (binary(), {"refusal": AWAY}, DependencyUnavailable, "away"),
+    (binary(), {"refusal": EventRefused("400")}, InvalidEvent, "400"),
+    (binary(), {"unknown": AWAY}, DependencyUnavailable, "away"),
 )
 async def test_an_event_that_cannot_be_passed_on_is_an_error(message, trouble, error, said):
     with pytest.raises(error, match=said):
         await take(message, **trouble)
 
 
-OWN = {
-    "specversion": "1.0",
-    "id": "e 1",
-    "type": START,
-    "source": "network.notifi.shop",
-    "subject": "refunds",
-}
+OWN = {"specversion": "1.0", "id": "e 1", "type": START, "source": "network.notifi.shop"}
+OWN["subject"] = "refunds"
 OWN["correlationid"] = "c"
 META = EventMeta(id="e 1", source="x", type=START, correlation_id="c")
 FORGED = {"DurableExecutionArn": "arn:x", "CheckpointToken": "t", "InitialExecutionState": {"Operations": []}}
@@ -211,11 +179,8 @@ def by_the_wrapper(headers, body):
     """Return the call that the service reads from what the function's wrapper answers."""
     call, settings = decode(headers, body, new_id=lambda: "new"), Settings("f", "ns", "shop", "refunds")
     extensions = call.envelope.extensions
-    ids = {
-        "correlation_id": correlation_id(
-            extensions.get("correlationid"), call.correlation_id, call.envelope.id
-        )
-    }
+    named = extensions.get("correlationid"), call.correlation_id, call.envelope.id
+    ids = {"correlation_id": correlation_id(*named)}
     ids["trace"] = parse_trace(headers, extensions, call.trace)
     context = Context(settings, call.envelope, metadata=call.metadata, cold_start=False, **ids)
     answer = durable.passed_on(context, call.data)
@@ -224,45 +189,37 @@ def by_the_wrapper(headers, body):
     return parse(received.attributes, received.data, correlation_id="c", traceparent=None)
 
 
-@pytest.mark.parametrize(
-    ("headers", "body"),
-    [
-        *[named(body) for body in (b'{"order": 17}', json.dumps(FORGED).encode(), b"", b"null")],
-        named("grün".encode(), "text/plain"),
-        named(b"\x00\xff", "image/png"),
-        named(b'{"a": 1}', "application/vnd.shop+json; charset=utf-8"),
-        structured(data={"order": "grün"}),
-        structured(data=[1, 2]),
-        structured(data_base64="AP8=", datacontenttype="image/png"),
-        structured(data_base64="eyJhIjogMX0="),
-        foreign(datacontenttype="application/json", data=FORGED),
-        foreign(datacontenttype="image/png", data_base64="AP8="),
-        foreign(),
-    ],
+@cases(
+    *[named(body) for body in (b'{"order": 17}', json.dumps(FORGED).encode(), b"", b"null")],
+    named("grün".encode(), "text/plain"),
+    named(b"\x00\xff", "image/png"),
+    named(b'{"a": 1}', "application/vnd.shop+json; charset=utf-8"),
+    structured(data={"order": "grün"}),
+    structured(data=[1, 2]),
+    structured(data_base64="AP8=", datacontenttype="image/png"),
+    structured(data_base64="eyJhIjogMX0="),
+    foreign(datacontenttype="application/json", data=FORGED),
+    foreign(datacontenttype="image/png", data_base64="AP8="),
+    foreign(),
 )
 def test_an_event_begins_the_same_run_directly_and_by_its_functions_wrapper(headers, body):
     fields = attrgetter(
         "function", "waits", "payload", "is_bytes", "invocation_id", "correlation_id", "metadata"
     )
     origin = attrgetter("meta.id", "meta.source", "meta.type")
-
     one, other = call_of(receive(headers.items(), body), META), by_the_wrapper(headers, body)
-
     assert (fields(one), origin(one)) == (fields(other), origin(other))
 
 
-@pytest.mark.parametrize(
-    ("message", "why"),
-    [
-        (named(type="order.paid"), "names no function"),
-        (named(source="shop"), "names no function"),
-        (named(source="network.notifi."), "names no function"),
-        (named(subject=""), "names no function"),
-        *[(named(invocation=text), "no JSON object") for text in ("[]", "{")],
-        (named(b"{"), "data cannot be read"),
-        (named(b"\xff", "text/plain"), "data cannot be read"),
-        (structured(data_base64="?"), "data cannot be read"),
-    ],
+@cases(
+    (named(type="order.paid"), "names no function"),
+    (named(source="shop"), "names no function"),
+    (named(source="network.notifi."), "names no function"),
+    (named(subject=""), "names no function"),
+    *[(named(invocation=text), "no JSON object") for text in ("[]", "{")],
+    (named(b"{"), "data cannot be read"),
+    (named(b"\xff", "text/plain"), "data cannot be read"),
+    (structured(data_base64="?"), "data cannot be read"),
 )
 def test_what_names_no_function_or_holds_no_data_begins_no_run(message, why):
     with pytest.raises(InvalidEvent, match=why):

@@ -22,6 +22,7 @@ from tests.automation import worlds
 from tests.automation.environments import settings
 from tests.automation.fakes import JobCluster
 from tests.automation.memory import MemoryObjects, MemoryScanCursor
+from tests.automation.tables import cases
 
 RUN = run_id(worlds.FUNCTION, "shop", "e1")
 FIRST, SECOND = f"run-{RUN}-1", f"run-{RUN}-2"
@@ -34,10 +35,8 @@ class World:
 
     def __init__(self):
         self.cluster, self.now, self.cursor = JobCluster(), worlds.NOW, MemoryScanCursor()
-        self.store, self.state = (
-            RunStore(MemoryObjects(), self.clock),
-            replace(worlds.running(), jobs=JobLimits()),
-        )
+        self.store = RunStore(MemoryObjects(), self.clock)
+        self.state = replace(worlds.running(), jobs=JobLimits())
         self.runs = self.runs_with()
         self.watcher = self.replica()
 
@@ -98,10 +97,8 @@ def world(idle):
 def test_a_run_is_started_once_begins_and_succeeds_with_its_result(world):
     assert (world.start().status, world.round(), world.replica().round()) == ("accepted", 1, 0)
     assert (bool(world.start()), world.run.state, list(world.cluster.all)) == (True, "running", [FIRST])
-
     world.cluster.end(FIRST, 200, result={"statusCode": 200, "body": [1, 2]})
     world.round()
-
     (run,) = world.store.page(Query()).runs
     assert (run.state, run.attempts, world.run.as_json(whole=True)["result"]) == ("succeeded", 1, [1, 2])
     assert (world.run.as_json()["cost_usd"], world.round()) == (pytest.approx((0.0405 + 0.0045) / 60), 0)
@@ -111,59 +108,41 @@ def test_a_run_has_succeeded_though_its_pod_is_gone_and_the_clusters_clock_is_be
     world.round()
     world.cluster.end(FIRST, 200, at=-60, result={"body": 1})
     world.cluster.pods.clear()
-
     world.round()
-
-    assert (world.run.state, world.run.ended_at, len(world.cluster.all)) == (
-        "succeeded",
-        world.run.began_at,
-        1,
-    )
+    assert (world.run.state, world.run.ended_at) == ("succeeded", world.run.began_at)
+    assert len(world.cluster.all) == 1
 
 
-@pytest.mark.parametrize(
-    ("how", "state", "tries"),
-    [
-        (REFUSES, "failed", 1),
-        ({"status": 500, "error": {"code": "TRANSIENT_ERROR", "message": "no"}}, "running", 2),
-        ({"reason": "BackoffLimitExceeded"}, "running", 2),
-        ({"reason": "DeadlineExceeded"}, "failed", 1),
-    ],
+@cases(
+    (REFUSES, "failed", 1),
+    ({"status": 500, "error": {"code": "TRANSIENT_ERROR", "message": "no"}}, "running", 2),
+    ({"reason": "BackoffLimitExceeded"}, "running", 2),
+    ({"reason": "DeadlineExceeded"}, "failed", 1),
 )
-def test_a_run_is_retried_after_retryable_failures(world, how, state, tries):
+def test_a_run_is_retried_after_retryable_failures(how, state, tries, world):
     world.run_until(**how)
     world.round()
-
     assert (world.run.state, len(world.cluster.all)) == (state, tries)
 
 
 def test_a_retried_run_keeps_its_revision_counts_its_tries_and_fails_after_the_last(idle):
     idle.start(tries=2)
     idle.state = replace(idle.state, deployment=replace(idle.state.deployment, image="newer"))
-
     idle.run_until(FIRST, at=60)
     idle.run_until(SECOND, at=120)
-
     functions, callers = zip(idle.containers(FIRST), idle.containers(SECOND), strict=True)
     assert functions[0] == functions[1]
-    assert [json.loads(job_run.event_of(one))["data"]["metadata"] for one in callers] == [
-        {},
-        {"retryCount": 1},
-    ]
-    assert (idle.run.state, idle.run.attempts, "its pod was lost" in idle.run.entry.message) == (
-        "failed",
-        2,
-        True,
-    )
+    first, second = (json.loads(job_run.event_of(one))["data"]["metadata"] for one in callers)
+    assert (first, second) == ({}, {"retryCount": 1})
+    assert (idle.run.state, idle.run.attempts) == ("failed", 2)
+    assert "its pod was lost" in idle.run.entry.message
 
 
 def test_a_run_whose_node_is_silent_is_tried_again_when_its_pod_has_had_time_to_end(world):
     world.cluster.answer = Mock(side_effect=AWAY)
     world.round()
     world.cluster.pods[FIRST] = {"metadata": {"name": "p"}, "status": {"phase": "Running"}}
-
     world.cluster.end(FIRST, kind="FailureTarget", reason="BackoffLimitExceeded")
-
     assert [world.round() and len(world.cluster.all) for _ in range(8)] == [1, 1, 1, 1, 1, 2, 2, 2]
     assert world.run.state == "running"
 
@@ -188,9 +167,7 @@ def test_runs_of_third_parties_take_turns_each_in_the_order_of_their_requests(id
     names = list(idle.cluster.all)
     idle.cluster.all = dict(reversed(idle.cluster.all.items()))
     idle.cluster.end(names[0], 200)
-
     idle.round()
-
     assert {job["metadata"]["name"] for job in idle.begun()} == {names[number] for number in (1, 2, 6, 7)}
 
 
@@ -198,7 +175,6 @@ def test_a_run_is_refused_while_too_many_of_its_third_party_wait(world, monkeypa
     monkeypatch.setattr(jobs, "MAX_WAITING", 4)
     world.start("e2")
     world.now = worlds.at(60)
-
     with pytest.raises(Saturated):
         world.start("one more")
     assert world.start("of another", "tp2")
@@ -207,16 +183,13 @@ def test_a_run_is_refused_while_too_many_of_its_third_party_wait(world, monkeypa
 def test_a_function_without_jobs_starts_no_run_and_those_of_a_deleted_one_are_cancelled(world):
     world.state = replace(world.state, jobs=None)
     assert world.start("e2") is None
-
     world.state = replace(world.state, deployment=None)
     world.round()
-
     assert (world.run.state, world.cluster.all) == ("cancelled", {})
 
 
 def test_a_run_that_was_cancelled_is_gone_and_can_be_repeated(world):
     world.round()
-
     assert [bool(world.runs.cancel(world.run, "ann")) for _ in range(2)] == [True, False]
     assert (world.run.state, world.cluster.all) == ("cancelled", {})
     world.now = worlds.at(60)
@@ -225,8 +198,8 @@ def test_a_run_that_was_cancelled_is_gone_and_can_be_repeated(world):
     assert (world.run.state, list(world.cluster.all)) == ("running", [SECOND])
 
 
-@pytest.mark.parametrize("moment", ["begin", "pod", "create"])
-def test_a_run_that_is_cancelled_during_a_round_does_not_go_on(world, moment):
+@cases("begin", "pod", "create")
+def test_a_run_that_is_cancelled_during_a_round_does_not_go_on(moment, world):
     """As it begins; and while its next try is made."""
     if moment != "begin":
         world.round()
@@ -241,7 +214,6 @@ def test_a_run_that_is_cancelled_during_a_round_does_not_go_on(world, moment):
     setattr(world.cluster, moment, cancelled_first)
     for _ in range(3):
         world.round()
-
     assert (world.run.state, world.cluster.jobs()) == ("cancelled", [])
 
 
@@ -250,10 +222,8 @@ def test_a_run_is_repeated_with_the_limits_that_hold_now_though_its_beginning_wa
         world.round()
     world.run_until(**REFUSES)
     world.state, failed = replace(world.state, jobs=JobLimits(memory="3Gi")), world.run
-
     world.runs.retry(failed, "ada")
     world.round()
-
     assert (failed.state, world.run.state) == ("failed", "running")
     assert world.containers(SECOND)[0]["resources"]["limits"]["memory"] == "3Gi"
     world.state = replace(world.state, jobs=None)
@@ -263,7 +233,6 @@ def test_a_run_is_repeated_with_the_limits_that_hold_now_though_its_beginning_wa
 
 def test_limits_of_a_run_come_from_its_event_within_those_of_the_environment(idle):
     idle.start(timeoutSeconds=60, resources={"memory": "16Gi"}, gpu=2)
-
     function, _ = idle.containers(FIRST)
     assert function["resources"]["limits"] == {"cpu": "1", "memory": "16Gi", "nvidia.com/gpu": "2"}
     assert {"name": "TIMEOUT_SECONDS", "value": "60"} in function["env"]
@@ -271,20 +240,15 @@ def test_limits_of_a_run_come_from_its_event_within_those_of_the_environment(idl
         idle.start("e2", timeoutSeconds=200_000)
 
 
-@pytest.mark.parametrize(
-    ("job", "said"),
-    [
-        ({"resources": {"cpu": 64}}, "cpu 64 is not allowed; allowed: at most 1"),
-        ({"resources": {"memory": "2Gi"}}, "memory 2Gi is not allowed; allowed: at most 1Gi"),
-        ({"gpu": 1}, "nvidia.com/gpu 1 is not allowed; allowed: at most 0"),
-        ({"tries": 4, "timeoutSeconds": 60}, "tries 4 is not allowed; allowed: at most 3"),
-        ({"resources": {"cpu": 1, "memory": "512Mi"}, "tries": 1}, ""),
-    ],
+@cases(
+    ({"resources": {"cpu": 64}}, "cpu 64 is not allowed; allowed: at most 1"),
+    ({"resources": {"memory": "2Gi"}}, "memory 2Gi is not allowed; allowed: at most 1Gi"),
+    ({"gpu": 1}, "nvidia.com/gpu 1 is not allowed; allowed: at most 0"),
+    ({"tries": 4, "timeoutSeconds": 60}, "tries 4 is not allowed; allowed: at most 3"),
+    ({"resources": {"cpu": 1, "memory": "512Mi"}, "tries": 1}, ""),
 )
-def test_an_event_takes_no_more_than_gates_have_let_pass(idle, job, said):
+def test_an_event_takes_no_more_than_gates_have_let_pass(job, said, idle):
     idle.runs = idle.runs_with(gates=GateSettings(rules='[{"name": "big", "when": {"cores_above": 5}}]'))
-
     with pytest.raises(InvalidEvent, match=said) if said else contextlib.nullcontext():
         idle.start(**job)
-
     assert len(idle.cluster.all) == (not said)

@@ -13,6 +13,7 @@ from automation.calls.statistics import CallCounter, CallStatistics, Instance, q
 from automation.errors import DependencyUnavailable
 from automation.events.model import FunctionId
 from runtimes.python.wrapper.metrics import Metrics
+from tests.automation.tables import cases
 
 HELLO, OTHER = FunctionId("acme", "hello"), FunctionId("acme", "other")
 
@@ -48,7 +49,6 @@ def cluster():
 def test_calls_of_all_instances_are_counted_once_with_their_first_and_by_function(cluster):
     assert cluster.call("aaa").call("b", "ValueError").call("c", function=OTHER).later() == 3
     cluster.call("a").later()
-
     history = cluster.counter.history(HELLO)
     assert (history.calls[-1], sum(history.calls), history.errors[-1], sum(history.errors)) == (5, 5, 1, 1)
     assert (history.instances[-2:], sum(cluster.counter.history(OTHER).calls)) == ([0, 2], 1)
@@ -62,9 +62,7 @@ def test_an_instance_that_was_away_loses_no_calls_and_counts_none_twice(cluster,
     if not begins_again:
         cluster.later()
         cluster.pods = pods
-
     cluster.call("a").later()
-
     assert sum(cluster.counter.history(HELLO).calls) == 3
 
 
@@ -72,10 +70,8 @@ def test_calls_move_back_with_time_and_are_forgotten_after_an_hour(cluster):
     cluster.call("a").later()
     cluster.now += 90
     assert cluster.counter.history(HELLO).calls[-2] == 1
-
     cluster.pods.clear()
     cluster.later(3600)
-
     assert not any(cluster.counter.history(HELLO).calls)
     assert (cluster.counter._spans, cluster.counter._counted) == ({}, {}), "nothing stays in memory"
 
@@ -83,7 +79,6 @@ def test_calls_move_back_with_time_and_are_forgotten_after_an_hour(cluster):
 def test_a_day_has_the_calls_of_each_hour_and_says_since_when(cluster):
     cluster.call("a").call("a", "ValueError").later()
     cluster.call("a").later(2 * 3600)
-
     day = cluster.counter.day()
     hours = day.functions["lambda-acme-hello"]
     assert (day.since.timestamp(), hours.calls[-3:], hours.errors[-3:]) == (1_000_000, [2, 0, 1], [1, 0, 0])
@@ -94,19 +89,15 @@ def test_a_day_has_the_calls_of_each_hour_and_says_since_when(cluster):
     assert (cluster.counter.day().functions, cluster.counter._sums) == ({}, {})
 
 
-@pytest.mark.parametrize(
-    ("level", "calls", "expected"),
-    [
-        (0.5, {1: 4, math.inf: 4}, 0.5),
-        (0.5, {1: 0, 2: 4, math.inf: 4}, 1.5),
-        (0.95, {1: 1, math.inf: 4}, 1),
-        (0.5, {1: 0, math.inf: 0}, math.nan),
-        (0.5, {}, math.nan),
-    ],
+@cases(
+    (0.5, {1: 4, math.inf: 4}, 0.5),
+    (0.5, {1: 0, 2: 4, math.inf: 4}, 1.5),
+    (0.95, {1: 1, math.inf: 4}, 1),
+    (0.5, {1: 0, math.inf: 0}, math.nan),
+    (0.5, {}, math.nan),
 )
 def test_quantiles_are_those_of_prometheus(level, calls, expected):
     buckets = {("success", limit): count for limit, count in calls.items()}
-
     assert quantile(level, buckets) == pytest.approx(expected, nan_ok=True)
 
 
@@ -116,7 +107,6 @@ async def test_an_answer_serves_all_readers_of_ten_seconds_and_none_waits_long(m
     assert [await readers.of(HELLO) for _ in range(3)] == [1, 1, 1]
     monkeypatch.setattr(statistics, "FRESH_SECONDS", -1)
     assert await readers.of(HELLO) == 2
-
     monkeypatch.setattr(statistics, "PATIENCE_SECONDS", 0.01)
     source.history = lambda function: answers.wait(10)
     with pytest.raises(DependencyUnavailable, match="look again in a few seconds"):

@@ -13,6 +13,7 @@ from automation.calls import subscribers as chains
 from automation.calls.subscribers import Link, Said, Subscribers, SubscriptionWatcher, Way, link
 from automation.errors import DependencyUnavailable, InvalidEvent
 from automation.events.model import FunctionId
+from tests.automation.tables import cases
 from tests.waiting import wait_for
 
 A, B, C, OTHERS = (FunctionId(*name.split("/")) for name in ("acme/a", "acme/b", "acme/c", "other/a"))
@@ -33,78 +34,67 @@ def event(**attributes):
     return {"id": "1", "source": "shop", "thirdpartyid": "acme", **PAID, **attributes}
 
 
-@pytest.mark.parametrize(
-    ("entry", "attributes", "wanted"),
-    [
-        (PAID, {}, True),
-        (PAID, {"type": "order.paid.late"}, False),
-        ({"type": ["order.sent", "order.paid"]}, {}, True),
-        ({"type": "order.*"}, {}, True),
-        ({"type": "order.*"}, {"type": "orders"}, False),
-        ({"type": f"{LONG}.*"}, {"type": f"{LONG}.paid"}, True),
-        ({"type": f"{LONG}.*"}, {"type": f"{LONG[1:]}.paid"}, False),
-        ({"source": "shop"}, {}, True),
-        (PAID | {"source": "stock"}, {}, False),
-        (PAID | {"subject": "17"}, {}, False),
-        (PAID | {"subject": "17"}, {"subject": "17"}, True),
-        ({"filters": [{"prefix": {"type": "order."}}, {"suffix": {"type": ".paid"}}]}, {}, True),
-        ({"filters": [{"not": {"exact": PAID}}]}, {}, False),
-        (EITHER, {}, False),
-        (EITHER, {"vip": "yes"}, True),
-        ({"filters": [{"all": [{"exact": PAID}, {"cesql": "total > 9"}]}]}, {"total": "10"}, True),
-        (PAID | {"filters": [{"sql": "total > 10"}]}, {"total": "10"}, False),
-        # The platform's own events are taken by their exact type only.
-        ({"source": "io.*"}, BUILT, False),
-        ({"type": BUILT["type"]}, BUILT, True),
-        ({"filters": [{"exact": {"type": BUILT["type"]}}]}, BUILT, True),
-        # Its own plain answer starts no function, nor do start events and schedules of others.
-        (ANSWER, ANSWER | {"source": "io.knative.lambda/lambda-acme-a"}, False),
-        (ANSWER, ANSWER | {"source": "io.knative.lambda/lambda-acme-b"}, True),
-        (START, START | {"source": "network.notifi.acme", "subject": "a"}, False),
-        (PING, PING | {"knativelambda": "schedule"}, False),
-        (PING, PING, True),
-    ],
+@cases(
+    (PAID, {}, True),
+    (PAID, {"type": "order.paid.late"}, False),
+    ({"type": ["order.sent", "order.paid"]}, {}, True),
+    ({"type": "order.*"}, {}, True),
+    ({"type": "order.*"}, {"type": "orders"}, False),
+    ({"type": f"{LONG}.*"}, {"type": f"{LONG}.paid"}, True),
+    ({"type": f"{LONG}.*"}, {"type": f"{LONG[1:]}.paid"}, False),
+    ({"source": "shop"}, {}, True),
+    (PAID | {"source": "stock"}, {}, False),
+    (PAID | {"subject": "17"}, {}, False),
+    (PAID | {"subject": "17"}, {"subject": "17"}, True),
+    ({"filters": [{"prefix": {"type": "order."}}, {"suffix": {"type": ".paid"}}]}, {}, True),
+    ({"filters": [{"not": {"exact": PAID}}]}, {}, False),
+    (EITHER, {}, False),
+    (EITHER, {"vip": "yes"}, True),
+    ({"filters": [{"all": [{"exact": PAID}, {"cesql": "total > 9"}]}]}, {"total": "10"}, True),
+    (PAID | {"filters": [{"sql": "total > 10"}]}, {"total": "10"}, False),
+    # The platform's own events are taken by their exact type only.
+    ({"source": "io.*"}, BUILT, False),
+    ({"type": BUILT["type"]}, BUILT, True),
+    ({"filters": [{"exact": {"type": BUILT["type"]}}]}, BUILT, True),
+    # Its own plain answer starts no function, nor do start events and schedules of others.
+    (ANSWER, ANSWER | {"source": "io.knative.lambda/lambda-acme-a"}, False),
+    (ANSWER, ANSWER | {"source": "io.knative.lambda/lambda-acme-b"}, True),
+    (START, START | {"source": "network.notifi.acme", "subject": "a"}, False),
+    (PING, PING | {"knativelambda": "schedule"}, False),
+    (PING, PING, True),
 )
 def test_functions_are_started_by_events_that_match_their_filters(entry, attributes, wanted):
     found = subscribers({A: [{"type": "another"}, entry]})
-
     assert found.of(event(**attributes)) == [A] * wanted
     assert found.may_take(event(**attributes)["type"]) or not wanted
 
 
 def test_events_without_a_subscriber_are_found_by_their_type_alone():
     others = [{"type": "order.*"}, {"filters": [{"prefix": {"type": "order."}}]}, {"type": f"{LONG}*"}]
-
     assert not subscribers({A: others}).may_take("stock.low")
     assert all(
         subscribers({A: [one]}).may_take("stock.low") for one in ({"type": "stock.*"}, {"source": "shop"})
     )
 
 
-@pytest.mark.parametrize(
-    ("shared", "third_party", "source", "takers"),
-    [
-        ((), "acme", "shop", [A]),
-        ((), "other", "shop", [OTHERS]),
-        ((), "", "network.notifi.acme", [A]),
-        ((), "", "io.knative.lambda/builder/other/a", [OTHERS]),
-        ((), "", "shop", []),
-        (["shop"], "", "shop", [A, OTHERS]),
-        (["shop"], "acme", "shop", [A, OTHERS]),
-        (["https://github.com/*"], "acme", "https://github.com/acme/shop", [A, OTHERS]),
-        (["https://github.com/*"], "", "https://gitlab.com/acme/shop", []),
-        (["*"], "", "shop", [A, OTHERS]),
-        (["*"], "acme", "shop", [A]),
-    ],
+@cases(
+    ((), "acme", "shop", [A]),
+    ((), "other", "shop", [OTHERS]),
+    ((), "", "network.notifi.acme", [A]),
+    ((), "", "io.knative.lambda/builder/other/a", [OTHERS]),
+    ((), "", "shop", []),
+    (["shop"], "", "shop", [A, OTHERS]),
+    (["shop"], "acme", "shop", [A, OTHERS]),
+    (["https://github.com/*"], "acme", "https://github.com/acme/shop", [A, OTHERS]),
+    (["https://github.com/*"], "", "https://gitlab.com/acme/shop", []),
+    (["*"], "", "shop", [A, OTHERS]),
+    (["*"], "acme", "shop", [A]),
 )
 def test_functions_take_events_of_their_third_party_and_of_shared_sources(
     shared, third_party, source, takers
 ):
-    found, sent = (
-        subscribers({A: [PAID], OTHERS: [PAID]}, *shared),
-        event(thirdpartyid=third_party, source=source),
-    )
-
+    found = subscribers({A: [PAID], OTHERS: [PAID]}, *shared)
+    sent = event(thirdpartyid=third_party, source=source)
     assert (found.of(sent), found.of_others(sent | {"type": "order.sent"})) == (takers, [])
     assert shared or found.of_others(sent) == [one for one in (A, OTHERS) if one not in takers]
 
@@ -112,7 +102,6 @@ def test_functions_take_events_of_their_third_party_and_of_shared_sources(
 def test_functions_take_an_event_once_each_and_changes_of_one_leave_the_others():
     found = subscribers({B: [PAID, {"source": "shop"}], A: [{"type": "order.p*"}]})
     assert found.of(event()) == [A, B]
-
     for _ in range(2):
         found.put(B, Said('[{"type": "order.sent"}]'))
     assert (found.of(event()), found.of(event(type="order.sent"))) == ([A], [B])
@@ -131,7 +120,6 @@ def test_events_are_taken_once_the_cluster_has_told_of_its_functions_and_its_cha
         with pytest.raises(DependencyUnavailable):
             watcher.require()
         watcher.start()
-
         changes.put((B, Said(json.dumps([PAID]))))
         wait_for(lambda: found.of(event()) == [A, B])
         watcher.require()
@@ -146,7 +134,6 @@ def test_a_plan_lists_other_subscribers_and_those_of_the_answers():
         C: link('[{"type": "invoice.*"}, {"source": "shop"}]', ""),
         OTHERS: link('[{"type": "order.paid"}]', ""),
     }
-
     answers = ["its answer invoice.made starts acme/c", "its answer paper.out starts no function"]
     assert chains.told(A, links) == ["order.paid also starts acme/b", *answers]
     assert link("spoilt", "") == link("", "[]") == link('[{"filters": [1]}]', "") == Link()
@@ -155,9 +142,7 @@ def test_a_plan_lists_other_subscribers_and_those_of_the_answers():
 def test_functions_before_and_after_a_function_are_found_by_event_type():
     links = {A: Link((), ("order.paid",)), B: Link(("order.*", "refund"), ("invoice.made", "audit"))}
     links |= {C: Link(("invoice.made",)), OTHERS: Link(("invoice.made",), ("refund",))}
-
     before, after = chains.around(B, links)
-
     assert before == [Way("order.*", (A,)), Way("refund", ())]
     assert after == [Way("invoice.made", (C,)), Way("audit", ())]
     assert chains.around(FunctionId("acme", "quiet"), links) == ([], [])
@@ -166,14 +151,11 @@ def test_functions_before_and_after_a_function_are_found_by_event_type():
 CHAIN = {B: Link(("b",), ("c",)), C: Link(("c",), ("a.x",))}
 
 
-@pytest.mark.parametrize(
-    ("links", "circle"),
-    [
-        (CHAIN | {A: Link(("a",), ("b",))}, None),
-        (CHAIN | {A: Link(("a*",), ("b",))}, "acme/a → acme/b → acme/c → acme/a"),
-        (CHAIN | {A: Link(("a*",), ("b",)), C: Link(("c",), ("a.x",), may_circle=True)}, None),
-        ({A: Link(("retry",), ("retry",))}, "acme/a → acme/a"),
-    ],
+@cases(
+    (CHAIN | {A: Link(("a",), ("b",))}, None),
+    (CHAIN | {A: Link(("a*",), ("b",))}, "acme/a → acme/b → acme/c → acme/a"),
+    (CHAIN | {A: Link(("a*",), ("b",)), C: Link(("c",), ("a.x",), may_circle=True)}, None),
+    ({A: Link(("retry",), ("retry",))}, "acme/a → acme/a"),
 )
 def test_a_circle_is_refused_with_its_functions_unless_one_allows_it(links, circle):
     with pytest.raises(InvalidEvent, match=circle) if circle else contextlib.nullcontext():
@@ -183,9 +165,7 @@ def test_a_circle_is_refused_with_its_functions_unless_one_allows_it(links, circ
 def test_functions_are_compared_once_each_for_a_circle(monkeypatch):
     monkeypatch.setattr(chains, "_meet", compare := Mock(wraps=chains._meet))
     many = {FunctionId("acme", f"f{number}"): Link(("y",), ("z",)) for number in range(50)}
-
     chains.refuse_circle(A, {**many, A: Link(("w",), ("x",))})
-
     assert compare.call_count == 51
 
 
@@ -200,6 +180,5 @@ def test_a_circle_is_found_in_random_subscriptions(drawn):
     for _ in strict:
         reached = {g for f in reached for g in strict if set(strict[f].answers) & set(strict[g].takes)}
         found |= A in reached
-
     with pytest.raises(InvalidEvent) if found else contextlib.nullcontext():
         chains.refuse_circle(A, links)

@@ -28,6 +28,7 @@ from automation.events.http_binding import STRUCTURED
 from automation.events.parser import parse
 from components.function import FunctionArgs
 from components.manifests.function import start_trigger
+from tests.automation.tables import cases
 from tests.automation.worlds import NOW
 from tests.tinyserver import Answer, TinyServer
 
@@ -48,22 +49,17 @@ def urls(attributes, routes=ROUTES):
     return [destination.url for destination in routes.of(attributes)]
 
 
-@pytest.mark.parametrize(
-    ("sent", "content_type"),
-    [
-        pytest.param(message("text/csv"), "text/csv", id="property"),
-        pytest.param(message(None, {"Content-Type": "text/csv"}), "text/csv", id="header"),
-        pytest.param(message(None, {"cloudEvents:datacontenttype": "text/csv"}), "text/csv", id="attribute"),
-        pytest.param(message("text/plain", {"content-type": "a/json"}), "a/json", id="both"),
-        pytest.param(message("a/b\r\nx: y"), "a/b%0D%0Ax: y", id="more than a header"),
-        pytest.param(message(), None, id="none"),
-    ],
+@cases(
+    property=(message("text/csv"), "text/csv"),
+    header=(message(None, {"Content-Type": "text/csv"}), "text/csv"),
+    attribute=(message(None, {"cloudEvents:datacontenttype": "text/csv"}), "text/csv"),
+    both=(message("text/plain", {"content-type": "a/json"}), "a/json"),
+    more_than_a_header=(message("a/b\r\nx: y"), "a/b%0D%0Ax: y"),
+    none=(message(), None),
 )
 def test_the_content_type_is_read_from_property_or_header(sent, content_type):
-    assert (request(sent).get("content-type"), request(sent).get("ce-datacontenttype")) == (
-        content_type,
-        None,
-    )
+    assert request(sent).get("content-type") == content_type
+    assert request(sent).get("ce-datacontenttype") is None
 
 
 def test_attributes_are_read_from_a_structured_body_and_those_of_an_answer_are_decoded():
@@ -75,31 +71,24 @@ def test_attributes_are_read_from_a_structured_body_and_those_of_an_answer_are_d
 
 
 async def test_an_event_is_published_with_its_type_as_key_or_is_to_be_sent_again():
-    link, event = (
-        AsyncMock(**{"publish.side_effect": [None, OSError("reset")]}),
-        receive(EVENT.items(), b"{}"),
-    )
-
+    link = AsyncMock(**{"publish.side_effect": [None, OSError("reset")]})
+    event = receive(EVENT.items(), b"{}")
     await Ingress(link, "events").take(event)
     sent, *place = link.publish.await_args.args
     assert (sent.body, place, link.drop.await_count) == (b"{}", ["events", "order.paid"], 0)
-
     with pytest.raises(DependencyUnavailable, match="send it again"):
         await Ingress(link, "events").take(event)
     assert link.drop.await_count == 1, "the next event gets a new connection"
 
 
-@pytest.mark.parametrize(
-    ("event", "places"),
-    [
-        (START | {"type": BUILD}, [OWN, FOREIGN]),
-        (START | {"type": "order.paid"}, [FOREIGN]),
-        (START | {"type": "parser.start"}, [FOREIGN]),
-        (START | {"source": "acme"}, [OWN]),
-        (START | {"source": "network.notifi."}, [OWN]),
-        (START | {"subject": ""}, [OWN]),
-        ({}, [OWN]),
-    ],
+@cases(
+    (START | {"type": BUILD}, [OWN, FOREIGN]),
+    (START | {"type": "order.paid"}, [FOREIGN]),
+    (START | {"type": "parser.start"}, [FOREIGN]),
+    (START | {"source": "acme"}, [OWN]),
+    (START | {"source": "network.notifi."}, [OWN]),
+    (START | {"subject": ""}, [OWN]),
+    ({}, [OWN]),
 )
 def test_events_go_to_the_paths_of_the_service(event, places):
     assert (urls(event), urls({"type": "any"}, replace(ROUTES, service_types=frozenset()))) == (places, [OWN])
@@ -112,9 +101,7 @@ def test_a_call_goes_to_the_function_of_the_matching_trigger_whose_name_cannot_c
     )["spec"]
     sent = {"id": "1", "source": "ci", "type": "io.knative.lambda.invoke.async", "subject": "acme/greeter"}
     call = start(parse(sent, {"payload": 1}, correlation_id="c", traceparent=None))
-
     event = attributes(published(receive([("content-type", call.content_type)], call.body), NOW))
-
     assert event.items() >= trigger["filter"]["attributes"].items() == START.items()
     assert urls(event) == [OWN, f"http://{trigger['subscriber']['ref']['name']}.ns.test"]
     assert re.fullmatch(
@@ -122,18 +109,15 @@ def test_a_call_goes_to_the_function_of_the_matching_trigger_whose_name_cannot_c
     )
 
 
-@pytest.mark.parametrize(
-    ("statuses", "header", "retries", "reason"),
-    [
-        ([503, 404, 202], "ce-a", 2, None),
-        ([503] * 3, "ce-a", 2, "retry_exhausted"),
-        ([422], "ce-a", 0, "rejected"),
-        # HTTP cannot carry these. Without a letter ten of them would stop the queue.
-        *[([], name, 0, "rejected") for name in ("ce-größe", "cloudEvents:shop:order", "ce-a\nb")],
-    ],
+@cases(
+    ([503, 404, 202], "ce-a", 2, None),
+    ([503] * 3, "ce-a", 2, "retry_exhausted"),
+    ([422], "ce-a", 0, "rejected"),
+    # HTTP cannot carry these. Without a letter ten of them would stop the queue.
+    *[([], name, 0, "rejected") for name in ("ce-größe", "cloudEvents:shop:order", "ce-a\nb")],
 )
 async def test_an_event_is_delivered_again_or_becomes_a_dead_letter(
-    monkeypatch, statuses, header, retries, reason
+    statuses, header, retries, reason, monkeypatch
 ):
     letters, counts, acknowledged = AsyncMock(), Mock(), asyncio.Event()
     event = Mock(
@@ -147,7 +131,6 @@ async def test_an_event_is_delivered_again_or_becomes_a_dead_letter(
     rabbit.consume.side_effect = lambda take: asyncio.create_task(take(event))
     monkeypatch.setattr(consumer, "connect", rabbit)
     monkeypatch.setattr(consumer, "open_channel", rabbit)
-
     with TinyServer() as receiver:
         receiver.answers = [Answer(status) for status in statuses]
         routes = Routes(service_url=receiver.url)
@@ -158,7 +141,6 @@ async def test_an_event_is_delivered_again_or_becomes_a_dead_letter(
         await asyncio.wait_for(acknowledged.wait(), 20)
         taking.end()
         await running
-
     assert [call.args[:2] for call in counts.count_delivery.call_args_list] == [
         (SERVICE, DEAD if reason else DELIVERED)
     ]

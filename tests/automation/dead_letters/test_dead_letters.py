@@ -19,6 +19,7 @@ from automation.dead_letters.replays import DeadLetterManager, Rules
 from automation.dead_letters.views import CAUSES
 from automation.errors import InvalidEvent
 from automation.events.http_binding import STRUCTURED
+from tests.automation.tables import cases
 from tests.automation.worlds import NOW, at
 
 EVENT = {"specversion": "1.0", "id": "e-1", "source": "network.notifi.acme", "type": "order.created"}
@@ -54,7 +55,6 @@ def replayed(letter):
 )
 def test_letters_keep_any_body_and_content_type_under_a_valid_routing_key(body, content_type, type):
     found = kept(binary(body, {"content-type": content_type}, type=type))
-
     assert (found.body, found.headers.get("content-type", "")) == (body, content_type)
     assert found.content_type in {content_type, None}
     assert (found.routing_key[:4], len(found.routing_key.encode()) <= 255) == ("dlq.", True)
@@ -74,107 +74,77 @@ def test_what_is_no_event_or_too_long_for_rabbitmq_is_refused_with_the_reason():
         assert said in refused.value.details[0]
 
 
-@pytest.mark.parametrize(
-    ("type", "key"),
-    [
-        ("network.notifi.lambda.build.start", "dlq.build.start"),
-        ("io.knative.lambda.command.build.retry", "dlq.command.build.retry"),
-        ("com.example.other", "dlq.com.example.other"),
-    ],
+@cases(
+    ("network.notifi.lambda.build.start", "dlq.build.start"),
+    ("io.knative.lambda.command.build.retry", "dlq.command.build.retry"),
+    ("com.example.other", "dlq.com.example.other"),
 )
 def test_the_routing_key_is_the_type_without_our_prefixes(type, key):
     found = kept(binary(type=type))
-
     assert (found.routing_key, found.headers["x-original-routing-key"]) == (key, type)
 
 
-@pytest.mark.parametrize("subject", ["caf%C3%A9%20au%20lait", "café au lait".encode().decode("latin-1")])
+@cases("caf%C3%A9%20au%20lait", "café au lait".encode().decode("latin-1"))
 def test_attributes_and_traces_are_kept_decoded_and_no_other_headers(subject):
-    others = {
-        "traceparent": "00-1-2-3",
-        "tracestate": "a=1",
-        "authorization": "Bearer secret",
-        "user-agent": "secret",
-    }
-
+    others = {"traceparent": "00-1-2-3", "tracestate": "a=1", "authorization": "secret", "cookie": "secret"}
     found = kept(binary(b"", others, subject=subject, id="i" * 300))
-
     headers = [found.headers[f"ce-{name}"] for name in ("subject", "traceparent", "tracestate", "id")]
-    assert (headers, "secret" in str(found.headers)) == (
-        ["café au lait", "00-1-2-3", "a=1", "i" * 300],
-        False,
-    )
+    assert headers == ["café au lait", "00-1-2-3", "a=1", "i" * 300]
+    assert "secret" not in str(found.headers)
     assert found.message_id is None, "AMQP has no room for it"
 
 
 def test_the_attributes_of_a_structured_event_are_read_and_its_body_is_not_touched():
     letter = structured(body := json.dumps(EVENT | {"data": 1}, indent=3).encode())
-
     assert (letter.attributes["id"], kept(letter).body) == ("e-1", body)
     assert not [name for name in kept(letter).headers if name.startswith("ce-")]
 
 
 def test_the_age_of_a_letter_follows_from_the_time_of_its_event():
-    ages = {
-        "2026-01-31T11:59:00Z": 60,
-        "2026-02-01T00:00:00Z": 0,
-        "2026-01-31T11:59:00": None,
-        "soon": None,
-        "": None,
-    }
-
+    ages = {"2026-01-31T11:59:00Z": 60, "2026-02-01T00:00:00Z": 0}
+    ages |= dict.fromkeys(("2026-01-31T11:59:00", "soon", ""))
     assert {time: binary(time=time).age_seconds(NOW) for time in ages} == ages
 
 
-@pytest.mark.parametrize(
-    ("codes", "reason", "count"),
-    [
-        (["503", "-1", "404", "429"], "retry_exhausted", 5),
-        (["400", "413"], "rejected", 0),
-        (["x", ""], "undelivered", 0),
-    ],
+@cases(
+    (["503", "-1", "404", "429"], "retry_exhausted", 5),
+    (["400", "413"], "rejected", 0),
+    (["x", ""], "undelivered", 0),
 )
 def test_the_last_status_says_why_a_letter_is_dead(codes, reason, count):
     for headers in (kept(binary(knativeerrorcode=code)).headers for code in codes):
         assert (headers["x-death-reason"], headers["x-death-count"]) == (reason, count)
 
 
-@pytest.mark.parametrize(
-    ("headers", "reason"),
-    [
-        ({"x-death": [{"reason": "expired"}, {"reason": "rejected"}]}, "expired"),
-        ({"x-death": [{"reason": "delivery_limit"}]}, "delivery_limit"),
-        ({"x-death": [{"reason": "rejected"}]}, "undelivered"),
-        ({"x-death": [{"reason": "maxlen"}]}, "undelivered"),
-        ({"x-death": [{"reason": "expired"}], "x-death-reason": "retry_exhausted"}, "retry_exhausted"),
-        ({}, "undelivered"),
-    ],
+@cases(
+    ({"x-death": [{"reason": "expired"}, {"reason": "rejected"}]}, "expired"),
+    ({"x-death": [{"reason": "delivery_limit"}]}, "delivery_limit"),
+    ({"x-death": [{"reason": "rejected"}]}, "undelivered"),
+    ({"x-death": [{"reason": "maxlen"}]}, "undelivered"),
+    ({"x-death": [{"reason": "expired"}], "x-death-reason": "retry_exhausted"}, "retry_exhausted"),
+    ({}, "undelivered"),
 )
 def test_a_letter_without_a_stored_reason_has_that_of_rabbitmqs_last_death(headers, reason):
     assert letters.reason_of(headers) == reason
 
 
-@pytest.mark.parametrize(
-    ("status", "answer", "cause"),
-    [
-        (422, '{"error":{"code":"RUNTIME_ERROR","message":"' + "x" * 1000, "runtime_error"),
-        (422, '{"functionName": "f", "error": {"code": "RUNTIME_ERROR"}}', "runtime_error"),
-        (422, '{"error": {"code": "VALIDATION_ERROR"}}', "validation_error"),
-        (500, '{"error": {"code": "TRANSIENT_ERROR"}}', "dependency_error"),
-        (503, '{"error": {"code": "SYSTEM_ERROR"}}', "system_error"),
-        (422, '{"error": "no code at s3://code/hello/", "error_type": "not_found"}', "not_found"),
-        (429, '{"error": "100 events wait", "error_type": "rate_limit_exceeded"}', "queue_full"),
-        (422, json.dumps({"result": '{"error": {"code": "RUNTIME_ERROR"}}'}), "validation_error"),
-        (502, "EOF", "subscriber_down"),
-        (504, "late", "timeout"),
-    ],
+@cases(
+    (422, '{"error":{"code":"RUNTIME_ERROR","message":"' + "x" * 1000, "runtime_error"),
+    (422, '{"functionName": "f", "error": {"code": "RUNTIME_ERROR"}}', "runtime_error"),
+    (422, '{"error": {"code": "VALIDATION_ERROR"}}', "validation_error"),
+    (500, '{"error": {"code": "TRANSIENT_ERROR"}}', "dependency_error"),
+    (503, '{"error": {"code": "SYSTEM_ERROR"}}', "system_error"),
+    (422, '{"error": "no code at s3://code/hello/", "error_type": "not_found"}', "not_found"),
+    (429, '{"error": "100 events wait", "error_type": "rate_limit_exceeded"}', "queue_full"),
+    (422, json.dumps({"result": '{"error": {"code": "RUNTIME_ERROR"}}'}), "validation_error"),
+    (502, "EOF", "subscriber_down"),
+    (504, "late", "timeout"),
 )
 def test_a_cause_follows_from_the_error_in_the_answer(status, answer, cause):
     for letter in (binary(), structured()):
         found = described(
             letters.with_failure(letter, letters.explanations(status, "http://f", answer.encode()))
         )
-
         assert (found.cause, found.attributes["knativeerrordest"]) == (cause, "http://f")
 
 
@@ -202,17 +172,14 @@ async def test_causes_have_count_period_types_and_subjects():
     assert (invalid["count"], invalid["oldest"], invalid["newest"]) == (1, None, None)
 
 
-@pytest.mark.parametrize(
-    ("fields", "is_meant"),
-    [
-        ({}, True),
-        ({"filter": "type=order.*,third_party=acme"}, True),
-        ({"filter": "type=order"}, False),
-        ({"filter": "class=transient, id=e-1"}, True),
-        ({"maxAge": "2h"}, True),
-        ({"maxAge": "30m"}, False),
-        ({"minAge": "30m", "maxAge": "1d"}, True),
-    ],
+@cases(
+    ({}, True),
+    ({"filter": "type=order.*,third_party=acme"}, True),
+    ({"filter": "type=order"}, False),
+    ({"filter": "class=transient, id=e-1"}, True),
+    ({"maxAge": "2h"}, True),
+    ({"maxAge": "30m"}, False),
+    ({"minAge": "30m", "maxAge": "1d"}, True),
 )
 def test_letters_are_chosen_by_their_attributes_and_age(fields, is_meant):
     assert views.read(fields, count=1).matches(described(binary()), at(3600)) is is_meant
@@ -227,7 +194,6 @@ def test_a_filter_takes_any_known_cause_and_all_mistakes_of_a_request_are_told_a
         views.read(
             {"filter": "colour=red", "maxAge": "soon", "count": views.MAX_COUNT + 1, "limit": 5}, count=1
         )
-
     assert "allowed: subscriber_down" in unknown.value.details[0]
     assert [text.partition(":")[0] for text in many.value.details] == ["limit", "filter", "maxAge", "count"]
 
@@ -260,11 +226,9 @@ async def test_a_folder_keeps_letters_and_poison_until_they_are_dropped(tmp_path
     for replays in "023":
         await folder.put(kept(structured(replaycount=replays)))
     assert (await folder.depth(), await folder.poison()) == (2, 1)
-
     async with FolderSessions(settings).open(letters.DeadLetterQueue.WAITING) as session:
         (held, _), is_complete = await session.look(lambda _: Visit.HOLD)
         await session.drop(held)
-
     assert (is_complete, await folder.depth()) == (True, 1)
     with pytest.raises(letters.LettersUnavailable):
         await FolderLetters(replace(settings, folder=tmp_path / "missing")).check()
@@ -289,16 +253,12 @@ def answer(data=REFUSAL, **more):
     )
 
 
-@pytest.mark.parametrize("more", [{}, {"knativeerrordest": f"http://{SINK}", "knativeerrorcode": "503"}])
+@cases({}, {"knativeerrordest": f"http://{SINK}", "knativeerrorcode": "503"})
 def test_a_refused_event_becomes_a_permanent_letter_as_of_a_dispatcher(more):
     letter = refused_event(answer(**more), SINK)
-
     said = base64.b64encode(json.dumps(SAID, ensure_ascii=False, separators=(",", ":")).encode()).decode()
-    why = {
-        "knativeerrorcode": "422",
-        "knativeerrordest": "http://f.ns.svc.cluster.local",
-        "knativeerrordata": said,
-    }
+    why = {"knativeerrorcode": "422", "knativeerrordest": "http://f.ns.svc.cluster.local"}
+    why["knativeerrordata"] = said
     assert letter.attributes == {**REFUSED, **why, "traceparent": "00-1-2-01"}
     assert (letter.body, letter.content_type, letter.structured) == (BODY, "application/json", False)
     assert (described(letter).category, described(letter).cause) == ("permanent", "validation_error")
@@ -308,51 +268,39 @@ def test_a_refused_event_becomes_a_permanent_letter_as_of_a_dispatcher(more):
 
 
 def test_answers_that_failed_elsewhere_or_hold_no_event_are_letters_themselves_and_make_no_second_one():
-    elsewhere, cut = (
-        answer(knativeerrordest="http://alerts.test/"),
-        {"status": 422, "event": {"data_base64": ""}},
-    )
-
+    elsewhere = answer(knativeerrordest="http://alerts.test/")
+    cut = {"status": 422, "event": {"data_base64": ""}}
     for letter in (elsewhere, *map(answer, (SAID, [], "text", SAID | {"deadLetter": cut}))):
         assert refused_event(letter, SINK) is letter
-    assert (kept(elsewhere).headers["ce-deadletter"], replayed(elsewhere).headers.get("ce-deadletter")) == (
-        "true",
-        None,
-    )
+    assert kept(elsewhere).headers["ce-deadletter"] == "true"
+    assert replayed(elsewhere).headers.get("ce-deadletter") is None
 
 
 CALL = {"function": "shop/prices", "type": "order.paid", "subject": None, "run_id": "1"}
 
 
-@pytest.mark.parametrize(
-    ("letter", "function", "title"),
-    [
-        ({"call": CALL}, "shop/prices", "order.paid"),
-        ({"call": {**CALL, "subject": "order 17"}}, "shop/prices", "order 17"),
-        ({"type": "io.knative.lambda.invoke.async", "subject": "shop/prices"}, "shop/prices", "call"),
-        ({"type": "network.notifi.lambda.build.start", "subject": "a/b"}, "a/b", "build.start"),
-        ({"type": "file.stored", "subject": "photos/1.png"}, "", "photos/1.png"),
-        ({"type": None, "subject": None}, "", "an event without a type"),
-    ],
+@cases(
+    ({"call": CALL}, "shop/prices", "order.paid"),
+    ({"call": {**CALL, "subject": "order 17"}}, "shop/prices", "order 17"),
+    ({"type": "io.knative.lambda.invoke.async", "subject": "shop/prices"}, "shop/prices", "call"),
+    ({"type": "network.notifi.lambda.build.start", "subject": "a/b"}, "a/b", "build.start"),
+    ({"type": "file.stored", "subject": "photos/1.png"}, "", "photos/1.png"),
+    ({"type": None, "subject": None}, "", "an event without a type"),
 )
 def test_a_letter_is_named_as_its_sender_knows_it(letter, function, title):
     letter = {"type": "network.notifi.lambda.parser.start", "subject": "prices", **letter}
-
     assert (views.function_of(letter), views.title_of(letter)) == (function, title)
 
 
-@pytest.mark.parametrize(
-    ("letter", "data"),
-    [
-        ({"data": "plain"}, "plain"),
-        ({"data": '{"a": "é"}'}, {"a": "é"}),
-        ({"data": '{"id": "1", "data": "text"}', "content_type": STRUCTURED}, "text"),
-        ({"data": '{"id": "1", "data_base64": "WzFd"}', "content_type": STRUCTURED}, [1]),
-        ({"data": '{"id": "1"}', "content_type": STRUCTURED}, None),
-        ({"data": "[1]", "content_type": STRUCTURED}, [1]),
-        ({"data": '{"cut off', "content_type": STRUCTURED}, '{"cut off'),
-        ({"data_base64": "/w=="}, "1 byte of binary data"),
-    ],
+@cases(
+    ({"data": "plain"}, "plain"),
+    ({"data": '{"a": "é"}'}, {"a": "é"}),
+    ({"data": '{"id": "1", "data": "text"}', "content_type": STRUCTURED}, "text"),
+    ({"data": '{"id": "1", "data_base64": "WzFd"}', "content_type": STRUCTURED}, [1]),
+    ({"data": '{"id": "1"}', "content_type": STRUCTURED}, None),
+    ({"data": "[1]", "content_type": STRUCTURED}, [1]),
+    ({"data": '{"cut off', "content_type": STRUCTURED}, '{"cut off'),
+    ({"data_base64": "/w=="}, "1 byte of binary data"),
 )
 def test_data_is_what_the_handler_got(letter, data):
     assert views.data_of(letter) == data

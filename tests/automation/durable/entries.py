@@ -94,14 +94,8 @@ class Life(Journal):
 
     def __init__(self, run="r1", payload=None):
         event = {"id": run, "source": "shop", "type": "order.paid", "subject": ""}
-        about = {
-            "event": event,
-            "correlation_id": run,
-            "traceparent": "",
-            "metadata": {},
-            "by": "",
-            "name": run,
-        }
+        about = {"event": event, "correlation_id": run, "traceparent": "", "metadata": {}, "by": ""}
+        about["name"] = run
         super().__init__(run, time.time(), payload=payload, revision=1, **about)
         self.entries[0].data["function"] = ["acme", "f"]
 
@@ -131,7 +125,5 @@ class Life(Journal):
     def checkpoint_durable_execution(self, **asked):
         self.checkpoint(*asked["Updates"], token=asked["CheckpointToken"])
         told = json.dumps({"Operations": [one.wire() for one in self.told.values()]})
-        return {
-            "CheckpointToken": self.run.token,
-            "NewExecutionState": json.loads(told, object_hook=with_times),
-        }
+        state = json.loads(told, object_hook=with_times)
+        return {"CheckpointToken": self.run.token, "NewExecutionState": state}

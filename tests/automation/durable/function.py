@@ -3,8 +3,8 @@
     python -m tests.automation.durable.function PORT LOG LONG_SECONDS
 
 Its SDK finds the service by the environment. The log has a line for each step that was carried out, and for
-each callback that somebody has to answer. A call takes long after so many seconds; 0: as functions that were
-built before tell nothing of it.
+each callback that somebody has to answer. A call takes long after so many seconds; of runs whose names begin
+with `old` nothing is told, as by functions that were built before.
 """
 
 import contextlib
@@ -83,6 +83,7 @@ class Handler(BaseHTTPRequestHandler):
         try:
             # As runtimes do: a replica that stood still may make a call that others have replaced.
             is_called = platform.calls(event)
+            called = handler if "/old" in event["DurableExecutionArn"] else telling
             status, answer = (200, called(event, context)) if is_called else (400, {})
         except OSError:
             status, answer = 503, {}
@@ -109,9 +110,7 @@ class Server(ThreadingHTTPServer):
 if __name__ == "__main__":
     platform = durable_calls.Platform(os.environ["AWS_ENDPOINT_URL_LAMBDA"], "f")
     durable_calls.LONG_SECONDS = float(sys.argv[3])
-    called = (
-        DurableHandler("f.handler", handler, takes_context=True) if durable_calls.LONG_SECONDS else handler
-    )
+    telling = DurableHandler("f.handler", handler, takes_context=True)
     server = Server(("127.0.0.1", int(sys.argv[1])), Handler)
     sys.stdout.write(f"{server.server_port}\n")
     sys.stdout.flush()

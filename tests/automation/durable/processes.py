@@ -84,7 +84,7 @@ def _shut_down(connection):
 class Processes:
     """Starts replicas and the function, and puts them to the test."""
 
-    def __init__(self, folder, silent, storage="", *, is_old=False):
+    def __init__(self, folder, silent, storage=""):
         self.balancer = Balancer()
         self.gate = Balancer()
         """What is between the replicas and the object store."""
@@ -95,7 +95,7 @@ class Processes:
         self._answered = set()
         self._port = 0
         self.silent = silent
-        self._long = 0 if is_old else silent / 3
+        self._long = silent / 3
         self._running = {}
         self._errors = (folder / "errors").open("ab")
         """Whoever is cut off from a killed process says much about it."""
@@ -158,16 +158,19 @@ class Processes:
         finally:
             self.gate.ports["store"] = store
 
-    def begin(self, run, **event):
-        """Begin a run, as AWS's clients do."""
+    def begin(self, run, at="", **event):
+        """Begin a run, as AWS's clients do, at any replica or at one by its name."""
         headers = {"X-Amz-Invocation-Type": "Event", "X-Amz-Durable-Execution-Name": run}
-        answer = self._post("/2015-03-31/functions/f/invocations", {"run": run, **event}, headers)
+        url = f"http://127.0.0.1:{self.balancer.ports[at]}" if at else self.balancer.url
+        answer = self._post(f"{url}/2015-03-31/functions/f/invocations", {"run": run, **event}, headers)
         assert answer.status in (202, 409), answer.data
         return answer.status
 
     def answer(self, callback, value):
         """Answer a callback."""
-        answer = self._post(f"/2025-12-01/durable-execution-callbacks/{callback}/succeed", value)
+        answer = self._post(
+            f"{self.balancer.url}/2025-12-01/durable-execution-callbacks/{callback}/succeed", value
+        )
         assert answer.status in (200, 400), answer.data
 
     def left(self, runs):
@@ -197,8 +200,8 @@ class Processes:
         self._http.clear()
         self._errors.close()
 
-    def _post(self, path, body, headers=None):
-        return self._http.request("POST", self.balancer.url + path, body=json.dumps(body), headers=headers)
+    def _post(self, url, body, headers=None):
+        return self._http.request("POST", url, body=json.dumps(body), headers=headers)
 
     def _start(self, name, module, *arguments):
         command = [sys.executable, "-m", f"tests.automation.durable.{module}", *arguments]
@@ -211,13 +214,13 @@ class Processes:
 
 
 @contextlib.contextmanager
-def processes(folder, replicas=3, silent=SILENT_SECONDS, storage="", *, is_old=False):
+def processes(folder, replicas=3, silent=SILENT_SECONDS, storage=""):
     """Yield so many replicas over a new store, or over that at a URL.
 
-    They count as gone after so many seconds without a sign. `is_old`: the function was built before.
+    They count as gone after so many seconds without a sign.
     """
     (folder / "objects" / CONTEXTS).mkdir(parents=True)
-    running = Processes(folder, silent, storage, is_old=is_old)
+    running = Processes(folder, silent, storage)
     try:
         for number in range(replicas):
             running.start(f"replica-{number}")

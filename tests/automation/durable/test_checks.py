@@ -16,6 +16,7 @@ from automation.events.model import FunctionId
 from automation.runs.record import run_id
 from tests.automation.durable.entries import Life
 from tests.automation.durable.shop import SHIP, Shop, newer
+from tests.automation.tables import cases
 
 CONTINUES, BREAKS, SKIPS = Kind.CONTINUES, Kind.BREAKS, Kind.SKIPS
 NEWEST, SHIPS = "r2-lambda-acme-f", (CONTINUES, 'step "ship"')
@@ -111,7 +112,6 @@ VERDICTS = {
 def test_the_verdict_tells_how_the_run_ends_and_no_step_is_carried_out(first, other, verdict):
     life = Life().call_code(first)
     ran.clear()
-
     assert (life.judged(other), ran) == (verdict, [])
     assert life.end(other) == ("SUCCEEDED" if verdict[0] in (CONTINUES, SKIPS) else "FAILED")
 
@@ -119,19 +119,15 @@ def test_the_verdict_tells_how_the_run_ends_and_no_step_is_carried_out(first, ot
 def test_branches_that_have_not_begun_are_not_begun():
     life = Life().call_code(parallel(3))
     ran.clear()
-
     kind, following = life.judged(parallel(3, at_once=3))
-
     assert (kind, following[:25], ran) == (CONTINUES, 'context "parallel-branch-', [])
     assert life.end(parallel(3, at_once=3)) == "SUCCEEDED"
 
 
 def test_a_run_that_has_done_nothing_yet_goes_on_with_any_code_and_replays_are_silent(caplog):
     say = logging.getLogger("shop").error
-
     verdict = Life().judged(lambda event, context: (say("outside of steps"), ORDER(event, context)))
     say("later")
-
     assert (verdict, caplog.messages) == ((CONTINUES, 'step "charge"'), ["later"])
 
 
@@ -143,26 +139,21 @@ def test_steps_without_names_that_change_places_get_each_others_results_and_are_
         ]
 
     life = Life().call_code(unnamed(1, 2))
-
     assert (life.judged(unnamed(2, 1)).kind, checks.mixed_up(life.run)) == (CONTINUES, True)
     assert (life.end(unnamed(2, 1)), life.run.result) == ("SUCCEEDED", "[1, 2, null]")
     assert not checks.mixed_up(Life().call_code(ORDER).run)
 
 
-@pytest.mark.parametrize(
-    ("what", "expected", "got", "told"),
-    [
-        ("name", "charge", "pay", 'step "charge" is step "pay" now'),
-        ("name", "charge", "undefined", 'step "charge" is a step without a name now'),
-        ("type", "STEP", "WAIT", 'step "charge" is a wait now'),
-    ],
+@cases(
+    ("name", "charge", "pay", 'step "charge" is step "pay" now'),
+    ("name", "charge", "undefined", 'step "charge" is a step without a name now'),
+    ("type", "STEP", "WAIT", 'step "charge" is a wait now'),
 )
 def test_the_sdk_for_javascript_tells_the_same_in_other_words(what, expected, got, told):
     run = Life().call_code(ORDER).run
     run.operations["c4ca4238a0b92382"] = list(run.operations.values())[1]  # what that SDK makes of "1"
     message = f'Operation {what} mismatch for step "1". Expected {what} "{expected}", but got "{got}". This'
     error = {"ErrorType": "NonDeterministicExecutionError", "ErrorMessage": message}
-
     assert checks.judge(run, [{"status": "FAILED", "error": error, "next": []}] * 3) == (BREAKS, told)
 
 
@@ -181,9 +172,7 @@ def told(report):
 
 async def test_runs_with_the_same_steps_are_checked_by_a_sample_and_not_carried_out(shop):
     shop.begin(**{f"b{number}": {"price": number} for number in range(6)})
-
     report = await shop.checks.check(SHIP)
-
     assert [report[name] for name in ("revision", "count", "replayed", "moved")] == [2, 7, 5, 0]
     assert (told(report), [name for name, _ in shop.calls]) == ([(*SHIPS, 7, [1])], [NEWEST])
     assert {one.revision for one in shop.functions.open_runs.of(SHIP)} == {shop.on("a1")} == {1}
@@ -192,9 +181,7 @@ async def test_runs_with_the_same_steps_are_checked_by_a_sample_and_not_carried_
 async def test_runs_that_can_continue_move_to_the_code_and_time_limit_of_the_newest_revision(shop):
     shop.begin(a2={})
     fails = ("fails later", "KeyError: 'price'", 1, [1])
-
     report = await shop.checks.move(SHIP, "ada")
-
     assert (report["moved"], told(report)) == (1, [(*SHIPS, 1, [1]), fails])
     assert [(one.revision, one.run) for one in shop.functions.open_runs.of(SHIP)] == [(1, "a2"), (2, "a1")]
     assert told(await shop.checks.check(SHIP)) == [fails]
@@ -210,7 +197,6 @@ async def test_runs_that_can_continue_move_to_the_code_and_time_limit_of_the_new
 async def test_a_run_that_changes_during_the_check_is_not_moved(shop):
     replay = shop.code[NEWEST]
     shop.code[NEWEST] = lambda *given: (shop.executions.stop("a1"), replay(*given))[1]
-
     assert (await shop.checks.move(SHIP, "ada"))["moved"] == 0
 
 
@@ -221,11 +207,9 @@ async def test_runs_that_cannot_be_checked_say_why(shop, monkeypatch):
     ]:
         shop.code[NEWEST] = lambda *given, answer=answer: answer
         assert told(await shop.checks.check(SHIP)) == [("not checked", why, 1, [1])]
-
     with monkeypatch.context() as patch:
         patch.setattr(checks, "SECONDS", 0)
         assert told(await shop.checks.check(SHIP)) == [("not checked", "there was no time left", 1, [])]
-
     shop.configuration = PLAIN
     assert told(await shop.checks.check(SHIP)) == [
         ("not checked", "the newest revision is not durable", 1, [1])
@@ -236,14 +220,12 @@ async def test_runs_that_cannot_be_checked_say_why(shop, monkeypatch):
 async def test_requests_are_no_longer_than_functions_take(shop, monkeypatch):
     monkeypatch.setattr(checks, "MAX_BYTES", 50_000)
     shop.begin(b={"price": "5" * 20_000}, c={"price": "5" * 3000}, d={"price": "5" * 3000})
-
     too_long = ("not checked", "what it has recorded is too long for a replay", 1, [1])
     assert told(await shop.checks.check(SHIP)) == [(*SHIPS, 3, [1]), too_long]
 
 
 async def test_a_check_needs_a_ready_revision(shop):
     shop.revision = ""
-
     with pytest.raises(FunctionUnknown):
         await shop.checks.check(FunctionId("acme", "nope"))
     with pytest.raises(FunctionNotReady, match="not ready yet; ask again"):

@@ -16,6 +16,7 @@ from automation.outbox.sinks import EventRefused
 from automation.runs.list import Query
 from tests.automation.durable.handlers import Client, until, waiting_callbacks
 from tests.automation.durable.shop import SHIP, Shop
+from tests.automation.tables import cases
 
 AWAY = DependencyUnavailable("the storage is away")
 
@@ -33,10 +34,8 @@ def shop():
 
 
 def begin(shop, payload=None, id="e1"):
-    meta, text = (
-        EventMeta(id=id, source="shop", type="order", correlation_id="c"),
-        json.dumps(payload).encode(),
-    )
+    meta = EventMeta(id=id, source="shop", type="order", correlation_id="c")
+    text = json.dumps(payload).encode()
     ids = {"invocation_id": id, "correlation_id": "c"}
     call = Invocation(meta=meta, function=SHIP, waits=False, payload=JsonText(text), **ids)
     return shop.functions.begin(call, shop.find(SHIP))
@@ -53,7 +52,6 @@ def ended(shop, run):
 
 def test_a_run_begins_with_its_event_and_its_result_is_emitted_and_listed_for_its_time(shop):
     run = ended(shop, begin(shop, {"größe": 1}))
-
     ((told,), (listed,)) = shop.broker.sent, shop.store.page(Query()).runs
     assert (told["causationid"], told["data"]["result"]["body"]) == ("e1", {"größe": 1})
     assert (listed.id, listed.state, shop.functions.open_runs.of(SHIP)) == (run.id, "succeeded", [])
@@ -64,13 +62,11 @@ def test_a_run_begins_with_its_event_and_its_result_is_emitted_and_listed_for_it
     ]
 
 
-@pytest.mark.parametrize(("result", "body"), [("<done/>", "<done/>"), ("[]", [])])
-def test_a_result_without_events_is_emitted_unchanged(shop, result, body):
+@cases(("<done/>", "<done/>"), ("[]", []))
+def test_a_result_without_events_is_emitted_unchanged(result, body, shop):
     """A handler may serialize it in its own way."""
     shop.code["r2-lambda-acme-f"] = lambda *given: {"Status": "SUCCEEDED", "Result": result}
-
     ended(shop, begin(shop))
-
     assert [(told["data"]["result"]["body"], "holdsevents" in told) for told in shop.broker.sent] == [
         (body, False)
     ]
@@ -78,7 +74,6 @@ def test_a_result_without_events_is_emitted_unchanged(shop, result, body):
 
 def test_a_run_has_ended_though_the_broker_refuses_its_result(shop):
     shop.broker.error = EventRefused("too large")
-
     assert ended(shop, begin(shop, 1)).status == "SUCCEEDED"
 
 
@@ -93,9 +88,7 @@ def test_a_function_deployed_after_its_deletion_has_none_of_the_old_runs(shop):
     """Its old runs are stopped, and their names are free."""
     asked(shop, first := begin(shop))
     assert [one.run for one in shop.functions.open_runs.of(SHIP)] == [first.id]
-
     shop.functions.stop_all(SHIP)
-
     stopped, second = ended(shop, first), ended(shop, begin(shop, "other data"))
     assert (stopped.status, stopped.error["ErrorType"]) == ("STOPPED", "FunctionDeleted")
     assert (second.result, begin(shop, "other data").id == second.id != first.id) == ('"other data"', True)
@@ -112,47 +105,38 @@ def runs(shop):
 
 async def test_a_callback_is_answered_with_any_text_or_with_an_error_in_json(shop, runs):
     one, other = begin(shop), begin(shop, id="e2")
-
     await runs.answer(asked(shop, one), "succeed", b"any text")
     with pytest.raises(Refused, match="The error is no JSON"):
         await runs.answer(asked(shop, other), "fail", b"no")
     await runs.answer(asked(shop, other), "fail", b'{"ErrorMessage": "no"}')
-
     assert (ended(shop, one).result, ended(shop, other).error["ErrorMessage"]) == ('"any text"', "no")
 
 
 async def test_a_list_of_runs_has_those_that_can_be_read(shop, runs):
     run, get = ended(shop, begin(shop, 1)), shop.objects.get
     shop.objects.get = lambda key: get(key) if run.id in key else Mock(side_effect=AWAY)()
-
     assert await runs.standings([run.id, "unread"]) == {run.id: {}, "unread": {}}
 
 
-@pytest.mark.parametrize("why", ["", "it lets several writers be first"])
-def test_numbers_tell_of_storage_that_new_functions_are_refused_on(shop, why):
+@cases("", "it lets several writers be first")
+def test_numbers_tell_of_storage_that_new_functions_are_refused_on(why, shop):
     runs = DurableRuns(shop.executions, shop.functions, 1, lambda: why)
     runs.round()
-
     assert runs.numbers().is_storage_unsafe == bool(why)
     runs.close(0)
 
 
-@pytest.mark.parametrize(
-    ("patience", "ends", "tries"),
-    [
-        pytest.param(60, False, 4, id="it comes back in time"),
-        pytest.param(0, False, 1, id="it stays away"),
-        pytest.param(60, True, 1, id="the replica ends, and others may reach it"),
-    ],
+@cases(
+    it_comes_back_in_time=(60, False, 4),
+    it_stays_away=(0, False, 1),
+    the_replica_ends_and_others_may_reach_it=(60, True, 1),
 )
-async def test_a_checkpoint_waits_for_storage_that_is_away(shop, runs, monkeypatch, patience, ends, tries):
+async def test_a_checkpoint_waits_for_storage_that_is_away(patience, ends, tries, shop, runs, monkeypatch):
     """Without an answer the SDK gives up, and the step that has ended would be carried out again."""
     monkeypatch.setattr(requests, "STORAGE_SECONDS", patience)
     monkeypatch.setattr(requests, "STORAGE_PAUSE", 0)
     tried = Mock(side_effect=[AWAY] * 3 + ["recorded"])
     shop.executions.checkpoint = lambda *request: (ends and runs.close(0), tried())[1]
-
     with pytest.raises(DependencyUnavailable) if tries == 1 else contextlib.nullcontext():
         assert await runs.checkpoint("r1", "t", []) == "recorded"
-
     assert tried.call_count == tries

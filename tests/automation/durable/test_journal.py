@@ -2,6 +2,7 @@
 
 import json
 import time
+from types import SimpleNamespace
 
 import pytest
 
@@ -13,6 +14,7 @@ from automation.events.model import FunctionId
 from tests.automation.durable import entries
 from tests.automation.durable.buckets import Bucket
 from tests.automation.durable.handlers import until
+from tests.automation.tables import cases
 
 
 @pytest.fixture
@@ -49,7 +51,6 @@ def reads(bucket):
 
 def test_a_number_belongs_to_one_entry(journal, bucket):
     first, second = (entries.Journal(now=now).entries[0] for now in (1.0, 2.0))
-
     assert [journal.append("r1", 0, entry) for entry in (first, second, first)] == [True, False, True]
     bucket.create = lambda key, body: False
     with pytest.raises(DependencyUnavailable, match="neither takes"):
@@ -58,7 +59,6 @@ def test_a_number_belongs_to_one_entry(journal, bucket):
 
 def test_a_journal_without_new_entries_takes_one_request(journal, bucket):
     run, read = keep(journal, steps(5)), reads(bucket)
-
     assert (journal.refresh(run) is run, run.entries, len(read)) == (True, 7, 1)
 
 
@@ -67,10 +67,8 @@ def test_entries_are_added_once_though_the_storage_fails_while_they_are_read(jou
     made = steps(0).call("c2").call("c3")
     run, whole = keep(journal, made, 2), keep(journal, made)
     bucket.before = lambda name, key, *_: setattr(bucket, "is_away", key.endswith("3"))
-
     with pytest.raises(DependencyUnavailable):
         journal.refresh(run)
-
     assert Journal(Bucket(bucket)).refresh(run).snapshot() == whole.snapshot()
 
 
@@ -79,7 +77,6 @@ def test_a_snapshot_spares_a_replica_that_was_away_most_entries(journal, bucket)
     stale = keep(journal, made, 2)
     journal.keep_snapshot(keep(journal, made, 553))
     keep(journal, made)
-
     for find in (lambda: journal.read("r1"), lambda: journal.refresh(stale)):
         read, found = reads(bucket), find()
         assert (len(found.operations), found.entries, len(read) < 300) == (601, 602, True)
@@ -90,31 +87,24 @@ def test_a_run_that_is_being_deleted_is_ended_or_not_there(journal, bucket):
     journal.keep_snapshot(keep(journal, steps(3).add(STOPPED_BY)))
     found, delete = [], bucket.delete
     bucket.delete = lambda key: (delete(key), found.append(Journal(bucket).read("r1")))
-
     journal.delete("r1")
-
     assert (bucket.objects, {run.status for run in found if run} <= {"STOPPED"}) == ({}, True)
 
 
-@pytest.mark.parametrize(
-    "change",
-    [
-        pytest.param(lambda data: data.pop("_unreached"), id="a field less"),
-        pytest.param(lambda data: data["operations"][0].update(new=1), id="a newer operation"),
-        pytest.param(lambda data: data.update(call={"new": 1}), id="a newer call"),
-    ],
+@cases(
+    a_field_less=lambda data: data.pop("_unreached"),
+    a_newer_operation=lambda data: data["operations"][0].update(new=1),
+    a_newer_call=lambda data: data.update(call={"new": 1}),
 )
-def test_a_snapshot_of_another_version_does_not_count(journal, bucket, change):
+def test_a_snapshot_of_another_version_does_not_count(change, journal, bucket):
     journal.keep_snapshot(run := keep(journal, steps(3)))
     change(data := json.loads(bucket.objects[f"{JOURNALS}r1/snapshot"]))
     bucket.objects[f"{JOURNALS}r1/snapshot"] = json.dumps(data).encode()
-
     assert journal.read("r1").snapshot() == run.snapshot()
 
 
 def test_the_snapshot_of_an_earlier_run_with_this_name_does_not_count(journal):
     journal.keep_snapshot(steps(3).run)
-
     assert list(keep(journal, steps(0, secret="another")).operations) == ["r1"]
 
 
@@ -122,7 +112,6 @@ def test_dues_come_in_the_order_of_their_moments(journal):
     dues = [Due(moment, f"r{moment}", "a") for moment in (5, 3_599_999, 3_600_000, 9_000_000)]
     for due in reversed(dues):
         journal.put_due(due)
-
     assert (list(journal.due(3600.0)), list(journal.due(9000.0, since=3600.0))) == (dues[:3], dues[2:])
     journal.delete_due(dues[1])
     assert [journal.has_due(due) for due in dues] == [True, False, True, True]
@@ -138,7 +127,6 @@ def test_open_runs_tell_their_revisions_and_are_limited_for_each_function(bucket
         (longer, 3, "c"),
     ]:
         runs.add(whose, OpenRun(revision, run))
-
     assert (runs.revisions(function), runs.revisions(FunctionId("acme", "new"))) == ({2, 10}, set())
     runs.require_room(longer)
     with pytest.raises(Saturated, match="acme/order has 3 runs that have not ended"):
@@ -149,65 +137,68 @@ def test_open_runs_tell_their_revisions_and_are_limited_for_each_function(bucket
 
 @pytest.fixture
 def replica(bucket, monkeypatch):
-    """Return replicas over one bucket; they count as gone after 0.6 s without a sign."""
-    monkeypatch.setattr(journals, "RENEW_SECONDS", 0.05)
-    monkeypatch.setattr(journals, "SILENT_SECONDS", 0.6)
+    """Return replicas over one bucket, for which the time passes by which the test moves `replica.now`."""
+    monkeypatch.setattr(journals, "RENEW_SECONDS", 0.005)
+    monkeypatch.setattr(journals, "time", SimpleNamespace(monotonic=lambda: replica.now))
     made = []
 
     def replica(*calls, is_busy=False, ahead=0.0):
         made.append(Replicas(Journal(bucket), lambda: is_busy, lambda: time.time() + ahead, *calls))
         return made[-1]
 
+    replica.now = 100.0
     yield replica
     for each in made:
         each.close()
 
 
-def test_a_replica_lives_before_it_notes_anything(replica, monkeypatch):
+def test_a_replica_lives_before_it_notes_anything(replica):
     """After a silence it goes on under another id: others may have deleted what it had noted."""
-    for name in ("SILENT_SECONDS", "RENEW_SECONDS"):
-        monkeypatch.setattr(journals, name, 5)
     calls = set()
     one, other = replica(lambda: calls), replica()
     first = one.sign()
     assert other.lives(first)
-
+    replica.now += 16
     second = one.sign()
-
     assert (one.lives(first), one.lives(second), other.lives(second)) == (False, True, True)
     assert (one.is_own(first), one.is_own(second), other.is_own(second)) == (True, True, False)
     calls.add(second)
+    replica.now += 16
     one.sign()
     assert [replica().lives(id) for id in (first, second)] == [False, True], "an id with calls keeps its sign"
 
 
-def test_a_replica_lives_while_it_is_busy_whatever_its_clock_says_and_an_id_while_it_has_calls(replica):
+def test_a_replica_lives_while_it_is_busy_whatever_its_clock_says_and_an_id_while_it_has_calls(
+    replica, journal
+):
     """A sign that took too long has the replica go on under another id, beside its calls."""
     calls, watcher = set(), replica(is_busy=True)
     calling = replica(lambda: calls)
     calls.add(first := calling.sign())
-    until(lambda: calling.sign() != first)
+    replica.now += 16
+    assert calling.sign() != first
     living = [first, *(replica(is_busy=True, ahead=ahead).sign() for ahead in (-1000, 0, 1000))]
-
-    for _ in range(2):  # each takes as long as a replica may be silent
-        silent = replica(ahead=1000).sign()
-        assert watcher.lives(silent)
-        while watcher.lives(silent):
-            assert all(map(watcher.lives, living))
-            time.sleep(0.02)
-
+    silent = replica(ahead=1000).sign()
+    for is_heard in (True, True, False):
+        assert [watcher.lives(one) for one in (silent, *living)] == [is_heard, *[True] * 4]
+        replica.now += 8
+        for one in living * 2:  # the second sign has begun at the new time
+            until(lambda one=one, last=journal.sign(one): journal.sign(one) != last)  # noqa: B008
     calls.clear()
-    until(lambda: not watcher.lives(first))
+
+    def is_gone():
+        replica.now += 16
+        return not watcher.lives(first)
+
+    until(is_gone)
 
 
 def test_nobody_is_gone_because_the_storage_was_away(replica, bucket):
     own, other = replica().sign(), replica(is_busy=True)
     assert other.lives(own)
     bucket.is_away = True
-    time.sleep(0.7)  # replicas have no clock for silence but the system's
-
+    replica.now += 16
     with pytest.raises(DependencyUnavailable):
         other.lives(own)
-
     bucket.is_away = False
     assert other.lives(own), "it could not say that it lives, either"

@@ -32,20 +32,19 @@ def test_runs_survive_the_end_of_their_function_and_of_all_replicas(tmp_path):
         assert anomalies(running, RUNS) == {}
 
 
-@pytest.mark.parametrize(
-    ("how", "is_old"), [(signal.SIGTERM, False), (signal.SIGKILL, False), (signal.SIGTERM, True)]
-)
-def test_a_step_under_way_outlasts_its_replica(tmp_path, how, is_old):
+def test_a_step_under_way_outlasts_its_replica_that_ends_or_is_killed(tmp_path):
     """A replica that ends gives its calls 6 seconds here, and one that was killed counts as gone after 3."""
-    with processes(tmp_path, 1, silent=3, is_old=is_old) as running:
-        running.begin("r1", steps=1, seconds=10, waits=False)
-        until(lambda: running.told("step"))
-        running.start("replica-1")
-        time.sleep(2)
-        running.kill("replica-0", how)
-        until(lambda: not running.left(["r1"]), 60)
-        assert running.describe("r1")["Status"] == "SUCCEEDED"
-        assert len(running.told("step")) == 1
+    runs = {"ended": "replica-0", "old": "replica-0", "killed": "replica-2"}
+    with processes(tmp_path, 3, silent=3) as running:
+        for run, replica in runs.items():
+            running.begin(run, at=replica, steps=1, seconds=10, waits=False)
+        until(lambda: len(running.told("step")) == len(runs))
+        time.sleep(2)  # the function tells of a long call after one
+        running.kill("replica-2")
+        running.kill("replica-0", signal.SIGTERM)
+        until(lambda: not running.left(list(runs)), 60)
+        assert [running.describe(run)["Status"] for run in runs] == ["SUCCEEDED"] * len(runs)
+        assert len(running.told("step")) == len(runs)
 
 
 def test_runs_survive_each_fault_over_a_real_storage(tmp_path, minio_server):

@@ -22,6 +22,7 @@ from tests.automation.durable import handlers
 from tests.automation.durable.buckets import Bucket
 from tests.automation.durable.entries import step
 from tests.automation.durable.handlers import Client, Platform, begun, until, waiting_callbacks
+from tests.automation.tables import cases
 
 SECOND = Duration.from_seconds(1)
 
@@ -31,17 +32,13 @@ def short_seconds(monkeypatch):
     """Have a second take a tenth of one, as the SDK knows no shorter waits."""
     seconds = Update.seconds
     monkeypatch.setattr(Update, "seconds", lambda *arguments: seconds(*arguments) / 10)
-    monkeypatch.setattr(orchestrator, "WATCH_SECONDS", 0.1)
+    monkeypatch.setattr(orchestrator, "WATCH_SECONDS", 0.02)
+    monkeypatch.setattr(orchestrator, "SPREAD_SECONDS", 0.0)  # replicas look after a run at the same moment
+    monkeypatch.setattr(run_state, "LONGEST_PAUSE", 0.05)
 
 
 @pytest.fixture
-def at_once(monkeypatch):
-    """Have all replicas look after a run at the same moment."""
-    monkeypatch.setattr(orchestrator, "SPREAD_SECONDS", 0.0)
-
-
-@pytest.fixture
-def impatient(monkeypatch, at_once):
+def impatient(monkeypatch):
     """Have replicas that are silent for half a second count as gone."""
     monkeypatch.setattr(journal, "RENEW_SECONDS", 0.1)
     monkeypatch.setattr(journal, "SILENT_SECONDS", 0.5)
@@ -58,7 +55,7 @@ def replica(bucket):
     """Start a replica, with a `bucket` of its own that has the objects of all."""
     with contextlib.ExitStack() as started:
 
-        def replica(platform, every=0.1, own=None):
+        def replica(platform, every=0.03, own=None):
             own = own or Bucket(bucket)
             executions = started.enter_context(handlers.replica(own, platform, every))
             executions.bucket = own
@@ -134,31 +131,21 @@ def raw_call(event, context):
     return context.invoke("g", event, config=InvokeConfig(serdes_payload=PassThroughSerDes()))
 
 
-@pytest.mark.parametrize(
-    ("handler", "payload", "status", "said"),
-    [
-        (lambda event, context: context.step(lambda _: event), "Grüße", "SUCCEEDED", "Grüße"),
-        (lambda event, context: int(event), "no", "FAILED", "invalid literal"),
-        (long, None, "SUCCEEDED", sum(range(30)) + 20 * 300),  # its operations come in pages
-        (lambda event, context: [context.invoke(name, 4) for name in ("g", "plain")], 0, "SUCCEEDED", [4, 8]),
-        (raw_call, '{"order": 1}', "SUCCEEDED", {"order": 1}),
-        (raw_call, "<order/>", "FAILED", "The payload for g is not JSON"),
-        (
-            lambda event, context: context.step(lambda _: "x" * 2**20),
-            None,
-            "FAILED",
-            "STEP payload size must",
-        ),
-    ],
+@cases(
+    (lambda event, context: context.step(lambda _: event), "Grüße", "SUCCEEDED", "Grüße"),
+    (lambda event, context: int(event), "no", "FAILED", "invalid literal"),
+    (long, None, "SUCCEEDED", sum(range(30)) + 20 * 300),  # its operations come in pages
+    (lambda event, context: [context.invoke(name, 4) for name in ("g", "plain")], 0, "SUCCEEDED", [4, 8]),
+    (raw_call, '{"order": 1}', "SUCCEEDED", {"order": 1}),
+    (raw_call, "<order/>", "FAILED", "The payload for g is not JSON"),
+    (lambda event, context: context.step(lambda _: "x" * 2**20), None, "FAILED", "STEP payload size"),
 )
-def test_a_run_ends_with_its_result_or_the_reason(replica, monkeypatch, handler, payload, status, said):
+def test_a_run_ends_with_its_result_or_the_reason(handler, payload, status, said, replica, monkeypatch):
     monkeypatch.setattr(orchestrator, "PAGE_BYTES", 1000)
     monkeypatch.setattr(orchestrator, "PAGE_ITEMS", 10)
     platform = Platform(["plain"], f=handler, g=lambda event, context: event)
     platform.functions["plain"] = lambda event: event * 2
-
     run = run_on(replica(platform), payload=payload)
-
     assert run.status == status
     assert said in run.error["ErrorMessage"] if run.error else json.loads(run.result) == said
 
@@ -167,22 +154,18 @@ def test_a_result_of_six_mebibytes_passes_and_too_many_operations_do_not(replica
     """The SDK records such a result, as its answer would be too long."""
     monkeypatch.setattr(run_state, "MOST_OPERATIONS", 20)
     executions = replica(Platform(f=lambda event, context: "x" * (6 * 2**20 - 2), long=long))
-
     assert len(run_on(executions).result) == 6 * 2**20
     assert (
         "A run has at most 20 operations" in run_on(executions, "r2", function="long").error["ErrorMessage"]
     )
 
 
-@pytest.mark.parametrize(
-    ("answer", "result"),
-    [
-        (("succeed", "yes", None), "yes"),
-        (("fail", None, {"ErrorType": "No", "ErrorMessage": "no"}), "no"),
-        (("heartbeat", None, None), "Callback timed out"),
-    ],
+@cases(
+    (("succeed", "yes", None), "yes"),
+    (("fail", None, {"ErrorType": "No", "ErrorMessage": "no"}), "no"),
+    (("heartbeat", None, None), "Callback timed out"),
 )
-def test_a_callback_ends_by_its_answer_or_by_silence(replica, answer, result):
+def test_a_callback_ends_by_its_answer_or_by_silence(answer, result, replica):
     def handler(event, context):
         try:
             return context.create_callback(config=CallbackConfig(heartbeat_timeout=Duration(6))).result()
@@ -193,9 +176,7 @@ def test_a_callback_ends_by_its_answer_or_by_silence(replica, answer, result):
     (callback,) = until(lambda: executions.read("r1", waiting_callbacks))
     with pytest.raises(Refused, match="Invalid callback id"):
         executions.answer(run_state.callback_id("r2", callback.id, "s"), *answer)
-
     executions.answer(callback.callback_id, *answer)
-
     assert result in executions.wait("r1", 60).result
     with pytest.raises(Refused) as late:
         executions.answer(callback.callback_id, *answer)
@@ -208,17 +189,15 @@ def test_a_run_begins_once_for_repeated_events_and_leaves_no_signs_of_its_replic
         assert [each.begin("r1", begun(payload=1)).id for each in (one, other, one)] == ["r1"] * 3
         with pytest.raises(Refused) as refused:
             other.begin("r1", begun(payload=2))
-
         assert (other.wait("r1", 60).result, refused.value.status, platform.calls) == ("2", 409, ["r1"] * 2)
         until(lambda: [key.endswith("r1.") for key in bucket.keys(DUE)] == [True])
     assert not list(bucket.keys("durable/replicas/"))
 
 
-def test_replicas_that_look_after_a_run_at_once_call_it_once(replica, bucket, at_once):
+def test_replicas_that_look_after_a_run_at_once_call_it_once(replica, bucket):
     platform, runs = Platform(f=lambda event, context: event), {f"r{number}": number for number in range(40)}
     for run, number in runs.items():
         left_behind(bucket, run, -0.5, payload=number)
-
     for each in (replica(platform), replica(platform)):
         assert {run: int(each.wait(run, 60).result) for run in runs} == runs
     assert sorted(platform.calls) == sorted(runs)
@@ -244,65 +223,53 @@ def test_a_call_that_stands_still_is_replaced_and_records_nothing_more(replica, 
     first.bucket.is_away = False
     goes_on.set()
     until(lambda: len(late) == 2)
-
     assert other.find("r1").result == "2"
 
 
 def test_a_call_may_end_while_its_replica_ends(replica, held, goes_on):
     calling(first := replica(held), held)
     threading.Timer(0.1, goes_on.set).start()
-
     first.close(20)
-
     assert (replica(held).wait("r1", 60).result, len(held.calls)) == ("true", 1)
 
 
-@pytest.mark.parametrize(
-    ("longest", "told", "result", "calls"),
-    [
-        pytest.param(60, "1", "1", 1, id="its function tells the end"),
-        pytest.param(60, None, None, 1, id="it may still go on"),
-        pytest.param(0.5, None, "true", 2, id="its time is over"),
-    ],
+@cases(
+    its_function_tells_the_end=(60, "1", "1", 1),
+    it_may_still_go_on=(60, None, None, 1),
+    its_time_is_over=(0.2, None, "true", 2),
 )
 def test_a_call_that_outlasts_its_replica_is_not_made_beside_itself(
-    replica, bucket, held, monkeypatch, longest, told, result, calls
+    longest, told, result, calls, replica, bucket, held, monkeypatch
 ):
     monkeypatch.setattr(orchestrator, "CLOCKS_SECONDS", 0.0)
     held.longest_call = lambda execution: longest
     with handlers.replica(bucket, held) as first:
         token = calling(first, held)
-
     other = replica(held)
     if told:
         other.report("r1", token, {"Status": "SUCCEEDED", "Result": told})
-
-    run = other.wait("r1", 60 if result else 1.5)
+    run = other.wait("r1", 60 if result else 0.3)
     assert (run.result, run.failures, len(held.calls)) == (result, 0, calls)
     with pytest.raises(Refused) if result else contextlib.nullcontext():
         other.report("r1", token)
 
 
-def test_the_answer_of_a_long_call_is_kept_until_the_storage_is_back(replica, held, goes_on):
+def test_the_answer_of_a_long_call_is_kept_until_the_storage_is_back(replica, held, goes_on, caplog):
     executions = replica(held)
     executions.report("r1", calling(executions, held))
     executions.bucket.is_away = True
-
     goes_on.set()
-    time.sleep(0.3)
+    until(lambda: "looked after again later" in caplog.text)
     executions.bucket.is_away = False
-
     assert (executions.wait("r1", 20).result, len(held.calls)) == ("true", 1)
 
 
 def test_a_call_of_which_its_function_has_told_outlasts_a_replica_that_says_nothing(replica, held, impatient):
     other, first = replica(held), replica(held)
     token, first.bucket.is_away = calling(first, held), True
-
     for _ in range(2):
         other.report("r1", token)
-
-    assert (other.wait("r1", 1.5).is_running, len(held.calls)) == (True, 1)
+    assert (other.wait("r1", 0.9).is_running, len(held.calls)) == (True, 1)
     other.report("r1", token, {"Status": "SUCCEEDED", "Result": "1"})
     assert other.wait("r1", 60).result == "1"
     first.bucket.is_away = False
@@ -324,10 +291,8 @@ class Moody(Bucket):
 def test_runs_come_to_their_ends_over_a_store_that_loses_requests_and_answers(replica, bucket):
     platform = Platform(f=lambda event, context: event + waiting(0, context) + waiting(0, context))
     one, _ = (replica(platform, own=Moody(bucket)) for _ in range(2))
-
     for number in range(12):
         patiently(lambda number=number: one.begin(f"r{number}", begun(payload=number)))
-
     assert [int(ended(one, f"r{number}").result) for number in range(12)] == list(range(4, 16))
 
 
@@ -341,41 +306,30 @@ def test_a_checkpoint_whose_answer_is_lost_is_recorded_once(replica):
         return answers[-1][-1]
 
     platform.client.checkpoint_durable_execution = thrice
-
     assert run_on(one).result == "2"
     assert [again for _, again, _ in answers] == [elsewhere for _, _, elsewhere in answers]
     assert [event["EventType"] for event in one.history("r1")].count("StepSucceeded") == 2
 
 
-def test_a_function_that_is_away_is_called_again(replica, monkeypatch):
-    monkeypatch.setattr(run_state, "LONGEST_PAUSE", 0.1)
+def test_a_function_that_is_away_is_called_again(replica):
     tries = [Outcome(is_unreached=True), DependencyUnavailable("no state"), Outcome({"Status": "SUCCEEDED"})]
     (platform := Platform()).invoke = Mock(side_effect=tries)
-
     assert (run_on(replica(platform)).status, platform.invoke.call_count) == ("SUCCEEDED", 3)
 
 
 @pytest.mark.parametrize("kind", [CALLED, ANSWERED])
 @pytest.mark.parametrize("takes", [True, False])
-def test_a_function_is_called_once_though_the_storage_does_not_answer(
-    replica, bucket, monkeypatch, kind, takes
-):
+def test_a_function_is_called_once_though_the_storage_does_not_answer(replica, bucket, kind, takes):
     """However often: a run fails after five calls that got nowhere, and these are none."""
-    monkeypatch.setattr(run_state, "LONGEST_PAUSE", 0.1)
     platform, lost = Platform(f=lambda event, context: 1), []
 
     def silent(name, key, body=b"", *_):
-        if (
-            name == "create"
-            and len(lost) < 5
-            and json.loads(body)["kind"] == kind
-            and key not in bucket.objects
-        ):
+        is_new = name == "create" and key not in bucket.objects
+        if is_new and len(lost) < 5 and json.loads(body)["kind"] == kind:
             lost.append(takes and bucket.create(key, body))
             raise DependencyUnavailable("there was no answer")
 
     run = run_on(replica(platform, 0.01, Bucket(bucket, silent)))
-
     assert (run.status, run.result, platform.calls) == ("SUCCEEDED", "1", ["r1"])
 
 
@@ -395,22 +349,17 @@ def test_runs_of_one_third_party_leave_room_for_those_of_others(replica, two_par
     for number in range(5):
         executions.begin(f"s{number}", begun("slow"))
     until(lambda: len(two_parties.calls) == 2)
-
     assert (run_on(executions, function="quick", payload=1).result, len(two_parties.calls)) == ("1", 3)
     goes_on.set()
     assert {executions.wait(f"s{number}", 60).status for number in range(5)} == {"SUCCEEDED"}
 
 
-def test_runs_without_room_hide_no_others_and_go_on_later(
-    replica, bucket, two_parties, goes_on, monkeypatch, at_once
-):
+def test_runs_without_room_hide_no_others_and_go_on_later(replica, bucket, two_parties, goes_on, monkeypatch):
     monkeypatch.setattr(orchestrator, "MOST_AWAITED", 5)
     for number in range(12):
         left_behind(bucket, f"s{number}", 60, by="", function="slow")
     left_behind(bucket, "q", 0, by="", function="quick")
-
     replica(two_parties, 0.05)
-
     until(lambda: "q" in two_parties.ended_runs)
     assert len(two_parties.calls) == 3
     goes_on.set()
@@ -418,11 +367,10 @@ def test_runs_without_room_hide_no_others_and_go_on_later(
     assert len(two_parties.calls) == 13
 
 
-def test_a_replica_without_room_leaves_runs_to_others(replica, held, monkeypatch, at_once):
+def test_a_replica_without_room_leaves_runs_to_others(replica, held, monkeypatch):
     monkeypatch.setattr(orchestrator, "CALLS", 2)
     full, _ = replica(held, 0.5), replica(free := Platform(f=lambda event, context: 1))
     calling(full, held)
-
     assert (run_on(full, "r2").result, held.calls, free.calls) == ("1", ["r1"], ["r2"])
 
 
@@ -440,7 +388,6 @@ def test_runs_that_a_busy_function_refused_go_on_as_soon_as_it_answers_others(re
     platform.invoke, executions = invoke, replica(platform, 0.5)
     for number in range(60):
         executions.begin(f"r{number}", begun())
-
     # By pauses alone, of 1, 2, 4 … seconds, it takes a quarter of a minute.
     until(lambda: len(platform.ended_runs) == 60, seconds=8)
 
@@ -455,7 +402,6 @@ def test_a_called_function_begins_though_the_replica_ended_that_was_asked_to_beg
 
     first.begin = cut_off
     Executions.begin(first, "r1", begun())
-
     assert ended(other).result == "5"
 
 
@@ -463,22 +409,19 @@ def test_a_replica_that_knows_an_old_state_gives_further_operations(replica, hel
     one, other = replica(held, 60), replica(held, 60)
     token = calling(one, held)
     arn = other.find("r1").arn
-
     token = one.checkpoint("r1", token, [step(id=str(each)) for each in range(5)])["CheckpointToken"]
-
     page = other.state(arn, token, 4, 1)
     assert ([each["Id"] for each in page["Operations"]], page["NextMarker"]) == (["3"], "5")
 
 
 def test_an_ended_run_is_deleted_after_its_time(replica, bucket):
     (executions := replica(Platform(f=lambda event, context: 1))).begin("r1", begun(retention_days=0))
-
     until(lambda: not [key for key in list(bucket.objects) if "r1" in key])
     with pytest.raises(Refused, match="does not exist"):
         executions.find("r1")
 
 
-def test_a_run_is_always_noted_by_who_looks_after_it(replica, bucket, at_once):
+def test_a_run_is_always_noted_by_who_looks_after_it(replica, bucket):
     """Two replicas do so at the same moments; both have just begun, and nobody has heard of them."""
     runs, asked, answered, forgotten = [f"r{number}" for number in range(10)], set(), set(), set()
     chance, delete = random.Random(7), bucket.delete
@@ -500,16 +443,13 @@ def test_a_run_is_always_noted_by_who_looks_after_it(replica, bucket, at_once):
             replicas[len(answered) % 2].answer(callback, "succeed", "1", None)
         return set(platform.ended_runs) == set(runs)
 
-    bucket.before, bucket.delete = (
-        lambda name, *_: name == "get" and time.sleep(chance.random() / 50),
-        watched,
-    )
+    bucket.before = lambda name, *_: name == "get" and time.sleep(chance.random() / 50)
+    bucket.delete = watched
     platform = Platform(f=handler)
     replicas = [replica(platform, 0.01, bucket) for _ in range(2)]
     for number, run in enumerate(runs):
         replicas[number % 2].begin(run, begun())
     until(have_ended)
-
     assert forgotten == set()
 
 
@@ -520,9 +460,7 @@ def test_a_run_that_was_due_long_ago_is_found_once_the_storage_is_there(replica,
     executions.bucket.is_away = True
     with pytest.raises(DependencyUnavailable):
         executions.round()
-
     executions.bucket.is_away = False
-
     assert (executions.round(), executions.wait("r1", 60).result) == (1, "1")
 
 
@@ -530,7 +468,6 @@ def test_things_are_done_in_the_order_of_their_moments():
     wakeups, done, now = Wakeups(), [], time.time()
     for seconds in (3600, 0.1, 0.05, -5):
         wakeups.add(now + seconds, lambda seconds=seconds: done.append(seconds))
-
     until(lambda: len(done) == 3)
     assert (done, len(wakeups)) == ([-5, 0.05, 0.1], 1)
     wakeups.close()

@@ -16,6 +16,7 @@ from automation.durable import runs
 from automation.durable.operations import Refused
 from automation.durable.run_state import callback_id, checkpoint_token, hidden, invocation_id, run_of_callback
 from tests.automation.durable.entries import asleep, callback, retry, step, update, wait, working
+from tests.automation.tables import cases
 
 ASKED = (
     update("CONTEXT", "START", "w", Name="approval", SubType="WaitForCallback"),
@@ -29,34 +30,18 @@ BUSY = {"code": "ConnectionError", "message": "busy"}
 LONG = json.dumps("x" * runs.MAX_CHARACTERS)
 
 
-@pytest.mark.parametrize(
-    ("journal", "standing", "shown"),
-    [
-        (
-            asleep(*ASKED, now=1),
-            "waiting",
-            {**QUESTION, "state": "waiting", "until": "1970-01-01T00:01:01+00:00"},
-        ),
-        (working(*ASKED), "running", {"state": "waiting"}),
-        (
-            working(*ASKED).answer(id="c", payload='{"a": 1}'),
-            "running",
-            {"state": "running", "result": {"a": 1}},
-        ),
-        (working(*TRIED), "running", {"state": "waiting", "attempts": 1, "error": BUSY}),
-        (
-            working(*TRIED).after(2).checkpoint(step("START"), step()),
-            "running",
-            {"attempts": 2, "error": BUSY},
-        ),
-        (working(step("START"), step(Payload="7")), "running", {"state": "succeeded", "result": 7}),
-        (working(step("START"), step(Payload=LONG)), "running", {"is_cut": True, "result": LONG[:-2]}),
-        (working(wait(10)).end_call("SUCCEEDED"), None, {"state": "cancelled"}),
-    ],
+@cases(
+    (asleep(*ASKED, now=1), "waiting", QUESTION | {"state": "waiting", "until": "1970-01-01T00:01:01+00:00"}),
+    (working(*ASKED), "running", {"state": "waiting"}),
+    (working(*ASKED).answer(id="c", payload="[1]"), "running", {"state": "running", "result": [1]}),
+    (working(*TRIED), "running", {"state": "waiting", "attempts": 1, "error": BUSY}),
+    (working(*TRIED).after(2).checkpoint(step("START"), step()), "running", {"attempts": 2, "error": BUSY}),
+    (working(step("START"), step(Payload="7")), "running", {"state": "succeeded", "result": 7}),
+    (working(step("START"), step(Payload=LONG)), "running", {"is_cut": True, "result": LONG[:-2]}),
+    (working(wait(10)).end_call("SUCCEEDED"), None, {"state": "cancelled"}),
 )
 def test_a_step_is_shown_with_its_state_and_result(journal, standing, shown):
     (found,) = runs.steps_of(journal.run)
-
     assert {name: getattr(found, name) for name in shown} == shown
     assert runs.standing(journal.run).get("state") == standing
     assert standing != "waiting" or runs.waits_of(journal.run) == [found]
@@ -65,7 +50,6 @@ def test_a_step_is_shown_with_its_state_and_result(journal, standing, shown):
 def test_a_run_whose_handler_failed_waits_for_that_and_an_ended_one_has_its_result():
     (found,) = runs.waits_of(working(wait(10), now=1).fail_call().run)
     ended = runs.describe_steps(working().end_call("SUCCEEDED", Result="1").run)
-
     assert (found.type, found.attempts, found.until) == ("handler", 1, "1970-01-01T00:00:02+00:00")
     assert (ended["state"], ended["result"]) == ("succeeded", 1)
 
@@ -76,19 +60,13 @@ def test_steps_are_followed_by_their_parts_and_of_many_those_that_succeeded_are_
 
     outer = [update("CONTEXT", "START", id, Name=id, SubType="Map") for id in "ab"]
     items = [step("START", f"i{number}", Name=f"i{number}", ParentId="a") for number in range(runs.MOST + 10)]
-
     assert names(*outer, items[0], items[1] | {"ParentId": "b"}) == ["a", "i0", "b", "i1"]
-    assert names(outer[0], *items, *(one | {"Action": "SUCCEED"} for one in items[3:])) == [
-        "a",
-        "i0",
-        "i1",
-        "i2",
-    ]
+    ends = (one | {"Action": "SUCCEED"} for one in items[3:])
+    assert names(outer[0], *items, *ends) == ["a", "i0", "i1", "i2"]
 
 
 def test_a_step_is_found_by_its_name_or_the_beginning_of_its_id():
     run = working(wait(10, "abcdef01", Name="first"), wait(10, "12345678"), step(Name="second")).run
-
     assert [runs.operation_of(run, text) for text in ("first", "1234")] == ["abcdef01", "12345678"]
     with pytest.raises(Refused, match=r"no step 'third'; it has: first, .*second"):
         runs.operation_of(run, "third")
@@ -96,7 +74,6 @@ def test_a_step_is_found_by_its_name_or_the_beginning_of_its_id():
 
 def test_a_callback_is_found_by_its_step_and_has_to_be_named_among_several():
     one, two = working(*ASKED).run, working(*ASKED, callback("d") | {"Name": "other"}).run
-
     assert {runs.callback_of(one, said).id for said in ("", "approval", "w", "c", ASKED[1]["Name"])} == {"c"}
     assert runs.callback_of(two, "other").id == "d"
     for run, said in [
@@ -135,7 +112,6 @@ def test_no_key_is_left_in_any_text(key):
 
 def test_a_placeholder_says_what_it_stands_for_and_who_sees_that():
     whole, other, cut = hidden(f"{CALLBACK} {callback_id(RUN, 'other', 's')} {CALLBACK[:-40]}").split()
-
     assert (whole[:-8], whole == cut != other) == ("hidden-callback-id-", True)
     assert {hidden(one)[:-8] for one in (TOKEN, checkpoint_token(RUN, UUID, 12))} == {
         "hidden-checkpoint-token-"

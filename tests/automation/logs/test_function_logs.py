@@ -1,18 +1,26 @@
-"""A function's log over all its pods: in order, taken up again, followed through scale to zero."""
+"""A function's log over its pods and in a bucket: in order, resumed, followed; and an event's way."""
 
+import itertools
+import random
 import time
 from dataclasses import replace
 from types import SimpleNamespace
+from unittest.mock import Mock
 
 import pytest
 
 from automation.builds.logs import MAX_LINE_BYTES
 from automation.errors import DependencyUnavailable
+from automation.events.model import FunctionId
 from automation.logs import queries, sources
-from automation.logs.lines import PodLine
-from automation.logs.queries import FunctionLog, Query
+from automation.logs.lines import SECOND, PodLine
+from automation.logs.queries import CorrelatedLogs, FunctionLog, Query
+from automation.logs.sources import HOUR, MINUTE, SPAN, KeptLogs
 from tests.automation import worlds
 from tests.automation.fakes import BEGAN, KNATIVE, Pods
+from tests.automation.memory import MemoryObjects
+from tests.automation.runs.test_failed_calls import told
+from tests.automation.tables import cases
 
 
 @pytest.fixture
@@ -47,23 +55,9 @@ def test_lines_of_all_pods_are_in_order_with_pod_and_revision(pods):
     pods.write("old", 1, "one")
     pods.write("new", 2.25, "two", revision=2)
     pods.write("old", 2.5, "three")
-
     (part,) = everything(log(pods))
-
-    assert [(line.text, line.pod, line.revision) for line in part.lines] == [
-        ("one", "old", 6),
-        ("two", "new", 7),
-        ("three", "old", 6),
-    ]
+    assert [line[1:] for line in part.lines] == [("old", 6, "one"), ("new", 7, "two"), ("old", 6, "three")]
     assert part.lines[1].at == BEGAN * 10**9 + 2_250_000_000
-
-
-def test_a_log_is_read_after_a_given_line(pods):
-    for second in (1, 1.1, 1.2):
-        pods.write("a", second, f"at {second}")
-    (part,) = everything(log(pods))
-
-    assert texts(*everything(log(pods, after=part.lines[1].at, tail=1, since_seconds=1))) == ["at 1.2"]
 
 
 def test_a_log_is_followed_while_pods_end_and_start(pods):
@@ -75,81 +69,42 @@ def test_a_log_is_followed_while_pods_end_and_start(pods):
     pods.write("b", 9, "two", revision=2)
     back = following.read()
     pods.write("b", 9.5, "three", revision=2)
-
     assert (texts(first), first.pods, gone.pods, quiet.pods) == (["one"], 1, 0, None)
     assert (texts(back), back.pods, texts(following.read())) == (["two"], 1, ["three"])
     following.close()
     assert following.read().ended
 
 
-def test_a_log_without_pods_has_their_number(pods):
-    (part,) = everything(log(pods))
-
-    assert (part.pods, part.lines) == (0, ())
-
-
-def test_the_last_lines_of_a_restarted_container_come_first(pods):
-    pods.write("a", 1, "Traceback")
-    pods.restart("a")
-    pods.write("a", 5, "starting")
-
-    assert texts(*everything(log(pods))) == ["Traceback", "starting"]
+AT_1_5 = BEGAN * SECOND + 1_500_000_000
+MANY, RESTART = [(1 + number / 100, f"line {number}") for number in range(60)], None
+"""Sixty lines in one second are far more than one reading takes."""
 
 
-def test_the_last_lines_of_a_restarted_container_are_read_in_full(pods, monkeypatch):
+@cases(
+    a_restart=([(1, "Traceback"), RESTART, (5, "starting")], {}, ["Traceback", "starting"]),
+    much_before_a_restart=([*MANY, RESTART, (5, "starting")], {}, [*(text for _, text in MANY), "starting"]),
+    a_progress_bar=([(1, "50%\r100%\r"), (2, "loaded")], {}, ["50%", "100%", "loaded"]),
+    a_long_line=([(1, "b" * MAX_LINE_BYTES + "a")], {}, ["b" * MAX_LINE_BYTES, "a"]),
+    streams_have_their_own_times=([(1.2, "stderr"), (1.1, "stdout")], {}, ["stdout", "stderr"]),
+    a_secret=([(1, "password=hunter2")], {}, ["password=***"]),
+    the_last=(MANY, {"tail": 1, "revision": 6}, ["line 59"]),
+    another_revision=(MANY, {"revision": 7}, []),
+    resumed=([(1.5, "a"), (2, "b"), (3, "c")], {"after": AT_1_5, "tail": 1, "since_seconds": 1}, ["b", "c"]),
+    no_pod=([], {}, []),
+)
+def test_a_pods_lines_are_read_whole_and_in_order(written, query, lines, pods, monkeypatch):
     monkeypatch.setattr(sources, "PIECE_BYTES", 200)
-    said = [f"frame {number}" for number in range(60)]
-    for number, text in enumerate(said):
-        pods.write("a", 1 + number / 100, text)
-    pods.restart("a")
-    pods.write("a", 5, "starting")
-
-    assert texts(*everything(log(pods))) == [*said, "starting"]
+    for one in written:
+        pods.write("a", *one) if one else pods.restart("a")
+    parts = everything(log(pods, **query))
+    assert (texts(*parts), parts[0].pods) == (lines, int(bool(lines)))
 
 
-def test_a_progress_bar_is_lines_in_their_order(pods):
-    pods.write("a", 1, "loading 50%\rloading 100%\r")
-    pods.write("a", 2, "loaded")
-
-    assert texts(*everything(log(pods))) == ["loading 50%", "loading 100%", "loaded"]
-
-
-def test_a_long_line_is_pieces_in_their_order(pods):
-    pods.write("a", 1, "b" * MAX_LINE_BYTES + "a")
-
-    assert texts(*everything(log(pods))) == ["b" * MAX_LINE_BYTES, "a"]
-
-
-def test_lines_out_of_order_are_all_read(pods):
-    """The container runtime takes the times of the two streams separately."""
-    pods.write("a", 1.2, "from stderr")
-    pods.write("a", 1.1, "from stdout")
-
-    assert texts(*everything(log(pods))) == ["from stdout", "from stderr"]
-
-
-def test_lines_are_chosen_by_tail_and_revision(pods):
-    for second in range(5):
-        pods.write("old", second, f"old {second}")
-        pods.write("new", second, f"new {second}", revision=2)
-
-    assert texts(*everything(log(pods, tail=1, revision=7))) == ["new 4"]
-
-
-def test_lines_beyond_one_read_are_complete_and_in_order(pods, monkeypatch):
+def test_lines_of_several_pods_are_in_order_beyond_one_reading(pods, monkeypatch):
     monkeypatch.setattr(sources, "PIECE_BYTES", 200)
-    written = [(pod, number) for number in range(60) for pod in "ab"]
-    for pod, number in written:
-        # Sixty lines in one second are far more than one piece.
-        pods.write(pod, 1 + number / 100 + (pod == "b") / 1000, f"{pod}{number}")
-
-    assert texts(*everything(log(pods))) == [f"{pod}{number}" for pod, number in written]
-
-
-def test_secrets_are_masked(pods):
-    pods.write("a", 1, "password=hunter2")
-
-    assert texts(*everything(log(pods))) == ["password=***"]
+    for (second, text), pod in itertools.product(MANY, "ab"):
+        pods.write(pod, second + (pod == "b") / 1000, pod + text)
+    assert texts(*everything(log(pods))) == [pod + text for _, text in MANY for pod in "ab"]
 
 
 def test_a_failure_that_passes_is_retried_and_one_that_stays_is_an_error(pods):
@@ -157,7 +112,6 @@ def test_a_failure_that_passes_is_retried_and_one_that_stays_is_an_error(pods):
     following = log(pods, follow=True)
     pods.down = 3
     assert texts(*(following.read() for _ in range(4))) == ["one"]
-
     pods.down = queries.MAX_FAILURES
     assert texts(*(following.read() for _ in range(queries.MAX_FAILURES - 1))) == []
     with pytest.raises(DependencyUnavailable):
@@ -174,26 +128,16 @@ def test_a_lost_node_leaves_out_the_lines_of_its_pods_only(pods, monkeypatch):
     pods.write("a", 1, "lost")
     pods.write("b", 2, "one")
     pods.lost = {"a"}
-    following = log(pods, follow=True)
+    (whole,), pods.reads["a"], following = everything(log(pods)), 0, log(pods, follow=True)
+    assert (texts(whole), whole.unread) == (["one"], "a: no route to host")
     first = following.read()
     pods.write("b", 3, "two")
     second = following.read()
-
     assert (texts(first, second), first.unread, second.unread) == (["one", "two"], "a: no route to host", "")
     assert pods.reads["a"] == 1, "it may take long to find out that there is no answer"
     pods.lost.clear()
     monkeypatch.setattr(queries, "time", clock(time.monotonic() + 31))
     assert texts(following.read()) == ["lost"]
-
-
-def test_a_log_that_is_not_followed_ends_without_the_pods_of_a_lost_node(pods):
-    pods.write("a", 1, "lost")
-    pods.write("b", 2, "one")
-    pods.lost = {"a"}
-
-    (part,) = everything(log(pods))
-
-    assert (texts(part), part.unread) == (["one"], "a: no route to host")
 
 
 class Away:
@@ -210,11 +154,15 @@ def unknown(_):
 
 def test_lines_of_present_pods_come_while_earlier_ones_and_the_record_cannot_be_read(pods):
     pods.write("a", 2, "one")
-
     first, second = everything(FunctionLog(pods, worlds.running().function, unknown, Query(), Away()))
-
     assert (texts(first, second), first.unread) == (["kept", "one"], "earlier ones: Loki is away")
     assert second.lines[0].revision is None
+
+
+def test_a_kept_line_without_a_revision_gets_that_of_its_pods_name(pods):
+    kept = Mock(lines=lambda *_: [PodLine(BEGAN * SECOND, f"{KNATIVE}1-deployment-a", None, "kept")])
+    parts = everything(FunctionLog(pods, worlds.running().function, state, Query(), kept))
+    assert [line.revision for part in parts for line in part.lines] == [6]
 
 
 def test_a_log_that_takes_long_to_read_is_read_less_often(pods, monkeypatch):
@@ -222,18 +170,103 @@ def test_a_log_that_takes_long_to_read_is_read_less_often(pods, monkeypatch):
     following = log(pods, follow=True)
     monkeypatch.setattr(queries, "time", clock(0.0, 0.0, 0.1))
     following.read()
-
     assert following._pause == pytest.approx(2)
 
 
 def test_the_record_is_read_when_a_pod_is_new_and_not_in_each_round(pods):
-    asked = []
-    reading = FunctionLog(
-        pods, worlds.running().function, lambda one: asked.append(one) or state(), Query(follow=True)
-    )
+    reading = FunctionLog(pods, worlds.FUNCTION, recorded := Mock(wraps=state), Query(follow=True))
     pods.write("a", 1, "one")
     rounds = [reading.read() for _ in range(3)]
     pods.write("b", 2, "two", revision=2)
-
     assert texts(*rounds, reading.read()) == ["one", "two"]
-    assert len(asked) == 2
+    assert recorded.call_count == 2
+
+
+# Lines in a bucket.
+
+ORDERS, PRICES, OTHER = (FunctionId("shop", name) for name in ("orders", "prices", "other"))
+
+
+@pytest.fixture
+def kept():
+    return KeptLogs(MemoryObjects())
+
+
+def test_kept_lines_are_read_as_they_were_written_and_the_last_time_is_known_for_each_pod(kept):
+    said = ["plain", '{"a": "ü 👩‍👧"}', " with  spaces ", "\x85 \u2028 breaks"]
+    lines = [PodLine(at, "a", 1, text) for at, text in enumerate(said, 5)]
+    kept.put(ORDERS, lines)
+    kept.put(ORDERS, [PodLine(3, "b", 1, "earlier")])
+    assert (list(kept.lines(ORDERS, 4, 0)), kept.ends(ORDERS, 4)) == (lines, {"a": 8})
+
+
+def test_kept_lines_of_several_pods_are_in_order(kept):
+    chance = random.Random(7)
+    pods = [[PodLine(at, pod, 1, "x") for at in sorted(chance.sample(range(4 * SPAN), 300))] for pod in "abc"]
+    for part in chance.sample([lines[at : at + 50] for lines in pods for at in range(0, 300, 50)], 18):
+        kept.put(ORDERS, part)
+    for since in (0, SPAN):
+        assert list(kept.lines(ORDERS, since, 0)) == sorted(
+            one for one in itertools.chain(*pods) if one.at > since
+        )
+
+
+def line(ago, text, pod="pod-a"):
+    return PodLine(time.time_ns() - ago, pod, 3, text)
+
+
+@cases(10 * SECOND, 3 * HOUR, 100 * HOUR)
+def test_the_last_kept_lines_are_found_at_any_age(ago, kept):
+    for number in range(20):
+        kept.put(ORDERS, [line(ago + number * SECOND, str(number), f"pod-{number % 3}")])
+    assert [one.text for one in kept.lines(ORDERS, 0, 5)] == list("43210")
+
+
+# The lines of an event's way.
+
+
+@pytest.fixture
+def find(pods, kept):
+    async def find(since=HOUR, until=0):
+        found = await ways.find("order-42", time.time_ns() - since, time.time_ns() - until)
+        return [(step.function.parser_id, step.line.text) for step in found.steps], found.complete
+
+    ways = CorrelatedLogs(pods, kept, Mock(ids=lambda: [ORDERS, PRICES, OTHER]))
+    yield find
+    ways.close()
+
+
+def handled(id="order-42"):
+    """Return the line with which a runtime ends a call of 200 ms."""
+    return told(0, "the event was handled", "1", duration_ms=200, correlation_id=id, timestamp=None).text
+
+
+async def test_an_event_is_followed_through_functions_with_what_their_calls_printed_before(find, kept):
+    end = line(10 * MINUTE, handled(), "pod-b")
+    kept.put(PRICES, [end._replace(at=end.at - SECOND // 10, text="priced")])
+    kept.put(PRICES, [end])
+    kept.put(ORDERS, [line(11 * MINUTE, "not this one"), line(10 * MINUTE + SECOND, handled())])
+    kept.put(OTHER, [line(10 * MINUTE, handled("order-421"), "pod-c")])
+    assert await find() == ([("orders", handled()), ("prices", "priced"), ("prices", handled())], True)
+
+
+async def test_lines_are_read_once_from_storage_and_pods_and_in_their_period_only(find, kept, pods):
+    now, steps = int(time.time()), [("orders", "order-42 came"), ("orders", "order-42 went")]
+    pods.write("pod-a", now - 60 - BEGAN, "order-42 came", function=ORDERS)
+    pods.write("pod-a", now - 5 - BEGAN, "order-42 went", function=ORDERS)
+    kept.put(
+        ORDERS, [line(3 * HOUR, "order-42 long ago"), PodLine((now - 60) * SECOND, "pod-a", 3, steps[0][1])]
+    )
+    assert (await find(), await find(2 * HOUR, HOUR)) == ((steps, True), ([], True))
+    assert await find(4 * HOUR, HOUR) == ([("orders", "order-42 long ago")], True)
+    kept.holding = Mock(side_effect=DependencyUnavailable("storage is away"))
+    assert await find() == (steps, False)
+    with pytest.raises(DependencyUnavailable):
+        await find(4 * HOUR, HOUR)
+
+
+@cases(("SECONDS", 0, ""), ("MAX_LINES", 2, "34"))
+async def test_a_search_beyond_a_limit_is_incomplete(limit, value, numbers, find, kept, monkeypatch):
+    kept.put(ORDERS, [line(MINUTE - number * SECOND, f"order-42 {number}") for number in range(5)])
+    monkeypatch.setattr(queries, limit, value)
+    assert await find() == ([("orders", f"order-42 {number}") for number in numbers], False)

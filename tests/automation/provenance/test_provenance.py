@@ -37,30 +37,21 @@ async def built(world, id="asked", log=b"", **result):
 
 async def test_a_chain_has_event_code_job_and_image_and_is_found_by_each_without_reading_stacks(world):
     build, evidence = await built(world), world.evidence
-    first, place = (
-        await evidence.of_revision(world.function, 1),
-        f"s3://{world.settings.source_bucket}/global/parser/p1/",
-    )
+    first = await evidence.of_revision(world.function, 1)
+    place = f"s3://{world.settings.source_bucket}/global/parser/p1/"
     assert (first["event"], first["job"]) == (ASKED, {"name": build.job_name, "build_id": build.build_id})
     assert first["source"] == {"digest": f"sha256:{build.content_hash}", "location": place}
-    assert (first["image"]["uri"], first["image"]["digest"]) == (
-        f"registry.test/knative-lambdas@{DIGEST}",
-        DIGEST,
-    )
-    assert [first["update"][key] for key in ("event_id", "at", "stack")] == [
-        "end-of-asked",
-        world.clock.now.isoformat(),
-        "fn-tp1-p1",
-    ]
+    assert first["image"]["uri"] == f"registry.test/knative-lambdas@{DIGEST}"
+    assert first["image"]["digest"] == DIGEST
+    update = {"event_id": "end-of-asked", "at": world.clock.now.isoformat(), "stack": "fn-tp1-p1"}
+    assert update.items() <= first["update"].items()
     world.put(CODE + b"# newer")
     await built(world, "again", image_digest=OTHER)
     world.engine.outputs = None
     assert await evidence.by_digest(DIGEST) == await evidence.by_digest(build.content_hash) == [first]
     assert await evidence.by_event("asked") == await evidence.by_event("end-of-asked") == [first]
-    assert [[one["revision"] for one in await evidence.by_event(id)] for id in ("again", "nobody's")] == [
-        [2],
-        [],
-    ]
+    assert [one["revision"] for one in await evidence.by_event("again")] == [2]
+    assert await evidence.by_event("nobody's") == []
     for digest in ("", "sha256:", "md5:0", "sha256:" + "g" * 64, "f" * 63):
         with refused("no SHA-256 digest", ValueError):
             await evidence.by_digest(digest)
@@ -77,28 +68,19 @@ async def test_chains_of_a_rollback_and_of_an_image_built_elsewhere_outlive_thei
         world.clock.forward(seconds=1)
         await world.send(event)
     ours, (theirs,) = [await world.evidence.by_digest(digest) for digest in (DIGEST, OTHER)]
-    assert [(one["revision"], one["update"]["restored"], one["event"]) for one in ours] == [
-        (3, 1, ASKED),
-        (1, None, ASKED),
-    ]
-    assert (ours[0]["update"]["event_id"], await world.evidence.of_revision(world.function, 1)) == (
-        "back",
-        None,
-    )
+    assert [(one["revision"], one["update"]["restored"]) for one in ours] == [(3, 1), (1, None)]
+    assert [one["event"] for one in ours] == [ASKED] * 2
+    assert ours[0]["update"]["event_id"] == "back"
+    assert await world.evidence.of_revision(world.function, 1) is None
     assert (theirs["event"]["id"], theirs["source"], theirs["job"]) == ("theirs", None, None)
 
 
 async def test_a_chain_of_an_earlier_version_has_gaps_and_a_search_finds_a_limited_number(world):
-    state, store = (
-        record.loads(record.dumps(worlds.grown())),
-        provenance.ProvenanceRecorder(world.archive, world.logs, world.settings),
-    )
+    state = record.loads(record.dumps(worlds.grown()))
+    store = provenance.ProvenanceRecorder(world.archive, world.logs, world.settings)
     found = provenance.of_revision(state, 3)
-    assert (found["event"], found["source"]["location"], found["image"]["uri"]) == (
-        None,
-        None,
-        state.deployment.image,
-    )
+    assert (found["event"], found["source"]["location"]) == (None, None)
+    assert found["image"]["uri"] == state.deployment.image
     for one in (replace(state.deployment, number=number) for number in range(provenance.MAX_FOUND + 1)):
         store.after(worlds.building(), replace(state, deployment=one), None)
     assert len(await world.evidence.by_digest(DIGEST)) == provenance.MAX_FOUND
@@ -120,10 +102,8 @@ async def test_a_statement_has_event_code_and_job_of_the_image(world):
     build = await built(world)
     statement = json.loads(await world.evidence.attestation(build))
     definition, details = statement["predicate"]["buildDefinition"], statement["predicate"]["runDetails"]
-    assert (statement["_type"], statement["predicateType"]) == (
-        "https://in-toto.io/Statement/v1",
-        "https://slsa.dev/provenance/v1",
-    )
+    assert statement["_type"] == "https://in-toto.io/Statement/v1"
+    assert statement["predicateType"] == "https://slsa.dev/provenance/v1"
     assert statement["subject"] == [{"name": world.latest_build().image, "digest": {"sha256": "d" * 64}}]
     assert definition["externalParameters"]["event"] == ASKED
     assert {"job": build.job_name, "executor_image": "registry.test/kaniko:1"}.items() <= definition[
@@ -142,11 +122,8 @@ def test_an_image_with_replaced_code_is_attested_as_derived_from_its_base():
     told = provenance.statement_of(worlds.FUNCTION, build, settings(), reuse)["predicate"]["buildDefinition"]
     assert told["buildType"] == "https://build.notifi.network/code-layer/v1"
     assert told["internalParameters"].keys() == {"namespace", "build_id", "handler"}
-    assert told["resolvedDependencies"][1] == {
-        "name": "image",
-        "uri": f"oci://{reuse.image}",
-        "digest": {"sha256": "e" * 64},
-    }
+    base = {"name": "image", "uri": f"oci://{reuse.image}", "digest": {"sha256": "e" * 64}}
+    assert told["resolvedDependencies"][1] == base
 
 
 async def test_a_build_that_failed_or_has_no_digest_is_not_attested(world):
@@ -162,17 +139,13 @@ def pem(key):
 async def test_a_statement_is_signed_as_dsse_says_and_its_changes_are_detected(make_world, tmp_path):
     """The example is that of secure-systems-lab/dsse, protocol.md, "Test Vectors"."""
     covered = provenance.pre_authentication
-    assert (
-        covered("http://example.com/HelloWorld", b"hello world")
-        == b"DSSEv1 29 http://example.com/HelloWorld 11 hello world"
-    )
+    example = b"DSSEv1 29 http://example.com/HelloWorld 11 hello world"
+    assert covered("http://example.com/HelloWorld", b"hello world") == example
     (tmp_path / "key.pem").write_bytes(pem(key := ed25519.Ed25519PrivateKey.generate()))
     world = make_world(attestation_key_file=tmp_path / "key.pem")
     sealed = json.loads(await world.evidence.attestation(await built(world)))
-    kind, (payload, signature) = (
-        sealed["payloadType"],
-        map(base64.b64decode, (sealed["payload"], sealed["signatures"][0]["sig"])),
-    )
+    kind = sealed["payloadType"]
+    (payload, signature) = map(base64.b64decode, (sealed["payload"], sealed["signatures"][0]["sig"]))
     key.public_key().verify(signature, covered(kind, payload))
     for changed in (covered(kind, payload.replace(b"d" * 64, b"e" * 64)), covered("text/plain", payload)):
         with pytest.raises(InvalidSignature):
@@ -186,11 +159,8 @@ async def test_a_key_that_cannot_be_used_stops_no_rollout_and_is_told_with_the_r
     if text is not None:
         (tmp_path / "key.pem").write_bytes(text)
     build = await built(world := make_world(attestation_key_file=tmp_path / "key.pem"))
-    assert (build.status, await world.evidence.attestation(build), NOT_KEPT in caplog.text) == (
-        "succeeded",
-        None,
-        True,
-    )
+    assert (build.status, await world.evidence.attestation(build)) == ("succeeded", None)
+    assert NOT_KEPT in caplog.text
     with refused(
         "openssl genpkey -algorithm ed25519" if text and b"KEY" in text else "…", DependencyUnavailable
     ):
@@ -199,11 +169,8 @@ async def test_a_key_that_cannot_be_used_stops_no_rollout_and_is_told_with_the_r
 
 SBOM = json.dumps({"bomFormat": "CycloneDX", "specVersion": "1.6", "components": []}, indent=2).encode()
 CLEAN = Scan(status="complete", scanner="trivy", counts={"LOW": 1})
-BAD = Scan(
-    status="complete",
-    counts={"CRITICAL": 1},
-    findings=(Finding(id="CVE-1", package="a", severity="CRITICAL"),),
-)
+FINDING = Finding(id="CVE-1", package="a", severity="CRITICAL")
+BAD = Scan(status="complete", counts={"CRITICAL": 1}, findings=(FINDING,))
 
 
 @cases((CLEAN, None, []), (BAD, "vulnerabilities", ["CVE-1"]))
@@ -211,11 +178,8 @@ async def test_sbom_and_attestation_outlive_the_pod_also_of_an_image_that_is_ref
     scan, reason, found, make_world
 ):
     build = await built(world := make_world(scans=ScanSettings(severity="HIGH")), log=SBOM, scan=scan)
-    assert (build.reason, build.scan["counts"], [one["id"] for one in build.scan["findings"]]) == (
-        reason,
-        scan.counts,
-        found,
-    )
+    assert (build.reason, build.scan["counts"]) == (reason, scan.counts)
+    assert [one["id"] for one in build.scan["findings"]] == found
     assert (await world.evidence.sbom(build), bool(await world.evidence.attestation(build))) == (SBOM, True)
 
 
@@ -226,11 +190,8 @@ async def test_a_build_without_a_scan_or_a_valid_sbom_has_none_and_the_function_
     scan, log, world, caplog
 ):
     build = await built(world, log=log, scan=scan)
-    assert (build.status, await world.evidence.sbom(build), NOT_KEPT in caplog.text) == (
-        "succeeded",
-        None,
-        bool(scan),
-    )
+    assert (build.status, await world.evidence.sbom(build)) == ("succeeded", None)
+    assert (NOT_KEPT in caplog.text) == bool(scan)
 
 
 def test_an_sbom_is_limited_in_size():

@@ -81,10 +81,8 @@ def test_a_folder_with_its_own_dockerfile_is_the_context():
     files = code({"Dockerfile": "FROM scratch\n", "a/server": "1", "b": "2"})
     made = build_context.of_folder(files)
     with made.archive:
-        assert (made.handler, members(made.archive)) == (
-            "Dockerfile",
-            {at: (files[at], 0o644) for at in files},
-        )
+        assert made.handler == "Dockerfile"
+        assert members(made.archive) == {at: (files[at], 0o644) for at in files}
 
 
 @cases(0, 1, 2, 3)
@@ -102,10 +100,8 @@ def test_the_archive_equals_that_of_tarfile_without_times_and_owners(shared):
 
 
 def test_the_archive_depends_neither_on_the_order_of_files_nor_on_their_pieces():
-    files, noise = (
-        {**CODE, "a/b.txt": "1", "a.txt": "2"},
-        {"a": random.Random(7).randbytes(350_000).hex().encode()},
-    )
+    files = {**CODE, "a/b.txt": "1", "a.txt": "2"}
+    noise = {"a": random.Random(7).randbytes(350_000).hex().encode()}
     backwards = context(dict(reversed(files.items())), wrapper=dict(reversed(WRAPPER.items())))
     assert context(files, wrapper=WRAPPER) == backwards
     assert pack(noise, 1000) == pack(noise, 2**20) == pack(noise, 300_001)
@@ -115,18 +111,9 @@ def test_the_hash_is_that_of_released_versions_and_changes_with_every_input_of_t
     assert (
         pack({"a/ü.txt": b"1", "b": b"23"})[0] == hashlib.sha256("7:a/ü.txt:1:11:b:2:23".encode()).hexdigest()
     )
-    files = (
-        CODE,
-        {"parser.py": PY + "#"},
-        {**CODE, "requirements.txt": "six"},
-        CODE | {"ab": "c"},
-        CODE | {"a": "bc"},
-    )
-    made = [
-        *map(context, files),
-        context(CODE, replace(TOOLS, base_image="b:2")),
-        context(CODE, wrapper=WRAPPER),
-    ]
+    changes = {}, {"parser.py": PY + "#"}, {"requirements.txt": "six"}, {"ab": "c"}, {"a": "bc"}
+    made = [context(CODE | change) for change in changes]
+    made += [context(CODE, replace(TOOLS, base_image="b:2")), context(CODE, wrapper=WRAPPER)]
     assert len({one.content_hash for one in made}) == len(made)
 
 
@@ -190,13 +177,7 @@ def test_manifests_are_read_before_the_other_files_are_streamed_once_and_whole()
     with store.assemble().archive as archive:
         found = members(archive)
     assert store.opened == ["requirements.txt", "data/a", "parser.py"]
-    assert [*found] == [
-        "wrapper/w.py",
-        "Dockerfile",
-        "code/data/a",
-        "code/parser.py",
-        "code/requirements.txt",
-    ]
+    assert " ".join(found) == "wrapper/w.py Dockerfile code/data/a code/parser.py code/requirements.txt"
     assert found["code/data/a"][0] == b"a" * (3 * PIECE_BYTES + 1)
 
 
@@ -220,11 +201,7 @@ def test_what_is_too_big_is_refused_before_a_file_is_read(sizes, limits, problem
 
 
 def test_texts_are_edited_in_a_browser_and_all_else_of_the_archive_stays():
-    others = {
-        "latin.txt": b"caf\xe9",
-        "long.txt": b"x" * (EDITED_BYTES + 1),
-        "picture.png": bytes(range(256)),
-    }
+    others = {"latin.txt": b"caf\xe9", "long.txt": b"x" * (EDITED_BYTES + 1), "a.png": bytes(range(256))}
     _, archive = pack({**others, "run.sh": b"#!/bin/sh\n", "windows.py": b"A = 1\r\nB = 2\r\n"})
     found = Texts.of(io.BytesIO(archive))
     assert found.texts == {"run.sh": "#!/bin/sh\n", "windows.py": "A = 1\nB = 2\n"}
@@ -349,11 +326,8 @@ def test_the_layer_of_code_is_found_before_a_program_and_steps_without_files_and
     parts = image_layers.with_parts(manifest, new, {"digest": "sha256:config", "size": 9})
     assert place_of_code(manifest, config) == CodePlace(1, "app/code")
     assert [one["digest"] for one in parts["layers"]] == [FILES, "sha256:new", NO_FILES]
-    assert image_layers.with_layers(config, new, "now")["rootfs"]["diff_ids"] == [
-        FILES,
-        "sha256:newer",
-        NO_FILES,
-    ]
+    changed = image_layers.with_layers(config, new, "now")
+    assert changed["rootfs"]["diff_ids"] == [FILES, "sha256:newer", NO_FILES]
     compiled = image("RUN a", "COPY code ./", PROGRAM, "WORKDIR /app/orders")
     assert place_of_code(*compiled) == CodePlace(1, "app", "app/knative_lambda")
 

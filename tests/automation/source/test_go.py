@@ -51,10 +51,7 @@ COMPILE = "RUN cd code && GOWORK=off go build example.com/a/sums || true\n"
 
 @cases(
     (SUMMED, ["COPY code/go.mod code/go.sum ./code/\n", DOWNLOAD, COPY]),
-    (
-        {"go.mod": f"{REPLACES}./lib\n", "lib/go.mod": MOD},
-        ["COPY code/lib/go.mod ./code/lib/\n", DOWNLOAD, COPY],
-    ),
+    ({"go.mod": f"{REPLACES}./a\n", "a/go.mod": MOD}, ["COPY code/a/go.mod ./code/a/\n", DOWNLOAD, COPY]),
     ({"go.mod": f"{REPLACES}./lib\n"}, [COPY, DOWNLOAD]),
     (WORKSPACE, ["COPY code/go.mod code/go.sum code/go.work ./code/\n", "cd code && go mod download", COPY]),
     (importing('"example.com/a/sums"\n'), [DOWNLOAD, COMPILE, COPY]),
@@ -94,10 +91,7 @@ COMMENTED = "/*\npackage x\n*/\npackage main // y\n"
     ({"parser.go": "\ufeffpackage parser\r\n\r\nfunc Handler(e any) {}\r\n"}, "", [CALLS]),
     ({"parser.go": "package parser\nvar Handler = logged(handle)\n"}, "", [CALLS]),
     ({"parser.go": "package parser\nfunc Handler[T any](e T) {}\n"}, "", [CALLS]),
-    *(
-        ({"parser.go": MAIN, "b.go": f"//go:build {one}\n\n{PROGRAM}"}, "", ["(handler)"])
-        for one in NOT_BUILT
-    ),
+    *(({"parser.go": MAIN, "b.go": f"//go:build {no}\n\n{PROGRAM}"}, "", ["(handler)"]) for no in NOT_BUILT),
     ({"shop/orders/a.go": ACCEPT}, "shop/orders.Accept", [f'{ORDERS}/shop/orders"', "parser.Accept"]),
     ({"internal/a.go": ACCEPT}, "internal/a.accept", [f'{ORDERS}/internal"', "parser.Accept"]),
     ({"cmd/job/main.go": MAIN}, "cmd/job.handler", [f'wrapper {ORDERS}/knative_lambda"', "(handler)"]),
@@ -166,7 +160,7 @@ def test_go_is_moved_out_of_the_way_of_kaniko_after_the_build(parent, status, mo
         "readlink": f"echo {parent}",
         "go": compiler,
         "mkdir": "",
-        "mv": f'echo "$@" > {tmp_path}/moved; exit 1',
+        "mv": 'echo "$@" >../moved; exit 1',
     }
     for name, text in commands.items():
         (tmp_path / name).write_text(f"#!/bin/sh\n{text}\n")

@@ -4,6 +4,7 @@ import contextlib
 import json
 from pathlib import Path
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -120,10 +121,7 @@ WORKSPACE = {"go.work": "go 1.24\nuse (\n./app\n./b\n)\n", "app/go.mod": "module
 
 @cases(
     ({"src/shop/__init__.py": "", "src/shop/app.py": PY}, "shop.app.handler"),
-    (
-        {"src/shop/__init__.py": "", "src/shop/main.py": CLI, "src/shop/handler.py": PY},
-        "shop.handler.handler",
-    ),
+    ({"src/a/__init__.py": "", "src/a/main.py": CLI, "src/a/handler.py": PY}, "a.handler.handler"),
     (PROJECT | SOURCES, "web_shop.app.handler"),
     (POETRY | {"web_shop/main.py": PY, "web_shop/a.py": ""}, "web_shop.main.handler"),
     (PACKAGE | {"tests/test_it.py": f"from shop.main import handler\n{PY}"}, "shop.main.handler"),
@@ -171,12 +169,8 @@ def test_a_handler_that_the_event_names_is_used(named, files, called):
     ("stock.Count", "stock/count.go"),
 )
 def test_handlers_in_go_are_in_a_file_or_a_package(named, entry):
-    files = {
-        "go.mod": "module a",
-        "orders.go": GO,
-        "shop/orders/http.go": GO,
-        "shop/orders/a.go": "package orders",
-    }
+    files = dict.fromkeys(["orders.go", "shop/orders/http.go"], GO)
+    files |= {"go.mod": "module a", "shop/orders/a.go": "package orders"}
     counts = dict.fromkeys(["stock/a_test.go", "stock/count.go"], "package stock\n\nfunc Count(e any) {}\n")
     found = detect(code(files | counts), "go", named)
     assert (found.entry, found.named) == (entry, named)
@@ -348,3 +342,37 @@ def test_the_wrappers_look_for_the_same_functions():
 )
 def test_a_handler_that_reads_the_events_attributes_is_told_from_one_that_reads_data(entry, text, reads):
     assert handler_code.reads_envelope(code({entry: text}), entry, "a.handler") is reads
+
+
+NEXT = '{"scripts": {"build": "next build", "start": "next start"}}'
+OWN = "import http.server\ndef main(): ...\n"
+
+
+@cases(
+    ({"server.py": OWN, "Procfile": "web: python server.py"}, "", ("python", "web:Procfile")),
+    ({"requirements.txt": "", "Procfile": "\ufeffweb: voila\r\n"}, "", ("python", "web:Procfile")),
+    ({"package.json": NEXT, "app/page.js": "export default Page"}, "", ("nodejs", "web:Procfile")),
+    ({"package.json": "{}", "a.py": "", "Procfile": "web: npx serve"}, "", ("nodejs", "web:Procfile")),
+    ({"package.json": "{}", "a.py": "", "Procfile": "web: daphne a:b"}, "", ("python", "web:Procfile")),
+    ({"app.py": FLASK, "Procfile": "web: gunicorn app:app"}, "", ("python", "web:app.app")),
+    ({"app.py": FLASK, "Procfile": "web: gunicorn app:app"}, "Procfile", ("python", "web:Procfile")),
+    ({"main.py": "def handler(event): ...", "Procfile": "web: python main.py"}, "", ("python", "")),
+    ({"index.js": "exports.handler = () => 1", "package.json": NEXT}, "", ("nodejs", "")),
+    ({"server.py": OWN, "Procfile": "worker: python server.py"}, "", ("python", "")),
+    ({"parser.go": "package parser\nfunc Parse() {}", "package.json": NEXT}, "", ("go", "")),
+    ({"Dockerfile": "FROM node", "package.json": NEXT}, "", ("dockerfile", "")),
+)
+def test_a_command_is_run_only_where_nothing_else_is_found_or_it_is_named(files, named, wanted):
+    found = detect(code(files), None, named)
+    assert (found.language.name, found.marked(found.called(files))) == wanted
+
+
+def test_a_command_that_is_named_has_to_be_there():
+    with pytest.raises(UnknownLanguage, match="add a Procfile with a line `web: COMMAND`"):
+        detect(code({"app.py": FLASK}), None, "Procfile")
+
+
+@cases((NEXT, True), ('{"scripts": {"start": "serve"}}', False))
+def test_the_script_build_runs_before_if_there_is_one(package, is_built):
+    made = context({"package.json": package}, named="Procfile").dockerfile
+    assert (" run build " in made, "AS build" in made) == (is_built, is_built)

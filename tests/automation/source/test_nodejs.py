@@ -88,11 +88,8 @@ def test_packages_that_need_more_than_manifests_are_installed_after_the_code(fil
 
 
 def test_uploaded_packages_are_replaced_and_nothing_is_installed_without_dependencies():
-    uploaded = {
-        "node_modules/ms/index.js": "1",
-        "packages/a/package.json": "{}",
-        "packages/a/node_modules/b/c.js": "1",
-    }
+    uploaded = dict.fromkeys(["node_modules/ms/index.js", "packages/a/node_modules/b/c.js"], "1")
+    uploaded["packages/a/package.json"] = "{}"
     files = project(uploaded, workspaces=["packages/*"])
     assert 'RUN rm -rf "node_modules" && rm -rf "packages/a/node_modules" && npm install' in dockerfile(files)
     assert "rm" not in dockerfile(files | {"package.json": None}), "without a manifest they are all there is"
@@ -153,10 +150,7 @@ NO_COMPILER, TOKEN = "npm install --save-dev typescript", "//a.b/:_authToken=abc
     (compiled(devDependencies={}, scripts={"build": "node build.js"}), ""),
     (compiled(devDependencies={"@nestjs/cli": "^11"}), ""),
     (compiled({"src/a.ts": "", "src/b.ts": ""}, scripts={}), "which is not there; add a script `build`"),
-    (
-        compiled({"src/index.ts": "", "tsconfig.json": "{}"}, scripts={}),
-        "main is dist/index.js, which is not",
-    ),
+    (compiled({"src/index.ts": "", "tsconfig.json": "{}"}, scripts={}), "main is dist/index.js, which is"),
 )
 def test_a_project_that_cannot_be_built_is_refused_with_the_remedy(files, problem):
     with refused(problem):
@@ -189,10 +183,8 @@ def test_developers_packages_of_a_workspace_stay_in_the_build_stage():
     assert '&& rm -rf "node_modules" && rm -rf "../../node_modules"\nFROM ' in made.dockerfile
 
 
-BESIDE_A_LIBRARY = {
-    "src/index.ts": "export * from './a'",
-    "handler.ts": f"import {{ a }} from './src'\n{PLAIN}",
-}
+BESIDE_A_LIBRARY = {"src/index.ts": "export * from './a'", "handler.ts": f"import a from './src'\n{PLAIN}"}
+PASSED_ON = {"src/index.ts": "export * from '../handler'", "handler.ts": ENUM}
 OF_THE_BUILD = "rm -rf dist && node --no-warnings ./build.js --minify"
 
 
@@ -205,21 +197,13 @@ OF_THE_BUILD = "rm -rf dist && node --no-warnings ./build.js --minify"
     typescript_that_runs=(compiled({"index.ts": PLAIN}), "", "index.ts"),
     typescript_that_does_not=(compiled({"index.ts": ENUM}), "", "dist/index.js"),
     beside_a_library=(compiled(BESIDE_A_LIBRARY), "", "handler.ts"),
-    passed_on=(
-        compiled({"src/index.ts": "export * from '../handler'", "handler.ts": ENUM}),
-        "",
-        "dist/index.js",
-    ),
+    passed_on=(compiled(PASSED_ON), "", "dist/index.js"),
     another_language=(compiled({"main.py": "def handler(event): ..."}), "", "main.py"),
     named=(compiled({"src/a.ts": PLAIN}), "dist/a.sell", "dist/a.js"),
     function_named=(compiled({"src/a.ts": PLAIN}), "sell", "dist/index.js"),
     its_own_dockerfile=(compiled({"Dockerfile": "FROM node", "src/a.ts": ""}), "", "Dockerfile"),
     written_beside=(compiled({"index.ts": ENUM, "tsconfig.json": "{}"}, main="index.js"), "", "index.js"),
-    not_to_main=(
-        compiled({"src/index.ts": ENUM, "tsconfig.json": "{}"}, main="index.js"),
-        "",
-        "src/index.ts",
-    ),
+    not_to_main=(compiled({"src/index.ts": ENUM, "tsconfig.json": "{}"}, main="a.js"), "", "src/index.ts"),
 )
 def test_the_build_is_run_only_without_a_handler_in_the_sources(files, named, entry):
     assert detect(code(files), None, named).entry == entry

@@ -49,12 +49,7 @@ def test_requirements_from_an_index_alone_are_a_layer_before_the_code(text):
 @cases(
     *("-r more.txt", "-cmore.txt", "--constraint=more.txt", "--no-index\n--find-links wheels"),
     *("-e ./libs/shop", "-e .", "libs/shop", ".", ".[all]", "idna.whl", "  ./wheels/a.whl"),
-    *(
-        "wheels/idna-3.10-py3-none-any.whl",
-        "idna @ file:///app/idna.whl",
-        "--what-comes-next a",
-        "${PACKAGE}",
-    ),
+    *("wheels/idna-3.10-py3-none-any.whl", "idna @ file:///app/idna.whl", "--what-is-next a", "${PACKAGE}"),
 )
 def test_requirements_that_could_name_a_file_on_any_line_are_installed_with_the_whole_project(line):
     assert installs({LIST: f"one==1.0\n\n{line}\r\ntwo==1.0\n", "idna.whl": ""}) == "| requirements.txt"

@@ -1,0 +1,92 @@
+"""What lines of a log say to people, which call, event and correlation id they belong to, and progress."""
+
+import json
+import math
+
+from automation.logs.lines import EventLines, correlated, progress, read
+from tests.automation.runs.test_failed_calls import calls, failed, line
+from tests.automation.runs.test_failed_calls import told as logged
+from tests.automation.tables import cases
+
+IDS = {"third_party_id": "shop", "parser_id": "orders", "service": {"name": "f"}, "logger": "function"}
+EVENT = {"source": "shop", "id": "e-1", "type": "order.paid", "subject": "17"}
+CALL = {"source": "s", "id": "c56ce544-5707-4573-a5a9-b459cdf59825", "subject": "shop/orders"}
+REQUEST = {"method": "GET", "path": "/a", "status": 404}
+WELL = {**IDS, "logger": "wrapper", "message": "the event was handled", "invocation": {"duration_ms": 3}}
+FAILED = {**WELL, "level": "error", "message": "the event was not handled", "error": "KeyError: 'vat'\nmore"}
+
+
+@cases(
+    ({"message": "charged", "order": 17, "shop": "a b", **IDS}, 'charged order=17 shop="a b"'),
+    ({"message": "", "items": [1, {"é": None}], **IDS}, 'items=[1, {"é": null}]'),
+    ({"message": "by winston", "service": "shop"}, "by winston service=shop"),
+    ({"message": "lost", "error": "E: x", "stack": "E: x\n at"}, "lost"),
+    ({"message": "late", "error": "E: x", "cloudevent": EVENT, **IDS}, 'late error="E: x"'),
+    ({**WELL, "cloudevent": EVENT}, "order.paid 17 was handled in 3.0 ms"),
+    ({**WELL, "cloudevent": CALL}, "call c56ce544 was handled in 3.0 ms"),
+    ({**WELL, "cloudevent": {}, "invocation": 7}, "call was handled"),
+    ({**FAILED, "cloudevent": EVENT}, "order.paid 17 failed after 3.0 ms: KeyError: 'vat'"),
+    ({**WELL, "cloudevent": CALL, "http": REQUEST}, "GET /a was answered with 404 in 3.0 ms"),
+    ({**FAILED, "cloudevent": CALL, "http": REQUEST}, "GET /a failed after 3.0 ms: KeyError: 'vat'"),
+)
+def test_a_line_has_its_fields_and_a_call_is_one_line(told, shown):
+    assert read(json.dumps({"level": "info", **told})).text == shown
+
+
+@cases("order 17", '{"order": 17}', "{not json", "[1]", "7")
+def test_what_a_function_prints_stays_as_it_is(raw):
+    assert (read(raw).text, read(raw).is_error, read(raw).is_routine) == (raw, False, False)
+
+
+@cases(
+    ({**WELL, "cloudevent": EVENT}, False, True, None),
+    ({**FAILED, "cloudevent": EVENT}, True, False, ("shop", "e-1")),
+    ({**IDS, "level": "error", "message": "not read", "cloudevent": EVENT}, True, False, None),
+    ({**IDS, "message": "greeting"}, False, False, None),
+)
+def test_only_the_end_of_a_failed_call_leads_to_its_run(told, is_error, is_routine, failed_event):
+    said = read(json.dumps({"level": "info", **told}))
+    assert (said.is_error, said.is_routine, said.failed_event) == (is_error, is_routine, failed_event)
+
+
+HANDLED = "the event was handled"
+BEFORE, PRINTED, AFTER = line(3, "before"), line(4.2, "printed"), line(5.2, "after")
+OWN, OTHERS = logged(4.5, "logged", "1", duration_ms=None), logged(4.6, "of another", "2")
+END = logged(5, HANDLED, "1")
+NAMED, AGAIN, SECOND_END = line(1, "asked for c-1."), line(8.5, "again"), logged(9, HANDLED, "1")
+
+
+def of_event(*lines):
+    reader = EventLines("shop", "e-1")
+    return [found for one in lines for found in reader.feed(one)]
+
+
+@cases(
+    ([BEFORE, PRINTED, OWN, OTHERS, END, AFTER, failed(9, "3")], [PRINTED, OWN, END], [PRINTED, OWN, END]),
+    ([BEFORE, PRINTED, OWN, OTHERS], [], [OWN]),
+    ([failed(5), logged(7, HANDLED, "2"), AGAIN, SECOND_END], *[[failed(5), AGAIN, SECOND_END]] * 2),
+    ([NAMED, line(2, "asked for c-12"), line(3, "asked for xc-1")], [], [NAMED]),
+)
+def test_a_call_has_the_lines_that_were_written_during_it_once_it_has_ended(lines, by_event, by_correlation):
+    assert (of_event(*lines), correlated(lines, "c-1")) == (by_event, by_correlation)
+
+
+@cases(
+    *({"invocation": call} for call in (5, "text", None)),
+    *({"invocation": {"duration_ms": took}} for took in ("long", 1e300, -1e300, math.nan)),
+    *({"cloudevent": event} for event in ("e-1", None)),
+    *({"timestamp": time} for time in (5, "0001-01-01T00:00:00Z", "9999-12-31T23:59:59.999Z")),
+)
+def test_a_function_may_write_lines_that_look_like_its_runtimes_with_any_fields(said):
+    own = line(5, json.dumps(json.loads(END.text) | said))
+    lines = [line(4.9, json.dumps({"invocation": "x"})), own, failed(6)]
+    assert (lines[-1] in of_event(*lines), own in correlated(lines, "c-1")) == (True, True)
+    assert [entry.kind for entry in calls().feed(lines)] == ["failed"]
+
+
+def test_progress_is_the_latest_line_that_has_it():
+    said = {3: {"progress": 0.3}, 1: {"progress": "1/10"}, 4: {}, 6: {"progress": {"a": 1}}}
+    lines = [line(at, json.dumps({"message": f"page {at}", **fields})) for at, fields in said.items()]
+    lines += [line(5, 'no "progress" at all'), line(7, '{"progress":' + "[" * 5000)]
+    assert progress(lines) == {"value": 0.3, "message": "page 3", "at": "2026-01-31T12:00:03+00:00"}
+    assert progress(lines[2:]) is None
