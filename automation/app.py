@@ -14,8 +14,8 @@ from automation.background.checks import Dependencies
 from automation.background.drift import Action, DriftChecker, Restoration, Restorer
 from automation.background.log_collector import FunctionLogCollector
 from automation.background.troubles import Troubles
+from automation.builds.history import Builds
 from automation.builds.kept_code import CodeArchive
-from automation.builds.queries import Builds
 from automation.calls.calls import Caller, ProcessEnds, SignedCalls
 from automation.calls.foreign_events import ForeignEvents, holds_events
 from automation.calls.jobs import JobRuns
@@ -55,17 +55,16 @@ from automation.functions.plan_summary import Line
 from automation.functions.plans import PendingApproval
 from automation.functions.state import BuildAdmitted, FunctionState, InternalStimulus, TrialEnded
 from automation.functions.status import Status
-from automation.logs.kept import KeptLogs
 from automation.logs.queries import CorrelatedLogs, FunctionLogs
+from automation.logs.sources import KeptLogs
 from automation.observations import Observations
 from automation.outbox import cloudevents
 from automation.outbox.outbox import EventRefused
 from automation.parts import Parts
 from automation.periodic_tasks import BUILDS, LOGS, ROLLOUTS, RUNS, TRIALS, PeriodicTasks
-from automation.provenance import chains
-from automation.provenance.recorder import ProvenanceQueries
+from automation.provenance import ProvenanceQueries
 from automation.runs import list as run_list
-from automation.runs.kept_calls import Filter
+from automation.runs.calls import Filter
 from automation.runs.list import Runs
 from automation.runs.record import Run
 from automation.threads import BoundedExecutor
@@ -103,7 +102,7 @@ class Automation:
         self.code = CodeArchive(parts.store, self.state, settings)
         self.ends = ProcessEnds(parts.pod_logs.pods)
         self.event_ways = CorrelatedLogs(parts.pod_logs, lines, parts.directory)
-        self.evidence = ProvenanceQueries(parts.ledger, self.provenance)
+        self.evidence = ProvenanceQueries(parts.objects, self.state)
         self.function_logs = FunctionLogs(parts.pod_logs, self.state, lines)
         self.runs = Runs(parts.runs)
         self.troubles = Troubles(parts, self.ends)
@@ -169,10 +168,6 @@ class Automation:
     def state(self, function: FunctionId) -> FunctionState:
         """Return the recorded state of a function; an unknown one is absent. Raises PlatformError."""
         return self.parts.state(function)
-
-    def provenance(self, function: FunctionId, revision: int) -> dict[str, Any] | None:
-        """Return the provenance of a revision; None if it is not recorded. Raises PlatformError."""
-        return chains.of_revision(self.state(function), revision)
 
     @property
     def stats(self) -> Stats:

@@ -8,11 +8,12 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Final, Protocol
 
+from automation import provenance as provenance
 from automation.builds.archive import Archive, BuiltImages
+from automation.builds.history import BuildRecorder, UpdateObserver
 from automation.builds.kept_code import KeptCode
 from automation.builds.preparation import Wrappers
 from automation.builds.queue import BuildQueueReader, BuildSlots
-from automation.builds.recorder import BuildRecorder, UpdateObserver
 from automation.calls.calls import FunctionClient
 from automation.calls.foreign_events import DeadLetters
 from automation.calls.jobs import RunCluster
@@ -24,8 +25,7 @@ from automation.events.model import FunctionId
 from automation.function_stacks import records
 from automation.function_stacks.function_list import FunctionList
 from automation.functions.state import FunctionState
-from automation.logs.kept import CollectedLogs
-from automation.logs.lines import PodLogs
+from automation.logs.sources import CollectedLogs, PodLogs
 from automation.outbox.outbox import EventSink, Outbox
 from automation.pending_plans import ApprovalGates, PendingPlans
 from automation.periodic_tasks import ScanCursor
@@ -40,10 +40,9 @@ from automation.ports import (
     Topology,
     Tracer,
 )
-from automation.provenance import recorder as provenance
-from automation.provenance.recorder import ProvenanceStore
+from automation.provenance import ProvenanceRecorder
 from automation.rollouts import CallCounts, FunctionTriggers, RolloutObserver, ServiceObserver
-from automation.runs.kept_calls import KeptCalls
+from automation.runs.calls import KeptCalls
 from automation.runs.list import RunStore
 from automation.settings import AutomationSettings
 
@@ -119,7 +118,6 @@ class Parts:
         self.plans = PendingPlans(objects, self.stacks, clock)
         self.gates = ApprovalGates(settings.gates, self.plans)
         self.kept_code = KeptCode(self.store, settings)
-        self.ledger = ProvenanceStore(self.archive)
         self.open_runs = OpenRuns(objects)
         self.runs = RunStore(objects, clock)
         self.kept_calls = KeptCalls(objects, self.pod_logs, self.runs, self.state, settings, clock)
@@ -128,7 +126,7 @@ class Parts:
         self._turns: list[ScanCursor] = []
         self.observers: tuple[UpdateObserver, ...] = (
             BuildRecorder(self.archive, self.build_logs, clock),
-            provenance.create(self.ledger, self.build_logs, settings),
+            ProvenanceRecorder(self.archive, self.build_logs, settings),
             self.kept_code,
             self.kept_calls,
             self.built_images,

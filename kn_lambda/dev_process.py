@@ -20,12 +20,12 @@ from typing import Any, Final, NamedTuple
 from automation.events.configuration import MIXED, NEW, Configuration
 from automation.events.field_readers import Fields
 from automation.events.function_spec import requests
-from automation.logs import messages
+from automation.logs.lines import read
 from automation.source import base_images, go, languages, monorepos, nodejs, python
 from automation.source.base_images import Toolchain
 from automation.source.code import held
 from automation.source.go import GO_FOLDER, GO_MAIN, Place
-from automation.source.handler_arguments import reads_envelope
+from automation.source.handler_code import reads_envelope
 from automation.source.handler_files import InvalidManifest
 from components.manifests.function import WEB, health_path
 from components.manifests.function_variables import RESERVED
@@ -265,7 +265,7 @@ def _tell(process: "subprocess.Popen[bytes]", output: Output, link: str, folder:
     assert process.stdout is not None
     with process.stdout as said:
         for raw in said:
-            line = messages.read(raw.decode(errors="replace").rstrip("\n").replace(link, folder))
+            line = read(raw.decode(errors="replace").rstrip("\n").replace(link, folder))
             if not line.is_routine:
                 output.say(output.logged(line))
 

@@ -17,7 +17,7 @@ from kn_lambda.errors import CommandError
 from kn_lambda.hints import copyable
 
 if TYPE_CHECKING:
-    from automation.logs.messages import Message
+    from automation.logs.lines import Message
 
 TABLE: Final = "table"
 JSON: Final = "json"

@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import Any, Final
 
 from automation.source.handler_files import InvalidManifest
-from automation.source.nodejs_packages import refuse_secrets
+from automation.source.nodejs_project import refuse_secrets
 from components.manifests.function import WEB
 from kn_lambda import durable_functions, git, running_code
 from kn_lambda.client import Service, function_path

@@ -7,7 +7,7 @@ from itertools import islice
 from shlex import quote
 from typing import Any, Final
 
-from automation.logs import messages
+from automation.logs.lines import read
 from kn_lambda.client import Service, path_of, service_of
 from kn_lambda.errors import CommandError, Exit
 from kn_lambda.event_data import data_of
@@ -120,7 +120,7 @@ def logs(given: Namespace, output: Output) -> None:
             for kind, data, _ in service.lines(path, follow="true" if given.follow else ""):
                 if kind == "message":
                     line = json.loads(data)
-                    output.line(line, output.logged(messages.read(line["text"])))
+                    output.line(line, output.logged(read(line["text"])))
                 if given.follow and _may_be_over(kind, data):
                     found = service.get(path_of("runs", given.run))
                     if found["state"] not in OPEN:

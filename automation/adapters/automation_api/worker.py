@@ -8,7 +8,7 @@ import os
 import subprocess
 import sys
 import threading
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Iterator, Mapping
 from concurrent import futures
 from dataclasses import dataclass, field
 from multiprocessing import Pipe
@@ -163,10 +163,6 @@ class _Events(events_pb2_grpc.EventsServicer):
         self._on_event(event)
 
 
-Carrier = Callable[[Order, EventSink, Cancellation], None]
-"""Carries an order out, in this process or another. Raises CommandError, CarrierLost."""
-
-
 # Serializes an order for a worker process, with its program and the program's closures.
 
 
@@ -226,7 +222,7 @@ EVENT, DONE, FAILED, BROKEN = "event", "done", "failed", "broken"
 """Messages from the worker: any number of events, then one of the others."""
 
 
-# Worker process that carries out orders, one after the other. `__main__` starts it.
+# Worker process that carries out orders, one after the other. `_Process` starts it.
 #
 # The Automation API runs an inline program in the process that calls it, with side effects. After a failed
 # update its event loop and thread stay for good. It changes the SDK's log levels for the whole process.
@@ -294,7 +290,7 @@ _END_SECONDS: Final = 10.0
 
 
 class Workers:
-    """A Carrier. Thread-safe. Starting a worker takes some 0.5 s of CPU; its first order imports SDKs."""
+    """Thread-safe. Starting a worker takes some 0.5 s of CPU; its first order imports SDKs."""
 
     def __init__(self, command: PulumiCommand) -> None:
         self.command = command
@@ -343,7 +339,7 @@ class _Process:
         self._connection, theirs = Pipe()
         with theirs:
             self._process = subprocess.Popen(
-                [sys.executable, "-m", __package__, str(theirs.fileno())],
+                [sys.executable, "-c", f"from {__name__} import main; main({theirs.fileno()})"],
                 stdin=subprocess.DEVNULL,
                 pass_fds=[theirs.fileno()],
                 env={**inherited_environment(), "PYTHONPATH": _import_path()},
@@ -380,10 +376,8 @@ class _Process:
             self._process.wait()
 
     def _send(self, message: Any) -> None:
-        try:
+        with contextlib.suppress(OSError):  # the worker has ended; `_answer` raises the error
             self._connection.send(message)
-        except OSError:
-            return  # the worker has ended; `_answer` raises the error
 
     def _answer(self) -> Any:
         try:

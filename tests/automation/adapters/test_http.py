@@ -1,14 +1,13 @@
 """Requests to the Broker, the scheduler, dead letters, functions' gateways and identity providers."""
 
 import contextlib
-import http.server
 from functools import partial
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
 import pytest
 
-from automation.adapters import broker, http_proxy
-from automation.adapters.broker import DeadLetterClient, HttpDeadLetterSink, HttpFunctions, HttpSink
-from automation.adapters.identity_provider import keys_of
+from automation.adapters import http
+from automation.adapters.http import DeadLetterClient, HttpDeadLetterSink, HttpFunctions, HttpSink, keys_of
 from automation.calls.messages import MAX_ANSWER_BYTES, CallBrokenOff, ResponseWithheld
 from automation.errors import DependencyUnavailable
 from automation.outbox.cloudevents import Message
@@ -47,9 +46,9 @@ def test_a_refusal_of_an_event_or_a_letter_is_for_good_unless_a_retry_may_help(
 
 
 def test_a_scheduler_that_fails_five_times_is_left_alone_for_a_minute(server, closed, monkeypatch):
-    monkeypatch.setattr(broker, "Breaker", partial(Breaker, clock=lambda: times[len(tries)]))
+    monkeypatch.setattr(http, "Breaker", partial(Breaker, clock=lambda: times[len(tries)]))
     times, tries, server.handler = (*[0.0] * 8, 59.9, 60.0), [], lambda _: Answer(503)
-    webhook = broker.scheduler_sink(settings(delivery=DeliverySettings(scheduler_uri=server.url)))
+    webhook = http.scheduler_sink(settings(delivery=DeliverySettings(scheduler_uri=server.url)))
     closed(webhook.sink)
     for _ in times:
         with pytest.raises(DependencyUnavailable):
@@ -77,11 +76,7 @@ def gateway(url):
 
 @cases(
     (partial(HttpSink, seconds=5), lambda sink: sink.send(MESSAGE), "did not answer"),
-    (
-        partial(DeadLetterClient, connections=1),
-        lambda it: it.ask("GET", "/", {}, b""),
-        "letters' program did not",
-    ),
+    (partial(DeadLetterClient, connections=1), lambda it: it.ask("GET", "/", {}, b""), "program did not"),
     (gateway, lambda functions: functions.call(NAME, MESSAGE, 5), "could not be reached"),
 )
 def test_a_server_that_is_away_is_worth_a_retry(adapter, ask, problem, nobody, closed):
@@ -91,10 +86,8 @@ def test_a_server_that_is_away_is_worth_a_retry(adapter, ask, problem, nobody, c
 
 @cases(422, 502)
 def test_a_function_is_called_and_looked_at_by_its_host_name_below_localhost(status, server, closed):
-    functions, server.answers = (
-        closed(gateway(server.url)),
-        [Answer(status, "no", {"Ce-Type": "t"}), Answer(200)],
-    )
+    functions = closed(gateway(server.url))
+    server.answers = [Answer(status, "no", {"Ce-Type": "t"}), Answer(200)]
     answered = functions.call(NAME, MESSAGE, 5)
     assert (answered.status, answered.headers["ce-type"], answered.body) == (status, "t", b'"no"')
     assert (functions.obstacle(NAME), server.requests[1].path) == ("", "/health")
@@ -106,11 +99,7 @@ def test_a_function_is_called_and_looked_at_by_its_host_name_below_localhost(sta
 @cases(
     (lambda it: it.say(502, b"EOF"), CallBrokenOff, "its gateway says 502"),
     (lambda it: it.break_off, CallBrokenOff, "broke off"),
-    (
-        lambda it: it.say(200, bytes(MAX_ANSWER_BYTES + 1), Ce_Type="t"),
-        ResponseWithheld,
-        "has over 4194304 bytes",
-    ),
+    (lambda it: it.say(200, bytes(MAX_ANSWER_BYTES + 1), Ce_Type="t"), ResponseWithheld, "over 4194304"),
 )
 def test_what_is_no_whole_answer_of_the_function_is_an_error_of_its_own(how, error, problem, faults, closed):
     faults.fail("POST", "/", how(faults))
@@ -139,7 +128,7 @@ def test_a_response_that_does_not_begin_or_does_not_end_within_the_time_limit_is
 def test_a_function_is_reached_if_something_behind_its_gateway_takes_the_request(
     how, why, faults, closed, monkeypatch
 ):
-    monkeypatch.setattr(broker, "_LOOK", 30 if why else 0.2)
+    monkeypatch.setattr(http, "_LOOK", 30 if why else 0.2)
     faults.fail("GET", "/health", how(faults))
     said = closed(gateway(faults.url)).obstacle(NAME)
     assert (bool(said), why in said) == (bool(why), True)
@@ -163,16 +152,16 @@ def test_keys_are_read_where_a_provider_says_that_can_be_trusted(others, problem
 
 
 def test_keys_are_fetched_through_the_environments_proxy_unless_the_host_is_excepted(monkeypatch):
-    class NoTunnel(http.server.BaseHTTPRequestHandler):
+    class NoTunnel(BaseHTTPRequestHandler):
         def do_CONNECT(self):
             asked.append((self.path, self.headers["Proxy-Authorization"]))
             self.send_error(403)
 
     asked = []
-    with answering(http.server.ThreadingHTTPServer(("127.0.0.1", 0), NoTunnel)) as proxy:
+    with answering(ThreadingHTTPServer(("127.0.0.1", 0), NoTunnel)) as proxy:
         monkeypatch.setenv("https_proxy", f"http://ann:pass@127.0.0.1:{proxy.server_port}")
         monkeypatch.setenv("no_proxy", "near.example.com")
         with refused("403", DependencyUnavailable):
             keys_of("https://accounts.example.com")
-    with http_proxy.pool("https://near.example.com") as pool:
+    with http.proxied_pool("https://near.example.com") as pool:
         assert (asked, pool.proxy) == ([("accounts.example.com:443", "Basic YW5uOnBhc3M=")], None)

@@ -5,12 +5,13 @@ import json
 import tarfile
 from dataclasses import replace
 from types import SimpleNamespace
+from unittest.mock import Mock
 
 import pytest
 
-from automation.builds import archive, recorder
+from automation.builds import archive, history
+from automation.builds.history import Query
 from automation.builds.kept_code import CodeArchive
-from automation.builds.queries import BuildQueries, Query
 from automation.errors import DependencyUnavailable, RevisionNotFound
 from automation.events.configuration import Configuration
 from automation.events.model import FunctionId
@@ -31,10 +32,9 @@ def away(*_):
     raise DependencyUnavailable("it is away")
 
 
-def listed(world, **query):
-    return [
-        f"{one.third_party_id}/{one.parser_id} {one.status}" for one in world.catalogue.builds(Query(**query))
-    ]
+async def listed(world, **query):
+    found = await world.automation.builds.list(Query(**query))
+    return [f"{one.function} {one.status}" for one in found]
 
 
 def superseding(world, _):
@@ -56,16 +56,16 @@ async def test_a_build_is_found_from_its_start_and_with_its_end_and_log_without_
     end, said, kept, world
 ):
     started = await world.send(world.build_start())
-    running = world.catalogue.build(started.fields["build_id"])
+    running = await world.automation.builds.find(started.fields["build_id"])
     assert (running.status, running.ended_at, running.duration) == ("running", None, None)
     world.logs.logs[running.job_name] = LOG
     world.clock.forward(seconds=42)
     await world.send(end(world, started, **said))
     world.logs.logs.clear()
-    found = world.catalogue.with_preview(running.build_id)
+    found = await world.automation.builds.find(running.build_id, preview=True)
     assert {name: getattr(found, name) for name in kept} == kept
     assert (found.logs_preview, world.archive.open_log(found).read()) == (LOG.decode(), LOG)
-    assert listed(world)[-1] == f"tp1/p1 {found.status}"
+    assert (await listed(world))[-1] == f"tp1/p1 {found.status}"
 
 
 @cases(({"pod_name": "pod-1"}, ["Failed: no image"]), ({"pod_name": "another"}, []), ({}, []))
@@ -75,10 +75,8 @@ async def test_a_failed_build_is_recorded_and_emitted_with_its_pods_events_if_th
     world.observer.pod_events = lambda name: ("Failed: no image",) if name == "pod-1" else away()
     await world.send(world.build_failed(await world.send(world.build_start()), **pod))
     assert (archive.entry_of(world.function, world.recorded.build).pod_events or []) == lines
-    assert (
-        cloudevents.of_build(world.recorded, world.recorded.build, "failed", NOW).get("podEvents", [])
-        == lines
-    )
+    emitted = cloudevents.of_build(world.recorded, world.recorded.build, "failed", NOW)
+    assert emitted.get("podEvents", []) == lines
 
 
 async def test_a_build_that_ends_before_its_node_has_its_log_says_what_it_reuses(make_world):
@@ -86,7 +84,7 @@ async def test_a_build_that_ends_before_its_node_has_its_log_says_what_it_reuses
     await world.deploy()
     world.put(CODE + b"# changed\n")
     started, _ = await world.deploy()
-    log = world.catalogue.with_preview(started.fields["build_id"]).logs_preview
+    log = (await world.automation.builds.find(started.fields["build_id"], preview=True)).logs_preview
     assert log == f"Nothing is built: the image is {IMAGE} with other code\n"
 
 
@@ -97,29 +95,30 @@ async def test_a_build_whose_end_is_not_stored_has_its_functions_and_is_stored_b
     started = await world.send(world.build_start())
     world.objects.put, id, event = away, started.fields["build_id"], end(world, started)
     await world.send(event)
-    assert (world.catalogue.build(id).status, listed(world)) == (status, [f"tp1/p1 {status}"])
-    assert (world.catalogue.build(id).image_uri == IMAGE) == (status == "succeeded")
+    assert (await world.automation.builds.find(id)).status == status
+    assert await listed(world) == [f"tp1/p1 {status}"]
+    assert ((await world.automation.builds.find(id)).image_uri == IMAGE) == (status == "succeeded")
     del world.objects.put
     assert ((await world.send(event)).status, world.archive.find(id).status) == ("skipped", status)
 
 
 async def test_lists_are_newest_first_are_filtered_and_read_the_stacks_of_builds_under_way_only(world):
     await world.send(dry(world.build_start()))
-    assert (world.objects.objects, world.catalogue.with_preview("nobody")) == ({}, None)
+    assert (world.objects.objects, (await world.automation.builds.find("nobody", preview=True))) == ({}, None)
     await world.send(world.build_failed(await world.send(world.build_start(build_id="b1"))))
     for function in (FunctionId("tp1", "p2"), FunctionId("tp2", "p3")):
         world.put(parser=function.parser_id)
         world.clock.forward(seconds=1)
         await world.send(world.build_start(function=function, build_id="b1"))
-    asked, (third, second, first) = [], ("tp2/p3 running", "tp1/p2 running", "tp1/p1 failed")
-    world.catalogue = BuildQueries(
-        world.archive, world.logs, lambda one: asked.append(one) or world.automation.state(one)
-    )
-    assert (listed(world), len(asked)) == ([third, second, first], 2)
-    assert (listed(world, third_party_id="tp1"), listed(world, parser_id="p2")) == ([second, first], [second])
-    assert listed(world, status="running") == listed(world, limit=2) == [third, second]
-    assert [listed(world, status=one) for one in ("failed", "succeeded", "pending")] == [[first], [], []]
-    assert world.catalogue.build("b1").parser_id == "p3", "of builds with one id the latest"
+    third, second, first = "tp2/p3 running", "tp1/p2 running", "tp1/p1 failed"
+    world.engine.outputs = reads = Mock(wraps=world.engine.outputs)
+    assert (await listed(world), reads.call_count) == ([third, second, first], 2)
+    assert await listed(world, third_party_id="tp1") == [second, first]
+    assert await listed(world, parser_id="p2") == [second]
+    assert (await listed(world, status="running")) == (await listed(world, limit=2)) == [third, second]
+    for status, found in {"failed": [first], "succeeded": [], "pending": []}.items():
+        assert await listed(world, status=status) == found
+    assert (await world.automation.builds.find("b1")).parser_id == "p3", "of builds with one id the latest"
 
 
 def entry(seconds, **fields):
@@ -131,14 +130,10 @@ async def test_entries_are_found_by_their_requests_time_whenever_they_are_stored
     ended = entry(1, status="succeeded", ended_at=at(60).isoformat())
     world.archive.put(entry(1), entry(3), entry(2), ended)
     assert (world.archive.find("build-1"), world.archive.find("another")) == (entry(3), None)
-    assert [(one.job_name, one.status) for one in world.archive.index()][1:] == [
-        ("job-2", None),
-        ("job-1", "succeeded"),
-    ]
-    assert (world.archive.correlated("c-1"), world.archive.correlated("c-2")) == (
-        [entry(3), entry(2), ended],
-        [],
-    )
+    index = [(one.job_name, one.status) for one in world.archive.index()]
+    assert index == [("job-3", None), ("job-2", None), ("job-1", "succeeded")]
+    assert world.archive.correlated("c-1") == [entry(3), entry(2), ended]
+    assert world.archive.correlated("c-2") == []
     (once,) = archive.listed_entries(sorted([entry(1).index_key, ended.index_key]))
     assert once.status == "succeeded"
 
@@ -173,22 +168,14 @@ STEPS = {"wait for pod": (-60, -42), "run kaniko": (-42, -2), "report": (-2, 0)}
 @cases(
     success=(RUNNING, SUCCESS, STEPS),
     waited=(WAITED, SUCCESS, {"wait for turn": (-90, -60), **STEPS}),
-    in_an_older_ones_place=(
-        replace(WAITED, queued_at=at(-500)),
-        SUCCESS,
-        {"wait for turn": (-100, -60), **STEPS},
-    ),
-    a_nodes_clock=(
-        RUNNING,
-        CLOCK_AHEAD,
-        {"wait for pod": (-60, -60), "run kaniko": (-60, 0), "report": (0, 0)},
-    ),
+    took_a_place=(replace(WAITED, queued_at=at(-500)), SUCCESS, {"wait for turn": (-100, -60), **STEPS}),
+    node_ahead=(RUNNING, CLOCK_AHEAD, {"wait for pod": (-60, -60), "run kaniko": (-60, 0), "report": (0, 0)}),
     no_times_told=(RUNNING, worlds.complete(), {}),
     cancelled=(WAITED, worlds.cancel(), {"wait for turn": (-90, -60)}),
     never_ran=(RUNNING, worlds.failed(duration_seconds=5.0, reason="image_pull"), {}),
 )
 def test_spans_exist_for_steps_with_known_times(build, event, steps):
-    found = [(one.name, one.began, one.ended) for one in recorder.build_steps(build, event, NOW)]
+    found = [(one.name, one.began, one.ended) for one in history.build_steps(build, event, NOW)]
     assert found == [(name, *map(at, times)) for name, times in steps.items()]
 
 
@@ -198,7 +185,7 @@ def spans(before, after, event=None):
         return f"below {name}"
 
     found, states = [], (replace(worlds.building(), build=one) for one in (before, after))
-    recorder.record_spans(SimpleNamespace(past=past), *states, event, NOW)
+    history.record_spans(SimpleNamespace(past=past), *states, event, NOW)
     return found
 
 
@@ -208,11 +195,8 @@ def spans(before, after, event=None):
     (None, "deleted", ""),
 )
 def test_a_build_has_a_span_below_its_event_at_any_end(after, status, failure):
-    attributes = {
-        "lambda.function": "tp1/parser1",
-        "build.job_name": RUNNING.job_name,
-        "build.status": status,
-    }
+    attributes = {"lambda.function": "tp1/parser1", "build.job_name": RUNNING.job_name}
+    attributes["build.status"] = status
     assert spans(RUNNING, after) == [
         ("build", PARENT, attributes | ({"error.type": "oom"} if failure else {}), failure)
     ]
@@ -298,11 +282,7 @@ async def test_code_that_was_kept_since_the_state_was_read_is_not_removed(world)
 @cases(
     ("s3://states?region=eu-west-1", "", ("states", "")),
     ("s3://states/team/a/?region=eu-west-1", "", ("states", "team/a/")),
-    (
-        "s3://states?endpoint=http%3A%2F%2Fminio%3A9000&s3ForcePathStyle=true",
-        "http://minio:9000/",
-        ("states", ""),
-    ),
+    ("s3://states?endpoint=http%3A%2F%2Fs3%3A9000&s3ForcePathStyle=true", "http://s3:9000/", ("states", "")),
     ("s3://states?endpoint=minio:9000&disableSSL=true", "http://minio:9000", ("states", "")),
     ("s3://states?region=eu-west-1", "http://minio:9000", ("contexts", "")),
     ("file:///states", "", ("contexts", "")),

@@ -9,7 +9,6 @@ import shlex
 import tarfile
 import tempfile
 from dataclasses import replace
-from functools import partial
 
 from hypothesis import example, given
 from hypothesis import strategies as st
@@ -17,10 +16,11 @@ from hypothesis import strategies as st
 from automation.errors import DependencyUnavailable
 from automation.functions.program import build_args
 from automation.source import build_context, go, image_layers, nodejs, python
-from automation.source.base_images import Dependencies, Toolchain
+from automation.source.base_images import Toolchain
 from automation.source.code import MAX_TEXT_BYTES, PIECE_BYTES, Code, Limits, Member, problems
 from automation.source.image_layers import CodePlace, Layer, NotReplaceable, place_of_code
 from automation.source.languages import PYTHON, Detected
+from automation.source.nodejs_project import Packages
 from components.manifests.kaniko import job
 from emulator.builder import arguments, dockerfile
 from emulator.builder.build_steps import Run, plan
@@ -81,10 +81,8 @@ def test_a_folder_with_its_own_dockerfile_is_the_context():
     files = code({"Dockerfile": "FROM scratch\n", "a/server": "1", "b": "2"})
     made = build_context.of_folder(files)
     with made.archive:
-        assert (made.handler, members(made.archive)) == (
-            "Dockerfile",
-            {at: (files[at], 0o644) for at in files},
-        )
+        assert made.handler == "Dockerfile"
+        assert members(made.archive) == {at: (files[at], 0o644) for at in files}
 
 
 @cases(0, 1, 2, 3)
@@ -102,10 +100,8 @@ def test_the_archive_equals_that_of_tarfile_without_times_and_owners(shared):
 
 
 def test_the_archive_depends_neither_on_the_order_of_files_nor_on_their_pieces():
-    files, noise = (
-        {**CODE, "a/b.txt": "1", "a.txt": "2"},
-        {"a": random.Random(7).randbytes(350_000).hex().encode()},
-    )
+    files = {**CODE, "a/b.txt": "1", "a.txt": "2"}
+    noise = {"a": random.Random(7).randbytes(350_000).hex().encode()}
     backwards = context(dict(reversed(files.items())), wrapper=dict(reversed(WRAPPER.items())))
     assert context(files, wrapper=WRAPPER) == backwards
     assert pack(noise, 1000) == pack(noise, 2**20) == pack(noise, 300_001)
@@ -115,18 +111,9 @@ def test_the_hash_is_that_of_released_versions_and_changes_with_every_input_of_t
     assert (
         pack({"a/ü.txt": b"1", "b": b"23"})[0] == hashlib.sha256("7:a/ü.txt:1:11:b:2:23".encode()).hexdigest()
     )
-    files = (
-        CODE,
-        {"parser.py": PY + "#"},
-        {**CODE, "requirements.txt": "six"},
-        CODE | {"ab": "c"},
-        CODE | {"a": "bc"},
-    )
-    made = [
-        *map(context, files),
-        context(CODE, replace(TOOLS, base_image="b:2")),
-        context(CODE, wrapper=WRAPPER),
-    ]
+    changes = {}, {"parser.py": PY + "#"}, {"requirements.txt": "six"}, {"ab": "c"}, {"a": "bc"}
+    made = [context(CODE | change) for change in changes]
+    made += [context(CODE, replace(TOOLS, base_image="b:2")), context(CODE, wrapper=WRAPPER)]
     assert len({one.content_hash for one in made}) == len(made)
 
 
@@ -190,13 +177,7 @@ def test_manifests_are_read_before_the_other_files_are_streamed_once_and_whole()
     with store.assemble().archive as archive:
         found = members(archive)
     assert store.opened == ["requirements.txt", "data/a", "parser.py"]
-    assert [*found] == [
-        "wrapper/w.py",
-        "Dockerfile",
-        "code/data/a",
-        "code/parser.py",
-        "code/requirements.txt",
-    ]
+    assert " ".join(found) == "wrapper/w.py Dockerfile code/data/a code/parser.py code/requirements.txt"
     assert found["code/data/a"][0] == b"a" * (3 * PIECE_BYTES + 1)
 
 
@@ -220,11 +201,7 @@ def test_what_is_too_big_is_refused_before_a_file_is_read(sizes, limits, problem
 
 
 def test_texts_are_edited_in_a_browser_and_all_else_of_the_archive_stays():
-    others = {
-        "latin.txt": b"caf\xe9",
-        "long.txt": b"x" * (EDITED_BYTES + 1),
-        "picture.png": bytes(range(256)),
-    }
+    others = {"latin.txt": b"caf\xe9", "long.txt": b"x" * (EDITED_BYTES + 1), "a.png": bytes(range(256))}
     _, archive = pack({**others, "run.sh": b"#!/bin/sh\n", "windows.py": b"A = 1\r\nB = 2\r\n"})
     found = Texts.of(io.BytesIO(archive))
     assert found.texts == {"run.sh": "#!/bin/sh\n", "windows.py": "A = 1\nB = 2\n"}
@@ -240,11 +217,20 @@ def test_texts_are_edited_in_a_browser_and_all_else_of_the_archive_stays():
 
 # What the Dockerfiles of all languages have in common.
 
-GO = partial(go.dockerfile, in_code=True)
-DOCKERFILES, INSTALLED = (
-    (python.dockerfile, nodejs.dockerfile, GO),
-    Dependencies(manifests=("m",), install=True),
-)
+
+def of_python(tools, handler):
+    return python.dockerfile(tools, handler, python.Needs(("m",), alone=True))
+
+
+def of_nodejs(tools, handler):
+    return nodejs.dockerfile(tools, handler, Packages(manifests=("m",)))
+
+
+def of_go(tools, handler):
+    return go.dockerfile(tools, handler, go.Dependencies(manifests=("m",), install=True), in_code=True)
+
+
+DOCKERFILES = of_python, of_nodejs, of_go
 ANY = st.text(max_size=40) | st.text(alphabet="a1.:/@-_\\\"'$`;|&<>(){}[]#= \n\t\r", max_size=40)
 
 
@@ -264,23 +250,23 @@ def test_values_cannot_add_instructions_to_a_dockerfile(base, run, mirror, handl
     usual = replace(TOOLS, mirror="https://m" if mirror else "")
     for make in DOCKERFILES:
         try:
-            text = make(Toolchain(base_image=base, run_image=run, mirror=mirror), handler, INSTALLED)
+            text = make(Toolchain(base_image=base, run_image=run, mirror=mirror), handler)
         except ValueError as error:
             assert "allowed is" in str(error)  # noqa: PT017 - either is right
         else:
-            assert shape(text) == shape(make(usual, "parser.handler", INSTALLED))
+            assert shape(text) == shape(make(usual, "parser.handler"))
 
 
 @cases(
-    (python.dockerfile, "https://pypi.test:8443/a1._~+-/", ["--index-url={}"]),
-    (python.dockerfile, "http://pypi.test:80/simple", ["--index-url={}", "--trusted-host=pypi.test:80"]),
-    (nodejs.dockerfile, "http://npm.test/a1._~+-/", ["--registry={}"]),
-    (GO, "https://go.test|https://other.test:8/a1._~+-/,direct", ["GOPROXY={}"]),
-    (GO, "off", ["GOPROXY={}"]),
+    (of_python, "https://pypi.test:8443/a1._~+-/", ["--index-url={}"]),
+    (of_python, "http://pypi.test:80/simple", ["--index-url={}", "--trusted-host=pypi.test:80"]),
+    (of_nodejs, "http://npm.test/a1._~+-/", ["--registry={}"]),
+    (of_go, "https://go.test|https://other.test:8/a1._~+-/,direct", ["GOPROXY={}"]),
+    (of_go, "off", ["GOPROXY={}"]),
 )
 def test_images_mirrors_and_handlers_reach_the_builder_unchanged(make, mirror, options):
     image, handler = "aB1._:/-", "aB1._/-"
-    text = make(Toolchain(base_image=image, run_image=image, mirror=mirror), handler, INSTALLED)
+    text = make(Toolchain(base_image=image, run_image=image, mirror=mirror), handler)
     stages = dockerfile.parse(text).stages
     steps = [step for stage in stages for step in stage.steps]
     words = {f"{name}={expand(value, {})}" for step in steps for name, value in step.pairs}
@@ -300,7 +286,7 @@ def test_credentials_of_package_managers_are_files_for_the_build_and_not_in_the_
     for file in ("code/m", "wrapper/install_packages.py", "generated/a"):
         (tmp_path / file).parent.mkdir()
         (tmp_path / file).touch()
-    parsed = dockerfile.parse(make(replace(TOOLS, private=True), "parser.handler", INSTALLED))
+    parsed = dockerfile.parse(make(replace(TOOLS, private=True), "parser.handler"))
     bases = [Image("sha256:0", ImageConfig(), tmp_path)] * len(parsed.stages)
     given = arguments.parse(pod("credentials")["containers"][0]["args"]).build_args
     planned = plan(parsed, bases, tmp_path, build_args=given, labels={})
@@ -309,7 +295,7 @@ def test_credentials_of_package_managers_are_files_for_the_build_and_not_in_the_
     for name, file in files.items():
         assert {one.env[name] for one in actions if isinstance(one, Run)} == {f"/kaniko/packages/{file}"}
         assert name not in planned.config.env
-    assert "ARG" not in make(TOOLS, "parser.handler", INSTALLED)
+    assert "ARG" not in make(TOOLS, "parser.handler")
 
 
 def test_their_secret_is_mounted_in_the_executor_alone_below_the_folder_that_no_layer_gets():
@@ -340,11 +326,8 @@ def test_the_layer_of_code_is_found_before_a_program_and_steps_without_files_and
     parts = image_layers.with_parts(manifest, new, {"digest": "sha256:config", "size": 9})
     assert place_of_code(manifest, config) == CodePlace(1, "app/code")
     assert [one["digest"] for one in parts["layers"]] == [FILES, "sha256:new", NO_FILES]
-    assert image_layers.with_layers(config, new, "now")["rootfs"]["diff_ids"] == [
-        FILES,
-        "sha256:newer",
-        NO_FILES,
-    ]
+    changed = image_layers.with_layers(config, new, "now")
+    assert changed["rootfs"]["diff_ids"] == [FILES, "sha256:newer", NO_FILES]
     compiled = image("RUN a", "COPY code ./", PROGRAM, "WORKDIR /app/orders")
     assert place_of_code(*compiled) == CodePlace(1, "app", "app/knative_lambda")
 

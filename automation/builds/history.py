@@ -1,19 +1,31 @@
-"""Records builds as they begin and end: in the archive, and as spans of a trace."""
+"""The history of builds: recorded as they begin and end, in the archive and as spans, and queried."""
 
+import contextlib
 import datetime
 import logging
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, replace
-from typing import Final, Protocol
+from itertools import islice
+from typing import Final, NamedTuple, Protocol
 
 from automation.builds import archive
-from automation.builds.archive import Archive, Entry
-from automation.builds.logs import LOG_SECONDS, MAX_LOG_BYTES, read_tail
+from automation.builds.archive import Archive, Entry, Listed
+from automation.builds.logs import (
+    LOG_SECONDS,
+    MAX_FOLLOWERS,
+    MAX_LOG_BYTES,
+    Log,
+    LogFollower,
+    OpenLogs,
+    Piece,
+    read_tail,
+)
 from automation.errors import PlatformError
 from automation.events.model import BuildComplete, BuildFailed, Event, FunctionId
 from automation.functions.state import Build, BuildStatus, FunctionState
 from automation.ports import LiveLogs, Tracer
 from automation.source import image_layers
+from automation.threads import BoundedExecutor
 
 _LOG: Final = logging.getLogger(__name__)
 
@@ -49,17 +61,18 @@ class BuildRecorder:
         """See UpdateObserver."""
         build = _ending(old, new)
         if build:
-            self._tried("log", build, lambda: self._keep_log(archive.entry_of(old.function, build), old))
+            with _tried("log", build):
+                self._keep_log(archive.entry_of(old.function, build), old)
 
     def after(self, old: FunctionState, new: FunctionState, event: Event | None) -> None:
         """See UpdateObserver."""
         build = new.build or old.build
         if build:
-            self._tried("entry", build, lambda: self._archive.put(*self._entries(old, new, event)))
+            with _tried("entry", build):
+                self._archive.put(*self._entries(old, new, event))
         if new.build and new.reuse and new.reuse.by_service and new.build != old.build:
-            # There is no pod whose log could be read.
-            entry = archive.entry_of(new.function, new.build)
-            self._tried("log", new.build, lambda: self._archive.put_log(entry, _told(new)))
+            with _tried("log", new.build):  # there is no pod whose log could be read
+                self._archive.put_log(archive.entry_of(new.function, new.build), _told(new))
 
     def _entries(self, old: FunctionState, new: FunctionState, event: Event | None) -> Iterator[Entry]:
         """Yield the entries of a build that the change has ended early, and of the current build."""
@@ -83,12 +96,14 @@ class BuildRecorder:
         if found or state.reuse:
             self._archive.put_log(entry, log or _told(state))
 
-    def _tried(self, what: str, build: Build, keep: Callable[[], None]) -> None:
-        try:
-            keep()
-        except (PlatformError, ValueError) as error:
-            extra = {"kl_what": what, "kl_job": build.job_name, "kl_error": str(error)}
-            _LOG.warning("something of a build is not kept", extra=extra)
+
+@contextlib.contextmanager
+def _tried(what: str, build: Build) -> Iterator[None]:
+    try:
+        yield
+    except (PlatformError, ValueError) as error:
+        extra = {"kl_what": what, "kl_job": build.job_name, "kl_error": str(error)}
+        _LOG.warning("something of a build is not kept", extra=extra)
 
 
 def _told(state: FunctionState) -> bytes:
@@ -139,8 +154,7 @@ def _given_up(function: FunctionId, build: Build, *, deleted: bool) -> Entry:
 _MESSAGE_CHARACTERS: Final = 256
 
 
-@dataclass(frozen=True)
-class Step:
+class Step(NamedTuple):
     """A step of a build."""
 
     name: str
@@ -206,3 +220,122 @@ def _since(build: Build) -> datetime.datetime:
     if build.queued_at:
         return max(build.queued_at, build.requested_at)
     return build.started_at or build.requested_at
+
+
+# Queries builds: ended ones from the archive, running ones from their functions' records.
+#
+# A list reads the index, with one request for a thousand keys. It reads a function's stack only if the index
+# has no end of the build, which is usually still running.
+
+DEFAULT_LIMIT: Final = 30
+MAX_LIMIT: Final = 100
+PREVIEW_BYTES: Final = 4096
+"""Most bytes from the end of a log that are returned with a build."""
+PREVIEW_SECONDS: Final = 5.0
+
+_BATCH: Final = 50
+
+
+@dataclass(frozen=True, kw_only=True)
+class Query:
+    """Selects builds; an empty text stands for any."""
+
+    third_party_id: str = ""
+    parser_id: str = ""
+    status: str = ""
+    """One of `archive.STATUSES`."""
+    correlation_id: str = ""
+    limit: int = DEFAULT_LIMIT
+
+
+class Builds:
+    """Reads builds and their logs; `state_of` returns a function's record.
+
+    Coroutines are for one event loop, and raise Saturated if too many wait. All raise DependencyUnavailable.
+    """
+
+    def __init__(
+        self,
+        archive: Archive,
+        live: LiveLogs,
+        state_of: Callable[[FunctionId], FunctionState],
+        *,
+        max_followers: int = MAX_FOLLOWERS,
+    ) -> None:
+        self._archive = archive
+        self._live = live
+        self._state_of = state_of
+        self._readers = BoundedExecutor()
+        self._logs = OpenLogs(max_followers)
+
+    async def list(self, query: Query) -> list[Entry]:
+        """Return builds, latest request first."""
+        return await self._readers.run(lambda: [*islice(self._matching(query), query.limit)])
+
+    async def find(self, build_id: str, *, preview: bool = False) -> Entry | None:
+        """Return the latest build with an id, with the end of its log if asked; None if there is none."""
+        return await self._readers.run(lambda: self._find(build_id, preview=preview))
+
+    async def latest(self, function: FunctionId) -> Build | None:
+        """Return a function's last build."""
+        return await self._readers.run(lambda: self._state_of(function).build)
+
+    def log(self, entry: Entry, *, after: int = 0) -> Log[Piece]:
+        """Return a build's log, from the line after number `after`. Raises Saturated."""
+
+        def look() -> Entry | None:
+            kept = self._archive.reload(entry)  # by its Job, because ids may repeat
+            return self._present(kept) if kept else None
+
+        return self._logs.open(LogFollower(entry, self._archive, self._live, look, after=after))
+
+    def close(self) -> None:
+        """Close all open logs; the archive and the clients for live logs stay open."""
+        self._logs.close()
+        self._readers.close()
+
+    def _find(self, build_id: str, *, preview: bool) -> Entry | None:
+        kept = self._archive.find(build_id)
+        found = self._present(kept) if kept else None
+        if found and preview and not found.logs_preview:
+            with contextlib.suppress(PlatformError):
+                return replace(found, logs_preview=self._end_of_log(found) or None)
+        return found
+
+    def _matching(self, query: Query) -> Iterator[Entry]:
+        if query.correlation_id:
+            found = map(self._present, self._archive.correlated(query.correlation_id))
+            yield from (build for build in found if _may_match(build, query))
+            return
+        wanted = (build for build in self._archive.index() if _may_match(build, query))
+        while batch := list(islice(wanted, min(query.limit, _BATCH))):
+            present = map(self._present, self._archive.load(batch))
+            yield from (build for build in present if query.status in ("", build.status))
+
+    def _present(self, entry: Entry) -> Entry:
+        """Return the entry; if the build has not ended, update it from the function's record."""
+        if entry.ended:
+            return entry
+        latest = archive.latest_entry(self._state_of(entry.function))
+        if latest and latest.job_name == entry.job_name:
+            return latest
+        return replace(
+            entry, status=archive.FAILED, reason="superseded", message="another build took its place"
+        )
+
+    def _end_of_log(self, entry: Entry) -> str:
+        kept = self._archive.open_log(entry)
+        live = None if kept else self._live.open(entry.job_name, follow=False)
+        stream = kept or (live.stream if live else None)
+        if stream is None:
+            return ""
+        return read_tail(stream, PREVIEW_BYTES, seconds=PREVIEW_SECONDS).text()
+
+
+def _may_match(build: Listed | Entry, query: Query) -> bool:
+    """Return whether the build may match by its index keys; without an end there, any status may."""
+    return (
+        query.third_party_id in ("", build.third_party_id)
+        and query.parser_id in ("", build.parser_id)
+        and (not query.status or build.status in (None, query.status))
+    )
