@@ -4,10 +4,9 @@ from dataclasses import dataclass
 
 import pulumi
 
-from components.kubernetes_objects import kubernetes_object
+from components.kubernetes_objects import BaseComponent
 from components.manifests import admission_policies as manifests
 from components.manifests.mesh import Mesh
-from components.manifests.metadata import Manifest
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -22,14 +21,14 @@ class AdmissionArgs:
     """Service mesh whose sidecars the pods may have."""
 
 
-class Admission(pulumi.ComponentResource):
+class Admission(BaseComponent):
     """ValidatingAdmissionPolicies for functions' pods, builds' pods and the automation service's objects."""
 
     policies: pulumi.Output[list[str]]
     """Names of the policies and of their bindings, in order."""
 
     def __init__(self, name: str, args: AdmissionArgs, opts: pulumi.ResourceOptions | None = None) -> None:
-        super().__init__("knative-lambda:components:Admission", name, None, opts)
+        super().__init__("Admission", name, opts)
         registries = (*args.allowed_registries, *(args.mesh.registries if args.mesh else ()))
         audience = args.mesh.audience if args.mesh else ""
         planned = {
@@ -38,14 +37,6 @@ class Admission(pulumi.ComponentResource):
             "labels": manifests.label_policy(f"{args.namespace}-labels", args.namespace),
         }
         for key, policy in planned.items():
-            self._enforce(f"{name}-{key}", policy, args.namespace)
-        names = [str(policy["metadata"]["name"]) for policy in planned.values()]
-        self.policies = pulumi.Output.from_input(names)
-        self.register_outputs({"policies": self.policies})
-
-    def _enforce(self, name: str, policy: Manifest, namespace: str) -> None:
-        made = kubernetes_object(f"{name}-policy", policy, pulumi.ResourceOptions(parent=self))
-        after_policy = pulumi.ResourceOptions(parent=self, depends_on=[made])
-        kubernetes_object(
-            f"{name}-binding", manifests.binding(policy["metadata"]["name"], namespace), after_policy
-        )
+            made = self._add(f"{key}-policy", policy)
+            self._add(f"{key}-binding", manifests.binding(policy["metadata"]["name"], args.namespace), [made])
+        self._finish(policies=[policy["metadata"]["name"] for policy in planned.values()])

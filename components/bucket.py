@@ -2,15 +2,22 @@
 
 import json
 from dataclasses import dataclass
-from typing import Final
+from typing import Any, Final
 
 import pulumi
 from pulumi_aws import s3
 
+from components.kubernetes_objects import BaseComponent
 from components.manifests.aws_regions import Cloud
 from components.manifests.metadata import Manifest
 
 _OLDEST_TLS: Final = 1.2
+_PUBLIC_ACCESS: Final = (
+    "block_public_acls",
+    "block_public_policy",
+    "ignore_public_acls",
+    "restrict_public_buckets",
+)
 _UPLOAD_DAYS: Final = 1
 """Days until S3 deletes the parts of an unfinished upload. The platform's uploads take minutes."""
 
@@ -37,87 +44,49 @@ class BucketArgs:
     """Whether objects are deleted with the bucket. Otherwise only an empty bucket can be deleted."""
 
 
-class Bucket(pulumi.ComponentResource):
+class Bucket(BaseComponent):
     """A private, encrypted, versioned bucket that requires TLS, with a lifecycle."""
 
     bucket: pulumi.Output[str]
     """Its name, known after all settings are applied."""
     arn: pulumi.Output[str]
-    """Its ARN."""
 
     def __init__(self, name: str, args: BucketArgs, opts: pulumi.ResourceOptions | None = None) -> None:
-        super().__init__("knative-lambda:components:Bucket", name, None, opts)
+        super().__init__("Bucket", name, opts)
+        region = args.cloud.region
         made = s3.Bucket(
             f"{name}-bucket",
             bucket=args.bucket,
-            region=args.cloud.region,
+            region=region,
             force_destroy=args.force_destroy,
-            opts=pulumi.ResourceOptions(parent=self),
+            opts=self._child(),
         )
-        settings = [*self._shut(name, made, args), *self._kept(name, made, args)]
-        ready = pulumi.Output.all(made.bucket, *(setting.id for setting in settings))
-        self.bucket = ready.apply(lambda values: str(values[0]))
-        self.arn = made.arn
-        self.register_outputs({"bucket": self.bucket, "arn": self.arn})
 
-    def _shut(self, name: str, made: s3.Bucket, args: BucketArgs) -> list[pulumi.CustomResource]:
-        """Block ACLs, public access and requests without TLS."""
-        child, region = pulumi.ResourceOptions(parent=self), args.cloud.region
-        ownership = s3.BucketOwnershipControls(
-            f"{name}-ownership",
-            bucket=made.bucket,
-            region=region,
-            rule={"object_ownership": "BucketOwnerEnforced"},
-            opts=child,
-        )
-        block = s3.BucketPublicAccessBlock(
-            f"{name}-public-access",
-            bucket=made.bucket,
-            region=region,
-            block_public_acls=True,
-            block_public_policy=True,
-            ignore_public_acls=True,
-            restrict_public_buckets=True,
-            opts=child,
-        )
-        # S3 rejects concurrent changes of a bucket's access settings.
-        policy = s3.BucketPolicy(
-            f"{name}-policy",
-            bucket=made.bucket,
-            region=region,
-            policy=json.dumps(tls_only(args.cloud.bucket_arn(args.bucket))),
-            opts=pulumi.ResourceOptions(parent=self, depends_on=[block]),
-        )
-        return [ownership, policy]
+        def setting(kind: Any, part: str, *after: pulumi.Resource, **inputs: Any) -> Any:
+            return kind(
+                f"{name}-{part}", bucket=made.bucket, region=region, **inputs, opts=self._child(after)
+            )
 
-    def _kept(self, name: str, made: s3.Bucket, args: BucketArgs) -> list[pulumi.CustomResource]:
-        """Set encryption, versioning and lifecycle."""
-        child, region = pulumi.ResourceOptions(parent=self), args.cloud.region
-        encryption = s3.BucketServerSideEncryptionConfiguration(
-            f"{name}-encryption",
-            bucket=made.bucket,
-            region=region,
-            rules=[encryption_rule(args.kms_key_arn)],
-            opts=child,
+        owner = {"object_ownership": "BucketOwnerEnforced"}
+        block = setting(s3.BucketPublicAccessBlock, "public-access", **dict.fromkeys(_PUBLIC_ACCESS, True))
+        versioning = setting(
+            s3.BucketVersioning, "versioning", versioning_configuration={"status": "Enabled"}
         )
-        versioning = s3.BucketVersioning(
-            f"{name}-versioning",
-            bucket=made.bucket,
-            region=region,
-            versioning_configuration={"status": "Enabled"},
-            opts=child,
+        policy = json.dumps(tls_only(args.cloud.bucket_arn(args.bucket)))
+        encryption = [encryption_rule(args.kms_key_arn)]
+        rules = lifecycle_rules(
+            args.expire_days, args.noncurrent_days, args.expire_prefixes, args.busy_prefix
         )
-        lifecycle = s3.BucketLifecycleConfiguration(
-            f"{name}-lifecycle",
-            bucket=made.bucket,
-            region=region,
-            rules=lifecycle_rules(
-                args.expire_days, args.noncurrent_days, args.expire_prefixes, args.busy_prefix
-            ),
+        settings = [
+            setting(s3.BucketOwnershipControls, "ownership", rule=owner),
+            # S3 rejects concurrent changes of a bucket's access settings.
+            setting(s3.BucketPolicy, "policy", block, policy=policy),
+            setting(s3.BucketServerSideEncryptionConfiguration, "encryption", rules=encryption),
             # Lifecycle rules for versions require a versioned bucket.
-            opts=pulumi.ResourceOptions(parent=self, depends_on=[versioning]),
-        )
-        return [encryption, lifecycle]
+            setting(s3.BucketLifecycleConfiguration, "lifecycle", versioning, rules=rules),
+        ]
+        ready = pulumi.Output.all(made.bucket, *(each.id for each in settings))
+        self._finish(bucket=ready.apply(lambda values: str(values[0])), arn=made.arn)
 
 
 def tls_only(bucket_arn: str) -> Manifest:
@@ -125,13 +94,13 @@ def tls_only(bucket_arn: str) -> Manifest:
 
     It allows nothing. Permissions come from the policies of roles.
     """
-    return {
-        "Version": "2012-10-17",
-        "Statement": [
-            _refused("WithoutTls", bucket_arn, {"Bool": {"aws:SecureTransport": "false"}}),
-            _refused("OldTls", bucket_arn, {"NumericLessThan": {"s3:TlsVersion": _OLDEST_TLS}}),
-        ],
-    }
+    resources = [bucket_arn, f"{bucket_arn}/*"]
+    denied = {"Effect": "Deny", "Principal": "*", "Action": "s3:*", "Resource": resources}
+    statements = [
+        {"Sid": "WithoutTls", **denied, "Condition": {"Bool": {"aws:SecureTransport": "false"}}},
+        {"Sid": "OldTls", **denied, "Condition": {"NumericLessThan": {"s3:TlsVersion": _OLDEST_TLS}}},
+    ]
+    return {"Version": "2012-10-17", "Statement": statements}
 
 
 def encryption_rule(kms_key_arn: str) -> Manifest:
@@ -146,10 +115,7 @@ def encryption_rule(kms_key_arn: str) -> Manifest:
 
 
 def lifecycle_rules(
-    expire_days: int,
-    noncurrent_days: int,
-    prefixes: tuple[str, ...] = ("",),
-    busy_prefix: str = "",
+    expire_days: int, noncurrent_days: int, prefixes: tuple[str, ...] = ("",), busy_prefix: str = ""
 ) -> list[Manifest]:
     """Return the lifecycle rules for objects and for their old versions. 0 days: objects are kept.
 
@@ -160,53 +126,18 @@ def lifecycle_rules(
     Delete markers would slow down the listings of a versioned bucket, so a rule removes them. A rule
     that expires all objects by age does so by itself.
     """
-    everything: Manifest = {"filter": {"prefix": ""}, "status": "Enabled"}
-    return [
-        *_expiry(expire_days, prefixes),
-        {
-            **everything,
-            "id": "old-versions",
-            "noncurrent_version_expiration": {"noncurrent_days": noncurrent_days},
-        },
-        *_busy(busy_prefix),
-        {
-            **everything,
-            "id": "unfinished-uploads",
-            "abort_incomplete_multipart_upload": {"days_after_initiation": _UPLOAD_DAYS},
-        },
-    ]
+    rules: list[Manifest] = []
 
+    def rule(name: str, prefix: str = "", **action: Manifest) -> None:
+        rules.append({"filter": {"prefix": prefix}, "status": "Enabled", "id": name, **action})
 
-def _busy(prefix: str) -> list[Manifest]:
-    if not prefix:
-        return []
-    return [
-        {
-            "filter": {"prefix": prefix},
-            "status": "Enabled",
-            "id": f"old-versions-{prefix.strip('/')}",
-            "noncurrent_version_expiration": {"noncurrent_days": 1},
-        }
-    ]
-
-
-def _expiry(days: int, prefixes: tuple[str, ...]) -> list[Manifest]:
-    everywhere: Manifest = {"filter": {"prefix": ""}, "status": "Enabled"}
-    markers = {**everywhere, "id": "delete-markers", "expiration": {"expired_object_delete_marker": True}}
-    if not days:
-        return [markers]
-    rule: Manifest = {**everywhere, "id": "expire", "expiration": {"days": days}}
-    first, *others = ({**rule, "filter": {"prefix": prefix}} for prefix in prefixes)
-    kept = [] if "" in prefixes else [markers]
-    return [first, *({**one, "id": f"expire-{one['filter']['prefix'].strip('/')}"} for one in others), *kept]
-
-
-def _refused(sid: str, bucket_arn: str, condition: Manifest) -> Manifest:
-    return {
-        "Sid": sid,
-        "Effect": "Deny",
-        "Principal": "*",
-        "Action": "s3:*",
-        "Resource": [bucket_arn, f"{bucket_arn}/*"],
-        "Condition": condition,
-    }
+    for number, prefix in enumerate(prefixes if expire_days else ()):
+        rule(f"expire-{prefix.strip('/')}" if number else "expire", prefix, expiration={"days": expire_days})
+    if not (expire_days and "" in prefixes):
+        rule("delete-markers", expiration={"expired_object_delete_marker": True})
+    rule("old-versions", noncurrent_version_expiration={"noncurrent_days": noncurrent_days})
+    if busy_prefix:
+        name = f"old-versions-{busy_prefix.strip('/')}"
+        rule(name, busy_prefix, noncurrent_version_expiration={"noncurrent_days": 1})
+    rule("unfinished-uploads", abort_incomplete_multipart_upload={"days_after_initiation": _UPLOAD_DAYS})
+    return rules

@@ -4,10 +4,9 @@ from dataclasses import dataclass
 
 import pulumi
 
-from components.kubernetes_objects import kubernetes_object
+from components.kubernetes_objects import BaseComponent
 from components.manifests import certificates as manifests
 from components.manifests import service
-from components.manifests.metadata import Manifest
 from components.manifests.rabbitmq_cluster import hosts
 
 
@@ -20,9 +19,7 @@ class CertificatesArgs:
     namespace_name: str
     """Name of the namespace as plain text, for host names and the CA."""
     rabbitmq_cluster: str
-    """Name of the RabbitmqCluster."""
     rabbitmq_namespace: str
-    """Its namespace."""
     rabbitmq_space: pulumi.Input[str] | None = None
     """Its namespace as a resource, if the platform creates RabbitMQ's certificate."""
     rabbitmq_secret: str
@@ -34,7 +31,7 @@ class CertificatesArgs:
     """Namespace in which cert-manager reads the Secrets of ClusterIssuers."""
 
 
-class Certificates(pulumi.ComponentResource):
+class Certificates(BaseComponent):
     """Certificates of RabbitMQ, its clients and the automation service, and a CA unless one exists.
 
     cert-manager creates and renews the Secrets. No private key is stored in the stack.
@@ -48,60 +45,26 @@ class Certificates(pulumi.ComponentResource):
     """Secret with the automation service's certificate."""
 
     def __init__(self, name: str, args: CertificatesArgs, opts: pulumi.ResourceOptions | None = None) -> None:
-        super().__init__("knative-lambda:components:Certificates", name, None, opts)
-        issuer = args.issuer or args.namespace_name
-        after: list[pulumi.Resource] = [] if args.issuer else [self._authority(name, args, issuer)]
-        for role, planned in _leaves(args, issuer).items():
-            kubernetes_object(
-                f"{name}-{role}", planned, pulumi.ResourceOptions(parent=self, depends_on=after)
-            )
-        self.issuer = pulumi.Output.from_input(issuer)
-        self.rabbitmq_secret = pulumi.Output.from_input(args.rabbitmq_secret)
-        self.service_secret = pulumi.Output.from_input(service.TLS_SECRET)
-        self.register_outputs({key: getattr(self, key) for key in Certificates.__annotations__})
+        super().__init__("Certificates", name, opts)
+        issuer, after = args.issuer or args.namespace_name, []
+        if not args.issuer:
+            root, own, place = f"{issuer}-root", f"{issuer}-authority", args.authority_namespace
+            made = self._add("root", manifests.self_signed(root, place))
+            made = self._add("authority", manifests.authority(own, place, issuer=root), [made])
+            after = [self._add("issuer", manifests.cluster_issuer(issuer, secret=own), [made])]
 
-    def _authority(self, name: str, args: CertificatesArgs, issuer: str) -> pulumi.Resource:
-        """Create the CA and return its ClusterIssuer."""
-        root, certificate = f"{issuer}-root", f"{issuer}-authority"
-        signs_itself = manifests.self_signed(root, args.authority_namespace)
-        made: pulumi.Resource = kubernetes_object(
-            f"{name}-root", signs_itself, pulumi.ResourceOptions(parent=self)
+        def leaf(
+            part: str, secret: str, namespace: pulumi.Input[str], names: list[str], *usages: str
+        ) -> None:
+            self._add(part, manifests.leaf(secret, namespace, names, usages, issuer=issuer), after)
+
+        host = f"{service.NAME}.{args.namespace_name}.svc"
+        leaf(
+            "clients", args.rabbitmq_secret, args.namespace, [f"clients.{args.namespace_name}"], "client auth"
         )
-        for role, planned in {
-            "authority": manifests.authority(certificate, args.authority_namespace, issuer=root),
-            "issuer": manifests.cluster_issuer(issuer, secret=certificate),
-        }.items():
-            made = kubernetes_object(
-                f"{name}-{role}", planned, pulumi.ResourceOptions(parent=self, depends_on=[made])
-            )
-        return made
-
-
-def _leaves(args: CertificatesArgs, issuer: str) -> dict[str, Manifest]:
-    """Return the certificates by role."""
-    host = f"{service.NAME}.{args.namespace_name}"
-    leaves = {
-        "clients": manifests.Leaf(
-            name=args.rabbitmq_secret,
-            namespace=args.namespace,
-            hosts=(f"clients.{args.namespace_name}",),
-            usages=("client auth",),
-            issuer=issuer,
-        ),
-        "service": manifests.Leaf(
-            name=service.TLS_SECRET,
-            namespace=args.namespace,
-            hosts=(f"{host}.svc", f"{host}.svc.cluster.local", service.NAME),
-            usages=("server auth",),
-            issuer=issuer,
-        ),
-    }
-    if args.rabbitmq_space is not None:
-        leaves["rabbitmq"] = manifests.Leaf(
-            name=args.rabbitmq_secret,
-            namespace=args.rabbitmq_space,
-            hosts=tuple(hosts(args.rabbitmq_cluster, args.rabbitmq_namespace)),
-            usages=("server auth", "client auth"),
-            issuer=issuer,
-        )
-    return {role: manifests.leaf(found) for role, found in leaves.items()}
+        names = [host, f"{host}.cluster.local", service.NAME]
+        leaf("service", service.TLS_SECRET, args.namespace, names, "server auth")
+        if args.rabbitmq_space is not None:
+            names = hosts(args.rabbitmq_cluster, args.rabbitmq_namespace)
+            leaf("rabbitmq", args.rabbitmq_secret, args.rabbitmq_space, names, "server auth", "client auth")
+        self._finish(issuer=issuer, rabbitmq_secret=args.rabbitmq_secret, service_secret=service.TLS_SECRET)

@@ -1,6 +1,7 @@
 """Maps an environment's configuration to the arguments of its components.
 
-There is one function per component, from PlatformSettings to its Args. No resources are created here.
+There is one function per component. An argument with the name of a setting is that setting, see `arguments`;
+only what follows from settings is written down. No resources are created here.
 """
 
 from dataclasses import dataclass
@@ -31,10 +32,12 @@ from components.manifests.service import NAME as SERVICE
 from components.manifests.service import foreign_events_url
 from components.network import NetworkArgs
 from components.observability import ObservabilityArgs
+from components.quotas import QuotasArgs
 from components.registry import PULL_SECRET, PUSH_SECRET, Registry, RegistryArgs
 from components.service import ServiceArgs
 from components.settings import EVENT_TYPES, RESPONSES, PlatformSettings
 from components.settings.delivery import CDEVENTS
+from components.settings.fields import arguments
 from components.settings.registry import ECR
 from components.settings.storage import AWS
 from components.storage import Storage, StorageArgs
@@ -75,44 +78,26 @@ def places(args: PlatformSettings) -> Places:
 
 def storage(args: PlatformSettings) -> StorageArgs:
     """Return the arguments of Storage."""
-    return StorageArgs(
-        provider=args.storage.provider,
+    return arguments(
+        StorageArgs,
+        args.storage,
         cloud=args.aws.cloud,
-        endpoint=args.storage.endpoint,
         region=args.storage_region,
-        path_style=args.storage.path_style,
-        source_bucket=args.storage.source_bucket,
-        context_bucket=args.storage.context_bucket,
-        state_bucket=args.storage.state_bucket,
-        kms_key_arn=args.storage.kms_key_arn,
-        context_days=args.storage.context_days,
-        version_days=args.storage.version_days,
         delete_contexts=args.environment != "prd",
         delete_all=args.environment == "dev",
-        protect=args.storage.protect,
     )
 
 
 def registry(args: PlatformSettings, namespace: pulumi.Output[str]) -> RegistryArgs:
     """Return the arguments of Registry."""
-    return RegistryArgs(
-        provider=args.registry.provider,
+    return arguments(
+        RegistryArgs,
+        args.registry,
         cloud=args.aws.cloud,
         namespace=namespace,
         address=args.registry_address,
-        repository=args.registry.repository,
-        cache_repository=args.registry.cache_repository,
-        service_repository=args.registry.service_repository,
-        kms_key_arn=args.registry.kms_key_arn,
-        retention_days=args.registry.retention_days,
-        cache_days=args.registry.cache_days,
-        immutable=args.registry.immutable,
         force_delete=args.environment == "dev",
-        upstream=args.registry.upstream,
         upstream_prefix=naming.upstream_prefix(args.environment),
-        upstream_secret_arn=args.registry.upstream_secret_arn,
-        pull_config=args.registry.pull_config,
-        push_config=args.registry.push_config,
     )
 
 
@@ -139,15 +124,18 @@ def service(
     access: Access,
 ) -> ServiceArgs:
     """Return the arguments of Service."""
-    return ServiceArgs(
+    return arguments(
+        ServiceArgs,
+        args.service,
+        storage,
+        registry,
+        access,
         namespace=namespace,
         environment=args.environment,
         capacity=capacity,
         image=args.service_image,
         broker_name=naming.broker_name(args.environment),
         registry=registry.address,
-        repository=registry.repository,
-        cache_repository=registry.cache_repository,
         pull_secret=_pull_secret(args) or registry.pull_secret,
         registry_login=_login(args),
         push_secret=PUSH_SECRET if args.secrets.holds(REGISTRY) else registry.push_secret,
@@ -162,16 +150,8 @@ def service(
             **telemetry.of_functions(args.observability.otlp_endpoint, args.observability.trace_ratio),
         },
         region=args.storage_region,
-        source_bucket=storage.source_bucket,
-        context_bucket=storage.context_bucket,
-        state_url=storage.state_url,
         static_keys=bool(args.storage.access_key_id) or args.secrets.holds(STORAGE),
-        secret_versions=access.secret_versions,
-        passphrase=args.service.passphrase,
         passphrase_stored=args.secrets.holds(STATE),
-        api_tokens=args.service.api_tokens,
-        signature_keys=args.service.signature_keys,
-        attestation_key=args.service.attestation_key,
         loki_login=args.functions.loki_login,
         telemetry=telemetry.environment(
             service="knative-lambda-builder",
@@ -235,15 +215,15 @@ def triggers(args: PlatformSettings) -> int:
 
 def broker(args: PlatformSettings, namespace: pulumi.Output[str]) -> BrokerArgs:
     """Return the arguments of Broker."""
-    return BrokerArgs(
+    return arguments(
+        BrokerArgs,
+        args.delivery,
         broker_name=naming.broker_name(args.environment),
         namespace=namespace,
         rabbitmq_cluster=args.rabbitmq.cluster,
         rabbitmq_namespace=args.rabbitmq.namespace,
         event_types=event_types(args),
-        subscriber_uri=args.delivery.subscriber_uri,
         foreign_events_uri=foreign_events_url(args.namespace) if args.capacity else "",
-        dead_letter_uri=args.delivery.dead_letter_uri,
         keeps_refused=keeps_refused(args),
     )
 
@@ -307,20 +287,21 @@ def _pull_secret(args: PlatformSettings) -> str:
 
 def network(args: PlatformSettings, namespace: pulumi.Output[str]) -> NetworkArgs:
     """Return the arguments of Network."""
+    delivery, functions = args.delivery, args.functions
     # The namespace of a gateway on the internet has other pods too, such as those that get its certificates.
-    gateway = GATEWAY_LABELS[args.knative.ingress] if args.functions.domain else {}
-    return NetworkArgs(
+    gateway = GATEWAY_LABELS[args.knative.ingress] if functions.domain else {}
+    sinks = (delivery.sink_uri, delivery.scheduler_uri, functions.prometheus_uri, functions.loki_uri)
+    return arguments(
+        NetworkArgs,
+        args.neighbours,
+        args.knative,
+        args.observability,
+        delivery,
         namespace=namespace,
         broker_name=naming.broker_name(args.environment),
         rabbitmq_namespace=args.rabbitmq.namespace,
         rabbitmq_tls=args.tls.enabled,
-        serving_namespace=args.neighbours.serving_namespace,
-        eventing_namespace=args.knative.eventing_namespace,
-        ingress_namespace=args.neighbours.ingress_namespace,
         gateway_labels=tuple(gateway.items()),
-        monitoring_namespace=args.neighbours.monitoring_namespace,
-        notifi_namespace=args.neighbours.notifi_namespace,
-        api_server_cidr=args.neighbours.api_server_cidr,
         storage_endpoint=args.storage.endpoint,
         # With roles bound by OIDC, pods need no Pod Identity agent.
         pod_identity=not (places(args).is_empty or args.aws.knows_pods),
@@ -328,75 +309,65 @@ def network(args: PlatformSettings, namespace: pulumi.Output[str]) -> NetworkArg
         scan_database=args.scan.database if args.scan.image else "",
         mesh=args.joined_mesh,
         flux_namespace=args.gitops.namespace if args.gitops.triggers else "",
-        otlp_endpoint=args.observability.otlp_endpoint,
-        subscriber_uri=args.delivery.subscriber_uri,
-        broker_uri=args.delivery.broker_uri,
-        sink_uris=tuple(
-            filter(
-                None,
-                (
-                    args.delivery.sink_uri,
-                    args.delivery.scheduler_uri,
-                    args.functions.prometheus_uri,
-                    args.functions.loki_uri,
-                    args.identity.issuer,
-                ),
-            )
-        ),
-        dead_letter_uri=args.delivery.dead_letter_uri,
-        consumer=args.delivery.over_amqp,
-        connections=args.functions.places,
-        functions_https=args.functions.https,
+        sink_uris=tuple(filter(None, (*sinks, args.identity.issuer))),
+        consumer=delivery.over_amqp,
+        connections=functions.places,
+        functions_https=functions.https,
         package_indexes=args.builds.package_indexes,
     )
 
 
 def gitops(args: PlatformSettings, namespace: pulumi.Output[str]) -> GitopsArgs:
     """Return the arguments of Gitops."""
-    return GitopsArgs(
+    return arguments(
+        GitopsArgs,
+        args.gitops,
         environment=args.environment,
         namespace=namespace,
         flux_namespace=args.gitops.namespace,
         broker_name=naming.broker_name(args.environment),
-        receiver=args.gitops.receiver,
-        token=args.gitops.token,
-        token_secret=args.gitops.token_secret,
-        lifecycle_resources=args.gitops.lifecycle_resources,
-        security_resources=args.gitops.security_resources,
         image=args.gitops.image or args.functions_image,
-        image_secret=args.gitops.image_secret,
-        alert_type=args.gitops.alert_type,
-        alert_address=args.gitops.alert_address,
     )
 
 
 def observability(args: PlatformSettings, namespace: pulumi.Output[str]) -> ObservabilityArgs:
     """Return the arguments of Observability."""
-    watching = args.observability
+    scope = arguments(
+        Scope,
+        args.observability,
+        environment=args.environment,
+        namespace=args.namespace,
+        rabbitmq_namespace=args.rabbitmq.namespace,
+        rabbitmq_cluster=args.rabbitmq.cluster,
+        builds=args.capacity.builds if args.capacity else 1,
+        replay_seconds=args.delivery.dead_letter_replay_seconds,
+        consumer=args.delivery.over_amqp,
+        dead_letter_handler=not args.delivery.dead_letter_uri,
+        runbook=args.observability.runbook_url or Scope.runbook,
+    )
     return ObservabilityArgs(
         namespace=namespace,
-        scope=Scope(
-            environment=args.environment,
-            namespace=args.namespace,
-            rabbitmq_namespace=args.rabbitmq.namespace,
-            rabbitmq_cluster=args.rabbitmq.cluster,
-            builds=args.capacity.builds if args.capacity else 1,
-            availability_percent=watching.availability_percent,
-            build_seconds=watching.build_seconds,
-            dead_letters=watching.dead_letters,
-            replay_seconds=args.delivery.dead_letter_replay_seconds,
-            consumer=args.delivery.over_amqp,
-            dead_letter_handler=not args.delivery.dead_letter_uri,
-            **({"runbook": watching.runbook_url} if watching.runbook_url else {}),
-        ),
-        labels=dict(watching.labels),
-        dashboard_labels=dict(watching.dashboard_labels),
+        scope=scope,
+        labels=dict(args.observability.labels),
+        dashboard_labels=dict(args.observability.dashboard_labels),
         rabbitmq_ca_secret=tls_secret(args),
     )
 
 
 def admission(args: PlatformSettings) -> AdmissionArgs:
     """Return the arguments of Admission."""
-    return AdmissionArgs(
-        namespace=args.namespace, allowed_registries=args.allowed_registries, mesh=args.joined_mesh
+    return arguments(AdmissionArgs, args, mesh=args.joined_mesh)
+
+
+def quotas(args: PlatformSettings, capacity: Capacity, namespace: pulumi.Output[str]) -> QuotasArgs:
+    """Return the arguments of Quotas."""
+    return QuotasArgs(
+        namespace=namespace,
+        capacity=capacity,
+        triggers=triggers(args),
+        executor=args.builds.executor,
+        consumer=args.delivery.over_amqp,
+        scanned=args.scan.of_builds,
+        rescanned=bool(args.scan.image),
+        sidecars=bool(args.joined_mesh and args.joined_mesh.registries),
     )

@@ -56,10 +56,13 @@ MODULES: Final[Mapping[str, tuple[str, ...]]] = {
     "manifests.observability.scope": ("manifests.observability.promql",),
     "settings.access": ("settings.aws",),
     "settings.gates": ("settings.approval_rules",),
-    "settings.neighbours": ("settings.namespaces",),
+    "settings.neighbours": ("settings.cluster",),
     "settings.platform": ("settings.stack_configuration", "settings.delivery"),
     "settings.reading": ("settings.stack_configuration",),
-    "settings.secrets": ("settings.external_secrets",),
+    **{
+        f"settings.{group}": ("settings.cluster",)
+        for group in ("external_secrets", "knative", "namespaces", "rabbitmq", "secrets", "tls")
+    },
 }
 """Modules that now have what an earlier one had."""
 

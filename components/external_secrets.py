@@ -4,7 +4,7 @@ from dataclasses import dataclass
 
 import pulumi
 
-from components.kubernetes_objects import kubernetes_object
+from components.kubernetes_objects import BaseComponent
 from components.manifests.external_secrets import STORES, Stored, external_secret
 
 
@@ -13,16 +13,13 @@ class ExternalSecretsArgs:
     """The store and its Secrets."""
 
     namespace: pulumi.Input[str]
-    """Namespace of the Secrets."""
     store: str
-    """Name of the store."""
     store_kind: str = STORES[0]
     """ClusterSecretStore, or SecretStore for one in the namespace."""
     secrets: tuple[Stored, ...]
-    """Secrets to copy."""
 
 
-class ExternalSecrets(pulumi.ComponentResource):
+class ExternalSecrets(BaseComponent):
     """One ExternalSecret per Secret. The operator reads the values every hour; the platform never does."""
 
     names: pulumi.Output[list[str]]
@@ -31,9 +28,8 @@ class ExternalSecrets(pulumi.ComponentResource):
     def __init__(
         self, name: str, args: ExternalSecretsArgs, opts: pulumi.ResourceOptions | None = None
     ) -> None:
-        super().__init__("knative-lambda:components:ExternalSecrets", name, None, opts)
+        super().__init__("ExternalSecrets", name, opts)
         for stored in args.secrets:
             planned = external_secret(stored, args.namespace, store=args.store, store_kind=args.store_kind)
-            kubernetes_object(f"{name}-{stored.name}", planned, pulumi.ResourceOptions(parent=self))
-        self.names = pulumi.Output.from_input([stored.name for stored in args.secrets])
-        self.register_outputs({"names": self.names})
+            self._add(stored.name, planned)
+        self._finish(names=[stored.name for stored in args.secrets])

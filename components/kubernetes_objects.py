@@ -1,6 +1,5 @@
 """Converts a manifest to a Pulumi resource. No other module depends on the SDK's naming."""
 
-import functools
 from collections.abc import Mapping
 from typing import Any, Final
 
@@ -53,6 +52,37 @@ def kubernetes_object(name: str, manifest: Manifest, opts: pulumi.ResourceOption
     return KubernetesObject(name, manifest, opts)
 
 
+class BaseComponent(pulumi.ComponentResource):
+    """A component whose children are named `{name}-{part}`."""
+
+    def __init__(self, kind: str, name: str, opts: pulumi.ResourceOptions | None) -> None:
+        super().__init__(f"knative-lambda:components:{kind}", name, None, opts)
+        self._prefix = f"{name}-"
+        self._awaited: Any = opts.depends_on if opts else None
+        """What the component depends on. Pulumi does not pass that on to its children."""
+
+    def _child(self, after: Any = None) -> pulumi.ResourceOptions:
+        """Return the options of a child that waits for the resources in `after`."""
+        return pulumi.ResourceOptions(parent=self, depends_on=after)
+
+    def _add(
+        self, part: str, manifest: Manifest, after: Any = None, **hooks: list[pulumi.ResourceHook]
+    ) -> KubernetesObject:
+        """Create a Kubernetes object that waits for the resources in `after`."""
+        bound = pulumi.ResourceHookBinding(**hooks) if hooks else None  # type: ignore[arg-type]
+        opts = pulumi.ResourceOptions(parent=self, depends_on=after, hooks=bound)
+        return KubernetesObject(self._prefix + part, manifest, opts)
+
+    def _add_all(self, parts: Mapping[str, Manifest], after: Any = None) -> list[KubernetesObject]:
+        return [self._add(part, manifest, after) for part, manifest in parts.items()]
+
+    def _finish(self, **values: pulumi.Input[Any]) -> None:
+        """Set and register the outputs."""
+        outputs = {key: pulumi.Output.from_input(value) for key, value in values.items()}
+        self.__dict__.update(outputs)
+        self.register_outputs(outputs)
+
+
 class DeclaredComponent(pulumi.ComponentResource):
     """A component that is declared as data."""
 
@@ -83,11 +113,12 @@ def declare(program: Program) -> None:
 
 def _known_after(created: pulumi.Output[Any], values: Mapping[str, str]) -> dict[str, pulumi.Output[str]]:
     """Return outputs with these values, known once `created` is."""
-    return {name: created.apply(functools.partial(_second, value)) for name, value in values.items()}
+    return {name: known_after(created, value) for name, value in values.items()}
 
 
-def _second(value: str, _: Any) -> str:
-    return value
+def known_after(earlier: pulumi.Output[Any], value: str) -> pulumi.Output[str]:
+    """Return a value as an output that is known once another one is."""
+    return earlier.apply(lambda _: value)
 
 
 def version(made: KubernetesObject) -> pulumi.Output[str]:
@@ -95,16 +126,9 @@ def version(made: KubernetesObject) -> pulumi.Output[str]:
 
     It is the API server's `resourceVersion`, which a preview does not know.
     """
-    found: pulumi.Output[str] = made.metadata.apply(
-        lambda metadata: metadata.get("resourceVersion", "unknown")
-    )
-    return found
+    return made.metadata.apply(lambda metadata: str(metadata.get("resourceVersion", "unknown")))
 
 
-def within(component: pulumi.Resource, opts: pulumi.ResourceOptions | None) -> pulumi.ResourceOptions:
-    """Return options for a component's child that include the component's dependencies.
-
-    Pulumi does not pass a component's `depends_on` to its children.
-    """
-    waits: Any = opts.depends_on if opts and opts.depends_on else []
-    return pulumi.ResourceOptions(parent=component, depends_on=waits)
+def annotation(inputs: Any, name: str) -> str:
+    """Return an annotation of an object's inputs, as a hook gets them. Empty: it has none."""
+    return str((inputs["metadata"].get("annotations") or {}).get(name, ""))

@@ -4,9 +4,9 @@ from dataclasses import dataclass
 
 import pulumi
 
-from components.kubernetes_objects import kubernetes_object
+from components.kubernetes_objects import BaseComponent
 from components.manifests.mesh import Mesh
-from components.manifests.metadata import platform_labels
+from components.manifests.metadata import Manifest, manifest_of, platform_labels
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -14,12 +14,11 @@ class PlatformNamespaceArgs:
     """Name of the namespace."""
 
     namespace: str
-    """Its name."""
     mesh: Mesh | None = None
     """Service mesh that its pods are in."""
 
 
-class PlatformNamespace(pulumi.ComponentResource):
+class PlatformNamespace(BaseComponent):
     """A namespace that enforces pod security standard `baseline` and warns below `restricted`.
 
     Kaniko's executor runs as root, which `restricted` forbids. All other pods comply with it.
@@ -31,21 +30,15 @@ class PlatformNamespace(pulumi.ComponentResource):
     def __init__(
         self, name: str, args: PlatformNamespaceArgs, opts: pulumi.ResourceOptions | None = None
     ) -> None:
-        super().__init__("knative-lambda:components:PlatformNamespace", name, None, opts)
+        super().__init__("PlatformNamespace", name, opts)
         labels = {
             **platform_labels("namespace"),
             "pod-security.kubernetes.io/enforce": "baseline",
             "pod-security.kubernetes.io/warn": "restricted",
             **(args.mesh.labels if args.mesh else {}),
         }
-        annotations = (
-            {"annotations": dict(args.mesh.annotations)} if args.mesh and args.mesh.annotations else {}
-        )
-        manifest = {
-            "apiVersion": "v1",
-            "kind": "Namespace",
-            "metadata": {"name": args.namespace, "labels": labels, **annotations},
-        }
-        made = kubernetes_object(f"{name}-namespace", manifest, pulumi.ResourceOptions(parent=self))
-        self.namespace = made.metadata.apply(lambda meta: str(meta["name"]))
-        self.register_outputs({"namespace": self.namespace})
+        metadata: Manifest = {"name": args.namespace, "labels": labels}
+        if args.mesh and args.mesh.annotations:
+            metadata["annotations"] = dict(args.mesh.annotations)
+        made = self._add("namespace", manifest_of("v1", "Namespace", metadata))
+        self._finish(namespace=made.metadata.apply(lambda meta: str(meta["name"])))

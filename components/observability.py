@@ -4,7 +4,7 @@ from dataclasses import dataclass
 
 import pulumi
 
-from components.kubernetes_objects import kubernetes_object
+from components.kubernetes_objects import BaseComponent
 from components.manifests.observability.dashboards.config_maps import config_maps
 from components.manifests.observability.monitors import monitors
 from components.manifests.observability.prometheus_rules import prometheus_rule
@@ -27,7 +27,7 @@ class ObservabilityArgs:
     """Secret with the `ca.crt` of a RabbitMQ that uses TLS only. Empty: RabbitMQ has ports without TLS."""
 
 
-class Observability(pulumi.ComponentResource):
+class Observability(BaseComponent):
     """ServiceMonitors, a PodMonitor, a PrometheusRule, and a ConfigMap per dashboard."""
 
     dashboards: pulumi.Output[list[str]]
@@ -36,16 +36,13 @@ class Observability(pulumi.ComponentResource):
     def __init__(
         self, name: str, args: ObservabilityArgs, opts: pulumi.ResourceOptions | None = None
     ) -> None:
-        super().__init__("knative-lambda:components:Observability", name, None, opts)
-        child = pulumi.ResourceOptions(parent=self)
-        watched = monitors(args.scope, args.namespace, args.labels, args.rabbitmq_ca_secret)
-        for role, monitor in watched.items():
-            kubernetes_object(f"{name}-{role}-monitor", monitor, child)
-        kubernetes_object(f"{name}-rules", prometheus_rule(args.scope, args.namespace, args.labels), child)
+        super().__init__("Observability", name, opts)
+        for role, monitor in monitors(
+            args.scope, args.namespace, args.labels, args.rabbitmq_ca_secret
+        ).items():
+            self._add(f"{role}-monitor", monitor)
+        self._add("rules", prometheus_rule(args.scope, args.namespace, args.labels))
         planned = config_maps(args.scope, args.namespace, args.dashboard_labels)
         for key, manifest in planned.items():
-            kubernetes_object(f"{name}-{key}-dashboard", manifest, child)
-        self.dashboards = pulumi.Output.from_input(
-            [str(manifest["metadata"]["name"]) for manifest in planned.values()]
-        )
-        self.register_outputs({"dashboards": self.dashboards})
+            self._add(f"{key}-dashboard", manifest)
+        self._finish(dashboards=[manifest["metadata"]["name"] for manifest in planned.values()])

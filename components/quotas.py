@@ -4,7 +4,7 @@ from dataclasses import dataclass
 
 import pulumi
 
-from components.kubernetes_objects import kubernetes_object
+from components.kubernetes_objects import BaseComponent
 from components.manifests import quota as manifests
 from components.manifests.containers import Compute
 from components.manifests.kaniko import EXECUTOR_COMPUTE as EXECUTOR
@@ -16,7 +16,6 @@ class QuotasArgs:
     """The namespace's capacity, and the platform's own pods."""
 
     namespace: pulumi.Input[str]
-    """Namespace of the quota."""
     capacity: Capacity
     """Capacity for functions, builds and the automation service."""
     triggers: int
@@ -33,18 +32,14 @@ class QuotasArgs:
     """Whether each pod has a service mesh's sidecar."""
 
 
-class Quotas(pulumi.ComponentResource):
+class Quotas(BaseComponent):
     """A ResourceQuota, and a LimitRange with the container defaults that it requires."""
 
     quota_name: pulumi.Output[str]
-    """Name of the ResourceQuota."""
 
     def __init__(self, name: str, args: QuotasArgs, opts: pulumi.ResourceOptions | None = None) -> None:
-        super().__init__("knative-lambda:components:Quotas", name, None, opts)
-        child = pulumi.ResourceOptions(parent=self)
-        limits = kubernetes_object(
-            f"{name}-limits", manifests.limit_range(args.namespace, args.executor), child
-        )
+        super().__init__("Quotas", name, opts)
+        limits = self._add("limits", manifests.limit_range(args.namespace, args.executor))
         quota = manifests.resource_quota(
             args.namespace,
             args.capacity,
@@ -56,7 +51,5 @@ class Quotas(pulumi.ComponentResource):
             sidecars=args.sidecars,
         )
         # With a quota alone, the API server would reject pods without limits.
-        after_limits = pulumi.ResourceOptions(parent=self, depends_on=[limits])
-        kubernetes_object(f"{name}-quota", quota, after_limits)
-        self.quota_name = pulumi.Output.from_input(manifests.QUOTA)
-        self.register_outputs({"quota_name": self.quota_name})
+        self._add("quota", quota, [limits])
+        self._finish(quota_name=manifests.QUOTA)

@@ -1,11 +1,11 @@
 """Registry: an environment's image registry."""
 
 from dataclasses import dataclass
-from typing import Final
+from typing import Any, Final
 
 import pulumi
 
-from components.kubernetes_objects import kubernetes_object
+from components.kubernetes_objects import BaseComponent, known_after
 from components.manifests import metadata
 from components.manifests.aws_regions import Cloud
 from components.settings.registry import ECR
@@ -24,7 +24,6 @@ class RegistryArgs:
     cloud: Cloud
     """Account and region of ECR."""
     namespace: pulumi.Input[str]
-    """Namespace of the Secrets."""
     address: str
     """Host and port of the registry."""
     repository: str
@@ -56,7 +55,7 @@ class RegistryArgs:
     """Docker config.json with credentials to push images. None: `pull_config`."""
 
 
-class Registry(pulumi.ComponentResource):
+class Registry(BaseComponent):
     """ECR repositories with their lifecycles, or Secrets with credentials for another registry."""
 
     address: pulumi.Output[str]
@@ -75,74 +74,57 @@ class Registry(pulumi.ComponentResource):
     """Name of the Secret to push images with. Empty: none."""
 
     def __init__(self, name: str, args: RegistryArgs, opts: pulumi.ResourceOptions | None = None) -> None:
-        super().__init__("knative-lambda:components:Registry", name, None, opts)
-        self.address = pulumi.Output.from_input(args.address)
-        self._set_repositories(name, args)
-        self.base_images = self._cache(name, args)
-        self.pull_secret = self._secret(f"{name}-pull", PULL_SECRET, args.namespace, args.pull_config)
-        self.push_secret = (
-            self.pull_secret
-            if args.push_config is None
-            else self._secret(f"{name}-push", PUSH_SECRET, args.namespace, args.push_config)
+        super().__init__("Registry", name, opts)
+
+        def repository(part: str, repository: str, expire_days: int, *, immutable: bool = False) -> Any:
+            """Return a repository's name. In ECR it is created, as it must exist before a push."""
+            if args.provider != ECR:
+                return repository
+            # Loaded only for environments in AWS, because the SDK for AWS is slow to import.
+            from components.repository import Repository, RepositoryArgs
+
+            wanted = RepositoryArgs(
+                repository=repository,
+                region=args.cloud.region,
+                immutable=immutable,
+                expire_days=expire_days,
+                kms_key_arn=args.kms_key_arn,
+                force_delete=args.force_delete,
+            )
+            return Repository(f"{name}-{part}", wanted, self._child()).repository
+
+        pull = self._secret("pull", PULL_SECRET, args.pull_config, args)
+        self._finish(
+            address=args.address,
+            repository=repository(
+                "functions", args.repository, args.retention_days, immutable=args.immutable
+            ),
+            cache_repository=repository("cache", args.cache_repository, args.cache_days),
+            # Its images never expire: their tags move with each release, and a rollback needs older images.
+            service_repository=repository("service", args.service_repository, 0),
+            base_images=self._cache(f"{name}-upstream", args) if args.upstream else "",
+            pull_secret=pull,
+            push_secret=self._secret("push", PUSH_SECRET, args.push_config, args) or pull,
         )
-        self.register_outputs({key: getattr(self, key) for key in Registry.__annotations__})
-
-    def _set_repositories(self, name: str, args: RegistryArgs) -> None:
-        """Create the ECR repositories, which must exist before a push, and set the outputs."""
-        if args.provider != ECR:
-            self.repository = pulumi.Output.from_input(args.repository)
-            self.cache_repository = pulumi.Output.from_input(args.cache_repository)
-            self.service_repository = pulumi.Output.from_input(args.service_repository)
-            return
-        functions = (args.repository, args.immutable, args.retention_days)
-        self.repository = self._repository(f"{name}-functions", args, *functions)
-        cache = (args.cache_repository, False, args.cache_days)
-        self.cache_repository = self._repository(f"{name}-cache", args, *cache)
-        # The platform's images never expire: their tags move with each release, and a rollback needs older
-        # images.
-        service = (args.service_repository, False, 0)
-        self.service_repository = self._repository(f"{name}-service", args, *service)
-
-    def _repository(
-        self, name: str, args: RegistryArgs, repository: str, immutable: bool, expire_days: int
-    ) -> pulumi.Output[str]:
-        # Loaded only for environments in AWS, because the SDK for AWS is slow to import.
-        from components.repository import Repository, RepositoryArgs
-
-        wanted = RepositoryArgs(
-            repository=repository,
-            region=args.cloud.region,
-            immutable=immutable,
-            expire_days=expire_days,
-            kms_key_arn=args.kms_key_arn,
-            force_delete=args.force_delete,
-        )
-        return Repository(name, wanted, pulumi.ResourceOptions(parent=self)).repository
 
     def _cache(self, name: str, args: RegistryArgs) -> pulumi.Output[str]:
-        """Return the prefix of cached base images: the registry and the rule's prefix. Empty: none."""
-        if not args.upstream:
-            return pulumi.Output.from_input("")
+        """Have ECR fetch images below a prefix from the upstream on demand. Return registry and prefix."""
         from components.repository import pull_through_cache
 
         rule = pull_through_cache(
-            f"{name}-upstream",
+            name,
             prefix=args.upstream_prefix,
             region=args.cloud.region,
             upstream=args.upstream,
             credential_arn=args.upstream_secret_arn,
-            opts=pulumi.ResourceOptions(parent=self),
+            opts=self._child(),
         )
         return pulumi.Output.concat(args.address, "/", rule.ecr_repository_prefix, "/")
 
-    def _secret(
-        self, name: str, secret: str, namespace: pulumi.Input[str], config: pulumi.Input[str] | None
-    ) -> pulumi.Output[str]:
+    def _secret(self, part: str, secret: str, config: pulumi.Input[str] | None, args: RegistryArgs) -> Any:
         """Create a Secret if there are credentials. Return its name, or an empty text."""
         if config is None:
-            return pulumi.Output.from_input("")
-        manifest = metadata.secret(secret, namespace, "registry", {_DOCKER_CONFIG: config})
-        manifest["type"] = "kubernetes.io/dockerconfigjson"
-        made = kubernetes_object(name, manifest, pulumi.ResourceOptions(parent=self))
-        name_of_secret: pulumi.Output[str] = made.id.apply(lambda _: secret)
-        return name_of_secret
+            return ""
+        manifest = metadata.secret(secret, args.namespace, "registry", {_DOCKER_CONFIG: config})
+        made = self._add(part, {**manifest, "type": "kubernetes.io/dockerconfigjson"})
+        return known_after(made.id, secret)

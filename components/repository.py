@@ -6,8 +6,8 @@ from dataclasses import dataclass
 import pulumi
 from pulumi_aws import ecr
 
+from components.kubernetes_objects import BaseComponent
 from components.manifests import ecr_lifecycle as manifests
-from components.manifests.metadata import Manifest
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -17,7 +17,6 @@ class RepositoryArgs:
     repository: str
     """Its name, which may contain slashes."""
     region: str
-    """AWS region."""
     immutable: bool
     """Whether a tag can never be reused for another image."""
     expire_days: int
@@ -30,7 +29,7 @@ class RepositoryArgs:
     """Whether images are deleted with the repository. Otherwise only an empty one can be deleted."""
 
 
-class Repository(pulumi.ComponentResource):
+class Repository(BaseComponent):
     """An ECR repository that scans pushed images and deletes old ones."""
 
     repository: pulumi.Output[str]
@@ -38,40 +37,32 @@ class Repository(pulumi.ComponentResource):
     url: pulumi.Output[str]
     """Its URL, registry included."""
     arn: pulumi.Output[str]
-    """Its ARN."""
 
     def __init__(self, name: str, args: RepositoryArgs, opts: pulumi.ResourceOptions | None = None) -> None:
-        super().__init__("knative-lambda:components:Repository", name, None, opts)
-        child = pulumi.ResourceOptions(parent=self)
+        super().__init__("Repository", name, opts)
+        by_key = {"encryption_type": "KMS", "kms_key": args.kms_key_arn}
         made = ecr.Repository(
             f"{name}-repository",
             name=args.repository,
             region=args.region,
             image_tag_mutability="IMMUTABLE" if args.immutable else "MUTABLE",
             image_scanning_configuration={"scan_on_push": True},
-            encryption_configurations=_encryption(args.kms_key_arn),
+            encryption_configurations=[by_key if args.kms_key_arn else {"encryption_type": "AES256"}],
             force_delete=args.force_delete,
-            opts=child,
+            opts=self._child(),
         )
         ecr.LifecyclePolicy(
             f"{name}-lifecycle",
             repository=made.name,
             region=args.region,
             policy=json.dumps(manifests.expiry(args.expire_days, args.untagged_days)),
-            opts=child,
+            opts=self._child(),
         )
-        self.repository, self.url, self.arn = made.name, made.repository_url, made.arn
-        self.register_outputs({"repository": self.repository, "url": self.url, "arn": self.arn})
+        self._finish(repository=made.name, url=made.repository_url, arn=made.arn)
 
 
 def pull_through_cache(
-    name: str,
-    *,
-    prefix: str,
-    region: str,
-    upstream: str,
-    credential_arn: str,
-    opts: pulumi.ResourceOptions,
+    name: str, *, prefix: str, region: str, upstream: str, credential_arn: str, opts: pulumi.ResourceOptions
 ) -> ecr.PullThroughCacheRule:
     """Create a pull through cache rule: ECR fetches images below the prefix from the upstream on demand.
 
@@ -85,9 +76,3 @@ def pull_through_cache(
         credential_arn=credential_arn or None,
         opts=opts,
     )
-
-
-def _encryption(kms_key_arn: str) -> list[Manifest]:
-    if kms_key_arn:
-        return [{"encryption_type": "KMS", "kms_key": kms_key_arn}]
-    return [{"encryption_type": "AES256"}]

@@ -44,6 +44,7 @@ from urllib.parse import urlencode
 import pulumi
 
 from components import naming
+from components.kubernetes_objects import BaseComponent
 from components.manifests.aws_regions import Cloud
 from components.settings.storage import AWS
 
@@ -65,7 +66,6 @@ class StorageArgs:
     source_bucket: str
     """Bucket of parsers' code."""
     context_bucket: str
-    """Bucket of build contexts."""
     state_bucket: str
     """Bucket of functions' stacks."""
     kms_key_arn: str = ""
@@ -82,36 +82,35 @@ class StorageArgs:
     """Whether Pulumi refuses to delete the buckets of code and states."""
 
 
-class Storage(pulumi.ComponentResource):
+class Storage(BaseComponent):
     """Three S3 buckets, or the URLs of existing buckets in S3-compatible storage."""
 
     source_bucket: pulumi.Output[str]
     """Name of the bucket of parsers' code."""
     context_bucket: pulumi.Output[str]
-    """Name of the bucket of build contexts."""
     state_url: pulumi.Output[str]
     """URL of functions' stacks, in the form of PULUMI_BACKEND_URL."""
 
     def __init__(self, name: str, args: StorageArgs, opts: pulumi.ResourceOptions | None = None) -> None:
-        super().__init__("knative-lambda:components:Storage", name, None, opts)
-        state_bucket = self._set_buckets(name, args)
-        self.state_url = state_bucket.apply(lambda bucket: _state_url(bucket, args))
-        self.register_outputs({key: getattr(self, key) for key in Storage.__annotations__})
+        super().__init__("Storage", name, opts)
 
-    def _set_buckets(self, name: str, args: StorageArgs) -> pulumi.Output[str]:
-        """Set the outputs and return the name of the state bucket."""
-        if args.provider != AWS:
-            self.source_bucket = pulumi.Output.from_input(args.source_bucket)
-            self.context_bucket = pulumi.Output.from_input(args.context_bucket)
-            return pulumi.Output.from_input(args.state_bucket)
-        kept = pulumi.ResourceOptions(parent=self, protect=args.protect)
-        contexts = pulumi.ResourceOptions(parent=self)
-        self.source_bucket = self._bucket(f"{name}-source", args.source_bucket, args, kept)
-        self.context_bucket = self._bucket(
-            f"{name}-context",
+        def bucket(part: str, bucket: str, protect: bool | None, **others: Any) -> pulumi.Output[str]:
+            if args.provider != AWS:
+                return pulumi.Output.from_input(bucket)
+            # Loaded only for environments in AWS, because the SDK for AWS is slow to import.
+            from components.bucket import Bucket, BucketArgs
+
+            given = {"noncurrent_days": args.version_days, "force_destroy": args.delete_all, **others}
+            wanted = BucketArgs(bucket=bucket, cloud=args.cloud, kms_key_arn=args.kms_key_arn, **given)
+            return Bucket(
+                f"{name}-{part}", wanted, pulumi.ResourceOptions(parent=self, protect=protect)
+            ).bucket
+
+        source = bucket("source", args.source_bucket, args.protect)
+        contexts = bucket(
+            "context",
             args.context_bucket,
-            args,
-            contexts,
+            protect=None,
             expire_days=args.context_days,
             # Provenance records are in the same bucket, but are kept longer: revisions run for months.
             expire_prefixes=naming.EXPIRING,
@@ -119,19 +118,9 @@ class Storage(pulumi.ComponentResource):
             noncurrent_days=1,
             force_destroy=args.delete_all or args.delete_contexts,
         )
-        return self._bucket(f"{name}-state", args.state_bucket, args, kept, busy_prefix=naming.DURABLE_RUNS)
-
-    def _bucket(
-        self, name: str, bucket: str, args: StorageArgs, opts: pulumi.ResourceOptions, **others: Any
-    ) -> pulumi.Output[str]:
-        # Loaded only for environments in AWS, because the SDK for AWS is slow to import.
-        from components.bucket import Bucket, BucketArgs
-
-        given = {"noncurrent_days": args.version_days, "force_destroy": args.delete_all, **others}
-        made = Bucket(
-            name, BucketArgs(bucket=bucket, cloud=args.cloud, kms_key_arn=args.kms_key_arn, **given), opts
-        )
-        return made.bucket
+        state = bucket("state", args.state_bucket, args.protect, busy_prefix=naming.DURABLE_RUNS)
+        state_url = state.apply(lambda made: _state_url(made, args))
+        self._finish(source_bucket=source, context_bucket=contexts, state_url=state_url)
 
 
 def _state_url(bucket: str, args: StorageArgs) -> str:

@@ -15,7 +15,7 @@ from typing import Final
 
 from components.manifests.kaniko import EXECUTOR, EXECUTOR_CAPABILITIES
 from components.manifests.kaniko import SERVICE_ACCOUNT as BUILD_ACCOUNT
-from components.manifests.metadata import Manifest, platform_labels
+from components.manifests.metadata import Manifest, manifest_of, platform_labels
 from components.manifests.rbac import SERVICE_ACCOUNT
 
 API_VERSION: Final = "admissionregistration.k8s.io/v1"
@@ -64,29 +64,22 @@ def function_policy(name: str, registries: Iterable[str], audience: str = "") ->
     Knative's own container is exempt: the cluster's administrator chose its image. Knative rejects
     functions whose container has its name (serving, pkg/apis/serving/k8s_validation.go).
     """
+    source = "has(s.serviceAccountToken)"
+    if audience:
+        source += f' && s.serviceAccountToken.?audience.orValue("") != {json.dumps(audience)}'
     rules = [
         *_pod_rules(registries, exempt='c.name == "queue-proxy"'),
-        _token_rule(),
         _capability_rule("false", "no capability"),
         _root_rule("false", "runAsNonRoot: true and a runAsUser other than 0"),
         Rule(
             name="tokenVolumes",
-            offenders=_lists(
-                _VOLUMES, f"v.?projected.sources.orValue([]).exists(s, {_token(audience)})", "v.name"
-            ),
+            offenders=_lists(_VOLUMES, f"v.?projected.sources.orValue([]).exists(s, {source})", "v.name"),
             problem="volumes with a service account's token",
             remedy="a function has no access to the API; remove the serviceAccountToken source, or set the"
             " stack's key mesh to the service mesh that adds it",
         ),
     ]
     return _policy(name, _pods("function", "trial"), rules)
-
-
-def _token(audience: str) -> str:
-    """Return CEL that is true for a source `s` with a token of another audience."""
-    has_one = "has(s.serviceAccountToken)"
-    other = f's.serviceAccountToken.?audience.orValue("") != {json.dumps(audience)}'
-    return f"{has_one} && {other}" if audience else has_one
 
 
 def build_policy(name: str, registries: Iterable[str]) -> Manifest:
@@ -99,7 +92,6 @@ def build_policy(name: str, registries: Iterable[str]) -> Manifest:
     listed = ", ".join(EXECUTOR_CAPABILITIES)
     rules = [
         *_pod_rules(registries),
-        _token_rule(),
         _capability_rule(
             f"{executor} && a in {_texts(EXECUTOR_CAPABILITIES)}",
             f"the container {EXECUTOR} may add {listed}, any other nothing",
@@ -140,36 +132,28 @@ def label_policy(name: str, namespace: str) -> Manifest:
 
 def binding(name: str, namespace: str) -> Manifest:
     """Return the binding that enables the policy `name` in this namespace only."""
-    return {
-        "apiVersion": API_VERSION,
-        "kind": "ValidatingAdmissionPolicyBinding",
-        "metadata": {"name": name, "labels": platform_labels("admission")},
-        "spec": {
-            "policyName": name,
-            "validationActions": ["Deny", "Audit"],
-            "matchResources": {
-                "namespaceSelector": {"matchLabels": {"kubernetes.io/metadata.name": namespace}}
-            },
-        },
+    spec = {
+        "policyName": name,
+        "validationActions": ["Deny", "Audit"],
+        "matchResources": {"namespaceSelector": {"matchLabels": {"kubernetes.io/metadata.name": namespace}}},
     }
+    metadata = {"name": name, "labels": platform_labels("admission")}
+    return manifest_of(API_VERSION, "ValidatingAdmissionPolicyBinding", metadata, spec=spec)
 
 
 def _policy(name: str, target: Target, rules: list[Rule]) -> Manifest:
-    return {
-        "apiVersion": API_VERSION,
-        "kind": "ValidatingAdmissionPolicy",
-        "metadata": {"name": name, "labels": platform_labels("admission")},
-        "spec": {
-            "failurePolicy": "Fail",
-            "matchConstraints": {"resourceRules": list(target.resources)},
-            "matchConditions": [
-                {"name": "is-ours", "expression": target.condition},
-                {"name": "changes-spec", "expression": _CHANGES_SPEC},
-            ],
-            "variables": [{"name": rule.name, "expression": rule.offenders} for rule in rules],
-            "validations": [_validation(rule, target.subject) for rule in rules],
-        },
+    spec = {
+        "failurePolicy": "Fail",
+        "matchConstraints": {"resourceRules": list(target.resources)},
+        "matchConditions": [
+            {"name": "is-ours", "expression": target.condition},
+            {"name": "changes-spec", "expression": _CHANGES_SPEC},
+        ],
+        "variables": [{"name": rule.name, "expression": rule.offenders} for rule in rules],
+        "validations": [_validation(rule, target.subject) for rule in rules],
     }
+    metadata = {"name": name, "labels": platform_labels("admission")}
+    return manifest_of(API_VERSION, "ValidatingAdmissionPolicy", metadata, spec=spec)
 
 
 def _validation(rule: Rule, subject: str) -> Manifest:
@@ -188,17 +172,16 @@ def _pod_rules(registries: Iterable[str], exempt: str = "false") -> list[Rule]:
 
     `exempt` is a CEL condition for containers with any image.
     """
-    return [*_node_rules(), _image_rule(registries, exempt), *_container_rules()]
-
-
-def _node_rules() -> list[Rule]:
+    known = sorted(set(registries))
+    foreign = (
+        f"!({exempt}) && !{_texts(f'{registry}/' for registry in known)}.exists(r, c.image.startsWith(r))"
+    )
+    unlimited = '!["cpu", "memory"].all(r, r in c.?resources.?limits.orValue({}))'
+    of_node = ("hostNetwork", "hostPID", "hostIPC")
     return [
         Rule(
             name="hostNamespaces",
-            offenders=" + ".join(
-                f'(object.spec.?{field}.orValue(false) ? ["{field}"] : [])'
-                for field in ("hostNetwork", "hostPID", "hostIPC")
-            ),
+            offenders=" + ".join(f'(object.spec.?{key}.orValue(false) ? ["{key}"] : [])' for key in of_node),
             problem="namespaces of the node",
             remedy="none are allowed; remove these fields from the pod's spec",
         ),
@@ -208,30 +191,16 @@ def _node_rules() -> list[Rule]:
             problem="directories of the node",
             remedy="no hostPath volume is allowed; use an emptyDir",
         ),
-    ]
-
-
-def _image_rule(registries: Iterable[str], exempt: str) -> Rule:
-    known = sorted(set(registries))
-    prefixes = _texts(f"{registry}/" for registry in known)
-    return Rule(
-        name="images",
-        offenders=_containers(
-            f"!({exempt}) && !{prefixes}.exists(r, c.image.startsWith(r))", 'c.name + "=" + c.image'
+        Rule(
+            name="images",
+            offenders=_containers(foreign, 'c.name + "=" + c.image'),
+            problem="images of foreign registries",
+            remedy=f"allowed are {', '.join(known)}; push the image there, or add its registry to"
+            " allowedRegistries in the stack's configuration",
         ),
-        problem="images of foreign registries",
-        remedy=f"allowed are {', '.join(known)}; push the image there, or add its registry to"
-        " allowedRegistries in the stack's configuration",
-    )
-
-
-def _container_rules() -> list[Rule]:
-    return [
         Rule(
             name="unlimited",
-            offenders=_containers(
-                '!["cpu", "memory"].all(r, r in c.?resources.?limits.orValue({}))', "c.name"
-            ),
+            offenders=_containers(unlimited, "c.name"),
             problem="containers without limits",
             remedy="every container needs resources.limits of cpu and memory; set both",
         ),
@@ -247,16 +216,13 @@ def _container_rules() -> list[Rule]:
             problem="containers that may gain privileges",
             remedy="set securityContext.allowPrivilegeEscalation to false",
         ),
+        Rule(
+            name="automounted",
+            offenders='object.spec.?automountServiceAccountToken.orValue(true) ? ["true"] : []',
+            problem="automountServiceAccountToken",
+            remedy="no token may be mounted by default; set it to false in the pod's spec",
+        ),
     ]
-
-
-def _token_rule() -> Rule:
-    return Rule(
-        name="automounted",
-        offenders='object.spec.?automountServiceAccountToken.orValue(true) ? ["true"] : []',
-        problem="automountServiceAccountToken",
-        remedy="no token may be mounted by default; set it to false in the pod's spec",
-    )
 
 
 def _capability_rule(allowed: str, remedy: str) -> Rule:

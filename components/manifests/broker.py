@@ -4,7 +4,7 @@ from typing import Any, Final
 
 from components.manifests.containers import Compute
 from components.manifests.function import LONGEST_TIMEOUT, TIMEOUT_MARGIN
-from components.manifests.metadata import Manifest, object_meta, platform_labels
+from components.manifests.metadata import Manifest, manifest_of, platform_meta
 from components.manifests.trigger import IN_BACKGROUND, compute_annotations
 
 BROKER_CLASS: Final = "RabbitMQBroker"
@@ -21,15 +21,12 @@ Both read the same annotations (eventing-rabbitmq, pkg/reconciler/broker/broker.
 
 def broker_config(name: str, namespace: Any, *, cluster: str, cluster_namespace: str) -> Manifest:
     """Return the RabbitmqBrokerConfig: the cluster, and replicated (quorum) queues."""
-    return {
-        "apiVersion": "eventing.knative.dev/v1alpha1",
-        "kind": "RabbitmqBrokerConfig",
-        "metadata": object_meta(name, namespace, platform_labels("broker")),
-        "spec": {
-            "rabbitmqClusterReference": {"name": cluster, "namespace": cluster_namespace},
-            "queueType": "quorum",
-        },
+    spec = {
+        "rabbitmqClusterReference": {"name": cluster, "namespace": cluster_namespace},
+        "queueType": "quorum",
     }
+    metadata = platform_meta(name, namespace, "broker")
+    return manifest_of("eventing.knative.dev/v1alpha1", "RabbitmqBrokerConfig", metadata, spec=spec)
 
 
 def broker(name: str, namespace: Any, *, config: str, dead_letters: Manifest) -> Manifest:
@@ -40,24 +37,21 @@ def broker(name: str, namespace: Any, *, config: str, dead_letters: Manifest) ->
     """
     chosen = {"eventing.knative.dev/broker.class": BROKER_CLASS}
     annotations = {**IN_BACKGROUND, **chosen, **compute_annotations(INGRESS)}
-    return {
-        "apiVersion": "eventing.knative.dev/v1",
-        "kind": "Broker",
-        "metadata": object_meta(name, namespace, platform_labels("broker"), annotations),
-        "spec": {
-            "config": {
-                "apiVersion": "eventing.knative.dev/v1alpha1",
-                "kind": "RabbitmqBrokerConfig",
-                "name": config,
-                "namespace": namespace,
-            },
-            "delivery": {
-                "retry": RETRIES,
-                "backoffPolicy": "exponential",
-                "backoffDelay": f"PT{RETRY_SECONDS}S",
-                # With a shorter timeout, an event would be delivered again while its function still runs.
-                "timeout": f"PT{LONGEST_TIMEOUT + TIMEOUT_MARGIN}S",
-                "deadLetterSink": dead_letters,
-            },
+    spec = {
+        "config": {
+            "apiVersion": "eventing.knative.dev/v1alpha1",
+            "kind": "RabbitmqBrokerConfig",
+            "name": config,
+            "namespace": namespace,
+        },
+        "delivery": {
+            "retry": RETRIES,
+            "backoffPolicy": "exponential",
+            "backoffDelay": f"PT{RETRY_SECONDS}S",
+            # With a shorter timeout, an event would be delivered again while its function still runs.
+            "timeout": f"PT{LONGEST_TIMEOUT + TIMEOUT_MARGIN}S",
+            "deadLetterSink": dead_letters,
         },
     }
+    metadata = platform_meta(name, namespace, "broker", annotations)
+    return manifest_of("eventing.knative.dev/v1", "Broker", metadata, spec=spec)

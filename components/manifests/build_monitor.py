@@ -4,7 +4,15 @@ import dataclasses
 from typing import TYPE_CHECKING, Final
 
 from components.manifests import scan
-from components.manifests.containers import Compute, compute_resources, restricted, variable
+from components.manifests.containers import (
+    TMP,
+    Compute,
+    compute_resources,
+    from_field,
+    read_only,
+    restricted,
+    variables,
+)
 from components.manifests.metadata import Manifest
 
 if TYPE_CHECKING:
@@ -33,6 +41,7 @@ def container(
     `pushed_image` is the image's name for pods, if it is another. `cpu_limit` replaces the usual one.
     """
     compute = dataclasses.replace(MONITOR_COMPUTE, cpu_limits=cpu_limit or MONITOR_COMPUTE.cpu_limits)
+    scanned = [scan.mount()] if args.scan else []
     return {
         "name": MONITOR,
         "image": args.monitor_image,
@@ -40,12 +49,7 @@ def container(
         "env": _environment(args, watched, pushed_image, output),
         "resources": compute_resources(compute),
         "securityContext": restricted(USER),
-        "volumeMounts": [
-            {"name": _API_VOLUME, "mountPath": _API_PATH, "readOnly": True},
-            {"name": "tmp", "mountPath": "/tmp"},  # noqa: S108 - inside the container
-            {**output, "readOnly": True},
-            *([scan.mount()] if args.scan else []),
-        ],
+        "volumeMounts": [read_only(_API_VOLUME, _API_PATH), TMP, {**output, "readOnly": True}, *scanned],
     }
 
 
@@ -71,28 +75,16 @@ def _environment(args: "BuildArgs", watched: str, pushed_image: str, output: Man
         "KUBE_CA_FILE": f"{_API_PATH}/ca.crt",
         **(scan.monitor_variables(args.scan) if args.scan else {}),
     }
-    return [
-        *(variable(name, value) for name, value in values.items()),
-        _field("POD_NAME", "metadata.name"),
-        _field("POD_NAMESPACE", "metadata.namespace"),
-    ]
+    own = [from_field("POD_NAME", "metadata.name"), from_field("POD_NAMESPACE", "metadata.namespace")]
+    return [*variables(values), *own]
 
 
 def api_volume() -> Manifest:
     """Return the monitor's API access: an expiring token, the CA and the namespace."""
     namespace = [{"path": "namespace", "fieldRef": {"apiVersion": "v1", "fieldPath": "metadata.namespace"}}]
-    return {
-        "name": _API_VOLUME,
-        "projected": {
-            "defaultMode": 0o440,
-            "sources": [
-                {"serviceAccountToken": {"path": "token", "expirationSeconds": _TOKEN_SECONDS}},
-                {"configMap": {"name": "kube-root-ca.crt", "items": [{"key": "ca.crt", "path": "ca.crt"}]}},
-                {"downwardAPI": {"items": namespace}},
-            ],
-        },
-    }
-
-
-def _field(name: str, path: str) -> Manifest:
-    return {"name": name, "valueFrom": {"fieldRef": {"apiVersion": "v1", "fieldPath": path}}}
+    sources = [
+        {"serviceAccountToken": {"path": "token", "expirationSeconds": _TOKEN_SECONDS}},
+        {"configMap": {"name": "kube-root-ca.crt", "items": [{"key": "ca.crt", "path": "ca.crt"}]}},
+        {"downwardAPI": {"items": namespace}},
+    ]
+    return {"name": _API_VOLUME, "projected": {"defaultMode": 0o440, "sources": sources}}

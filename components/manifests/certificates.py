@@ -5,10 +5,10 @@ Secrets of ClusterIssuers. The Secret of every certificate also contains the CA'
 `ca.crt`. Pods of several namespaces can verify each other without a copy of a private key.
 """
 
-from dataclasses import dataclass
+from collections.abc import Sequence
 from typing import Any, Final
 
-from components.manifests.metadata import Manifest, object_meta, platform_labels
+from components.manifests.metadata import Manifest, manifest_of, platform_labels, platform_meta
 
 LIFETIME: Final = "2160h0m0s"
 RENEW_BEFORE: Final = "720h0m0s"
@@ -19,30 +19,9 @@ AUTHORITY_LIFETIME: Final = "87600h0m0s"
 _API: Final = "cert-manager.io/v1"
 
 
-@dataclass(frozen=True, kw_only=True)
-class Leaf:
-    """A server's or client's certificate."""
-
-    name: str
-    """Name of the Certificate and of its Secret (type kubernetes.io/tls, with `ca.crt`)."""
-    namespace: Any
-    """Namespace of both."""
-    hosts: tuple[str, ...]
-    """DNS names. The first one is the common name."""
-    usages: tuple[str, ...]
-    """`server auth`, `client auth`."""
-    issuer: str
-    """Name of the ClusterIssuer."""
-
-
 def self_signed(name: str, namespace: str) -> Manifest:
     """Return the Issuer that signs the CA's certificate."""
-    return {
-        "apiVersion": _API,
-        "kind": "Issuer",
-        "metadata": object_meta(name, namespace, platform_labels("tls")),
-        "spec": {"selfSigned": {}},
-    }
+    return manifest_of(_API, "Issuer", platform_meta(name, namespace, "tls"), spec={"selfSigned": {}})
 
 
 def authority(name: str, namespace: str, *, issuer: str) -> Manifest:
@@ -57,38 +36,25 @@ def authority(name: str, namespace: str, *, issuer: str) -> Manifest:
         "usages": ["cert sign", "crl sign"],
         "issuerRef": {"group": "cert-manager.io", "kind": "Issuer", "name": issuer},
     }
-    return _certificate(name, namespace, spec)
+    return manifest_of(_API, "Certificate", platform_meta(name, namespace, "tls"), spec=spec)
 
 
 def cluster_issuer(name: str, *, secret: str) -> Manifest:
     """Return the ClusterIssuer that signs with the CA in the Secret."""
-    return {
-        "apiVersion": _API,
-        "kind": "ClusterIssuer",
-        "metadata": {"name": name, "labels": platform_labels("tls")},
-        "spec": {"ca": {"secretName": secret}},
-    }
+    spec = {"ca": {"secretName": secret}}
+    return manifest_of(_API, "ClusterIssuer", {"name": name, "labels": platform_labels("tls")}, spec=spec)
 
 
-def leaf(args: Leaf) -> Manifest:
-    """Return a certificate that is renewed with a new key 30 days before it expires."""
+def leaf(name: str, namespace: Any, hosts: Sequence[str], usages: Sequence[str], *, issuer: str) -> Manifest:
+    """Return a certificate that is renewed with a new key 30 days before it expires, in the Secret `name`."""
     spec = {
-        "commonName": args.hosts[0][:64],
-        "dnsNames": list(args.hosts),
-        "secretName": args.name,
+        "commonName": hosts[0][:64],
+        "dnsNames": list(hosts),
+        "secretName": name,
         "duration": LIFETIME,
         "renewBefore": RENEW_BEFORE,
         "privateKey": {"algorithm": "ECDSA", "size": 256, "rotationPolicy": "Always"},
-        "usages": ["digital signature", *args.usages],
-        "issuerRef": {"group": "cert-manager.io", "kind": "ClusterIssuer", "name": args.issuer},
+        "usages": ["digital signature", *usages],
+        "issuerRef": {"group": "cert-manager.io", "kind": "ClusterIssuer", "name": issuer},
     }
-    return _certificate(args.name, args.namespace, spec)
-
-
-def _certificate(name: str, namespace: Any, spec: Manifest) -> Manifest:
-    return {
-        "apiVersion": _API,
-        "kind": "Certificate",
-        "metadata": object_meta(name, namespace, platform_labels("tls")),
-        "spec": spec,
-    }
+    return manifest_of(_API, "Certificate", platform_meta(name, namespace, "tls"), spec=spec)

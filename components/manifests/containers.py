@@ -6,7 +6,7 @@ EnvVar.value). So each dollar sign is doubled; a text without one is unchanged.
 
 from collections.abc import Mapping
 from dataclasses import dataclass
-from typing import Any
+from typing import Any, Final
 
 from components.manifests.metadata import Manifest
 
@@ -21,21 +21,26 @@ class Compute:
     memory_limits: int
 
     def __add__(self, other: "Compute") -> "Compute":
-        return Compute(
-            cpu_requests=self.cpu_requests + other.cpu_requests,
-            memory_requests=self.memory_requests + other.memory_requests,
-            cpu_limits=self.cpu_limits + other.cpu_limits,
-            memory_limits=self.memory_limits + other.memory_limits,
-        )
+        return Compute(**{name: value + vars(other)[name] for name, value in vars(self).items()})
 
     def times(self, pods: int) -> "Compute":
         """Return the sum for a number of pods."""
-        return Compute(
-            cpu_requests=self.cpu_requests * pods,
-            memory_requests=self.memory_requests * pods,
-            cpu_limits=self.cpu_limits * pods,
-            memory_limits=self.memory_limits * pods,
-        )
+        return Compute(**{name: value * pods for name, value in vars(self).items()})
+
+    def quantities(self, prefix: str) -> dict[str, str]:
+        """Return the values as Knative's configurations and annotations name them."""
+        return {
+            f"{prefix}cpu-request": f"{self.cpu_requests}m",
+            f"{prefix}cpu-limit": f"{self.cpu_limits}m",
+            f"{prefix}memory-request": f"{self.memory_requests}Mi",
+            f"{prefix}memory-limit": f"{self.memory_limits}Mi",
+        }
+
+
+NO_API_ACCESS: Final = {"automountServiceAccountToken": False, "enableServiceLinks": False}
+"""Part of a pod's spec: no token for the API server, and no variables for the namespace's Services."""
+TMP: Final = {"name": "tmp", "mountPath": "/tmp"}  # noqa: S108 - inside the container
+"""Mount of the one folder that a `restricted` container writes to."""
 
 
 def literal(value: Any) -> Any:
@@ -49,6 +54,32 @@ def literal(value: Any) -> Any:
 def variable(name: str, value: Any) -> Manifest:
     """Return a variable with an escaped value."""
     return {"name": name, "value": literal(value)}
+
+
+def variables(values: Mapping[str, Any]) -> list[Manifest]:
+    """Return variables with escaped values."""
+    return [variable(name, value) for name, value in values.items()]
+
+
+def from_field(name: str, path: str) -> Manifest:
+    """Return a variable with a field of its pod."""
+    return {"name": name, "valueFrom": {"fieldRef": {"apiVersion": "v1", "fieldPath": path}}}
+
+
+def from_secret(name: str, secret: str, key: str) -> Manifest:
+    """Return a variable with a key of a Secret."""
+    return {"name": name, "valueFrom": {"secretKeyRef": {"name": secret, "key": key}}}
+
+
+def secret_volume(name: str, secret: Any, files: Mapping[str, str] | None = None) -> Manifest:
+    """Return a volume for the pod's group with all keys, or `files` by key. The kubelet keeps it current."""
+    items = {"items": [{"key": key, "path": path} for key, path in files.items()]} if files else {}
+    return {"name": name, "secret": {"secretName": secret, "defaultMode": 0o440, **items}}
+
+
+def read_only(volume: str, folder: str) -> Manifest:
+    """Return a mount for reading."""
+    return {"name": volume, "mountPath": folder, "readOnly": True}
 
 
 def plain_values(container: Mapping[str, Any]) -> dict[str, str]:

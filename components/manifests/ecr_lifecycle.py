@@ -9,22 +9,16 @@ def expiry(days: int, untagged_days: int) -> Manifest:
     With 0 days tagged images never expire. Days count from the push. The rule for any image must have the
     last priority (ECR, "Lifecycle policies").
     """
-    rules = [_rule(1, "untagged images", "untagged", untagged_days)]
-    if days:
-        rules.append(_rule(2, f"images older than {days} days", "any", days))
+    ages = [("untagged images", "untagged", untagged_days)]
+    ages += [(f"images older than {days} days", "any", days)] if days else []
+    rules = []
+    for priority, (description, tags, age) in enumerate(ages, 1):
+        selection = {
+            "tagStatus": tags,
+            "countType": "sinceImagePushed",
+            "countUnit": "days",
+            "countNumber": age,
+        }
+        rule = {"rulePriority": priority, "description": description, "selection": selection}
+        rules.append({**rule, "action": {"type": "expire"}})
     return {"rules": rules}
-
-
-def _rule(priority: int, description: str, tag_status: str, days: int) -> Manifest:
-    selection = {
-        "tagStatus": tag_status,
-        "countType": "sinceImagePushed",
-        "countUnit": "days",
-        "countNumber": days,
-    }
-    return {
-        "rulePriority": priority,
-        "description": description,
-        "selection": selection,
-        "action": {"type": "expire"},
-    }

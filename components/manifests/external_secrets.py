@@ -5,7 +5,7 @@ from dataclasses import dataclass, field
 from typing import Any, Final
 
 from components.manifests import kaniko, rabbitmq_topology
-from components.manifests.metadata import Manifest, object_meta, platform_labels
+from components.manifests.metadata import Manifest, manifest_of, platform_labels, platform_meta
 from components.manifests.service_environment import PASSPHRASE, STATE_SECRET
 
 STORAGE: Final = "storage"
@@ -65,72 +65,53 @@ def planned(
 
     `users` are RabbitMQ's. `connection` has further keys for the Secret of a RabbitmqSource.
     """
-    found = [stored for kind in kinds if kind in _OF for stored in _OF[kind](f"{prefix}/")]
-    return [*found, *(_rabbitmq(f"{prefix}/", users, connection) if RABBITMQ in kinds else [])]
-
-
-def _storage(prefix: str) -> list[Stored]:
     keys = (kaniko.ACCESS_KEY_ID, kaniko.SECRET_ACCESS_KEY)
-    return [Stored(name=kaniko.STORAGE_SECRET, entry=f"{prefix}storage", keys=keys)]
-
-
-def _state(prefix: str) -> list[Stored]:
-    return [Stored(name=STATE_SECRET, entry=f"{prefix}state", keys=(PASSPHRASE,))]
-
-
-def _registry(prefix: str) -> list[Stored]:
-    return [
-        Stored(
-            name=f"knative-lambda-registry-{use}",
-            entry=f"{prefix}registry-{use}",
-            keys=(".dockerconfigjson",),
-            type="kubernetes.io/dockerconfigjson",
-        )
-        for use in ("pull", "push")
-    ]
-
-
-def _rabbitmq(prefix: str, users: Sequence[str], connection: Mapping[str, str]) -> list[Stored]:
-    """Return the credentials of each user. eventing-rabbitmq also connects with those of the source."""
-    return [
+    of_kind = {
+        STORAGE: [Stored(name=kaniko.STORAGE_SECRET, entry=f"{prefix}/storage", keys=keys)],
+        STATE: [Stored(name=STATE_SECRET, entry=f"{prefix}/state", keys=(PASSPHRASE,))],
+        REGISTRY: [
+            Stored(
+                name=f"knative-lambda-registry-{use}",
+                entry=f"{prefix}/registry-{use}",
+                keys=(".dockerconfigjson",),
+                type="kubernetes.io/dockerconfigjson",
+            )
+            for use in ("pull", "push")
+        ],
+    }
+    of_users = [
         Stored(
             name=rabbitmq_topology.stored_secret(user),
-            entry=f"{prefix}rabbitmq/{user}",
+            entry=f"{prefix}/rabbitmq/{user}",
             keys=("username", "password"),
+            # eventing-rabbitmq also connects with the credentials of the source.
             constants=connection if user == rabbitmq_topology.SOURCE_USER else {},
             in_url=user == rabbitmq_topology.SOURCE_USER,
             imported=True,
         )
-        for user in users
+        for user in (users if RABBITMQ in kinds else ())
     ]
-
-
-_OF: Final = {STORAGE: _storage, STATE: _state, REGISTRY: _registry}
+    return [stored for kind in kinds for stored in of_kind.get(kind, ())] + of_users
 
 
 def external_secret(stored: Stored, namespace: Any, *, store: str, store_kind: str) -> Manifest:
     """Return the ExternalSecret. Its Secret is deleted with it."""
-    return {
-        "apiVersion": "external-secrets.io/v1",
-        "kind": "ExternalSecret",
-        "metadata": object_meta(
-            stored.name, namespace, platform_labels("secrets"), _UNTIL_THERE if stored.imported else None
-        ),
-        "spec": {
-            "refreshInterval": REFRESH,
-            "secretStoreRef": {"kind": store_kind, "name": store},
-            "target": {
-                "name": stored.name,
-                "creationPolicy": "Owner",
-                "deletionPolicy": "Retain",
-                "template": _template(stored),
-            },
-            "data": [
-                {"secretKey": _variable(key), "remoteRef": {"key": stored.entry, "property": key}}
-                for key in stored.keys
-            ],
+    spec = {
+        "refreshInterval": REFRESH,
+        "secretStoreRef": {"kind": store_kind, "name": store},
+        "target": {
+            "name": stored.name,
+            "creationPolicy": "Owner",
+            "deletionPolicy": "Retain",
+            "template": _template(stored),
         },
+        "data": [
+            {"secretKey": _variable(key), "remoteRef": {"key": stored.entry, "property": key}}
+            for key in stored.keys
+        ],
     }
+    metadata = platform_meta(stored.name, namespace, "secrets", _UNTIL_THERE if stored.imported else None)
+    return manifest_of("external-secrets.io/v1", "ExternalSecret", metadata, spec=spec)
 
 
 def _template(stored: Stored) -> Manifest:

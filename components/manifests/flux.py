@@ -12,9 +12,12 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Final
 
-from components.manifests.metadata import Manifest, object_meta, platform_labels
+from components.manifests.metadata import Manifest, manifest_of, platform_labels, platform_meta
 from components.manifests.trigger import trigger
 from components.naming import MAX_LABEL, cleaned, digest
+
+if TYPE_CHECKING:
+    import pulumi
 
 GENERIC: Final = "generic"
 CDEVENTS: Final = "cdevents"
@@ -46,7 +49,6 @@ class FluxResource:
     kind: str
     """One of KINDS."""
     name: str
-    """Its name."""
     namespace: str = ""
     """Its namespace. Empty: Flux's own."""
 
@@ -74,9 +76,6 @@ def webhook_url(path: str, flux_namespace: str) -> str:
     """
     return f"http://webhook-receiver.{flux_namespace}.svc.cluster.local{path}"
 
-
-if TYPE_CHECKING:
-    import pulumi
 
 LIFECYCLE: Final = "lambda-lifecycle"
 BUILD: Final = "build-complete"
@@ -124,7 +123,6 @@ class GitopsArgs:
     environment: str
     """Name of the environment, a suffix of the names in Flux's namespace."""
     namespace: "pulumi.Input[str]"
-    """Namespace of the environment."""
     flux_namespace: str
     """Existing namespace of Flux."""
     broker_name: str
@@ -183,36 +181,27 @@ def receivers(args: GitopsArgs) -> dict[str, Manifest]:
 
 
 def _receiver(args: GitopsArgs, receiver: str) -> Manifest:
-    events = EVENTS[args.receiver][receiver] if args.receiver == CDEVENTS else ()
-    return {
-        "apiVersion": f"{_NOTIFICATION}/v1",
-        "kind": "Receiver",
-        "metadata": _meta(receiver_name(receiver, args.environment), args),
-        "spec": {
-            "type": args.receiver,
-            **({"events": list(events)} if events else {}),
-            "secretRef": {"name": token_secret(args)},
-            "resources": [_reference(found, args) for found in _resources(args)[receiver]],
-            **({"resourceFilter": _critical(args.receiver)} if receiver == SECURITY else {}),
-        },
+    is_cdevents = args.receiver == CDEVENTS
+    spec = {
+        "type": args.receiver,
+        **({"events": list(EVENTS[CDEVENTS][receiver])} if is_cdevents else {}),
+        "secretRef": {"name": token_secret(args)},
+        "resources": [{"apiVersion": KINDS[each["kind"]], **each} for each in _resources(args)[receiver]],
     }
+    if receiver == SECURITY:  # only critical alerts ask for a remediation
+        data, within = ("req.customData", "has(req.customData) && ") if is_cdevents else ("req", "")
+        spec["resourceFilter"] = f"{within}has({data}.severity) && {data}.severity == 'critical'"
+    return _object(f"{_NOTIFICATION}/v1", "Receiver", receiver_name(receiver, args.environment), args, spec)
 
 
-def _resources(args: GitopsArgs) -> dict[str, tuple[FluxResource, ...]]:
+def _resources(args: GitopsArgs) -> dict[str, list[Manifest]]:
+    """Return what each Receiver reconciles."""
     images = FluxResource(kind="ImageRepository", name=images_name(args.environment))
-    return {LIFECYCLE: args.lifecycle_resources, BUILD: (images,), SECURITY: args.security_resources}
-
-
-def _reference(found: FluxResource, args: GitopsArgs) -> Manifest:
-    place = {"name": found.name, "namespace": found.namespace or args.flux_namespace}
-    return {"apiVersion": KINDS[found.kind], "kind": found.kind, **place}
-
-
-def _critical(receiver: str) -> str:
-    """Return the CEL condition for alerts that ask for a remediation."""
-    data = "req.customData" if receiver == CDEVENTS else "req"
-    within = f"has({data}) && " if receiver == CDEVENTS else ""
-    return f"{within}has({data}.severity) && {data}.severity == 'critical'"
+    listed = {LIFECYCLE: args.lifecycle_resources, BUILD: (images,), SECURITY: args.security_resources}
+    return {
+        receiver: [{**vars(each), "namespace": each.namespace or args.flux_namespace} for each in found]
+        for receiver, found in listed.items()
+    }
 
 
 def triggers(args: GitopsArgs, urls: dict[str, Any]) -> dict[tuple[str, str], Manifest]:
@@ -272,19 +261,12 @@ def alerts(args: GitopsArgs) -> dict[str, Manifest]:
     """Return the Provider and the Alert for errors of the reconciled resources."""
     name = f"knative-lambda-{args.environment}"
     version = f"{_NOTIFICATION}/v1beta3"
-    sources = {
-        (found.kind, found.name, found.namespace or args.flux_namespace)
-        for listed in _resources(args).values()
-        for found in listed
-    }
+    sources = {tuple(each.values()): each for listed in _resources(args).values() for each in listed}
     provider = {"type": args.alert_type, "secretRef": {"name": alert_secret(args.environment)}}
     alert = {
         "providerRef": {"name": name},
         "eventSeverity": "error",
-        "eventSources": [
-            {"kind": kind, "name": source, "namespace": namespace}
-            for kind, source, namespace in sorted(sources)
-        ],
+        "eventSources": [sources[key] for key in sorted(sources)],
         "eventMetadata": {"environment": args.environment},
     }
     return {
@@ -306,8 +288,4 @@ def rules() -> list[Manifest]:
 
 
 def _object(version: str, kind: str, name: str, args: GitopsArgs, spec: Manifest) -> Manifest:
-    return {"apiVersion": version, "kind": kind, "metadata": _meta(name, args), "spec": spec}
-
-
-def _meta(name: str, args: GitopsArgs) -> Manifest:
-    return object_meta(name, args.flux_namespace, platform_labels("gitops"))
+    return manifest_of(version, kind, platform_meta(name, args.flux_namespace, "gitops"), spec=spec)

@@ -93,12 +93,49 @@ def trust(provider_arn: str, namespace: str, account: str) -> Manifest:
 
 def service_policy(places: Places) -> Manifest:
     """Return the automation service's permissions: read code, store contexts and states, manage images."""
-    return _policy([*_service_storage(places), *_service_images(places)])
+    cloud, found = places.cloud, list[Manifest]()
+    if buckets := places.buckets:
+        source, context, state = map(cloud.bucket_arn, (buckets.source, buckets.context, buckets.state))
+        write = ["s3:GetObject", "s3:PutObject"]
+        found += [
+            _allow("ListBuckets", ["s3:ListBucket"], [source, context, state]),
+            _allow("ReadSource", ["s3:GetObject"], [f"{source}/*"]),
+            _allow("KeepContexts", [*write, "s3:DeleteObject"], [f"{context}/{CONTEXT_KEYS}"]),
+            _allow("KeepBuilds", write, [f"{context}/{keys}" for keys in RECORD_KEYS]),
+            _allow("KeepProvenance", write, [f"{context}/{PROVENANCE_KEYS}"]),
+            _allow("KeepStates", [*write, "s3:DeleteObject"], [f"{state}/*"]),
+            _allow("KnowVersions", ["s3:GetBucketVersioning"], [state]),
+            *_by_way_of(cloud.host("s3"), "UseKey", ["kms:Decrypt", "kms:GenerateDataKey"], buckets),
+        ]
+    if repositories := places.repositories:
+        functions = _arns(cloud, repositories.functions, f"{repositories.functions}/*")
+        own = functions + _arns(cloud, repositories.cache)
+        # What creating an encrypted repository takes (ECR, "Encryption at rest").
+        grants = ["kms:CreateGrant", "kms:DescribeKey", "kms:RetireGrant"]
+        found += [
+            _allow("ReadImages", ["ecr:DescribeImages", "ecr:DescribeRepositories"], own),
+            _allow("MakeRepositories", ["ecr:CreateRepository", "ecr:PutLifecyclePolicy"], own),
+            *_by_way_of(cloud.host("ecr"), "EncryptRepositories", grants, repositories),
+            *([_allow("PushImages", _PUSH, functions), _authorize()] if places.service_pushes else []),
+        ]
+    return _policy(found)
 
 
 def build_policy(places: Places) -> Manifest:
     """Return a build's permissions: read contexts, push functions' images, read and write the layer cache."""
-    return _policy([*_build_storage(places), *_build_images(places)])
+    cloud, found = places.cloud, list[Manifest]()
+    if buckets := places.buckets:
+        contexts = f"{cloud.bucket_arn(buckets.context)}/{CONTEXT_KEYS}"
+        found.append(_allow("ReadContexts", ["s3:GetObject"], [contexts]))
+        found += _by_way_of(cloud.host("s3"), "UseKey", ["kms:Decrypt"], buckets)
+    if repositories := places.repositories:
+        pushed = _arns(cloud, repositories.functions, f"{repositories.functions}/*", repositories.cache)
+        found.append(_allow("PushImages", _PUSH, pushed))
+        if repositories.upstream_prefix:  # the first pull through ECR's cache creates a repository
+            fetch = [*_PULL, "ecr:BatchImportUpstreamImage", "ecr:CreateRepository"]
+            found.append(_allow("FetchBaseImages", fetch, _arns(cloud, f"{repositories.upstream_prefix}/*")))
+        found.append(_authorize())
+    return _policy(found)
 
 
 def gitops_policy(places: Places) -> Manifest:
@@ -109,86 +146,10 @@ def gitops_policy(places: Places) -> Manifest:
     return _policy([_allow("ReadTags", ["ecr:BatchGetImage", "ecr:ListImages"], arns), _authorize()])
 
 
-def _service_storage(places: Places) -> list[Manifest]:
-    if not places.buckets:
-        return []
-    source, context, state = (
-        places.cloud.bucket_arn(name)
-        for name in (places.buckets.source, places.buckets.context, places.buckets.state)
-    )
-    objects = ["s3:DeleteObject", "s3:GetObject", "s3:PutObject"]
-    return [
-        _allow("ListBuckets", ["s3:ListBucket"], [source, context, state]),
-        _allow("ReadSource", ["s3:GetObject"], [f"{source}/*"]),
-        _allow("KeepContexts", objects, [f"{context}/{CONTEXT_KEYS}"]),
-        _allow(
-            "KeepBuilds",
-            ["s3:GetObject", "s3:PutObject"],
-            [f"{context}/{keys}" for keys in RECORD_KEYS],
-        ),
-        _allow("KeepProvenance", ["s3:GetObject", "s3:PutObject"], [f"{context}/{PROVENANCE_KEYS}"]),
-        _allow("KeepStates", objects, [f"{state}/*"]),
-        _allow("KnowVersions", ["s3:GetBucketVersioning"], [state]),
-        *_use_key(places.cloud, places.buckets, ["kms:Decrypt", "kms:GenerateDataKey"]),
-    ]
-
-
-def _service_images(places: Places) -> list[Manifest]:
-    """Return statements to look up tags, and to create the repositories of functions and cached layers."""
-    if not places.repositories:
-        return []
-    functions, cache = places.repositories.functions, places.repositories.cache
-    own = _arns(places.cloud, functions, f"{functions}/*", cache)
-    pushes = [_allow("PushImages", _PUSH, _arns(places.cloud, functions, f"{functions}/*")), _authorize()]
-    return [
-        _allow("ReadImages", ["ecr:DescribeImages", "ecr:DescribeRepositories"], own),
-        _allow("MakeRepositories", ["ecr:CreateRepository", "ecr:PutLifecyclePolicy"], own),
-        *_make_encrypted(places.cloud, places.repositories),
-        *(pushes if places.service_pushes else []),
-    ]
-
-
-def _make_encrypted(cloud: Cloud, repositories: Repositories) -> list[Manifest]:
-    """Return the KMS grants for creating an encrypted repository (ECR, "Encryption at rest")."""
-    if not repositories.kms_key_arn:
-        return []
-    actions = ["kms:CreateGrant", "kms:DescribeKey", "kms:RetireGrant"]
-    statement = _allow("EncryptRepositories", actions, [repositories.kms_key_arn])
-    return [{**statement, "Condition": {"StringEquals": {"kms:ViaService": cloud.host("ecr")}}}]
-
-
-def _build_storage(places: Places) -> list[Manifest]:
-    if not places.buckets:
-        return []
-    context = places.cloud.bucket_arn(places.buckets.context)
-    return [
-        _allow("ReadContexts", ["s3:GetObject"], [f"{context}/{CONTEXT_KEYS}"]),
-        *_use_key(places.cloud, places.buckets, ["kms:Decrypt"]),
-    ]
-
-
-def _build_images(places: Places) -> list[Manifest]:
-    if not places.repositories:
-        return []
-    functions, cache = places.repositories.functions, places.repositories.cache
-    pushed = _arns(places.cloud, functions, f"{functions}/*", cache)
-    return [_allow("PushImages", _PUSH, pushed), *_fetch(places.cloud, places.repositories), _authorize()]
-
-
-def _fetch(cloud: Cloud, repositories: Repositories) -> list[Manifest]:
-    """Return the permission to create a repository on the first pull through ECR's cache."""
-    if not repositories.upstream_prefix:
-        return []
-    arns = _arns(cloud, f"{repositories.upstream_prefix}/*")
-    return [_allow("FetchBaseImages", [*_PULL, "ecr:BatchImportUpstreamImage", "ecr:CreateRepository"], arns)]
-
-
-def _use_key(cloud: Cloud, buckets: Buckets, actions: list[str]) -> list[Manifest]:
-    """Return the permission to use the key through S3 only."""
-    if not buckets.kms_key_arn:
-        return []
-    statement = _allow("UseKey", actions, [buckets.kms_key_arn])
-    return [{**statement, "Condition": {"StringEquals": {"kms:ViaService": cloud.host("s3")}}}]
+def _by_way_of(service: str, sid: str, actions: list[str], place: Buckets | Repositories) -> list[Manifest]:
+    """Return the permission to use a place's key, if it has one, through a service only."""
+    condition = {"Condition": {"StringEquals": {"kms:ViaService": service}}}
+    return [_allow(sid, actions, [place.kms_key_arn]) | condition] if place.kms_key_arn else []
 
 
 def _authorize() -> Manifest:

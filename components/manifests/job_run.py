@@ -9,7 +9,14 @@ import json
 from dataclasses import dataclass
 from typing import Any, Final
 
-from components.manifests.containers import plain_values, resources, restricted, variable
+from components.manifests.containers import (
+    NO_API_ACCESS,
+    plain_values,
+    resources,
+    restricted,
+    variable,
+    variables,
+)
 from components.manifests.function import (
     NUMBER,
     PORT,
@@ -19,7 +26,7 @@ from components.manifests.function import (
     pod_labels,
     variables_from,
 )
-from components.manifests.metadata import UNDISTURBED, Manifest, object_meta
+from components.manifests.metadata import UNDISTURBED, Manifest, manifest_of, object_meta
 
 COMPONENT: Final = "run"
 RUN: Final = "build.notifi.network/run"
@@ -43,7 +50,6 @@ class RunArgs:
     """A run's function, event and limits."""
 
     name: str
-    """Name of the Job."""
     run_id: str
     function: FunctionArgs
     event: str
@@ -74,24 +80,21 @@ def job(args: RunArgs) -> Manifest:
     of_pod = pod_labels(function) | {RUN: args.run_id}
     labels = {**of_pod, "app.kubernetes.io/component": COMPONENT}
     annotations = {TRY: str(args.number), LAST_TRY: str(args.last), ASKED_AT: args.asked_at}
-    return {
-        "apiVersion": "batch/v1",
-        "kind": "Job",
-        "metadata": object_meta(args.name, function.namespace, labels, annotations),
-        "spec": {
-            "suspend": args.suspended,
-            "backoffLimit": 0,
-            "activeDeadlineSeconds": args.timeout_seconds + START_SECONDS,
-            "ttlSecondsAfterFinished": KEPT_SECONDS,
-            "template": {
-                "metadata": {
-                    "labels": of_pod,
-                    "annotations": {NUMBER: str(function.number), **UNDISTURBED},
-                },
-                "spec": _pod(args),
+    spec = {
+        "suspend": args.suspended,
+        "backoffLimit": 0,
+        "activeDeadlineSeconds": args.timeout_seconds + START_SECONDS,
+        "ttlSecondsAfterFinished": KEPT_SECONDS,
+        "template": {
+            "metadata": {
+                "labels": of_pod,
+                "annotations": {NUMBER: str(function.number), **UNDISTURBED},
             },
+            "spec": _pod(args),
         },
     }
+    metadata = object_meta(args.name, function.namespace, labels, annotations)
+    return manifest_of("batch/v1", "Job", metadata, spec=spec)
 
 
 def again(job: Manifest, name: str) -> Manifest:
@@ -107,17 +110,14 @@ def again(job: Manifest, name: str) -> Manifest:
     others = [each for each in caller["env"] if each["name"] != _CALL]
     caller["env"] = [variable(_CALL, _text_of(event)), *others]
     kept = ("backoffLimit", "activeDeadlineSeconds", "ttlSecondsAfterFinished")
-    return {
-        "apiVersion": "batch/v1",
-        "kind": "Job",
-        "metadata": {
-            "name": name,
-            "namespace": metadata["namespace"],
-            "labels": {key: value for key, value in metadata["labels"].items() if not _is_the_jobs(key)},
-            "annotations": {**metadata["annotations"], TRY: str(number)},
-        },
-        "spec": {"suspend": True, **{key: spec[key] for key in kept}, "template": template},
+    spec = {"suspend": True, **{key: spec[key] for key in kept}, "template": template}
+    metadata = {
+        "name": name,
+        "namespace": metadata["namespace"],
+        "labels": {key: value for key, value in metadata["labels"].items() if not _is_the_jobs(key)},
+        "annotations": {**metadata["annotations"], TRY: str(number)},
     }
+    return manifest_of("batch/v1", "Job", metadata, spec=spec)
 
 
 def _text_of(event: Any) -> str:
@@ -147,8 +147,7 @@ def _pod(args: RunArgs) -> Manifest:
         "restartPolicy": "Never",
         **({"priorityClassName": args.priority_class} if args.priority_class else {}),
         "serviceAccountName": args.function.function_name,
-        "automountServiceAccountToken": False,
-        "enableServiceLinks": False,
+        **NO_API_ACCESS,
         **({"nodeSelector": selector} if selector else {}),
         "initContainers": [_function(args)],
         "containers": [_caller(args)],
@@ -161,7 +160,7 @@ def _function(args: RunArgs) -> Manifest:
     function = args.function
     own = {"TIMEOUT_SECONDS": str(args.timeout_seconds), "MAX_CONCURRENCY": "1"}
     values = {**environment(function), **dict(function.variables), **own}
-    variables = [*(variable(*pair) for pair in values.items()), *variables_from(function)]
+    told = [*variables(values), *variables_from(function)]
     devices = {name: str(count) for name, count in args.devices}
     limits = resources((args.cpu, args.memory), (args.cpu, args.memory))
     made = container(function)
@@ -170,7 +169,7 @@ def _function(args: RunArgs) -> Manifest:
     return {
         **made,
         "restartPolicy": "Always",
-        "env": list({each["name"]: each for each in variables}.values()),
+        "env": list({each["name"]: each for each in told}.values()),
         "startupProbe": {**check, "failureThreshold": START_SECONDS},
         "resources": {key: {**value, **devices} for key, value in limits.items()},
     }
@@ -187,7 +186,7 @@ def _caller(args: RunArgs) -> Manifest:
         "name": CALLER,
         "image": args.monitor_image,
         "command": ["python", "-m", "monitor.caller"],
-        "env": [variable(*pair) for pair in values.items()],
+        "env": variables(values),
         "resources": resources(("10m", "64Mi"), ("100m", "128Mi")),
         "securityContext": restricted(),
     }

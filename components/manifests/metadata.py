@@ -12,8 +12,7 @@ THIRD_PARTY: Final = "build.notifi.network/third-party-id"
 def function_labels(third_party_id: str, parser_id: str, component: str) -> dict[str, str]:
     """Return the labels of a function's objects; `component` is `build` or `function`."""
     return {
-        "app.kubernetes.io/name": "knative-lambda",
-        "app.kubernetes.io/component": component,
+        **platform_labels(component),
         THIRD_PARTY: third_party_id,
         "build.notifi.network/parser-id": parser_id,
         "third-party-id": third_party_id,
@@ -34,10 +33,21 @@ def object_meta(
     return {**meta, "annotations": annotations} if annotations else meta
 
 
+def platform_meta(
+    name: str, namespace: Any, component: str, annotations: dict[str, str] | None = None
+) -> Manifest:
+    """Return the metadata of one of the platform's own objects."""
+    return object_meta(name, namespace, platform_labels(component), annotations)
+
+
+def manifest_of(api_version: str, kind: str, metadata: Manifest, **fields: Any) -> Manifest:
+    """Return an object."""
+    return {"apiVersion": api_version, "kind": kind, "metadata": metadata, **fields}
+
+
 def secret(name: str, namespace: Any, component: str, texts: dict[str, Any]) -> Manifest:
     """Return a Secret of the platform."""
-    metadata = object_meta(name, namespace, platform_labels(component))
-    return {"apiVersion": "v1", "kind": "Secret", "metadata": metadata, "stringData": texts}
+    return manifest_of("v1", "Secret", platform_meta(name, namespace, component), stringData=texts)
 
 
 NO_WAIT: Final = {"pulumi.com/skipAwait": "true"}

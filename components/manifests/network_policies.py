@@ -30,7 +30,7 @@ from urllib.parse import urlsplit
 from components.manifests import function_connections
 from components.manifests.function_connections import Connection
 from components.manifests.mesh import Mesh
-from components.manifests.metadata import Manifest, object_meta, platform_labels
+from components.manifests.metadata import Manifest, manifest_of, platform_labels, platform_meta
 from components.manifests.observability.telemetry import over_http
 
 if TYPE_CHECKING:
@@ -101,11 +101,9 @@ class NetworkArgs:
     """Namespaces and addresses that pods may connect to, or get connections from."""
 
     namespace: "pulumi.Input[str]"
-    """Namespace of the policies."""
     broker_name: str
     """Name of the Broker in this namespace."""
     rabbitmq_namespace: str
-    """Namespace of the RabbitmqCluster."""
     rabbitmq_tls: bool = False
     """Whether RabbitMQ uses TLS: port 5671 instead of 5672."""
     source_name: str = "knative-lambda-source"
@@ -121,7 +119,6 @@ class NetworkArgs:
     monitoring_namespace: str = "monitoring"
     """Namespace of Prometheus."""
     notifi_namespace: str = "notifi"
-    """Namespace of Notifi's services."""
     api_server_cidr: str = ""
     """Network of the API server in CIDR notation. Empty: any."""
     storage_endpoint: str = ""
@@ -168,63 +165,46 @@ def network_policies(args: NetworkArgs, pods: Mapping[str, Any] | None = None) -
         "functions": (_ours("function"), _into_functions(args), _out_of_functions(args)),
         "builds": (_ours("build"), [], _out_of_builds(args)),
         "service": (_ours("service"), _into_service(args), _out_of_service(args)),
-        "dead-letters": (_ours("dead-letters"), _into_dead_letters(args), _out_of_dead_letters(args)),
-        "broker-ingress": (_broker(args, ["ingress"]), _into_broker(args), [_rabbitmq(args)]),
-        "dispatchers": (
-            _broker(args, _DISPATCHER_ROLES),
-            [_metrics(args, _BROKER_METRICS)],
-            _out_of_dispatchers(args),
-        ),
-        "source": (
-            _source(args),
-            [_metrics(args, _BROKER_METRICS)],
-            [_rabbitmq(args), *_events(args)],
-        ),
-        **{
-            f"connection-{each.name}": (
-                function_connections.holders(each, _ours("function")),
-                [],
-                [_connected(each, (pods or {}).get(each.name))],
-            )
-            for each in args.connections
-        },
+        # A replay publishes the event where it came from.
+        "dead-letters": (_ours("dead-letters"), _into_dead_letters(args), [*_events(args), _rabbitmq(args)]),
     }
     if args.consumer:
-        for eventing in ("broker-ingress", "dispatchers", "source"):
-            del rules[eventing]
         rules["consumer"] = (_ours("consumer"), _into_consumer(args), _out_of_consumer(args))
+    else:
+        scraped = [_metrics(args, _BROKER_METRICS)]
+        rules["broker-ingress"] = (_broker(args, ["ingress"]), _into_broker(args), [_rabbitmq(args)])
+        rules["dispatchers"] = (_broker(args, _DISPATCHER_ROLES), scraped, _out_of_dispatchers(args))
+        rules["source"] = (_source(args), scraped, [_rabbitmq(args), *_events(args)])
+    for each in args.connections:
+        holders = function_connections.holders(each, _ours("function"))
+        rules[f"connection-{each.name}"] = (holders, [], [_connected(each, (pods or {}).get(each.name))])
     if args.mesh:
         port = args.mesh.port
         rules = {
             key: (pods, _by_mesh(into, port), _by_mesh(out, port)) for key, (pods, into, out) in rules.items()
         }
-        rules["mesh"] = (_BUT_TRIALS, _probes(args.mesh), _to_control_plane(args.mesh))
+        rules["mesh"] = (_BUT_TRIALS, *_of_mesh(args.mesh))
     return {key: _policy(key, args.namespace, *rule) for key, rule in rules.items()}
 
 
 def _by_mesh(rules: list[Manifest], port: int) -> list[Manifest]:
     """Return rules that let their pods connect by the mesh's port, too."""
     return [
-        {**rule, "ports": [*rule["ports"], *_ports((port,))]} if _has_pods(rule) else rule for rule in rules
+        {**rule, "ports": [*rule["ports"], *_tcp(port)]}
+        if any("ipBlock" not in peer for peer in rule.get("from") or rule["to"])
+        else rule
+        for rule in rules
     ]
 
 
-def _has_pods(rule: Manifest) -> bool:
-    return any("ipBlock" not in peer for peer in [*rule.get("from", ()), *rule.get("to", ())])
-
-
-def _probes(mesh: Mesh) -> list[Manifest]:
-    return [{"from": [{"ipBlock": {"cidr": cidr}} for cidr in mesh.probes]}] if mesh.probes else []
-
-
-def _to_control_plane(mesh: Mesh) -> list[Manifest]:
-    """Return egress to the control plane, in whichever namespace it is."""
+def _of_mesh(mesh: Mesh) -> tuple[list[Manifest], list[Manifest]]:
+    """Return ingress of probes, and egress to the control plane, in whichever namespace it is."""
+    probes = [{"from": [{"ipBlock": {"cidr": cidr}} for cidr in mesh.probes]}] if mesh.probes else []
     chosen = [
-        {"key": label, "operator": "In", "values": list(wanted)}
-        for label, wanted in mesh.control_labels.items()
+        {"key": key, "operator": "In", "values": [*found]} for key, found in mesh.control_labels.items()
     ]
     control = {"namespaceSelector": {}, "podSelector": {"matchExpressions": chosen}}
-    return [_to([control], *mesh.control_ports, mesh.port)] if chosen else []
+    return probes, [_to([control], *mesh.control_ports, mesh.port)] if chosen else []
 
 
 def rabbitmq_policy(args: "RabbitmqArgs") -> Manifest:
@@ -232,18 +212,14 @@ def rabbitmq_policy(args: "RabbitmqArgs") -> Manifest:
     nodes = {"app.kubernetes.io/name": args.cluster, "app.kubernetes.io/component": "rabbitmq"}
     themselves = _here({"matchLabels": nodes})
     clients = [_elsewhere(args.client_namespace), _elsewhere(args.publisher_namespace)]
-    return _policy(
-        "rabbitmq",
-        args.namespace,
-        {"matchLabels": nodes},
-        [
-            _from(clients, amqp_port(bool(args.tls_secret))),
-            _from([_elsewhere(args.operator_namespace)], *_RABBITMQ_MANAGEMENT),
-            _metrics(args, *_RABBITMQ_METRICS),
-            _from([themselves], *_RABBITMQ_NODES),
-        ],
-        [_dns(), _to([themselves], *_RABBITMQ_NODES), _api_server(args)],
-    )
+    ingress = [
+        _from(clients, amqp_port(bool(args.tls_secret))),
+        _from([_elsewhere(args.operator_namespace)], *_RABBITMQ_MANAGEMENT),
+        _metrics(args, *_RABBITMQ_METRICS),
+        _from([themselves], *_RABBITMQ_NODES),
+    ]
+    egress = [_dns(), _to([themselves], *_RABBITMQ_NODES), _api_server(args)]
+    return _policy("rabbitmq", args.namespace, {"matchLabels": nodes}, ingress, egress)
 
 
 def amqp_port(tls: bool) -> int:
@@ -255,17 +231,14 @@ def _policy(
     key: str, namespace: Any, pods: Manifest, ingress: list[Manifest], egress: list[Manifest]
 ) -> Manifest:
     """Return a policy for both directions. A direction without rules is closed."""
-    return {
-        "apiVersion": "networking.k8s.io/v1",
-        "kind": "NetworkPolicy",
-        "metadata": object_meta(f"knative-lambda-{key}", namespace, platform_labels("network")),
-        "spec": {
-            "podSelector": pods,
-            "policyTypes": ["Ingress", "Egress"],
-            **({"ingress": ingress} if ingress else {}),
-            **({"egress": egress} if egress else {}),
-        },
+    spec = {
+        "podSelector": pods,
+        "policyTypes": ["Ingress", "Egress"],
+        **({"ingress": ingress} if ingress else {}),
+        **({"egress": egress} if egress else {}),
     }
+    metadata = platform_meta(f"knative-lambda-{key}", namespace, "network")
+    return manifest_of("networking.k8s.io/v1", "NetworkPolicy", metadata, spec=spec)
 
 
 def _into_functions(args: NetworkArgs) -> list[Manifest]:
@@ -363,11 +336,6 @@ def _into_dead_letters(args: NetworkArgs) -> list[Manifest]:
     return [_from([_here(pods) for pods in senders], HTTP), _metrics(args, HTTP)]
 
 
-def _out_of_dead_letters(args: NetworkArgs) -> list[Manifest]:
-    """A replay publishes the event where it came from."""
-    return [*_events(args), _rabbitmq(args)]
-
-
 def _into_broker(args: NetworkArgs) -> list[Manifest]:
     senders = [_ours("function"), _ours("build"), _ours("service"), _ours("dead-letters"), _source(args)]
     replies = _broker(args, _DISPATCHER_ROLES)
@@ -378,23 +346,16 @@ def _into_broker(args: NetworkArgs) -> list[Manifest]:
 
 def _out_of_dispatchers(args: NetworkArgs) -> list[Manifest]:
     """Queues, subscribers, the Broker for replies, and URLs that replace the platform's Services."""
-    addresses = _places([args.subscriber_uri, args.dead_letter_uri])
+    flux = _elsewhere(args.flux_namespace, {"app": "notification-controller"})
     return [
         _rabbitmq(args),
         *_events(args),
         _to([_here(_ours("service"))], HTTP, BROKER_HTTP),
         _to([_here(_ours("dead-letters"))], HTTP),
         _to(_function_gateways(args), *_GATEWAY),
-        *_to_flux(args),
-        *_to_places(addresses),
+        *([_to([flux], _FLUX_RECEIVERS)] if args.flux_namespace else []),
+        *_to_places(_places([args.subscriber_uri, args.dead_letter_uri])),
     ]
-
-
-def _to_flux(args: NetworkArgs) -> list[Manifest]:
-    """Return egress to Flux's Receivers, if there are any."""
-    if not args.flux_namespace:
-        return []
-    return [_to([_elsewhere(args.flux_namespace, {"app": "notification-controller"})], _FLUX_RECEIVERS)]
 
 
 def _storage_and_registries(args: NetworkArgs) -> list[Manifest]:
@@ -414,29 +375,19 @@ def _to_places(places: set[tuple[str, int]]) -> list[Manifest]:
     Network plugins differ in whether a CIDR block includes pods. A namespace selector always does.
     """
     return [
-        _to([_elsewhere(namespace)], port) if namespace else _internet(port)
+        _to([_elsewhere(namespace)] if namespace else _blocks(EVERYWHERE), port)
         for namespace, port in sorted(places)
     ]
 
 
 def _places(urls: list[str]) -> set[tuple[str, int]]:
-    """Return the namespace and port of each URL.
-
-    Hosts other than `{name}.{namespace}.svc…` have no namespace.
-    """
-    return {_place(url) for url in urls if url}
-
-
-def _place(url: str) -> tuple[str, int]:
-    parts = urlsplit(url)
-    labels = (parts.hostname or "").split(".")
-    namespace = labels[1] if labels[2:3] == ["svc"] else ""
-    return namespace, parts.port or (HTTPS if parts.scheme == "https" else 80)
-
-
-def _internet(port: int) -> Manifest:
-    """Return egress to all addresses but the metadata ones."""
-    return _to(_blocks(EVERYWHERE), port)
+    """Return the namespace and port of each URL. Only hosts such as `{name}.{namespace}.svc` have one."""
+    found = set()
+    for parts in (urlsplit(url) for url in urls if url):
+        labels = (parts.hostname or "").split(".")
+        port = parts.port or (HTTPS if parts.scheme == "https" else _PLAIN_HTTP)
+        found.add((labels[1] if labels[2:3] == ["svc"] else "", port))
+    return found
 
 
 def _blocks(networks: Sequence[str]) -> list[Manifest]:
@@ -449,13 +400,10 @@ def _blocks(networks: Sequence[str]) -> list[Manifest]:
 
 def _block(cidr: str, closed: tuple[str, ...] = METADATA_ADDRESSES) -> Manifest:
     """Return an IP block without the closed addresses in it."""
-    whole = ipaddress.ip_network(cidr)
-    inside = [address for address in closed if _holds(whole, ipaddress.ip_network(address))]
+    whole: Any = ipaddress.ip_network(cidr)
+    parts = map(ipaddress.ip_network, closed)
+    inside = [str(part) for part in parts if part.version == whole.version and part.subnet_of(whole)]
     return {"ipBlock": {"cidr": cidr, **({"except": inside} if inside else {})}}
-
-
-def _holds(whole: Any, part: Any) -> bool:
-    return bool(whole.version == part.version and part.subnet_of(whole))
 
 
 def _api_server(args: "NetworkArgs | RabbitmqArgs") -> Manifest:
@@ -508,19 +456,17 @@ def _here(pods: Manifest) -> Manifest:
 
 def _elsewhere(namespace: str, labels: dict[str, str] | None = None) -> Manifest:
     """Return a selector of pods in another namespace: all, or those with the labels."""
-    chosen: Manifest = {
-        "namespaceSelector": {"matchLabels": {"kubernetes.io/metadata.name": namespace}},
-    }
+    chosen: Manifest = {"namespaceSelector": {"matchLabels": {"kubernetes.io/metadata.name": namespace}}}
     return {**chosen, "podSelector": {"matchLabels": labels}} if labels else chosen
 
 
 def _from(peers: list[Manifest], *ports: int) -> Manifest:
-    return {"from": peers, "ports": _ports(ports)}
+    return {"from": peers, "ports": _tcp(*ports)}
 
 
 def _to(peers: list[Manifest], *ports: int) -> Manifest:
-    return {"to": peers, "ports": _ports(ports)}
+    return {"to": peers, "ports": _tcp(*ports)}
 
 
-def _ports(ports: tuple[int, ...]) -> list[Manifest]:
+def _tcp(*ports: int) -> list[Manifest]:
     return [{"protocol": "TCP", "port": port} for port in ports]

@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from typing import Final
 from urllib.parse import urlsplit
 
-from components.manifests.metadata import Manifest, object_meta
+from components.manifests.metadata import Manifest, manifest_of, object_meta
 
 API_VERSION: Final = "serving.knative.dev/v1beta1"
 _URL: Final = "build.notifi.network/public-url"
@@ -50,9 +50,6 @@ def domain_mapping(address: PublicAddress, service: Manifest, labels: dict[str, 
     url, metadata = urlsplit(address.url), service["metadata"]
     # Where Knative has no certificate the function is not reached, instead of being reached in plain text.
     redirected = {"networking.knative.dev/http-protocol": "redirected"} if url.scheme == "https" else None
-    return {
-        "apiVersion": API_VERSION,
-        "kind": "DomainMapping",
-        "metadata": object_meta(str(url.hostname), metadata["namespace"], labels, redirected),
-        "spec": {"ref": {"apiVersion": service["apiVersion"], "kind": "Service", "name": metadata["name"]}},
-    }
+    spec = {"ref": {"apiVersion": service["apiVersion"], "kind": "Service", "name": metadata["name"]}}
+    metadata = object_meta(str(url.hostname), metadata["namespace"], labels, redirected)
+    return manifest_of(API_VERSION, "DomainMapping", metadata, spec=spec)

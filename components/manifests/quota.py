@@ -11,12 +11,12 @@ from typing import Any, Final
 from components.manifests.broker import INGRESS
 from components.manifests.build_monitor import MONITOR_COMPUTE as MONITOR
 from components.manifests.consumer import COMPUTE as CONSUMER
-from components.manifests.containers import Compute
+from components.manifests.containers import Compute, compute_resources
 from components.manifests.dead_letters import COMPUTE as DEAD_LETTERS
 from components.manifests.kaniko import EXECUTOR_COMPUTE as EXECUTOR
 from components.manifests.kaniko import KEEPER_COMPUTE as COMPILER_CACHE
 from components.manifests.knative import QUEUE_PROXY
-from components.manifests.metadata import Manifest, object_meta, platform_labels
+from components.manifests.metadata import Manifest, manifest_of, platform_meta
 from components.manifests.scan import COMPUTE as SCANNER
 from components.manifests.trigger import DISPATCHER
 
@@ -105,24 +105,20 @@ def resource_quota(
     pods = _pods(capacity, triggers, consumer=consumer) + further
     # A sidecar without resources of its own gets the LimitRange's.
     total = _functions(capacity) + builds + scanners + platform + QUEUE_PROXY.times(pods * sidecars)
-    return {
-        "apiVersion": "v1",
-        "kind": "ResourceQuota",
-        "metadata": object_meta(QUOTA, namespace, platform_labels("quota")),
-        "spec": {
-            "hard": {
-                "requests.cpu": f"{total.cpu_requests}m",
-                "requests.memory": f"{total.memory_requests}Mi",
-                "limits.cpu": f"{total.cpu_limits}m",
-                "limits.memory": f"{total.memory_limits}Mi",
-                "pods": str(pods),
-                "persistentvolumeclaims": str(capacity.volume_claims),
-                "count/services.serving.knative.dev": str(capacity.functions),
-                "services.loadbalancers": "0",
-                "services.nodeports": "0",
-            }
-        },
+    spec = {
+        "hard": {
+            "requests.cpu": f"{total.cpu_requests}m",
+            "requests.memory": f"{total.memory_requests}Mi",
+            "limits.cpu": f"{total.cpu_limits}m",
+            "limits.memory": f"{total.memory_limits}Mi",
+            "pods": str(pods),
+            "persistentvolumeclaims": str(capacity.volume_claims),
+            "count/services.serving.knative.dev": str(capacity.functions),
+            "services.loadbalancers": "0",
+            "services.nodeports": "0",
+        }
     }
+    return manifest_of("v1", "ResourceQuota", platform_meta(QUOTA, namespace, "quota"), spec=spec)
 
 
 def limit_range(namespace: Any, executor: Compute = EXECUTOR) -> Manifest:
@@ -132,24 +128,17 @@ def limit_range(namespace: Any, executor: Compute = EXECUTOR) -> Manifest:
     pkg/deployment/config.go). A quota on limits rejects pods without them. The maximums are those of
     Kaniko (memory) and of a RabbitmqSource's adapter (CPU, pkg/reconciler/source/resources).
     """
+    usual = compute_resources(QUEUE_PROXY)
+    cpu, memory = max(4000, executor.cpu_limits), max(EXECUTOR.memory_limits, executor.memory_limits)
+    most = {"cpu": f"{cpu}m", "memory": f"{memory}Mi"}
     container = {
         "type": "Container",
-        "default": {"cpu": f"{QUEUE_PROXY.cpu_limits}m", "memory": f"{QUEUE_PROXY.memory_limits}Mi"},
-        "defaultRequest": {
-            "cpu": f"{QUEUE_PROXY.cpu_requests}m",
-            "memory": f"{QUEUE_PROXY.memory_requests}Mi",
-        },
-        "max": {
-            "cpu": f"{max(4000, executor.cpu_limits)}m",
-            "memory": f"{max(EXECUTOR.memory_limits, executor.memory_limits)}Mi",
-        },
+        "default": usual["limits"],
+        "defaultRequest": usual["requests"],
+        "max": most,
     }
-    return {
-        "apiVersion": "v1",
-        "kind": "LimitRange",
-        "metadata": object_meta(LIMITS, namespace, platform_labels("quota")),
-        "spec": {"limits": [container]},
-    }
+    spec = {"limits": [container]}
+    return manifest_of("v1", "LimitRange", platform_meta(LIMITS, namespace, "quota"), spec=spec)
 
 
 def _functions(capacity: Capacity) -> Compute:
@@ -162,12 +151,8 @@ def _functions(capacity: Capacity) -> Compute:
 
 
 def _pods(capacity: Capacity, triggers: int, *, consumer: bool) -> int:
-    own = capacity.pods + capacity.builds + _own_pods(capacity)
+    spare = 2  # one for each Deployment
+    own = capacity.pods + capacity.builds + capacity.service_pods + capacity.dead_letter_pods + spare
     if consumer:
         return own + capacity.dead_letter_pods + 1
     return own + triggers + capacity.functions + _FIXED_PODS
-
-
-def _own_pods(capacity: Capacity) -> int:
-    """Return the number of pods that does not depend on functions, with one spare per Deployment."""
-    return capacity.service_pods + 1 + capacity.dead_letter_pods + 1

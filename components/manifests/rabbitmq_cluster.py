@@ -11,7 +11,8 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Final
 
 from components.manifests.containers import resources
-from components.manifests.metadata import Manifest, object_meta, platform_labels
+from components.manifests.metadata import Manifest, manifest_of, platform_meta
+from components.manifests.service import spread
 
 if TYPE_CHECKING:
     import pulumi
@@ -78,9 +79,7 @@ class RabbitmqArgs:
     """Name, size and clients of a RabbitMQ cluster."""
 
     cluster: str
-    """Name of the RabbitmqCluster."""
     namespace: "pulumi.Input[str]"
-    """Its namespace."""
     namespace_name: str
     """Name of the namespace as plain text, for host names."""
     size: Size
@@ -90,7 +89,6 @@ class RabbitmqArgs:
     publisher_namespace: str = "notifi"
     """Namespace of pods that publish directly to it."""
     operator_namespace: str = "rabbitmq-system"
-    """Namespace of RabbitMQ's operators."""
     monitoring_namespace: str = "monitoring"
     """Namespace of Prometheus."""
     api_server_cidr: str = ""
@@ -112,23 +110,19 @@ def cluster(args: RabbitmqArgs) -> Manifest:
         # Otherwise the topology operator uses port 15671, whose certificate it does not trust by default.
         host = f"{args.cluster}.{args.namespace_name}.svc"
         annotations["rabbitmq.com/operator-connection-uri"] = f"http://{host}:{MANAGEMENT}"
-    return {
-        "apiVersion": "rabbitmq.com/v1beta1",
-        "kind": "RabbitmqCluster",
-        "metadata": object_meta(args.cluster, args.namespace, platform_labels("rabbitmq"), annotations),
-        "spec": {
-            "replicas": args.size.replicas,
-            "resources": resources(args.size.requests, args.size.limits),
-            "persistence": _persistence(args),
-            "rabbitmq": {
-                "additionalConfig": configuration(
-                    bool(args.tls_secret), args.size, client_certificates=args.client_certificates
-                )
-            },
-            **_tls(args),
-            **(_apart(args.cluster) if args.size.replicas > 1 else {}),
-        },
+    settings = configuration(bool(args.tls_secret), args.size, client_certificates=args.client_certificates)
+    storage_class = {"storageClassName": args.storage_class} if args.storage_class else {}
+    secrets = {"secretName": args.tls_secret, "caSecretName": args.tls_secret}
+    spec = {
+        "replicas": args.size.replicas,
+        "resources": resources(args.size.requests, args.size.limits),
+        "persistence": {"storage": args.size.storage, **storage_class},
+        "rabbitmq": {"additionalConfig": settings},
+        **({"tls": {**secrets, "disableNonTLSListeners": args.tls_only}} if args.tls_secret else {}),
+        **(_apart(args.cluster) if args.size.replicas > 1 else {}),
     }
+    metadata = platform_meta(args.cluster, args.namespace, "rabbitmq", annotations)
+    return manifest_of("rabbitmq.com/v1beta1", "RabbitmqCluster", metadata, spec=spec)
 
 
 def configuration(tls: bool, size: Size, *, client_certificates: bool = False) -> str:
@@ -141,12 +135,9 @@ def configuration(tls: bool, size: Size, *, client_certificates: bool = False) -
 
 def disruption_budget(args: RabbitmqArgs) -> Manifest:
     """Return the disruption budget: one node may be drained at a time, so a majority remains."""
-    return {
-        "apiVersion": "policy/v1",
-        "kind": "PodDisruptionBudget",
-        "metadata": object_meta(args.cluster, args.namespace, platform_labels("rabbitmq")),
-        "spec": {"maxUnavailable": 1, "selector": {"matchLabels": _nodes(args.cluster)}},
-    }
+    spec = {"maxUnavailable": 1, "selector": {"matchLabels": _nodes(args.cluster)}}
+    metadata = platform_meta(args.cluster, args.namespace, "rabbitmq")
+    return manifest_of("policy/v1", "PodDisruptionBudget", metadata, spec=spec)
 
 
 def hosts(cluster: str, namespace: str) -> list[str]:
@@ -167,33 +158,13 @@ def amqp_host(cluster: str, namespace: str) -> str:
     return f"{cluster}.{namespace}.svc.cluster.local"
 
 
-def _persistence(args: RabbitmqArgs) -> Manifest:
-    given = {"storageClassName": args.storage_class} if args.storage_class else {}
-    return {"storage": args.size.storage, **given}
-
-
-def _tls(args: RabbitmqArgs) -> Manifest:
-    if not args.tls_secret:
-        return {}
-    tls = {
-        "secretName": args.tls_secret,
-        "caSecretName": args.tls_secret,
-        "disableNonTLSListeners": args.tls_only,
-    }
-    return {"tls": tls}
-
-
 def _apart(name: str) -> Manifest:
     """Return scheduling rules: one node per machine, and an even spread over zones."""
-    selector = {"matchLabels": _nodes(name)}
-    apart = {"labelSelector": selector, "topologyKey": "kubernetes.io/hostname"}
-    spread = {
-        "maxSkew": 1,
-        "topologyKey": "topology.kubernetes.io/zone",
-        "whenUnsatisfiable": "ScheduleAnyway",
-        "labelSelector": selector,
+    apart = {"labelSelector": {"matchLabels": _nodes(name)}, "topologyKey": "kubernetes.io/hostname"}
+    pod = {
+        "containers": [],
+        "topologySpreadConstraints": [spread(_nodes(name), "topology.kubernetes.io/zone")],
     }
-    pod = {"containers": [], "topologySpreadConstraints": [spread]}
     return {
         "affinity": {"podAntiAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [apart]}},
         "override": {"statefulSet": {"spec": {"template": {"spec": pod}}}},

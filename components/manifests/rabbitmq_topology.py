@@ -20,7 +20,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 from components import naming
 from components.manifests import queue_limits
-from components.manifests.metadata import Manifest, object_meta, platform_labels
+from components.manifests.metadata import Manifest, manifest_of, platform_meta
 
 if TYPE_CHECKING:
     import pulumi
@@ -59,6 +59,16 @@ them could lose events.
 
 CREDENTIALS: Final = "build.notifi.network/credentials"
 """Annotation of a Permission with the Secret of its user's name and password, if that comes from a store."""
+_AT_LEAST_ONCE: Final = {"dead-letter-strategy": "at-least-once"}
+"""Loses no event: they stay while the next queue is full. It requires reject-publish."""
+_EVENTS_POLICY: Final = {
+    "dead-letter-exchange": FALLBACK,
+    "dead-letter-routing-key": FALLBACK_KEY,
+    **_AT_LEAST_ONCE,
+    **queue_limits.EVENTS,
+}
+_HANDING_ON: Final = {"dead-letter-exchange": EVENTS, **_AT_LEAST_ONCE, **queue_limits.HANDED_ON}
+"""Policy of a queue without consumers: its events go on with their keys."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -68,17 +78,14 @@ class TopologyArgs:
     namespace: "pulumi.Input[str]"
     """Namespace of the platform, for the objects and the users' Secrets."""
     cluster: str
-    """Name of the RabbitmqCluster."""
     cluster_namespace: str
     """Its namespace. The cluster must allow `namespace` (`rabbitmq.com/topology-allowed-namespaces`)."""
     events_queue: str
     """Queue of external events."""
     dead_letter_queue: str
-    """Queue of dead letters."""
     broker_name: str
     """Broker that receives these events."""
     source_name: str = "knative-lambda-source"
-    """Name of the RabbitmqSource."""
     source_annotations: dict[str, str] = field(default_factory=dict)
     """Annotations with the resources of the RabbitmqSource's pod."""
     consumer: bool = False
@@ -102,8 +109,8 @@ def topology(args: TopologyArgs) -> dict[str, Manifest]:
         **{f"{queue}-queue": _queue(args, queue) for queue in HANDED_ON},
         "dead-letters-queue": _queue(args, args.dead_letter_queue),
         "poison-queue": _queue(args, naming.poison_queue(args.dead_letter_queue)),
-        "events-policy": _policy(args, args.events_queue, _events_policy()),
-        **{f"{queue}-policy": _policy(args, queue, _handing_on()) for queue in HANDED_ON},
+        "events-policy": _policy(args, args.events_queue, _EVENTS_POLICY),
+        **{f"{queue}-policy": _policy(args, queue, _HANDING_ON) for queue in HANDED_ON},
         "dead-letters-policy": _policy(args, args.dead_letter_queue, kept),
         "poison-policy": _policy(args, naming.poison_queue(args.dead_letter_queue), kept),
         **{f"{user}-user": _user(args, user) for user in users(args)},
@@ -143,10 +150,7 @@ def users(args: TopologyArgs) -> dict[str, dict[str, str]]:
         PUBLISHER_USER: {"write": _exactly(EVENTS, KNATIVE_BROKER)},
     }
     if args.consumer:
-        found[CONSUMER_USER] = {
-            "write": _exactly(DEAD_LETTERS, EVENTS),
-            "read": _exactly(args.events_queue),
-        }
+        found[CONSUMER_USER] = {"write": _exactly(DEAD_LETTERS, EVENTS), "read": _exactly(args.events_queue)}
     elif args.stored_credentials:
         found[SOURCE_USER] = {"read": _exactly(args.events_queue)}
     return found
@@ -177,55 +181,23 @@ def source(args: TopologyArgs) -> Manifest:
 
     After all retries its adapter rejects an event, which RabbitMQ then sends to the fallback exchange.
     """
-    return {
-        "apiVersion": "sources.knative.dev/v1alpha1",
-        "kind": "RabbitmqSource",
-        "metadata": object_meta(
-            args.source_name, args.namespace, platform_labels("source"), args.source_annotations
-        ),
-        "spec": {
-            "rabbitmqClusterReference": _source_reference(args),
-            "rabbitmqResourcesConfig": {
-                "exchangeName": EVENTS,
-                "queueName": args.events_queue,
-                "predeclared": True,
-                "parallelism": 10,
-                "vhost": VHOST,
-            },
-            "delivery": {"retry": 5, "backoffPolicy": "exponential", "backoffDelay": "PT1S"},
-            "sink": {
-                "ref": {"apiVersion": "eventing.knative.dev/v1", "kind": "Broker", "name": args.broker_name}
-            },
+    stored = {"namespace": args.namespace, "connectionSecret": {"name": credentials(args, SOURCE_USER)}}
+    spec = {
+        "rabbitmqClusterReference": stored if args.stored_credentials else _reference(args),
+        "rabbitmqResourcesConfig": {
+            "exchangeName": EVENTS,
+            "queueName": args.events_queue,
+            "predeclared": True,
+            "parallelism": 10,
+            "vhost": VHOST,
+        },
+        "delivery": {"retry": 5, "backoffPolicy": "exponential", "backoffDelay": "PT1S"},
+        "sink": {
+            "ref": {"apiVersion": "eventing.knative.dev/v1", "kind": "Broker", "name": args.broker_name}
         },
     }
-
-
-def _source_reference(args: TopologyArgs) -> Manifest:
-    if not args.stored_credentials:
-        return _reference(args)
-    return {"namespace": args.namespace, "connectionSecret": {"name": credentials(args, SOURCE_USER)}}
-
-
-def _events_policy() -> Manifest:
-    """Return a policy that loses no event: at-least-once dead lettering requires reject-publish."""
-    return {
-        "dead-letter-exchange": FALLBACK,
-        "dead-letter-routing-key": FALLBACK_KEY,
-        "dead-letter-strategy": "at-least-once",
-        **queue_limits.EVENTS,
-    }
-
-
-def _handing_on() -> Manifest:
-    """Return the policy of a queue without consumers: its events go on with their keys.
-
-    They stay while the next queue is full.
-    """
-    return {
-        "dead-letter-exchange": EVENTS,
-        "dead-letter-strategy": "at-least-once",
-        **queue_limits.HANDED_ON,
-    }
+    metadata = platform_meta(args.source_name, args.namespace, "source", args.source_annotations)
+    return manifest_of("sources.knative.dev/v1alpha1", "RabbitmqSource", metadata, spec=spec)
 
 
 def _exchange(args: TopologyArgs, name: str, kind: str, arguments: dict[str, str] | None = None) -> Manifest:
@@ -269,20 +241,16 @@ def _permission(args: TopologyArgs, user: str, rights: dict[str, str]) -> Manife
     nothing = {"configure": "^$", "write": "^$", "read": "^$"}
     spec = {"vhost": VHOST, "userReference": {"name": user}, "permissions": {**nothing, **rights}}
     found = _object(args, "Permission", user, spec)
-    if (
-        args.stored_credentials
-    ):  # The user has another name then, which the operator looks up for a change only.
+    if args.stored_credentials:
+        # The user has another name then, which the operator looks up for a change only.
         found["metadata"]["annotations"] = {CREDENTIALS: credentials(args, user)}
     return found
 
 
 def _object(args: TopologyArgs, kind: str, name: str, spec: Manifest) -> Manifest:
-    return {
-        "apiVersion": "rabbitmq.com/v1beta1",
-        "kind": kind,
-        "metadata": object_meta(name, args.namespace, platform_labels("rabbitmq")),
-        "spec": {**spec, "rabbitmqClusterReference": _reference(args)},
-    }
+    spec = {**spec, "rabbitmqClusterReference": _reference(args)}
+    metadata = platform_meta(name, args.namespace, "rabbitmq")
+    return manifest_of("rabbitmq.com/v1beta1", kind, metadata, spec=spec)
 
 
 def _reference(args: TopologyArgs) -> dict[str, Any]:

@@ -3,12 +3,13 @@
 from typing import Any, Final
 
 from components.engines import AUTOMATION_API, EMBEDDED
-from components.manifests.kaniko import SERVICE_ACCOUNT as BUILD_ACCOUNT
-from components.manifests.metadata import Manifest, object_meta, platform_labels
+from components.manifests import kaniko
+from components.manifests.metadata import Manifest, manifest_of, platform_meta
 from components.manifests.rabbitmq_topology import KINDS
 
 SERVICE_ACCOUNT: Final = "knative-lambda-builder"
 """Name of the automation service's account."""
+BUILD_ACCOUNT: Final = kaniko.SERVICE_ACCOUNT
 
 _APPLY: Final = ["get", "create", "patch", "delete", "watch"]
 """Verbs of an engine: read, create, apply and delete an object, and confirm its deletion."""
@@ -57,7 +58,7 @@ def service_account(
     return {
         "apiVersion": "v1",
         "kind": "ServiceAccount",
-        "metadata": object_meta(name, namespace, platform_labels(component), annotations),
+        "metadata": platform_meta(name, namespace, component, annotations),
         "automountServiceAccountToken": automount,
         **({"imagePullSecrets": [{"name": pull_secret}]} if pull_secret else {}),
     }
@@ -65,12 +66,8 @@ def service_account(
 
 def role(name: str, namespace: Any, rules: list[Manifest], *, component: str) -> Manifest:
     """Return a Role."""
-    return {
-        "apiVersion": "rbac.authorization.k8s.io/v1",
-        "kind": "Role",
-        "metadata": object_meta(name, namespace, platform_labels(component)),
-        "rules": rules,
-    }
+    metadata = platform_meta(name, namespace, component)
+    return manifest_of("rbac.authorization.k8s.io/v1", "Role", metadata, rules=rules)
 
 
 def role_binding(name: str, namespace: Any, *, component: str) -> Manifest:
@@ -78,7 +75,7 @@ def role_binding(name: str, namespace: Any, *, component: str) -> Manifest:
     return {
         "apiVersion": "rbac.authorization.k8s.io/v1",
         "kind": "RoleBinding",
-        "metadata": object_meta(name, namespace, platform_labels(component)),
+        "metadata": platform_meta(name, namespace, component),
         "roleRef": {"apiGroup": "rbac.authorization.k8s.io", "kind": "Role", "name": name},
         "subjects": [{"kind": "ServiceAccount", "name": name, "namespace": namespace}],
     }
@@ -86,14 +83,3 @@ def role_binding(name: str, namespace: Any, *, component: str) -> Manifest:
 
 def _rule(group: str, resources: list[str], verbs: list[str]) -> Manifest:
     return {"apiGroups": [group], "resources": resources, "verbs": list(verbs)}
-
-
-__all__ = [
-    "BUILD_ACCOUNT",
-    "SERVICE_ACCOUNT",
-    "build_rules",
-    "role",
-    "role_binding",
-    "service_account",
-    "service_rules",
-]

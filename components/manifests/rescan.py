@@ -10,9 +10,9 @@ from dataclasses import dataclass
 from typing import Final
 
 from components.manifests import aws_regions, scan
-from components.manifests.containers import variable
+from components.manifests.containers import NO_API_ACCESS, variable, variables
 from components.manifests.kaniko import LOGIN, SERVICE_ACCOUNT, as_pods_know, registry_login
-from components.manifests.metadata import Manifest, object_meta, platform_labels
+from components.manifests.metadata import Manifest, manifest_of, platform_labels, platform_meta
 from components.manifests.scan import ScanArgs
 
 NAME: Final = "knative-lambda-scan"
@@ -65,31 +65,26 @@ class RescanArgs:
 
 def job(args: RescanArgs) -> Manifest:
     """Return the Job."""
-    return {
-        "apiVersion": "batch/v1",
-        "kind": "Job",
-        "metadata": object_meta(NAME, args.namespace, platform_labels("scan")),
-        "spec": {
-            "backoffLimit": 0,
-            "activeDeadlineSeconds": _START_SECONDS + len(args.images) * args.scan.timeout_seconds,
-            "ttlSecondsAfterFinished": 3600,
-            "template": {
-                "metadata": {
-                    "labels": platform_labels("build"),
-                    "annotations": {STACKS: " ".join(args.stacks)},
-                },
-                "spec": _pod(args),
+    spec = {
+        "backoffLimit": 0,
+        "activeDeadlineSeconds": _START_SECONDS + len(args.images) * args.scan.timeout_seconds,
+        "ttlSecondsAfterFinished": 3600,
+        "template": {
+            "metadata": {
+                "labels": platform_labels("build"),
+                "annotations": {STACKS: " ".join(args.stacks)},
             },
+            "spec": _pod(args),
         },
     }
+    return manifest_of("batch/v1", "Job", platform_meta(NAME, args.namespace, "scan"), spec=spec)
 
 
 def _pod(args: RescanArgs) -> Manifest:
     return {
         "restartPolicy": "Never",
         "serviceAccountName": SERVICE_ACCOUNT,
-        "automountServiceAccountToken": False,
-        "enableServiceLinks": False,
+        **NO_API_ACCESS,
         "securityContext": {"fsGroup": 1000, "seccompProfile": {"type": "RuntimeDefault"}},
         "containers": [_scanner(args)],
         "volumes": [scan.volume(), *registry_login(args.push_secret)],
@@ -107,5 +102,4 @@ def _scanner(args: RescanArgs) -> Manifest:
         "TRIVY_IGNORE_UNFIXED": str(args.ignore_unfixed).lower(),
         "TRIVY_LIST_ALL_PKGS": "false",
     }
-    variables = [variable(name, value) for name, value in wanted.items()]
-    return {**made, "command": ["sh", "-c", SCRIPT], "env": [*made["env"], *variables]}
+    return {**made, "command": ["sh", "-c", SCRIPT], "env": [*made["env"], *variables(wanted)]}

@@ -12,7 +12,13 @@ Versions without a flag ignore its variable.
 from dataclasses import dataclass
 from typing import Final
 
-from components.manifests.containers import Compute, compute_resources, restricted, variable
+from components.manifests.containers import (
+    Compute,
+    compute_resources,
+    read_only,
+    restricted,
+    variable,
+)
 from components.manifests.metadata import Manifest
 
 SCANNER: Final = "scanner"
@@ -61,20 +67,29 @@ class ScanArgs:
 
 def container(args: ScanArgs, *, insecure: bool, login: str, region: list[Manifest]) -> Manifest:
     """Return the container. `login` is the volume with registry credentials, `region` is AWS's."""
+    values = {
+        "SCAN_FOLDER": FOLDER,
+        "TMPDIR": f"{FOLDER}/tmp",  # noqa: S108 - inside the container
+        "HOME": FOLDER,
+        "DOCKER_CONFIG": _LOGIN if login else "",
+        "TRIVY_CACHE_DIR": f"{FOLDER}/cache",
+        "TRIVY_SCANNERS": "vuln",
+        "TRIVY_NO_PROGRESS": "true",
+        "TRIVY_DISABLE_TELEMETRY": "true",
+        "TRIVY_SKIP_VERSION_CHECK": "true",
+        "TRIVY_TIMEOUT": f"{args.timeout_seconds}s",
+        "TRIVY_DB_REPOSITORY": args.database,
+        "TRIVY_INSECURE": "true" if insecure else "",
+        "TRIVY_NON_SSL": "true" if insecure else "",
+    }
     return {
         "name": SCANNER,
         "image": args.image,
         "command": ["sh", "-c", SCRIPT],
-        "env": [
-            *region,
-            *(variable(name, value) for name, value in _values(args, insecure, login)),
-        ],
+        "env": [*region, *(variable(name, value) for name, value in values.items() if value)],
         "resources": compute_resources(COMPUTE),
         "securityContext": restricted(),
-        "volumeMounts": [
-            mount(),
-            *([{"name": login, "mountPath": _LOGIN, "readOnly": True}] if login else []),
-        ],
+        "volumeMounts": [mount(), *([read_only(login, _LOGIN)] if login else [])],
     }
 
 
@@ -95,22 +110,3 @@ def monitor_variables(args: ScanArgs) -> dict[str, str]:
         "SCAN_CONTAINER": SCANNER,
         "SCAN_TIMEOUT_SECONDS": str(args.timeout_seconds),
     }
-
-
-def _values(args: ScanArgs, insecure: bool, login: str) -> list[tuple[str, str]]:
-    values = {
-        "SCAN_FOLDER": FOLDER,
-        "TMPDIR": f"{FOLDER}/tmp",  # noqa: S108 - inside the container
-        "HOME": FOLDER,
-        "DOCKER_CONFIG": _LOGIN if login else "",
-        "TRIVY_CACHE_DIR": f"{FOLDER}/cache",
-        "TRIVY_SCANNERS": "vuln",
-        "TRIVY_NO_PROGRESS": "true",
-        "TRIVY_DISABLE_TELEMETRY": "true",
-        "TRIVY_SKIP_VERSION_CHECK": "true",
-        "TRIVY_TIMEOUT": f"{args.timeout_seconds}s",
-        "TRIVY_DB_REPOSITORY": args.database,
-        "TRIVY_INSECURE": "true" if insecure else "",
-        "TRIVY_NON_SSL": "true" if insecure else "",
-    }
-    return [(name, value) for name, value in values.items() if value]

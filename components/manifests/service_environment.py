@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 from components.engines import EMBEDDED
 from components.manifests import kaniko
-from components.manifests.containers import variable
+from components.manifests.containers import from_field, from_secret, variable
 from components.manifests.metadata import Manifest
 from components.manifests.network_policies import BROKER_HTTP, DURABLE_HTTP
 
@@ -56,11 +56,9 @@ class ServiceArgs:
     cache_repository: "pulumi.Input[str]"
     """Repository of cached image layers."""
     region: str
-    """Region of the buckets."""
     source_bucket: "pulumi.Input[str]"
     """Bucket of parsers' code."""
     context_bucket: "pulumi.Input[str]"
-    """Bucket of build contexts."""
     state_url: "pulumi.Input[str]"
     """URL of functions' stacks in object storage, which all pods share."""
     log_level: str = "info"
@@ -120,14 +118,17 @@ class ServiceArgs:
 def environment(args: ServiceArgs) -> list[Manifest]:
     """Return the container's variables: plain values, then secrets, each sorted."""
     plain = {name: value for name, value in _values(args).items() if value}
-    secret = {**_storage_keys(args), **_passphrase(args)}
+    secret = {}
+    if args.static_keys:  # under two names: for the storage, and for the client of functions' stacks
+        for prefix in ("STORAGE", "AWS"):
+            secret[f"{prefix}_ACCESS_KEY_ID"] = (kaniko.STORAGE_SECRET, kaniko.ACCESS_KEY_ID)
+            secret[f"{prefix}_SECRET_ACCESS_KEY"] = (kaniko.STORAGE_SECRET, kaniko.SECRET_ACCESS_KEY)
+    if args.passphrase is not None or args.passphrase_stored:
+        secret["PULUMI_CONFIG_PASSPHRASE"] = (STATE_SECRET, PASSPHRASE)
     return [
         *(variable(name, plain[name]) for name in sorted(plain)),
-        {
-            "name": "NAMESPACE",
-            "valueFrom": {"fieldRef": {"apiVersion": "v1", "fieldPath": "metadata.namespace"}},
-        },
-        *({"name": name, "valueFrom": {"secretKeyRef": secret[name]}} for name in sorted(secret)),
+        from_field("NAMESPACE", "metadata.namespace"),
+        *(from_secret(name, *secret[name]) for name in sorted(secret)),
         *args.telemetry,
     ]
 
@@ -174,27 +175,3 @@ def _values(args: ServiceArgs) -> dict[str, Any]:
         "SOURCE_BURST": str(args.source_burst or ""),
         **args.variables,
     }
-
-
-def _storage_keys(args: ServiceArgs) -> dict[str, Manifest]:
-    """Return the static key under two names: for the storage, and for the client of functions' stacks."""
-    if not args.static_keys:
-        return {}
-    id_, secret = (
-        _ref(kaniko.STORAGE_SECRET, key) for key in (kaniko.ACCESS_KEY_ID, kaniko.SECRET_ACCESS_KEY)
-    )
-    return {
-        "STORAGE_ACCESS_KEY_ID": id_,
-        "AWS_ACCESS_KEY_ID": id_,
-        "STORAGE_SECRET_ACCESS_KEY": secret,
-        "AWS_SECRET_ACCESS_KEY": secret,
-    }
-
-
-def _passphrase(args: ServiceArgs) -> dict[str, Manifest]:
-    is_there = args.passphrase is not None or args.passphrase_stored
-    return {"PULUMI_CONFIG_PASSPHRASE": _ref(STATE_SECRET, PASSPHRASE)} if is_there else {}
-
-
-def _ref(secret: str, key: str) -> Manifest:
-    return {"name": secret, "key": key}

@@ -10,9 +10,15 @@ from dataclasses import dataclass
 from typing import Final
 
 from components.manifests import kept_calls
-from components.manifests.containers import on_nodes_of, resources, restricted, variable
+from components.manifests.containers import (
+    NO_API_ACCESS,
+    on_nodes_of,
+    resources,
+    restricted,
+    variables,
+)
 from components.manifests.function import HEALTH, FunctionArgs, environment
-from components.manifests.metadata import Manifest, function_labels, object_meta
+from components.manifests.metadata import Manifest, function_labels, manifest_of, object_meta
 
 COMPONENT: Final = "trial"
 GUARD: Final = "guard"
@@ -45,35 +51,28 @@ def job(args: TrialArgs) -> Manifest:
     """Return the Job; it waits for its turn and its calls."""
     new = args.new
     labels = function_labels(new.third_party_id, new.parser_id, COMPONENT)
-    return {
-        "apiVersion": "batch/v1",
-        "kind": "Job",
-        "metadata": object_meta(args.name, new.namespace, labels),
-        "spec": {
-            "suspend": True,
-            "backoffLimit": 1000,  # restarts count, and a call may end a function's process
-            "activeDeadlineSeconds": DEADLINE_SECONDS,
-            "template": {
-                "metadata": {
-                    "labels": {**labels, **_WITHOUT_MESH},
-                    "annotations": {"linkerd.io/inject": "disabled"},
-                },
-                "spec": _pod(args),
+    spec = {
+        "suspend": True,
+        "backoffLimit": 1000,  # restarts count, and a call may end a function's process
+        "activeDeadlineSeconds": DEADLINE_SECONDS,
+        "template": {
+            "metadata": {
+                "labels": {**labels, **_WITHOUT_MESH},
+                "annotations": {"linkerd.io/inject": "disabled"},
             },
+            "spec": _pod(args),
         },
     }
+    return manifest_of("batch/v1", "Job", object_meta(args.name, new.namespace, labels), spec=spec)
 
 
 def calls(job: Manifest, packed: bytes) -> Manifest:
     """Return the ConfigMap with the calls of a Job that exists; it goes with the Job."""
     own = job["metadata"]
     owner = {"apiVersion": "batch/v1", "kind": "Job", "name": own["name"], "uid": own["uid"]}
-    return {
-        "apiVersion": "v1",
-        "kind": "ConfigMap",
-        "metadata": {**object_meta(own["name"], own["namespace"], own["labels"]), "ownerReferences": [owner]},
-        "binaryData": {_CALLS.rpartition("/")[2]: base64.b64encode(packed).decode()},
-    }
+    files = {_CALLS.rpartition("/")[2]: base64.b64encode(packed).decode()}
+    metadata = {**object_meta(own["name"], own["namespace"], own["labels"]), "ownerReferences": [owner]}
+    return manifest_of("v1", "ConfigMap", metadata, binaryData=files)
 
 
 def _pod(args: TrialArgs) -> Manifest:
@@ -83,8 +82,7 @@ def _pod(args: TrialArgs) -> Manifest:
         "restartPolicy": "OnFailure",
         "terminationGracePeriodSeconds": 1,
         "serviceAccountName": args.new.function_name,
-        "automountServiceAccountToken": False,
-        "enableServiceLinks": False,
+        **NO_API_ACCESS,
         # Nobody answers there, so a name fails at once, where a closed address takes its time.
         "dnsPolicy": "None",
         "dnsConfig": {"nameservers": ["127.0.0.1"]},
@@ -113,7 +111,7 @@ def _function(name: str, function: FunctionArgs) -> Manifest:
     return {
         "name": name,
         "image": function.image,
-        "env": [variable(*pair) for pair in values.items()],
+        "env": variables(values),
         "readinessProbe": {"httpGet": {"path": HEALTH, "port": _PORTS[name]}, "periodSeconds": 1},
         "resources": resources(function.requests, function.limits),
         "securityContext": restricted(),

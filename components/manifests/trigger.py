@@ -8,7 +8,7 @@ import dataclasses
 from typing import Any, Final
 
 from components.manifests.containers import Compute
-from components.manifests.metadata import Manifest, object_meta
+from components.manifests.metadata import Manifest, manifest_of, object_meta
 
 DISPATCHER: Final = Compute(cpu_requests=50, memory_requests=64, cpu_limits=500, memory_limits=256)
 """Resources of a dispatcher.
@@ -61,24 +61,16 @@ def trigger(
     Without `attributes` it takes all events.
     """
     pods = {f"{_RABBITMQ}/parallelism": str(parallelism), **compute_annotations(dispatcher)}
-    return {
-        "apiVersion": "eventing.knative.dev/v1",
-        "kind": "Trigger",
-        "metadata": object_meta(name, namespace, labels, {**IN_BACKGROUND, **pods}),
-        "spec": {
-            "broker": broker,
-            **({"filter": {"attributes": attributes}} if attributes else {}),
-            "subscriber": subscriber,
-            **({"delivery": delivery} if delivery else {}),
-        },
+    spec = {
+        "broker": broker,
+        **({"filter": {"attributes": attributes}} if attributes else {}),
+        "subscriber": subscriber,
+        **({"delivery": delivery} if delivery else {}),
     }
+    metadata = object_meta(name, namespace, labels, {**IN_BACKGROUND, **pods})
+    return manifest_of("eventing.knative.dev/v1", "Trigger", metadata, spec=spec)
 
 
 def compute_annotations(compute: Compute) -> dict[str, str]:
     """Return eventing-rabbitmq's resource annotations for Brokers, Triggers and sources (its pkg/utils)."""
-    return {
-        f"{_RABBITMQ}/cpu-request": f"{compute.cpu_requests}m",
-        f"{_RABBITMQ}/cpu-limit": f"{compute.cpu_limits}m",
-        f"{_RABBITMQ}/memory-request": f"{compute.memory_requests}Mi",
-        f"{_RABBITMQ}/memory-limit": f"{compute.memory_limits}Mi",
-    }
+    return compute.quantities(f"{_RABBITMQ}/")

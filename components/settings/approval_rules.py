@@ -105,20 +105,14 @@ def _rule(place: str, item: Any, problems: list[str]) -> Rule:
     if not isinstance(when, dict) or not when:
         problems.append(f"{place}: when is {when!r}: give one or several of {', '.join(_CONDITIONS)}")
         return Rule(name=name)
-    return Rule(name=name, **_conditions(place, when, problems))
-
-
-def _conditions(place: str, when: Mapping[str, Any], problems: list[str]) -> dict[str, Any]:
     _refuse_others(place, when, tuple(_CONDITIONS), problems)
-    values: dict[str, Any] = {}
+    found: dict[str, Any] = {}
     for key, condition in _CONDITIONS.items():
-        if key not in when:
-            continue
-        if condition.accepts(when[key]):
-            values[condition.field] = condition.value(when[key])
-        else:
+        if key in when and condition.accepts(when[key]):
+            found[condition.field] = condition.value(when[key])
+        elif key in when:
             problems.append(f"{place}: {key} is {when[key]!r}: give {condition.allowed}")
-    return values
+    return Rule(name=name, **found)
 
 
 def _refuse_others(
@@ -148,20 +142,13 @@ def _words(accepts: Callable[[str], object]) -> Callable[[Any], bool]:
 
 
 def _count(field: str, most: int) -> _Condition:
-    return _Condition(
-        field,
-        lambda given: type(given) in (int, float) and given in range(most + 1),
-        int,
-        f"a whole number from 0 to {most}",
-    )
+    allowed = f"a whole number from 0 to {most}"
+    return _Condition(field, lambda n: type(n) in (int, float) and n in range(most + 1), int, allowed)
 
 
 def _amount(field: str) -> _Condition:
     return _Condition(
-        field,
-        lambda given: type(given) in (int, float) and 0 <= given < math.inf,
-        float,
-        "a number from 0",
+        field, lambda n: type(n) in (int, float) and 0 <= n < math.inf, float, "a number from 0"
     )
 
 
@@ -181,19 +168,13 @@ _CONDITIONS: Final[Mapping[str, _Condition]] = {
 }
 
 
-def _rules(value: str) -> str:
-    """Validate the JSON text of approval rules and return it unchanged."""
-    parse(value)
-    return value
-
-
 @dataclass(frozen=True, kw_only=True)
 class GateSettings(Group):
     """Approval rules. Without rules no change needs approval."""
 
     PREFIX: ClassVar[str] = "gate"
 
-    rules: str = setting(_rules, "", variable="GATE_RULES")
+    rules: str = setting(values.checked(parse), "", variable="GATE_RULES")
     """JSON list of rules. Empty: no change needs approval."""
     expiry_seconds: int = setting(values.within(1, 30 * 24 * 3600), 24 * 3600, variable="GATE_EXPIRY_SECONDS")
     """Seconds until a pending approval expires."""

@@ -43,21 +43,13 @@ _MIB: Final = 1024 * 1024
 _COMPUTE: Final = values.within(1, 1_000_000)
 
 
-def _index_url(value: str) -> str:
-    """Parse the URL of a package index."""
-    if not INDEX_URL.fullmatch(value):
-        raise ValueError(f"give {_INDEX_URL_ALLOWED}, or leave it out")
-    return value
+_index_url: Final = values.accepted(INDEX_URL.fullmatch, f"{_INDEX_URL_ALLOWED}, or leave it out")
 
 
-def _go_proxy(value: str) -> str:
-    """Parse a GOPROXY list."""
-    if not GO_PROXY.fullmatch(value):
-        raise ValueError(
-            f"give {_INDEX_URL_ALLOWED}, `direct` or `off`, or several of them separated by ',' or '|',"
-            " or leave it out"
-        )
-    return value
+_go_proxy: Final = values.accepted(
+    GO_PROXY.fullmatch,
+    f"{_INDEX_URL_ALLOWED}, `direct` or `off`, or several of them separated by ',' or '|', or leave it out",
+)
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -79,7 +71,6 @@ class BuildSettings(Group):
     python_index_url: str = setting(_index_url, "", variable="PYTHON_INDEX_URL")
     """Index URL for pip in builds."""
     npm_registry_url: str = setting(_index_url, "", variable="NPM_REGISTRY_URL")
-    """Registry URL for npm in builds."""
     go_proxy: str = setting(_go_proxy, "", variable="GO_PROXY")
     """GOPROXY in builds."""
     packages_secret: str = setting(values.label, "", variable="BUILD_PACKAGES_SECRET")

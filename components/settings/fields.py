@@ -9,7 +9,7 @@ import dataclasses
 import re
 from collections.abc import Callable, Mapping
 from dataclasses import MISSING, dataclass
-from typing import TYPE_CHECKING, Any, ClassVar, Final
+from typing import TYPE_CHECKING, Any, ClassVar, Final, TypeVar
 
 if TYPE_CHECKING:
     from components.settings.stack_configuration import PlatformSettings
@@ -24,6 +24,7 @@ SECRET: Final = None
 
 SETTING: Final = "setting"
 """Key of a field's Setting in its metadata."""
+A = TypeVar("A")
 
 
 class BadLine(ValueError):
@@ -102,10 +103,22 @@ def setting(
     return dataclasses.field(default=default, metadata={SETTING: Setting(read, derived, variable, lines)})
 
 
+def named(name_in: Callable[[str], str]) -> Derived:
+    """Return a default that is a name of the environment."""
+    return lambda environment, _: name_in(environment)
+
+
 def declared(group: type[Group], field: str) -> tuple[Setting, Any]:
     """Return how a field of a group is declared, and its default."""
     found = next(each for each in dataclasses.fields(group) if each.name == field)
     return found.metadata[SETTING], found.default
+
+
+def arguments(kind: type[A], *groups: object, **others: Any) -> A:
+    """Return a component's arguments: `others`, and for the rest the values of the same name in `groups`."""
+    names = {field.name for field in dataclasses.fields(kind)}  # type: ignore[arg-type]
+    same = {name: value for group in groups for name, value in vars(group).items() if name in names}
+    return kind(**same | others)
 
 
 def camel(name: str) -> str:

@@ -45,18 +45,6 @@ def _instances(value: str) -> dict[str, int]:
     return limits
 
 
-def _limits(value: str) -> str:
-    """Validate the text of numbers by third party and return it unchanged."""
-    _instances(value)
-    return value
-
-
-def _connections(value: str) -> str:
-    """Validate the JSON text of connections and return it unchanged."""
-    function_connections.parse(value)
-    return value
-
-
 def _masks(value: str) -> tuple[str, ...]:
     """Parse names of fields, separated by commas."""
     return masks([name.strip() for name in value.split(",")])
@@ -132,7 +120,9 @@ class FunctionSettings(Group):
     """Where durable functions' events go first. `function`, before you go back to 0.1.0."""
     own_secrets: bool = setting(values.flag, False, variable="FUNCTION_OWN_SECRETS")
     """Whether specifications may name only Secrets of their own third party."""
-    connections: str = setting(_connections, "", variable="FUNCTION_CONNECTIONS")
+    connections: str = setting(
+        values.checked(function_connections.parse), "", variable="FUNCTION_CONNECTIONS"
+    )
     """JSON object of what functions may reach beside port 443. Empty: nothing more."""
     https: tuple[str, ...] = setting(_networks, EVERYWHERE)
     """Networks that functions reach on port 443, or INTERNET. Empty: none."""
@@ -142,7 +132,7 @@ class FunctionSettings(Group):
     """Names of fields whose values are kept of no function."""
     domain: str = setting(_domain, "", variable="FUNCTION_DOMAIN")
     """Domain below which public functions have their addresses. Empty: none may be public."""
-    public_instances: str = setting(_limits, "", variable="FUNCTION_PUBLIC_INSTANCES")
+    public_instances: str = setting(values.checked(_instances), "", variable="FUNCTION_PUBLIC_INSTANCES")
     """Most instances of all public functions of a third party, see `public_instances_of`."""
 
     @property

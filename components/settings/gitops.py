@@ -45,7 +45,6 @@ class GitopsSettings(Group):
     enabled: bool = setting(values.flag, False)
     """Whether Flux receives events."""
     namespace: str = setting(values.label, "flux-system")
-    """Flux's namespace."""
     receiver: str = setting(values.choice(*RECEIVER_TYPES), RECEIVER_TYPES[0])
     """Type of Flux's Receivers, one of RECEIVER_TYPES."""
     token: pulumi.Output[str] | None = setting(SECRET, None)

@@ -69,19 +69,7 @@ def rights_of(text: str) -> Mapping[str, frozenset[str]]:
 
 def _address(accepts: Callable[[str], bool], allowed: str) -> Callable[[str], str]:
     """Return a reader that leaves the URL unchanged: an issuer must match to the last slash."""
-
-    def read(value: str) -> str:
-        if not accepts(value):
-            raise ValueError(f"give {allowed}, or leave it out")
-        return value
-
-    return read
-
-
-def _rights(value: str) -> str:
-    """Validate the JSON text of permissions and return it unchanged."""
-    rights_of(value)
-    return value
+    return values.accepted(accepts, f"{allowed}, or leave it out")
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -94,7 +82,7 @@ class IdentitySettings(Group):
     """Issuer of the ID tokens (`iss`), whose signing keys are found by discovery."""
     audience: str = setting(values.text, "", variable="IDENTITY_AUDIENCE")
     """Audience of the ID tokens (`aud`): the proxy's client id."""
-    rights: str = setting(_rights, "", variable="IDENTITY_RIGHTS")
+    rights: str = setting(values.checked(rights_of), "", variable="IDENTITY_RIGHTS")
     """JSON object that maps a group, a verified e-mail address or `*` to permissions."""
     sign_out: str = setting(_address(is_sign_out, SIGN_OUT_ALLOWED), "", variable="IDENTITY_SIGN_OUT")
     """The proxy's sign-out URL. Empty: the console has no sign-out link."""

@@ -8,7 +8,7 @@ import pulumi
 
 from components import naming
 from components.settings import values
-from components.settings.fields import SECRET, Group, setting
+from components.settings.fields import SECRET, Group, named, setting
 
 REGISTRIES: Final = ("ghcr.io/osscontainertools", "ghcr.io/aquasecurity")
 """Default registries besides the platform's own: Kaniko's executor and Trivy are there."""
@@ -41,17 +41,11 @@ class RegistrySettings(Group):
         values.registry_host, "", derived=lambda environment, _: _LOCAL if environment == "local" else ""
     )
     """Host and port of an OCI registry. ECR's address follows from account and region."""
-    repository: str = setting(
-        values.repository, "", derived=lambda environment, _: naming.functions_repository(environment)
-    )
+    repository: str = setting(values.repository, "", derived=named(naming.functions_repository))
     """Repository of functions' images."""
-    cache_repository: str = setting(
-        values.repository, "", derived=lambda environment, _: naming.cache_repository(environment)
-    )
+    cache_repository: str = setting(values.repository, "", derived=named(naming.cache_repository))
     """Repository of cached image layers."""
-    service_repository: str = setting(
-        values.repository, "", derived=lambda environment, _: naming.service_repository(environment)
-    )
+    service_repository: str = setting(values.repository, "", derived=named(naming.service_repository))
     """Repository of the platform's own image."""
     push_address: str = setting(values.registry_host, "", variable="REGISTRY_PUSH_ADDRESS")
     """Host and port for pushes from pods, if nodes use another `address`. Empty: `address`."""

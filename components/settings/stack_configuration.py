@@ -8,7 +8,7 @@ import difflib
 import json
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
-from typing import Any, Final, Self, TypeVar
+from typing import Any, Final
 
 import pulumi
 from pulumi.runtime.config import CONFIG, is_config_secret
@@ -21,24 +21,26 @@ from components.settings import values
 from components.settings.approval_rules import GateSettings
 from components.settings.aws import AccessSettings, AwsSettings
 from components.settings.builds import BuildSettings
+from components.settings.cluster import (
+    KnativeSettings,
+    NeighbourSettings,
+    RabbitmqSettings,
+    SecretsSettings,
+    TlsSettings,
+)
 from components.settings.delivery import DeliverySettings
 from components.settings.drift import DriftSettings
 from components.settings.environment_defaults import ENVIRONMENTS
-from components.settings.external_secrets import SecretsSettings
 from components.settings.fields import SECRET, SETTING, BadLine, Group, Setting, camel, setting
 from components.settings.functions import FunctionSettings
 from components.settings.gitops import GitopsSettings
 from components.settings.identity import IdentitySettings
-from components.settings.knative import KnativeSettings
-from components.settings.namespaces import NeighbourSettings
 from components.settings.observability import ObservabilitySettings
 from components.settings.quota import QuotaSettings
-from components.settings.rabbitmq import RabbitmqSettings
 from components.settings.registry import REGISTRIES, RegistrySettings
 from components.settings.scan import SCANNER_IMAGE, ScanSettings
 from components.settings.service import ServiceSettings
 from components.settings.storage import StorageSettings
-from components.settings.tls import TlsSettings
 
 
 class SettingsError(pulumi.RunError, ValueError):
@@ -64,9 +66,6 @@ def _joined(text: str) -> str:
     return ",".join(map(str, items)) if kinds <= {str} or kinds == {int} else text
 
 
-S = TypeVar("S", bound=Group)
-
-
 @dataclass(frozen=True)
 class Key:
     """A stack configuration key and its field."""
@@ -74,7 +73,6 @@ class Key:
     group: str
     """Name of the group in PlatformSettings. Empty: a field of PlatformSettings itself."""
     field: str
-    """Name of the field."""
     setting: Setting
     """Parser and computed default."""
 
@@ -96,53 +94,6 @@ def keys(group: str, settings: type) -> dict[str, Key]:
     }
 
 
-@dataclass(frozen=True)
-class Values:
-    """Explicit values by group and field, and the errors found while parsing them."""
-
-    given: Mapping[str, Mapping[str, Any]]
-    problems: tuple[str, ...]
-    broken: frozenset[str]
-    """Groups with an invalid value."""
-
-    @classmethod
-    def read(
-        cls, table: Mapping[str, Key], texts: Mapping[str, str], secrets: Mapping[str, pulumi.Output[str]]
-    ) -> Self:
-        """Parse all known keys. A key with an empty text keeps its default."""
-        given: dict[str, dict[str, Any]] = {}
-        problems, broken = [], set()
-        for name, text in texts.items():
-            key = table.get(name)
-            if not key or not text or not key.setting.read:
-                continue
-            try:
-                given.setdefault(key.group, {})[key.field] = key.setting.read(_joined(text))
-            except ValueError as error:
-                problems.append(f"{name} is {text!r}: {error}")
-                broken.add(key.group)
-        for name, value in secrets.items():
-            given.setdefault(table[name].group, {})[table[name].field] = value
-        return cls(given, tuple(problems), frozenset(broken))
-
-    def build(self, group: str, settings: type[S], environment: str) -> S:
-        """Build a group from its explicit values and defaults.
-
-        A group with an invalid value gets defaults only.
-        """
-        return settings(**self.complete(group, settings, environment))
-
-    def complete(self, group: str, settings: type[Group], environment: str) -> dict[str, Any]:
-        """Return the group's explicit values and the defaults computed from them, by field name."""
-        given = self.given.get(group, {})
-        derived = {
-            key.field: key.setting.derived(environment, given)
-            for key in keys(group, settings).values()
-            if key.setting.derived and key.field not in given
-        }
-        return {**derived, **given}
-
-
 _OF_PROVIDERS: Final = {"awsRegion": "aws:region"}
 """Keys that may also be set as a provider's configuration, such as `aws:region`."""
 
@@ -162,45 +113,25 @@ class PlatformSettings(Group):
     mesh: str = setting(values.choice(*MESHES), "")
     """Service mesh of the namespace. Empty: none."""
     access: AccessSettings
-    """Existing IAM roles."""
     aws: AwsSettings
-    """AWS account."""
     builds: BuildSettings
-    """Builds."""
     delivery: DeliverySettings
-    """Delivery of the platform's own events."""
     drift: DriftSettings
-    """Drift detection."""
     gates: GateSettings
-    """Approval rules."""
     functions: FunctionSettings
-    """Defaults for functions."""
     gitops: GitopsSettings
-    """Notifications to Flux."""
     identity: IdentitySettings
-    """The console's identity provider."""
     knative: KnativeSettings
-    """Installation of Knative."""
     neighbours: NeighbourSettings
-    """Namespaces of other services."""
     observability: ObservabilitySettings
-    """Metrics, dashboards and traces."""
     quota: QuotaSettings
-    """Changes to the environment's quota."""
     rabbitmq: RabbitmqSettings
-    """The RabbitMQ cluster of the Broker."""
     registry: RegistrySettings
-    """Image registry."""
     service: ServiceSettings
-    """The automation service."""
     scan: ScanSettings
-    """Vulnerability scans of images."""
     secrets: SecretsSettings
-    """External store of Secrets."""
     storage: StorageSettings
-    """Buckets of code, build contexts and stacks."""
     tls: TlsSettings
-    """Certificates and encryption."""
 
     def __post_init__(self) -> None:
         """Set the defaults that depend on several groups."""
@@ -297,18 +228,31 @@ class PlatformSettings(Group):
 
         A secret key among the plain texts is an error.
         """
-        read = Values.read(KEYS, texts, secrets or {})
-        problems = [*_unknown(texts), *_in_plain_text(texts), *_no_environment(texts), *read.problems]
-        own = read.given.get("", {})
+        problems = [
+            f"{key} is no key of this project{_nearest(key)}: stacks/README.md lists them all"
+            for key in sorted(texts.keys() - KEYS.keys())
+        ]
+        problems += [
+            f"{key} is in plain text: set it with `pulumi config set --secret {key}`, and change it"
+            for key in texts
+            if key in KEYS and KEYS[key].is_secret
+        ]
+        if not texts.get("environment"):  # the only key without a default
+            problems.append(f"environment is not set: set it to one of {', '.join(ENVIRONMENTS)}")
+        given, broken = _read(texts, secrets or {}, problems)
         # Without a valid environment, groups are still checked for errors that do not depend on it.
-        environment = own.get("environment", "")
-        groups: dict[str, Any] = {name: read.build(name, kind, environment) for name, kind in GROUPS.items()}
+        environment = given[""].get("environment", "")
+        explicit = {group: dict(found) for group, found in given.items()}
+        for key in KEYS.values():
+            if key.setting.derived and key.field not in explicit[key.group]:
+                given[key.group][key.field] = key.setting.derived(environment, explicit[key.group])
+        own = given[""]
+        groups: dict[str, Any] = {name: kind(**given[name]) for name, kind in GROUPS.items()}
         for name, group in groups.items():
-            problems += [] if name in read.broken else group.problems(environment)
+            problems += [] if name in broken else group.problems(environment)
         missing = groups["aws"].without_account(groups["registry"].provider)
-        problems += [] if not environment or {"aws", "registry"} & read.broken else missing
-        own = read.complete("", cls, environment)
-        if environment and not read.broken and not missing:
+        problems += [] if not environment or {"aws", "registry"} & broken else missing
+        if environment and not broken and not missing:
             problems += cls(**own, **groups).problems(environment)
         if problems:
             raise SettingsError(problems)
@@ -329,12 +273,22 @@ KEYS: Final[Mapping[str, Key]] = {
 """All stack configuration keys."""
 
 
-def _unknown(texts: Mapping[str, str]) -> list[str]:
-    return [
-        f"{key} is no key of this project{_nearest(key)}: stacks/README.md lists them all"
-        for key in sorted(texts)
-        if key not in KEYS
-    ]
+def _read(
+    texts: Mapping[str, str], secrets: Mapping[str, pulumi.Output[str]], problems: list[str]
+) -> tuple[dict[str, dict[str, Any]], set[str]]:
+    """Return the values by group and field, and the groups with an invalid one. Empty texts are left out."""
+    given: dict[str, dict[str, Any]] = {group: {} for group in ("", *GROUPS)}
+    broken = set()
+    for name, text in texts.items():
+        if (key := KEYS.get(name)) and text and key.setting.read:
+            try:
+                given[key.group][key.field] = key.setting.read(_joined(text))
+            except ValueError as error:
+                problems.append(f"{name} is {text!r}: {error}")
+                broken.add(key.group)
+    for name, value in secrets.items():
+        given[KEYS[name].group][KEYS[name].field] = value
+    return given, broken
 
 
 def _bad_lines(secrets: Mapping[str, str]) -> Iterator[str]:
@@ -348,21 +302,6 @@ def _bad_lines(secrets: Mapping[str, str]) -> Iterator[str]:
                     yield f"{name}, line {number}: {error}"
 
 
-def _in_plain_text(texts: Mapping[str, str]) -> list[str]:
-    return [
-        f"{key} is in plain text: set it with `pulumi config set --secret {key}`, and change it"
-        for key in texts
-        if key in KEYS and KEYS[key].is_secret
-    ]
-
-
 def _nearest(key: str) -> str:
     found = difflib.get_close_matches(key, KEYS, n=3)
     return f" (did you mean {' or '.join(found)}?)" if found else ""
-
-
-def _no_environment(texts: Mapping[str, str]) -> list[str]:
-    """Report a missing `environment`, the only key without a default. Its parser reports an invalid one."""
-    if texts.get("environment"):
-        return []
-    return [f"environment is not set: set it to one of {', '.join(ENVIRONMENTS)}"]

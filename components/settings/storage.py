@@ -8,7 +8,7 @@ import pulumi
 
 from components import naming
 from components.settings import values
-from components.settings.fields import SECRET, Group, setting
+from components.settings.fields import SECRET, Group, named, setting
 
 AWS: Final = "aws"
 """S3 buckets, created by the platform."""
@@ -43,17 +43,10 @@ class StorageSettings(Group):
     """Access key id for S3-compatible storage. Empty: access by IAM role."""
     secret_access_key: pulumi.Output[str] | None = setting(SECRET, None)
     """Secret access key for `access_key_id`."""
-    source_bucket: str = setting(
-        values.bucket, "", derived=lambda environment, _: naming.source_bucket(environment)
-    )
+    source_bucket: str = setting(values.bucket, "", derived=named(naming.source_bucket))
     """Bucket of parsers' code."""
-    context_bucket: str = setting(
-        values.bucket, "", derived=lambda environment, _: naming.context_bucket(environment)
-    )
-    """Bucket of build contexts."""
-    state_bucket: str = setting(
-        values.bucket, "", derived=lambda environment, _: naming.state_bucket(environment)
-    )
+    context_bucket: str = setting(values.bucket, "", derived=named(naming.context_bucket))
+    state_bucket: str = setting(values.bucket, "", derived=named(naming.state_bucket))
     """Bucket of functions' stacks."""
     kms_key_arn: str = setting(values.kms_key_arn, "")
     """KMS key for S3's encryption. Empty: S3's own key."""
@@ -66,37 +59,28 @@ class StorageSettings(Group):
 
     def problems(self, environment: str) -> list[str]:
         """Reject an incomplete static key, settings of another provider, and a bucket with two uses."""
-        return [*self._key_problems(), *self._foreign_to_aws(), *self._bucket_problems()]
-
-    def _key_problems(self) -> list[str]:
-        if bool(self.access_key_id) == (self.secret_access_key is not None):
-            return []
-        return [
-            "storageAccessKeyId and storageSecretAccessKey belong together:"
-            " set both, or neither to use IAM roles"
-        ]
-
-    def _foreign_to_aws(self) -> list[str]:
-        if self.provider != AWS:
-            return []
-        given = {
+        found = []
+        if bool(self.access_key_id) != (self.secret_access_key is not None):
+            found.append(
+                "storageAccessKeyId and storageSecretAccessKey belong together:"
+                " set both, or neither to use IAM roles"
+            )
+        foreign_to_aws = {
             "storageEndpoint": self.endpoint,
             "storageRegion": self.region,
             "storagePathStyle": "" if self.path_style else "false",
             "storageAccessKeyId": self.access_key_id,
         }
-        return [
+        found += [
             f"{key} is {text!r} and storageProvider is {AWS!r}, which uses awsRegion and"
             f" IAM roles: remove the key, or set storageProvider to {S3_COMPATIBLE}"
-            for key, text in given.items()
-            if text
+            for key, text in foreign_to_aws.items()
+            if text and self.provider == AWS
         ]
-
-    def _bucket_problems(self) -> list[str]:
         buckets = [self.source_bucket, self.context_bucket, self.state_bucket]
-        if len(set(buckets)) == len(buckets):
-            return []
-        return [
-            f"storageSourceBucket, storageContextBucket and storageStateBucket are {', '.join(buckets)}:"
-            " contexts expire and states are overwritten, so use three different buckets"
-        ]
+        if len(set(buckets)) < len(buckets):
+            found.append(
+                f"storageSourceBucket, storageContextBucket and storageStateBucket are {', '.join(buckets)}:"
+                " contexts expire and states are overwritten, so use three different buckets"
+            )
+        return found

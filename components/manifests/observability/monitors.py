@@ -9,7 +9,7 @@ import re
 from typing import Any, Final
 
 from components.manifests.function import METRICS_PATH
-from components.manifests.metadata import Manifest, object_meta, platform_labels
+from components.manifests.metadata import Manifest, manifest_of, object_meta, platform_labels
 from components.manifests.observability.promql import (
     CONSUMER_JOB,
     DEAD_LETTERS_JOB,
@@ -61,7 +61,7 @@ def _service(name: str, namespace: Any, component: str, labels: dict[str, str]) 
         "selector": {"matchLabels": platform_labels(component)},
         "endpoints": [{"port": PORT_NAME, "path": "/metrics", "interval": SERVICE_INTERVAL}],
     }
-    return _monitor("ServiceMonitor", name, namespace, labels, spec)
+    return monitoring_object("ServiceMonitor", name, namespace, labels, spec)
 
 
 def _functions(namespace: Any, labels: dict[str, str]) -> Manifest:
@@ -97,7 +97,7 @@ def _functions(namespace: Any, labels: dict[str, str]) -> Manifest:
         "sampleLimit": FUNCTION_SAMPLES,
         "bodySizeLimit": "1MB",
     }
-    return _monitor("PodMonitor", FUNCTIONS_JOB, namespace, labels, spec)
+    return monitoring_object("PodMonitor", FUNCTIONS_JOB, namespace, labels, spec)
 
 
 _NAME: Final = {
@@ -138,7 +138,7 @@ def _rabbitmq(scope: Scope, namespace: Any, labels: dict[str, str], ca_secret: s
             {**port, "interval": SERVICE_INTERVAL, **path} for path in ({"path": "/metrics"}, queues)
         ],
     }
-    return _monitor("ServiceMonitor", "knative-lambda-rabbitmq", namespace, labels, spec)
+    return monitoring_object("ServiceMonitor", "knative-lambda-rabbitmq", namespace, labels, spec)
 
 
 def _tls_port(scope: Scope, ca_secret: str) -> Manifest:
@@ -147,11 +147,9 @@ def _tls_port(scope: Scope, ca_secret: str) -> Manifest:
     return {"port": "prometheus-tls", "scheme": "https", "tlsConfig": {"ca": authority, "serverName": name}}
 
 
-def _monitor(kind: str, name: str, namespace: Any, labels: dict[str, str], spec: Manifest) -> Manifest:
-    ours = platform_labels("observability")
-    return {
-        "apiVersion": MONITORING,
-        "kind": kind,
-        "metadata": object_meta(name, namespace, {**labels, **ours}),
-        "spec": spec,
-    }
+def monitoring_object(
+    kind: str, name: str, namespace: Any, labels: dict[str, str], spec: Manifest
+) -> Manifest:
+    """Return an object of prometheus-operator."""
+    metadata = object_meta(name, namespace, {**labels, **platform_labels("observability")})
+    return manifest_of(MONITORING, kind, metadata, spec=spec)

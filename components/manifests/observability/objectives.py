@@ -9,8 +9,9 @@ Critical is when an hour uses up 2 % of the budget, or six hours 5 %; warning wh
 three days use it as fast as it comes. Both need ten requests at least, and end when the trouble does.
 """
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass
+from functools import partial
 from typing import Final
 
 from components.manifests.metadata import Manifest
@@ -19,6 +20,7 @@ from components.manifests.observability.alerts.builds import USERS_FAULTS
 from components.manifests.observability.alerts.functions import CALLS, FAILED_CALLS, several_fail
 from components.manifests.observability.promql import (
     ACCEPTED,
+    EVENTS,
     FAILED,
     OWN_TIME,
     Scope,
@@ -77,9 +79,9 @@ class Objective:
     title: str
     percent: float
     failed: dict[str, str]
-    """Returns PromQL for the number of failures in a window, with the label `namespace` only."""
+    """PromQL for the number of failures by window, with the label `namespace` only."""
     all: dict[str, str]
-    """Returns PromQL for the number of all requests, likewise."""
+    """PromQL for the number of all requests, likewise."""
     command: str
     """What to run first when its alerts fire."""
     is_widespread: Callable[[str], str] | None = None
@@ -91,31 +93,22 @@ class Objective:
         return round(1 - self.percent / 100, 6)
 
 
-def objectives(scope: Scope) -> list[Objective]:
-    """Return the objectives. Failures in the code of a build's author do not count."""
-    return [_availability(scope), _latency(scope), _builds(scope), _functions(scope)]
-
-
-def _availability(scope: Scope) -> Objective:
-    events = "knative_lambda_events_total"
-    return Objective(
+def objectives(scope: Scope) -> Iterator[Objective]:
+    """Yield the objectives (contract, section 6). Failures in the code of a build's author do not count."""
+    yield Objective(
         name="events-availability",
         alert="EventsAvailabilityBudgetBurn",
         title="Events do not fail",
         percent=scope.availability_percent,
-        failed=_counted(scope.service(events, FAILED)),
-        all=_counted(scope.service(events, ACCEPTED)),
+        failed=_counted(scope.service(EVENTS, FAILED)),
+        all=_counted(scope.service(EVENTS, ACCEPTED)),
         command=scope.log(),
         is_widespread=scope.several_fail,
     )
-
-
-def _latency(scope: Scope) -> Objective:
-    """Contract, section 6: event p95 below 3 s."""
     seconds = "knative_lambda_event_processing_time_seconds"
     within = _counted(scope.service(f"{seconds}_bucket", OWN_TIME, bound(3)))
     every = _counted(scope.service(f"{seconds}_count", OWN_TIME))
-    return Objective(
+    yield Objective(
         name="events-latency",
         alert="EventsLatencyBudgetBurn",
         title="Events are answered within 3 s",
@@ -124,14 +117,10 @@ def _latency(scope: Scope) -> Objective:
         all=every,
         command="kn-lambda doctor",
     )
-
-
-def _builds(scope: Scope) -> Objective:
-    """Contract, section 6: a failure rate of 5 %."""
     theirs = "|".join(USERS_FAULTS)
     users = _counted(scope.service("build_failures_total", f'reason=~"{theirs}"'))
     ended = _counted(scope.service("builds_total"))
-    return Objective(
+    yield Objective(
         name="builds",
         alert="BuildsBudgetBurn",
         title="Builds succeed, unless their code is at fault",
@@ -140,11 +129,7 @@ def _builds(scope: Scope) -> Objective:
         all={window: f"{ended[window]} - {users[window]}" for window in WINDOWS},
         command="kn-lambda build ls",
     )
-
-
-def _functions(scope: Scope) -> Objective:
-    """Contract, section 6: function errors below 1 %."""
-    return Objective(
+    yield Objective(
         name="functions",
         alert="FunctionsBudgetBurn",
         title="Calls of functions succeed",
@@ -152,7 +137,7 @@ def _functions(scope: Scope) -> Objective:
         failed=_summed(scope.ours(CALLS, FAILED_CALLS)),
         all=_summed(scope.ours(CALLS)),
         command="kn-lambda ls",
-        is_widespread=lambda window: several_fail(scope, window),
+        is_widespread=partial(several_fail, scope),
     )
 
 
@@ -162,12 +147,8 @@ def _counted(series: str) -> dict[str, str]:
 
 def _summed(recorded: str) -> dict[str, str]:
     """Return the sum of a series that is recorded every five minutes."""
-    return {
-        window: f"sum by (namespace) (sum_over_time({recorded}[{window}:5m]))"
-        if window != "5m"
-        else f"sum by (namespace) ({recorded})"
-        for window in WINDOWS
-    }
+    over = {window: f"sum_over_time({recorded}[{window}:5m])" for window in WINDOWS} | {"5m": recorded}
+    return {window: f"sum by (namespace) ({series})" for window, series in over.items()}
 
 
 def ratio(window: str) -> str:
@@ -183,62 +164,43 @@ def requests(window: str) -> str:
 def calls_rule(scope: Scope) -> Manifest:
     """Return the rule that records the calls of functions, because instances are short-lived."""
     calls = scope.ours("knative_lambda_function_invocations_total")
-    return {
-        "record": CALLS,
-        "expr": increase_since_birth(calls, "5m", "namespace", "function", "status"),
-    }
+    return {"record": CALLS, "expr": increase_since_birth(calls, "5m", "namespace", "function", "status")}
 
 
-def recordings(scope: Scope, objective: Objective) -> list[Manifest]:
-    """Return the rules that record an objective's failure rate for each window, and its requests."""
+def recordings(scope: Scope, objective: Objective) -> Iterator[Manifest]:
+    """Yield the rules that record an objective's failure rate for each window, and its requests."""
     labels = {"slo": objective.name}
-    shares = [
-        {
-            "record": ratio(window),
-            "expr": f"({objective.failed[window]}) / (({objective.all[window]}) > 0)",
-            "labels": labels,
-        }
-        for window in WINDOWS
-    ]
-    guards = [
-        {"record": requests(urgency.guard), "expr": objective.all[urgency.guard], "labels": labels}
-        for urgency in URGENCIES
-    ]
-    allowed = {
-        "record": BUDGET,
-        "expr": f"vector({objective.budget:g})",
-        "labels": {**labels, "namespace": scope.namespace},
-    }
-    return [*shares, *guards, allowed]
+    for window in WINDOWS:
+        failing = f"({objective.failed[window]}) / (({objective.all[window]}) > 0)"
+        yield {"record": ratio(window), "expr": failing, "labels": labels}
+    for urgency in URGENCIES:
+        yield {"record": requests(urgency.guard), "expr": objective.all[urgency.guard], "labels": labels}
+    allowed = f"vector({objective.budget:g})"
+    yield {"record": BUDGET, "expr": allowed, "labels": {**labels, "namespace": scope.namespace}}
 
 
-def burn_alerts(scope: Scope, objective: Objective) -> list[Alert]:
-    """Return the alerts of an objective, one per severity."""
-    return [_burn_alert(scope, objective, urgency) for urgency in URGENCIES]
-
-
-def _burn_alert(scope: Scope, objective: Objective, urgency: Urgency) -> Alert:
+def burn_alerts(scope: Scope, objective: Objective) -> Iterator[Alert]:
+    """Yield the alerts of an objective, one per severity."""
     slo = f'slo="{objective.name}"'
-    burning = " or ".join(
-        "({} and {})".format(
-            *(
-                f"{scope.ours(ratio(window), slo)} > {burn.speed * objective.budget:g}"
-                for window in (burn.long, burn.short)
-            )
+
+    def exceeds(burn: Burn, window: str) -> str:
+        return f"{scope.ours(ratio(window), slo)} > {burn.speed * objective.budget:g}"
+
+    for urgency in URGENCIES:
+        burning = " or ".join(
+            f"({exceeds(one, one.long)} and {exceeds(one, one.short)})" for one in urgency.burns
         )
-        for burn in urgency.burns
-    )
-    if objective.is_widespread:
-        burning = f"({burning}) and on () {objective.is_widespread(urgency.burns[0].short)}"
-    return Alert(
-        name=objective.alert,
-        when=f"({burning}) and {scope.ours(requests(urgency.guard), slo)} >= {_FEW}",
-        lasts="2m" if urgency.severity == CRITICAL else "15m",
-        severity=urgency.severity,
-        summary=f"{objective.title}: {{{{ $value | humanizePercentage }}}} do not;"
-        f" the objective allows {100 * objective.budget:g} %.",
-        command=objective.command,
-    )
+        if objective.is_widespread:
+            burning = f"({burning}) and on () {objective.is_widespread(urgency.burns[0].short)}"
+        yield Alert(
+            name=objective.alert,
+            when=f"({burning}) and {scope.ours(requests(urgency.guard), slo)} >= {_FEW}",
+            lasts="2m" if urgency.severity == CRITICAL else "15m",
+            severity=urgency.severity,
+            summary=f"{objective.title}: {{{{ $value | humanizePercentage }}}} do not;"
+            f" the objective allows {100 * objective.budget:g} %.",
+            command=objective.command,
+        )
 
 
 def budget_left(objective: Objective, namespace: str) -> str:

@@ -2,11 +2,11 @@
 
 from typing import Any
 
-from components.manifests.metadata import Manifest, object_meta, platform_labels
+from components.manifests.metadata import Manifest
 from components.manifests.observability import objectives
 from components.manifests.observability.alert import Alert
 from components.manifests.observability.alerts import builds, delivery, functions, service
-from components.manifests.observability.monitors import MONITORING
+from components.manifests.observability.monitors import monitoring_object
 from components.manifests.observability.promql import Scope
 
 RULES = "knative-lambda"
@@ -15,13 +15,10 @@ RULES = "knative-lambda"
 
 def alerts(scope: Scope) -> list[Alert]:
     """Return all alerts of an environment."""
-    burning = [
-        alert
-        for objective in objectives.objectives(scope)
-        for alert in objectives.burn_alerts(scope, objective)
-    ]
-    parts = [part.alerts(scope) for part in (service, builds, delivery, functions)]
-    return [*(alert for part in parts for alert in part), *burning]
+    found = [alert for part in (service, builds, delivery, functions) for alert in part.alerts(scope)]
+    for objective in objectives.objectives(scope):
+        found += objectives.burn_alerts(scope, objective)
+    return found
 
 
 def groups(scope: Scope) -> list[Manifest]:
@@ -29,21 +26,13 @@ def groups(scope: Scope) -> list[Manifest]:
     recorded: list[Manifest] = [objectives.calls_rule(scope)]
     for objective in objectives.objectives(scope):
         recorded += objectives.recordings(scope, objective)
+    watched = [alert.rule(scope) for alert in alerts(scope)]
     return [
         {"name": f"{scope.namespace}.objectives", "interval": "1m", "rules": recorded},
-        {
-            "name": f"{scope.namespace}.alerts",
-            "interval": "30s",
-            "rules": [alert.rule(scope) for alert in alerts(scope)],
-        },
+        {"name": f"{scope.namespace}.alerts", "interval": "30s", "rules": watched},
     ]
 
 
 def prometheus_rule(scope: Scope, namespace: Any, labels: dict[str, str]) -> Manifest:
     """Return the PrometheusRule. `labels` match the selector of the cluster's Prometheus."""
-    return {
-        "apiVersion": MONITORING,
-        "kind": "PrometheusRule",
-        "metadata": object_meta(RULES, namespace, {**labels, **platform_labels("observability")}),
-        "spec": {"groups": groups(scope)},
-    }
+    return monitoring_object("PrometheusRule", RULES, namespace, labels, {"groups": groups(scope)})

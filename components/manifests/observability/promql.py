@@ -33,6 +33,7 @@ FUNCTION_PODS: Final = "lambda-.+-deployment-.+"
 BUILD_PODS: Final = "kaniko-build-.+"
 SERVICE_PODS: Final = "knative-lambda-builder-.+"
 DISPATCHER_PODS: Final = ".+-dispatcher-.+"
+BUILD_JOBS: Final = f'job_name=~"{BUILD_PODS}"'
 
 ACCEPTED: Final = 'outcome=~"success|failed"'
 REFUSED: Final = 'outcome="refused"'
@@ -40,6 +41,8 @@ FAILED: Final = 'outcome="failed"'
 """Results of events. `failed` is the platform's fault; refused and rate-limited events are the sender's."""
 
 FAILING: Final = "knative_lambda_failing_events"
+EVENTS: Final = "knative_lambda_events_total"
+EVENT_SECONDS: Final = "knative_lambda_event_processing_time_seconds_bucket"
 
 OWN_TIME: Final = 'event_type!="io.knative.lambda.invoke.sync"'
 """Selects events whose time is the platform's: the answer to a direct call takes as long as its function."""
@@ -55,9 +58,7 @@ class Scope:
     environment: str
     namespace: str
     rabbitmq_namespace: str
-    """Namespace of the RabbitmqCluster."""
     rabbitmq_cluster: str
-    """Name of the RabbitmqCluster."""
     builds: int
     """Maximum number of concurrent builds."""
     availability_percent: float = 99.9
@@ -85,6 +86,10 @@ class Scope:
         Some have common names, so it contains the job.
         """
         return self.ours(metric, f'job="{SERVICE_JOB}"', *matchers)
+
+    def handler(self, metric: str, *matchers: str) -> str:
+        """Return a selector of the dead letter handler's metrics."""
+        return self.ours(metric, f'job="{DEAD_LETTERS_JOB}"', *matchers)
 
     def broker(self, metric: str, queues: str) -> str:
         """Return a selector of RabbitMQ's queue metrics. `queues` is a regular expression of their names."""
@@ -179,7 +184,7 @@ def several(series: str) -> str:
 
 def slow(scope: Scope, types: str, window: str, *, seconds: int, few: int) -> str:
     """Return a condition: the slowest 5 % of some events, `few` at least, take longer than `seconds`."""
-    name = "knative_lambda_event_processing_time_seconds_bucket"
+    name = EVENT_SECONDS
     every, within = (increase(scope.service(name, types, le), window) for le in ('le="+Inf"', bound(seconds)))
     return f"{quantile(0.95, scope.service(name, types), window)} > {seconds} and {every} - {within} >= {few}"
 

@@ -9,13 +9,14 @@ from collections.abc import Mapping
 from typing import Final
 from urllib.parse import quote
 
-from components.manifests.containers import literal, variable
+from components.manifests.containers import from_field, literal, variables
 from components.manifests.metadata import Manifest
 
 GRPC_PORT: Final = 4317
 HTTP_PORT: Final = 4318
 
 _POD_NAME: Final = "OTEL_POD_NAME"
+_ATTRIBUTES: Final = "OTEL_RESOURCE_ATTRIBUTES"
 
 
 def environment(
@@ -26,19 +27,21 @@ def environment(
     `endpoint` is the URL of an OTLP collector. Its port selects the protocol: 4317 gRPC, 4318 HTTP.
     `trace_ratio` is the sampled share of traces, 0 to 1, when the caller has not decided.
     """
-    if not endpoint:
+    values = of_function(
+        service=service,
+        environment=environment,
+        namespace=namespace,
+        endpoint=endpoint,
+        trace_ratio=trace_ratio,
+    )
+    if not values:
         return []
-    values = _variables(service, endpoint, trace_ratio, _attributes(environment, namespace))
-    attributes = values.pop("OTEL_RESOURCE_ATTRIBUTES")
-    pod = {"fieldRef": {"apiVersion": "v1", "fieldPath": "metadata.name"}}
+    # The kubelet expands `$(…)` from variables that come earlier in the list.
+    attributes = f"{literal(values.pop(_ATTRIBUTES))},k8s.pod.name=$({_POD_NAME})"
     return [
-        {"name": _POD_NAME, "valueFrom": pod},
-        *(variable(name, value) for name, value in values.items()),
-        # The kubelet expands `$(…)` from variables that come earlier in the list.
-        {
-            "name": "OTEL_RESOURCE_ATTRIBUTES",
-            "value": f"{literal(attributes)},k8s.pod.name=$({_POD_NAME})",
-        },
+        from_field(_POD_NAME, "metadata.name"),
+        *variables(values),
+        {"name": _ATTRIBUTES, "value": attributes},
     ]
 
 
@@ -48,7 +51,23 @@ def of_function(
     """Return a function's variables. Knative does not allow references to fields of the pod."""
     if not endpoint:
         return {}
-    return _variables(service, endpoint, trace_ratio, _attributes(environment, namespace))
+    known = {
+        "service.namespace": "knative-lambda",
+        "deployment.environment": environment,
+        "k8s.namespace.name": namespace,
+    }
+    return {
+        "OTEL_SERVICE_NAME": service,
+        "OTEL_EXPORTER_OTLP_ENDPOINT": endpoint,
+        "OTEL_EXPORTER_OTLP_PROTOCOL": "grpc" if endpoint.endswith(f":{GRPC_PORT}") else "http/protobuf",
+        "OTEL_TRACES_EXPORTER": "otlp",
+        "OTEL_METRICS_EXPORTER": "none",
+        "OTEL_LOGS_EXPORTER": "none",
+        "OTEL_PROPAGATORS": "tracecontext,baggage",
+        "OTEL_TRACES_SAMPLER": "parentbased_traceidratio",
+        "OTEL_TRACES_SAMPLER_ARG": f"{trace_ratio:g}",
+        _ATTRIBUTES: ",".join(f"{name}={quote(value, safe='')}" for name, value in known.items()),
+    }
 
 
 def of_functions(endpoint: str, trace_ratio: float) -> Mapping[str, str]:
@@ -62,28 +81,3 @@ def over_http(endpoint: str) -> str:
     """Return the collector's URL for OTLP over HTTP, the only protocol of the functions' wrappers."""
     host = endpoint.removesuffix(f":{GRPC_PORT}")
     return endpoint if host == endpoint else f"{host}:{HTTP_PORT}"
-
-
-def _variables(service: str, endpoint: str, trace_ratio: float, attributes: str) -> dict[str, str]:
-    return {
-        "OTEL_SERVICE_NAME": service,
-        "OTEL_EXPORTER_OTLP_ENDPOINT": endpoint,
-        "OTEL_EXPORTER_OTLP_PROTOCOL": "grpc" if endpoint.endswith(f":{GRPC_PORT}") else "http/protobuf",
-        "OTEL_TRACES_EXPORTER": "otlp",
-        "OTEL_METRICS_EXPORTER": "none",
-        "OTEL_LOGS_EXPORTER": "none",
-        "OTEL_PROPAGATORS": "tracecontext,baggage",
-        "OTEL_TRACES_SAMPLER": "parentbased_traceidratio",
-        "OTEL_TRACES_SAMPLER_ARG": f"{trace_ratio:g}",
-        "OTEL_RESOURCE_ATTRIBUTES": attributes,
-    }
-
-
-def _attributes(environment: str, namespace: str) -> str:
-    """Return the resource attributes, percent-encoded."""
-    known = {
-        "service.namespace": "knative-lambda",
-        "deployment.environment": environment,
-        "k8s.namespace.name": namespace,
-    }
-    return ",".join(f"{name}={quote(value, safe='')}" for name, value in known.items())

@@ -1,11 +1,13 @@
 """Alerts about failed, slow and queued builds, and about their rollout."""
 
+from collections.abc import Iterator
 from typing import Final
 
 from components.manifests.observability.alert import CRITICAL, Alert
 from components.manifests.observability.promql import (
     ACCEPTED,
-    BUILD_PODS,
+    BUILD_JOBS,
+    EVENTS,
     FAILED,
     FAILING,
     Scope,
@@ -27,98 +29,79 @@ USERS_FAULTS: Final = ("dockerfile", "dependency_install")
 """Failure reasons in the code or dependencies of the build's author."""
 
 _OUT_OF_MEMORY: Final = 'reason="oom"'
-_JOBS: Final = f'job_name=~"{BUILD_PODS}"'
 _STUCK_SECONDS: Final = 20 * 60
 _FEW: Final = 3
 
 
-def alerts(scope: Scope) -> list[Alert]:
-    """Return the alerts, most severe first."""
-    return [*_results(scope), *_jobs(scope), *_around(scope)]
-
-
-def _results(scope: Scope) -> list[Alert]:
+def alerts(scope: Scope) -> Iterator[Alert]:
+    """Yield the alerts, most severe first."""
     theirs = f'reason!~"{"|".join(USERS_FAULTS)}"'
     failed, ended = scope.service("build_failures_total", theirs), scope.service("builds_total")
+    yield Alert(
+        name="BuildFailureRateHigh",
+        when=often(failed, ended, "15m", above=0.1, few=_FEW),
+        lasts="5m",
+        severity=CRITICAL,
+        summary="{{ $value | humanizePercentage }} of builds fail, and not for their code.",
+        command="kn-lambda build ls",
+    )
+    yield Alert(
+        name="KanikoOOMKilled",
+        when=f"{increase(scope.service('build_failures_total', _OUT_OF_MEMORY), '15m')} > 0",
+        lasts="0m",
+        summary="A build ran out of memory and was killed (exit status 137).",
+        command="kn-lambda build ls",
+    )
     buckets = scope.service("build_duration_seconds_bucket", 'status="success"')
-    return [
-        Alert(
-            name="BuildFailureRateHigh",
-            when=often(failed, ended, "15m", above=0.1, few=_FEW),
-            lasts="5m",
-            severity=CRITICAL,
-            summary="{{ $value | humanizePercentage }} of builds fail, and not for their code.",
-            command="kn-lambda build ls",
-        ),
-        Alert(
-            name="KanikoOOMKilled",
-            when=f"{increase(scope.service('build_failures_total', _OUT_OF_MEMORY), '15m')} > 0",
-            lasts="0m",
-            summary="A build ran out of memory and was killed (exit status 137).",
-            command="kn-lambda build ls",
-        ),
-        Alert(
-            name="BuildSlow",
-            when=f"{quantile(0.95, buckets, '30m')} > {scope.build_seconds}",
-            lasts="10m",
-            summary="The slowest 5 % of builds take {{ $value | humanizeDuration }} or more.",
-            command="kn-lambda build ls",
-        ),
-    ]
-
-
-def _jobs(scope: Scope) -> list[Alert]:
-    active = scope.ours("kube_job_status_active", _JOBS)
-    age = f"time() - {scope.ours('kube_job_status_start_time', _JOBS)}"
-    return [
-        Alert(
-            name="BuildJobStuck",
-            when=f"max({age} and on (job_name) ({active} > 0)) > {_STUCK_SECONDS}",
-            lasts="1m",
-            summary="A build has been running for {{ $value | humanizeDuration }}.",
-            command=scope.kubectl("describe pods -l app.kubernetes.io/component=build"),
-        ),
-        Alert(
-            name="BuildsNearLimit",
-            when=f"sum({active}) >= {0.9 * scope.builds:g}",
-            lasts="10m",
-            summary=f"{{{{ $value }}}} builds run; there is room for {scope.builds}, further ones wait.",
-            command="kn-lambda build ls",
-        ),
-    ]
-
-
-def _around(scope: Scope) -> list[Alert]:
-    """Return alerts about preparing the build context, and about rolling out the built image."""
+    yield Alert(
+        name="BuildSlow",
+        when=f"{quantile(0.95, buckets, '30m')} > {scope.build_seconds}",
+        lasts="10m",
+        summary="The slowest 5 % of builds take {{ $value | humanizeDuration }} or more.",
+        command="kn-lambda build ls",
+    )
+    active = scope.ours("kube_job_status_active", BUILD_JOBS)
+    age = f"time() - {scope.ours('kube_job_status_start_time', BUILD_JOBS)}"
+    yield Alert(
+        name="BuildJobStuck",
+        when=f"max({age} and on (job_name) ({active} > 0)) > {_STUCK_SECONDS}",
+        lasts="1m",
+        summary="A build has been running for {{ $value | humanizeDuration }}.",
+        command=scope.kubectl("describe pods -l app.kubernetes.io/component=build"),
+    )
+    yield Alert(
+        name="BuildsNearLimit",
+        when=f"sum({active}) >= {0.9 * scope.builds:g}",
+        lasts="10m",
+        summary=f"{{{{ $value }}}} builds run; there is room for {scope.builds}, further ones wait.",
+        command="kn-lambda build ls",
+    )
     starts, done = f'event_type=~"{START_TYPES}"', f'event_type=~"{DONE_TYPES}"'
-    return [
-        Alert(
-            name="BuildContextsFailing",
-            when=_failing(scope, starts),
-            lasts="5m",
-            summary="{{ $value | humanizePercentage }} of builds cannot be started.",
-            command=scope.log(),
-        ),
-        Alert(
-            name="BuildContextSlow",
-            when=slow(scope, starts, "15m", seconds=15, few=_FEW),
-            lasts="5m",
-            summary="The slowest 5 % of builds take {{ $value | humanizeDuration }} or more to be started.",
-            command="kn-lambda doctor",
-        ),
-        Alert(
-            name="ServiceCreationFailing",
-            when=_failing(scope, done),
-            lasts="5m",
-            severity=CRITICAL,
-            summary="{{ $value | humanizePercentage }} of finished builds cannot be rolled out.",
-            command=scope.log(),
-        ),
-    ]
+    yield Alert(
+        name="BuildContextsFailing",
+        when=_failing(scope, starts),
+        lasts="5m",
+        summary="{{ $value | humanizePercentage }} of builds cannot be started.",
+        command=scope.log(),
+    )
+    yield Alert(
+        name="BuildContextSlow",
+        when=slow(scope, starts, "15m", seconds=15, few=_FEW),
+        lasts="5m",
+        summary="The slowest 5 % of builds take {{ $value | humanizeDuration }} or more to be started.",
+        command="kn-lambda doctor",
+    )
+    yield Alert(
+        name="ServiceCreationFailing",
+        when=_failing(scope, done),
+        lasts="5m",
+        severity=CRITICAL,
+        summary="{{ $value | humanizePercentage }} of finished builds cannot be rolled out.",
+        command=scope.log(),
+    )
 
 
 def _failing(scope: Scope, types: str) -> str:
-    events = "knative_lambda_events_total"
-    failed, answered = scope.service(events, types, FAILED), scope.service(events, types, ACCEPTED)
+    failed, answered = scope.service(EVENTS, types, FAILED), scope.service(EVENTS, types, ACCEPTED)
     is_widespread = several(scope.service(FAILING, types))
     return f"{often(failed, answered, '15m', above=0.05, few=_FEW)} and on () {is_widespread}"

@@ -1,6 +1,7 @@
 """Alerts about RabbitMQ's queues and dead letters."""
 
 import re
+from collections.abc import Iterator
 
 from components.manifests.observability.alert import CRITICAL, WARNING, Alert
 from components.manifests.observability.promql import (
@@ -51,14 +52,10 @@ def _consumers(scope: Scope) -> str:
     return f"max by (queue) ({scope.broker(CONSUMERS, scope.consumed_queues)})"
 
 
-def alerts(scope: Scope) -> list[Alert]:
-    """Return the alerts."""
-    return [_down(scope), *_parts_down(scope), *_queues(scope), *_dead_letters(scope)]
-
-
-def _down(scope: Scope) -> Alert:
+def alerts(scope: Scope) -> Iterator[Alert]:
+    """Yield the alerts."""
     # The other alerts here are silent without RabbitMQ's metrics. A single node is back within two minutes.
-    return Alert(
+    yield Alert(
         name="RabbitMQDown",
         when=f"absent({nodes(scope)})",
         lasts="2m",
@@ -66,107 +63,88 @@ def _down(scope: Scope) -> Alert:
         summary="RabbitMQ is away: no node answers Prometheus, and events are neither taken nor delivered.",
         command=f"kubectl -n {scope.rabbitmq_namespace} get pods,events",
     )
-
-
-def _parts_down(scope: Scope) -> list[Alert]:
     jobs = {
         **({"dead-letters": DEAD_LETTERS_JOB} if scope.dead_letter_handler else {}),
         **({"consumer": CONSUMER_JOB} if scope.consumer else {}),
     }
     answering = {part: scope.ours("up", f'job="{job}"') + " == 1" for part, job in jobs.items()}
-    alert = Alert(
-        name="DeliveryPartDown",
-        when=missing("component", answering),
-        lasts="2m",
-        severity=CRITICAL,
-        summary="No pod of {{ $labels.component }} answers Prometheus: the events for it may be lost.",
-        command=scope.pods("{{ $labels.component }}"),
-    )
-    return [alert] if jobs else []
-
-
-def _queues(scope: Scope) -> list[Alert]:
-    events, broken = waiting(scope), scope.service("knative_lambda_broken_functions")
-    pods = scope.kubectl("get pods" if scope.consumer else "get triggers,pods")
-    return [
-        Alert(
-            name="RabbitMQNoConsumers",
-            # A function that does not start has no dispatcher, and an alert of its own.
-            when=f"{events} > 0 and on (queue) {_consumers(scope)} == 0 unless on (function) {broken}",
+    if jobs:
+        yield Alert(
+            name="DeliveryPartDown",
+            when=missing("component", answering),
             lasts="2m",
             severity=CRITICAL,
-            summary="Nothing takes events from {{ $labels.queue }}; {{ $value }} wait.",
+            summary="No pod of {{ $labels.component }} answers Prometheus: the events for it may be lost.",
+            command=scope.pods("{{ $labels.component }}"),
+        )
+    events, broken = waiting(scope), scope.service("knative_lambda_broken_functions")
+    pods = scope.kubectl("get pods" if scope.consumer else "get triggers,pods")
+    yield Alert(
+        name="RabbitMQNoConsumers",
+        # A function that does not start has no dispatcher, and an alert of its own.
+        when=f"{events} > 0 and on (queue) {_consumers(scope)} == 0 unless on (function) {broken}",
+        lasts="2m",
+        severity=CRITICAL,
+        summary="Nothing takes events from {{ $labels.queue }}; {{ $value }} wait.",
+        command=pods,
+    )
+    for severity, most, lasts in BACKLOGS:
+        yield Alert(
+            name="RabbitMQQueueBacklog",
+            # Keeps those without a function: the others have FunctionBacklog.
+            when=f"{events} > {most} and on (function) vector(1)",
+            lasts=lasts,
+            severity=severity,
+            summary="{{ $value }} events wait in {{ $labels.queue }}.",
             command=pods,
-        ),
-        *(
-            Alert(
-                name="RabbitMQQueueBacklog",
-                # Keeps those without a function: the others have FunctionBacklog.
-                when=f"{events} > {most} and on (function) vector(1)",
-                lasts=lasts,
-                severity=severity,
-                summary="{{ $value }} events wait in {{ $labels.queue }}.",
-                command=pods,
-            )
-            for severity, most, lasts in BACKLOGS
-        ),
-    ]
-
-
-def _replays_fail(scope: Scope) -> Alert:
-    """Return the alert for five failures in half an hour, or in the time of six passes if that is longer."""
+        )
+    yield Alert(
+        name="DLQGrowingRapidly",
+        # A queue's depth is a gauge, so its growth is the slope, not a counter's rate.
+        when=f"sum(deriv({scope.broker(DEPTH, scope.dead_letter_queues)}[5m])) > 1",
+        lasts="5m",
+        severity=CRITICAL,
+        summary="{{ $value | humanize }} dead letters come a second.",
+        command=_LETTERS,
+    )
+    depth = dead_letters(scope)
+    yield Alert(
+        name="DLQAboveThreshold",
+        when=f"{depth} > {scope.dead_letters}",
+        lasts="10m",
+        severity=CRITICAL,
+        summary="{{ $value }} dead letters wait.",
+        command=_LETTERS,
+    )
+    yield Alert(
+        name="DeadLettersTooOld",
+        when=f"{depth} > 0",
+        lasts="60m",
+        summary="There have been dead letters for an hour, the longest that one is to wait.",
+        command=_LETTERS,
+    )
+    yield Alert(
+        name="DeadLettersPoison",
+        when=f"max({scope.broker(DEPTH, scope.poison_queue)}) > 0",
+        lasts="1m",
+        summary="{{ $value }} events died again after every replay; no further one is tried.",
+        command=f"{_LETTERS} --poison",
+    )
+    # For five failures in half an hour, or in the time of six passes if that is longer.
     minutes = max(30, scope.replay_seconds // 10)
-    refused = scope.ours("dlq_replay_failure_total", f'job="{DEAD_LETTERS_JOB}"')
-    held = scope.ours("dlq_replay_passes_total", f'job="{DEAD_LETTERS_JOB}"', 'outcome=~"held_back|failed"')
-    return Alert(
+    refused = scope.handler("dlq_replay_failure_total")
+    held = scope.handler("dlq_replay_passes_total", 'outcome=~"held_back|failed"')
+    yield Alert(
         name="DeadLetterReplaysFail",
         when=f"{increase(refused, f'{minutes}m')} + {increase(held, f'{minutes}m')} >= 5",
         lasts="5m",
         summary=f"{{{{ $value | humanize }}}} replays or passes in {minutes} minutes came to nothing.",
         command=_LETTERS,
     )
-
-
-def _dead_letters(scope: Scope) -> list[Alert]:
-    depth = dead_letters(scope)
-    return [
-        Alert(
-            name="DLQGrowingRapidly",
-            # A queue's depth is a gauge, so its growth is the slope, not a counter's rate.
-            when=f"sum(deriv({scope.broker(DEPTH, scope.dead_letter_queues)}[5m])) > 1",
-            lasts="5m",
-            severity=CRITICAL,
-            summary="{{ $value | humanize }} dead letters come a second.",
-            command=_LETTERS,
-        ),
-        Alert(
-            name="DLQAboveThreshold",
-            when=f"{depth} > {scope.dead_letters}",
-            lasts="10m",
-            severity=CRITICAL,
-            summary="{{ $value }} dead letters wait.",
-            command=_LETTERS,
-        ),
-        Alert(
-            name="DeadLettersTooOld",
-            when=f"{depth} > 0",
-            lasts="60m",
-            summary="There have been dead letters for an hour, the longest that one is to wait.",
-            command=_LETTERS,
-        ),
-        Alert(
-            name="DeadLettersPoison",
-            when=f"max({scope.broker(DEPTH, scope.poison_queue)}) > 0",
-            lasts="1m",
-            summary="{{ $value }} events died again after every replay; no further one is tried.",
-            command=f"{_LETTERS} --poison",
-        ),
-        _replays_fail(scope),
-        Alert(
-            name="DeadLetterQueueNotEmpty",
-            when=f"{depth} > 0",
-            lasts="5m",
-            summary="{{ $value }} events could not be delivered.",
-            command=_LETTERS,
-        ),
-    ]
+    yield Alert(
+        name="DeadLetterQueueNotEmpty",
+        when=f"{depth} > 0",
+        lasts="5m",
+        summary="{{ $value }} events could not be delivered.",
+        command=_LETTERS,
+    )

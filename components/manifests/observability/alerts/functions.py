@@ -1,5 +1,6 @@
 """Alerts about functions: errors, latency, cold starts and drift. Those about one of them name it."""
 
+from collections.abc import Iterator
 from typing import Final
 
 from components.manifests.observability.alert import CRITICAL, GET, NAME, Alert
@@ -20,16 +21,93 @@ _SEVERAL: Final = 3
 """Functions whose calls fail at the same time by more than chance."""
 
 
-def alerts(scope: Scope) -> list[Alert]:
-    """Return the alerts."""
-    return [
-        _errors(scope),
-        *_unserved(scope),
-        *_backlogs(scope),
-        _slow(scope),
-        _cold_start(scope),
-        *_drift(scope),
-    ]
+def alerts(scope: Scope) -> Iterator[Alert]:
+    """Yield the alerts."""
+    # The service's numbers: a function's own count each delivery, and die with its process.
+    failed = _named(scope.service("knative_lambda_failed_calls"))
+    succeeded = "2 * " + total(scope.ours(CALLS, 'status="success"'), "function")  # of five minutes
+    many = f"({failed} >= {_FEW} or {_crashes(scope)})"
+    yield Alert(
+        name="FunctionErrorRateHigh",
+        when=f"{many} unless on (function) {succeeded} >= on (function) 99 * {many}",
+        lasts="5m",
+        summary=f"{{{{ $value }}}} calls of {NAME} failed in ten minutes.",
+        command=GET,
+    )
+    yield Alert(
+        name="FunctionDoesNotWork",
+        when=_named(scope.service("knative_lambda_broken_functions")),
+        lasts="2m",
+        summary=f"{NAME} does not work: its revision does not start, or nothing reaches it.",
+        command=GET,
+    )
+    failing = scope.service(FAILING, _OF_FUNCTIONS)
+    yield Alert(
+        name="FunctionEventsFail",
+        when=f"max by (function, name, event_type) ({failing})",
+        lasts="10m",
+        summary=f"Events of type {{{{ $labels.event_type }}}} for {NAME} fail again and again.",
+        command=scope.log("{{ $labels.event_type }}.*error"),
+    )
+    yield Alert(
+        name="FunctionsUnknown",
+        when=f"count({_named(scope.service('knative_lambda_unknown_functions'))})",
+        lasts="2m",
+        severity=CRITICAL,
+        summary="The state has lost {{ $value }} functions that run: their calls and deployments fail.",
+        command="kn-lambda doctor",
+    )
+    events = f"sum by (function) ({waiting(scope)})"
+    # A queue has the name of the function's objects alone, which may be cut. Its pods have the other one.
+    pods = scope.ours("up", 'name!=""', _OF_FUNCTIONS)
+    names = f"group by (function, name) (max_over_time({pods}[1h]))"
+    named = f"{events} * on (function) group_left (name) {names} or on (function) {events}"
+    for severity, most, lasts in BACKLOGS:
+        yield Alert(
+            name="FunctionBacklog",
+            when=f"({named}) > {most} unless on (function) vector(1)",
+            lasts=lasts,
+            severity=severity,
+            summary=f"{{{{ $value }}}} events wait for {NAME}, which takes them more slowly than they come.",
+            command=GET,
+        )
+    # For a median in the last bucket, whose bound a quantile never exceeds.
+    name, by = "knative_lambda_function_duration_seconds", ("function", "name")
+    within = rate(scope.ours(f"{name}_bucket", bound(_SLOW_SECONDS)), "10m", *by)
+    yield Alert(
+        name="ParserConsistentlySlow",
+        when=f"{share(within, rate(scope.ours(f'{name}_count'), '10m', *by))} < 0.5",
+        lasts="10m",
+        summary=f"Most calls of {NAME} take longer than {_SLOW_SECONDS} seconds.",
+        command=GET,
+    )
+    started = scope.ours("knative_lambda_function_cold_start_seconds")
+    yield Alert(
+        name="FunctionColdStartSlow",
+        when=f"{_named(f'max_over_time({started}[10m])')} > {_COLD_START_SECONDS}",
+        lasts="0m",
+        summary=f"{NAME} took {{{{ $value | humanizeDuration }}}} to start.",
+        command=GET,
+    )
+
+    def looks(outcome: str) -> str:
+        return increase(scope.service("knative_lambda_drift_checks_total", f'outcome="{outcome}"'), "30m")
+
+    yield Alert(
+        name="FunctionsDrifted",
+        # Repaired drift has been counted as drift before.
+        when=f"{looks('drifted')} - {looks('healed')} >= 1",
+        lasts="0m",
+        summary="Functions are not as they were deployed: somebody has changed their objects.",
+        command=scope.log("a function has drifted"),
+    )
+    yield Alert(
+        name="DriftChecksFailing",
+        when=f"{looks('failed')} >= 3",
+        lasts="10m",
+        summary="Functions cannot be looked at for drift, or not be healed.",
+        command=scope.log("drift cannot be looked for"),
+    )
 
 
 def several_fail(scope: Scope, window: str) -> str:
@@ -43,20 +121,6 @@ def _named(series: str) -> str:
     return f"max by (function, name) ({series})"
 
 
-def _errors(scope: Scope) -> Alert:
-    # The service's numbers: a function's own count each delivery, and die with its process.
-    failed = _named(scope.service("knative_lambda_failed_calls"))
-    succeeded = "2 * " + total(scope.ours(CALLS, 'status="success"'), "function")  # of five minutes
-    many = f"({failed} >= {_FEW} or {_crashes(scope)})"
-    return Alert(
-        name="FunctionErrorRateHigh",
-        when=f"{many} unless on (function) {succeeded} >= on (function) 99 * {many}",
-        lasts="5m",
-        summary=f"{{{{ $value }}}} calls of {NAME} failed in ten minutes.",
-        command=GET,
-    )
-
-
 def _crashes(scope: Scope) -> str:
     """Return the restarts in ten minutes of functions that end again and again: each stands for a call.
 
@@ -67,97 +131,3 @@ def _crashes(scope: Scope) -> str:
     pods = f"group by (pod, function, name) ({scope.ours('up', _OF_FUNCTIONS)})"
     ends = _named(f"{pods} * on (pod) group_left () (round({lately}) > 0 and {often} >= {_RESTARTS})")
     return f"({ends} unless on (function) {scope.service('knative_lambda_broken_functions')})"
-
-
-def _unserved(scope: Scope) -> list[Alert]:
-    failing = scope.service(FAILING, _OF_FUNCTIONS)
-    return [
-        Alert(
-            name="FunctionDoesNotWork",
-            when=_named(scope.service("knative_lambda_broken_functions")),
-            lasts="2m",
-            summary=f"{NAME} does not work: its revision does not start, or nothing reaches it.",
-            command=GET,
-        ),
-        Alert(
-            name="FunctionEventsFail",
-            when=f"max by (function, name, event_type) ({failing})",
-            lasts="10m",
-            summary=f"Events of type {{{{ $labels.event_type }}}} for {NAME} fail again and again.",
-            command=scope.log("{{ $labels.event_type }}.*error"),
-        ),
-        Alert(
-            name="FunctionsUnknown",
-            when=f"count({_named(scope.service('knative_lambda_unknown_functions'))})",
-            lasts="2m",
-            severity=CRITICAL,
-            summary="The state has lost {{ $value }} functions that run: their calls and deployments fail.",
-            command="kn-lambda doctor",
-        ),
-    ]
-
-
-def _backlogs(scope: Scope) -> list[Alert]:
-    events = f"sum by (function) ({waiting(scope)})"
-    # A queue has the name of the function's objects alone, which may be cut. Its pods have the other one.
-    pods = scope.ours("up", 'name!=""', _OF_FUNCTIONS)
-    names = f"group by (function, name) (max_over_time({pods}[1h]))"
-    named = f"{events} * on (function) group_left (name) {names} or on (function) {events}"
-    return [
-        Alert(
-            name="FunctionBacklog",
-            when=f"({named}) > {most} unless on (function) vector(1)",
-            lasts=lasts,
-            severity=severity,
-            summary=f"{{{{ $value }}}} events wait for {NAME}, which takes them more slowly than they come.",
-            command=GET,
-        )
-        for severity, most, lasts in BACKLOGS
-    ]
-
-
-def _slow(scope: Scope) -> Alert:
-    """Return the alert for a median in the last bucket, whose bound a quantile never exceeds."""
-    name, by = "knative_lambda_function_duration_seconds", ("function", "name")
-    within = rate(scope.ours(f"{name}_bucket", bound(_SLOW_SECONDS)), "10m", *by)
-    return Alert(
-        name="ParserConsistentlySlow",
-        when=f"{share(within, rate(scope.ours(f'{name}_count'), '10m', *by))} < 0.5",
-        lasts="10m",
-        summary=f"Most calls of {NAME} take longer than {_SLOW_SECONDS} seconds.",
-        command=GET,
-    )
-
-
-def _cold_start(scope: Scope) -> Alert:
-    started = scope.ours("knative_lambda_function_cold_start_seconds")
-    return Alert(
-        name="FunctionColdStartSlow",
-        when=f"{_named(f'max_over_time({started}[10m])')} > {_COLD_START_SECONDS}",
-        lasts="0m",
-        summary=f"{NAME} took {{{{ $value | humanizeDuration }}}} to start.",
-        command=GET,
-    )
-
-
-def _drift(scope: Scope) -> list[Alert]:
-    def looks(outcome: str) -> str:
-        return increase(scope.service("knative_lambda_drift_checks_total", f'outcome="{outcome}"'), "30m")
-
-    return [
-        Alert(
-            name="FunctionsDrifted",
-            # Repaired drift has been counted as drift before.
-            when=f"{looks('drifted')} - {looks('healed')} >= 1",
-            lasts="0m",
-            summary="Functions are not as they were deployed: somebody has changed their objects.",
-            command=scope.log("a function has drifted"),
-        ),
-        Alert(
-            name="DriftChecksFailing",
-            when=f"{looks('failed')} >= 3",
-            lasts="10m",
-            summary="Functions cannot be looked at for drift, or not be healed.",
-            command=scope.log("drift cannot be looked for"),
-        ),
-    ]

@@ -1,5 +1,6 @@
 """Alerts about the automation service: availability, errors, latency and queues."""
 
+from collections.abc import Iterator
 from typing import Final
 
 from components.manifests.observability.alert import CRITICAL, Alert
@@ -7,6 +8,7 @@ from components.manifests.observability.alerts import delivery
 from components.manifests.observability.promql import (
     ACCEPTED,
     CONTAINERS,
+    EVENTS,
     FAILED,
     OWN_TIME,
     REFUSED,
@@ -29,22 +31,9 @@ _TRIES: Final = 30
 """More than the deliveries of one event in five minutes."""
 
 
-def alerts(scope: Scope) -> list[Alert]:
-    """Return the alerts, most severe first."""
-    return [
-        _down(scope),
-        *_dependencies(scope),
-        *_failures(scope),
-        _slow(scope),
-        *_saturation(scope),
-        *_untold(scope),
-        *_storage(scope),
-        _unwatched(scope),
-    ]
-
-
-def _down(scope: Scope) -> Alert:
-    return Alert(
+def alerts(scope: Scope) -> Iterator[Alert]:
+    """Yield the alerts, most severe first."""
+    yield Alert(
         name="BuilderServiceDown",
         # Replicas come and go. The alert fires if none responds, or none exists.
         when=f"absent({scope.service('up')} == 1)",
@@ -53,107 +42,67 @@ def _down(scope: Scope) -> Alert:
         summary="No pod of the automation service answers Prometheus: events are not carried out.",
         command=scope.pods("service"),
     )
-
-
-def _storage(scope: Scope) -> list[Alert]:
-    runs = total(scope.service("knative_lambda_durable_runs_total"))
-    return [
-        Alert(
-            name="DurableRunsOverdue",
-            when=f"max({scope.service('knative_lambda_durable_overdue_runs')}) > 0",
-            lasts="5m",
-            summary="{{ $value }} runs of durable functions were to go on, and have not.",
-            command=scope.log("a durable run is looked after again later"),
-        ),
-        Alert(
-            name="DurableStorageUnsafe",
-            when=f"max({scope.service('knative_lambda_durable_storage_unsafe')}) > 0 and {runs} > 0",
-            lasts="0m",
-            summary="Durable functions run on a storage that may lose their steps.",
-            command=scope.log("no new durable functions"),
-        ),
-        Alert(
-            name="StateStorageUnsafe",
-            when=f"max({scope.service('knative_lambda_state_storage_unsafe')}) > 0",
-            lasts="0m",
-            summary="Only locks keep replicas from overwriting each other's records of functions.",
-            command=scope.log("stacks need locks"),
-        ),
-    ]
-
-
-def _dependencies(scope: Scope) -> list[Alert]:
-    return [
-        Alert(
-            name="DependencyServiceDown",
-            when=f"min by (dependency) ({scope.service('knative_lambda_dependency_up')}) == 0",
-            lasts="1m",
-            severity=CRITICAL,
-            summary="The automation service cannot reach {{ $labels.dependency }}.",
-            command=scope.log(),
-        )
-    ]
-
-
-def _failures(scope: Scope) -> list[Alert]:
-    requests, errors, events = "http_requests_total", "errors_total", "knative_lambda_events_total"
-    posted = scope.service(requests, _POST)
+    yield Alert(
+        name="DependencyServiceDown",
+        when=f"min by (dependency) ({scope.service('knative_lambda_dependency_up')}) == 0",
+        lasts="1m",
+        severity=CRITICAL,
+        summary="The automation service cannot reach {{ $labels.dependency }}.",
+        command=scope.log(),
+    )
+    requests, errors = "http_requests_total", "errors_total"
     asked = scope.service(requests, 'path!~"/(health|ready|metrics).*"')
     # Not by status: a direct call has that of its function.
     ours = scope.service(errors, 'error_type="system_error"')
-    failed, answered = scope.service(events, FAILED), scope.service(events, ACCEPTED)
+    yield Alert(
+        name="HttpErrorRateHigh",
+        when=often(ours, asked, "5m", above=0.05, few=_TRIES),
+        lasts="5m",
+        summary="{{ $value | humanizePercentage }} of requests are answered with a server error.",
+        command=scope.log(),
+    )
+    failed, answered = scope.service(EVENTS, FAILED), scope.service(EVENTS, ACCEPTED)
     failing = often(failed, answered, "5m", "event_type", above=0.1, few=_FEW)
+    yield Alert(
+        name="HighEventFailureRate",
+        when=f"{failing} and on () {scope.several_fail()}",
+        lasts="5m",
+        severity=CRITICAL,
+        summary="{{ $value | humanizePercentage }} of events of type {{ $labels.event_type }} fail.",
+        command=scope.log(),
+    )
+    yield Alert(
+        name="PoisonMessageDetected",
+        when=f"{rate(scope.service(EVENTS, REFUSED), '5m', 'event_type')} > 0.1",
+        lasts="1m",
+        summary="Events of type {{ $labels.event_type }} are refused, {{ $value | humanize }} a second.",
+        command="kn-lambda dead ls",
+    )
     withheld = scope.service("knative_lambda_withheld_events_total", 'third_party="none"')
+    yield Alert(
+        name="EventsWithheld",
+        when=f"{increase_since_birth(withheld, '15m', 'event_type')} > 0",
+        lasts="0m",
+        summary="{{ $value }} events {{ $labels.event_type }} were lost: they have no thirdpartyid.",
+        command=scope.log("an event starts nothing"),
+    )
+    yield Alert(
+        name="EventProcessingTimeout",
+        when=f"{rate(scope.service('knative_lambda_event_timeouts_total'), '5m')} > 0.1",
+        lasts="2m",
+        summary="{{ $value | humanize }} events a second are not done in their request's time.",
+        command=scope.log("late work"),
+    )
+    posted = scope.service(requests, _POST)
     limited = scope.service(errors, 'error_type="rate_limit_exceeded"')
-    return [
-        Alert(
-            name="HttpErrorRateHigh",
-            when=often(ours, asked, "5m", above=0.05, few=_TRIES),
-            lasts="5m",
-            summary="{{ $value | humanizePercentage }} of requests are answered with a server error.",
-            command=scope.log(),
-        ),
-        Alert(
-            name="HighEventFailureRate",
-            when=f"{failing} and on () {scope.several_fail()}",
-            lasts="5m",
-            severity=CRITICAL,
-            summary="{{ $value | humanizePercentage }} of events of type {{ $labels.event_type }} fail.",
-            command=scope.log(),
-        ),
-        Alert(
-            name="PoisonMessageDetected",
-            when=f"{rate(scope.service(events, REFUSED), '5m', 'event_type')} > 0.1",
-            lasts="1m",
-            summary="Events of type {{ $labels.event_type }} are refused, {{ $value | humanize }} a second.",
-            command="kn-lambda dead ls",
-        ),
-        Alert(
-            name="EventsWithheld",
-            when=f"{increase_since_birth(withheld, '15m', 'event_type')} > 0",
-            lasts="0m",
-            summary="{{ $value }} events {{ $labels.event_type }} were lost: they have no thirdpartyid.",
-            command=scope.log("an event starts nothing"),
-        ),
-        Alert(
-            name="EventProcessingTimeout",
-            when=f"{rate(scope.service('knative_lambda_event_timeouts_total'), '5m')} > 0.1",
-            lasts="2m",
-            summary="{{ $value | humanize }} events a second are not done in their request's time.",
-            command=scope.log("late work"),
-        ),
-        Alert(
-            name="EventsRateLimited",
-            when=f"{share(rate(limited, '5m'), rate(posted, '5m'))} > 0.2",
-            lasts="5m",
-            summary="{{ $value | humanizePercentage }} of events are sent back for want of room.",
-            command=scope.log("rate_limit_exceeded"),
-        ),
-    ]
-
-
-def _slow(scope: Scope) -> Alert:
-    return Alert(
+    yield Alert(
+        name="EventsRateLimited",
+        when=f"{share(rate(limited, '5m'), rate(posted, '5m'))} > 0.2",
+        lasts="5m",
+        summary="{{ $value | humanizePercentage }} of events are sent back for want of room.",
+        command=scope.log("rate_limit_exceeded"),
+    )
+    yield Alert(
         name="EventProcessingSlow",
         when=slow(scope, OWN_TIME, "5m", seconds=10, few=_FEW),
         lasts="5m",
@@ -161,69 +110,77 @@ def _slow(scope: Scope) -> Alert:
         summary="The slowest 5 % of events take {{ $value | humanizeDuration }} or more.",
         command="kn-lambda doctor",
     )
-
-
-def _saturation(scope: Scope) -> list[Alert]:
     waiting = f"{scope.service('async_job_queue_depth')} + {scope.service('async_jobs_active')}"
+    yield Alert(
+        name="EventQueueNearlyFull",
+        when=f"max(({waiting}) / {scope.service('knative_lambda_queue_limit')}) > 0.8",
+        lasts="5m",
+        summary="A pod's queue is {{ $value | humanizePercentage }} full; what is too much is sent back.",
+        command=scope.pods("service"),
+    )
     pods = f'pod=~"{SERVICE_PODS}"'
     used = f"max by (pod) ({scope.ours('container_memory_working_set_bytes', pods, CONTAINERS)})"
     limits = scope.ours("kube_pod_container_resource_limits", pods, 'resource="memory"')
-    return [
-        Alert(
-            name="EventQueueNearlyFull",
-            when=f"max(({waiting}) / {scope.service('knative_lambda_queue_limit')}) > 0.8",
-            lasts="5m",
-            summary="A pod's queue is {{ $value | humanizePercentage }} full; what is too much is sent back.",
-            command=scope.pods("service"),
-        ),
-        Alert(
-            name="ConsumerHighMemoryUsage",
-            when=f"{used} / max by (pod) ({limits}) > 0.8",
-            lasts="5m",
-            summary="{{ $labels.pod }} uses {{ $value | humanizePercentage }} of its memory limit.",
-            command=scope.kubectl("describe pod {{ $labels.pod }}"),
-        ),
-    ]
-
-
-def _untold(scope: Scope) -> list[Alert]:
-    """Return alerts about unsent events and expired approvals."""
+    yield Alert(
+        name="ConsumerHighMemoryUsage",
+        when=f"{used} / max by (pod) ({limits}) > 0.8",
+        lasts="5m",
+        summary="{{ $labels.pod }} uses {{ $value | humanizePercentage }} of its memory limit.",
+        command=scope.kubectl("describe pod {{ $labels.pod }}"),
+    )
+    yield Alert(
+        name="OutboxStuck",
+        when=f"max({scope.service('knative_lambda_outbox_age_seconds')}) > 300",
+        lasts="5m",
+        summary="An event has waited for {{ $value | humanizeDuration }}: its sink takes none.",
+        command=scope.log("an event could not be sent"),
+    )
     given_up = scope.service("knative_lambda_outbox_events_total", 'outcome="refused"')
+    yield Alert(
+        name="OutboxEventsRefused",
+        when=f"{increase(given_up, '15m', 'kind')} > 0",
+        lasts="0m",
+        summary="{{ $value | humanize }} events of {{ $labels.kind }} were given up: their sink refused.",
+        command=scope.log("an event was refused and is given up"),
+    )
     expired = scope.service("knative_lambda_gated_plans_total", 'outcome="expired"')
-    return [
-        Alert(
-            name="OutboxStuck",
-            when=f"max({scope.service('knative_lambda_outbox_age_seconds')}) > 300",
-            lasts="5m",
-            summary="An event has waited for {{ $value | humanizeDuration }}: its sink takes none.",
-            command=scope.log("an event could not be sent"),
-        ),
-        Alert(
-            name="OutboxEventsRefused",
-            when=f"{increase(given_up, '15m', 'kind')} > 0",
-            lasts="0m",
-            summary="{{ $value | humanize }} events of {{ $labels.kind }} were given up: their sink refused.",
-            command=scope.log("an event was refused and is given up"),
-        ),
-        Alert(
-            name="GatedPlansExpire",
-            when=f"{increase(expired, '1d')} > 0",
-            lasts="0m",
-            summary="{{ $value | humanize }} plans expired in a day: nobody approved or rejected them.",
-            command="kn-lambda ls",
-        ),
-    ]
-
-
-def _unwatched(scope: Scope) -> Alert:
-    """Return the alert for metrics of others without which alerts would be silent for ever."""
+    yield Alert(
+        name="GatedPlansExpire",
+        when=f"{increase(expired, '1d')} > 0",
+        lasts="0m",
+        summary="{{ $value | humanize }} plans expired in a day: nobody approved or rejected them.",
+        command="kn-lambda ls",
+    )
+    yield Alert(
+        name="DurableRunsOverdue",
+        when=f"max({scope.service('knative_lambda_durable_overdue_runs')}) > 0",
+        lasts="5m",
+        summary="{{ $value }} runs of durable functions were to go on, and have not.",
+        command=scope.log("a durable run is looked after again later"),
+    )
+    runs = total(scope.service("knative_lambda_durable_runs_total"))
+    yield Alert(
+        name="DurableStorageUnsafe",
+        when=f"max({scope.service('knative_lambda_durable_storage_unsafe')}) > 0 and {runs} > 0",
+        lasts="0m",
+        summary="Durable functions run on a storage that may lose their steps.",
+        command=scope.log("no new durable functions"),
+    )
+    yield Alert(
+        name="StateStorageUnsafe",
+        when=f"max({scope.service('knative_lambda_state_storage_unsafe')}) > 0",
+        lasts="0m",
+        summary="Only locks keep replicas from overwriting each other's records of functions.",
+        command=scope.log("stacks need locks"),
+    )
+    # For metrics of others without which alerts would be silent for ever.
     cluster = {
         "kube-state-metrics": scope.ours("kube_pod_status_phase"),
         "the kubelet": scope.ours("container_memory_working_set_bytes", CONTAINERS),
     }
     queues = {"RabbitMQ's queues": scope.broker(delivery.DEPTH, scope.dead_letter_queues)}
     of_rabbitmq = f"{missing('source', queues)} and on () {delivery.nodes(scope)}"
-    return Alert(
+    yield Alert(
         name="MetricsMissing",
         when=f"{missing('source', cluster)} or ({of_rabbitmq})",
         lasts="5m",

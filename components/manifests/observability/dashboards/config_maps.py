@@ -4,7 +4,7 @@ import json
 from collections.abc import Callable
 from typing import Any, Final
 
-from components.manifests.metadata import Manifest, object_meta, platform_labels
+from components.manifests.metadata import Manifest, manifest_of, object_meta, platform_labels
 from components.manifests.observability.dashboards import (
     builds,
     cost_and_quota,
@@ -31,21 +31,11 @@ PLANS: Final[tuple[Callable[[Scope], Dashboard], ...]] = (
 
 def config_maps(scope: Scope, namespace: Any, labels: dict[str, str]) -> dict[str, Manifest]:
     """Return a ConfigMap for each dashboard, by its key. `labels` match the selector of Grafana's sidecar."""
-    planned = [plan(scope) for plan in PLANS]
-    return {each.key: _config_map(scope, each, namespace, labels) for each in planned}
-
-
-def _config_map(scope: Scope, planned: Dashboard, namespace: Any, labels: dict[str, str]) -> Manifest:
-    content = json.dumps(dashboard(scope.environment, planned), indent=1, sort_keys=True)
-    return {
-        "apiVersion": "v1",
-        "kind": "ConfigMap",
-        "metadata": object_meta(
-            f"knative-lambda-dashboard-{planned.key}",
-            namespace,
-            {**labels, **platform_labels("observability")},
-            FOLDER,
-        ),
+    found, labels = {}, {**labels, **platform_labels("observability")}
+    for planned in (plan(scope) for plan in PLANS):
+        content = json.dumps(dashboard(scope.environment, planned), indent=1, sort_keys=True)
         # Grafana ignores the file's name, but files with equal names overwrite each other.
-        "data": {f"{uid(scope.environment, planned)}.json": content},
-    }
+        files = {f"{uid(scope.environment, planned)}.json": content}
+        metadata = object_meta(f"knative-lambda-dashboard-{planned.key}", namespace, labels, FOLDER)
+        found[planned.key] = manifest_of("v1", "ConfigMap", metadata, data=files)
+    return found

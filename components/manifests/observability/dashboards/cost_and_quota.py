@@ -3,8 +3,10 @@
 The cost is that of the resources that its pods request, times adjustable prices.
 """
 
+from collections.abc import Iterator
+
 from components.manifests.observability.alerts.functions import CALLS
-from components.manifests.observability.dashboards.panels import Dashboard, Panel, Query, Row
+from components.manifests.observability.dashboards.panels import Dashboard, Panel, Row, graph, stat
 from components.manifests.observability.dashboards.pod_panels import NOW
 from components.manifests.observability.promql import (
     BUILD_PODS,
@@ -13,6 +15,7 @@ from components.manifests.observability.promql import (
     FUNCTION_PODS,
     SERVICE_PODS,
     Scope,
+    rate,
 )
 from components.prices import CORE_HOUR, GIB_HOUR, HOURS_IN_A_MONTH
 
@@ -33,16 +36,12 @@ _GIB = 2**30
 
 def plan(scope: Scope) -> Dashboard:
     """Return the dashboard."""
-    return Dashboard(
-        key="cost",
-        title="Cost",
-        inputs=PRICES,
-        rows=(
-            Row("Cost", _costs(scope)),
-            Row("What is held and what is used", _use(scope)),
-            Row("Quota", _quota(scope)),
-        ),
+    rows = (
+        Row("Cost", _costs(scope)),
+        Row("What is held and what is used", _use(scope)),
+        Row("Quota", _quota(scope)),
     )
+    return Dashboard(key="cost", title="Cost", inputs=PRICES, rows=rows)
 
 
 def requested(scope: Scope, pods: str, resource: str) -> str:
@@ -58,72 +57,27 @@ def hourly(scope: Scope, pods: str) -> str:
     return f"({cores} * $core_hour + {memory} / {_GIB} * $gib_hour)"
 
 
-def _costs(scope: Scope) -> tuple[Panel, ...]:
+def _costs(scope: Scope) -> Iterator[Panel]:
+    month = f"{HOURS_IN_A_MONTH} * {hourly(scope, _ALL)}"
+    about = "What running pods are guaranteed; not storage, traffic, RabbitMQ or control planes."
+    yield stat("A month at this rate", month, about, unit="currencyUSD", width=4)
     per_call = f"1000 * avg_over_time({hourly(scope, FUNCTION_PODS)}[1h:5m])"
     calls = f"sum(sum_over_time({scope.ours(CALLS)}[1h:5m]))"
-    return (
-        Panel(
-            title="A month at this rate",
-            description="What running pods are guaranteed; not storage, traffic, RabbitMQ or control planes.",
-            queries=(Query(f"{HOURS_IN_A_MONTH} * {hourly(scope, _ALL)}"),),
-            unit="currencyUSD",
-            kind="stat",
-            width=4,
-        ),
-        Panel(
-            title="1000 calls of functions",
-            queries=(Query(f"{per_call} / ({calls} > 0)"),),
-            unit="currencyUSD",
-            kind="stat",
-            width=4,
-        ),
-        Panel(
-            title="Cost an hour, by part",
-            queries=tuple(Query(f"{hourly(scope, pods)} or vector(0)", part) for part, pods in PARTS.items()),
-            unit="currencyUSD",
-            stacked=True,
-            width=16,
-        ),
-    )
+    yield stat("1000 calls of functions", f"{per_call} / ({calls} > 0)", unit="currencyUSD", width=4)
+    parts = {part: f"{hourly(scope, pods)} or vector(0)" for part, pods in PARTS.items()}
+    yield graph("Cost an hour, by part", parts, unit="currencyUSD", stacked=True, width=16)
 
 
-def _use(scope: Scope) -> tuple[Panel, ...]:
-    cores = scope.ours("container_cpu_usage_seconds_total", CONTAINERS)
-    memory = scope.ours("container_memory_working_set_bytes", CONTAINERS)
-    built = scope.ours("container_cpu_usage_seconds_total", 'container="kaniko"')
-    return (
-        Panel(
-            title="Cores",
-            queries=(
-                Query(requested(scope, _ALL, "cpu"), "held"),
-                Query(f"sum(rate({cores}[{NOW}]))", "used"),
-            ),
-        ),
-        Panel(
-            title="Memory",
-            queries=(
-                Query(requested(scope, _ALL, "memory"), "held"),
-                Query(f"sum({memory})", "used"),
-            ),
-            unit="bytes",
-        ),
-        Panel(
-            title="CPU of builds",
-            description="Seconds of CPU, each second.",
-            queries=(Query(f"sum(rate({built}[{NOW}])) or vector(0)", "executors"),),
-        ),
-    )
+def _use(scope: Scope) -> Iterator[Panel]:
+    cores = rate(scope.ours("container_cpu_usage_seconds_total", CONTAINERS), NOW)
+    yield graph("Cores", {"held": requested(scope, _ALL, "cpu"), "used": cores})
+    memory = f"sum({scope.ours('container_memory_working_set_bytes', CONTAINERS)})"
+    yield graph("Memory", {"held": requested(scope, _ALL, "memory"), "used": memory}, unit="bytes")
+    built = rate(scope.ours("container_cpu_usage_seconds_total", 'container="kaniko"'), NOW)
+    yield graph("CPU of builds", {"executors": f"{built} or vector(0)"}, "Seconds of CPU, each second.")
 
 
-def _quota(scope: Scope) -> tuple[Panel, ...]:
+def _quota(scope: Scope) -> Iterator[Panel]:
     used, hard = (scope.ours("kube_resourcequota", f'type="{kind}"') for kind in ("used", "hard"))
-    return (
-        Panel(
-            title="Used of the quota",
-            queries=(Query(f"max by (resource) ({used}) / max by (resource) ({hard} > 0)", "{{resource}}"),),
-            unit="percentunit",
-            kind="bargauge",
-            steps=(0.8, 0.95),
-            width=24,
-        ),
-    )
+    shares = {"{{resource}}": f"max by (resource) ({used}) / max by (resource) ({hard} > 0)"}
+    yield graph("Used of the quota", shares, unit="percentunit", kind="bargauge", steps=(0.8, 0.95), width=24)

@@ -1,6 +1,8 @@
 """Service level objectives: remaining error budget and burn rate."""
 
-from components.manifests.observability.dashboards.panels import Dashboard, Panel, Query, Row
+from collections.abc import Iterator
+
+from components.manifests.observability.dashboards.panels import Dashboard, Panel, Row, graph, stat
 from components.manifests.observability.objectives import (
     BUDGET,
     PERIOD,
@@ -15,48 +17,22 @@ from components.manifests.observability.promql import Scope
 
 def plan(scope: Scope) -> Dashboard:
     """Return the dashboard."""
-    return Dashboard(
-        key="slo",
-        title="Objectives",
-        rows=tuple(
-            Row(f"{promise.title}: {promise.percent:g} %", _panels(scope, promise))
-            for promise in objectives(scope)
-        ),
-    )
+    rows = tuple(Row(f"{each.title}: {each.percent:g} %", _panels(scope, each)) for each in objectives(scope))
+    return Dashboard(key="slo", title="Objectives", rows=rows)
 
 
-def _panels(scope: Scope, promise: Objective) -> tuple[Panel, ...]:
+def _panels(scope: Scope, promise: Objective) -> Iterator[Panel]:
+    title, left = f"Budget left of {PERIOD}", budget_left(promise, scope.namespace)
+    about = "Below 0 the promise is broken. An hour counts the same whatever happened in it."
+    yield stat(title, left, about, unit="percentunit", steps=(0, 0.25), good_above=True, width=4)
     slo = f'slo="{promise.name}"'
     allowed = scope.ours(BUDGET, slo)
-    longs = [burn.long for urgency in URGENCIES for burn in urgency.burns]
-    return (
-        Panel(
-            title=f"Budget left of {PERIOD}",
-            description="Below 0 the promise is broken. An hour counts the same whatever happened in it.",
-            queries=(Query(budget_left(promise, scope.namespace)),),
-            unit="percentunit",
-            kind="stat",
-            steps=(0, 0.25),
-            good_above=True,
-            width=4,
-        ),
-        Panel(
-            title="Share that fails",
-            queries=(
-                Query(scope.ours(ratio("1h"), slo), "over an hour"),
-                Query(allowed, "allowed"),
-            ),
-            unit="percentunit",
-            width=10,
-        ),
-        Panel(
-            title="Burn rate",
-            description="1 uses the budget up in exactly its period; alerts begin at 14.4, 6, 3 and 1.",
-            queries=tuple(
-                Query(f"{scope.ours(ratio(window), slo)} / on (namespace, slo) {allowed}", f"over {window}")
-                for window in longs
-            ),
-            width=10,
-            steps=(1, 14.4),
-        ),
-    )
+    shares = {"over an hour": scope.ours(ratio("1h"), slo), "allowed": allowed}
+    yield graph("Share that fails", shares, unit="percentunit", width=10)
+    speeds = {
+        f"over {burn.long}": f"{scope.ours(ratio(burn.long), slo)} / on (namespace, slo) {allowed}"
+        for urgency in URGENCIES
+        for burn in urgency.burns
+    }
+    about = "1 uses the budget up in exactly its period; alerts begin at 14.4, 6, 3 and 1."
+    yield graph("Burn rate", speeds, about, steps=(1, 14.4), width=10)

@@ -1,12 +1,23 @@
 """Events, errors, latency and resources of the platform."""
 
+from collections.abc import Iterator
+
 from components.manifests.observability.alerts.delivery import dead_letters, waiting
-from components.manifests.observability.dashboards import pod_panels
-from components.manifests.observability.dashboards.panels import Dashboard, Panel, Query, Row
-from components.manifests.observability.dashboards.pod_panels import NOW
+from components.manifests.observability.dashboards.functions import counted
+from components.manifests.observability.dashboards.panels import (
+    Dashboard,
+    Panel,
+    Row,
+    graph,
+    rates,
+    stat,
+)
+from components.manifests.observability.dashboards.pod_panels import NOW, cores, logs, memory, quantiles
 from components.manifests.observability.promql import (
     ACCEPTED,
-    BUILD_PODS,
+    BUILD_JOBS,
+    EVENT_SECONDS,
+    EVENTS,
     FAILED,
     OWN_TIME,
     SERVICE_PODS,
@@ -17,165 +28,74 @@ from components.manifests.observability.promql import (
     share,
 )
 
-_EVENTS = "knative_lambda_events_total"
-_SECONDS = "knative_lambda_event_processing_time_seconds_bucket"
 _ABOUT = "name, queue, event_type, dependency, component, source, pod"
 """Labels by which alerts name what they are about."""
 
 
 def plan(scope: Scope) -> Dashboard:
     """Return the dashboard."""
-    return Dashboard(
-        key="overview",
-        title="Overview",
-        rows=(
-            Row("Now", _now(scope)),
-            Row("Events", (*_events(scope), *_errors(scope))),
-            Row("Automation service", _service(scope)),
-            Row("Logs", pod_panels.logs(scope, SERVICE_PODS, "the automation service")),
-        ),
+    rows = (
+        Row("Now", _now(scope)),
+        Row("Events", _events(scope)),
+        Row("Automation service", _service(scope)),
+        Row("Logs", logs(scope, SERVICE_PODS, "the automation service")),
     )
+    return Dashboard(key="overview", title="Overview", rows=rows)
 
 
-def _now(scope: Scope) -> tuple[Panel, ...]:
+def _now(scope: Scope) -> Iterator[Panel]:
     firing = f'ALERTS{{alertstate="firing",platform="knative-lambda",environment="{scope.environment}"}}'
-    failing = share(rate(scope.service(_EVENTS, FAILED), "5m"), rate(scope.service(_EVENTS, ACCEPTED), "5m"))
-    building = f'job_name=~"{BUILD_PODS}"'
-    functions = scope.ours(
-        "kube_resourcequota", 'resource="count/services.serving.knative.dev"', 'type="used"'
+    alerts = {"": f"group by (alertname, severity, {_ABOUT}) ({firing})"}
+    about = "What fires now. Alerting, Alert rules has each one's text, with the next command."
+    yield graph("Alerts", alerts, about, kind="table", width=24)
+    yield stat("Pods that answer", f"count({scope.service('up')} == 1)", steps=(1,), good_above=True, width=3)
+    yield stat("Events", rate(scope.service(EVENTS), "5m"), unit="reqps", width=3)
+    failing = share(rate(scope.service(EVENTS, FAILED), "5m"), rate(scope.service(EVENTS, ACCEPTED), "5m"))
+    yield stat(
+        "Events that fail", f"{failing} or vector(0)", unit="percentunit", steps=(0.001, 0.01), width=3
     )
-    return (
-        Panel(
-            title="Alerts",
-            description="What fires now. Alerting, Alert rules has each one's text, with the next command.",
-            queries=(Query(f"group by (alertname, severity, {_ABOUT}) ({firing})"),),
-            kind="table",
-            width=24,
-        ),
-        _stat("Pods that answer", f"count({scope.service('up')} == 1)", steps=(1,), good_above=True),
-        _stat("Events", rate(scope.service(_EVENTS), "5m"), unit="reqps"),
-        _stat("Events that fail", f"{failing} or vector(0)", unit="percentunit", steps=(0.001, 0.01)),
-        _stat(
-            "95 % of events within",
-            quantile(0.95, scope.service(_SECONDS, OWN_TIME), "5m"),
-            unit="s",
-            steps=(3, 10),
-        ),
-        _stat("Events that wait", f"sum({waiting(scope)})", steps=(100, 1000)),
-        _stat("Builds running", f"sum({scope.ours('kube_job_status_active', building)}) or vector(0)"),
-        _stat("Functions", f"max({functions})"),
-        _stat("Dead letters", dead_letters(scope), steps=(1, scope.dead_letters)),
-    )
+    within = quantile(0.95, scope.service(EVENT_SECONDS, OWN_TIME), "5m")
+    yield stat("95 % of events within", within, unit="s", steps=(3, 10), width=3)
+    yield stat("Events that wait", f"sum({waiting(scope)})", steps=(100, 1000), width=3)
+    building = scope.ours("kube_job_status_active", BUILD_JOBS)
+    yield stat("Builds running", f"sum({building}) or vector(0)", width=3)
+    yield stat("Functions", counted(scope, "used"), width=3)
+    yield stat("Dead letters", dead_letters(scope), steps=(1, scope.dead_letters), width=3)
 
 
-def _stat(
-    title: str, expr: str, *, unit: str = "short", steps: tuple[float, ...] = (), good_above: bool = False
-) -> Panel:
-    return Panel(
-        title=title,
-        queries=(Query(expr),),
-        unit=unit,
-        kind="stat",
-        width=3,
-        steps=steps,
-        good_above=good_above,
-    )
-
-
-def _events(scope: Scope) -> tuple[Panel, ...]:
-    buckets = scope.service(_SECONDS)
-    return (
-        Panel(
-            title="Events by type",
-            queries=(Query(f"{rate(scope.service(_EVENTS), NOW, 'event_type')} > 0", "{{event_type}}"),),
-            unit="reqps",
-            stacked=True,
-        ),
-        Panel(
-            title="Events by outcome",
-            description="Refused: the sender's fault. Limited: beyond its rate. Failed: our fault.",
-            queries=(Query(rate(scope.service(_EVENTS), NOW, "outcome"), "{{outcome}}"),),
-            unit="reqps",
-            stacked=True,
-        ),
-        Panel(
-            title="Time until the answer",
-            queries=tuple(
-                Query(quantile(level, buckets, NOW), f"{100 * level:g} %") for level in (0.5, 0.95, 0.99)
-            ),
-            unit="s",
-            steps=(3, 10),
-        ),
-    )
-
-
-def _errors(scope: Scope) -> tuple[Panel, ...]:
+def _events(scope: Scope) -> Iterator[Panel]:
+    events = scope.service(EVENTS)
+    yield rates("Events by type", {"{{event_type}}": f"{rate(events, NOW, 'event_type')} > 0"})
+    about = "Refused: the sender's fault. Limited: beyond its rate. Failed: our fault."
+    yield rates("Events by outcome", {"{{outcome}}": rate(events, NOW, "outcome")}, about)
+    times = quantiles(scope.service(EVENT_SECONDS), NOW, 0.5, 0.95, 0.99)
+    yield graph("Time until the answer", times, unit="s", steps=(3, 10))
     posted = scope.service("http_requests_total", 'method="POST"')
-    return (
-        Panel(
-            title="Requests by status",
-            queries=(Query(rate(posted, NOW, "status"), "{{status}}"),),
-            unit="reqps",
-            stacked=True,
+    yield rates("Requests by status", {"{{status}}": rate(posted, NOW, "status")})
+    yield rates("Errors by type", {"{{error_type}}": rate(scope.service("errors_total"), NOW, "error_type")})
+    others = {
+        "skipped as duplicates": rate(scope.service("duplicate_events_skipped_total"), NOW),
+        "timed out": rate(scope.service("knative_lambda_event_timeouts_total"), NOW),
+        "beyond the rate: {{limit_type}}": rate(
+            scope.service("rate_limit_rejected_total"), NOW, "limit_type"
         ),
-        Panel(
-            title="Errors by type",
-            queries=(Query(rate(scope.service("errors_total"), NOW, "error_type"), "{{error_type}}"),),
-            unit="reqps",
-            stacked=True,
-        ),
-        Panel(
-            title="Repeated, timed out, beyond a rate",
-            description="Had been carried out before; not done in time; more than may be asked for.",
-            queries=(
-                Query(rate(scope.service("duplicate_events_skipped_total"), NOW), "skipped as duplicates"),
-                Query(rate(scope.service("knative_lambda_event_timeouts_total"), NOW), "timed out"),
-                Query(
-                    rate(scope.service("rate_limit_rejected_total"), NOW, "limit_type"),
-                    "beyond the rate: {{limit_type}}",
-                ),
-            ),
-            unit="reqps",
-        ),
-    )
+    }
+    about = "Had been carried out before; not done in time; more than may be asked for."
+    yield graph("Repeated, timed out, beyond a rate", others, about, unit="reqps")
 
 
-def _service(scope: Scope) -> tuple[Panel, ...]:
-    restarts = scope.ours("kube_pod_container_status_restarts_total")
-    return (
-        Panel(
-            title="Queue",
-            queries=(
-                Query(f"sum({scope.service('async_job_queue_depth')})", "waiting"),
-                Query(f"sum({scope.service('async_jobs_active')})", "worked on"),
-                Query(f"sum({scope.service('knative_lambda_queue_limit')})", "limit"),
-            ),
-        ),
-        pod_panels.cores(scope, SERVICE_PODS, "pod"),
-        pod_panels.memory(scope, SERVICE_PODS, "pod"),
-        Panel(
-            title="Dependencies",
-            description="1: answered when readiness was last asked for.",
-            queries=(
-                Query(
-                    f"min by (dependency) ({scope.service('knative_lambda_dependency_up')})", "{{dependency}}"
-                ),
-            ),
-        ),
-        Panel(
-            title="Versions",
-            queries=(
-                Query(f"count by (version) ({scope.service('knative_lambda_build_info')})", "{{version}}"),
-            ),
-            stacked=True,
-        ),
-        Panel(
-            title="Restarts in an hour",
-            queries=(
-                Query(
-                    f"{increase(restarts, '1h', 'pod')} > 0",
-                    "{{pod}}",
-                ),
-            ),
-        ),
-    )
+def _service(scope: Scope) -> Iterator[Panel]:
+    queue = {
+        "waiting": f"sum({scope.service('async_job_queue_depth')})",
+        "worked on": f"sum({scope.service('async_jobs_active')})",
+        "limit": f"sum({scope.service('knative_lambda_queue_limit')})",
+    }
+    yield graph("Queue", queue)
+    yield cores(scope, SERVICE_PODS, "pod")
+    yield memory(scope, SERVICE_PODS, "pod")
+    up = f"min by (dependency) ({scope.service('knative_lambda_dependency_up')})"
+    yield graph("Dependencies", {"{{dependency}}": up}, "1: answered when readiness was last asked for.")
+    versions = f"count by (version) ({scope.service('knative_lambda_build_info')})"
+    yield graph("Versions", {"{{version}}": versions}, stacked=True)
+    restarts = increase(scope.ours("kube_pod_container_status_restarts_total"), "1h", "pod")
+    yield graph("Restarts in an hour", {"{{pod}}": f"{restarts} > 0"})

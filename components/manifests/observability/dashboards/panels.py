@@ -4,7 +4,7 @@ The JSON is Grafana's dashboard model, schema version 39 (Grafana 11; later vers
 loading). Panels are placed from left to right in rows by their widths, so no position is written down.
 """
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from itertools import count
 from typing import Any, Final, Literal
@@ -29,6 +29,18 @@ GREEN_TO_RED: Final = ("green", "orange", "red")
 
 _LABELS_ALONE: Final = {"id": "organize", "options": {"excludeByName": {"Time": True, "Value": True}}}
 """Makes a table a list of series."""
+_SIBLINGS: Final = {
+    "title": "Knative Lambda",
+    "type": "dashboards",
+    "asDropdown": True,
+    "includeVars": True,
+    "keepTime": True,
+    "targetBlank": False,
+    "icon": "external link",
+    "tooltip": "",
+    "url": "",
+}
+"""The menu with links to the dashboards of the same tags, which keep the selected time range."""
 
 
 @dataclass(frozen=True)
@@ -58,12 +70,31 @@ class Panel:
     source: str = PROMETHEUS
 
 
+def graph(title: str, queries: Mapping[str, str], description: str = "", **options: Any) -> Panel:
+    """Return a panel of queries, which are given by their legends."""
+    made = tuple(Query(expr, legend) for legend, expr in queries.items())
+    return Panel(title=title, queries=made, description=description, **options)
+
+
+def rates(title: str, queries: Mapping[str, str], description: str = "", **options: Any) -> Panel:
+    """Return a panel of rates per second that add up."""
+    return graph(title, queries, description, unit="reqps", stacked=True, **options)
+
+
+def stat(title: str, expr: str, description: str = "", **options: Any) -> Panel:
+    """Return a panel of one number."""
+    return graph(title, {"": expr}, description, kind="stat", **options)
+
+
 @dataclass(frozen=True)
 class Row:
     """A heading with its panels."""
 
     title: str
-    panels: tuple[Panel, ...]
+    panels: Iterable[Panel]
+
+    def __post_init__(self) -> None:
+        object.__setattr__(self, "panels", tuple(self.panels))
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -80,11 +111,14 @@ class Dashboard:
 
 def dashboard(environment: str, planned: Dashboard) -> Manifest:
     """Return Grafana's dashboard model."""
-    sources = [PROMETHEUS, *([LOKI] if _asks_loki(planned) else [])]
+    panels = list(_laid_out(planned.rows))
+    asks_loki = any(panel.get("datasource", {}).get("type") == LOKI for panel in panels)
+    sources = [PROMETHEUS, *([LOKI] if asks_loki else [])]
+    tags = ["knative-lambda", environment]
     return {
         "uid": uid(environment, planned),
         "title": f"Knative Lambda / {environment} / {planned.title}",
-        "tags": ["knative-lambda", environment],
+        "tags": tags,
         "schemaVersion": SCHEMA_VERSION,
         "version": 1,
         "editable": False,
@@ -92,36 +126,16 @@ def dashboard(environment: str, planned: Dashboard) -> Manifest:
         "time": {"from": "now-6h", "to": "now"},
         "timezone": "browser",
         "graphTooltip": 1,
-        "links": [_siblings(environment)],
+        "links": [{**_SIBLINGS, "tags": tags}],
         "annotations": {"list": []},
         "templating": {"list": [*map(_datasource, sources), *_inputs(planned.inputs)]},
-        "panels": list(_laid_out(planned.rows)),
+        "panels": panels,
     }
 
 
 def uid(environment: str, planned: Dashboard) -> str:
     """Return the dashboard's uid, at most 40 characters."""
     return f"knative-lambda-{environment}-{planned.key}"
-
-
-def _asks_loki(planned: Dashboard) -> bool:
-    return any(panel.source == LOKI for row in planned.rows for panel in row.panels)
-
-
-def _siblings(environment: str) -> Manifest:
-    """Return the menu with links to the environment's dashboards, which keep the selected time range."""
-    return {
-        "title": "Knative Lambda",
-        "type": "dashboards",
-        "tags": ["knative-lambda", environment],
-        "asDropdown": True,
-        "includeVars": True,
-        "keepTime": True,
-        "targetBlank": False,
-        "icon": "external link",
-        "tooltip": "",
-        "url": "",
-    }
 
 
 def _datasource(kind: str) -> Manifest:
@@ -159,7 +173,8 @@ def _laid_out(rows: Sequence[Row]) -> Iterator[Manifest]:
     """Yield the panels with their grid positions, from top to bottom."""
     ids, top = count(1), 0
     for row in rows:
-        yield _heading(row.title, next(ids), top)
+        heading = {"type": "row", "title": row.title, "collapsed": False, "panels": []}
+        yield {"id": next(ids), "gridPos": {"x": 0, "y": top, "w": COLUMNS, "h": 1}, **heading}
         top += 1
         left = tallest = 0
         for panel in row.panels:
@@ -172,34 +187,18 @@ def _laid_out(rows: Sequence[Row]) -> Iterator[Manifest]:
         top += tallest
 
 
-def _heading(title: str, number: int, top: int) -> Manifest:
-    place = {"x": 0, "y": top, "w": COLUMNS, "h": 1}
-    return {
-        "id": number,
-        "type": "row",
-        "title": title,
-        "collapsed": False,
-        "gridPos": place,
-        "panels": [],
-    }
-
-
 def _panel(panel: Panel) -> Manifest:
     base: Manifest = {"title": panel.title, "type": panel.kind, "description": panel.description}
+    named = zip(panel.queries, "ABCDEFGHIJKLMNOP", strict=False)
     source = {"type": panel.source, "uid": DATASOURCES[panel.source]}
     return {
         **base,
         "datasource": source,
-        "targets": [_target(panel, source, query, name) for query, name in _named(panel.queries)],
+        "targets": [_target(panel, source, query, name) for query, name in named],
         "options": _options(panel),
         **({} if panel.kind == "logs" else {"fieldConfig": _field_config(panel)}),
         **({"transformations": [_LABELS_ALONE]} if panel.kind == "table" else {}),
     }
-
-
-def _named(queries: Sequence[Query]) -> Iterator[tuple[Query, str]]:
-    """Yield the queries with their reference letters."""
-    return zip(queries, "ABCDEFGHIJKLMNOP", strict=False)
 
 
 def _target(panel: Panel, source: Manifest, query: Query, name: str) -> Manifest:

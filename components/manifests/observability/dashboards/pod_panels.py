@@ -1,8 +1,8 @@
-"""Shared panels for resource usage and logs of pods."""
+"""What dashboards share: resource usage and logs of pods, and quantiles."""
 
-from components.manifests.observability.dashboards.panels import LOKI, Panel, Query
+from components.manifests.observability.dashboards.panels import LOKI, Panel, graph
 from components.manifests.observability.logql import lines
-from components.manifests.observability.promql import CONTAINERS, Scope
+from components.manifests.observability.promql import CONTAINERS, Scope, quantile, rate, total
 
 NOW = "$__rate_interval"
 
@@ -10,22 +10,18 @@ NOW = "$__rate_interval"
 def cores(scope: Scope, pods: str, by: str, *, width: int = 8) -> Panel:
     """Return the panel of the pods' CPU usage. `pods` is a regular expression of their names."""
     used = scope.ours("container_cpu_usage_seconds_total", f'pod=~"{pods}"', CONTAINERS)
-    return Panel(
-        title="CPU used, in cores",
-        queries=(Query(f"sum by ({by}) (rate({used}[{NOW}]))", f"{{{{{by}}}}}"),),
-        width=width,
-    )
+    return graph("CPU used, in cores", {f"{{{{{by}}}}}": rate(used, NOW, by)}, width=width)
 
 
 def memory(scope: Scope, pods: str, by: str, *, width: int = 8) -> Panel:
     """Return the panel of the pods' memory usage."""
     used = scope.ours("container_memory_working_set_bytes", f'pod=~"{pods}"', CONTAINERS)
-    return Panel(
-        title="Memory used",
-        queries=(Query(f"sum by ({by}) ({used})", f"{{{{{by}}}}}"),),
-        unit="bytes",
-        width=width,
-    )
+    return graph("Memory used", {f"{{{{{by}}}}}": total(used, by)}, unit="bytes", width=width)
+
+
+def quantiles(buckets: str, window: str, *levels: float) -> dict[str, str]:
+    """Return queries for quantiles of a histogram, by their legends."""
+    return {f"{100 * level:g} %": quantile(level, buckets, window) for level in levels}
 
 
 def logs(scope: Scope, pods: str, whose: str, *, message: str = "msg") -> tuple[Panel, Panel]:
@@ -34,20 +30,11 @@ def logs(scope: Scope, pods: str, whose: str, *, message: str = "msg") -> tuple[
     `message` is the field of the JSON line (docs/operations.md) with the message.
     """
     bad = f'{lines(scope.namespace, pods)} | json | level=~"warn|warning|error|critical"'
-    counted = f"sum by (level, {message}) (count_over_time({bad} [$__auto]))"
+    counted = {
+        f"{{{{level}}}}: {{{{{message}}}}}": total(f"count_over_time({bad} [$__auto])", "level", message)
+    }
+    title = f"Warnings and errors of {whose}"
     return (
-        Panel(
-            title=f"Warnings and errors of {whose}, by message",
-            queries=(Query(counted, f"{{{{level}}}}: {{{{{message}}}}}"),),
-            source=LOKI,
-            stacked=True,
-            width=24,
-        ),
-        Panel(
-            title=f"Warnings and errors of {whose}",
-            queries=(Query(bad),),
-            kind="logs",
-            source=LOKI,
-            width=24,
-        ),
+        graph(f"{title}, by message", counted, source=LOKI, stacked=True, width=24),
+        graph(title, {"": bad}, kind="logs", source=LOKI, width=24),
     )
