@@ -6,12 +6,10 @@ contexts: without our queue, cache of layers and monitor, all created at once. B
 Needs a cluster and what `benchmarks/node.py` does. Writes benchmarks/results/build_queue.json.
 """
 
-import argparse
 import datetime
 import json
 import re
 import statistics
-import sys
 import time
 import urllib.request
 from collections import Counter
@@ -23,7 +21,7 @@ from typing import Any, Final
 import psutil
 
 from benchmarks.cluster import cluster
-from benchmarks.measure import publish
+from benchmarks.measure import options, publish
 from benchmarks.node import Node, node
 from components import naming
 from components.manifests import kaniko
@@ -103,8 +101,8 @@ def _bare(job: dict[str, Any]) -> dict[str, Any]:
     (executor,) = (each for each in spec["containers"] if each["name"] == kaniko.EXECUTOR)
     ours = ("--cache", "--compressed-caching", "--destination", "--digest-file")
     target = next(each for each in executor["args"] if each.startswith("--destination="))
-    options = [each for each in executor["args"] if not each.startswith(ours)]
-    container = {**executor, "args": [*options, f"{target}-bare"]}
+    theirs = [each for each in executor["args"] if not each.startswith(ours)]
+    container = {**executor, "args": [*theirs, f"{target}-bare"]}
     return {
         "apiVersion": "batch/v1",
         "kind": "Job",
@@ -176,16 +174,7 @@ def measure(place: Node, count: int, third_parties: int) -> dict[str, Any]:
     }
 
 
-def main() -> int:
-    """Measure, print, and write the figures down."""
-    parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--projects", type=int, default=50, help="sent at once (default 50)")
-    parser.add_argument("--third-parties", type=int, default=5, help="who send them (default 5)")
-    options = parser.parse_args()
-    with cluster() as target, node(target) as place:
-        publish("build_queue", measure(place, options.projects, options.third_parties), AIMS)
-    return 0
-
-
 if __name__ == "__main__":
-    sys.exit(main())
+    given = options(__doc__, projects=(50, "sent at once"), third_parties=(5, "who send them"))
+    with cluster() as target, node(target) as place:
+        publish("build_queue", measure(place, given.projects, given.third_parties), AIMS)

@@ -26,7 +26,7 @@ from automation.ports import Source
 from automation.settings import AutomationSettings
 from automation.source import build_context
 from automation.source.code import Code
-from benchmarks import installs, peers, runtimes
+from benchmarks import peers, runtimes
 from benchmarks.measure import RESULTS, cpu_seconds, percentiles, publish
 from components.settings.storage import StorageSettings
 from tests.monitor.build_pod import DIGEST, RUNNING, ApiServer, Broker, Monitor, ended, pod
@@ -42,7 +42,6 @@ AIMS = {
     "big_context_peak_rss_mib": "< 150",
     "monitor_peak_rss_mib": "<= 40",
     "monitor_report_ms": "<= 500",
-    "python_build_per_pip": "<= 1.2",
 }
 
 _SERVER: Final = """
@@ -237,7 +236,7 @@ def measure() -> dict[str, Any]:
             contexts: dict[str, Any] = in_child("big", url)
             contexts["big_context_store_cpu_s"] = round(cpu_seconds(store) - before, 2)
             contexts |= in_child("small", url)
-        return {**contexts, **monitor(Path(folder)), **installs.measure()}
+        return {**contexts, **monitor(Path(folder))}
 
 
 def main() -> int:

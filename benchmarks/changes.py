@@ -6,21 +6,18 @@ Writes benchmarks/results/changes.json.
 A relay stands in for the Broker. Times are those of the containers' logs and of the API server's watches.
 """
 
-import argparse
 import datetime
 import itertools
 import statistics
-import sys
 import threading
 import time
 from collections import defaultdict
-from collections.abc import Callable, Iterator
-from contextlib import AbstractContextManager, contextmanager
+from collections.abc import Callable
 from typing import Any, Final
 from urllib.error import HTTPError
 
-from benchmarks.cluster import cluster, require_serving
-from benchmarks.measure import publish
+from benchmarks.cluster import cluster
+from benchmarks.measure import options, publish
 from benchmarks.node import node
 from components import naming
 from components.manifests import function, kaniko
@@ -174,32 +171,18 @@ def _is(pod: Json, condition: str) -> bool:
     return any((each["type"], each["status"]) == (condition, "True") for each in conditions)
 
 
-@contextmanager
-def bench() -> Iterator[Callable[[str], AbstractContextManager[Bench]]]:
-    """Yield what brings up an environment for each `buildReuse`; all are gone afterwards."""
-    with cluster() as target:
-        require_serving(target)
-        with node(target) as place:
-
-            @contextmanager
-            def environment(reuse: str) -> Iterator[Bench]:
-                # Builds fit on a node of two cores beside Knative's own pods.
-                small = {"buildRequestsMillicores": "100", "buildRequestsMib": "256"}
-                with place.environment(**small, buildReuse=reuse) as found:
-                    yield Bench(found, place.client)
-
-            yield environment
-
-
 def measure(rounds: int) -> dict[str, Any]:
     """Return the median of each phase, by language and way.
 
     The first round, which builds the image that others reuse, does not count.
     """
     seen: dict[str, list[int]] = defaultdict(list)
-    with bench() as environment:
+    # Builds fit on a node of two cores beside Knative's own pods.
+    small = {"buildRequestsMillicores": "100", "buildRequestsMib": "256"}
+    with cluster(serving=True) as target, node(target) as place:
         for reuse in ("job", "service"):
-            with environment(reuse) as changing:
+            with place.environment(**small, buildReuse=reuse) as environment:
+                changing = Bench(environment, target.client)
                 # One language after the other: each function changes again before it is scaled to zero.
                 for language, known in WAYS.items():
                     ways = [way for way in known if (way == "service") == (reuse == "service")]
@@ -211,13 +194,5 @@ def measure(rounds: int) -> dict[str, Any]:
     return {"rounds": rounds, **{name: statistics.median(lengths) for name, lengths in seen.items()}}
 
 
-def main() -> int:
-    """Measure, print, and write the figures down."""
-    parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--rounds", type=int, default=10, help="changes that count (default 10)")
-    publish("changes", measure(parser.parse_args().rounds), AIMS)
-    return 0
-
-
 if __name__ == "__main__":
-    sys.exit(main())
+    publish("changes", measure(options(__doc__, rounds=(10, "changes that count")).rounds), AIMS)

@@ -6,72 +6,47 @@ import os
 import secrets
 import subprocess
 import sys
-import time
 from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
-import yaml
-
 from engine.kubernetes.yaml.manifests import decode
 from kubernetes_client.kubeconfig import Source, connect
-from kubernetes_client.rest import ApiError, Client, NotFound
+from kubernetes_client.rest import Client, NotFound
+from tests.cluster.server import eventually
 
 SHARED: Final = Path(__file__).parents[2] / "shared"
-_CRDS: Final = {
-    "services.serving.knative.dev": "knative-serving-service",
-    "triggers.eventing.knative.dev": "knative-eventing-trigger",
-}
+_NEEDED: Final = {"services.serving.knative.dev", "triggers.eventing.knative.dev"}
 _DEFINITIONS: Final = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions"
 _NAMESPACES: Final = "/api/v1/namespaces"
 
 
 @dataclass(frozen=True)
 class Cluster:
-    """A cluster that knows Knative's kinds, and a namespace for one benchmark."""
+    """A cluster that knows the operators' kinds, and a namespace for one benchmark."""
 
     kubeconfig: str
     namespace: str
+    client: Client
 
 
 @contextlib.contextmanager
-def cluster() -> Iterator[Cluster]:
-    """Prepare a namespace of its own and take it away afterwards. SystemExit where there is no cluster."""
-    path = os.environ.get("KUBECONFIG") or _test_cluster()
-    target = Cluster(kubeconfig=path, namespace=f"bench-{secrets.token_hex(4)}")
-    client = Client(functools.partial(connect, Source(kubeconfig=path)))
-    _install_crds(client)
-    client.create(_NAMESPACES, {"metadata": {"name": target.namespace}})
-    try:
-        yield target
-    finally:
-        client.delete(f"{_NAMESPACES}/{target.namespace}", {})
-        client.close()
-
-
-def install_definitions(target: Cluster) -> None:
-    """Make all kinds of ../shared/crds known to the cluster; without that folder it has to know them."""
-    client = Client(functools.partial(connect, Source(kubeconfig=target.kubeconfig)))
-    present = {item["metadata"]["name"] for item in client.list(_DEFINITIONS)["items"]}
-    for source in sorted((SHARED / "crds").glob("*.yaml")):
-        (document,) = decode(source.read_text())
-        name = document["metadata"]["name"]
-        if name not in present:
-            client.create(_DEFINITIONS, document)
-            _wait_until_established(client, name)
-    client.close()
-
-
-def require_serving(target: Cluster) -> None:
-    """Raise SystemExit where Knative Serving is not installed."""
-    client = Client(functools.partial(connect, Source(kubeconfig=target.kubeconfig)))
-    try:
-        client.get("/apis/apps/v1/namespaces/knative-serving/deployments/activator")
-    except NotFound:
-        raise SystemExit("the cluster has no Knative Serving; install it, or name another cluster") from None
-    finally:
-        client.close()
+def cluster(*, serving: bool = False) -> Iterator[Cluster]:
+    """Prepare a namespace and take it away afterwards. SystemExit without a cluster, or Knative `serving`."""
+    path, namespace = os.environ.get("KUBECONFIG") or _test_cluster(), f"bench-{secrets.token_hex(4)}"
+    with contextlib.closing(Client(functools.partial(connect, Source(kubeconfig=path)))) as client:
+        try:
+            if serving:
+                client.get("/apis/apps/v1/namespaces/knative-serving/deployments/activator")
+        except NotFound:
+            raise SystemExit("the cluster has no Knative Serving; install it, or name another one") from None
+        _install_definitions(client)
+        client.create(_NAMESPACES, {"metadata": {"name": namespace}})
+        try:
+            yield Cluster(path, namespace, client)
+        finally:
+            client.delete(f"{_NAMESPACES}/{namespace}", {})
 
 
 def _test_cluster() -> str:
@@ -86,24 +61,19 @@ def _test_cluster() -> str:
     )
 
 
-def _install_crds(client: Client) -> None:
-    """Make Knative's kinds known where they are not; they stay, as they do after the tests."""
+def _install_definitions(client: Client) -> None:
+    """Make the kinds of ../shared/crds known where they are not; they stay, as they do after the tests."""
     present = {item["metadata"]["name"] for item in client.list(_DEFINITIONS)["items"]}
-    for name, file in _CRDS.items():
-        if name in present:
-            continue
-        source = SHARED / "crds" / f"{file}.yaml"
-        if not source.exists():
-            raise SystemExit(f"the cluster does not know {name}: install Knative on it")
-        client.create(_DEFINITIONS, yaml.safe_load(source.read_text()))
-        _wait_until_established(client, name)
+    for source in sorted((SHARED / "crds").glob("*.yaml")):
+        (document,) = decode(source.read_text())
+        if (name := document["metadata"]["name"]) not in present:
+            client.create(_DEFINITIONS, document)
+            eventually(functools.partial(_is_established, client, name))
+            present.add(name)
+    if missing := _NEEDED - present:
+        raise SystemExit(f"the cluster does not know {' and '.join(sorted(missing))}: install Knative on it")
 
 
-def _wait_until_established(client: Client, name: str) -> None:
-    deadline = time.monotonic() + 30
-    while time.monotonic() < deadline:
-        conditions = client.get(f"{_DEFINITIONS}/{name}")["status"]["conditions"] or []  # null at first
-        if any(item["type"] == "Established" and item["status"] == "True" for item in conditions):
-            return
-        time.sleep(0.05)
-    raise ApiError(504, "Timeout", f"{name} was not established within 30 s")
+def _is_established(client: Client, name: str) -> bool:
+    conditions = client.get(f"{_DEFINITIONS}/{name}")["status"]["conditions"] or []  # null at first
+    return any(item["type"] == "Established" and item["status"] == "True" for item in conditions)

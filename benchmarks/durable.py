@@ -3,7 +3,6 @@
 Replicas, the function and the object store are processes of their own, as in `tests.automation.durable`.
 """
 
-import argparse
 import os
 import random
 import tempfile
@@ -11,14 +10,14 @@ import time
 from collections import Counter
 from collections.abc import Iterable
 from pathlib import Path
-from typing import Any, Final
+from typing import Final
 
 import psutil
 
 from automation.adapters.s3 import S3Objects
 from automation.durable.journal import JOURNALS, Due, Journal
 from automation.durable.run_state import BEGUN, CALLED, Entry, Execution
-from benchmarks.measure import percentiles, publish
+from benchmarks.measure import Measured, options, percentiles, publish
 from tests.automation.durable.handlers import begun, until
 from tests.automation.durable.injected_faults import injected_faults
 from tests.automation.durable.processes import anomalies, processes
@@ -38,8 +37,6 @@ LONGEST_SECONDS: Final = 600
 """After this time without an end the oldest run counts as stuck."""
 SOON_SECONDS: Final = 10.0
 MONTH: Final = 30 * 24 * 3600
-
-Measured = dict[str, Any]
 
 
 def faults(seconds: float, pause: float, count: int) -> Measured:
@@ -171,20 +168,18 @@ def _store(folder: Path, key: str, body: bytes = b"") -> None:
     file.write_bytes(body)
 
 
-def main() -> None:
-    """Measure, write benchmarks/results/durable.json and print the table."""
-    parser = argparse.ArgumentParser(description=__doc__)
-    soak = float(os.environ.get("SOAK_SECONDS", "60"))
-    parser.add_argument("--soak-seconds", type=float, default=soak, help="how long faults are caused")
-    parser.add_argument("--pause", type=float, default=15, help="seconds between two faults")
-    parser.add_argument("--runs", type=int, default=2000, help="runs at least that have to survive them")
-    parser.add_argument("--away-seconds", type=float, default=60, help="how long no replica is there")
-    parser.add_argument("--at-once", type=int, default=1000, help="runs that all replicas find at once")
-    parser.add_argument("--waiting", type=int, default=100_000, help="runs that wait beside 100 that are due")
-    parser.add_argument("--steps", type=int, default=2000, help="steps of one run")
-    parts = ["steps", "on-time", "at-once", "away", "faults"]
-    parser.add_argument("--only", choices=parts, nargs="+", default=parts)
-    given = parser.parse_args()
+if __name__ == "__main__":
+    given = options(
+        __doc__,
+        parts := ["steps", "on-time", "at-once", "away", "faults"],
+        soak_seconds=(float(os.environ.get("SOAK_SECONDS", "60")), "how long faults are caused"),
+        pause=(15.0, "seconds between two faults"),
+        runs=(2000, "runs at least that have to survive them"),
+        away_seconds=(60.0, "how long no replica is there"),
+        at_once=(1000, "runs that all replicas find at once"),
+        waiting=(100_000, "runs that wait beside 100 that are due"),
+        steps=(2000, "steps of one run"),
+    )
     measures = {
         "steps": lambda: steps(given.steps),
         "on-time": lambda: on_time(given.waiting, 100),
@@ -192,11 +187,8 @@ def main() -> None:
         "away": lambda: away(given.away_seconds),
         "faults": lambda: faults(given.soak_seconds, given.pause, given.runs),
     }
-    results = Measured()
-    for part in given.only:
-        results |= measures[part]()
-    publish("durable", results, AIMS)
-
-
-if __name__ == "__main__":
-    main()
+    publish(
+        "durable",
+        {key: value for part in given.only or parts for key, value in measures[part]().items()},
+        AIMS,
+    )

@@ -7,22 +7,24 @@ of a machine that runs the API server and its etcd too; their CPU time is given 
 import argparse
 import contextlib
 import itertools
-import json
 import shutil
-import subprocess
-import sys
+import statistics
 import tempfile
 import time
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field
+from functools import partial
 from pathlib import Path
 from typing import Any
 
+import pulumi
+from pulumi_kubernetes.apiextensions import CustomResource
+from pulumi_kubernetes.core.v1 import ConfigMap
+
 from automation.adapters.automation_api.engine import AutomationApiEngine
 from benchmarks.cluster import Cluster, cluster
-from benchmarks.measure import cpu_of_processes, percentiles, publish
-from benchmarks.programs import configmaps, function
+from benchmarks.measure import cpu_of_processes, options, percentiles, publish, timed
 from engine import Engine, FileBackend, StackRef
 from engine.kubernetes import KubernetesProviders
 from engine.protocol import StackEngine
@@ -35,11 +37,42 @@ AIMS = {
     "resources_500_s": "<= 4",
     "cpu_ms_per_resource": "<= 3",
     "cost_ratio_many_stacks": "about 1",
-    "beside_sketch": "create <= 1.85, noop <= 0.44, stacks_16 >= 0.88, resources_500 <= 300, cpu <= 1.26",
 }
-"""The last are the others over what the sketch had where they were set: 13.5 ms, 80 a second, 9.5 ms CPU."""
 RESOURCES_PER_STACK = 4
 """What the program declares: the component and three objects. The stack and the provider are not counted."""
+
+
+def function(namespace: str, name: str, value: int) -> None:
+    """Declare a component with a ConfigMap, a Knative Service and a Trigger, each after the one before."""
+    parent = pulumi.ComponentResource("bench:index:Function", name)
+    metadata = {"name": name, "namespace": namespace, "labels": {"bench": "engine"}}
+    child = pulumi.ResourceOptions(parent=parent)
+    made = ConfigMap(f"{name}-config", metadata=metadata, data={"value": str(value)}, opts=child)
+    container = {
+        "image": f"registry.example/parsers:{name}",
+        "env": [{"name": "VALUE", "value": str(value)}],
+        "resources": {"limits": {"cpu": "500m", "memory": "512Mi"}},
+    }
+    trigger = {
+        "broker": "default",
+        "filter": {"attributes": {"type": "network.notifi.lambda.parser.start", "subject": name}},
+        "subscriber": {"ref": {"apiVersion": "serving.knative.dev/v1", "kind": "Service", "name": name}},
+    }
+    for version, kind, spec in (
+        ("serving.knative.dev/v1", "Service", {"template": {"spec": {"containers": [container]}}}),
+        ("eventing.knative.dev/v1", "Trigger", trigger),
+    ):
+        after = pulumi.ResourceOptions(parent=parent, depends_on=[made])
+        made = CustomResource(f"{name}-{kind.lower()}", version, kind, spec, metadata, opts=after)
+    parent.register_outputs({"name": name})
+    pulumi.export("name", name)
+
+
+def configmaps(namespace: str, count: int) -> None:
+    """Declare so many independent ConfigMaps."""
+    for number in range(count):
+        name = f"big-{number}"
+        ConfigMap(name, metadata={"name": name, "namespace": namespace}, data={"number": str(number)})
 
 
 @dataclass
@@ -78,15 +111,12 @@ class Bench:
 
     def up(self, name: str, value: int = 1) -> float:
         """Update one stack and return the seconds that it took."""
-        return self._timed(
-            lambda: self._engine.up(
-                StackRef("bench", name), function(self._namespace, name, value), config=self._config
-            )
-        )
+        program = partial(function, self._namespace, name, value)
+        return timed(self._engine.up, StackRef("bench", name), program, config=self._config)
 
     def destroy(self, name: str) -> float:
         """Destroy one stack and return the seconds that it took."""
-        return self._timed(lambda: self._engine.destroy(StackRef("bench", name), config=self._config))
+        return timed(self._engine.destroy, StackRef("bench", name), config=self._config)
 
     def all(self, one_at_a_time: int, at_once: int) -> dict[str, Any]:
         """Measure so many stacks one at a time and at once, and a big one."""
@@ -125,11 +155,11 @@ class Bench:
 
     def big(self, size: int) -> dict[str, Any]:
         """Create, leave alone and destroy one stack of many resources."""
-        stack, program = StackRef("bench", "big"), configmaps(self._namespace, size)
+        stack, program = StackRef("bench", "big"), partial(configmaps, self._namespace, size)
         with spending() as created:
             self._engine.up(stack, program, config=self._config)
-        noop = self._timed(lambda: self._engine.up(stack, program, config=self._config))
-        destroyed = self._timed(lambda: self._engine.destroy(stack, config=self._config))
+        noop = timed(self._engine.up, stack, program, config=self._config)
+        destroyed = timed(self._engine.destroy, stack, config=self._config)
         return {
             f"resources_{size}_s": round(created.wall, 2),
             f"resources_{size}_cpu_ms_each": created.per(size),
@@ -140,48 +170,6 @@ class Bench:
     def _names(self, count: int) -> list[str]:
         """Return names that no stack of this benchmark had before."""
         return [f"stack-{next(self._numbers)}" for _ in range(count)]
-
-    @staticmethod
-    def _timed(work: Callable[[], object]) -> float:
-        began = time.perf_counter()
-        work()
-        return time.perf_counter() - began
-
-
-def _median(seconds: Iterable[float]) -> float:
-    ordered = sorted(seconds)
-    return ordered[len(ordered) // 2]
-
-
-def beside_sketch(bench: Bench, target: Cluster, rounds: int, count: int) -> dict[str, Any]:
-    """Compare the engine with a bare sketch of the same updates, in turns: the machine matters less."""
-    sketches, ratios = [], []
-    for turn in range(rounds):
-        sketch = _sketch(target, f"sketch-{turn}", count)
-        best = max(sketch["stacks_per_second_16"], 1000 / sketch["create_ms"])
-        ours = bench.one_by_one(count) | bench.at_once(count * 3, clients=16) | bench.big(500)
-        sketches.append(sketch)
-        ratios.append(
-            {
-                "create": ours["create_ms"]["p50"] / sketch["create_ms"],
-                "noop": ours["noop_ms"]["p50"] / sketch["create_ms"],
-                "stacks_16": ours["stacks_per_second_16"] / best,
-                "resources_500": ours["resources_500_s"] * 1000 / sketch["create_ms"],
-                "cpu": ours["create_cpu_ms"]["engine"] / sketch["cpu_ms"],
-            }
-        )
-    return {"sketch": _medians(sketches), "beside_sketch": _medians(ratios)}
-
-
-def _sketch(target: Cluster, prefix: str, count: int) -> dict[str, float]:
-    place = ["--kubeconfig", target.kubeconfig, "--namespace", target.namespace]
-    command = [sys.executable, "-m", "benchmarks.sketch", *place, "--prefix", prefix, "--count", str(count)]
-    result: dict[str, float] = json.loads(subprocess.run(command, stdout=subprocess.PIPE, check=True).stdout)
-    return result
-
-
-def _medians(rows: list[dict[str, float]]) -> dict[str, float]:
-    return {key: round(_median(row[key] for row in rows), 2) for key in rows[0]}
 
 
 def among_many(target: Cluster, providers: KubernetesProviders, stacks: int, count: int) -> dict[str, Any]:
@@ -207,7 +195,7 @@ def among_many(target: Cluster, providers: KubernetesProviders, stacks: int, cou
     return {
         "change_ms_1_stack": percentiles(alone_s),
         f"change_ms_{stacks}_stacks": percentiles(crowded_s),
-        "cost_ratio_many_stacks": round(_median(crowded_s) / _median(alone_s), 3),
+        "cost_ratio_many_stacks": round(statistics.median(crowded_s) / statistics.median(alone_s), 3),
     }
 
 
@@ -217,7 +205,6 @@ def embedded(target: Cluster, arguments: argparse.Namespace) -> dict[str, Any]:
     with tempfile.TemporaryDirectory() as folder:
         bench = Bench(Engine(FileBackend(folder), {"kubernetes": providers}), target)
         results = bench.all(arguments.count, arguments.count * 4)
-        results |= beside_sketch(bench, target, arguments.rounds, arguments.count // 3)
     results |= among_many(target, providers, arguments.stacks, arguments.count)
     providers.close()
     return results
@@ -257,15 +244,11 @@ def times(ours: Any, theirs: Any, *, rate: bool) -> float:
     return round(float(one / other if rate else other / one), 1)
 
 
-def main() -> None:
-    """Measure, write benchmarks/results/engine.json and print the table."""
-    parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--count", type=int, default=100, help="stacks created one at a time")
-    parser.add_argument("--stacks", type=int, default=10_000, help="stacks in one backend")
-    parser.add_argument("--rounds", type=int, default=5, help="turns of the engine and of the sketch")
-    parser.add_argument("--cli-count", type=int, default=4, help="stacks through the Automation API")
-    publish("engine", measure(parser.parse_args()), AIMS)
-
-
 if __name__ == "__main__":
-    main()
+    given = options(
+        __doc__,
+        count=(100, "stacks created one at a time"),
+        stacks=(10_000, "stacks in one backend"),
+        cli_count=(4, "stacks through the Automation API"),
+    )
+    publish("engine", measure(given), AIMS)

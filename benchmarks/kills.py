@@ -18,14 +18,9 @@ from typing import Any, Final
 
 import aiohttp
 
-from benchmarks.main import THIRD_PARTY
+from benchmarks.main import THIRD_PARTY, Bench
 from emulator.addresses import Addresses
-from local.api_tokens import tokens_file
-from local.client import Client
-from local.commands import EXAMPLES
 from local.deploy import THIRD_PARTY as BUILDER
-from local.deploy import Deployment, Example
-from local.event_recorder import EventRecorder
 from local.processes import Session
 
 FUNCTIONS: Final = 16
@@ -220,9 +215,9 @@ def _locks(addresses: Addresses) -> list[str]:
 def kills(seconds: float) -> Callable[..., Awaitable[dict[str, Any]]]:
     """Do that for so long. Raises RuntimeError if anything was lost, doubled or out of order."""
 
-    async def measure(session: Session, addresses: Addresses, http: aiohttp.ClientSession) -> dict[str, Any]:
-        image = await _image(session, addresses, http)
-        replicas, story = Replicas(session, addresses), Story()
+    async def measure(bench: Bench) -> dict[str, Any]:
+        image, addresses = await _image(bench), bench.addresses
+        replicas, story = Replicas(bench.session, addresses), Story()
         names = [f"{'lasting-' if number % 4 else _MORTAL}{number}" for number in range(FUNCTIONS)]
         timeout = aiohttp.ClientTimeout(total=_ANSWER_SECONDS)
         async with aiohttp.ClientSession(timeout=timeout) as own:
@@ -233,7 +228,8 @@ def kills(seconds: float) -> Callable[..., Awaitable[dict[str, Any]]]:
                 async with asyncio.timeout(seconds + _LAST_SECONDS):
                     await _trouble(seconds, replicas, senders)
                     last = time.monotonic() - began - seconds
-                    faults = story.faults(await _described(http, addresses, names))
+                    found = {name: await bench.get(f"/functions/{THIRD_PARTY}/{name}") for name in names}
+                    faults = story.faults(found)
                     await senders[0].update_all("last")
                     while locks := _locks(addresses):  # also of what the service does by itself
                         await asyncio.sleep(0.1)
@@ -266,26 +262,10 @@ async def _trouble(seconds: float, replicas: Replicas, senders: list[Sender]) ->
             group.create_task(sender.send(goes_on))
 
 
-async def _image(session: Session, addresses: Addresses, http: aiohttp.ClientSession) -> dict[str, str]:
+async def _image(bench: Bench) -> dict[str, str]:
     """Build a function, and return its image as the source of others."""
-    async with Client(addresses, session.token) as client, EventRecorder(client) as recorder:
-        example = Example.load(EXAMPLES / "hello")
-        await Deployment(example, client, recorder, lambda timeline: None).deploy()
-    built = await _described(http, addresses, [example.parser_id], BUILDER)
-    repository, _, digest = built[example.parser_id]["revisions"][0]["image_uri"].partition("@")
+    async with bench.example() as (deployment, _):
+        built = await bench.get(f"/functions/{BUILDER}/{deployment.example.parser_id}")
+    repository, _, digest = built["revisions"][0]["image_uri"].partition("@")
     host, _, path = repository.partition("/")
     return {"repository": f"{host}/{path.partition(':')[0]}", "digest": digest}
-
-
-async def _described(
-    http: aiohttp.ClientSession, addresses: Addresses, names: list[str], third_party: str = THIRD_PARTY
-) -> dict[str, dict[str, Any]]:
-    """Return the service's answer for each function."""
-    headers = {"Authorization": f"Bearer {tokens_file(addresses).read_text().strip()}"}
-    found = {}
-    for name in names:
-        url = f"{addresses.service}/functions/{third_party}/{name}"
-        async with http.get(url, headers=headers) as response:
-            response.raise_for_status()
-            found[name] = await response.json()
-    return found

@@ -1,10 +1,12 @@
 """What every benchmark needs: percentiles, CPU and memory of processes, results as JSON and as a table."""
 
+import argparse
 import asyncio
 import json
 import os
 import platform
-from collections.abc import Mapping, Sequence
+import time
+from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
@@ -13,8 +15,30 @@ from rich.console import Console
 from rich.table import Table
 
 RESULTS = Path(__file__).resolve().parent / "results"
+Measured = dict[str, Any]
 _CALM_SECONDS = 3.0
 _CALM_SHARE = 0.1
+
+
+def options(
+    description: str | None, parts: Sequence[str] = (), **numbers: tuple[Any, str]
+) -> argparse.Namespace:
+    """Read the command line: numbers with their defaults and meanings, and `--only` for some of the parts."""
+    parser = argparse.ArgumentParser(description=description)
+    for name, (default, meaning) in numbers.items():
+        kind = {"type": int, "nargs": "+"} if isinstance(default, list) else {"type": type(default)}
+        flag = f"--{name.replace('_', '-')}"
+        parser.add_argument(flag, default=default, help=f"{meaning} (default {default})", **kind)
+    if parts:
+        parser.add_argument("--only", choices=parts, nargs="+")
+    return parser.parse_args()
+
+
+def timed(work: Callable[..., object], *arguments: Any, **named: Any) -> float:
+    """Return the seconds that a call takes."""
+    began = time.perf_counter()
+    work(*arguments, **named)
+    return time.perf_counter() - began
 
 
 def percentiles(seconds: Sequence[float]) -> dict[str, float]:

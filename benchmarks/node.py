@@ -4,7 +4,6 @@ Needs what the node tests need: root, buildah, mmdebstrap, and a registry that t
 (NODE_REGISTRY). KANIKO_IMAGE names a Kaniko there; without it the tests' own executor builds.
 """
 
-import functools
 import tempfile
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
@@ -15,12 +14,10 @@ from typing import Any
 import boto3
 
 from benchmarks.builds import object_store
-from benchmarks.cluster import Cluster, install_definitions
+from benchmarks.cluster import Cluster
 from components import naming
 from engine import Engine, FileBackend
 from engine.kubernetes import KubernetesProviders
-from kubernetes_client.kubeconfig import Source, connect
-from kubernetes_client.rest import Client
 from tests.cluster.server import Server
 from tests.node.conftest import FUNCTIONS, HOST, KEY, REGISTRY, settings, up
 from tests.node.environment import Environment
@@ -33,7 +30,6 @@ from tests.registries import serving
 class Node:
     """What environments on one cluster share."""
 
-    client: Client
     requests: Path
     """A line for each request to the object store."""
     _engine: Engine
@@ -61,9 +57,6 @@ def node(target: Cluster) -> Iterator[Node]:
         state.mkdir()
         for bucket in (naming.source_bucket, naming.context_bucket, naming.state_bucket):
             (buckets / bucket("dev")).mkdir(parents=True)
-        install_definitions(target)
-        client = Client(functools.partial(connect, Source(kubeconfig=target.kubeconfig)))
-        stack.callback(client.close)
         keys = {"access_key": KEY["aws_access_key_id"], "secret_key": KEY["aws_secret_access_key"]}
         url, _ = stack.enter_context(object_store(buckets, requests, host=HOST, **keys))
         storage = boto3.client("s3", endpoint_url=url, **KEY)
@@ -77,4 +70,4 @@ def node(target: Cluster) -> Iterator[Node]:
         relay = stack.enter_context(running(HOST))
         registries = stack.enter_context(serving(folder, HOST))
         texts = settings(images, url, relay.url, registries)
-        yield Node(client, requests, engine, target.kubeconfig, texts, relay, storage)
+        yield Node(requests, engine, target.kubeconfig, texts, relay, storage)

@@ -4,30 +4,24 @@ Their states are in a bucket, as on a cluster, and the API server is a real one,
 Service is called ready as soon as it is seen, so that pods and builds take no time.
 """
 
-import argparse
 import asyncio
 import os
 import subprocess
 import sys
 import threading
-import time
-from collections.abc import Awaitable, Callable, Iterator
+from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from functools import partial
 from typing import Any, Final
 
-import aiohttp
-
-from benchmarks.cluster import Cluster, cluster, install_definitions
-from benchmarks.main import with_platform
-from benchmarks.measure import cpu_seconds, publish
+from benchmarks.cluster import Cluster, cluster
+from benchmarks.main import Bench, with_platform
+from benchmarks.measure import Measured, options, publish, timed
 from benchmarks.scale import STATES, states_in_bucket
 from components.manifests.function import PENDING, ROLLOUT
 from emulator.addresses import CONTEXT_BUCKET, REGISTRY, Addresses
-from kubernetes_client.kubeconfig import Source, connect
 from kubernetes_client.rest import Client, NotFound
 from local.api_tokens import tokens_file
-from local.processes import SERVICE, Session
 
 _LOOK_SECONDS: Final = 0.2
 _TEMPLATE: Final = "function-0000"
@@ -43,52 +37,24 @@ _OBJECTS: Final = (
 _CONDITIONS: Final = ("ConfigurationsReady", "RoutesReady", "Ready")
 
 
-def restore(target: Cluster, functions: int) -> dict[str, Any]:
+async def restore(target: Cluster, functions: int, bench: Bench) -> Measured:
     """Measure how so many functions come back of which only the states are left."""
-    settings, ports = states_in_bucket()
-    settings |= {"KUBECONFIG": target.kubeconfig, "NAMESPACE": target.namespace}
-    return asyncio.run(with_platform((), _measure(target, functions), settings, ports))
-
-
-def _measure(target: Cluster, functions: int) -> Callable[..., Awaitable[dict[str, Any]]]:
-    async def measure(session: Session, addresses: Addresses, http: aiohttp.ClientSession) -> dict[str, Any]:
-        client = Client(partial(connect, Source(kubeconfig=target.kubeconfig)))
-        with _knative(client, target.namespace):
-            await _deploy(http, addresses.service)
-            await _settled(client, target.namespace, 1)
-            for path in _OBJECTS:
-                client.request("DELETE", path.format(target.namespace), query={"labelSelector": "parser-id"})
-            _copy(addresses, functions)
-            before, began = cpu_seconds(session.pids[SERVICE]), time.perf_counter()
-            await asyncio.to_thread(_command, addresses)
-            seconds = time.perf_counter() - began
-            spent = cpu_seconds(session.pids[SERVICE]) - before
-            await _settled(client, target.namespace, functions)
-        client.close()
-        return {
-            f"restore_{functions}_s": round(seconds, 1),
-            f"restore_{functions}_service_cpu_s": round(spent, 1),
-        }
-
-    return measure
-
-
-async def _deploy(http: aiohttp.ClientSession, service: str) -> None:
-    """Have an image rolled out that was built elsewhere."""
-    data = {
-        "third_party_id": "bench",
-        "parser_id": _TEMPLATE,
-        "status": "success",
-        "image_uri": f"{REGISTRY}/knative-lambdas:one",
+    client, namespace = target.client, target.namespace
+    with _knative(client, namespace):
+        built_elsewhere = {"status": "success", "image_uri": f"{REGISTRY}/knative-lambdas:one"}
+        await bench.send(_BUILT, {"third_party_id": "bench", "parser_id": _TEMPLATE, **built_elsewhere}, {})
+        await _settled(client, namespace, 1)
+        for path in _OBJECTS:
+            client.request("DELETE", path.format(namespace), query={"labelSelector": "parser-id"})
+        _copy(bench.addresses, functions)
+        before = bench.cpu()
+        seconds = await asyncio.to_thread(timed, _command, bench.addresses)
+        spent = bench.cpu() - before
+        await _settled(client, namespace, functions)
+    return {
+        f"restore_{functions}_s": round(seconds, 1),
+        f"restore_{functions}_service_cpu_s": round(spent, 1),
     }
-    headers = {
-        "Ce-Specversion": "1.0",
-        "Ce-Id": "one",
-        "Ce-Type": _BUILT,
-        "Ce-Source": "network.notifi.bench",
-    }
-    async with http.post(service, json=data, headers=headers) as answer:
-        answer.raise_for_status()
 
 
 def _copy(addresses: Addresses, functions: int) -> None:
@@ -156,15 +122,10 @@ def _command(addresses: Addresses) -> None:
         raise SystemExit(f"{' '.join(command)} failed:\n{ended.stdout}{ended.stderr}")
 
 
-def main() -> None:
-    """Measure, write benchmarks/results/platform.json and print the table."""
-    parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--functions", type=int, default=1000, help="functions that are restored")
-    functions = parser.parse_args().functions
-    with cluster() as target:
-        install_definitions(target)
-        publish("platform", restore(target, functions), {})
-
-
 if __name__ == "__main__":
-    main()
+    functions = options(__doc__, functions=(1000, "functions that are restored")).functions
+    with cluster() as target:
+        settings, ports = states_in_bucket()
+        settings |= {"KUBECONFIG": target.kubeconfig, "NAMESPACE": target.namespace}
+        found = asyncio.run(with_platform((), partial(restore, target, functions), settings, ports))
+    publish("platform", found, {})

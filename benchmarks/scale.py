@@ -12,12 +12,11 @@ import re
 import socket
 import time
 from collections import Counter
-from collections.abc import Awaitable, Callable, Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import replace
-from typing import Any, Final
+from functools import partial
+from typing import Final
 from urllib.parse import quote
-
-import aiohttp
 
 from automation.app import Automation
 from automation.assembly import create
@@ -25,16 +24,12 @@ from automation.events.model import FunctionId
 from automation.functions import record
 from automation.functions.record import RECORD
 from automation.periodic_tasks import PeriodicTask
-from benchmarks.main import UNLIMITED, with_platform
-from benchmarks.measure import calm, cpu_seconds, rss_mib
+from benchmarks.main import UNLIMITED, Bench, with_platform
+from benchmarks.measure import Measured, calm, cpu_seconds, rss_mib
 from components import naming
 from emulator.addresses import ACCESS_KEY, CONTEXT_BUCKET, SECRET_KEY, Addresses
 from emulator.ports import Ports
-from local.api_tokens import tokens_file
-from local.client import Client
-from local.commands import EXAMPLES
-from local.deploy import THIRD_PARTY, Deployment, Example
-from local.event_recorder import EventRecorder
+from local.deploy import THIRD_PARTY
 from local.processes import PLATFORM, SERVICE, Session
 from local.settings import service_environment
 from service.settings import read
@@ -64,7 +59,6 @@ _REQUEST: Final = re.compile(r'requests\.(api|storage) .*?"([A-Z]+) (\S+) HTTP')
 _OBJECT: Final = re.compile(r"/namespaces/[^/]+/[^/]+/")
 
 Requests = Counter[str]
-Measured = dict[str, Any]
 
 
 class Watched:
@@ -87,11 +81,11 @@ def _kind(server: str, method: str, target: str) -> str:
     return f"api {method if method != 'GET' or _OBJECT.search(path) else 'LIST'}"
 
 
-def scale(sizes: tuple[int, ...]) -> Awaitable[Measured]:
+async def scale(sizes: Sequence[int]) -> Measured:
     """Measure environments of so many functions each, one after the other on one platform."""
     settings, ports = states_in_bucket()
     settings |= {"DRIFT_CHECKS_PER_MINUTE": "30"}
-    return with_platform(("--log-requests",), _measure(sizes, settings), settings, ports)
+    return await with_platform(("--log-requests",), partial(_measure, sizes, settings), settings, ports)
 
 
 def states_in_bucket() -> tuple[dict[str, str], Ports]:
@@ -109,38 +103,25 @@ def states_in_bucket() -> tuple[dict[str, str], Ports]:
     return settings, Ports(storage=storage)
 
 
-def _measure(sizes: tuple[int, ...], settings: Mapping[str, str]) -> Callable[..., Awaitable[Measured]]:
-    async def measure(session: Session, addresses: Addresses, http: aiohttp.ClientSession) -> Measured:
-        await _deploy(session, addresses)
-        watched = Watched(session)
-        os.environ |= settings  # boto3 looks for credentials there
-        variables = service_environment(addresses, 0) | dict(settings)
-        await session.stop_replica(SERVICE)
-        automation = create(read(variables).automation)
-        results: Measured = {}
+async def _measure(sizes: Sequence[int], settings: Mapping[str, str], bench: Bench) -> Measured:
+    async with bench.example() as (deployment, _):
+        await deployment.call()
+    watched = Watched(bench.session)
+    os.environ |= settings  # boto3 looks for credentials there
+    await bench.session.stop_replica(SERVICE)
+    automation = create(read(service_environment(bench.addresses, 0) | dict(settings)).automation)
+    results, exist = Measured(), 1
+    try:
         for one in automation.periodic_tasks.rounds:  # until the template's rollout is over, and recorded
             await asyncio.sleep(1)
             await _spent(one, watched)
-        exist = 1
-        try:
-            for size in sizes:
-                await asyncio.to_thread(_copy, addresses, range(exist, size))
-                exist = size
-                found = await _idle(automation, watched)
-                found |= await _service(session, watched, http)
-                results |= {f"{name}_{size}": value for name, value in found.items()}
-        finally:
-            await automation.close(1)
-        return results
-
-    return measure
-
-
-async def _deploy(session: Session, addresses: Addresses) -> None:
-    async with Client(addresses, session.token) as client, EventRecorder(client) as recorder:
-        deployment = Deployment(Example.load(EXAMPLES / _TEMPLATE), client, recorder, lambda timeline: None)
-        await deployment.deploy()
-        await deployment.call()
+        for size in sizes:
+            await asyncio.to_thread(_copy, bench.addresses, range(exist, size))
+            exist, found = size, await _idle(automation, watched) | await _service(bench, watched)
+            results |= {f"{name}_{size}": value for name, value in found.items()}
+    finally:
+        await automation.close(1)
+    return results
 
 
 async def _idle(automation: Automation, watched: Watched) -> Measured:
@@ -172,27 +153,23 @@ async def _spent(one: PeriodicTask, watched: Watched) -> tuple[Requests, float]:
     return watched.new(), time.process_time() - began
 
 
-async def _service(session: Session, watched: Watched, http: aiohttp.ClientSession) -> Measured:
+async def _service(bench: Bench, watched: Watched) -> Measured:
     """Start a service; measure how it begins, what its lists cost, and how it idles."""
-    addresses = await session.start_replica(_REPLICA)
-    pid = session.pids[_REPLICA]
+    addresses = await bench.session.start_replica(_REPLICA)
+    pid = bench.session.pids[_REPLICA]
     await calm(pid)
     results: Measured = {"start": {**watched.new(), "cpu_s": round(cpu_seconds(pid), 1)}}
-    headers = {"Authorization": f"Bearer {tokens_file(addresses).read_text().split()[0]}"}
-
-    async def get(path: str) -> dict[str, Any]:
-        async with http.get(f"{addresses.service}{path}", headers=headers) as answer:
-            answer.raise_for_status()
-            return await answer.json() if answer.content_type == "application/json" else {}
 
     for name, path in _LISTS.items():
         costs = []
         for _ in range(2):
             watched.new()
             before, after, pages = cpu_seconds(pid), "", 0
-            while pages == 0 or (after and name.startswith("all")):
-                page = await get(f"{path}&continue={quote(after)}" if after else path)
-                after = page.get("continue") or ""
+            while pages == 0 or after:
+                page = await bench.get(
+                    f"{path}&continue={quote(after)}" if after else path, addresses.service
+                )
+                after = page.get("continue") if name.startswith("all") else ""
                 pages += 1
             spent = round((cpu_seconds(pid) - before) * 1000)
             costs.append({"pages": pages, **watched.new(), "cpu_ms": spent})
@@ -205,7 +182,7 @@ async def _service(session: Session, watched: Watched, http: aiohttp.ClientSessi
         "cpu_ms": round((cpu_seconds(pid) - before) * 1000),
         "mib": rss_mib(pid),
     }
-    await session.stop_replica(_REPLICA)
+    await bench.session.stop_replica(_REPLICA)
     return results
 
 

@@ -9,12 +9,10 @@ All take turns. Requests go to Knative's activator through the API server's prox
 where there are no pods.
 """
 
-import argparse
 import functools
 import os
 import statistics
 import subprocess
-import sys
 import tarfile
 import tempfile
 import time
@@ -27,14 +25,13 @@ from automation.builds import preparation
 from automation.source import build_context
 from automation.source.base_images import Toolchain
 from automation.source.code import held
-from benchmarks.cluster import Cluster, cluster, require_serving
-from benchmarks.measure import publish
+from benchmarks.cluster import Cluster, cluster
+from benchmarks.measure import options, publish
 from benchmarks.runtimes import BARE
 from components.manifests import function
 from components.manifests.containers import resources
 from components.manifests.metadata import Manifest
-from kubernetes_client.kubeconfig import Connection, Source, connect
-from kubernetes_client.rest import Client
+from tests.cluster.server import eventually
 from tests.node.images import Builder
 
 ROOT: Final = Path(__file__).resolve().parents[1]
@@ -56,8 +53,7 @@ class Bench:
 
     def __init__(self, target: Cluster) -> None:
         self._namespace = target.namespace
-        self._connection: Connection = connect(Source(kubeconfig=target.kubeconfig))
-        self._client = Client(functools.partial(connect, Source(kubeconfig=target.kubeconfig)))
+        self._client, self._connection = target.client, target.client.connection
         self._services = f"/apis/{function.SERVING}/namespaces/{target.namespace}/services"
 
     def deploy(self, images: Mapping[str, str]) -> None:
@@ -72,7 +68,7 @@ class Bench:
                 service = function.knative_service(args)
             self._client.create(self._services, _soon_at_rest(service))
         for name in images:
-            self._wait(f"{name} to be ready", lambda name=name: self._revision(name))
+            eventually(functools.partial(self._revision, name), _PATIENCE_SECONDS)
 
     def _function(self, name: str, image: str) -> function.FunctionArgs:
         return function.FunctionArgs(
@@ -103,7 +99,7 @@ class Bench:
 
     def first_answer(self, name: str) -> float:
         """Wait until a function is at rest, call it, and return the milliseconds until it has answered."""
-        self._wait(f"{name} to have no pods", lambda: not self._pods(name))
+        eventually(lambda: not self._pods(name), _PATIENCE_SECONDS)
         headers = {
             "Content-Type": "application/json",
             "Ce-Specversion": "1.0",
@@ -127,19 +123,6 @@ class Bench:
         """Return all pods: for the 30 seconds in which one ends, the node has less room for the others."""
         path = f"/api/v1/namespaces/{self._namespace}/pods"
         return list(self._client.list(path, labels=f"serving.knative.dev/service={name}")["items"])
-
-    def _wait(self, what: str, done: Any) -> None:
-        deadline = time.monotonic() + _PATIENCE_SECONDS
-        while not done():
-            if time.monotonic() > deadline:
-                raise SystemExit(
-                    f"waited {_PATIENCE_SECONDS} s for {what}; see kubectl -n {self._namespace} get ksvc,pods"
-                )
-            time.sleep(0.5)
-
-    def close(self) -> None:
-        """Close the connections."""
-        self._client.close()
 
 
 def _soon_at_rest(service: Manifest) -> Manifest:
@@ -171,8 +154,7 @@ def lay_out(folder: Path) -> dict[str, Path]:
 
 def measure(rounds: int) -> dict[str, Any]:
     """Return the medians of the first answers, and how much more functions take than the plain server."""
-    with tempfile.TemporaryDirectory(prefix="bench-serving-") as folder, cluster() as target:
-        require_serving(target)
+    with tempfile.TemporaryDirectory(prefix="bench-serving-") as folder, cluster(serving=True) as target:
         bench = Bench(target)
         builder = Builder(Path(folder), os.environ.get("NODE_REGISTRY", "10.200.0.1:5000"))
         try:
@@ -184,7 +166,6 @@ def measure(rounds: int) -> dict[str, Any]:
             found = [{name: bench.first_answer(name) for name in turn} for turn in turns]
         finally:
             builder.unpush()
-            bench.close()
     medians = {name: statistics.median(each[name] for each in found) for name in images}
     return {
         "rounds": rounds,
@@ -194,13 +175,5 @@ def measure(rounds: int) -> dict[str, Any]:
     }
 
 
-def main() -> int:
-    """Measure, print, and write the figures down."""
-    parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--rounds", type=int, default=12, help="first answers of each (default 12)")
-    publish("serving", measure(parser.parse_args().rounds), AIMS)
-    return 0
-
-
 if __name__ == "__main__":
-    sys.exit(main())
+    publish("serving", measure(options(__doc__, rounds=(12, "first answers of each")).rounds), AIMS)

@@ -8,7 +8,7 @@ A function's answer that holds events of its handler comes here, too, and they a
 caller has waited for the answer, these events start functions straight from here.
 
 An event that nobody takes costs 0.2 ms of CPU time, or 1.5 ms where 500 functions compare more than its type.
-Events reach functions 1 ms later with 2,000 filters than with 200 (`make bench-events`).
+Events reach functions 1 ms later with 2,000 filters than with 200.
 """
 
 import base64
