@@ -3,6 +3,7 @@
 import json
 import queue
 import ssl
+import sys
 import threading
 from collections.abc import Callable
 from dataclasses import dataclass, field
@@ -46,6 +47,14 @@ def status(code: int, reason: str, message: str, **details: Any) -> Answer:
     return Answer(code, body | ({"details": details} if details else {}))
 
 
+class _Server(ThreadingHTTPServer):
+    request_queue_size = 128  # a connection that finds the queue full is tried again a second later
+
+    def handle_error(self, request: Any, client_address: Any) -> None:
+        if not isinstance(sys.exception(), ConnectionError):  # a client may give up
+            super().handle_error(request, client_address)
+
+
 class TinyServer:
     """Answers by the queued `answers` first, then by `handler`; keeps requests and counts connections."""
 
@@ -54,8 +63,7 @@ class TinyServer:
         self.answers: list[Answer] = []
         self.handler: Handler = lambda request: status(404, "NotFound", f"nothing at {request.path}")
         self.connections = 0
-        self._server = ThreadingHTTPServer(("127.0.0.1", port), self._handler_class())
-        self._server.daemon_threads = True
+        self._server = _Server(("127.0.0.1", port), self._handler_class())
         self._scheme = "https" if tls else "http"
         if tls:
             self._server.socket = tls.wrap_socket(self._server.socket, server_side=True)
@@ -103,6 +111,7 @@ class TinyServer:
 
         class Handling(BaseHTTPRequestHandler):
             protocol_version = "HTTP/1.1"
+            disable_nagle_algorithm = True  # or each body waits 40 ms behind its headers
 
             def setup(self) -> None:
                 owner.connections += 1

@@ -5,6 +5,7 @@ of one policy has to allow the connection. Both ends have to agree. Addresses ou
 policies. Whether an ipBlock means pods as well is the network plugin's business; here it does not.
 """
 
+import functools
 import ipaddress
 from dataclasses import dataclass, field
 
@@ -59,7 +60,7 @@ def _rule_allows(rule, side, own_namespace, peer, connection):
 
 def _is_peer(item, own_namespace, peer):
     if "ipBlock" in item:
-        return isinstance(peer, Address) and _in_block(item["ipBlock"], ipaddress.ip_address(peer.ip))
+        return isinstance(peer, Address) and _in_block(item["ipBlock"], peer.ip)
     if isinstance(peer, Address):
         return False
     if "namespaceSelector" in item:
@@ -71,9 +72,12 @@ def _is_peer(item, own_namespace, peer):
 
 
 def _in_block(block, ip):
-    return ip in ipaddress.ip_network(block["cidr"]) and not any(
-        ip in ipaddress.ip_network(hole) for hole in block.get("except", [])
-    )
+    return _holds(block["cidr"], ip) and not any(_holds(hole, ip) for hole in block.get("except", []))
+
+
+@functools.cache
+def _holds(network, ip):
+    return ipaddress.ip_address(ip) in ipaddress.ip_network(network)
 
 
 def _selects(selector, labels):

@@ -4,9 +4,10 @@ import re
 
 import pytest
 
+from components.manifests.knative import KnativeArgs, serving
 from components.manifests.rabbitmq_cluster import SIZES
 from tests.components.declaring import environment, having
-from tests.components.facts import at, that, variables
+from tests.components.facts import at, labels, that, variables
 
 HOST = "rabbitmq-cluster-dev.rabbitmq-dev.svc"
 REFERENCE = {"name": "rabbitmq-cluster-dev", "namespace": "rabbitmq-dev"}
@@ -35,11 +36,11 @@ def test_outputs_have_what_clients_of_rabbitmq_need():
 @pytest.mark.parametrize(("name", "replicas"), [("dev", 1), ("stg", 2), ("prd", 3)])
 def test_knative_serves_inside_the_cluster_only_and_scales_to_zero(name, replicas):
     """The cluster's default class of Brokers is left alone: eventing-rabbitmq refuses its configuration."""
-    serving = environment(name)["backing-knative-serving"]["spec"]
+    spec = environment(name)["backing-knative-serving"]["spec"]
     assert environment(name)["backing-knative-eventing"]["spec"] == {
         "high-availability": {"replicas": replicas}
     }
-    that(serving).has(f"""
+    that(spec).has(f"""
         high-availability replicas: {replicas}
         ingress kourier: {{enabled: true, service-type: ClusterIP}}
         ingress istio: {{enabled: false}}
@@ -49,7 +50,7 @@ def test_knative_serves_inside_the_cluster_only_and_scales_to_zero(name, replica
         config autoscaler enable-scale-to-zero: "true"
         config autoscaler container-concurrency-target-percentage: "70"
     """)
-    assert {type(value) for table in serving["config"].values() for value in table.values()} == {str}
+    assert {type(value) for table in spec["config"].values() for value in table.values()} == {str}
 
 
 def test_knative_has_the_stacks_gateway_and_registries_or_is_left_to_another_environment():
@@ -61,13 +62,21 @@ def test_knative_has_the_stacks_gateway_and_registries_or_is_left_to_another_env
     assert "backing-knative" not in having(knativeManaged="false")
 
 
+def test_with_a_domain_knative_serves_mappings_to_the_internet_and_only_its_gateway_reaches_functions():
+    gateway = "network-functions spec ingress 0 from 1 podSelector"
+    that(environment()).has(f"{gateway}: null")
+    that(having("functionDomain", knativeIngress="contour")).has(f"{gateway} matchLabels: {{app: envoy}}")
+    that(serving(KnativeArgs(replicas=1, issuer="letsencrypt"))["spec"]).has(r"""
+        ingress kourier service-type: LoadBalancer
+        config network external-domain-tls: Enabled
+        config network autocreate-cluster-domain-claims: "true"
+        config certmanager: {issuerRef: "kind: ClusterIssuer\nname: letsencrypt\n"}
+        config domain: {svc.cluster.local: ""}
+    """)
+
+
 def test_rabbitmq_is_one_node_in_dev_and_three_that_stay_apart_in_production():
-    nodes = {
-        "matchLabels": {
-            "app.kubernetes.io/name": "rabbitmq-cluster-prd",
-            "app.kubernetes.io/component": "rabbitmq",
-        }
-    }
+    nodes = {"matchLabels": labels("rabbitmq") | {"app.kubernetes.io/name": "rabbitmq-cluster-prd"}}
     that(environment()["backing-rabbitmq-cluster"]).has("{spec replicas: 1, spec affinity: null}")
     that(environment("prd")).has(f"backing-rabbitmq-budget spec: {{maxUnavailable: 1, selector: {nodes}}}")
     that(environment("prd")["backing-rabbitmq-cluster"]["spec"]).has(f"""

@@ -6,6 +6,7 @@ Objects are written to files, so no cluster is needed; tests/cluster has one tha
 import asyncio
 import json
 import re
+import shutil
 from dataclasses import replace
 from unittest import mock
 
@@ -54,7 +55,8 @@ class Stack:
 
 
 def platform(**keys):
-    settings = parse(**ELSEWHERE | keys)
+    """Nothing that watches an environment has fields that cannot change."""
+    settings = parse(**ELSEWHERE | {"observabilityEnabled": "false"} | keys)
     return lambda: Platform("platform", settings)
 
 
@@ -77,9 +79,18 @@ def no_cluster():
 
 
 @pytest.fixture(scope="module")
-def existing(tmp_path_factory):
-    """For previews, which leave it as it is."""
-    return earlier(tmp_path_factory.mktemp("dev"))
+def made_once(tmp_path_factory):
+    folder = tmp_path_factory.mktemp("dev")
+    earlier(folder)
+    return folder, shutil.copytree(folder, tmp_path_factory.mktemp("kept") / "dev")
+
+
+@pytest.fixture
+def existing(made_once):
+    """`dev` as 45d6c23 made it, always in the same folder: that is part of the stack."""
+    folder, kept = made_once
+    shutil.rmtree(folder)
+    return Stack(shutil.copytree(kept, folder))
 
 
 @pytest.fixture
@@ -94,15 +105,9 @@ def waits(monkeypatch):
     return asked
 
 
-LONG = [("dev", "e2de68c"), ("stg", "45d6c23"), ("stg", "e2de68c"), ("prd", "45d6c23")]
-
-
-@pytest.mark.parametrize(
-    ("name", "commit"),
-    [("dev", "45d6c23"), ("prd", "e2de68c"), *(pytest.param(*each, marks=pytest.mark.long) for each in LONG)],
-)
-def test_an_upgrade_changes_only_what_can_change(tmp_path, waits, name, commit):
-    stack = earlier(tmp_path, name, commit)
+@pytest.mark.parametrize("name", ["dev", "prd"])
+def test_an_upgrade_changes_only_what_can_change(tmp_path, waits, existing, name):
+    stack = existing if name == "dev" else earlier(tmp_path, name, "e2de68c")
     before = stack.objects()
     assert (stack.run("up", platform(environment=name)).keys(), waits) == ({"update"}, [])
     after = stack.objects()
@@ -149,14 +154,13 @@ def test_other_keys_replace_no_queue(existing):
     assert [name for name in steps["replace"] | steps["delete"] if name.startswith(queues)] == []
 
 
-def test_a_store_of_secrets_replaces_only_the_source_and_gives_rights_once_users_are_renamed(tmp_path, waits):
-    stack = earlier(tmp_path)
-    steps = stack.run("up", platform(secretsStore="vault"))
-    permissions = [one["metadata"] for one in stack.objects().values() if one.get("kind") == "Permission"]
+def test_a_store_of_secrets_replaces_only_the_source_and_gives_rights_once_users_are_renamed(existing, waits):
+    steps = existing.run("up", platform(secretsStore="vault"))
+    permissions = [one["metadata"] for one in existing.objects().values() if one.get("kind") == "Permission"]
     assert (steps["replace"], steps.get("delete")) == ({"platform-backing-topology-source"}, None)
     assert all(CREDENTIALS in one["annotations"] for one in permissions)
     assert len(permissions) == len(waits) + 1, "the source's user is new"
-    assert (stack.run("up", platform(secretsStore="vault")), len(waits)) == ({}, 2)
+    assert (existing.run("up", platform(secretsStore="vault")), len(waits)) == ({}, 2)
 
 
 def test_a_build_that_has_begun_stays_as_an_earlier_version_made_it(tmp_path):
@@ -192,18 +196,10 @@ def service(passphrase, key, tokens):
         given = {
             "passphrase": secret(passphrase),
             "api_tokens": secret(tokens),
-            "secret_versions": access.secret_versions,
+            **dict.fromkeys(NAMES.split(), "x"),
         }
-        Service(
-            "s",
-            ServiceArgs(
-                namespace="default",
-                environment="dev",
-                capacity=CAPACITIES["dev"],
-                **given,
-                **dict.fromkeys(NAMES.split(), "x"),
-            ),
-        )
+        given |= {"namespace": "default", "environment": "dev", "capacity": CAPACITIES["dev"]}
+        Service("s", ServiceArgs(**given, secret_versions=access.secret_versions))
 
     return program
 

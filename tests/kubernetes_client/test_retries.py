@@ -2,167 +2,138 @@
 
 import contextlib
 import time
+from types import SimpleNamespace
 
 import pytest
 
-from kubernetes_client import progress
+from kubernetes_client import progress, retries
 from kubernetes_client.kubeconfig import Connection
 from kubernetes_client.rest import ApiError, Client, Unreachable
-from kubernetes_client.retries import READ_RETRIES
 from tests.kubernetes_client.conftest import hanging
 from tests.tinyserver import Answer, TinyServer, status
 
-
-def test_a_throttled_request_is_sent_again_after_the_time_told(client, server):
-    server.answers = [Answer(429, {}, {"Retry-After": "1"}), Answer(200, {"ok": True})]
-    started = time.monotonic()
-
-    assert client.create("/api/v1/namespaces", {"kind": "Namespace"}) == {"ok": True}
-    assert time.monotonic() - started >= 1
-    assert [request.body for request in server.requests] == [{"kind": "Namespace"}] * 2
-
-
-def test_throttling_without_a_time_is_met_with_growing_pauses(client, server):
-    server.answers = [Answer(429, {}), Answer(429, {}), Answer(200, {"ok": True})]
-
-    assert client.get("/version") == {"ok": True}
-    assert len(server.requests) == 3
-
-
-def test_endless_throttling_ends_in_an_error(client, server, monkeypatch):
-    monkeypatch.setattr("kubernetes_client.retries.AWAY_SECONDS", 0.3)
-    server.handler = lambda request: status(429, "TooManyRequests", "slow down")
-
-    with pytest.raises(ApiError, match="slow down"):
-        client.get("/version")
-
-
 CALLS = {
     "GET": lambda client: client.get("/version"),
-    "POST": lambda client: client.create("/api/v1/namespaces", {}),
+    "POST": lambda client: client.create("/api/v1/namespaces", {"kind": "Namespace"}),
     "PUT": lambda client: client.replace("/api/v1/namespaces/a", {}),
     "PATCH": lambda client: client.patch("/api/v1/namespaces/a", {}, "apply", fieldManager="m"),
     "DELETE": lambda client: client.delete("/api/v1/namespaces/a", {}),
 }
-
-
-@pytest.mark.parametrize("method", CALLS)
-@pytest.mark.parametrize("code", [429, 503])
-def test_every_request_is_sent_again_where_the_server_did_nothing(client, server, method, code):
-    server.answers = [Answer(code, {}, {"Retry-After": "0"}), Answer(200, {"ok": True})]
-
-    assert CALLS[method](client) == {"ok": True}
-    assert [request.method for request in server.requests] == [method] * 2
-
-
-@pytest.mark.parametrize("method", CALLS)
-def test_a_server_error_is_met_again_only_by_reads(client, server, method):
-    server.answers = [status(500, "InternalError", "etcd is gone"), Answer(200, {"ok": True})]
-
-    if method == "GET":
-        assert CALLS[method](client) == {"ok": True}
-    else:
-        with pytest.raises(ApiError, match="etcd is gone"):
-            CALLS[method](client)
-    assert len(server.requests) == (2 if method == "GET" else 1)
-
-
-@pytest.mark.parametrize("method", CALLS)
-def test_an_error_that_asks_for_another_try_gets_it_from_all_but_creates(client, server, method):
-    again = Answer(504, {"message": "too slow"}, {"Retry-After": "0"})
-    server.answers = [again, Answer(200, {"ok": True})]
-
-    if method == "POST":
-        with pytest.raises(ApiError, match="too slow"):
-            CALLS[method](client)
-    else:
-        assert CALLS[method](client) == {"ok": True}
-
-
+OK = Answer(200, {"ok": True}, {"Connection": "close"})
 WEBHOOK = (
     'Internal error occurred: failed calling webhook "vqueue.kb.io": failed to call webhook: Post '
     '"https://webhook-service.rabbitmq-system.svc:443/validate?timeout=10s": connect: connection refused'
 )
 
 
+@pytest.fixture(autouse=True)
+def pauses(monkeypatch):
+    """The seconds that are waited between tries. They move the clock, and pass at once."""
+    asked = []
+    clock = SimpleNamespace(sleep=asked.append, monotonic=lambda: time.monotonic() + sum(asked))
+    monkeypatch.setattr(retries, "time", clock)
+    return asked
+
+
+def refusal(code, after=None, message="not now"):
+    return Answer(code, {"message": message}, {"Retry-After": after} if after else {})
+
+
+@pytest.mark.parametrize("method", CALLS)
+@pytest.mark.parametrize(
+    ("answer", "repeated"),
+    [
+        (refusal(429), "GET POST PUT PATCH DELETE"),
+        (refusal(429, "0"), "GET POST PUT PATCH DELETE"),
+        (refusal(503, "0"), "GET POST PUT PATCH DELETE"),
+        (refusal(504, "0"), "GET PUT PATCH DELETE"),
+        (refusal(503), "GET"),
+        (refusal(500), "GET"),
+        (refusal(400, "0"), ""),
+    ],
+)
+def test_a_request_is_sent_again_where_that_does_no_harm(client, server, method, answer, repeated):
+    server.answers = [answer, OK]
+
+    if method in repeated:
+        assert CALLS[method](client) == OK.body
+        assert server.requests[0] == server.requests[1]
+    else:
+        with pytest.raises(ApiError, match="not now"):
+            CALLS[method](client)
+    assert [request.method for request in server.requests] == [method] * (1 + (method in repeated))
+
+
+@pytest.mark.parametrize(
+    ("method", "answer", "least"),
+    [
+        ("POST", refusal(429, "25"), [25, 25]),
+        ("GET", refusal(429), [0.1, 0.2, 0.4, 0.8, 1.6, 3.2, 6.4, 10, 10, 10]),
+        ("POST", refusal(500, message=WEBHOOK), [0.1, 0.2, 0.4, 0.8, 1.6, 3.2, 6.4, 10, 10, 10]),
+        ("GET", refusal(500), [0.1, 0.2, 0.4]),
+    ],
+)
+def test_pauses_are_as_told_or_grow_and_end_within_a_minute(client, server, pauses, method, answer, least):
+    server.handler = lambda request: answer
+
+    with pytest.raises(ApiError, match=answer.body["message"][:20]):
+        CALLS[method](client)
+    assert all(one <= pause <= 1.25 * one for one, pause in zip(least, pauses, strict=False))
+    assert len(pauses) == len(least) or (10 in least and 45 < sum(pauses) <= 60)
+
+
 @pytest.mark.parametrize("method", [method for method in CALLS if method != "GET"])
 def test_a_write_waits_for_a_webhook_that_is_away_and_says_so(client, server, method):
-    server.answers = [status(500, "InternalError", WEBHOOK)] * 3 + [Answer(200, {"ok": True})]
-    told = []
+    server.answers, told = [status(500, "InternalError", WEBHOOK)] * 3 + [OK], []
 
     with progress.receiving(told.append):
-        assert CALLS[method](client) == {"ok": True}
-    assert len(server.requests) == 4
-    assert told == [f"trying again: {WEBHOOK}"]
+        assert CALLS[method](client) == OK.body
+    assert (len(server.requests), told) == (4, [f"trying again: {WEBHOOK}"])
 
 
-def test_a_webhook_that_stays_away_ends_in_its_error(client, server, monkeypatch):
-    monkeypatch.setattr("kubernetes_client.retries.AWAY_SECONDS", 0.3)
-    server.handler = lambda request: status(500, "InternalError", WEBHOOK)
-
-    with pytest.raises(ApiError, match="connection refused"):
-        CALLS["POST"](client)
+def waiting(server):
+    return contextlib.closing(Client(lambda: Connection(url=server.url, namespace="default"), waits=True))
 
 
 @pytest.mark.parametrize("method", CALLS)
 def test_a_server_that_restarts_is_waited_for_if_it_answered_a_moment_ago(method):
-    ok = Answer(200, {"ok": True}, {"Connection": "close"})
-    with TinyServer() as server, contextlib.ExitStack() as later:
-        client = later.enter_context(
-            contextlib.closing(Client(lambda: Connection(url=server.url, namespace="default"), waits=True))
-        )
-        server.answers = [ok]
+    with TinyServer() as server, waiting(server) as client, contextlib.ExitStack() as later:
+        server.answers = [OK]
         client.get("/version")
         server.stop()
 
-        def start_again(_):
-            again = later.enter_context(TinyServer(port=server.port))
-            again.answers = [ok]
-
-        with progress.receiving(start_again):
-            assert CALLS[method](client) == {"ok": True}
+        with progress.receiving(
+            lambda _: later.enter_context(TinyServer(port=server.port)).answers.append(OK)
+        ):
+            assert CALLS[method](client) == OK.body
 
 
-def test_a_server_that_never_answered_is_not_waited_for():
-    with TinyServer() as server:
-        url = server.url
-    client = Client(lambda: Connection(url=url, namespace="default"), waits=True)
+@pytest.mark.parametrize(("answers", "seconds"), [([], 0), ([OK], 60)])
+def test_a_server_that_stays_away_is_waited_for_a_minute_after_its_last_answer(pauses, answers, seconds):
+    with TinyServer() as server, waiting(server) as client:
+        server.answers = [*answers]
+        assert [client.get("/version") for _ in answers] == [each.body for each in answers]
+        server.stop()
 
-    started = time.monotonic()
-    with pytest.raises(Unreachable, match="refused"):
-        client.get("/version")
-    assert time.monotonic() - started < 5
-
-
-def test_reads_of_a_server_that_stays_broken_end_in_its_error(client, server):
-    server.handler = lambda request: status(500, "InternalError", "etcd is gone")
-
-    with pytest.raises(ApiError, match="etcd is gone"):
-        client.get("/version")
-    assert len(server.requests) == 1 + READ_RETRIES
+        with pytest.raises(Unreachable, match="refused"):
+            client.get("/version")
+    assert seconds / 2 <= sum(pauses) <= seconds * 1.01
 
 
 @pytest.mark.parametrize("method", CALLS)
 def test_a_server_that_hangs_is_given_up(client, server, monkeypatch, method):
-    going = hanging(server, monkeypatch)
+    going = hanging(server, monkeypatch, seconds=0.05)
 
-    started = time.monotonic()
     with pytest.raises(Unreachable, match="no answer from the API server"):
         CALLS[method](client)
-    assert time.monotonic() - started < 5
     going.set()
 
 
-def test_a_server_that_hangs_costs_one_long_wait_and_then_short_ones(client, server, monkeypatch):
-    going = hanging(server, monkeypatch, seconds=1.0, doubtful=0.05)
-    waits = []
-    for _ in range(4):
-        started = time.monotonic()
-        with pytest.raises(Unreachable):
+def test_a_server_that_hangs_costs_one_long_wait_and_then_short_ones(client, server, monkeypatch, pauses):
+    going = hanging(server, monkeypatch, seconds=0.1, doubtful=0.01)
+
+    for passed, seconds in ((0, 0.1), (0, 0.01), (0, 0.01), (30, 0.1)):
+        pauses.append(passed)
+        with pytest.raises(Unreachable, match=rf"read timeout={seconds}\)"):
             client.get("/version")
-        waits.append(time.monotonic() - started)
     going.set()
-
-    assert waits[0] >= 1.0
-    assert max(waits[1:]) < 0.9
-    assert client.get("/version") == {"ok": True}

@@ -21,6 +21,7 @@ STACK = StackRef("proj", "dev")
 def quick(monkeypatch: pytest.MonkeyPatch) -> None:
     """Have locks touched a thousand times as often."""
     monkeypatch.setattr(lock_leases, "_RENEW_SECONDS", 0.01)
+    monkeypatch.setattr(locks, "_OURS", LeaseRenewer())  # that of earlier tests sleeps for ten seconds
 
 
 class Touched(FileBackend):

@@ -5,6 +5,7 @@ import json
 import os
 import time
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from types import SimpleNamespace
 from typing import Any
 
 import pytest
@@ -245,14 +246,14 @@ def test_a_key_that_obstore_would_change_is_left_to_the_client(opened, server):
 
 
 def test_a_bucket_that_failed_is_left_to_the_client_for_a_while(opened, server, monkeypatch):
-    monkeypatch.setattr(s3_client, "AVOIDED_SECONDS", 1)
     objects = opened(server.url)
 
     with pytest.raises(ClientError):
         objects.get(CONTEXTS, "busy")
     left = left_to_the_client(objects)
     assert objects.get(CONTEXTS, "key") == b"data"
-    time.sleep(1)
+    later = time.monotonic() + s3_client.AVOIDED_SECONDS
+    monkeypatch.setattr(s3_client, "time", SimpleNamespace(monotonic=lambda: later))
     assert objects.get(CONTEXTS, "key") == b"data"
     assert len(left) == 1
 

@@ -31,6 +31,7 @@ class Storage(ThreadingHTTPServer):
 
 class _Handler(BaseHTTPRequestHandler):
     protocol_version = "HTTP/1.1"
+    disable_nagle_algorithm = True  # or each body waits 40 ms behind its headers
     server: Storage
 
     def do_GET(self) -> None:
@@ -82,6 +83,12 @@ class _Handler(BaseHTTPRequestHandler):
         pass
 
 
+@pytest.fixture(autouse=True)
+def no_pauses(s3_credentials: None, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("botocore.retryhandler.delay_exponential", lambda **_: 0.0)
+    monkeypatch.setattr("state_storage.s3._CONDITIONAL_DELAYS", (0.0,) * 4)
+
+
 @pytest.mark.parametrize(
     ("kind", "heeds", "requests"),
     [
@@ -95,15 +102,8 @@ class _Handler(BaseHTTPRequestHandler):
     ],
 )
 def test_states_are_written_whatever_a_storage_makes_of_conditions(
-    s3_credentials: None,
-    monkeypatch: pytest.MonkeyPatch,
-    caplog: pytest.LogCaptureFixture,
-    kind: str,
-    heeds: bool,
-    requests: list[str] | None,
+    caplog: pytest.LogCaptureFixture, kind: str, heeds: bool, requests: list[str] | None
 ) -> None:
-    monkeypatch.setattr("botocore.retryhandler.delay_exponential", lambda **_: 0.0)
-    monkeypatch.setattr("state_storage.s3._CONDITIONAL_DELAYS", (0.0,) * 4)
     with answering(Storage(kind)) as storage, caplog.at_level(logging.WARNING, "state_storage"):
         place = s3server.url(f"http://127.0.0.1:{storage.server_port}", "states")
         ours, theirs = s3server.opened(place), s3server.opened(place)
@@ -139,9 +139,7 @@ def test_states_are_written_whatever_a_storage_makes_of_conditions(
         ("501", {"If-Match", "If-None-Match"}),
     ],
 )
-def test_several_writers_at_once_show_which_conditions_hold(
-    s3_credentials: None, kind: str, unheeded: set[str]
-) -> None:
+def test_several_writers_at_once_show_which_conditions_hold(kind: str, unheeded: set[str]) -> None:
     with answering(Storage(kind)) as storage:
         s3 = s3server.opened(s3server.url(f"http://127.0.0.1:{storage.server_port}", "any"))._s3
 
@@ -150,7 +148,7 @@ def test_several_writers_at_once_show_which_conditions_hold(
         assert not storage.objects
 
 
-def test_minio_has_one_of_several_writers_be_first(s3_credentials: None, minio_server: str) -> None:
+def test_minio_has_one_of_several_writers_be_first(minio_server: str) -> None:
     s3 = s3server.opened(s3server.url(minio_server, "any"))._s3
 
     assert s3_contention.unheeded(s3, "states", "tried/") == set()

@@ -57,21 +57,14 @@ def test_a_crash_while_packing_is_changed_loses_nothing(root: Path) -> None:
     )
 
 
-def replicas_of(url: str, ours: Kind, theirs: Kind) -> tuple[Storage, Storage]:
-    """Return the storages of two processes."""
-    kinds = (StorageOptions(compression=kind) for kind in (ours, theirs))
-    return Storage(open_backend(url), next(kinds)), Storage(open_backend(url), next(kinds))
-
-
-def taken_over(storage: Storage, data: bytes) -> None:
+def taken_over(storage: Storage, stack: StackRef, data: bytes) -> None:
     """Break the lock of another process, and record something."""
-    storage.cancel(STACK)
-    with storage.locked(STACK):
-        storage.load(STACK)
-        storage.save(STACK, data)
+    storage.cancel(stack)
+    with storage.locked(stack):
+        storage.load(stack)
+        storage.save(stack, data)
 
 
-@pytest.mark.parametrize("written", [0, 1, 2], ids=["before", "between", "after"])
 @pytest.mark.parametrize(
     ("first", "ours", "theirs"),
     [
@@ -84,32 +77,42 @@ def taken_over(storage: Storage, data: bytes) -> None:
     ],
 )
 def test_a_holder_that_was_cut_off_overwrites_nothing(
-    url: str, first: Kind | None, ours: Kind, theirs: Kind, written: int
+    url: str, first: Kind | None, ours: Kind, theirs: Kind
 ) -> None:
     """However many writes it has made before others took over."""
-    we, they = replicas_of(url, ours, theirs)
-    if first:
-        replicas_of(url, first, first)[0].save(STACK, b"first")
-    with we.locked(STACK):
-        we.load(STACK)
+    backends = open_backend(url), open_backend(url)  # of two processes
+    for written in (0, 1, 2):
+        stack = StackRef(f"written-{written}", "dev")
+        if first:
+            Storage(backends[1], StorageOptions(compression=first)).save(stack, b"first")
+        we = Storage(backends[0], StorageOptions(compression=ours))
+        they = Storage(backends[1], StorageOptions(compression=theirs))
+        cut_off(
+            we, they, stack, written, exists=bool(first or written), suffix=compression.EXTENSIONS[theirs]
+        )
+
+
+def cut_off(we: Storage, they: Storage, stack: StackRef, written: int, *, exists: bool, suffix: str) -> None:
+    with we.locked(stack):
+        we.load(stack)
         for number in range(written):
-            we.save(STACK, b"our %d" % number)
-        taken_over(they, b"theirs")
-        they.load(STACK)
-        taken_over(they, b"their last")
-        we.load(STACK)  # as readers do, in other threads of the process
+            we.save(stack, b"our %d" % number)
+        taken_over(they, stack, b"theirs")
+        they.load(stack)
+        taken_over(they, stack, b"their last")
+        we.load(stack)  # as readers do, in other threads of the process
 
         for _ in range(2):
             with pytest.raises(Replaced, match=r"another process has written .*/dev\.json"):
-                we.save(STACK, b"ours")
-        with pytest.raises(Replaced if first or written else StackNotFound):
-            we.remove(STACK)
+                we.save(stack, b"ours")
+        with pytest.raises(Replaced if exists else StackNotFound):
+            we.remove(stack)
 
-    key = f"{STACK.checkpoint_key}{compression.EXTENSIONS[theirs]}"
+    key = f"{stack.checkpoint_key}{suffix}"
     backup = they.backend.read(f"{key}.bak")
-    assert [they.load(STACK), backup and compression.unpack(backup, "")] == [b"their last", b"theirs"]
-    taken_over(we, b"ours, decided anew")
-    assert they.load(STACK) == b"ours, decided anew"
+    assert [they.load(stack), backup and compression.unpack(backup, "")] == [b"their last", b"theirs"]
+    taken_over(we, stack, b"ours, decided anew")
+    assert they.load(stack) == b"ours, decided anew"
 
 
 @pytest.mark.parametrize("first", [None, b"first"], ids=["new", "known"])

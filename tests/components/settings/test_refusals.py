@@ -43,11 +43,17 @@ eventingDelivery=amqp + gitopsEnabled=true -> Receivers
 functionConnections={"functions": "10.0.0.5/32:80"} -> stands for functions of the same third party
 functionConnections={"Orders": "10.0.0.5/32:80"} -> lower-case letters
 functionConnections=postgres.data.svc:5432 -> give a JSON object of names
+functionDomain=*.example.com -> such as fn.example.com, without `\*.`
+functionDomain=https://example.com -> give a domain of the internet
+functionDomain=a.svc.cluster.local -> give a domain of the internet
+functionDomain=fn.example.com -> but knativeIssuer is not set
 functionHttps=intranet -> functionHttps is 'intranet': give a network such as .*, internet, or none
 functionHttps=10.0.0.0/8, ::1/8 -> functionHttps is '10.0.0.0/8, ::1/8': give a network
 functionHttps=169.254.169.254/32 -> functionHttps is .*: this is the metadata service
 functionImageSources=https://mirror.test -> 'https://mirror.test' is not a registry
 functionImageSources=mirror.test/team -> leaves out functionImageSources mirror.test/team: add it
+functionPublicInstances=acme=many -> such as 20,acme=200,eve=0
+functionPublicInstances=1,2 -> such as 20,acme=200,eve=0
 functionRolloutPauseSeconds=60 -> functionRolloutPauseSeconds is '60', but functionRolloutSteps is not set
 functionRolloutReadySeconds=9 -> functionRolloutReadySeconds is '9': give a whole number from 10 to 3600
 functionRolloutSteps=50,10 -> functionRolloutSteps is '50,10': give percents from 1 to 99, rising
@@ -80,6 +86,7 @@ identityRights=admins -> identityRights is .*give a JSON object such as
 identityRights={"admins": "all"} -> identityRights is .*'admins' has 'all': give a JSON object
 identitySignOut=//evil.test -> identitySignOut is .*give a path such as /oauth2/sign_out
 knativeIngress=nginx -> knativeIngress is 'nginx': set it to one of kourier, istio, contour
+knativeIssuer=letsencrypt + knativeManaged=false -> but knativeManaged is false
 mesh=consul -> mesh is 'consul': set it to one of istio, linkerd
 observabilityAvailabilityPercent=100 -> from 50 to 99.999
 observabilityEnabled=yes -> set it to true or false
@@ -90,6 +97,7 @@ observabilityTraceRatio=1.5 -> a number from 0 to 1
 quotaPod=1 -> quotaPod is no key of this project \(did you mean quotaPods
 quotaPods=0 -> quotaPods is '0': give a whole
 quotaPods=999999999999999999999999999999 -> from 1 to 100000
+quotaPods=000000001999999 -> from 1 to 100000
 quotaRequestsCores=9 -> quotaRequestsCores is 9 and quotaLimitsCores is 8: requests cannot exceed limits
 rabbitmqCluster=A_b -> rabbitmqCluster is 'A_b'
 rabbitmqManaged=yes -> rabbitmqManaged is 'yes'
