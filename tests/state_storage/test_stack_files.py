@@ -2,21 +2,35 @@
 
 import gzip
 import os
+from collections.abc import Iterator
 from pathlib import Path
 from typing import Literal
 
 import pytest
 
+from emulator.addresses import ACCESS_KEY, SECRET_KEY
+from emulator.objectstore import ObjectStore
 from state_storage import compression
 from state_storage.backend import open_backend
 from state_storage.errors import BackendError, Replaced, StackNotFound
 from state_storage.folder import FileBackend
 from state_storage.stack_files import Storage, StorageOptions
 from state_storage.stack_names import StackRef
-from tests import states
+from tests import s3server, states
+from tests.emulator.objectstore.conftest import serving
 
 STACK = StackRef("proj", "dev")
 Kind = Literal["none", "gzip", "zstd"]
+
+
+@pytest.fixture
+def s3_url(s3_credentials: None, monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> Iterator[str]:
+    """A bucket of the local platform: these tests make thousands of requests, and moto is slow."""
+    monkeypatch.setenv("AWS_ACCESS_KEY_ID", ACCESS_KEY)
+    monkeypatch.setenv("AWS_SECRET_ACCESS_KEY", SECRET_KEY)
+    (tmp_path / "states").mkdir()
+    with serving(ObjectStore(tmp_path)) as store:
+        yield s3server.url(store.url, "states", "some/prefix")
 
 
 def test_the_newest_variant_counts_and_of_equals_the_packed_one(root: Path) -> None:
