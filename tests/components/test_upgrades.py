@@ -12,6 +12,7 @@ from unittest import mock
 
 import pulumi
 import pytest
+from pulumi.output import UNKNOWN
 
 from components import kubernetes_objects
 from components.access import Access, AccessArgs
@@ -125,6 +126,11 @@ def test_fields_of_a_broker_that_no_key_sets_are_left_as_they_are():
     kept = environment().requests["platform-eventing-broker"].ignoreChanges
     delivery = environment()["eventing-broker"]["spec"]["delivery"]
     assert set(kept) == {f"spec.delivery.{key}" for key in delivery if key != "deadLetterSink"}
+
+
+@pytest.mark.parametrize(("new", "changed"), [([1, UNKNOWN], []), ([1, 3], ["spec"]), ([1], ["spec"])])
+def test_a_list_has_changed_unless_a_preview_does_not_know_its_items(new, changed):
+    assert [*changes({"spec": [1, 2]}, {"spec": new}, IMMUTABLE["rabbitmq.com/v1beta1:Binding"])] == changed
 
 
 WHAT_WHO_AND_WHY = re.escape(
