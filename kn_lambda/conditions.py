@@ -1,18 +1,21 @@
 """Shows how a function or an environment is, as `automation.functions.status` has judged it."""
 
+import re
 from collections.abc import Iterable, Mapping
-from typing import Any
+from typing import Any, Final
 
-from kn_lambda import platform_code
 from kn_lambda.client import Service
+from kn_lambda.function_names import folder_of
 from kn_lambda.output import Output, shown
 
 Json = Mapping[str, Any]
 
+_UNKNOWN_FOLDER: Final = re.compile(r"FOLDER(?= --name (\S+))")
+"""The service cannot know where a function's code is."""
+
 
 def status_of(found: Json) -> Json:
     """Return the status of a function; an earlier service sends none, so it is judged here by its record."""
-    platform_code.use()
     from automation.functions import status
 
     told: Json = found.get("status") or status.status_of(found).as_json()
@@ -21,14 +24,13 @@ def status_of(found: Json) -> Json:
 
 def of_environment(service: Service) -> list[Json]:
     """Return what is wrong with the environment; an earlier service does not tell."""
-    answer = service.ask("GET", "/status", accept=(404, 405))
-    return list(answer.json()["conditions"]) if answer.status == 200 else []
+    return list(service.find("/status", 405).get("conditions", ()))
 
 
 def commands(conditions: Iterable[Json]) -> list[str]:
     """Return the commands that may come next, the likely one first."""
     found = (remedy["command"] for one in conditions for remedy in one["remedies"])
-    return list(dict.fromkeys(filter(None, found)))
+    return [_UNKNOWN_FOLDER.sub(lambda said: folder_of(said[1]), one) for one in dict.fromkeys(found) if one]
 
 
 def advise(found: Iterable[str], output: Output) -> None:
