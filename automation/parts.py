@@ -8,7 +8,6 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Final, Protocol
 
-from automation import provenance as provenance
 from automation.builds.archive import Archive, BuiltImages
 from automation.builds.history import BuildRecorder, UpdateObserver
 from automation.builds.kept_code import KeptCode
