@@ -29,7 +29,7 @@ def measure() -> dict[str, float]:
     with tempfile.TemporaryDirectory(prefix="bench-installs-") as folder:
         builder = Builder(Path(folder))
         archive = Path(folder) / "context.tar.gz"
-        build = [*builder.command(f"tar://{archive}"), "--cache=true", "--no-push"]
+        build = [*builder.command(f"tar://{archive}"), "--cache=true"]
         build.append("--destination=registry.test/one:1")
         python = next(builder.cache.glob("python/*/bin/python"))
         alone = [str(python), "-m", "pip", "install", "--no-cache-dir", "--disable-pip-version-check"]

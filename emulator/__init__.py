@@ -2,5 +2,5 @@
 
 `platform` combines an API server, a node, Knative Serving and Eventing, object storage, an image store
 and a builder. Of this project it imports only what `automation.events` knows of standards: cron, filters
-and headers of events.
+and media types of events.
 """

@@ -20,6 +20,8 @@ PYTHON_IMAGE = f"python:{sys.version_info.major}.{sys.version_info.minor}-slim"
 """Base image of Python functions. It uses this machine's interpreter and has its version."""
 MAX_BUILDS = max(2, (os.cpu_count() or 1) // 2)
 """Maximum number of concurrent build pods."""
+INGRESS_HOST = "broker.localhost"
+"""The Brokers' ingress in URLs of objects, which stay as they are when its port changes."""
 ACCESS_KEY, SECRET_KEY = "local", "local-secret"
 _FILE = "addresses.json"
 OBJECTS = "objects.jsonl"

@@ -121,11 +121,6 @@ def _split_tag(name: str, default: str | None) -> tuple[str, str | None]:
 _ALLOWED = "expected [host[:port]/]path[:tag][@sha256:…], the path in lower case, 200 characters at most"
 
 
-def digest_of(rootfs: Path, config: ImageConfig) -> str:
-    """Return the digest that the image would have. Raises InvalidRootfs."""
-    return f"sha256:{hashlib.sha256(_manifest(rootfs, config)).hexdigest()}"
-
-
 class ImageStore:
     """Images in one folder. All methods are synchronous and safe to call from any thread or process."""
 

@@ -12,7 +12,12 @@ from collections.abc import Callable, Iterable, Iterator
 from pathlib import Path
 from typing import Any
 
-_COMPACT_FROM_BYTES = 4 << 20
+COMPACT_FROM_BYTES = 4 << 20
+
+
+def encode(value: Any) -> bytes:
+    """Return compact JSON."""
+    return json.dumps(value, separators=(",", ":")).encode()
 
 
 class LineFile:
@@ -21,16 +26,9 @@ class LineFile:
     `state` returns the lines that make the present state.
     """
 
-    def __init__(
-        self,
-        path: Path,
-        state: Callable[[], Iterable[bytes]],
-        *,
-        compact_from_bytes: int = _COMPACT_FROM_BYTES,
-    ) -> None:
+    def __init__(self, path: Path, state: Callable[[], Iterable[Any]]) -> None:
         self._path = path
         self._state = state
-        self._compact_from = compact_from_bytes
         self._threshold = self._size = 0
         self._file = -1
 
@@ -41,11 +39,11 @@ class LineFile:
                 with contextlib.suppress(ValueError):  # the last line of a process that was killed
                     yield json.loads(line)
 
-    def append(self, line: bytes) -> None:
-        """Add a line, given without its end. Raises OSError, and leaves nothing of the line."""
+    def append(self, line: Any) -> None:
+        """Add a line. Raises OSError, and leaves nothing of the line."""
         if self._file < 0 or self._size > self._threshold:
             self._rewrite()
-        self._size += _write(self._file, line + b"\n", self._size)
+        self._size += _write(self._file, encode(line) + b"\n", self._size)
 
     def close(self) -> None:
         """Close the file."""
@@ -66,7 +64,7 @@ class LineFile:
         size = 0
         try:
             for line in self._state():
-                size += _write(file, line + b"\n", size)
+                size += _write(file, encode(line) + b"\n", size)
             os.fsync(file)
             staging.replace(self._path)
         except BaseException:
@@ -75,7 +73,7 @@ class LineFile:
         self.close()
         self._file, self._size = file, size
         # Twice the remaining size, so that the cost of rewriting stays in proportion to the appended data.
-        self._threshold = max(self._compact_from, 2 * size)
+        self._threshold = max(COMPACT_FROM_BYTES, 2 * size)
 
 
 def _write(file: int, content: bytes, size: int) -> int:

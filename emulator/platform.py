@@ -13,21 +13,20 @@ import logging
 import signal
 import sys
 from collections.abc import Sequence
+from contextlib import AsyncExitStack
 from pathlib import Path
-from typing import Protocol
+from typing import TypeVar
 
 import uvloop
 
 from emulator import installed_languages
 from emulator.addresses import (
-    ACCESS_KEY,
     CONTEXT_BUCKET,
     KANIKO_IMAGE,
     MAX_BUILDS,
     MONITOR_IMAGE,
     OBJECTS,
     PYTHON_IMAGE,
-    SECRET_KEY,
     SOURCE_BUCKET,
     Addresses,
 )
@@ -36,6 +35,7 @@ from emulator.apiserver.store import Store
 from emulator.apiserver.tokens import Tokens
 from emulator.builder.base_images import programs_image, register_builder_images
 from emulator.eventing import Eventing
+from emulator.http_server import HttpServer
 from emulator.images import ImageConfig, ImageStore
 from emulator.node import JobController, Node, NodeOptions
 from emulator.objectstore import ObjectStore
@@ -43,91 +43,49 @@ from emulator.ports import or_any
 from emulator.serving import Serving, ServingOptions
 
 ROOT = Path(__file__).resolve().parent.parent
+_Part = TypeVar("_Part", bound=HttpServer | Node | JobController | Serving)
 
 
-class Part(Protocol):
-    """A server or controller of the platform."""
+async def start(options: argparse.Namespace, running: AsyncExitStack) -> None:
+    """Start all parts in the order of their dependencies, then announce them. `running` stops them."""
 
-    async def start(self) -> None:
-        """Start. Returns once the part answers requests."""
-
-    async def stop(self) -> None:
-        """Shut down gracefully. Nothing of the part runs when this returns."""
-
-
-class Platform:
-    """All parts. They start in the order of their dependencies and stop in the reverse order."""
-
-    def __init__(self, options: argparse.Namespace) -> None:
-        self._data: Path = options.data.resolve()
-        cache: Path = options.cache.resolve()
-        self._tokens = Tokens()
-        store = Store(self._data / OBJECTS)
-        images = ImageStore(self._data / "images")
-        register_images(images, cache)
-        for bucket in (SOURCE_BUCKET, CONTEXT_BUCKET):
-            (self._data / "buckets" / bucket).mkdir(parents=True, exist_ok=True)
-        logs = {name: logging.getLogger(f"requests.{name}") for name in ("api", "storage")}
-        self._api = ApiServer(
-            store,
-            self._tokens,
-            port=or_any(options.api_port),
-            access_log=logs["api"] if options.log_requests else None,
-        )
-        self._storage = ObjectStore(
-            self._data / "buckets",
-            port=or_any(options.storage_port),
-            access_key=ACCESS_KEY,
-            secret_key=SECRET_KEY,
-            access_log=logs["storage"] if options.log_requests else None,
-        )
-        self._eventing = Eventing(store, port=or_any(options.eventing_port), data_dir=self._data / "eventing")
-        serving_options = ServingOptions(scale_to_zero_seconds=options.scale_to_zero_seconds)
-        self._serving = Serving(store, images, port=or_any(options.gateway_port), options=serving_options)
-        self._store, self._images = store, images
-        self._node_options = NodeOptions(max_concurrent_jobs=options.max_builds)
-        self._parts: list[Part] = []
-
-    async def start(self) -> None:
-        """Start every part, then publish the addresses."""
-        await self._begin(self._api)
-        node = Node(
-            self._store,
-            self._tokens,
-            self._images,
-            api_url=self._api.url,
-            data_dir=self._data / "node",
-            options=self._node_options,
-        )
-        self._api.logs = node.logs
-        for part in (self._storage, node, JobController(self._store), self._serving, self._eventing):
-            await self._begin(part)
-        self._announce()
-
-    async def _begin(self, part: Part) -> None:
+    async def begin(part: _Part) -> _Part:
         await part.start()
-        self._parts.append(part)
+        running.push_async_callback(part.stop)
+        return part
 
-    def _announce(self) -> None:
-        """Write the kubeconfig, then the addresses: other commands wait for these."""
-        path = self._data / "kubeconfig"
-        path.touch(mode=0o600)
-        path.write_text(json.dumps(self._api.kubeconfig()))
-        host = "http://127.0.0.1"
-        Addresses(
-            api=self._api.url,
-            storage=self._storage.url,
-            eventing=f"{host}:{self._eventing.port}",
-            gateway=f"{host}:{self._serving.port}",
-            service="",
-            data=str(self._data),
-        ).save()
+    def log(name: str) -> logging.Logger | None:
+        return logging.getLogger(f"requests.{name}") if options.log_requests else None
 
-    async def stop(self) -> None:
-        """Stop the started parts, last first."""
-        while self._parts:
-            await self._parts.pop().stop()
-        self._store.storage.close()
+    data: Path = options.data.resolve()
+    store, tokens, images = Store(data / OBJECTS), Tokens(), ImageStore(data / "images")
+    running.callback(store.storage.close)
+    register_images(images, options.cache.resolve())
+    for bucket in (SOURCE_BUCKET, CONTEXT_BUCKET):
+        (data / "buckets" / bucket).mkdir(parents=True, exist_ok=True)
+    api = await begin(ApiServer(store, tokens, port=or_any(options.api_port), access_log=log("api")))
+    storage = await begin(
+        ObjectStore(data / "buckets", port=or_any(options.storage_port), access_log=log("storage"))
+    )
+    limits = NodeOptions(max_concurrent_jobs=options.max_builds)
+    node = await begin(Node(store, tokens, images, api_url=api.url, data_dir=data / "node", options=limits))
+    api.logs = node.logs
+    await begin(JobController(store))
+    scaling = ServingOptions(scale_to_zero_seconds=options.scale_to_zero_seconds)
+    serving = await begin(Serving(store, images, port=or_any(options.gateway_port), options=scaling))
+    eventing = await begin(Eventing(store, port=or_any(options.eventing_port), data_dir=data / "eventing"))
+
+    addresses = Addresses(
+        api=api.url,
+        storage=storage.url,
+        eventing=eventing.url,
+        gateway=serving.gateway.url,
+        service="",
+        data=str(data),
+    )
+    addresses.kubeconfig.touch(mode=0o600)
+    addresses.kubeconfig.write_text(json.dumps(api.kubeconfig()))
+    addresses.save()  # last: other commands wait for this file
 
 
 def register_images(images: ImageStore, cache: Path) -> None:
@@ -170,19 +128,13 @@ async def main(options: argparse.Namespace) -> None:
     loop = asyncio.get_running_loop()
     for number in (signal.SIGTERM, signal.SIGINT):
         loop.add_signal_handler(number, stopped.set)
-    platform = Platform(options)
-    try:
-        await platform.start()
+    async with AsyncExitStack() as running:
+        await start(options, running)
         # Start-up objects stay in memory. Collecting them again blocks the loop for a tenth of a second.
-        gc.collect()
         gc.freeze()
         await stopped.wait()
-    finally:
-        await platform.stop()
 
 
 if __name__ == "__main__":
     logging.basicConfig(level=logging.INFO, format="%(asctime)s %(levelname)s %(name)s %(message)s")
-    # A line for each request would fill the log, and take a tenth of the API server's time.
-    logging.getLogger("aiohttp.access").setLevel(logging.WARNING)
     uvloop.run(main(parse()))

@@ -21,7 +21,7 @@ from urllib.parse import urlsplit
 import aiohttp
 
 from emulator.addresses import OBJECTS, Addresses
-from emulator.node.log_files import shorten
+from emulator.log_files import shorten
 from emulator.ports import Ports, free_port
 from kn_lambda import restoration
 from kn_lambda.child_processes import tied

@@ -14,8 +14,7 @@ from typing import Any
 
 import yaml
 
-from emulator.addresses import ACCESS_KEY, ENVIRONMENT, NAMESPACE, SECRET_KEY, Addresses
-from emulator.eventing.sender import INGRESS_HOST
+from emulator.addresses import ACCESS_KEY, ENVIRONMENT, INGRESS_HOST, NAMESPACE, SECRET_KEY, Addresses
 
 ROOT = Path(__file__).resolve().parent.parent
 PROJECT = "knative-lambda"

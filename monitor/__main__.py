@@ -8,6 +8,7 @@ not delivered in time, or if the monitor was stopped while the build was running
 import logging
 import os
 import sys
+from contextlib import closing
 from functools import partial
 
 from monitor import event_sender, logs, scan
@@ -34,10 +35,6 @@ def main() -> int:
         _log.critical("the settings are invalid: %s", error)
         return 1
     logs.configure(settings.build)
-    return _run(settings, stop)
-
-
-def _run(settings: Settings, stop: Stop) -> int:
     reader = PodReader(
         settings.api_url,
         namespace=settings.pod_namespace,
@@ -45,6 +42,11 @@ def _run(settings: Settings, stop: Stop) -> int:
         token_file=settings.token_file,
         ca_file=settings.ca_file,
     )
+    with closing(reader):
+        return _run(settings, reader, stop)
+
+
+def _run(settings: Settings, reader: PodReader, stop: Stop) -> int:
     _log.info("watching", extra={"pod": settings.pod_name, "container": settings.rules.container})
     scanner = Scanner(settings.scan, reader, stop) if settings.scan else None
     file, image = settings.pushed_file, settings.pushed_image

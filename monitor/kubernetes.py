@@ -68,6 +68,10 @@ class PodReader:
         finally:
             self._connection.close()  # A server may send more than the limit; the rest is not read.
 
+    def close(self) -> None:
+        """Close the connection."""
+        self._connection.close()
+
     def _get(self, target: str) -> http.client.HTTPResponse:
         try:
             self._connection.request("GET", target, headers=self._headers())

@@ -1,263 +1,160 @@
-"""Default values of each kind, for a freshly decoded object.
+"""What the server adds to objects: default values, and the fields that it alone writes.
 
-Only defaults that clients and controllers rely on are set: the API server's own for built-in kinds,
-those of the webhooks for Knative's kinds.
+Only defaults that clients and controllers rely on are set: the API server's own for built-in kinds, those of
+the webhooks for Knative's kinds.
 """
 
-from collections.abc import Callable, Iterator
-from typing import Any
+import copy
+import uuid
+from collections.abc import Callable
 
 from emulator.apiserver import kinds
 from emulator.apiserver.kinds import Kind
+from emulator.objects import Json, at, each, timestamp, with_metadata
 
-Object = dict[str, Any]
-FILE_MODE = 0o644
+Defaults = list[tuple[str, Json | Callable[[Json], Json]]]
+"""The pattern of places, as for `each`, and their values or what makes them. They are set in this order."""
 
-
-def set_defaults(kind: Kind, obj: Object) -> None:
-    """Set the defaults of a kind, in place."""
-    fill = DEFAULTS.get(kind)
-    if fill is not None:
-        fill(obj)
-
-
-def _fill(target: Object, **values: Any) -> None:
-    for key, value in values.items():
-        target.setdefault(key, value)
+_SERVER_METADATA = (
+    "uid",
+    "creationTimestamp",
+    "deletionTimestamp",
+    "deletionGracePeriodSeconds",
+    "generation",
+)
 
 
-def pod_spec(spec: Object) -> None:
-    """Set the defaults of a pod's spec, in a pod or a template."""
-    _fill(
-        spec,
-        restartPolicy="Always",
-        dnsPolicy="ClusterFirst",
-        terminationGracePeriodSeconds=30,
-        securityContext={},
-        schedulerName="default-scheduler",
-    )
-    if spec.get("serviceAccountName"):
-        spec.setdefault("serviceAccount", spec["serviceAccountName"])
-    for container in containers(spec):
-        _container(container)
-    for volume in spec.get("volumes") or ():
-        _volume(volume)
+def _pull_policy(container: Json) -> Json:
+    name = container.get("image", "").rpartition("/")[2]
+    is_latest = "@" not in name and (":" not in name or name.endswith(":latest"))
+    return {"imagePullPolicy": "Always" if is_latest else "IfNotPresent"}
 
 
-def containers(spec: Object) -> Iterator[Object]:
-    """Yield the init containers and the containers of a pod's spec."""
-    yield from spec.get("initContainers") or ()
-    yield from spec.get("containers") or ()
+def _pod_spec(path: str) -> Defaults:
+    containers, volumes = f"{path}.initContainers|containers.*", f"{path}.volumes.*"
+    probes = f"{containers}.livenessProbe|readinessProbe|startupProbe"
+    return [
+        (
+            path,
+            {"restartPolicy": "Always", "dnsPolicy": "ClusterFirst", "schedulerName": "default-scheduler"},
+        ),
+        (path, {"terminationGracePeriodSeconds": 30, "securityContext": {}}),
+        (path, lambda spec: {"serviceAccount": spec.get("serviceAccountName")}),
+        (containers, {"terminationMessagePath": "/dev/termination-log", "terminationMessagePolicy": "File"}),
+        (containers, _pull_policy),
+        (f"{containers}.ports.*", {"protocol": "TCP"}),
+        (f"{containers}.env.*.valueFrom.fieldRef", {"apiVersion": "v1"}),
+        (probes, {"timeoutSeconds": 1, "periodSeconds": 10, "successThreshold": 1, "failureThreshold": 3}),
+        (f"{probes}.httpGet", {"path": "/", "scheme": "HTTP"}),
+        (volumes, lambda volume: {"emptyDir": {}} if set(volume) == {"name"} else {}),
+        (f"{volumes}.configMap|secret|projected|downwardAPI", {"defaultMode": 0o644}),
+        (f"{volumes}.projected.sources.*.serviceAccountToken", {"expirationSeconds": 3600}),
+        (f"{volumes}.projected.sources.*.downwardAPI.items.*.fieldRef", {"apiVersion": "v1"}),
+    ]
 
 
-def _container(container: Object) -> None:
-    image = container.get("image", "")
-    _fill(container, terminationMessagePath="/dev/termination-log", terminationMessagePolicy="File")
-    container.setdefault("imagePullPolicy", "Always" if _is_latest(image) else "IfNotPresent")
-    for port in container.get("ports") or ():
-        port.setdefault("protocol", "TCP")
-    for name in ("livenessProbe", "readinessProbe", "startupProbe"):
-        if name in container:
-            _probe(container[name])
-    for variable in container.get("env") or ():
-        _field_ref(variable.get("valueFrom") or {})
+def _revision_spec(path: str) -> Defaults:
+    return [
+        (path, {"containerConcurrency": 0, "timeoutSeconds": 300, "enableServiceLinks": False}),
+        (f"{path}.containers.*", {"resources": {}, "readinessProbe": {"tcpSocket": {"port": 0}}}),
+        (f"{path}.containers.*.readinessProbe", {"successThreshold": 1}),
+    ]
 
 
-def _is_latest(image: str) -> bool:
-    name = image.rpartition("/")[2]
-    return "@" not in name and (":" not in name or name.endswith(":latest"))
-
-
-def _probe(probe: Object) -> None:
-    _fill(probe, timeoutSeconds=1, periodSeconds=10, successThreshold=1, failureThreshold=3)
-    if "httpGet" in probe:
-        _fill(probe["httpGet"], path="/", scheme="HTTP")
-
-
-def _field_ref(source: Object) -> None:
-    if "fieldRef" in source:
-        source["fieldRef"].setdefault("apiVersion", "v1")
-
-
-def _volume(volume: Object) -> None:
-    if set(volume) == {"name"}:
-        volume["emptyDir"] = {}
-    for kind in ("configMap", "secret", "projected", "downwardAPI"):
-        if kind in volume:
-            volume[kind].setdefault("defaultMode", FILE_MODE)
-    for source in volume.get("projected", {}).get("sources") or ():
-        if "serviceAccountToken" in source:
-            source["serviceAccountToken"].setdefault("expirationSeconds", 3600)
-        for item in source.get("downwardAPI", {}).get("items") or ():
-            _field_ref(item)
-    for item in volume.get("downwardAPI", {}).get("items") or ():
-        _field_ref(item)
-
-
-def _pod(pod: Object) -> None:
-    spec = pod.get("spec", {})
-    pod_spec(spec)
-    spec.setdefault("enableServiceLinks", True)
-    for container in containers(spec):
-        resources = container.get("resources", {})
-        limits = resources.get("limits")
-        if limits:
-            resources["requests"] = {**limits, **resources.get("requests", {})}
-
-
-def _template(spec: Object) -> None:
-    if spec.get("template"):
-        pod_spec(spec["template"].setdefault("spec", {}))
-
-
-def _job(job: Object) -> None:
-    spec = job.get("spec", {})
-    if "completions" not in spec and "parallelism" not in spec:
-        spec["completions"] = 1
-    _fill(
-        spec,
-        parallelism=1,
-        backoffLimit=6,
-        completionMode="NonIndexed",
-        suspend=False,
-        podReplacementPolicy="TerminatingOrFailed",
-    )
-    _template(spec)
-    labels = spec.get("template", {}).get("metadata", {}).get("labels")
-    if labels and not job["metadata"].get("labels"):
-        job["metadata"]["labels"] = dict(labels)
-
-
-def _cron_job(cron: Object) -> None:
-    spec = cron.get("spec", {})
-    _fill(
-        spec,
-        concurrencyPolicy="Allow",
-        suspend=False,
-        successfulJobsHistoryLimit=3,
-        failedJobsHistoryLimit=1,
-    )
-    _template(spec.get("jobTemplate", {}).get("spec", {}))
-
-
-def _deployment(deployment: Object) -> None:
-    spec = deployment.get("spec", {})
-    _fill(spec, replicas=1, revisionHistoryLimit=10, progressDeadlineSeconds=600)
-    strategy = spec.setdefault("strategy", {})
-    strategy.setdefault("type", "RollingUpdate")
-    if strategy["type"] == "RollingUpdate":
-        _fill(strategy.setdefault("rollingUpdate", {}), maxUnavailable="25%", maxSurge="25%")
-    _template(spec)
-
-
-def _replicated(obj: Object) -> None:
-    spec = obj.get("spec", {})
-    spec.setdefault("replicas", 1)
-    _template(spec)
-
-
-def _templated(obj: Object) -> None:
-    _template(obj.get("spec", {}))
-
-
-def _service(service: Object) -> None:
-    spec = service.get("spec", {})
-    _fill(spec, type="ClusterIP", sessionAffinity="None")
-    if spec["type"] != "ExternalName":
-        spec.setdefault("internalTrafficPolicy", "Cluster")
-    for port in spec.get("ports") or ():
-        _fill(port, protocol="TCP", targetPort=port.get("port"))
-
-
-def _secret(secret: Object) -> None:
-    secret.setdefault("type", "Opaque")
-
-
-def _namespace(namespace: Object) -> None:
-    name = namespace["metadata"].get("name")
-    if name:
-        namespace["metadata"].setdefault("labels", {})["kubernetes.io/metadata.name"] = name
-
-
-def _binding(binding: Object) -> None:
-    group = kinds.ROLE.group
-    binding.get("roleRef", {}).setdefault("apiGroup", group)
-    for subject in binding.get("subjects") or ():
-        if subject.get("kind") in ("User", "Group"):
-            subject.setdefault("apiGroup", group)
-
-
-def _autoscaler(autoscaler: Object) -> None:
-    autoscaler.get("spec", {}).setdefault("minReplicas", 1)
-
-
-def _network_policy(policy: Object) -> None:
-    spec = policy.get("spec", {})
-    spec.setdefault("policyTypes", ["Ingress", *(["Egress"] if spec.get("egress") else [])])
-    for rule in (*(spec.get("ingress") or ()), *(spec.get("egress") or ())):
-        for port in rule.get("ports") or ():
-            port.setdefault("protocol", "TCP")
-
-
-def _claim(claim: Object) -> None:
-    claim.get("spec", {}).setdefault("volumeMode", "Filesystem")
-
-
-def _revision_spec(spec: Object) -> None:
-    _fill(spec, containerConcurrency=0, timeoutSeconds=300, enableServiceLinks=False)
-    serving = spec.get("containers") or ()
-    for container in serving:
-        if len(serving) == 1:
-            container.setdefault("name", "user-container")
-        container.setdefault("resources", {})
-        probe = container.setdefault("readinessProbe", {"tcpSocket": {"port": 0}})
-        probe.setdefault("successThreshold", 1)
-
-
-def _knative_template(obj: Object) -> None:
-    template = obj.get("spec", {}).get("template")
-    if template:
-        _revision_spec(template.get("spec", {}))
-
-
-def _knative_service(service: Object) -> None:
-    _knative_template(service)
-    if "spec" in service:
-        service["spec"].setdefault("traffic", [{"latestRevision": True, "percent": 100}])
-
-
-def _revision(revision: Object) -> None:
-    _revision_spec(revision.get("spec", {}))
-
-
-def _trigger(trigger: Object) -> None:
-    spec = trigger.get("spec", {})
-    _fill(spec, broker="default", filter={})
-    trigger["metadata"].setdefault("labels", {})["eventing.knative.dev/broker"] = spec["broker"]
-    reference = (spec.get("subscriber") or {}).get("ref")
-    if reference and "namespace" in trigger["metadata"]:
-        reference.setdefault("namespace", trigger["metadata"]["namespace"])
-
-
-DEFAULTS: dict[Kind, Callable[[Object], None]] = {
-    kinds.POD: _pod,
-    kinds.JOB: _job,
-    kinds.CRONJOB: _cron_job,
-    kinds.DEPLOYMENT: _deployment,
-    kinds.REPLICASET: _replicated,
-    kinds.STATEFULSET: _replicated,
-    kinds.DAEMONSET: _templated,
-    kinds.SERVICE: _service,
-    kinds.SECRET: _secret,
-    kinds.NAMESPACE: _namespace,
-    kinds.ROLEBINDING: _binding,
-    kinds.CLUSTERROLEBINDING: _binding,
-    kinds.HPA: _autoscaler,
-    kinds.NETWORKPOLICY: _network_policy,
-    kinds.PERSISTENTVOLUMECLAIM: _claim,
-    kinds.KSERVICE: _knative_service,
-    kinds.CONFIGURATION: _knative_template,
-    kinds.REVISION: _revision,
-    kinds.TRIGGER: _trigger,
+_TEMPLATE = _pod_spec("spec.template.spec")
+_BINDING: Defaults = [
+    ("roleRef", {"apiGroup": kinds.ROLE.group}),
+    (
+        "subjects.*",
+        lambda one: {"apiGroup": kinds.ROLE.group} if one.get("kind") in ("User", "Group") else {},
+    ),
+]
+_DEFAULTS: dict[Kind, Defaults] = {
+    kinds.POD: [("spec", {"enableServiceLinks": True, "serviceAccountName": "default"}), *_pod_spec("spec")],
+    kinds.JOB: [
+        ("spec", lambda spec: {} if "parallelism" in spec else {"completions": 1}),
+        ("spec", {"parallelism": 1, "backoffLimit": 6, "suspend": False}),
+        ("spec", {"completionMode": "NonIndexed", "podReplacementPolicy": "TerminatingOrFailed"}),
+        *_TEMPLATE,
+    ],
+    kinds.CRONJOB: [
+        ("spec", {"concurrencyPolicy": "Allow", "suspend": False}),
+        ("spec", {"successfulJobsHistoryLimit": 3, "failedJobsHistoryLimit": 1}),
+        *_pod_spec("spec.jobTemplate.spec.template.spec"),
+    ],
+    kinds.DEPLOYMENT: [
+        ("spec", {"replicas": 1, "revisionHistoryLimit": 10, "progressDeadlineSeconds": 600}),
+        ("spec.strategy", {"type": "RollingUpdate"}),
+        ("spec.strategy", lambda one: {"rollingUpdate": {}} if one["type"] == "RollingUpdate" else {}),
+        ("spec.strategy.rollingUpdate", {"maxUnavailable": "25%", "maxSurge": "25%"}),
+        *_TEMPLATE,
+    ],
+    kinds.STATEFULSET: [("spec", {"replicas": 1}), *_TEMPLATE],
+    kinds.SERVICE: [
+        ("spec", {"type": "ClusterIP", "sessionAffinity": "None"}),
+        ("spec", lambda spec: {} if spec["type"] == "ExternalName" else {"internalTrafficPolicy": "Cluster"}),
+        ("spec.ports.*", lambda port: {"protocol": "TCP", "targetPort": port.get("port")}),
+    ],
+    kinds.SECRET: [("", {"type": "Opaque"})],
+    kinds.ROLEBINDING: _BINDING,
+    kinds.CLUSTERROLEBINDING: _BINDING,
+    kinds.HPA: [("spec", {"minReplicas": 1})],
+    kinds.NETWORKPOLICY: [
+        ("spec", lambda spec: {"policyTypes": ["Ingress", "Egress"] if "egress" in spec else ["Ingress"]}),
+        ("spec.ingress|egress.*.ports.*", {"protocol": "TCP"}),
+    ],
+    kinds.KSERVICE: [
+        ("spec", {"traffic": [{"latestRevision": True, "percent": 100}]}),
+        *_revision_spec("spec.template.spec"),
+    ],
+    kinds.REVISION: _revision_spec("spec"),
+    kinds.TRIGGER: [("spec", {"broker": "default", "filter": {}})],
 }
-"""Functions that set defaults, by kind."""
+
+
+def set_defaults(kind: Kind, obj: Json) -> None:
+    """Set the defaults of a decoded object, in place."""
+    for pattern, values in _DEFAULTS.get(kind, ()):
+        for _, place in each(obj, pattern):
+            for name, value in (values(place) if callable(values) else values).items():
+                if value is not None and name not in place:
+                    place[name] = copy.deepcopy(value)
+    metadata = obj["metadata"]
+    if kind is kinds.NAMESPACE and "name" in metadata:
+        metadata.setdefault("labels", {})["kubernetes.io/metadata.name"] = metadata["name"]
+    elif kind is kinds.JOB and (labels := at(obj, "spec.template.metadata.labels")):
+        metadata.setdefault("labels", dict(labels))
+    elif kind is kinds.KSERVICE and len(containers := at(obj, "spec.template.spec.containers", ())) == 1:
+        containers[0].setdefault("name", "user-container")
+    elif kind is kinds.TRIGGER and "spec" in obj:
+        metadata.setdefault("labels", {})["eventing.knative.dev/broker"] = obj["spec"]["broker"]
+        at(obj, "spec.subscriber.ref", {}).setdefault("namespace", metadata.get("namespace", ""))
+
+
+def stamped(kind: Kind, obj: Json) -> Json:
+    """Return a new object with its identity, generation 1 and first status. It shares parts with `obj`."""
+    uid, generation = str(uuid.uuid4()), 1 if "spec" in obj else None
+    own = {"uid": uid, "creationTimestamp": timestamp(), "generation": generation}
+    obj = with_metadata(obj, **dict.fromkeys(_SERVER_METADATA) | own)
+    if kind is kinds.NAMESPACE:
+        return obj | {"spec": {"finalizers": ["kubernetes"]}, "status": {"phase": "Active"}}
+    if kind is kinds.JOB and not obj["spec"].get("manualSelector"):
+        labels = {"controller-uid": uid, "job-name": obj["metadata"].get("name", "")}
+        labels |= {f"batch.kubernetes.io/{name}": value for name, value in labels.items()}
+        obj["spec"]["template"]["metadata"].setdefault("labels", {}).update(labels)
+        obj["spec"]["selector"] = {"matchLabels": {"batch.kubernetes.io/controller-uid": uid}}
+    if kind.status and not kind.custom:
+        obj["status"] = {"phase": "Pending"} if kind is kinds.POD else {}
+    return obj
+
+
+def carried_over(kind: Kind, live: Json, obj: Json, subresource: str) -> Json:
+    """Return the object to store for an update: what the caller may write of `obj`, the rest of `live`."""
+    rest, with_status = (live, obj) if subresource else (obj, live)
+    if kind.status:
+        rest = {name: value for name, value in rest.items() if name != "status"}
+        rest |= {"status": with_status["status"]} if "status" in with_status else {}
+    own = {name: live["metadata"].get(name) for name in (*_SERVER_METADATA, "resourceVersion")}
+    if rest.get("spec") != live.get("spec"):
+        own["generation"] = (own["generation"] or 0) + 1
+    return with_metadata(rest, **own)

@@ -5,260 +5,134 @@ Kinds that are only stored here, such as Deployments, have their name and their 
 
 import datetime
 from collections.abc import Callable
-from dataclasses import dataclass
 from typing import Any
 
 from emulator.apiserver import kinds
 from emulator.apiserver.kinds import Kind
+from emulator.objects import Json, at, condition, each, is_going, is_true, label, now
 
-Object = dict[str, Any]
-Cell = Callable[[Object], Any]
-NONE = "<none>"
-UNKNOWN = "<unknown>"
-
-
-@dataclass(frozen=True)
-class Column:
-    """One column. `wide` columns are shown with -o wide only."""
-
-    name: str
-    cell: Cell
-    type: str = "string"
-    wide: bool = False
+Columns = dict[str, str | Callable[[Json], Any]]
+"""By its heading the path of each column's value, or what makes it."""
 
 
-def table(kind: Kind, objects: list[Object], revision: str, include: str = "Metadata") -> Object:
-    """Return objects as a Table. `include` is the part of each that a row has: None, Metadata or Object."""
-    columns = [NAME, *COLUMNS.get(kind, ()), *(() if kind in WITHOUT_AGE else (AGE,)), *WIDE.get(kind, ())]
+def table(kind: Kind, objects: list[Json], revision: str) -> Json:
+    """Return objects as a Table."""
+    wide = _WIDE.get(kind, {})
+    columns: Columns = {"Name": "metadata.name", **_COLUMNS.get(kind, _AGE), **wide}
     return {
         "kind": "Table",
         "apiVersion": "meta.k8s.io/v1",
         "metadata": {"resourceVersion": revision},
-        "columnDefinitions": [_definition(column) for column in columns],
-        "rows": [_row(columns, obj, include) for obj in objects],
+        "columnDefinitions": [
+            {
+                "name": name,
+                "type": "string",
+                "format": "name" * (name == "Name"),
+                "priority": int(name in wide),
+            }
+            for name in columns
+        ],
+        "rows": [
+            {
+                "cells": [one(obj) if callable(one) else at(obj, one, "") for one in columns.values()],
+                "object": obj,
+            }
+            for obj in objects
+        ],
     }
 
 
-def _definition(column: Column) -> Object:
-    return {
-        "name": column.name,
-        "type": column.type,
-        "format": "name" if column.name == "Name" else "",
-        "description": "",
-        "priority": 1 if column.wide else 0,
-    }
-
-
-def _row(columns: list[Column], obj: Object, include: str) -> Object:
-    row: Object = {"cells": [column.cell(obj) for column in columns]}
-    if include == "Object":
-        row["object"] = obj
-    elif include != "None":
-        metadata = obj["metadata"]
-        row["object"] = {
-            "kind": "PartialObjectMetadata",
-            "apiVersion": "meta.k8s.io/v1",
-            "metadata": metadata,
-        }
-    return row
-
-
-def age(timestamp: str | None) -> str:
-    """Return the age of a timestamp as kubectl shows it: `45s`, `3m12s`, `5h`, `12d`."""
-    if not timestamp:
-        return UNKNOWN
-    then = datetime.datetime.fromisoformat(timestamp)
-    return duration(int((datetime.datetime.now(datetime.UTC) - then).total_seconds()))
-
-
-def duration(seconds: int) -> str:
-    """Return a duration in at most two units. The smaller one is left out for long durations."""
-    if seconds < 120:
-        return f"{max(seconds, 0)}s"
-    minutes, hours, days = seconds // 60, seconds // 3600, seconds // 86400
-    if minutes < 10:
-        return f"{minutes}m{seconds % 60}s" if seconds % 60 else f"{minutes}m"
-    if minutes < 180:
-        return f"{minutes}m"
-    if hours < 8:
-        return f"{hours}h{minutes % 60}m" if minutes % 60 else f"{hours}h"
-    if hours < 48:
-        return f"{hours}h"
-    return f"{days}d"
-
-
-def at(path: str, default: Any = "") -> Cell:
-    """Return a cell that shows the value at a dotted path."""
-    parts = path.split(".")
-
-    def cell(obj: Object) -> Any:
-        value: Any = obj
-        for part in parts:
-            value = value.get(part) if isinstance(value, dict) else None
-        return default if value is None else value
-
-    return cell
-
-
-def condition(type_: str, field: str = "status") -> Cell:
-    """Return a cell that shows a field of one status condition."""
-
-    def cell(obj: Object) -> Any:
-        for item in obj.get("status", {}).get("conditions") or ():
-            if item.get("type") == type_:
-                return item.get(field, "")
+def _span(start: str | None, end: str | None = None) -> str:
+    """Return the time between two timestamps, or since one, as kubectl shows it: `45s`, `3m`, `5h`, `12d`."""
+    if not start:
         return ""
-
-    return cell
-
-
-def _length(path: str) -> Cell:
-    inner = at(path, ())
-    return lambda obj: len(inner(obj))
-
-
-def _pod_ready(pod: Object) -> str:
-    statuses = pod.get("status", {}).get("containerStatuses") or ()
-    ready = sum(1 for status in statuses if status.get("ready"))
-    return f"{ready}/{len(pod['spec'].get('containers') or ())}"
+    parse = datetime.datetime.fromisoformat
+    seconds = max(0, int(((parse(end) if end else now()) - parse(start)).total_seconds()))
+    for unit, size, below in (("s", 1, 120), ("m", 60, 180), ("h", 3600, 48)):
+        if seconds // size < below:
+            return f"{seconds // size}{unit}"
+    return f"{seconds // 86400}d"
 
 
-def _pod_status(pod: Object) -> str:
-    if "deletionTimestamp" in pod["metadata"]:
-        return "Terminating"
-    status = pod.get("status", {})
-    reason: str = status.get("reason") or status.get("phase") or "Unknown"
-    for container in status.get("containerStatuses") or ():
-        state = container.get("state", {})
-        detail = state.get("waiting") or state.get("terminated") or {}
-        if detail.get("reason"):
-            reason = detail["reason"]
-        elif "exitCode" in detail:
-            reason = f"ExitCode:{detail['exitCode']}"
-    if reason == "Completed" and status.get("phase") == "Running":
-        return "Running"
-    return reason
+def _all(obj: Json, pattern: str) -> list[Any]:
+    return [value for _, value in each(obj, pattern)]
 
 
-def _pod_restarts(pod: Object) -> str:
-    statuses = pod.get("status", {}).get("containerStatuses") or ()
-    return str(sum(status.get("restartCount", 0) for status in statuses))
-
-
-def _job_status(job: Object) -> str:
-    if "deletionTimestamp" in job["metadata"]:
-        return "Terminating"
-    for type_ in ("Complete", "Failed", "Suspended"):
-        if condition(type_)(job) == "True":
-            return type_
-    return "Running"
-
-
-def _job_completions(job: Object) -> str:
-    succeeded = job.get("status", {}).get("succeeded", 0)
-    wanted = job["spec"].get("completions")
-    return f"{succeeded}/{wanted}" if wanted is not None else f"{succeeded}/1"
-
-
-def _job_duration(job: Object) -> str:
-    status = job.get("status", {})
-    if "startTime" not in status:
-        return ""
-    if "completionTime" not in status:
-        return age(status["startTime"])
-    start, end = (datetime.datetime.fromisoformat(status[key]) for key in ("startTime", "completionTime"))
-    return duration(int((end - start).total_seconds()))
-
-
-def _containers(field: str, path: str = "spec.template.spec.containers") -> Cell:
-    return lambda obj: ",".join(str(item.get(field, "")) for item in at(path, ())(obj))
-
-
-def _event_object(event: Object) -> str:
-    about = event.get("involvedObject", {})
-    return f"{str(about.get('kind', '')).lower()}/{about.get('name', '')}"
-
-
-def _role_reference(binding: Object) -> str:
-    return f"{binding['roleRef']['kind']}/{binding['roleRef']['name']}"
-
-
-def _last_seen(event: Object) -> str:
-    return age(
-        event.get("lastTimestamp") or event.get("eventTime") or event["metadata"].get("creationTimestamp")
+def _pod_status(pod: Json) -> str:
+    phase = at(pod, "status.phase")
+    reasons = _all(pod, "status.reason") + _all(
+        pod, "status.containerStatuses.*.state.waiting|terminated.reason"
     )
+    reasons = [phase, *(reason for reason in reasons if (reason, phase) != ("Completed", "Running"))]
+    return "Terminating" if is_going(pod) else str(reasons[-1])
 
 
-NAME = Column("Name", at("metadata.name"))
-AGE = Column("Age", lambda obj: age(obj["metadata"].get("creationTimestamp")))
-_READY = (Column("Ready", condition("Ready")), Column("Reason", condition("Ready", "reason")))
+def _job_status(job: Json) -> str:
+    ends = (name for name in ("Complete", "Failed", "Suspended") if is_true(job, name))
+    return "Terminating" if is_going(job) else next(ends, "Running")
 
-COLUMNS: dict[Kind, tuple[Column, ...]] = {
-    kinds.POD: (
-        Column("Ready", _pod_ready),
-        Column("Status", _pod_status),
-        Column("Restarts", _pod_restarts),
-    ),
-    kinds.JOB: (
-        Column("Status", _job_status),
-        Column("Completions", _job_completions),
-        Column("Duration", _job_duration),
-    ),
-    kinds.NAMESPACE: (Column("Status", at("status.phase")),),
-    kinds.CONFIGMAP: (
-        Column("Data", lambda obj: _length("data")(obj) + _length("binaryData")(obj), "integer"),
-    ),
-    kinds.SECRET: (Column("Type", at("type")), Column("Data", _length("data"), "integer")),
-    kinds.SERVICEACCOUNT: (Column("Secrets", _length("secrets"), "integer"),),
-    kinds.EVENT: (
-        Column("Last Seen", _last_seen),
-        Column("Type", at("type")),
-        Column("Reason", at("reason")),
-        Column("Object", _event_object),
-        Column("Message", lambda obj: str(obj.get("message", "")).strip()),
-    ),
-    kinds.ROLEBINDING: (Column("Role", _role_reference),),
-    kinds.CLUSTERROLEBINDING: (Column("Role", _role_reference),),
-    kinds.KSERVICE: (
-        Column("URL", at("status.url")),
-        Column("LatestCreated", at("status.latestCreatedRevisionName")),
-        Column("LatestReady", at("status.latestReadyRevisionName")),
-        *_READY,
-    ),
-    kinds.REVISION: (
-        Column("Config Name", lambda obj: _label(obj, "serving.knative.dev/configuration")),
-        Column("Generation", lambda obj: _label(obj, "serving.knative.dev/configurationGeneration")),
-        *_READY,
-        Column("Actual Replicas", at("status.actualReplicas", None), "integer"),
-        Column("Desired Replicas", at("status.desiredReplicas", None), "integer"),
-    ),
-    kinds.CONFIGURATION: (
-        Column("LatestCreated", at("status.latestCreatedRevisionName")),
-        Column("LatestReady", at("status.latestReadyRevisionName")),
-        *_READY,
-    ),
-    kinds.ROUTE: (Column("URL", at("status.url")), *_READY),
-    kinds.BROKER: (Column("URL", at("status.address.url")), *_READY),
-    kinds.TRIGGER: (
-        Column("Broker", at("spec.broker")),
-        Column("Subscriber_URI", at("status.subscriberUri")),
-        *_READY,
-    ),
+
+_AGE: Columns = {"Age": lambda obj: _span(obj["metadata"]["creationTimestamp"])}
+_DATA: Columns = {"Data": lambda obj: sum(map(len, _all(obj, "data|binaryData")))}
+_ROLE: Columns = {
+    "Role": lambda binding: f"{at(binding, 'roleRef.kind')}/{at(binding, 'roleRef.name')}",
+    **_AGE,
 }
-"""Columns between the name and the age."""
-
-WIDE: dict[Kind, tuple[Column, ...]] = {
-    kinds.POD: (
-        Column("IP", at("status.podIP", NONE), wide=True),
-        Column("Node", at("spec.nodeName", NONE), wide=True),
-    ),
-    kinds.JOB: (
-        Column("Containers", _containers("name"), wide=True),
-        Column("Images", _containers("image"), wide=True),
-    ),
+_READY: Columns = {
+    "Ready": lambda obj: condition(obj, "Ready").get("status", ""),
+    "Reason": lambda obj: condition(obj, "Ready").get("reason", ""),
 }
-WITHOUT_AGE = frozenset({kinds.KSERVICE, kinds.REVISION, kinds.CONFIGURATION, kinds.ROUTE, kinds.EVENT})
-
-
-def _label(obj: Object, key: str) -> str:
-    return str((obj["metadata"].get("labels") or {}).get(key, ""))
+_LATEST: Columns = {
+    "LatestCreated": "status.latestCreatedRevisionName",
+    "LatestReady": "status.latestReadyRevisionName",
+}
+_COLUMNS: dict[Kind, Columns] = {
+    kinds.POD: {
+        "Ready": lambda pod: (
+            f"{sum(_all(pod, 'status.containerStatuses.*.ready'))}/{len(pod['spec']['containers'])}"
+        ),
+        "Status": _pod_status,
+        "Restarts": lambda pod: sum(_all(pod, "status.containerStatuses.*.restartCount")),
+        **_AGE,
+    },
+    kinds.JOB: {
+        "Status": _job_status,
+        "Completions": lambda job: f"{at(job, 'status.succeeded', 0)}/{at(job, 'spec.completions', 1)}",
+        "Duration": lambda job: _span(at(job, "status.startTime"), at(job, "status.completionTime")),
+        **_AGE,
+    },
+    kinds.NAMESPACE: {"Status": "status.phase", **_AGE},
+    kinds.CONFIGMAP: _DATA | _AGE,
+    kinds.SECRET: {"Type": "type", **_DATA, **_AGE},
+    kinds.EVENT: {
+        "Last Seen": lambda event: _span(
+            event.get("lastTimestamp") or event["metadata"]["creationTimestamp"]
+        ),
+        "Type": "type",
+        "Reason": "reason",
+        "Object": lambda event: "/".join(_all(event, "involvedObject.kind|name")).lower(),
+        "Message": "message",
+    },
+    kinds.ROLEBINDING: _ROLE,
+    kinds.CLUSTERROLEBINDING: _ROLE,
+    kinds.KSERVICE: {"URL": "status.url", **_LATEST, **_READY},
+    kinds.REVISION: {
+        "Config Name": lambda obj: label(obj, "serving.knative.dev/configuration"),
+        "Generation": lambda obj: label(obj, "serving.knative.dev/configurationGeneration"),
+        **_READY,
+        "Actual Replicas": "status.actualReplicas",
+        "Desired Replicas": "status.desiredReplicas",
+    },
+    kinds.CONFIGURATION: _LATEST | _READY,
+    kinds.ROUTE: {"URL": "status.url", **_READY},
+    kinds.BROKER: {"URL": "status.address.url", **_READY, **_AGE},
+    kinds.TRIGGER: {"Broker": "spec.broker", "Subscriber_URI": "status.subscriberUri", **_READY, **_AGE},
+}
+_WIDE: dict[Kind, Columns] = {
+    kinds.POD: {"IP": "status.podIP"},
+    kinds.JOB: {
+        "Containers": lambda job: ",".join(_all(job, "spec.template.spec.containers.*.name")),
+        "Images": lambda job: ",".join(_all(job, "spec.template.spec.containers.*.image")),
+    },
+}
+"""Further columns, for `-o wide`."""

@@ -135,7 +135,6 @@ _KINDS: Mapping[str, Message] = {
     "RoleBinding": _BINDING,
     "ClusterRoleBinding": _BINDING,
     "TokenRequest": {1: _METADATA, 2: ("spec", _struct(_TOKEN)), 3: _STATUS},
-    "SelfSubjectReview": {1: _METADATA, 2: _STATUS},
     "SelfSubjectAccessReview": {1: _METADATA, 2: ("spec", _struct(_ACCESS)), 3: _STATUS},
     "DeleteOptions": {
         1: ("gracePeriodSeconds", operator.index),

@@ -8,7 +8,3 @@ is no registry.
 Each build is a process of its own. Classes that only hold values are named tuples, here and in
 emulator/images.py, because dataclasses make the start of a process 50 % slower.
 """
-
-from emulator.builder.base_images import programs_image, register_builder_images
-
-__all__ = ["programs_image", "register_builder_images"]

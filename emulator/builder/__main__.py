@@ -7,15 +7,7 @@ from types import FrameType
 
 from emulator.builder.arguments import parse
 from emulator.builder.build import Settings, build
-from emulator.builder.errors import BuildError, Terminated, UsageError
-from emulator.builder.log import Log
-
-_USAGE = """Usage:
-  executor --context s3://bucket/key.tar.gz --destination registry/repository:tag [flags]
-
-Flags are Kaniko's, among them --dockerfile, --context-sub-path, --build-arg, --cache, --cache-ttl,
---digest-file,
---no-push and --verbosity."""
+from emulator.builder.errors import BuildError, Terminated
 
 
 def main(arguments: list[str]) -> int:
@@ -25,10 +17,7 @@ def main(arguments: list[str]) -> int:
     # The digest covers file modes, so they must not depend on the user's umask.
     os.umask(0o022)
     try:
-        options = parse(arguments)
-        build(options, Settings.read(os.environ), Log(options.verbosity))
-    except UsageError as error:
-        return _fail(f"Error: {error}\n{_USAGE}\n\n{error}")
+        build(parse(arguments), Settings.read(os.environ))
     except BuildError as error:
         return _fail(str(error))
     except OSError as error:

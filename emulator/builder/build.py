@@ -3,6 +3,7 @@
 import contextlib
 import json
 import os
+import sys
 import tempfile
 import time
 from collections.abc import Iterable, Mapping
@@ -16,13 +17,13 @@ from emulator.builder.cache import Cache
 from emulator.builder.context import open_context
 from emulator.builder.errors import BuildError, StageError
 from emulator.builder.files import difference, inside, merge, snapshot, transfer
-from emulator.builder.log import Log
 from emulator.builder.run_commands import passed_through, run
 from emulator.builder.virtual_environments import make_movable
-from emulator.images import Image, ImageError, ImageStore, Reference, digest_of
+from emulator.images import Image, ImageError, ImageStore, Reference
 
 ENVIRONMENT_FILE = "environment.json"
 """File in the cache folder with the user's package settings, written by `register_builder_images`."""
+_BEGAN = time.monotonic()
 
 
 class Settings(NamedTuple):
@@ -52,45 +53,40 @@ class Settings(NamedTuple):
         return {**saved, **passed_through(self.environ), **home}
 
 
-def build(options: Options, settings: Settings, log: Log) -> str:
-    """Build, tag and write the digest files; return the digest. Raises BuildError."""
+def build(options: Options, settings: Settings) -> None:
+    """Build and tag the image, and write its digest. Raises BuildError."""
     store = ImageStore(settings.image_store)
     cache = Cache(settings.cache, ttl_seconds=options.cache_ttl_seconds)
-    for argument in options.ignored:
-        log.warn(f"Ignoring the argument {argument!r}: it belongs to no flag")
     with tempfile.TemporaryDirectory(prefix="build-", dir=cache.work) as folder:
-        planned = _prepare(options, settings, store, Path(folder), log)
+        planned = _prepare(options, settings, store, Path(folder))
         with cache.exclusive("image", planned.key) if options.cache else contextlib.nullcontext():
-            digest = _known_image(planned, options, store, cache)
+            digest = _known_image(planned, store, cache) if options.cache else None
             if digest is None:
-                digest = _Stage(planned, options, settings, cache, Path(folder), log).build(store)
-            else:
-                _log_known(planned, log)
-        _publish(digest, options, store, log)
+                stage = _Stage(
+                    planned, settings.command_environment(), cache if options.cache else None, Path(folder)
+                )
+                digest = stage.build(store)
+        _publish(digest, options, store)
     cache.prune()
-    return digest
 
 
-def _prepare(options: Options, settings: Settings, store: ImageStore, work: Path, log: Log) -> Plan:
-    context = open_context(options.context, options.context_sub_path, work, settings.environ)
-    log.debug(f"The build context is in {context}")
+def _log(text: str, level: str = "INFO") -> None:
+    """Write a line in the form of Kaniko's: `INFO[0003] Taking snapshot of full filesystem...`."""
+    sys.stderr.write(f"{level}[{int(time.monotonic() - _BEGAN):04d}] {text}\n")
+    sys.stderr.flush()  # the commands of RUN write directly to the same file
+
+
+def _prepare(options: Options, settings: Settings, store: ImageStore, work: Path) -> Plan:
+    context = open_context(options.context, work, settings.environ)
     parsed = dockerfiles.parse(_read_dockerfile(context, options.dockerfile))
     if (context / ".dockerignore").exists():
-        log.warn("The local builder does not apply .dockerignore")
+        _log("The local builder does not apply .dockerignore", "WARN")
     references = base_references(parsed, options.build_args)
-    bases = [_retrieved(store, reference, log) for reference in references]
-    planned = plan(parsed, bases, context, build_args=options.build_args, labels=options.labels)
-    log.info("Built cross stage deps: map[]")
-    log.info("Executing 0 build triggers")
-    log.info(f"Building stage '{references[0]}' [idx: '0', base-idx: '-1']")
+    planned = plan(parsed, [_base_image(store, one) for one in references], context, options.build_args)
+    _log("Built cross stage deps: map[]")
+    _log("Executing 0 build triggers")
+    _log(f"Building stage '{references[0]}' [idx: '0', base-idx: '-1']")
     return planned
-
-
-def _retrieved(store: ImageStore, reference: str, log: Log) -> Image:
-    log.info(f"Retrieving image manifest {reference}")
-    base = _base_image(store, reference)
-    log.info(f"Retrieving image {reference} from the local image store")
-    return base
 
 
 def _read_dockerfile(context: Path, path: str) -> str:
@@ -108,6 +104,7 @@ def _read_dockerfile(context: Path, path: str) -> str:
 
 
 def _base_image(store: ImageStore, reference: str) -> Image:
+    _log(f"Retrieving image manifest {reference}")
     try:
         return store.resolve(reference)
     except ImageError as error:
@@ -119,78 +116,46 @@ def _base_image(store: ImageStore, reference: str) -> Image:
         ) from error
 
 
-def _known_image(planned: Plan, options: Options, store: ImageStore, cache: Cache) -> str | None:
+def _known_image(planned: Plan, store: ImageStore, cache: Cache) -> str | None:
     """Return the digest of an earlier image with equal inputs, if it still exists."""
-    digest = cache.result(planned.key) if options.cache else None
-    with contextlib.suppress(ImageError):
-        return store.resolve(digest).digest if digest else None
-    return None
-
-
-def _log_known(planned: Plan, log: Log) -> None:
+    try:
+        digest = store.resolve(cache.result(planned.key) or "").digest
+    except ImageError:
+        return None
     for step in planned.steps:
         if isinstance(step.action, Run):
-            log.info(f"Using caching version of cmd: {step.instruction}")
-    log.info("Skipping unpacking as no commands require it.")
+            _log(f"Using caching version of cmd: {step.instruction}")
+    _log("Skipping unpacking as no commands require it.")
     for step in planned.steps:
-        log.info(str(step.instruction))
+        _log(str(step.instruction))
+    return digest
 
 
-def _publish(digest: str, options: Options, store: ImageStore, log: Log) -> None:
-    references = [_destination(text) for text in options.destinations]
-    for text, reference in zip(options.destinations, references, strict=True):
-        if options.push:
-            log.info(f"Pushing image to {text}")
-            store.tag(reference.tagged, digest)
-            log.info(f"Pushed {reference.repository}@{digest}")
-    if not options.push:
-        log.info("Skipping push to container registry due to --no-push flag")
-    by_name = "".join(f"{reference.repository}@{digest}\n" for reference in references)
-    by_tag = "".join(f"{reference.tagged}@{digest}\n" for reference in references)
-    _write(options.digest_file, digest)
-    _write(options.image_name_digest_file, by_name)
-    _write(options.image_name_tag_digest_file, by_tag)
-
-
-def _destination(text: str) -> Reference:
+def _publish(digest: str, options: Options, store: ImageStore) -> None:
+    _log(f"Pushing image to {options.destination}")
     try:
-        reference = Reference.parse(text)
-    except ImageError as error:
-        raise BuildError(f"error pushing image: getting tag for destination: {error}") from error
-    if reference.tag is None:
-        raise BuildError(
-            f"error pushing image: getting tag for destination: {text!r} names a digest, not a tag"
-        )
-    return reference
-
-
-def _write(path: str, content: str) -> None:
-    if not path:
-        return
-    try:
-        Path(path).write_text(content)
-    except OSError as error:
-        raise BuildError(
-            f"error pushing image: writing digest to file failed: {path}: {error.strerror}"
-        ) from error
+        store.tag(options.destination, digest)
+        _log(f"Pushed {Reference.parse(options.destination).repository}@{digest}")
+        if options.digest_file:
+            Path(options.digest_file).write_text(digest)
+    except (ImageError, OSError) as error:
+        raise BuildError(f"error pushing image: {error}") from error
 
 
 class _Stage:
     """One stage of a build, run in a folder of its own."""
 
     def __init__(
-        self, planned: Plan, options: Options, settings: Settings, cache: Cache, work: Path, log: Log
+        self, planned: Plan, environment: Mapping[str, str], cache: Cache | None, work: Path
     ) -> None:
         self._plan = planned
         self._earlier = [
-            _Stage(stage, options, settings, cache, work / f"stage-{number}", log)
+            _Stage(stage, environment, cache, work / f"stage-{number}")
             for number, stage in enumerate(planned.earlier)
         ]
-        self._push = options.push
-        self._cache = cache if options.cache else None
-        self._environment = settings.command_environment()
+        self._cache = cache
+        self._environment = environment
         self._work = work
-        self._log = log
         self._oldest_layer = time.time()
         self._rootfs = work / "rootfs"
 
@@ -205,7 +170,7 @@ class _Stage:
 
     def _carry_out_all(self) -> None:
         self._rootfs.mkdir(mode=0o755, parents=True)
-        self._log.info("Unpacking rootfs as the image's own files are needed.")
+        _log("Unpacking rootfs as the image's own files are needed.")
         merge(self._plan.base.rootfs, self._rootfs, share=False)
         runs_left = sum(isinstance(step.action, Run) for step in self._plan.steps)
         for step in self._plan.steps:
@@ -215,8 +180,6 @@ class _Stage:
 
     def _stored(self, store: ImageStore) -> str:
         try:
-            if not self._push:
-                return digest_of(self._rootfs, self._plan.config)
             digest = store.add(self._rootfs, self._plan.config)
         except ImageError as error:
             raise StageError(f"failed to take snapshot: {error}") from error
@@ -225,11 +188,11 @@ class _Stage:
         return digest
 
     def _carry_out(self, step: Step, *, share: bool) -> None:
-        self._log.info(str(step.instruction))
+        _log(str(step.instruction))
         try:
             match step.action:
                 case MakeFolder(path):
-                    self._log.info(f"Changed working directory to {path}")
+                    _log(f"Changed working directory to {path}")
                     inside(self._rootfs, path).mkdir(parents=True, exist_ok=True)
                 case Copy():
                     self._copy(step.action.sources, step.action.target, step.action.mode)
@@ -238,8 +201,6 @@ class _Stage:
                     self._copy([inside(rootfs, source) for source in sources], target, mode)
                 case Run():
                     self._run(step, step.action, share=share)
-                case None:
-                    self._log.debug("No files changed in this command, skipping snapshotting.")
         except (OSError, ValueError) as error:
             raise StageError(f"failed to execute command: {step.instruction.name}: {error}") from error
 
@@ -255,33 +216,33 @@ class _Stage:
             file.parent.mkdir(parents=True, exist_ok=True)
             transfer(source, file, share=False)
             _set_mode(source, file, mode)
-        self._log.info("Taking snapshot of files...")
+        _log("Taking snapshot of files...")
 
     def _run(self, step: Step, action: Run, *, share: bool) -> None:
         if self._cache is None:
             self._execute(action)
             return
         with self._cache.exclusive("layer", step.key):
-            self._log.info(f"Checking for cached layer {step.key}...")
+            _log(f"Checking for cached layer {step.key}...")
             layer = self._cache.layer(step.key)
             if layer is not None:
-                self._log.info(f"Using caching version of cmd: {step.instruction}")
-                self._log.info("Found cached layer, extracting to filesystem")
+                _log(f"Using caching version of cmd: {step.instruction}")
+                _log("Found cached layer, extracting to filesystem")
                 layer.apply(self._rootfs, share=share)
                 self._oldest_layer = min(self._oldest_layer, layer.created)
                 return
-            self._log.info(f"No cached layer found for cmd {step.instruction}")
+            _log(f"No cached layer found for cmd {step.instruction}")
             before = snapshot(self._rootfs)
             self._execute(action)
-            self._log.info("Taking snapshot of full filesystem...")
+            _log("Taking snapshot of full filesystem...")
             change = difference(before, snapshot(self._rootfs))
-            self._log.info(f"Pushing layer {step.key} to cache now")
+            _log(f"Pushing layer {step.key} to cache now")
             self._cache.add_layer(step.key, self._rootfs, change, share=share)
 
     def _execute(self, action: Run) -> None:
-        self._log.info(f"Cmd: {action.command[0]}")
-        self._log.info(f"Args: [{' '.join(action.command[1:])}]")
-        self._log.info(f"Running: [{' '.join(action.command)}]")
+        _log(f"Cmd: {action.command[0]}")
+        _log(f"Args: [{' '.join(action.command[1:])}]")
+        _log(f"Running: [{' '.join(action.command)}]")
         folder = inside(self._rootfs, action.workdir)
         folder.mkdir(parents=True, exist_ok=True)
         temporary = self._work / "tmp"

@@ -102,12 +102,7 @@ def base_references(dockerfile: Dockerfile, build_args: Mapping[str, str]) -> li
 
 
 def plan(
-    dockerfile: Dockerfile,
-    bases: Sequence[Image],
-    context: Path,
-    *,
-    build_args: Mapping[str, str],
-    labels: Mapping[str, str],
+    dockerfile: Dockerfile, bases: Sequence[Image], context: Path, build_args: Mapping[str, str]
 ) -> Plan:
     """Plan all stages. Raises DockerfileError, or StageError if a COPY source is not in the context.
 
@@ -120,9 +115,7 @@ def plan(
         named = dict.fromkeys((str(number), *stage.base.words[1:]), (number, plans[-1].key))
         known = {**known, **named}
     *earlier, last = plans
-    config = last.config._replace(labels={**last.config.labels, **labels})
-    key = _chain(last.key, *sorted(labels.items()))
-    return last._replace(config=config, key=key, earlier=tuple(earlier))
+    return last._replace(earlier=tuple(earlier))
 
 
 def _plan_stage(

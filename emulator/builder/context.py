@@ -4,7 +4,7 @@ import sys
 import zlib
 from collections.abc import Mapping
 from pathlib import Path
-from typing import IO, TYPE_CHECKING
+from typing import TYPE_CHECKING
 
 from obstore.exceptions import BaseError
 from obstore.store import S3Store
@@ -21,36 +21,21 @@ _MAX_UNPACKED_BYTES = 4 << 30
 """Security limits of a context archive: a small file must not fill the disk."""
 
 
-def open_context(location: str, sub_path: str, work: Path, environ: Mapping[str, str]) -> Path:
+def open_context(location: str, work: Path, environ: Mapping[str, str]) -> Path:
     """Return the folder of the context; archives are unpacked below `work`. Raises BuildError.
 
     `environ` gives the S3 settings as Kaniko documents them: AWS_REGION, AWS_ACCESS_KEY_ID,
     AWS_SECRET_ACCESS_KEY, S3_ENDPOINT, S3_FORCE_PATH_STYLE.
     """
-    scheme, separator, rest = location.partition("://")
-    if not separator:
-        scheme, rest = "dir", location
-    if scheme == "s3":
-        folder = _from_s3(rest, work, environ)
-    elif scheme == "tar":
-        folder = _from_tar(rest, work)
-    elif scheme == "dir":
-        folder = Path(rest)
-    else:
-        raise _failure(f"unknown build context prefix {scheme}://; use one of s3://, tar://, dir://")
-    return _checked(folder, sub_path)
+    scheme, _, rest = location.partition("://")
+    if scheme in ("s3", "tar"):
+        return _unpack(_download(rest, work, environ) if scheme == "s3" else Path(rest), work)
+    if not Path(location).is_dir():
+        raise _failure(f"{location} is no folder, s3://bucket/key or tar://path")
+    return Path(location).resolve()
 
 
-def _checked(folder: Path, sub_path: str) -> Path:
-    chosen = (folder / sub_path).resolve()
-    if not chosen.is_relative_to(folder.resolve()):
-        raise _failure(f"--context-sub-path {sub_path!r} leads out of the context")
-    if not chosen.is_dir():
-        raise _failure(f"{sub_path or folder} is not a folder")
-    return chosen
-
-
-def _from_s3(location: str, work: Path, environ: Mapping[str, str]) -> Path:
+def _download(location: str, work: Path, environ: Mapping[str, str]) -> Path:
     bucket, _, key = location.partition("/")
     if not bucket or not key:
         raise _failure(f"s3://{location} has no bucket and key; expected s3://bucket/path/context.tar.gz")
@@ -63,7 +48,7 @@ def _from_s3(location: str, work: Path, environ: Mapping[str, str]) -> Path:
         # obstore adds the request as a structure over many lines.
         cause = " ".join(str(error).partition("\n\nDebug source")[0].split())
         raise _failure(f"failed to get s3://{location}: {cause}") from error
-    return _from_tar(str(archive), work)
+    return archive
 
 
 def _bucket(name: str, environ: Mapping[str, str]) -> S3Store:
@@ -80,22 +65,12 @@ def _bucket(name: str, environ: Mapping[str, str]) -> S3Store:
     )
 
 
-def _from_tar(location: str, work: Path) -> Path:
-    if location == "stdin":
-        return _unpack(sys.stdin.buffer, work)
-    try:
-        with open(location, "rb") as file:
-            return _unpack(file, work)
-    except OSError as error:
-        raise _failure(f"failed to open tar://{location}: {error.strerror}") from error
-
-
-def _unpack(stream: IO[bytes], work: Path) -> Path:
-    """Unpack the archive while it arrives. tarfile's `data` filter keeps all files inside the folder."""
+def _unpack(file: Path, work: Path) -> Path:
+    """Unpack an archive. tarfile's `data` filter keeps all files inside the folder."""
     folder = work / "context"
     folder.mkdir()
     try:
-        with tarfile.open(fileobj=stream, mode="r|*") as archive:
+        with tarfile.open(file, mode="r|*") as archive:
             size = 0
             for count, member in enumerate(archive, 1):
                 size += member.size

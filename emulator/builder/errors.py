@@ -5,10 +5,6 @@ class BuildError(Exception):
     """The build failed. The message is the last line of the log, as Kaniko would write it."""
 
 
-class UsageError(Exception):
-    """The command line is wrong."""
-
-
 class DockerfileError(BuildError):
     """The Dockerfile is invalid, or uses a feature that the local builder does not support."""
 

@@ -3,15 +3,17 @@
 import asyncio
 import logging
 from collections import deque
-from collections.abc import Awaitable, Callable
+from collections.abc import Callable, Coroutine
+from functools import partial
 from pathlib import Path
+from typing import Any
 
 from automation.events.filters import Filter
 from emulator.eventing.delivery import Delivery, Route
-from emulator.eventing.message import Message
+from emulator.eventing.messages import Message
 from emulator.eventing.retries import PolicyError
 from emulator.eventing.undelivered_events import Journal
-from emulator.node.objects import Json
+from emulator.objects import Json
 
 _log = logging.getLogger(__name__)
 _PARALLELISM = "rabbitmq.eventing.knative.dev/parallelism"
@@ -22,22 +24,11 @@ DEFAULT_PARALLELISM, _MAX_PARALLELISM = 100, 1000
 class TriggerQueue:
     """Messages of one Trigger: first in, first out, some at a time. Runs on one event loop and never blocks.
 
-    `done` is called with the number of every message that was delivered or dead-lettered. `reply` receives
-    replies.
+    `deliver` does all that is to be done with a message.
     """
 
-    def __init__(
-        self,
-        name: str,
-        delivery: Delivery,
-        *,
-        done: Callable[[int], None],
-        reply: Callable[[Message], Awaitable[bool]],
-    ) -> None:
-        self._name = name
-        self._delivery = delivery
-        self._done = done
-        self._reply = reply
+    def __init__(self, deliver: Callable[[int, Message, Route], Coroutine[Any, Any, None]]) -> None:
+        self._deliver = deliver
         self._waiting: deque[tuple[int, Message]] = deque()
         self._running: dict[asyncio.Task[None], int] = {}
         self._route: Route | None = None
@@ -66,14 +57,12 @@ class TriggerQueue:
                 task.cancel()
             await asyncio.gather(*late, return_exceptions=True)
 
-    def discard(self) -> None:
-        """Drop all messages, because the Trigger was deleted."""
+    def discard(self) -> list[int]:
+        """Drop all messages, because the Trigger was deleted. Return their numbers."""
         self._closed = True
-        for number in [*self._running.values(), *(number for number, _ in self._waiting)]:
-            self._done(number)
-        self._waiting.clear()
         for task in self._running:
             task.cancel()
+        return [*self._running.values(), *(number for number, _ in self._waiting)]
 
     def _dispatch(self) -> None:
         while self._waiting and len(self._running) < self._parallelism and self._route and not self._closed:
@@ -86,20 +75,8 @@ class TriggerQueue:
         self._running.pop(task)
         if not task.cancelled() and (error := task.exception()):
             # A bug or a full disk: the message stays in the journal and is delivered after a restart.
-            _log.error("delivery broke off", extra={"kl_trigger": self._name}, exc_info=error)
+            _log.error("delivery broke off", exc_info=error)
         self._dispatch()
-
-    async def _deliver(self, number: int, message: Message, route: Route) -> None:
-        failure = await self._delivery.deliver(message, route, self._reply)
-        if failure is not None:
-            _log.warning(
-                "event dead-lettered: trigger %s, event %s, %s answered %d",
-                self._name,
-                message.event.id,
-                failure.destination,
-                failure.answer.status,
-            )
-        self._done(number)
 
 
 def parallelism_of(trigger: Json) -> int:
@@ -125,18 +102,13 @@ class BrokerQueues:
         for number, name, entry in self._journal.pending():
             self._left.setdefault(name, []).append((number, Message.from_entry(entry)))
 
-    def publish(self, message: Message) -> int:
-        """Accept a message and return the number of matching Triggers. Raises OSError.
-
-        A message without a matching Trigger is dropped.
-        """
-        attributes = message.event.attributes
-        names = [name for name, wanted in self._filters.items() if wanted and wanted(attributes)]
+    def publish(self, message: Message) -> None:
+        """Accept a message. One without a matching Trigger is dropped. Raises OSError."""
+        names = [name for name, wanted in self._filters.items() if wanted and wanted(message.attributes)]
         if names:
             number = self._journal.put(message.to_entry(), names)
             for name in names:
                 self._queues[name].put(number, message)
-        return len(names)
 
     def set_trigger(self, name: str, wanted: Filter | None, route: Route | None, parallelism: int) -> None:
         """Add or change a Trigger.
@@ -145,7 +117,9 @@ class BrokerQueues:
         """
         queue = self._queues.get(name)
         if queue is None:
-            queue = self._queues[name] = self._new_queue(name)
+            queue = self._queues[name] = TriggerQueue(partial(self._deliver, name))
+            for number, message in self._left.pop(name, ()):
+                queue.put(number, message)
         self._filters[name] = wanted
         queue.configure(route, parallelism)
 
@@ -153,7 +127,8 @@ class BrokerQueues:
         """Remove a Trigger and drop its pending messages."""
         self._filters.pop(name, None)
         if (queue := self._queues.pop(name, None)) is not None:
-            queue.discard()
+            for number in queue.discard():
+                self._journal.ack(number, name)
 
     async def close(self, *, grace_seconds: float) -> None:
         """Shut down gracefully. The next process delivers the pending messages."""
@@ -166,16 +141,7 @@ class BrokerQueues:
             self.remove_trigger(name)
         self._journal.remove()
 
-    def _new_queue(self, name: str) -> TriggerQueue:
-        queue = TriggerQueue(
-            name, self._delivery, done=lambda number: self._journal.ack(number, name), reply=self._take_reply
-        )
-        for number, message in self._left.pop(name, ()):
-            queue.put(number, message)
-        return queue
-
-    async def _take_reply(self, reply: Message) -> bool:
-        if reply.hops_left <= 0:
-            return False
-        self.publish(reply)
-        return True
+    async def _deliver(self, name: str, number: int, message: Message, route: Route) -> None:
+        if reply := await self._delivery.deliver(message, route):
+            self.publish(reply)
+        self._journal.ack(number, name)

@@ -7,7 +7,7 @@ import os
 from pathlib import Path
 from typing import Any
 
-from emulator.eventing.cloudevents import Event, to_document
+from emulator.eventing.messages import Message
 
 _MAX_FILES = 10_000
 """Maximum number of files. Beyond it the oldest are removed."""
@@ -21,11 +21,11 @@ class DeadLetters:
         self._numbers = itertools.count()
         folder.mkdir(parents=True, exist_ok=True)
 
-    def add(self, event: Event) -> None:
+    def add(self, event: Message) -> None:
         """Store an event. Raises OSError."""
         now = datetime.datetime.now(datetime.UTC)
         name = f"{now:%Y%m%dT%H%M%S.%f}-{next(self._numbers):06d}.json"
-        document = {"received": now.isoformat().replace("+00:00", "Z"), "event": to_document(event)}
+        document = {"received": now.isoformat().replace("+00:00", "Z"), "event": event.to_document()}
         staging = self._folder / f".{name}"
         staging.write_text(json.dumps(document, indent=1))
         staging.replace(self._folder / name)

@@ -2,15 +2,16 @@
 
 import asyncio
 import base64
-import datetime
-from collections.abc import Awaitable, Callable
-from dataclasses import dataclass
+import logging
+from collections.abc import Callable
+from dataclasses import dataclass, replace
 
-from emulator.eventing.cloudevents import Event, InvalidEventError, decode, is_event
-from emulator.eventing.message import Message
+from emulator.eventing.messages import InvalidEventError, Message, decode, is_event
 from emulator.eventing.retries import Answer, Policy
 from emulator.eventing.sender import Sender
+from emulator.objects import now
 
+_log = logging.getLogger(__name__)
 _MAX_ERROR_DATA = 1024
 """Maximum length of the extension knativeerrordata in characters, as in Knative."""
 
@@ -24,78 +25,58 @@ class Route:
     policy: Policy
 
 
-@dataclass(frozen=True)
-class Failure:
-    """The reason for a failed delivery, as in Knative's error extensions."""
-
-    destination: str
-    answer: Answer
-
-    def mark(self, event: Event) -> Event:
-        """Return the event with the extensions knativeerrordest, knativeerrorcode and knativeerrordata."""
-        code = 500 if self.answer.status == -1 else self.answer.status
-        data = base64.b64encode(self.answer.body).decode()[:_MAX_ERROR_DATA]
-        return event.extended(
-            knativeerrordest=self.destination,
-            knativeerrorcode=str(code),
-            **({"knativeerrordata": data} if data else {}),
-        )
-
-
 class Delivery:
     """Delivers messages. All queues share one instance.
 
-    `reply` sends a subscriber's reply into the broker. It returns False if the reply has no hops left. `bury`
-    stores an event if there is no dead letter sink, or if the sink does not accept it.
+    `bury` stores an event if there is no dead letter sink, or if the sink does not accept it.
     """
 
-    def __init__(self, sender: Sender, bury: Callable[[Event], None]) -> None:
+    def __init__(self, sender: Sender, bury: Callable[[Message], None]) -> None:
         self._sender = sender
         self._bury = bury
 
-    async def deliver(
-        self, message: Message, route: Route, reply: Callable[[Message], Awaitable[bool]]
-    ) -> Failure | None:
-        """Deliver a message, or send it to the dead letter sink.
-
-        The message is done when this returns. None: the subscriber accepted it.
-        """
-        answer, replied = await self._attempt(message, route)
+    async def deliver(self, message: Message, route: Route) -> Message | None:
+        """Deliver a message, or send it to the dead letter sink. Return the subscriber's reply, if any."""
+        answer, replied = await self._attempt(message, route.subscriber, route.policy)
         if not answer.is_success:
-            failure = Failure(route.subscriber, answer)
-            await self._dead_letter(message, failure, route)
-            return failure
-        if replied is not None and not await reply(message.reply(replied)):
-            lost = Answer(400, {}, b"the event went round the broker too often: its hop limit is used up")
-            await self._dead_letter(message.reply(replied), Failure(route.subscriber, lost), route)
+            await self._dead_letter(message, answer, route)
+        reply = replied and message.answered_by(replied)
+        if reply is None or reply.hops > 0:
+            return reply
+        lost = Answer(400, {}, b"the event went round the broker too often: its hop limit is used up")
+        await self._dead_letter(reply, lost, route)
         return None
 
-    async def _attempt(self, message: Message, route: Route) -> tuple[Answer, Event | None]:
+    async def _attempt(self, message: Message, url: str, policy: Policy) -> tuple[Answer, Message | None]:
         """Send the message, with retries. Return the last response and, after a success, the reply."""
         attempt = 0
         while True:
-            answer = await self._sender.send(
-                route.subscriber, message.event, message.headers, route.policy.timeout
-            )
-            answer, replied = _judge(answer)
-            if answer.is_success or not answer.is_worth_a_retry or attempt >= route.policy.retry:
+            answer, replied = _judge(await self._sender.send(url, message, policy.timeout))
+            if answer.is_success or not answer.is_worth_a_retry or attempt >= policy.retry:
                 return answer, replied
-            await asyncio.sleep(
-                route.policy.wait(attempt, answer.retry_after(datetime.datetime.now(datetime.UTC)))
-            )
+            await asyncio.sleep(policy.wait(attempt, answer.retry_after(now())))
             attempt += 1
 
-    async def _dead_letter(self, message: Message, failure: Failure, route: Route) -> None:
-        event = failure.mark(message.event)
-        if route.dead_letter_sink is not None:
-            sink = Route(route.dead_letter_sink, None, route.policy)
-            answer, _ = await self._attempt(Message(event, message.hops_left, message.headers), sink)
-            if answer.is_success:
-                return
-        self._bury(event)
+    async def _dead_letter(self, message: Message, answer: Answer, route: Route) -> None:
+        """Pass a message on with the reason of its failure, in Knative's error extensions."""
+        _log.warning(
+            "event %s dead-lettered: %s answered %d",
+            message.attributes["id"],
+            route.subscriber,
+            answer.status,
+        )
+        data = base64.b64encode(answer.body).decode()[:_MAX_ERROR_DATA]
+        why = {
+            "knativeerrordest": route.subscriber,
+            "knativeerrorcode": str(500 if answer.status == -1 else answer.status),
+            **({"knativeerrordata": data} if data else {}),
+        }
+        letter, sink = replace(message, attributes={**message.attributes, **why}), route.dead_letter_sink
+        if sink is None or not (await self._attempt(letter, sink, route.policy))[0].is_success:
+            self._bury(letter)
 
 
-def _judge(answer: Answer) -> tuple[Answer, Event | None]:
+def _judge(answer: Answer) -> tuple[Answer, Message | None]:
     """Return the response and its event. A success with an invalid event becomes a 502."""
     if not answer.is_success:
         return answer, None

@@ -4,13 +4,15 @@ import asyncio
 import datetime
 import logging
 import uuid
-from collections.abc import Awaitable, Callable, Mapping
+from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
 from automation.events.cron import Cron
-from emulator.eventing.cloudevents import Event
-from emulator.eventing.retries import Answer
+from emulator.eventing.messages import Message
+from emulator.eventing.sender import Sender
+from emulator.objects import Key
+from emulator.tasks import Tasks
 
 TYPE = "dev.knative.sources.ping"
 _RETRIES = 5
@@ -18,8 +20,6 @@ _FIRST_WAIT_SECONDS = 0.05
 _TIMEOUT_SECONDS = 30.0
 
 _log = logging.getLogger(__name__)
-Key = tuple[str, str]
-"""Namespace and name."""
 
 
 class Clock:
@@ -44,7 +44,7 @@ class Ping:
     content_type: str = ""
     extensions: Mapping[str, str] = field(default_factory=dict)
 
-    def event(self, at: Key, moment: datetime.datetime) -> Event:
+    def event(self, at: Key, moment: datetime.datetime) -> Message:
         """Return the event for a scheduled time."""
         attributes = {
             "id": str(uuid.uuid4()),
@@ -53,19 +53,19 @@ class Ping:
             "time": moment.isoformat().replace("+00:00", "Z"),
             **({"datacontenttype": self.content_type} if self.content_type else {}),
         }
-        return Event({**attributes, **self.extensions}, self.data)
+        return Message({**attributes, **self.extensions}, self.data)
 
 
 class Schedules:
-    """Sends the events of all PingSources. `send` posts one to a URL, with a timeout in seconds."""
+    """Sends the events of all PingSources."""
 
-    def __init__(self, send: Callable[[str, Event, float], Awaitable[Answer]], clock: Clock) -> None:
-        self._send = send
+    def __init__(self, sender: Sender, clock: Clock) -> None:
+        self._sender = sender
         self._clock = clock
         self._pings: dict[Key, Ping] = {}
         self._next: dict[Key, datetime.datetime] = {}
         self._changed = asyncio.Event()
-        self._tasks: set[asyncio.Task[None]] = set()
+        self._tasks = Tasks()
 
     def set(self, at: Key, ping: Ping | None) -> None:
         """Add, change or (with None) remove a PingSource. Missed times are not made up for."""
@@ -80,13 +80,11 @@ class Schedules:
 
     def start(self) -> None:
         """Start sending events."""
-        self._spawn(self._run())
+        self._tasks.spawn(self._run())
 
     async def stop(self) -> None:
         """Stop sending events."""
-        for task in self._tasks:
-            task.cancel()
-        await asyncio.gather(*self._tasks, return_exceptions=True)
+        await self._tasks.stop()
 
     def _plan(self, at: Key, after: datetime.datetime) -> None:
         moment = self._pings[at].cron.after(after)
@@ -101,7 +99,7 @@ class Schedules:
             await self._wait(min(self._next.values(), default=None))
             now = self._clock.now()
             for at in [at for at, moment in self._next.items() if moment <= now]:
-                self._spawn(self._deliver(at, self._pings[at], self._next[at]))
+                self._tasks.spawn(self._deliver(at, self._pings[at], self._next[at]))
                 self._plan(at, now)
 
     async def _wait(self, moment: datetime.datetime | None) -> None:
@@ -118,13 +116,8 @@ class Schedules:
     async def _deliver(self, at: Key, ping: Ping, moment: datetime.datetime) -> None:
         event = ping.event(at, moment)
         for attempt in range(_RETRIES + 1):
-            answer = await self._send(ping.url, event, _TIMEOUT_SECONDS)
+            answer = await self._sender.send(ping.url, event, _TIMEOUT_SECONDS)
             if answer.is_success:
                 return
             await asyncio.sleep(_FIRST_WAIT_SECONDS * 2**attempt)
         _log.error("the event of PingSource %s/%s is lost: %d from %s", *at, answer.status, ping.url)
-
-    def _spawn(self, work: Awaitable[None]) -> None:
-        task = asyncio.ensure_future(work)
-        self._tasks.add(task)
-        task.add_done_callback(self._tasks.discard)

@@ -9,11 +9,10 @@ import aiohttp
 from aiohttp.abc import AbstractResolver, ResolveResult
 from aiohttp.resolver import ThreadedResolver
 
-from emulator.eventing.cloudevents import Event, encode_binary
+from emulator.addresses import INGRESS_HOST
+from emulator.eventing.messages import Message
 from emulator.eventing.retries import Answer
-
-INGRESS_HOST = "broker.localhost"
-"""The ingress of this platform in URLs of objects, which stay as they are when its port changes."""
+from emulator.http_server import read_at_most
 
 _IDLE_SECONDS = 60.0
 _IN_PIECES_FROM_BYTES = 1 << 18
@@ -36,17 +35,17 @@ class Sender:
             skip_auto_headers=("Content-Type", "Accept-Encoding"),
         )
 
-    async def send(
-        self, url: str, event: Event, headers: Mapping[str, str], timeout_seconds: float
-    ) -> Answer:
+    async def send(self, url: str, message: Message, timeout_seconds: float) -> Answer:
         """Post the event and return the response, with status -1 if there is none.
 
         Never raises for errors of the receiver.
         """
-        event_headers, body = encode_binary(event)
+        sent = message.to_http()
         try:
             async with asyncio.timeout(timeout_seconds):
-                return await self._post(url, {**headers, **event_headers, "Prefer": "reply"}, body)
+                return await self._post(
+                    url, {**message.headers, **sent.headers, "Prefer": "reply"}, sent.body
+                )
         except TimeoutError:
             return Answer(-1, {}, f"no answer within {timeout_seconds:g} s".encode())
         except (aiohttp.ClientError, OSError, ValueError) as error:
@@ -60,20 +59,11 @@ class Sender:
         # aiohttp writes bytes at once, which blocks the loop if there are many. A file is written in chunks.
         data = body if len(body) < _IN_PIECES_FROM_BYTES else io.BytesIO(body)
         async with self._session.post(url, data=data, headers=headers, allow_redirects=False) as response:
-            content = await _read(response.content, self._max_reply_bytes)
+            content = await read_at_most(response.content, self._max_reply_bytes)
             answered = {name.lower(): value for name, value in response.headers.items()}
             if content is None:
                 return Answer(502, answered, f"the reply has over {self._max_reply_bytes} bytes".encode())
             return Answer(response.status, answered, content)
-
-
-async def _read(stream: aiohttp.StreamReader, limit: int) -> bytes | None:
-    content = bytearray()
-    async for piece in stream.iter_any():
-        content += piece
-        if len(content) > limit:
-            return None
-    return bytes(content)
 
 
 class _LocalhostResolver(AbstractResolver):

@@ -1,29 +1,26 @@
 """Statuses of Brokers, Triggers and PingSources, with Knative's conditions and their destinations' URLs."""
 
 import base64
-from collections.abc import Mapping
-from dataclasses import dataclass
-from typing import Any
+from collections.abc import Callable, Mapping
+from typing import Any, NamedTuple
 from urllib.parse import urljoin, urlsplit
 
 from automation.events.cron import parse
 from automation.events.filters import Filter, InvalidFilter, all_of, dialect
-from emulator.apiserver.errors import ApiError
-from emulator.apiserver.kinds import BROKER, KSERVICE, SERVICE, Kind
-from emulator.apiserver.store import Store
+from emulator.apiserver.errors import not_found
+from emulator.apiserver.kinds import BROKER, KSERVICE, SERVICE, Kind, kind_of
 from emulator.eventing.broker import DEFAULT_PARALLELISM, parallelism_of
 from emulator.eventing.delivery import Route
 from emulator.eventing.ping_sources import Ping
 from emulator.eventing.retries import PolicyError, compile_policy
-from emulator.node.objects import Json, is_true
+from emulator.objects import Json, at, is_true
 from emulator.serving.statuses import Condition, conditions
 
-Place = tuple[Kind, str, str]
-"""Kind, namespace and name of a destination's object."""
+Lookup = Callable[[Kind, str, str], Json | None]
+"""Returns an object by kind, namespace and name; None if there is none."""
 
 
-@dataclass(frozen=True)
-class TriggerView:
+class TriggerView(NamedTuple):
     """A Trigger's status, and the settings of its queue."""
 
     status: Json
@@ -32,32 +29,26 @@ class TriggerView:
     parallelism: int
 
 
-def view_broker(store: Store, broker: Json, url: str, moment: str) -> Json:
-    """Return a Broker's status. `url` is that of its ingress, `moment` a Kubernetes timestamp."""
+def view_broker(find: Lookup, broker: Json, url: str) -> Json:
+    """Return a Broker's status. `url` is that of its ingress."""
     namespace = broker["metadata"]["namespace"]
     delivery = broker.get("spec", {}).get("delivery") or {}
-    sink, resolved = _dead_letter_sink(store, delivery, namespace)
+    sink, resolved = _dead_letter_sink(find, delivery, namespace)
     entries = [Condition(name, "True") for name in ("Addressable", "FilterReady", "IngressReady")]
     entries += [Condition("TriggerChannelReady", "True"), resolved]
-    status: Json = {
-        "observedGeneration": broker["metadata"]["generation"],
-        "address": {"name": "http", "url": url},
-        "conditions": conditions(broker, moment, *entries),
-    }
-    if sink is not None:
-        status["deadLetterSinkUri"] = sink
-    return status
+    address = {"name": "http", "url": url}
+    return {"address": address, "conditions": conditions(broker, *entries), "deadLetterSinkUri": sink}
 
 
-def view_trigger(store: Store, trigger: Json, moment: str) -> TriggerView:
+def view_trigger(find: Lookup, trigger: Json) -> TriggerView:
     """Return a Trigger's status and queue settings, from the Trigger and the objects that it refers to."""
     spec, namespace = trigger.get("spec", {}), trigger["metadata"]["namespace"]
-    broker, broker_ready = _broker(store, namespace, spec.get("broker", ""))
-    subscriber, subscriber_resolved = _subscriber(store, spec.get("subscriber") or {}, namespace)
+    broker, broker_ready = _broker(find, namespace, spec.get("broker", ""))
+    subscriber, subscriber_resolved = _subscriber(find, spec.get("subscriber") or {}, namespace)
     inherited = (broker or {}).get("spec", {}).get("delivery") or {}
     own = spec.get("delivery") or {}
     chosen = own if own.get("deadLetterSink") else inherited
-    sink, sink_resolved = _dead_letter_sink(store, chosen, namespace)
+    sink, sink_resolved = _dead_letter_sink(find, chosen, namespace)
     wanted, route, subscribed = None, None, Condition("SubscriptionReady", "True")
     parallelism = DEFAULT_PARALLELISM
     try:
@@ -71,14 +62,11 @@ def view_trigger(store: Store, trigger: Json, moment: str) -> TriggerView:
         subscribed = Condition("SubscriptionReady", "False", "InvalidDelivery", str(error))
     dependency = Condition("DependencyReady", "True")
     entries = (broker_ready, dependency, subscribed, subscriber_resolved, sink_resolved)
-    status: Json = {
-        "observedGeneration": trigger["metadata"]["generation"],
-        "conditions": conditions(trigger, moment, *entries),
+    status = {
+        "conditions": conditions(trigger, *entries),
+        "subscriberUri": subscriber,
+        "deadLetterSinkUri": sink,
     }
-    if subscriber is not None:
-        status["subscriberUri"] = subscriber
-    if sink is not None:
-        status["deadLetterSinkUri"] = sink
     return TriggerView(status, wanted if broker and subscribed.status == "True" else None, route, parallelism)
 
 
@@ -93,35 +81,21 @@ def compile_filter(spec: Json) -> Filter:
     return lambda event: all(event.get(name) and value in ("", event[name]) for name, value in wanted)
 
 
-def view_source(store: Store, source: Json, moment: str) -> tuple[Json, Ping | None]:
+def view_source(find: Lookup, source: Json) -> tuple[Json, Ping | None]:
     """Return a PingSource's status and its event, or None if the source is invalid."""
     spec, namespace = source.get("spec", {}), source["metadata"]["namespace"]
-    sink, provided, deployed, ping = (
-        None,
-        Condition("SinkProvided", "True"),
-        Condition("Deployed", "True"),
-        None,
-    )
+    sink, ping = None, None
+    provided, deployed = Condition("SinkProvided", "True"), Condition("Deployed", "True")
     try:
         cron = parse(spec.get("schedule") or "* * * * *", spec.get("timezone") or "")
-        sink = resolve(store, spec.get("sink") or {}, namespace)
-        ping = Ping(
-            cron,
-            sink,
-            _data(spec),
-            spec.get("contentType") or "",
-            (spec.get("ceOverrides") or {}).get("extensions") or {},
-        )
+        sink = resolve(find, spec.get("sink") or {}, namespace)
+        extensions = at(spec, "ceOverrides.extensions", {})
+        ping = Ping(cron, sink, _data(spec), spec.get("contentType") or "", extensions)
     except ValueError as error:
         deployed = Condition("Deployed", "False", "InvalidSpec", str(error))
     except UnresolvedError as error:
         provided = Condition("SinkProvided", "False", "NotFound", str(error))
-    status: Json = {
-        "observedGeneration": source["metadata"]["generation"],
-        "conditions": conditions(source, moment, provided, deployed),
-        **({"sinkUri": sink} if sink else {}),
-    }
-    return status, ping
+    return {"conditions": conditions(source, provided, deployed), "sinkUri": sink}, ping
 
 
 def _data(spec: Json) -> bytes | None:
@@ -130,10 +104,8 @@ def _data(spec: Json) -> bytes | None:
     return str(spec["data"]).encode() if spec.get("data") else None
 
 
-def _broker(store: Store, namespace: str, name: str) -> tuple[Json | None, Condition]:
-    try:
-        broker: Json = store.get(BROKER, namespace, name)
-    except ApiError:
+def _broker(find: Lookup, namespace: str, name: str) -> tuple[Json | None, Condition]:
+    if (broker := find(BROKER, namespace, name)) is None:
         return None, Condition(
             "BrokerReady", "False", "BrokerDoesNotExist", f'Broker "{name}" does not exist'
         )
@@ -144,22 +116,22 @@ def _broker(store: Store, namespace: str, name: str) -> tuple[Json | None, Condi
     )
 
 
-def _subscriber(store: Store, destination: Json, namespace: str) -> tuple[str | None, Condition]:
+def _subscriber(find: Lookup, destination: Json, namespace: str) -> tuple[str | None, Condition]:
     try:
-        return resolve(store, destination, namespace), Condition("SubscriberResolved", "True")
+        return resolve(find, destination, namespace), Condition("SubscriberResolved", "True")
     except UnresolvedError as error:
         reason = "Unable to get the Subscriber's URI"
         return None, Condition("SubscriberResolved", "False", reason, str(error))
 
 
-def _dead_letter_sink(store: Store, delivery: Json, namespace: str) -> tuple[str | None, Condition]:
+def _dead_letter_sink(find: Lookup, delivery: Json, namespace: str) -> tuple[str | None, Condition]:
     destination: Any = delivery.get("deadLetterSink")
     name = "DeadLetterSinkResolved"
     if not destination:
         text = "No dead letter sink is configured."
         return None, Condition(name, "True", "DeadLetterSinkNotConfigured", text)
     try:
-        return resolve(store, destination, namespace), Condition(name, "True")
+        return resolve(find, destination, namespace), Condition(name, "True")
     except UnresolvedError as error:
         return None, Condition(name, "False", "Unable to get the dead letter sink's URI", str(error))
 
@@ -168,49 +140,32 @@ class UnresolvedError(Exception):
     """The destination has no URL now. The message is for the object's status."""
 
 
-def place_of(destination: Mapping[str, Any] | None, namespace: str) -> Place | None:
-    """Return the Service or Broker that the destination refers to, or None."""
-    reference = (destination or {}).get("ref")
-    if not reference:
-        return None
-    for kind in (KSERVICE, SERVICE, BROKER):
-        if (reference.get("apiVersion"), reference.get("kind")) == (kind.api_version, kind.kind):
-            return kind, reference.get("namespace") or namespace, reference.get("name", "")
-    return None
-
-
-def resolve(store: Store, destination: Mapping[str, Any], namespace: str) -> str:
+def resolve(find: Lookup, destination: Mapping[str, Any], namespace: str) -> str:
     """Return a destination's URL: its `uri`, the address of its `ref`, or `uri` relative to that address.
 
     Raises UnresolvedError.
     """
-    uri = destination.get("uri")
-    if not destination.get("ref"):
+    uri, reference = destination.get("uri"), destination.get("ref")
+    if not reference:
         return _absolute(uri)
-    place = place_of(destination, namespace)
-    if place is None:
-        reference = destination["ref"]
+    if (kind := kind_of(reference)) is None or kind not in (KSERVICE, SERVICE, BROKER):
         raise UnresolvedError(
             f"{reference.get('apiVersion')} {reference.get('kind')} is not addressable here; allowed are"
-            " a Knative"
-            " Service, a core Service and a Broker"
+            " a Knative Service, a core Service and a Broker"
         )
-    address = _address(store, *place)
+    address = _address(find, kind, reference.get("namespace") or namespace, reference.get("name", ""))
     return urljoin(address, uri) if uri else address
 
 
-def _address(store: Store, kind: Kind, namespace: str, name: str) -> str:
-    if kind is SERVICE and _exists(store, KSERVICE, namespace, name):
+def _address(find: Lookup, kind: Kind, namespace: str, name: str) -> str:
+    if kind is SERVICE and find(KSERVICE, namespace, name):
         # Knative creates a core Service of the same name for each of its Services.
         kind = KSERVICE
-    try:
-        found = store.get(kind, namespace, name)
-    except ApiError as error:
-        raise UnresolvedError(f"failed to get object {namespace}/{name}: {error}") from None
+    if (found := find(kind, namespace, name)) is None:
+        raise UnresolvedError(f"failed to get object {namespace}/{name}: {not_found(kind, name)}")
     if kind is SERVICE:
         return _service_address(found, namespace, name)
-    url = found.get("status", {}).get("address", {}).get("url")
-    if not url:
+    if not (url := at(found, "status.address.url")):
         raise UnresolvedError(f"address not set for {kind.kind} {namespace}/{name}")
     return str(url)
 
@@ -222,14 +177,6 @@ def _service_address(service: Mapping[str, Any], namespace: str, name: str) -> s
     port = ports[0].get("port", 80) if ports else 80
     suffix = "" if port == 80 else f":{port}"
     return f"http://{host or f'{name}.{namespace}.svc.cluster.local'}{suffix}"
-
-
-def _exists(store: Store, kind: Kind, namespace: str, name: str) -> bool:
-    try:
-        store.get(kind, namespace, name)
-    except ApiError:
-        return False
-    return True
 
 
 def _absolute(uri: Any) -> str:

@@ -7,28 +7,24 @@ An event is acknowledged after its line was written. Unlike with RabbitMQ's quor
 lose events.
 """
 
-import json
 from collections.abc import Collection, Iterator
 from pathlib import Path
-from typing import Any
 
 from emulator.json_lines import LineFile
-
-Message = dict[str, Any]
-_COMPACT_FROM_BYTES = 4 << 20
+from emulator.objects import Json
 
 
 class Journal:
     """One broker's journal. Synchronous; for one process and one thread."""
 
-    def __init__(self, path: Path, *, compact_from_bytes: int = _COMPACT_FROM_BYTES) -> None:
-        self._pending: dict[int, tuple[set[str], Message]] = {}
+    def __init__(self, path: Path) -> None:
+        self._pending: dict[int, tuple[set[str], Json]] = {}
         self._next = 1
-        self._file = LineFile(path, self._lines, compact_from_bytes=compact_from_bytes)
+        self._file = LineFile(path, self._lines)
         for entry in self._file.read():
             self._replay(entry)
 
-    def put(self, message: Message, queues: Collection[str]) -> int:
+    def put(self, message: Json, queues: Collection[str]) -> int:
         """Record a message for some queues and return its number.
 
         Raises OSError, in which case the message is not accepted.
@@ -42,9 +38,9 @@ class Journal:
     def ack(self, number: int, queue: str) -> None:
         """Record that a queue is done with a message. A message that is not pending there is ignored."""
         if self._forget(number, queue):
-            self._file.append(_line({"ack": number, "queue": queue}))
+            self._file.append({"ack": number, "queue": queue})
 
-    def pending(self) -> Iterator[tuple[int, str, Message]]:
+    def pending(self) -> Iterator[tuple[int, str, Json]]:
         """Yield number, queue and message of all pending deliveries, in the order of arrival."""
         for number, (queues, message) in self._pending.items():
             for queue in sorted(queues):
@@ -58,7 +54,7 @@ class Journal:
         """Close the journal and delete its file, because the broker was deleted."""
         self._file.remove()
 
-    def _replay(self, entry: dict[str, Any]) -> None:
+    def _replay(self, entry: Json) -> None:
         if "put" in entry:
             self._pending[entry["put"]] = set(entry["queues"]), entry["message"]
             self._next = max(self._next, entry["put"] + 1)
@@ -75,14 +71,10 @@ class Journal:
             del self._pending[number]
         return True
 
-    def _lines(self) -> Iterator[bytes]:
+    def _lines(self) -> Iterator[Json]:
         for number, (queues, message) in self._pending.items():
             yield _put(number, queues, message)
 
 
-def _put(number: int, queues: Collection[str], message: Message) -> bytes:
-    return _line({"put": number, "queues": sorted(queues), "message": message})
-
-
-def _line(entry: dict[str, Any]) -> bytes:
-    return json.dumps(entry, separators=(",", ":")).encode()
+def _put(number: int, queues: Collection[str], message: Json) -> Json:
+    return {"put": number, "queues": sorted(queues), "message": message}

@@ -3,8 +3,8 @@
 Containers are plain processes of this machine; `node.py` lists the differences that follow from it.
 """
 
+from emulator.node.host import NodeOptions
 from emulator.node.job_controller import JobController
 from emulator.node.node import Node
-from emulator.node.node_settings import NodeOptions
 
 __all__ = ["JobController", "Node", "NodeOptions"]

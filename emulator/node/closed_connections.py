@@ -9,7 +9,7 @@ from collections.abc import Mapping
 from pathlib import Path
 from urllib.parse import urlsplit
 
-from emulator.node.objects import Json, now, timestamp
+from emulator.objects import Json, timestamp
 
 _FIRST_SECONDS, _LONGEST_SECONDS = 1.0, 60.0
 """Pauses between looks, which cost up to 30 ms each: most functions keep their connections."""
@@ -49,7 +49,7 @@ async def warn(pid: int, env: Mapping[str, str], log: Path) -> None:
                     f"a cluster would close the connection to {address}:{port}: "
                     "functions reach port 443 and their `connections`"
                 )
-                line = {"timestamp": timestamp(now()), "level": "warning", "message": text, "logger": "local"}
+                line = {"timestamp": timestamp(), "level": "warning", "message": text, "logger": "local"}
                 with log.open("a") as file:
                     file.write(json.dumps(line) + "\n")
                 return

@@ -1,20 +1,20 @@
 """One container of a pod over all its starts: image, process, probes, end, back-off."""
 
 import asyncio
-import contextlib
 import logging
 from collections.abc import Callable
 from dataclasses import replace
 from pathlib import Path
 
-from emulator.apiserver.kinds import POD
+from emulator import log_files
 from emulator.images import ImageError
-from emulator.node import closed_connections, log_files, probes, resource_limits
+from emulator.node import closed_connections, probes, resource_limits
 from emulator.node.container_command import Blueprint, Sandbox, draw
 from emulator.node.environment_variables import ConfigError
-from emulator.node.objects import Json, now, timestamp
-from emulator.node.pod_status import ContainerState, running, terminated, waiting
+from emulator.node.pod_status import ContainerState, waiting
 from emulator.node.processes import ContainerProcess, LaunchError
+from emulator.objects import Json, timestamp
+from emulator.tasks import pause
 
 _log = logging.getLogger(__name__)
 _MESSAGE_BYTES = 4096
@@ -76,9 +76,7 @@ class Container:
         if self._process is not None:
             self._event("Killing", f"Stopping container {self.name}")
             self._process.terminate()
-        with contextlib.suppress(TimeoutError):
-            async with asyncio.timeout(grace_seconds):
-                await self._ended.wait()
+        await pause(grace_seconds, self._ended)
         if self._process is not None:
             self._process.kill()
         await self._ended.wait()
@@ -103,7 +101,7 @@ class Container:
             except ConfigError as error:
                 self._set(waiting("CreateContainerConfigError", str(error)))
                 self._event("Failed", f"Error: {error}", warning=True)
-                await self._pause(self._sandbox.host.options.retry_seconds)
+                await pause(self._sandbox.host.options.retry_seconds, self._stopping)
         return None
 
     async def _image_missing(self, error: ImageError, delay: float) -> None:
@@ -111,16 +109,16 @@ class Container:
         text = f'failed to pull image "{image}": {error}'
         self._set(waiting("ErrImagePull", text))
         self._event("Failed", f'Failed to pull image "{image}": {error}', warning=True)
-        await self._pause(min(delay, self._sandbox.host.options.retry_seconds))
+        await pause(min(delay, self._sandbox.host.options.retry_seconds), self._stopping)
         if not self._stopping.is_set():
             self._set(waiting("ImagePullBackOff", f'Back-off pulling image "{image}": ErrImagePull: {text}'))
             self._event("BackOff", f'Back-off pulling image "{image}"')
-            await self._pause(delay)
+            await pause(delay, self._stopping)
 
     async def _run_once(self, blueprint: Blueprint) -> None:
         self._blueprint, self._out_of_memory = blueprint, False
         self.state.image_id = blueprint.image.digest
-        started = timestamp(now())
+        started = timestamp()
         try:
             process = await self._sandbox.host.launcher.launch(blueprint.command, self.log())
         except LaunchError as error:
@@ -130,7 +128,7 @@ class Container:
         self._process = process
         process.renice(resource_limits.niceness(self._sandbox.pod))
         self.state.container_id = f"process://{process.pid}"
-        self._set(running(started))
+        self._set({"running": {"startedAt": started}})
         self._event("Pulled", f'Container image "{self.spec["image"]}" already present on machine')
         self._event("Started", f"Started container {self.name}")
         if self._stopping.is_set():
@@ -162,16 +160,9 @@ class Container:
 
     def _finish(self, code: int, reason: str, message: str, started: str) -> None:
         self.state.ready = self.state.started = False
-        self._set(
-            terminated(
-                exit_code=code,
-                reason=reason,
-                message=message,
-                started=started,
-                finished=timestamp(now()),
-                container_id=self.state.container_id,
-            )
-        )
+        end = {"exitCode": code, "reason": reason, "message": message or None}
+        times = {"startedAt": started, "finishedAt": timestamp()}
+        self._set({"terminated": end | times | {"containerID": self.state.container_id}})
 
     def _reason(self, code: int) -> str:
         if self._out_of_memory:
@@ -179,11 +170,10 @@ class Container:
         return "Completed" if code == 0 else "Error"
 
     def _message(self, blueprint: Blueprint, code: int) -> str:
-        content = log_files.tail(blueprint.termination_log, max_bytes=_MESSAGE_BYTES)
+        content = log_files.tail(blueprint.termination_log, _MESSAGE_BYTES)
         if not content and code != 0 and self.spec.get("terminationMessagePolicy") == "FallbackToLogsOnError":
-            content = log_files.last_lines(
-                log_files.tail(self.log(), max_bytes=_FALLBACK_BYTES), _FALLBACK_LINES
-            )
+            lines = log_files.tail(self.log(), _FALLBACK_BYTES).splitlines(keepends=True)
+            content = b"".join(lines[-_FALLBACK_LINES:])
         return self._sandbox.host.images.inside(content).decode(errors="replace")
 
     def _kill_for_memory(self) -> None:
@@ -206,7 +196,7 @@ class Container:
                 "BackOff", f"Back-off restarting failed container {self.name} in pod {pod}", warning=True
             )
             self._set(waiting("CrashLoopBackOff", text))
-            await self._pause(delay)
+            await pause(delay, self._stopping)
 
     # Probes
 
@@ -258,10 +248,4 @@ class Container:
         self._changed()
 
     def _event(self, reason: str, message: str, *, warning: bool = False) -> None:
-        recorder = self._sandbox.host.recorder
-        (recorder.warning if warning else recorder.normal)(POD, self._sandbox.pod, reason, message)
-
-    async def _pause(self, seconds: float) -> None:
-        with contextlib.suppress(TimeoutError):
-            async with asyncio.timeout(seconds):
-                await self._stopping.wait()
+        self._sandbox.host.recorder.record(self._sandbox.pod, reason, message, warning=warning)

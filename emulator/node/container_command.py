@@ -9,11 +9,11 @@ from urllib.parse import urlsplit
 from emulator.apiserver.kinds import Kind
 from emulator.images import Image
 from emulator.node.environment_variables import expand, variables
-from emulator.node.node_settings import Host
-from emulator.node.objects import Json
+from emulator.node.host import Host
 from emulator.node.paths import PathMap
 from emulator.node.pod_addresses import PodAddress
 from emulator.node.processes import Command
+from emulator.objects import Json, label
 
 _TERMINATION_LOG = "/dev/termination-log"
 _WILDCARDS = ("0.0.0.0", "::", "")  # noqa: S104 - compared with, not listened on
@@ -31,7 +31,7 @@ class Sandbox:
 
     def lookup(self, kind: Kind, name: str) -> Json | None:
         """Return an object of the pod's namespace, None if there is none."""
-        return self.host.find(kind, self.pod["metadata"]["namespace"], name)
+        return self.host.store.find(kind, self.pod["metadata"]["namespace"], name)
 
     def volume(self, name: str) -> Path:
         """Return the folder of a volume."""
@@ -83,16 +83,14 @@ def draw(container: Json, sandbox: Sandbox) -> Blueprint:
 
 def _is_on_trial(container: Json, pod: Json) -> bool:
     """Whether a cluster's policies would cut a container off. A trial's caller has to reach the others."""
-    component = pod["metadata"].get("labels", {}).get("app.kubernetes.io/component")
-    return bool(component == "trial" and container["name"] != "caller")
+    return bool(label(pod, "app.kubernetes.io/component") == "trial" and container["name"] != "caller")
 
 
 def _mounts(container: Json, sandbox: Sandbox) -> dict[str, Path]:
-    mounts = {}
-    for mount in container.get("volumeMounts", ()):
-        real = sandbox.volume(mount["name"]) / mount.get("subPath", "")
-        mounts[str(mount["mountPath"])] = real
-    return mounts
+    return {
+        mount["mountPath"]: sandbox.volume(mount["name"]) / mount.get("subPath", "")
+        for mount in container.get("volumeMounts", ())
+    }
 
 
 def _arguments(container: Json, image: Image, paths: PathMap) -> list[str]:
@@ -109,9 +107,10 @@ def _environment(
 ) -> dict[str, str]:
     """Return the whole environment: the sandbox's, then the image's, then the spec's."""
     host, ip = sandbox.host, sandbox.address.ip
+    search_path = f"{host.programs}:/usr/local/bin:/usr/bin:/bin"
     api = urlsplit(host.api_url)
     env = {
-        "PATH": host.search_path,
+        "PATH": search_path,
         "HOME": str(folder / "home"),
         "TMPDIR": str(paths.locate("/tmp") or folder / "tmp"),  # noqa: S108 - a path inside the container
         "HOSTNAME": sandbox.pod["metadata"]["name"],
@@ -122,7 +121,7 @@ def _environment(
     }
     own = {name: paths.translate_image(value) for name, value in image.config.env.items()}
     if "PATH" in own:
-        own["PATH"] += f":{host.search_path}"
+        own["PATH"] += f":{search_path}"
     env |= own | {name: paths.translate(value) for name, value in spec.items()}
     return env | _listening(env, ip, sandbox.address.ports)
 

@@ -3,13 +3,12 @@
 Nothing of the platform's own environment is in it. Pure but for `Lookup`, which reads ConfigMaps and Secrets.
 """
 
-import base64
 import re
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from base64 import b64decode
+from collections.abc import Callable, Iterable, Mapping
 
 from emulator.apiserver.kinds import CONFIGMAP, SECRET, Kind
-from emulator.apiserver.schemas import quantities
-from emulator.node.objects import Json
+from emulator.objects import Json, at
 
 Lookup = Callable[[Kind, str], Json | None]
 """Returns the object of that kind and name in the pod's namespace, None if there is none."""
@@ -61,42 +60,39 @@ def variables(pod: Json, container: Json, lookup: Lookup) -> dict[str, str]:
     """Return the variables of the spec, `envFrom` first and later ones winning; raises ConfigError."""
     result: dict[str, str] = {}
     for source in container.get("envFrom", ()):
-        result.update(_from_object(source, lookup, pod["metadata"]["namespace"]))
+        result.update(_from_object(source, lookup))
     for entry in container.get("env", ()):
-        value = _value(entry, pod, container, lookup)
+        value = _value(entry, pod, lookup)
         if value is not None:
             result[entry["name"]] = expand(value, result) if "valueFrom" not in entry else value
     return result
 
 
-def decoded(kind: Kind, obj: Json) -> Iterator[tuple[str, bytes]]:
-    """Yield the keys of a ConfigMap or Secret with their bytes."""
-    for name, text in obj.get("data", {}).items():
-        yield name, base64.b64decode(text) if kind is SECRET else text.encode()
-    for name, text in obj.get("binaryData", {}).items():
-        yield name, base64.b64decode(text)
+def content(kind: Kind, name: str, lookup: Lookup, *, optional: bool | None) -> dict[str, bytes]:
+    """Return the keys of a ConfigMap or Secret with their bytes. Raises ConfigError if it is missing."""
+    if (obj := lookup(kind, name)) is None and not optional:
+        raise ConfigError(f'{kind.singular} "{name}" not found')
+    plain, encoded = (
+        ({}, at(obj, "data", {})) if kind is SECRET else (at(obj, "data", {}), at(obj, "binaryData", {}))
+    )
+    return {key: text.encode() for key, text in plain.items()} | {
+        key: b64decode(encoded[key]) for key in encoded
+    }
 
 
-def _from_object(source: Json, lookup: Lookup, namespace: str) -> Iterable[tuple[str, str]]:
+def _from_object(source: Json, lookup: Lookup) -> Iterable[tuple[str, str]]:
     kind = CONFIGMAP if "configMapRef" in source else SECRET
     reference = source.get("configMapRef") or source.get("secretRef") or {}
-    obj = lookup(kind, reference["name"])
-    if obj is None:
-        if reference.get("optional"):
-            return ()
-        raise ConfigError(f'{kind.singular} "{reference["name"]}" not found')
-    prefix = source.get("prefix", "")
-    return [(prefix + name, data.decode(errors="replace")) for name, data in decoded(kind, obj)]
+    found = content(kind, reference["name"], lookup, optional=reference.get("optional"))
+    return [(source.get("prefix", "") + name, data.decode(errors="replace")) for name, data in found.items()]
 
 
-def _value(entry: Json, pod: Json, container: Json, lookup: Lookup) -> str | None:
+def _value(entry: Json, pod: Json, lookup: Lookup) -> str | None:
     source = entry.get("valueFrom")
     if source is None:
         return str(entry.get("value") or "")
     if reference := source.get("fieldRef"):
         return field(pod, reference["fieldPath"])
-    if reference := source.get("resourceFieldRef"):
-        return _resource(reference, container)
     kind = CONFIGMAP if "configMapKeyRef" in source else SECRET
     reference = source.get("configMapKeyRef") or source.get("secretKeyRef")
     if not reference:
@@ -105,20 +101,10 @@ def _value(entry: Json, pod: Json, container: Json, lookup: Lookup) -> str | Non
 
 
 def _key(kind: Kind, reference: Json, lookup: Lookup, namespace: str) -> str | None:
-    obj = lookup(kind, reference["name"])
-    if obj is None and not reference.get("optional"):
-        raise ConfigError(f'{kind.singular} "{reference["name"]}" not found')
-    found = dict(decoded(kind, obj)) if obj else {}
+    found = content(kind, reference["name"], lookup, optional=reference.get("optional"))
     if reference["key"] not in found:
         if reference.get("optional"):
             return None
         where = f"{kind.kind} {namespace}/{reference['name']}"
         raise ConfigError(f"couldn't find key {reference['key']} in {where}")
     return found[reference["key"]].decode(errors="replace")
-
-
-def _resource(reference: Json, container: Json) -> str:
-    group, _, name = str(reference["resource"]).partition(".")
-    amount = container.get("resources", {}).get(group, {}).get(name, "0")
-    divisor = quantities.number(reference.get("divisor") or "1") or 1.0
-    return str(-int(-quantities.number(amount) // divisor))

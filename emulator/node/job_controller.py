@@ -6,24 +6,18 @@ FailIndex of pod failure policies.
 
 import asyncio
 import contextlib
-import copy
 import datetime
-import logging
-import secrets
-from collections.abc import Callable
 
 from emulator.apiserver.errors import ApiError
+from emulator.apiserver.etcd import Event
 from emulator.apiserver.kinds import JOB, POD
 from emulator.apiserver.store import Store
-from emulator.apiserver.watch import Event, Watch
 from emulator.node.job_rules import Gone, Plan, plan
 from emulator.node.kubernetes_events import Recorder
-from emulator.node.objects import Json, controller_of, is_true, key, now, owner_reference
+from emulator.objects import Json, condition, controller_of, is_going, is_true, key, now, owner_reference
+from emulator.tasks import Tasks
 
-_log = logging.getLogger(__name__)
-_MANAGER = "job-controller"
 _RETRY_SECONDS = 1.0
-_NAME_ALPHABET = "bcdfghjklmnpqrstvwxz2456789"
 
 
 class _Job:
@@ -61,37 +55,20 @@ class JobController:
     def __init__(self, store: Store, *, backoff_seconds: tuple[float, float] = (10.0, 600.0)) -> None:
         self._store = store
         self._backoff_seconds = backoff_seconds
-        self._recorder = Recorder(store, _MANAGER)
+        self._recorder = Recorder(store, "job-controller")
         self._jobs: dict[str, _Job] = {}
-        self._watches: list[Watch] = []
-        self._tasks: list[asyncio.Task[None]] = []
+        self._tasks = Tasks()
 
     async def start(self) -> None:
         """Begin with the Jobs and pods that are there."""
-        jobs, pods = self._store.watch(JOB), self._store.watch(POD)
-        self._watches = [jobs, pods]
-        self._tasks = [
-            asyncio.create_task(self._follow(pods, self._on_pod)),
-            asyncio.create_task(self._follow(jobs, self._on_job)),
-        ]
+        self._tasks.follow(self._store.watch(POD), self._on_pod)
+        self._tasks.follow(self._store.watch(JOB), self._on_job)
 
     async def stop(self) -> None:
         """End the controller; Jobs and pods stay as they are."""
-        for watch in self._watches:
-            watch.close()
-        for task in self._tasks:
-            task.cancel()
-        await asyncio.gather(*self._tasks, return_exceptions=True)
+        await self._tasks.stop()
         for entry in self._jobs.values():
             entry.cancel_timer()
-
-    async def _follow(self, watch: Watch, handle: Callable[[Event], None]) -> None:
-        async for event in watch:
-            try:
-                handle(event)
-            except Exception:
-                # One Job that cannot be handled must not stop the others.
-                _log.exception("jobs: an event of %s was not handled", key(event.object))
 
     def _on_job(self, event: Event) -> None:
         uid = event.object["metadata"]["uid"]
@@ -102,7 +79,7 @@ class JobController:
 
     def _on_pod(self, event: Event) -> None:
         owner = controller_of(event.object)
-        if owner is not None and owner["kind"] == JOB.kind:
+        if owner.get("kind") == JOB.kind:
             self._jobs.setdefault(owner["uid"], _Job(Gone())).observe(event)
             self._reconcile(event.object["metadata"]["namespace"], owner["name"], owner["uid"])
 
@@ -112,14 +89,11 @@ class JobController:
 
     def _reconcile(self, namespace: str, name: str, uid: str) -> None:
         """Reconcile one Job. A Job that was deleted or replaced is forgotten."""
-        try:
-            job = self._store.get(JOB, namespace, name)
-        except ApiError:
-            job = None
+        job = self._store.find(JOB, namespace, name)
         if job is None or job["metadata"]["uid"] != uid:
             self._forget(uid)
             return
-        if job["metadata"].get("deletionTimestamp"):
+        if is_going(job):
             return
         entry = self._jobs.setdefault(uid, _Job(Gone.counted(job)))
         decided = plan(
@@ -128,7 +102,7 @@ class JobController:
         try:
             self._carry_out(job, entry, decided)
         except ApiError as error:
-            self._recorder.warning(JOB, job, "FailedCreate", f"Error creating: {error}")
+            self._recorder.record(job, "FailedCreate", f"Error creating: {error}", warning=True)
             self._wake(job, entry, now() + datetime.timedelta(seconds=_RETRY_SECONDS))
 
     def _carry_out(self, job: Json, entry: _Job, decided: Plan) -> None:
@@ -142,20 +116,20 @@ class JobController:
                 entry.dismissed.add(pod["metadata"]["uid"])
             with contextlib.suppress(ApiError):
                 self._store.delete(POD, namespace, pod["metadata"]["name"], uid=pod["metadata"]["uid"])
-                self._recorder.normal(JOB, job, "SuccessfulDelete", f"Deleted pod: {pod['metadata']['name']}")
+                self._recorder.record(job, "SuccessfulDelete", f"Deleted pod: {pod['metadata']['name']}")
         for _ in range(decided.create):
-            pod = self._store.create(POD, pod_of(job), manager=_MANAGER)
+            pod = self._store.create(POD, pod_of(job))
             # Recorded here as well as by the watch, so that the next plan does not create the pod again.
             entry.pods[pod["metadata"]["uid"]] = pod
-            self._recorder.normal(JOB, job, "SuccessfulCreate", f"Created pod: {pod['metadata']['name']}")
+            self._recorder.record(job, "SuccessfulCreate", f"Created pod: {pod['metadata']['name']}")
         self._announce(job, self._store.update_status(JOB, namespace, name, decided.status))
 
     def _announce(self, before: Json, after: Json) -> None:
         if is_true(after, "Complete") and not is_true(before, "Complete"):
-            self._recorder.normal(JOB, after, "Completed", "Job completed")
+            self._recorder.record(after, "Completed", "Job completed")
         if is_true(after, "Failed") and not is_true(before, "Failed"):
-            entry = next(entry for entry in after["status"]["conditions"] if entry["type"] == "Failed")
-            self._recorder.warning(JOB, after, entry["reason"], entry["message"])
+            entry = condition(after, "Failed")
+            self._recorder.record(after, entry["reason"], entry["message"], warning=True)
 
     def _wake(self, job: Json, entry: _Job, moment: datetime.datetime | None) -> None:
         entry.cancel_timer()
@@ -167,25 +141,7 @@ class JobController:
 
 def pod_of(job: Json) -> Json:
     """Return a new pod made from the Job's template."""
-    template = copy.deepcopy(job["spec"]["template"])
-    metadata = template.get("metadata") or {}
-    name, uid = job["metadata"]["name"], job["metadata"]["uid"]
-    suffix = "".join(secrets.choice(_NAME_ALPHABET) for _ in range(5))
-    owned = {
-        "batch.kubernetes.io/job-name": name,
-        "batch.kubernetes.io/controller-uid": uid,
-        "job-name": name,
-        "controller-uid": uid,
-    }
-    return {
-        "apiVersion": "v1",
-        "kind": "Pod",
-        "metadata": {
-            "name": f"{name}-{suffix}",
-            "namespace": job["metadata"]["namespace"],
-            "labels": {**(metadata.get("labels") or {}), **owned},
-            "annotations": metadata.get("annotations") or {},
-            "ownerReferences": [owner_reference(JOB, job)],
-        },
-        "spec": template["spec"],
-    }
+    (namespace, name), template = key(job), job["spec"]["template"]
+    own = {"generateName": f"{name}-", "namespace": namespace, "ownerReferences": [owner_reference(job)]}
+    given = {part: template["metadata"].get(part) for part in ("labels", "annotations")}
+    return {"metadata": own | given, "spec": template["spec"]}

@@ -4,19 +4,12 @@ As in Kubernetes 1.31 and later, a Job ends in two steps: FailureTarget or Succe
 Failed or Complete when none of its pods is running.
 """
 
-import datetime
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
+from datetime import datetime, timedelta
 
-from emulator.node.objects import (
-    Json,
-    condition,
-    is_true,
-    parse_timestamp,
-    timestamp,
-    with_transitions,
-)
 from emulator.node.pod_status import is_ready
+from emulator.objects import Json, at, condition, is_going, is_true, timestamp, with_transitions
 
 
 @dataclass(frozen=True)
@@ -25,7 +18,7 @@ class Gone:
 
     succeeded: int = 0
     failed: int = 0
-    last_failure: datetime.datetime | None = None
+    last_failure: datetime | None = None
     failures: tuple[Json, ...] = ()
     """The failed pods themselves, but for those of an earlier platform."""
 
@@ -37,7 +30,7 @@ class Gone:
 
     def adding(self, pod: Json) -> "Gone":
         """Return the tally with one more pod."""
-        if pod.get("status", {}).get("phase") == "Succeeded":
+        if at(pod, "status.phase") == "Succeeded":
             return replace(self, succeeded=self.succeeded + 1)
         ended = _ended_at(pod)
         last = max(ended, self.last_failure or ended)
@@ -54,7 +47,7 @@ class Plan:
     delete: tuple[Json, ...] = ()
     """Pods to delete now."""
     deleted_count_as_failed: bool = False
-    wake_at: datetime.datetime | None = None
+    wake_at: datetime | None = None
     """When to plan again even if nothing happens."""
     remove: bool = False
     """Whether the Job itself is to be deleted: its time to live is over."""
@@ -79,18 +72,18 @@ class _Facts:
     ready: int
     succeeded: int
     failed: int
-    last_failure: datetime.datetime | None
+    last_failure: datetime | None
     fatal: str
     """The failure after which no pod is to follow, by the Job's policy; empty: none."""
-    start: datetime.datetime
-    now: datetime.datetime
+    start: datetime
+    now: datetime
 
 
 def plan(
     job: Json,
     pods: Sequence[Json],
     gone: Gone,
-    now: datetime.datetime,
+    now: datetime,
     *,
     backoff_seconds: tuple[float, float],
 ) -> Plan:
@@ -104,10 +97,10 @@ def plan(
     return _plan_ending(facts, outcome) if outcome else _plan_running(facts, backoff_seconds)
 
 
-def _facts(job: Json, pods: Sequence[Json], gone: Gone, now: datetime.datetime) -> _Facts:
-    phases = [pod.get("status", {}).get("phase") for pod in pods]
+def _facts(job: Json, pods: Sequence[Json], gone: Gone, now: datetime) -> _Facts:
+    phases = [at(pod, "status.phase") for pod in pods]
     running = [pod for pod, phase in zip(pods, phases, strict=True) if phase not in ("Succeeded", "Failed")]
-    active = tuple(pod for pod in running if not pod["metadata"].get("deletionTimestamp"))
+    active = tuple(pod for pod in running if not is_going(pod))
     failures = [_ended_at(pod) for pod, phase in zip(pods, phases, strict=True) if phase == "Failed"]
     if gone.last_failure:
         failures.append(gone.last_failure)
@@ -121,7 +114,7 @@ def _facts(job: Json, pods: Sequence[Json], gone: Gone, now: datetime.datetime) 
         failed=phases.count("Failed") + gone.failed,
         last_failure=max(failures, default=None),
         fatal=next(filter(None, (_fatal(job, pod) for pod in (*pods, *gone.failures))), ""),
-        start=parse_timestamp(start) if start else now.replace(microsecond=0),
+        start=datetime.fromisoformat(start) if start else now.replace(microsecond=0),
         now=now,
     )
 
@@ -129,7 +122,7 @@ def _facts(job: Json, pods: Sequence[Json], gone: Gone, now: datetime.datetime) 
 def _fatal(job: Json, pod: Json) -> str:
     """Return a pod's failure if the first rule of the Job's podFailurePolicy that fits it ends the Job."""
     rules = (job["spec"].get("podFailurePolicy") or {}).get("rules") or ()
-    if not rules or pod.get("status", {}).get("phase") != "Failed":
+    if not rules or at(pod, "status.phase") != "Failed":
         return ""
     conditions = {(each["type"], each["status"]) for each in pod["status"].get("conditions") or ()}
     statuses = pod["status"].get("containerStatuses") or ()
@@ -154,13 +147,13 @@ def _exit(rule: Json, codes: dict[str, int]) -> str:
     return ""
 
 
-def _ended_at(pod: Json) -> datetime.datetime:
+def _ended_at(pod: Json) -> datetime:
     ends = [
-        parse_timestamp(entry["state"]["terminated"]["finishedAt"])
+        datetime.fromisoformat(entry["state"]["terminated"]["finishedAt"])
         for entry in pod.get("status", {}).get("containerStatuses", ())
         if "terminated" in entry["state"]
     ]
-    return max(ends, default=parse_timestamp(pod["metadata"]["creationTimestamp"]))
+    return max(ends, default=datetime.fromisoformat(pod["metadata"]["creationTimestamp"]))
 
 
 def _outcome(facts: _Facts) -> _Outcome | None:
@@ -197,9 +190,9 @@ def _completions(job: Json) -> int | None:
     return None if value is None else int(value)
 
 
-def _deadline(facts: _Facts) -> datetime.datetime | None:
+def _deadline(facts: _Facts) -> datetime | None:
     seconds = facts.job["spec"].get("activeDeadlineSeconds")
-    return None if seconds is None else facts.start + datetime.timedelta(seconds=seconds)
+    return None if seconds is None else facts.start + timedelta(seconds=seconds)
 
 
 def _plan_running(facts: _Facts, backoff_seconds: tuple[float, float]) -> Plan:
@@ -217,11 +210,11 @@ def _plan_running(facts: _Facts, backoff_seconds: tuple[float, float]) -> Plan:
     return Plan(status=status, create=create, wake_at=min(times, default=None))
 
 
-def _replace_at(facts: _Facts, backoff_seconds: tuple[float, float]) -> datetime.datetime | None:
+def _replace_at(facts: _Facts, backoff_seconds: tuple[float, float]) -> datetime | None:
     if facts.last_failure is None or not facts.failed:
         return None
     first, longest = backoff_seconds
-    return facts.last_failure + datetime.timedelta(seconds=min(first * 2 ** (facts.failed - 1), longest))
+    return facts.last_failure + timedelta(seconds=min(first * 2 ** (facts.failed - 1), longest))
 
 
 def _plan_ending(facts: _Facts, outcome: _Outcome) -> Plan:
@@ -253,16 +246,16 @@ def _plan_suspended(facts: _Facts) -> Plan:
     return Plan(status=status, delete=facts.active)
 
 
-def _plan_finished(job: Json, now: datetime.datetime) -> Plan:
+def _plan_finished(job: Json, now: datetime) -> Plan:
     conditions = [condition(job, "Complete"), condition(job, "Failed")]
-    ended = max(parse_timestamp(entry["lastTransitionTime"]) for entry in conditions if entry)
+    ended = max(datetime.fromisoformat(entry["lastTransitionTime"]) for entry in conditions if entry)
     expiry = _expiry(job, ended)
     return Plan(status=job["status"], wake_at=expiry, remove=expiry is not None and now >= expiry)
 
 
-def _expiry(job: Json, ended: datetime.datetime) -> datetime.datetime | None:
+def _expiry(job: Json, ended: datetime) -> datetime | None:
     seconds = job["spec"].get("ttlSecondsAfterFinished")
-    return None if seconds is None else ended.replace(microsecond=0) + datetime.timedelta(seconds=seconds)
+    return None if seconds is None else ended.replace(microsecond=0) + timedelta(seconds=seconds)
 
 
 def _status(facts: _Facts, *, active: int, conditions: list[Json] | None = None) -> Json:

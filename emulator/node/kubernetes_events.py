@@ -2,23 +2,14 @@
 
 import contextlib
 import uuid
-from collections import OrderedDict
-from dataclasses import dataclass
 
 from emulator.apiserver.errors import ApiError
-from emulator.apiserver.kinds import EVENT, Kind
+from emulator.apiserver.kinds import EVENT
 from emulator.apiserver.store import Store
-from emulator.node.objects import Json, now, timestamp
+from emulator.objects import Json, key, timestamp
 
 MAX_EVENTS = 500
 """Events of one recorder that are kept, some 10 KB each; a cluster forgets them after an hour instead."""
-
-
-@dataclass(frozen=True)
-class _Subject:
-    uid: str
-    reason: str
-    message: str
 
 
 class Recorder:
@@ -27,63 +18,30 @@ class Recorder:
     def __init__(self, store: Store, component: str) -> None:
         self._store = store
         self._component = component
-        self._written: OrderedDict[_Subject, Json] = OrderedDict()
+        self._written: dict[tuple[str, str, str], Json] = {}
+        """The latest comes last."""
 
-    def normal(self, kind: Kind, obj: Json, reason: str, message: str) -> None:
-        """Record a Normal event."""
-        self._record(kind, obj, "Normal", reason, message)
-
-    def warning(self, kind: Kind, obj: Json, reason: str, message: str) -> None:
-        """Record a Warning event."""
-        self._record(kind, obj, "Warning", reason, message)
-
-    def _record(self, kind: Kind, obj: Json, type: str, reason: str, message: str) -> None:
-        subject = _Subject(obj["metadata"]["uid"], reason, message)
-        # A failed event is ignored: its namespace may be in deletion.
+    def record(self, obj: Json, reason: str, message: str, *, warning: bool = False) -> None:
+        """Record an event. One that fails is ignored: its namespace may be in deletion."""
+        subject = (obj["metadata"]["uid"], reason, message)
         with contextlib.suppress(ApiError):
-            if subject in self._written:
-                self._count(subject)
-            else:
-                self._written[subject] = self._store.create(
-                    EVENT, self._event(kind, obj, type, subject), manager=self._component
-                )
-                self._forget_oldest()
+            if event := self._written.pop(subject, None):
+                patch = {"count": event["count"] + 1, "lastTimestamp": timestamp()}
+                self._written[subject] = self._store.patch(EVENT, *key(event), patch)
+                return
+            event = self._event(obj) | {"type": "Warning" if warning else "Normal", "reason": reason}
+            self._written[subject] = self._store.create(EVENT, event | {"message": message})
+            if len(self._written) > MAX_EVENTS:
+                self._store.delete(EVENT, *key(self._written.pop(next(iter(self._written)))))
 
-    def _count(self, subject: _Subject) -> None:
-        event = self._written.pop(subject)
-        namespace, name = event["metadata"]["namespace"], event["metadata"]["name"]
-        patch = {"count": event["count"] + 1, "lastTimestamp": timestamp(now())}
-        self._written[subject] = self._store.patch(
-            EVENT, namespace, name, patch, patch_type="merge", manager=self._component
-        )
-
-    def _forget_oldest(self) -> None:
-        if len(self._written) > MAX_EVENTS:
-            _, event = self._written.popitem(last=False)
-            self._store.delete(EVENT, event["metadata"]["namespace"], event["metadata"]["name"])
-
-    def _event(self, kind: Kind, obj: Json, type: str, subject: _Subject) -> Json:
-        metadata, moment = obj["metadata"], timestamp(now())
+    def _event(self, obj: Json) -> Json:
+        (namespace, name), moment = key(obj), timestamp()
+        about = {"apiVersion": obj["apiVersion"], "kind": obj["kind"], "uid": obj["metadata"]["uid"]}
         return {
-            "apiVersion": "v1",
-            "kind": "Event",
-            "metadata": {
-                "name": f"{metadata['name'][:230]}.{uuid.uuid4().hex[:16]}",
-                "namespace": metadata["namespace"],
-            },
-            "involvedObject": {
-                "apiVersion": kind.api_version,
-                "kind": kind.kind,
-                "namespace": metadata["namespace"],
-                "name": metadata["name"],
-                "uid": metadata["uid"],
-            },
-            "type": type,
-            "reason": subject.reason,
-            "message": subject.message,
+            "metadata": {"name": f"{name[:230]}.{uuid.uuid4().hex[:16]}", "namespace": namespace},
+            "involvedObject": about | {"namespace": namespace, "name": name},
             "count": 1,
             "firstTimestamp": moment,
             "lastTimestamp": moment,
             "source": {"component": self._component},
-            "reportingComponent": self._component,
         }

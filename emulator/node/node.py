@@ -17,30 +17,25 @@ There is one node and no scheduler, so all pods belong to it. It departs from a 
 
 import asyncio
 import contextlib
-import logging
 import os
 import shutil
-from collections.abc import AsyncIterator, Coroutine
+import sys
+from collections.abc import AsyncIterator
 from pathlib import Path
-from typing import Any
 
-from emulator.apiserver.errors import ApiError, not_found
+from emulator.apiserver.errors import not_found
+from emulator.apiserver.etcd import Event
 from emulator.apiserver.kinds import NODE, POD
 from emulator.apiserver.store import Store
 from emulator.apiserver.tokens import Tokens
-from emulator.apiserver.watch import Event, Watch
 from emulator.images import ImageStore
-from emulator.node import resource_limits
+from emulator.log_files import shorten
 from emulator.node.environment_variables import NODE_NAME
-from emulator.node.kubernetes_events import Recorder
-from emulator.node.log_files import shorten
-from emulator.node.node_settings import Host, NodeOptions, make_search_path
-from emulator.node.objects import Json, key, now, timestamp
+from emulator.node.host import Host, NodeOptions
 from emulator.node.pod import PodWorker
-from emulator.node.pod_addresses import Addresses
-from emulator.node.processes import Launcher
+from emulator.objects import is_going, key
+from emulator.tasks import Tasks
 
-_log = logging.getLogger(__name__)
 _SHORTEN_SECONDS = 10.0
 
 
@@ -55,144 +50,86 @@ class Node:
         *,
         api_url: str,
         data_dir: Path,
-        options: NodeOptions | None = None,
+        options: NodeOptions,
     ) -> None:
-        self._store = store
-        self._tokens = tokens
-        self._images = images
-        self._api_url = api_url
-        self._folder = data_dir.resolve()
-        self._options = options or NodeOptions()
-        self._launcher = Launcher()
-        self._slots = asyncio.Semaphore(self._options.max_concurrent_jobs)
+        self._host = Host(store, tokens, images, api_url, data_dir.resolve(), options)
         self._pods: dict[str, PodWorker] = {}
-        self._tasks: set[asyncio.Task[None]] = set()
-        self._watch: Watch | None = None
-        self._host: Host
+        self._ending: set[str] = set()
+        self._tasks = Tasks()
 
     async def start(self) -> None:
         """Start the watchdog, then all existing pods and each new one."""
-        self._folder.mkdir(parents=True, exist_ok=True)
         # Remove the folders of a killed platform. Its pods are gone with its store.
-        shutil.rmtree(self._folder / "pods", ignore_errors=True)
-        await self._launcher.start()
-        self._host = self._make_host()
+        shutil.rmtree(self._host.folder / "pods", ignore_errors=True)
+        _link_python(self._host.programs)
+        await self._host.launcher.start()
         self._register()
-        self._watch = self._store.watch(POD)
-        self._spawn(self._follow(self._watch))
-        self._spawn(self._shorten_logs())
-        network = "a loopback address each" if self._host.addresses.own else "mapped ports on 127.0.0.1"
-        tie = "kernel and watchdog" if self._launcher.tied else "watchdog"
-        _log.info(
-            "node runs: %s; pods have %s; ended with the platform by %s",
-            resource_limits.describe(),
-            network,
-            tie,
-        )
+        self._tasks.follow(self._host.store.watch(POD), self._handle)
+        self._tasks.spawn(self._shorten_logs())
 
     async def stop(self) -> None:
         """Stop every container, within `stop_grace_seconds`. The objects stay in the store."""
-        if self._watch is not None:
-            self._watch.close()
-        for task in self._tasks:
-            task.cancel()
-        await asyncio.gather(*self._tasks, return_exceptions=True)
-        grace = self._options.stop_grace_seconds
-        workers = list(self._pods.values())
-        await asyncio.gather(*(worker.stop(min(grace, worker.grace_seconds)) for worker in workers))
+        await self._tasks.stop()
+        grace = self._host.options.stop_grace_seconds
+        await asyncio.gather(*(pod.stop(min(grace, pod.grace_seconds)) for pod in self._pods.values()))
         self._pods.clear()
-        await self._launcher.stop()
+        await self._host.launcher.stop()
 
     def logs(
-        self, namespace: str, pod: str, container: str = "", follow: bool = False, previous: bool = False
+        self, namespace: str, pod: str, container: str, follow: bool = False, previous: bool = False
     ) -> AsyncIterator[bytes]:
-        """Return a container's log, piece by piece; the only container's, where none is named.
+        """Return a container's log, piece by piece. Raises ApiError.
 
         With `follow` it goes on until that start of the container has ended; `previous` is the start before
-        the latest. Raises ApiError: no such pod or container, not started yet.
+        the latest.
         """
-        for worker in self._pods.values():
-            if (worker.namespace, worker.name) == (namespace, pod):
+        for worker in reversed(self._pods.values()):
+            if key(worker.pod) == (namespace, pod):
                 return worker.logs(container, follow=follow, previous=previous)
         raise not_found(POD, pod)
 
-    def _make_host(self) -> Host:
-        return Host(
-            store=self._store,
-            tokens=self._tokens,
-            images=self._images,
-            launcher=self._launcher,
-            recorder=Recorder(self._store, "kubelet"),
-            addresses=Addresses(self._options.own_addresses),
-            options=self._options,
-            api_url=self._api_url,
-            folder=self._folder,
-            search_path=self._options.search_path or make_search_path(self._folder / "bin"),
-        )
-
     def _register(self) -> None:
         """Create the Node object in the API, for `kubectl get nodes`."""
-        node: Json = {"apiVersion": "v1", "kind": "Node", "metadata": {"name": NODE_NAME}}
-        with contextlib.suppress(ApiError):
-            self._store.create(NODE, node, manager="kubelet")
-        moment = timestamp(now())
-        ready = {
-            "type": "Ready",
-            "status": "True",
-            "reason": "KubeletReady",
-            "message": "the local platform is running",
-            "lastHeartbeatTime": moment,
-            "lastTransitionTime": moment,
+        store = self._host.store
+        if not store.find(NODE, None, NODE_NAME):
+            store.create(NODE, {"metadata": {"name": NODE_NAME}})
+        status = {
+            "conditions": [{"type": "Ready", "status": "True", "reason": "KubeletReady"}],
+            "capacity": {"cpu": str(os.cpu_count() or 1)},
+            "addresses": [{"type": "InternalIP", "address": "127.0.0.1"}],
         }
-        capacity = {"cpu": str(os.cpu_count() or 1)}
-        addresses = [
-            {"type": "InternalIP", "address": "127.0.0.1"},
-            {"type": "Hostname", "address": NODE_NAME},
-        ]
-        status = {"conditions": [ready], "capacity": capacity, "addresses": addresses}
-        self._store.update_status(NODE, None, NODE_NAME, status)
-
-    def _spawn(self, work: Coroutine[Any, Any, None]) -> None:
-        task = asyncio.create_task(work)
-        self._tasks.add(task)
-        task.add_done_callback(self._tasks.discard)
-
-    async def _follow(self, watch: Watch) -> None:
-        async for event in watch:
-            try:
-                self._handle(event)
-            except Exception:
-                # One pod that cannot be handled must not stop the others.
-                _log.exception("node: an event of pod %s was not handled", key(event.object))
+        store.update_status(NODE, None, NODE_NAME, status)
 
     def _handle(self, event: Event) -> None:
-        pod = event.object
-        worker = self._pods.get(pod["metadata"]["uid"])
-        if worker is None:
-            if event.type != "DELETED":
-                self._add(pod)
-            return
-        worker.update(pod)
-        going = event.type == "DELETED" or "deletionTimestamp" in pod["metadata"]
-        if going and not worker.ending:
-            worker.ending = True
-            self._spawn(self._remove(worker))
+        pod, uid = event.object, event.object["metadata"]["uid"]
+        if worker := self._pods.get(uid):
+            worker.pod = pod
+            if (event.type == "DELETED" or is_going(pod)) and uid not in self._ending:
+                self._ending.add(uid)
+                self._tasks.spawn(self._remove(uid))
+        elif event.type != "DELETED":
+            self._pods[uid] = PodWorker(self._host, pod)
 
-    def _add(self, pod: Json) -> None:
-        worker = PodWorker(self._host, pod, self._slots)
-        self._pods[worker.uid] = worker
-        worker.start()
-
-    async def _remove(self, worker: PodWorker) -> None:
+    async def _remove(self, uid: str) -> None:
         """End a deleted pod's containers, then the pod."""
+        worker = self._pods[uid]
         await worker.stop(worker.grace_seconds)
-        self._tokens.revoke_pod(worker.uid)
+        self._host.tokens.revoke_pod(uid)
         worker.release()
-        self._pods.pop(worker.uid, None)
+        del self._pods[uid]
+        self._ending.remove(uid)
 
     async def _shorten_logs(self) -> None:
         while True:
             await asyncio.sleep(_SHORTEN_SECONDS)
-            for file in self._folder.glob("pods/*/containers/*/*.log"):
+            for file in self._host.folder.glob("pods/*/containers/*/*.log"):
                 with contextlib.suppress(FileNotFoundError):
                     shorten(file)
+
+
+def _link_python(folder: Path) -> None:
+    """Have containers find this machine's Python as `python`, without the packages of our environment."""
+    folder.mkdir(parents=True, exist_ok=True)
+    for name in ("python", "python3"):
+        (folder / name).unlink(missing_ok=True)
+        (folder / name).symlink_to(getattr(sys, "_base_executable", sys.executable))

@@ -13,7 +13,7 @@ import socket
 from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass, field
 
-from emulator.node.objects import Json
+from emulator.objects import Json
 
 PORTS_ANNOTATION = "node.local/ports"
 """JSON object on a pod: ports of the spec and the real ones, where they differ."""

@@ -3,7 +3,7 @@
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 
-from emulator.node.objects import Json, is_true, with_transitions
+from emulator.objects import Json, is_going, is_true, with_transitions
 
 
 @dataclass
@@ -57,19 +57,6 @@ class ContainerState:
         }
 
 
-@dataclass(frozen=True, kw_only=True)
-class PodView:
-    """All inputs of a pod's status."""
-
-    init: Sequence[ContainerState]
-    main: Sequence[ContainerState]
-    ip: str = ""
-    start_time: str | None = None
-    override: Json = field(default_factory=dict)
-    """Phase, reason and message that replace those of the containers, for example after a deadline."""
-    scheduled: bool = True
-
-
 def phase(restart_policy: str, init: Sequence[ContainerState], main: Sequence[ContainerState]) -> str:
     """Return the pod's phase by the kubelet's rules."""
     if any(state.exit_code for state in init if not state.sidecar) and restart_policy == "Never":
@@ -86,64 +73,48 @@ def phase(restart_policy: str, init: Sequence[ContainerState], main: Sequence[Co
     return "Failed" if restart_policy == "Never" else "Running"
 
 
-def pod_status(pod: Json, view: PodView, now: str) -> Json:
-    """Return the whole `status`; `now` is the time stamp for conditions that change."""
-    if not view.scheduled:
-        return _unschedulable(pod, now)
-    policy = pod["spec"].get("restartPolicy", "Always")
-    status: Json = {
-        "phase": phase(policy, view.init, view.main),
-        "qosClass": qos_class(pod),
+def pod_status(
+    pod: Json, init: Sequence[ContainerState], main: Sequence[ContainerState], ip: str, given: Json
+) -> Json:
+    """Return the whole `status`. `given` are its start time and, as after a deadline, a phase and reason."""
+    status = {
+        "phase": phase(pod["spec"]["restartPolicy"], init, main),
         "hostIP": "127.0.0.1",
-        "startTime": view.start_time,
-        "containerStatuses": [state.document() for state in view.main],
-        **view.override,
+        "initContainerStatuses": [state.document() for state in init],
+        "containerStatuses": [state.document() for state in main],
+        **({"podIP": ip, "podIPs": [{"ip": ip}]} if ip else {}),
+        **given,
     }
-    if view.ip:
-        status |= {"podIP": view.ip, "podIPs": [{"ip": view.ip}]}
-    if view.init:
-        status["initContainerStatuses"] = [state.document() for state in view.init]
-    status["conditions"] = with_transitions(_conditions(view, status["phase"]), pod, now)
-    return status
-
-
-def qos_class(pod: Json) -> str:
-    """Return Guaranteed, Burstable or BestEffort."""
-    all_resources = [container.get("resources", {}) for container in pod["spec"]["containers"]]
-    if not any(resources.get("limits") or resources.get("requests") for resources in all_resources):
-        return "BestEffort"
-    for resources in all_resources:
-        limits = resources.get("limits", {})
-        if {"cpu", "memory"} - limits.keys() or resources.get("requests", limits) != limits:
-            return "Burstable"
-    return "Guaranteed"
+    return status | {"conditions": with_transitions(_conditions(init, main, ip, status["phase"]), pod)}
 
 
 def is_ready(pod: Json) -> bool:
     """Return whether a pod takes requests: its Ready condition is True and it is not being deleted."""
-    return is_true(pod, "Ready") and not pod["metadata"].get("deletionTimestamp")
+    return is_true(pod, "Ready") and not is_going(pod)
 
 
 def _initialized(init: Sequence[ContainerState]) -> bool:
     return all(state.initialized for state in init)
 
 
-def _unschedulable(pod: Json, now: str) -> Json:
+def unschedulable(pod: Json) -> Json:
+    """Return the status of a pod that waits for a slot."""
     entry = {
         "type": "PodScheduled",
         "status": "False",
         "reason": "Unschedulable",
         "message": "0/1 nodes are available: 1 Too many pods of jobs, waiting for one to end.",
     }
-    conditions = with_transitions([entry], pod, now)
-    return {"phase": "Pending", "qosClass": qos_class(pod), "conditions": conditions}
+    return {"phase": "Pending", "conditions": with_transitions([entry], pod)}
 
 
-def _conditions(view: PodView, phase: str) -> list[Json]:
-    unready = [state.name for state in view.main if not state.ready]
-    initialized = _condition("Initialized", _initialized(view.init))
-    if not _initialized(view.init):
-        names = [state.name for state in view.init if not state.initialized]
+def _conditions(
+    init: Sequence[ContainerState], main: Sequence[ContainerState], ip: str, phase: str
+) -> list[Json]:
+    unready = [state.name for state in main if not state.ready]
+    initialized = _condition("Initialized", _initialized(init))
+    if not _initialized(init):
+        names = [state.name for state in init if not state.initialized]
         initialized |= {
             "reason": "ContainersNotInitialized",
             "message": f"containers with incomplete status: [{' '.join(names)}]",
@@ -160,7 +131,7 @@ def _conditions(view: PodView, phase: str) -> list[Json]:
         }
     ready = not why
     return [
-        _condition("PodReadyToStartContainers", bool(view.ip)),
+        _condition("PodReadyToStartContainers", bool(ip)),
         initialized,
         _condition("Ready", ready) | why,
         _condition("ContainersReady", ready) | why,
@@ -172,27 +143,6 @@ def _condition(type: str, status: bool) -> Json:
     return {"type": type, "status": str(status)}
 
 
-def terminated(
-    *, exit_code: int, reason: str, message: str, started: str, finished: str, container_id: str
-) -> Json:
-    """Return a `terminated` state."""
-    entry: Json = {
-        "exitCode": exit_code,
-        "reason": reason,
-        "startedAt": started,
-        "finishedAt": finished,
-        "containerID": container_id,
-    }
-    if message:
-        entry["message"] = message
-    return {"terminated": entry}
-
-
 def waiting(reason: str, message: str = "") -> Json:
     """Return a `waiting` state."""
     return {"waiting": {"reason": reason, **({"message": message} if message else {})}}
-
-
-def running(started: str) -> Json:
-    """Return a `running` state."""
-    return {"running": {"startedAt": started}}

@@ -10,7 +10,7 @@ from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
 from typing import Protocol
 
-from emulator.node.objects import Json
+from emulator.objects import Json
 
 FAST_SECONDS = 0.01
 """Pause between probes of a container that has never been ready."""

@@ -83,11 +83,6 @@ class Launcher:
         self._watchdog: asyncio.subprocess.Process | None = None
         self._prefix: list[str] = []
 
-    @property
-    def tied(self) -> bool:
-        """Whether the kernel, too, kills the processes with the platform."""
-        return bool(self._prefix)
-
     async def start(self) -> None:
         """Start the watchdog, and detect whether the system has `setpriv`."""
         self._prefix = await _tie()

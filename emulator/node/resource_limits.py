@@ -8,12 +8,11 @@ lower CPU priority than others.
 import asyncio
 import contextlib
 import os
-import sys
 from collections.abc import Callable
 from pathlib import Path
 
 from emulator.apiserver.schemas import quantities
-from emulator.node.objects import Json
+from emulator.objects import Json
 
 SAMPLE_SECONDS = 0.1
 """Time between two samples of a container near its memory limit; far below it five times as long.
@@ -33,22 +32,6 @@ def memory_limit(container: Json) -> int | None:
 def niceness(pod: Json) -> int:
     """Return the nice value of a pod. Jobs get a lower priority than pods that answer requests."""
     return 0 if pod["spec"].get("restartPolicy", "Always") == "Always" else _BATCH_NICE
-
-
-def describe() -> str:
-    """Describe the limits that this machine enforces, in one sentence."""
-    memory = (
-        f"memory limits by sampling every {SAMPLE_SECONDS:g} s"
-        if _can_sample()
-        else "no memory limits (no /proc)"
-    )
-    return (
-        f"{memory}; no CPU limits, containers of jobs run at nice {_BATCH_NICE}; deadlines of pods and jobs"
-    )
-
-
-def _can_sample() -> bool:
-    return sys.platform == "linux" and memory_used(os.getpid()) > 0
 
 
 def memory_used(pid: int) -> int:

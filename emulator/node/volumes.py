@@ -5,8 +5,8 @@ from collections.abc import Callable, Iterable, Iterator
 from pathlib import Path
 
 from emulator.apiserver.kinds import CONFIGMAP, SECRET, Kind
-from emulator.node.environment_variables import ConfigError, Lookup, decoded, field
-from emulator.node.objects import Json
+from emulator.node.environment_variables import ConfigError, Lookup, content, field
+from emulator.objects import Json
 
 MintToken = Callable[[], str]
 """Returns a new token of the pod's service account, bound to the pod."""
@@ -56,19 +56,14 @@ def _files(part: Json, pod: Json, lookup: Lookup, mint: MintToken) -> Iterator[t
 
 def _object_files(kind: Kind, source: Json, lookup: Lookup) -> Iterable[tuple[str, bytes]]:
     name = source.get("name") or source.get("secretName") or ""
-    obj = lookup(kind, name)
-    if obj is None:
-        if source.get("optional"):
-            return []
-        raise ConfigError(f'{kind.singular} "{name}" not found')
-    content = dict(decoded(kind, obj))
+    found = content(kind, name, lookup, optional=source.get("optional"))
     items = source.get("items")
     if not items:
-        return content.items()
-    missing = [item["key"] for item in items if item["key"] not in content]
+        return found.items()
+    missing = [item["key"] for item in items if item["key"] not in found]
     if missing and not source.get("optional"):
         raise ConfigError(f"references non-existent config key: {missing[0]}")
-    return [(item["path"], content[item["key"]]) for item in items if item["key"] in content]
+    return [(item["path"], found[item["key"]]) for item in items if item["key"] in found]
 
 
 def _write(folder: Path, path: str, data: bytes, mode: int) -> None:

@@ -3,7 +3,6 @@
 _STATUS = {
     "AccessDenied": 403,
     "AuthorizationHeaderMalformed": 400,
-    "AuthorizationQueryParametersError": 400,
     "BadDigest": 400,
     "BucketAlreadyOwnedByYou": 409,
     "BucketNotEmpty": 409,
@@ -13,7 +12,6 @@ _STATUS = {
     "InvalidAccessKeyId": 403,
     "InvalidArgument": 400,
     "InvalidBucketName": 400,
-    "InvalidDigest": 400,
     "InvalidObjectName": 400,
     "InvalidPart": 400,
     "InvalidPartOrder": 400,

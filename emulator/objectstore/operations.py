@@ -1,9 +1,9 @@
 """S3's operations: each takes a request whose signature was verified and returns the HTTP answer."""
 
-import asyncio
 import email.utils
 import shutil
 from collections.abc import Awaitable, Callable, Mapping
+from pathlib import Path
 from urllib.parse import unquote
 
 from aiohttp import web
@@ -12,22 +12,22 @@ from emulator.objectstore import xml_documents
 from emulator.objectstore.conditions_and_ranges import byte_range, check_read, check_write
 from emulator.objectstore.errors import S3Error
 from emulator.objectstore.listing import decode_token, page, parse_max_keys
-from emulator.objectstore.multipart import MultipartOperations
-from emulator.objectstore.requests import Request, kept_headers, read_document, receive, xml_response
+from emulator.objectstore.multipart import Uploads
+from emulator.objectstore.requests import Request
 from emulator.objectstore.storage import Meta, Storage, StoredObject
 
 _STREAM_FROM_BYTES = 1 << 20
 _PIECE = 1 << 18
+_SOURCE = "x-amz-copy-source-"
 Handler = Callable[[Request], Awaitable[web.StreamResponse]]
 
 
 class Operations:
     """The operations on one storage."""
 
-    def __init__(self, storage: Storage, *, max_object_bytes: int) -> None:
+    def __init__(self, storage: Storage) -> None:
         self._storage = storage
-        uploads = MultipartOperations(storage, max_object_bytes=max_object_bytes)
-        self._max_object_bytes = max_object_bytes
+        uploads = Uploads(storage)
         self._table: dict[tuple[str, str, str], Handler] = {
             ("service", "GET", ""): self._list_buckets,
             ("bucket", "PUT", ""): self._create_bucket,
@@ -64,12 +64,10 @@ class Operations:
             for name, created in self._storage.buckets()
         ]
         owner = [("ID", "local"), ("DisplayName", "local")]
-        return xml_response(
-            xml_documents.document("ListAllMyBucketsResult", [("Owner", owner), ("Buckets", buckets)])
-        )
+        return xml_documents.response("ListAllMyBucketsResult", [("Owner", owner), ("Buckets", buckets)])
 
     async def _create_bucket(self, request: Request) -> web.Response:
-        await read_document(request)
+        await request.document()
         self._storage.create_bucket(request.bucket)
         return web.Response(headers={"Location": f"/{request.bucket}"})
 
@@ -83,7 +81,7 @@ class Operations:
 
     async def _bucket_location(self, request: Request) -> web.Response:
         self._storage.bucket(request.bucket)
-        return xml_response(xml_documents.document("LocationConstraint"))
+        return xml_documents.response("LocationConstraint")
 
     async def _list_objects(self, request: Request) -> web.Response:
         query = request.query
@@ -96,10 +94,10 @@ class Operations:
             max_keys=parse_max_keys(query.get("max-keys")),
         )
         objects = [item for key in found.keys if (item := self._storage.find(request.bucket, key))]
-        return xml_response(xml_documents.listing_document(request.bucket, query, found, objects))
+        return xml_documents.listing(request.bucket, query, found, objects)
 
     async def _delete_objects(self, request: Request) -> web.Response:
-        keys, quiet = xml_documents.parse_deletes(await read_document(request))
+        keys, quiet = xml_documents.parse_deletes(await request.document())
         self._storage.bucket(request.bucket)
         fields: list[tuple[str, object]] = []
         for key in keys:
@@ -109,7 +107,7 @@ class Operations:
                 fields.append(("Error", [("Key", key), ("Code", error.code), ("Message", error.message)]))
             else:
                 fields += [] if quiet else [("Deleted", [("Key", key)])]
-        return xml_response(xml_documents.document("DeleteResult", fields))
+        return xml_documents.response("DeleteResult", fields)
 
     async def _get_object(self, request: Request) -> web.StreamResponse:
         found = self._storage.describe(request.bucket, request.key)
@@ -121,42 +119,47 @@ class Operations:
         status = 206 if span else 200
         if span is not None:
             headers["Content-Range"] = f"bytes {first}-{last}/{found.size}"
-        elif request.headers.get("x-amz-checksum-mode", "").upper() == "ENABLED":
-            # Only with the whole: clients hold them against whatever body comes.
-            headers |= found.meta.checksums
         headers["Content-Length"] = str(last - first + 1)
         if request.http.method == "HEAD":
             return web.Response(status=status, headers=headers)
         return await _send(request.http, found.path, first, last - first + 1, status, headers)
 
     async def _put_object(self, request: Request) -> web.Response:
-        if "x-amz-copy-source" in request.headers:
-            return await self._copy_object(request)
         self._storage.bucket(request.bucket)
+        is_copy = "x-amz-copy-source" in request.headers
         with self._storage.staging() as staged:
-            etag, checksums = await receive(request, staged, self._max_object_bytes)
-            meta = Meta(etag, kept_headers(request.headers), checksums)
+            if is_copy:
+                meta = self._copy(request, staged)
+            else:
+                with staged.open("wb") as file:
+                    meta = Meta(await request.receive(file), request.kept_headers())
             check_write(request.headers, self._storage.find(request.bucket, request.key))
             self._storage.put(request.bucket, request.key, staged, meta)
-        return web.Response(headers={"ETag": f'"{etag}"', **checksums})
+        if not is_copy:
+            return web.Response(headers={"ETag": f'"{meta.etag}"'})
+        modified = xml_documents.timestamp(self._storage.describe(request.bucket, request.key).modified)
+        return xml_documents.response(
+            "CopyObjectResult", [("LastModified", modified), ("ETag", f'"{meta.etag}"')]
+        )
 
-    async def _copy_object(self, request: Request) -> web.Response:
+    def _copy(self, request: Request, staged: Path) -> Meta:
+        """Copy a request's source. No other request comes between its conditions and its bytes."""
         bucket, _, key = unquote(request.headers["x-amz-copy-source"].removeprefix("/")).partition("/")
         source = self._storage.describe(bucket, key)
-        replace = request.headers.get("x-amz-metadata-directive", "COPY").upper() == "REPLACE"
-        meta = Meta(
-            source.meta.etag,
-            kept_headers(request.headers) if replace else source.meta.headers,
-            source.meta.checksums,
-        )
-        with self._storage.staging() as staged:
-            await asyncio.to_thread(shutil.copyfile, source.path, staged)
-            self._storage.put(request.bucket, request.key, staged, meta)
-        copied = self._storage.describe(request.bucket, request.key)
-        fields = [("LastModified", xml_documents.timestamp(copied.modified)), ("ETag", f'"{meta.etag}"')]
-        return xml_response(xml_documents.document("CopyObjectResult", fields))
+        conditions = {
+            name.removeprefix(_SOURCE): value
+            for name, value in request.headers.items()
+            if name.startswith(_SOURCE)
+        }
+        if check_read(conditions, source):
+            raise S3Error("PreconditionFailed", f"the object {key!r} has not changed")
+        shutil.copyfile(source.path, staged)
+        is_replaced = request.headers.get("x-amz-metadata-directive", "COPY").upper() == "REPLACE"
+        return Meta(source.meta.etag, request.kept_headers() if is_replaced else source.meta.headers)
 
     async def _delete_object(self, request: Request) -> web.Response:
+        if found := self._storage.find(request.bucket, request.key):
+            check_write(request.headers, found)
         self._storage.delete(request.bucket, request.key)
         return web.Response(status=204)
 

@@ -1,14 +1,26 @@
-"""One request for an S3 operation: its headers, query and body, and the form of the answer."""
+"""One request for an S3 operation: its headers, query and body.
 
-from collections.abc import Mapping
-from dataclasses import dataclass
-from pathlib import Path
+Bodies may be `aws-chunked`. Their length, Content-MD5 and SHA-256 are verified. The checksums of
+x-amz-checksum-* are neither verified nor kept: nothing is damaged on the way through loopback.
+"""
+
+import base64
+import hashlib
+import io
+import re
+from collections.abc import AsyncIterator
+from typing import IO
+from urllib.parse import parse_qsl, unquote
 
 from aiohttp import web
 
-from emulator.objectstore.bodies import Body
-from emulator.objectstore.signature import Verified
+from emulator.objectstore.errors import S3Error
 
+_MAX_OBJECT_BYTES = 5 << 30
+"""S3's own limit of one PutObject."""
+_MAX_CHUNK_BYTES = 1 << 24
+"""Of one aws-chunked chunk, which is held in memory; clients send 64 KiB to 1 MiB."""
+_CHUNK = re.compile(rb"([0-9a-fA-F]{1,8})(?:;.*)?\r\n")
 _KEPT_HEADERS = (
     "content-type",
     "content-encoding",
@@ -29,60 +41,70 @@ _SUBRESOURCE_NAMES = (
 _SUBRESOURCES = frozenset(_SUBRESOURCE_NAMES.split(" "))
 
 
-@dataclass(frozen=True)
 class Request:
-    """One verified request.
+    """`bucket` and `key` are decoded and may be empty; header names are in lower case."""
 
-    `bucket` and `key` are decoded and may be empty; header names are in lower case.
-    """
-
-    http: web.BaseRequest
-    bucket: str
-    key: str
-    query: dict[str, str]
-    headers: Mapping[str, str]
-    verified: Verified | None
-    """None for an anonymous request."""
-
-    def body(self, max_bytes: int) -> Body:
-        """Open the body, with a limit in bytes."""
-        return Body(self.headers, self.http.content, self.verified, max_bytes)
+    def __init__(self, http: web.BaseRequest) -> None:
+        path, _, query = http.raw_path.partition("?")
+        self.http = http
+        self.bucket, _, self.key = unquote(path, errors="surrogateescape").removeprefix("/").partition("/")
+        self.query = dict(parse_qsl(query, keep_blank_values=True, errors="surrogateescape"))
+        self.headers = {name.lower(): ",".join(http.headers.getall(name)) for name in http.headers}
 
     @property
     def operation(self) -> tuple[str, str, str]:
         """Key of the operation: scope, method and subresource."""
         scope = "object" if self.key else "bucket" if self.bucket else "service"
-        found = sorted(_SUBRESOURCES.intersection(self.query))
-        return scope, self.http.method, found[0] if found else ""
+        return scope, self.http.method, min(_SUBRESOURCES.intersection(self.query), default="")
 
+    def kept_headers(self) -> dict[str, str]:
+        """Return the headers of an upload that the object answers with later."""
+        kept = {
+            name: value
+            for name, value in self.headers.items()
+            if name in _KEPT_HEADERS or name.startswith(_METADATA)
+        }
+        encodings = [part.strip() for part in kept.pop("content-encoding", "").split(",")]
+        if encodings := [part for part in encodings if part and part != "aws-chunked"]:
+            kept["content-encoding"] = ", ".join(encodings)
+        return kept
 
-async def receive(request: Request, staged: Path, max_bytes: int) -> tuple[str, dict[str, str]]:
-    """Write the body to a file; return its ETag and checksums, as headers."""
-    body = request.body(max_bytes)
-    with staged.open("wb") as file:
-        async for data in body:
-            file.write(data)
-    return body.finish()
+    async def document(self) -> bytes:
+        """Return an XML body."""
+        await self.receive(content := io.BytesIO(), _MAX_DOCUMENT_BYTES)
+        return content.getvalue()
 
+    async def receive(self, file: IO[bytes], max_bytes: int = _MAX_OBJECT_BYTES) -> str:
+        """Write the body to a file, and return its ETag. Raises S3Error if it is not what was announced."""
+        payload = self.headers.get("x-amz-content-sha256", "")
+        is_chunked = payload.startswith("STREAMING-") or "aws-chunked" in self.headers.get(
+            "content-encoding", ""
+        )
+        md5, sha256 = hashlib.md5(usedforsecurity=False), hashlib.sha256()
+        async for data in self._chunks() if is_chunked else self.http.content.iter_any():
+            if file.tell() + len(data) > max_bytes:
+                raise S3Error("EntityTooLarge", f"the body has more than {max_bytes} bytes")
+            for take in (file.write, md5.update, sha256.update):
+                take(data)
+        length = self.headers.get("x-amz-decoded-content-length" if is_chunked else "content-length")
+        if length not in (None, str(file.tell())):
+            raise S3Error("IncompleteBody", f"{length} bytes were announced, {file.tell()} arrived")
+        if re.fullmatch("[0-9a-f]{64}", payload) and payload != sha256.hexdigest():
+            raise S3Error(
+                "XAmzContentSHA256Mismatch", "the body is not the one that x-amz-content-sha256 names"
+            )
+        if self.headers.get("content-md5") not in (None, base64.b64encode(md5.digest()).decode()):
+            raise S3Error("BadDigest", "the body is not the one that Content-MD5 names")
+        return md5.hexdigest()
 
-async def read_document(request: Request) -> bytes:
-    """Return an XML body."""
-    body = request.body(_MAX_DOCUMENT_BYTES)
-    content = b"".join([data async for data in body])
-    body.finish()
-    return content
-
-
-def kept_headers(headers: Mapping[str, str]) -> dict[str, str]:
-    """Return the headers of an upload that the object answers with later."""
-    kept = {name: headers[name] for name in _KEPT_HEADERS if name in headers}
-    kept |= {name: value for name, value in headers.items() if name.startswith(_METADATA)}
-    encodings = [part.strip() for part in kept.pop("content-encoding", "").split(",")]
-    if encodings := [part for part in encodings if part and part != "aws-chunked"]:
-        kept["content-encoding"] = ", ".join(encodings)
-    return kept
-
-
-def xml_response(body: bytes) -> web.Response:
-    """Answer with an XML document."""
-    return web.Response(body=body, content_type="application/xml")
+    async def _chunks(self) -> AsyncIterator[bytes]:
+        stream = self.http.content
+        while (head := _CHUNK.fullmatch(await stream.readline())) and (
+            size := int(head[1], 16)
+        ) <= _MAX_CHUNK_BYTES:
+            if not size:
+                return  # what follows are checksums
+            yield await stream.readexactly(size)
+            if await stream.readline() != b"\r\n":
+                break
+        raise S3Error("IncompleteBody", f"the body is not in chunks of at most {_MAX_CHUNK_BYTES} bytes")

@@ -1,7 +1,7 @@
 """Buckets and objects as folders and files.
 
     <root>/<bucket>/<key>              an object's bytes, for people to read and edit in place
-    <root>/.meta/<bucket>/<sha256>     its content type, metadata and checksums, void once the file changes
+    <root>/.meta/<bucket>/<sha256>     its ETag, content type and metadata, void once the file changes
     <root>/.uploads/<id>/              a multipart upload under way
     <root>/.tmp/                       bodies that are being received
 
@@ -24,8 +24,6 @@ from pathlib import Path
 from emulator.objectstore.errors import S3Error
 from emulator.objectstore.keys import check_bucket, from_name, to_path
 
-_PIECE = 1 << 16
-
 Version = tuple[int, int, int]
 """Inode, size in bytes and modification time in nanoseconds: equal as long as a file was not written."""
 
@@ -38,8 +36,6 @@ class Meta:
     """Without quotes."""
     headers: Mapping[str, str] = field(default_factory=dict)
     """Headers to answer with: Content-Type, Cache-Control, x-amz-meta-*…; names in lower case."""
-    checksums: Mapping[str, str] = field(default_factory=dict)
-    """x-amz-checksum-* headers."""
 
 
 @dataclass(frozen=True)
@@ -182,7 +178,8 @@ class Storage:
                 document = json.load(file)
         except (FileNotFoundError, ValueError):
             return None
-        return Meta(**document["meta"]) if tuple(document["version"]) == version else None
+        meta = Meta(document["meta"]["etag"], document["meta"]["headers"])
+        return meta if tuple(document["version"]) == version else None
 
     def _write_meta(self, bucket: str, key: str, version: Version, meta: Meta) -> None:
         # Written before the object appears: if it never does, the version does not match and the entry is
@@ -202,11 +199,8 @@ def _version(status: os.stat_result) -> Version:
 
 
 def _md5(path: str) -> str:
-    digest = hashlib.md5(usedforsecurity=False)
     with open(path, "rb") as file:
-        while data := file.read(_PIECE):
-            digest.update(data)
-    return digest.hexdigest()
+        return hashlib.file_digest(file, lambda: hashlib.md5(usedforsecurity=False)).hexdigest()
 
 
 def _no_such_key(key: str) -> S3Error:

@@ -1,4 +1,4 @@
-"""The XML documents of S3's REST API. Pure."""
+"""The XML documents of S3's REST API."""
 
 import datetime
 import re
@@ -7,6 +7,8 @@ from urllib.parse import quote
 from xml.etree import ElementTree
 from xml.etree.ElementTree import Element
 from xml.sax.saxutils import escape
+
+from aiohttp import web
 
 from emulator.objectstore.errors import S3Error
 from emulator.objectstore.listing import Page, encode_token
@@ -20,21 +22,21 @@ _NO_XML = re.compile(r"[\x00-\x08\x0b\x0c\x0e-\x1f\ufffe\uffff\ud800-\udfff]")
 Fields = Sequence[tuple[str, object]]
 
 
-def document(root: str, fields: Fields = ()) -> bytes:
-    """Render a flat document; a value that is a sequence of pairs becomes a nested element."""
-    return f'{_DECLARATION}<{root} xmlns="{_NAMESPACE}">{_rendered(fields)}</{root}>'.encode()
+def response(root: str, fields: Fields = ()) -> web.Response:
+    """Answer with a flat document; a value that is a sequence of pairs becomes a nested element."""
+    text = f'{_DECLARATION}<{root} xmlns="{_NAMESPACE}">{_rendered(fields)}</{root}>'
+    return web.Response(body=text.encode(), content_type="application/xml")
 
 
-def error_document(error: S3Error, resource: str, request_id: str) -> bytes:
-    """Render an error; unlike the others it has no namespace."""
+def error_response(error: S3Error, resource: str) -> web.Response:
+    """Answer with an error; unlike the other documents it has no namespace."""
     fields = [("Code", error.code), ("Message", error.message), ("Resource", resource)]
-    return f"{_DECLARATION}{_rendered([('Error', [*fields, ('RequestId', request_id)])])}".encode()
+    text = _DECLARATION + _rendered([("Error", fields)])
+    return web.Response(body=text.encode(), status=error.status, content_type="application/xml")
 
 
-def listing_document(
-    bucket: str, query: dict[str, str], page: Page, objects: Iterable[StoredObject]
-) -> bytes:
-    """Render a page of ListObjects (V1) or ListObjectsV2, whichever the query asks for."""
+def listing(bucket: str, query: dict[str, str], page: Page, objects: Iterable[StoredObject]) -> web.Response:
+    """Answer with a page of ListObjects (V1) or ListObjectsV2, whichever the query asks for."""
     encode: Callable[[str], str] = _url_encoded if query.get("encoding-type") == "url" else str
     fields: list[tuple[str, object]] = [
         ("Name", bucket),
@@ -51,7 +53,7 @@ def listing_document(
     )
     fields += [("Contents", _contents(found, encode(found.key))) for found in objects]
     fields += [("CommonPrefixes", [("Prefix", encode(prefix))]) for prefix in page.prefixes]
-    return document("ListBucketResult", fields)
+    return response("ListBucketResult", fields)
 
 
 def parse_deletes(body: bytes) -> tuple[list[str], bool]:

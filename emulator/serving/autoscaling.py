@@ -10,8 +10,9 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any
 
+from emulator.durations import go_duration
+
 _PREFIX = "autoscaling.knative.dev/"
-_UNITS = {"ms": 0.001, "s": 1.0, "m": 60.0, "h": 3600.0}
 _DEFAULT_TARGET = 100.0
 _DEFAULT_UTILIZATION = 70.0
 
@@ -86,26 +87,10 @@ class _Annotations:
         return value if math.isfinite(value) and value >= 0 else default
 
     def duration(self, name: str, default: float) -> float:
-        text = self._annotations.get(_PREFIX + name, "")
         try:
-            return parse_duration(text) if text else default
+            return go_duration(self._annotations.get(_PREFIX + name, ""))
         except ValueError:
             return default
-
-
-def parse_duration(text: str) -> float:
-    """Return the seconds of a Go duration such as `1m30s`; raises ValueError."""
-    total, number = 0.0, ""
-    rest = text
-    while rest:
-        digits = len(rest) - len(rest.lstrip("0123456789."))
-        number, rest = rest[:digits], rest[digits:]
-        unit = next((unit for unit in ("ms", "s", "m", "h") if rest.startswith(unit)), None)
-        if not number or unit is None:
-            raise ValueError(f"{text!r} is no duration; expected numbers with ms, s, m or h, such as 1m30s")
-        total += float(number) * _UNITS[unit]
-        rest = rest[len(unit) :]
-    return total
 
 
 class Autoscaler:

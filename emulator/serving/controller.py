@@ -6,12 +6,11 @@ Knative.
 
 import contextlib
 from collections.abc import Callable, Mapping, Sequence
-from typing import Any
 
 from emulator.apiserver.errors import ApiError
 from emulator.apiserver.kinds import CONFIGURATION, KSERVICE, REVISION, ROUTE, Kind
 from emulator.apiserver.store import Store
-from emulator.node.objects import Json, condition, is_true, key, now, timestamp
+from emulator.objects import Json, condition, is_going, is_true, key, label
 from emulator.serving.manifests import (
     GENERATION_LABEL,
     SERVICE_LABEL,
@@ -28,7 +27,6 @@ from emulator.serving.statuses import (
     service_status,
 )
 
-_MANAGER = "serving-controller"
 KEPT_REVISIONS = 10
 """Number of revisions without traffic that a Service keeps for rollbacks."""
 
@@ -47,7 +45,7 @@ class ServiceController:
 
     def start(self) -> None:
         """Take in the revisions of an earlier platform: traffic depends on all of a Service's."""
-        for revision in self._store.list(REVISION)[0]:
+        for revision in self._store.list(REVISION):
             self._known(revision)[revision["metadata"]["name"]] = revision
 
     def observe_revision(self, type: str, revision: Json) -> None:
@@ -57,24 +55,24 @@ class ServiceController:
             self._known(revision).pop(name, None)
         else:
             self._known(revision)[name] = revision
-        self.reconcile(namespace, _service_of(revision))
+        self.reconcile(namespace, label(revision, SERVICE_LABEL))
 
     def _known(self, revision: Json) -> dict[str, Json]:
         """Return the known revisions of a revision's Service."""
-        place = (revision["metadata"]["namespace"], _service_of(revision))
+        place = (revision["metadata"]["namespace"], label(revision, SERVICE_LABEL))
         return self._revisions.setdefault(place, {})
 
     def reconcile(self, namespace: str, name: str) -> None:
         """Create and update the objects of one Service. A deleted Service is ignored."""
-        ksvc = self._find(KSERVICE, namespace, name)
-        if ksvc is None or ksvc["metadata"].get("deletionTimestamp"):
+        ksvc = self._store.find(KSERVICE, namespace, name)
+        if ksvc is None or is_going(ksvc):
             if ksvc is None and not self._revisions.get((namespace, name)):
                 self._revisions.pop((namespace, name), None)
             return
         revisions = self._revisions.setdefault((namespace, name), {})
         configuration = self._configuration(ksvc, revisions)
         route, targets = self._route(ksvc, configuration, revisions)
-        status = service_status(ksvc, configuration, route, timestamp(now()))
+        status = service_status(ksvc, configuration, route)
         self._store.update_status(KSERVICE, namespace, name, status)
         newest = configuration["status"].get("latestCreatedRevisionName", "")
         self._on_traffic(namespace, name, targets, newest)
@@ -84,25 +82,24 @@ class ServiceController:
         configuration = self._ensure(CONFIGURATION, configuration_of(ksvc))
         latest, error = self._latest(configuration, revisions)
         ready = [name for name, revision in _by_generation(revisions) if is_true(revision, "Ready")]
-        status = configuration_status(
-            configuration, latest, ready[-1] if ready else None, timestamp(now()), error=error
-        )
+        status = configuration_status(configuration, latest, ready[-1] if ready else None, error=error)
         return self._store.update_status(CONFIGURATION, *key(configuration), status)
 
     def _latest(self, configuration: Json, revisions: dict[str, Json]) -> tuple[Json | None, str]:
         """Return the revision of the current generation, created if needed, and an error message."""
         name = revision_name(configuration)
         namespace = configuration["metadata"]["namespace"]
-        revision = revisions.get(name) or self._find(REVISION, namespace, name)
+        revision = revisions.get(name) or self._store.find(REVISION, namespace, name)
         if revision is None:
             try:
-                revision = self._store.create(REVISION, revision_of(configuration), manager=_MANAGER)
+                revision = self._store.create(REVISION, revision_of(configuration))
             except ApiError as error:
                 return None, error.message
             revisions[name] = revision
         wanted = str(configuration["metadata"]["generation"])
-        if revision["metadata"].get("labels", {}).get(GENERATION_LABEL) != wanted and not _same_spec(
-            revision, configuration
+        if (
+            label(revision, GENERATION_LABEL) != wanted
+            and revision["spec"] != revision_of(configuration)["spec"]
         ):
             return None, f'Revision name "{name}" is already taken, cannot create a new Revision.'
         return revision, ""
@@ -120,7 +117,7 @@ class ServiceController:
             # As in Knative, traffic stays on the old targets until the new ones are ready.
             targets = _routed(route, ready)
         traffic = [self._traffic(target, namespace, name) for target in targets]
-        status = route_status(route, traffic, assigned, self._url_of(name, namespace), timestamp(now()))
+        status = route_status(route, traffic, assigned, self._url_of(name, namespace))
         return self._store.update_status(ROUTE, namespace, name, status), targets
 
     def _traffic(self, target: Target, namespace: str, name: str) -> Json:
@@ -135,21 +132,13 @@ class ServiceController:
 
     def _ensure(self, kind: Kind, wanted: Json) -> Json:
         """Create or update an object of the Service."""
-        live = self._find(kind, *key(wanted))
+        live = self._store.find(kind, *key(wanted))
         if live is None:
-            return self._store.create(kind, wanted, manager=_MANAGER)
+            return self._store.create(kind, wanted)
         metadata = {**live["metadata"], **wanted["metadata"]}
         if live["spec"] == wanted["spec"] and _equal_but_empty(live["metadata"], metadata):
             return live
-        return self._store.update(
-            kind, {**live, "metadata": metadata, "spec": wanted["spec"]}, manager=_MANAGER
-        )
-
-    def _find(self, kind: Kind, namespace: str, name: str) -> Json | None:
-        try:
-            return self._store.get(kind, namespace, name)
-        except ApiError:
-            return None
+        return self._store.update(kind, {**live, "metadata": metadata, "spec": wanted["spec"]})
 
     def _collect(self, configuration: Json, revisions: dict[str, Json], routed: set[str]) -> None:
         """Delete the oldest unused revisions."""
@@ -159,10 +148,6 @@ class ServiceController:
         for name in spare[: max(0, len(spare) - KEPT_REVISIONS)]:
             with contextlib.suppress(ApiError):
                 self._store.delete(REVISION, configuration["metadata"]["namespace"], name)
-
-
-def _service_of(revision: Json) -> str:
-    return str(revision["metadata"].get("labels", {}).get(SERVICE_LABEL, ""))
 
 
 def _routed(route: Json, ready: Mapping[str, bool]) -> list[Target]:
@@ -175,15 +160,7 @@ def _routed(route: Json, ready: Mapping[str, bool]) -> list[Target]:
 
 
 def _by_generation(revisions: dict[str, Json]) -> list[tuple[str, Json]]:
-    def generation(item: tuple[str, Json]) -> int:
-        return int(item[1]["metadata"].get("labels", {}).get(GENERATION_LABEL, 0))
-
-    return sorted(revisions.items(), key=generation)
-
-
-def _same_spec(revision: Json, configuration: Json) -> bool:
-    wanted: dict[str, Any] = revision_of(configuration)["spec"]
-    return bool(revision["spec"] == wanted)
+    return sorted(revisions.items(), key=lambda item: int(label(item[1], GENERATION_LABEL) or 0))
 
 
 def _equal_but_empty(left: Json, right: Json) -> bool:

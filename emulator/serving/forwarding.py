@@ -39,13 +39,9 @@ class BadResponse(Exception):
 
 
 class Proxy:
-    """A pool of connections to pods; open between `start` and `stop`."""
+    """A pool of connections to pods."""
 
     def __init__(self) -> None:
-        self._session: aiohttp.ClientSession | None = None
-
-    async def start(self) -> None:
-        """Open the pool."""
         connector = aiohttp.TCPConnector(
             limit=0, keepalive_timeout=_IDLE_CONNECTION_SECONDS, use_dns_cache=False
         )
@@ -61,10 +57,9 @@ class Proxy:
         # aiohttp would repeat idempotent requests if the pod dies while it handles them.
         self._session._retry_connection = False
 
-    async def stop(self) -> None:
+    async def close(self) -> None:
         """Close all connections."""
-        if self._session is not None:
-            await self._session.close()
+        await self._session.close()
 
     async def send(
         self, request: web.BaseRequest, body: bytes | None, backend: Backend
@@ -73,7 +68,6 @@ class Proxy:
 
         Raises NotSent or BadResponse. The response has to be released by `pass_back`.
         """
-        assert self._session is not None
         data = body if body is not None else request.content
         headers = end_to_end(request.headers)
         # As queue-proxy does. Wrappers know by it what has passed the gateway.

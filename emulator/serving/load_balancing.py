@@ -15,14 +15,6 @@ class Unavailable(Exception):
     """A request cannot be served. The message is for its sender."""
 
 
-class QueueFull(Unavailable):
-    """Too many requests are waiting."""
-
-
-class CannotStart(Unavailable):
-    """The revision's pods fail to start, so requests do not wait."""
-
-
 @dataclass(eq=False)
 class Backend:
     """One pod as the throttler sees it."""
@@ -69,7 +61,7 @@ class Throttler:
             self._take(backend)
             return backend
         if len(self._waiting) >= self._max_queued:
-            raise QueueFull(f"{len(self._waiting)} requests wait for this revision already; try again later")
+            raise Unavailable(f"{len(self._waiting)} requests wait for this revision; try again later")
         place: asyncio.Future[Backend] = asyncio.get_running_loop().create_future()
         self._integrate()
         self._waiting.append(place)

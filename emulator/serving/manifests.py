@@ -1,21 +1,17 @@
 """The objects that Serving makes of a Knative Service: Configuration, Route, Revision, pods. Pure."""
 
 import copy
-import secrets
 from collections.abc import Mapping
 
-from emulator.apiserver.kinds import CONFIGURATION, KSERVICE, REVISION, ROUTE
-from emulator.node.objects import Json, owner_reference
+from emulator.objects import Json, owner_reference
 
 DOMAIN = "serving.knative.dev"
 SERVICE_LABEL = f"{DOMAIN}/service"
 CONFIGURATION_LABEL = f"{DOMAIN}/configuration"
 GENERATION_LABEL = f"{DOMAIN}/configurationGeneration"
 REVISION_LABEL = f"{DOMAIN}/revision"
-DEFAULT_TIMEOUT_SECONDS = 300
 _DEFAULT_PORT = 8080
 _LAST_APPLIED = "kubectl.kubernetes.io/last-applied-configuration"
-_NAME_ALPHABET = "bcdfghjklmnpqrstvwxz2456789"
 
 
 def _metadata(ksvc: Json) -> Json:
@@ -32,18 +28,13 @@ def _metadata(ksvc: Json) -> Json:
             f"{DOMAIN}/serviceUID": metadata["uid"],
         },
         "annotations": annotations,
-        "ownerReferences": [owner_reference(KSERVICE, ksvc)],
+        "ownerReferences": [owner_reference(ksvc)],
     }
 
 
 def configuration_of(ksvc: Json) -> Json:
     """Return the Configuration that a Service wants."""
-    return {
-        "apiVersion": CONFIGURATION.api_version,
-        "kind": CONFIGURATION.kind,
-        "metadata": _metadata(ksvc),
-        "spec": {"template": copy.deepcopy(ksvc["spec"]["template"])},
-    }
+    return {"metadata": _metadata(ksvc), "spec": {"template": ksvc["spec"]["template"]}}
 
 
 def route_of(ksvc: Json) -> Json:
@@ -52,12 +43,7 @@ def route_of(ksvc: Json) -> Json:
     for target in traffic:
         if not target.get("revisionName"):
             target |= {"latestRevision": True, "configurationName": ksvc["metadata"]["name"]}
-    return {
-        "apiVersion": ROUTE.api_version,
-        "kind": ROUTE.kind,
-        "metadata": _metadata(ksvc),
-        "spec": {"traffic": traffic},
-    }
+    return {"metadata": _metadata(ksvc), "spec": {"traffic": traffic}}
 
 
 def revision_name(configuration: Json) -> str:
@@ -72,8 +58,6 @@ def revision_of(configuration: Json) -> Json:
     metadata, template = configuration["metadata"], configuration["spec"]["template"]
     own = template.get("metadata") or {}
     return {
-        "apiVersion": REVISION.api_version,
-        "kind": REVISION.kind,
         "metadata": {
             "name": revision_name(configuration),
             "namespace": metadata["namespace"],
@@ -86,7 +70,7 @@ def revision_of(configuration: Json) -> Json:
                 GENERATION_LABEL: str(metadata["generation"]),
             },
             "annotations": own.get("annotations") or {},
-            "ownerReferences": [owner_reference(CONFIGURATION, configuration)],
+            "ownerReferences": [owner_reference(configuration)],
         },
         "spec": _revision_spec(template["spec"]),
     }
@@ -94,16 +78,10 @@ def revision_of(configuration: Json) -> Json:
 
 def _revision_spec(spec: Json) -> Json:
     result = copy.deepcopy(spec)
-    result.setdefault("containerConcurrency", 0)
-    result.setdefault("timeoutSeconds", DEFAULT_TIMEOUT_SECONDS)
-    result.setdefault("enableServiceLinks", False)
     for index, container in enumerate(result["containers"]):
-        container.setdefault(
-            "name", "user-container" if len(result["containers"]) == 1 else f"user-container-{index}"
-        )
-    serving = serving_container(result)
+        container.setdefault("name", f"user-container-{index}")
     port = serving_port(result)
-    probe = serving.setdefault("readinessProbe", {"tcpSocket": {"port": port}, "successThreshold": 1})
+    probe = serving_container(result)["readinessProbe"]
     action = probe.get("httpGet") or probe.get("tcpSocket")
     if action is not None and not action.get("port"):
         action["port"] = port
@@ -126,12 +104,9 @@ def pod_of(revision: Json, digests: Mapping[str, str]) -> Json:
     """Return a new pod of a revision; `digests` are the resolved images by container name."""
     metadata = revision["metadata"]
     labels = metadata["labels"]
-    suffix = "".join(secrets.choice(_NAME_ALPHABET) for _ in range(5))
     return {
-        "apiVersion": "v1",
-        "kind": "Pod",
         "metadata": {
-            "name": f"{metadata['name']}-deployment-{suffix}",
+            "generateName": f"{metadata['name']}-deployment-",
             "namespace": metadata["namespace"],
             "labels": {
                 **labels,
@@ -140,7 +115,7 @@ def pod_of(revision: Json, digests: Mapping[str, str]) -> Json:
                 f"{DOMAIN}/revisionUID": metadata["uid"],
             },
             "annotations": metadata.get("annotations") or {},
-            "ownerReferences": [owner_reference(REVISION, revision)],
+            "ownerReferences": [owner_reference(revision)],
         },
         "spec": _pod_spec(revision, digests),
     }
@@ -150,7 +125,7 @@ def _pod_spec(revision: Json, digests: Mapping[str, str]) -> Json:
     spec = copy.deepcopy(revision["spec"])
     for serving_only in ("containerConcurrency", "responseStartTimeoutSeconds", "idleTimeoutSeconds"):
         spec.pop(serving_only, None)
-    timeout = spec.pop("timeoutSeconds", DEFAULT_TIMEOUT_SECONDS)
+    timeout = spec.pop("timeoutSeconds")
     spec["terminationGracePeriodSeconds"] = timeout
     spec["restartPolicy"] = "Always"
     port = serving_port(spec)

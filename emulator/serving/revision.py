@@ -9,16 +9,15 @@ from emulator.apiserver.errors import ApiError
 from emulator.apiserver.kinds import POD, REVISION
 from emulator.apiserver.store import Store
 from emulator.images import ImageError, ImageStore, Reference
-from emulator.node.objects import Json, is_true, key, now, timestamp
 from emulator.node.pod_addresses import real_port
 from emulator.node.pod_status import is_ready
+from emulator.objects import Json, is_going, is_true, key, label
 from emulator.serving.autoscaling import Autoscaler, Scaling, ServingOptions
-from emulator.serving.load_balancing import Backend, CannotStart, Throttler
+from emulator.serving.load_balancing import Backend, Throttler, Unavailable
 from emulator.serving.manifests import SERVICE_LABEL, pod_of, serving_port
 from emulator.serving.statuses import RevisionFacts, revision_status
 
 _log = logging.getLogger(__name__)
-_MANAGER = "autoscaler"
 _STARTING = ("ContainerCreating", "PodInitializing")
 _DOUBT_SECONDS = 0.2
 """Seconds without new requests for a pod that broke off a response. Its status shows by then if it ended."""
@@ -36,7 +35,7 @@ class _Pod:
     @property
     def going(self) -> bool:
         """Whether it is being deleted; its place is free for another."""
-        return "deletionTimestamp" in self.object["metadata"]
+        return is_going(self.object)
 
 
 class RevisionRuntime:
@@ -48,7 +47,7 @@ class RevisionRuntime:
         self.scaling = Scaling.of(revision, idle_seconds=options.scale_to_zero_seconds)
         self.timeout_seconds = float(revision["spec"]["timeoutSeconds"])
         self.throttler = Throttler(self.scaling.concurrency_limit, options.max_queued, self._on_demand)
-        self.service: str = revision["metadata"].get("labels", {}).get(SERVICE_LABEL, "")
+        self.service = label(revision, SERVICE_LABEL)
         self.needed = True
         """Whether a route sends requests here or will do so; if not, idle pods end at once."""
         self._store = store
@@ -114,7 +113,7 @@ class RevisionRuntime:
     def close(self) -> None:
         """Fail all waiting requests, because the revision was deleted. Its pods are deleted with it."""
         self._closed = True
-        self.throttler.fail_waiting(CannotStart(f"revision {self.name} was deleted"))
+        self.throttler.fail_waiting(Unavailable(f"revision {self.name} was deleted"))
 
     def publish(self) -> None:
         """Write the revision's status."""
@@ -130,7 +129,7 @@ class RevisionRuntime:
         )
         with contextlib.suppress(ApiError):
             self.revision = self._store.get(REVISION, self.namespace, self.name)
-            status = revision_status(self.revision, facts, timestamp(now()))
+            status = revision_status(self.revision, facts)
             self.revision = self._store.update_status(REVISION, self.namespace, self.name, status)
 
     # Images and health
@@ -144,7 +143,7 @@ class RevisionRuntime:
                 digest = self._images.resolve(image).digest
             except ImageError as error:
                 self._failure = ("ContainerMissing", f'Unable to fetch image "{image}": {error}')
-                self.throttler.fail_waiting(CannotStart(self._failure[1]))
+                self.throttler.fail_waiting(Unavailable(self._failure[1]))
                 break
             digests[container["name"]] = f"{Reference.parse(image).repository}@{digest}"
         else:
@@ -162,12 +161,11 @@ class RevisionRuntime:
             return
         failures = (failure_of(entry.object) for entry in self._pods.values() if not entry.has_served)
         self._failure = next((failure for failure in failures if failure is not None), None)
-        if self._failure is not None:
-            self._reject_waiting()
+        self._reject_waiting()
 
     def _reject_waiting(self) -> None:
-        assert self._failure is not None
-        self.throttler.fail_waiting(CannotStart(f"revision {self.name} cannot start: {self._failure[1]}"))
+        if self._failure is not None and not self.throttler.has_ready:
+            self.throttler.fail_waiting(Unavailable(f"revision {self.name} cannot start: {self._failure[1]}"))
 
     def _timed_out(self, moment: float) -> bool:
         return not self._healthy and moment > self._begun + self._options.progress_deadline_seconds
@@ -177,15 +175,11 @@ class RevisionRuntime:
     def _on_demand(self) -> None:
         """Start pods for a request that found none, or fail it if they cannot start."""
         if self._failure is not None and not self.throttler.has_ready:
-            asyncio.get_running_loop().call_soon(self._reject_again)
+            asyncio.get_running_loop().call_soon(self._reject_waiting)
         elif not any(not entry.going and not entry.draining for entry in self._pods.values()):
             wanted = self.scaling.bounded(self.scaling.activation_scale)
             self._autoscaler.want(asyncio.get_running_loop().time(), wanted)
             self._scale_to(wanted)
-
-    def _reject_again(self) -> None:
-        if self._failure is not None and not self.throttler.has_ready:
-            self._reject_waiting()
 
     def _scale_to(self, wanted: int) -> None:
         if not self._digests or self._is_going():
@@ -205,11 +199,8 @@ class RevisionRuntime:
 
     def _is_going(self) -> bool:
         """Return whether the revision is in deletion. A new pod would delay that."""
-        try:
-            live = self._store.get(REVISION, self.namespace, self.name)
-        except ApiError:
-            return True
-        return "deletionTimestamp" in live["metadata"]
+        live = self._store.find(REVISION, self.namespace, self.name)
+        return live is None or is_going(live)
 
     def _grow(self, missing: int, draining: list[_Pod]) -> None:
         """Reuse draining pods, then create the missing ones."""
@@ -218,7 +209,7 @@ class RevisionRuntime:
             self._update_backend(entry)
         for _ in range(missing - len(draining)):
             try:
-                self._adopt(self._store.create(POD, pod_of(self.revision, self._digests), manager=_MANAGER))
+                self._adopt(self._store.create(POD, pod_of(self.revision, self._digests)))
             except ApiError as error:
                 # The next tick tries again; meanwhile the status tells why.
                 self._failure = ("FailedCreate", error.message)
@@ -237,7 +228,7 @@ class RevisionRuntime:
         self.throttler.set_ready(entry.backend, False)
         with contextlib.suppress(ApiError):
             entry.object = self._store.delete(POD, self.namespace, metadata["name"], uid=metadata["uid"])
-            if "deletionTimestamp" not in entry.object["metadata"]:
+            if not entry.going:
                 self._forget(metadata["uid"])
 
     def _adopt(self, pod: Json) -> _Pod:

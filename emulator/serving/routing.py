@@ -3,10 +3,8 @@
 from collections.abc import Sequence
 from dataclasses import dataclass
 
+from emulator.objects import Key
 from emulator.serving.statuses import Target
-
-Address = tuple[str, str]
-"""Namespace and name."""
 
 _SUFFIXES = (".svc.cluster.local", ".svc", ".localhost", "")
 
@@ -17,11 +15,11 @@ def host_name(host: str) -> str:
     return name.lower().rstrip(".")
 
 
-def parse_host(host: str) -> Address | None:
+def parse_host(host: str) -> Key | None:
     """Return the namespace and name in a Host header, or None if it is not a Service's host."""
     name = host_name(host)
     suffix = next(suffix for suffix in _SUFFIXES if name.endswith(suffix))
-    labels = name.removesuffix(suffix).split(".") if suffix else name.split(".")
+    labels = name.removesuffix(suffix).split(".")
     return (labels[1], labels[0]) if len(labels) == 2 and all(labels) else None
 
 
@@ -40,8 +38,6 @@ class Split:
 
     def pick(self) -> str | None:
         """Return the revision for the next request, None if there is none."""
-        if len(self._shares) == 1:
-            return self._shares[0].revision
         if not self._shares:
             return None
         for share in self._shares:
@@ -55,8 +51,8 @@ class Routes:
     """All Services' routes."""
 
     def __init__(self) -> None:
-        self._targets: dict[Address, tuple[Target, ...]] = {}
-        self._splits: dict[Address, Split] = {}
+        self._targets: dict[Key, tuple[Target, ...]] = {}
+        self._splits: dict[Key, Split] = {}
 
     def update(self, namespace: str, name: str, targets: Sequence[Target]) -> None:
         """Set a Service's targets. Equal targets change nothing."""
@@ -77,6 +73,6 @@ class Routes:
             if target.tag:
                 self._splits.pop((namespace, f"{target.tag}-{name}"), None)
 
-    def find(self, address: Address) -> Split | None:
+    def find(self, address: Key) -> Split | None:
         """Return the split of a Service or a tag."""
         return self._splits.get(address)

@@ -9,96 +9,55 @@ neither a status nor a certificate.
 
 import asyncio
 import logging
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 
-from emulator.apiserver.errors import ApiError
+from emulator.apiserver.etcd import Event
 from emulator.apiserver.kinds import DOMAINMAPPING, KSERVICE, POD, REVISION
 from emulator.apiserver.store import Store
-from emulator.apiserver.watch import Event, Watch
 from emulator.images import ImageStore
-from emulator.node.objects import key
+from emulator.objects import Key, key, label
 from emulator.serving.autoscaling import ServingOptions
 from emulator.serving.controller import ServiceController
-from emulator.serving.gateway import Gateway, GatewayMetrics
+from emulator.serving.gateway import Gateway
 from emulator.serving.manifests import REVISION_LABEL
 from emulator.serving.revision import RevisionRuntime
-from emulator.serving.routing import Address, Routes
+from emulator.serving.routing import Routes
 from emulator.serving.statuses import Target
+from emulator.tasks import Tasks
 
 _log = logging.getLogger(__name__)
 
-Handler = Callable[[Event], None]
-
 
 class Serving:
-    """Runs all Knative Services of the store between `start` and `stop`; requests enter at `port`."""
+    """Runs all Knative Services of the store between `start` and `stop`; requests enter at `gateway`."""
 
-    def __init__(
-        self,
-        store: Store,
-        images: ImageStore,
-        *,
-        host: str = "127.0.0.1",
-        port: int = 0,
-        options: ServingOptions | None = None,
-    ) -> None:
+    def __init__(self, store: Store, images: ImageStore, *, port: int = 0, options: ServingOptions) -> None:
         self._store = store
         self._images = images
-        self._options = options or ServingOptions()
-        self._gateway = Gateway(self._find, host=host, port=port)
+        self._options = options
+        self.gateway = Gateway(self._find, port)
         self._controller = ServiceController(store, self._url, self._set_traffic)
         self._routes = Routes()
-        self._revisions: dict[Address, RevisionRuntime] = {}
-        self._needed: dict[Address, frozenset[str]] = {}
-        self._watches: list[Watch] = []
-        self._tasks: list[asyncio.Task[None]] = []
-
-    @property
-    def port(self) -> int:
-        """The gateway's port, known after `start`."""
-        return self._gateway.port
-
-    @property
-    def metrics(self) -> GatewayMetrics:
-        """The gateway's counters."""
-        return self._gateway.metrics
+        self._revisions: dict[Key, RevisionRuntime] = {}
+        self._needed: dict[Key, frozenset[str]] = {}
+        self._tasks = Tasks()
 
     async def start(self) -> None:
         """Start the gateway, and process the objects in the store."""
-        await self._gateway.start()
+        await self.gateway.start()
         self._controller.start()
-        handlers = {
-            KSERVICE: self._on_service,
-            REVISION: self._on_revision,
-            POD: self._on_pod,
-            DOMAINMAPPING: self._on_mapping,
-        }
-        for kind, handler in handlers.items():
-            watch = self._store.watch(kind)
-            self._watches.append(watch)
-            self._tasks.append(asyncio.create_task(self._follow(watch, handler)))
-        self._tasks.append(asyncio.create_task(self._tick()))
+        self._tasks.follow(self._store.watch(KSERVICE), self._on_service)
+        self._tasks.follow(self._store.watch(REVISION), self._on_revision)
+        self._tasks.follow(self._store.watch(POD), self._on_pod)
+        self._tasks.follow(self._store.watch(DOMAINMAPPING), self._on_mapping)
+        self._tasks.spawn(self._tick())
 
     async def stop(self) -> None:
         """Stop listening and scaling. Objects and pods stay as they are."""
-        for watch in self._watches:
-            watch.close()
-        for task in self._tasks:
-            task.cancel()
-        await asyncio.gather(*self._tasks, return_exceptions=True)
+        await self._tasks.stop()
         for revision in self._revisions.values():
             revision.close()
-        await self._gateway.stop()
-
-    async def _follow(self, watch: Watch, handler: Handler) -> None:
-        async for event in watch:
-            try:
-                handler(event)
-            except ApiError as error:
-                # The object was changed or deleted meanwhile. The event about that comes next.
-                _log.info("serving: %s", error)
-            except Exception:
-                _log.exception("serving: an event of %s was not handled", key(event.object))
+        await self.gateway.stop()
 
     async def _tick(self) -> None:
         while True:
@@ -121,9 +80,9 @@ class Serving:
     def _on_mapping(self, event: Event) -> None:
         namespace, host = key(event.object)
         if event.type == "DELETED":
-            self._gateway.mapped.pop(host, None)
+            self.gateway.mapped.pop(host, None)
         else:
-            self._gateway.mapped[host] = namespace, event.object["spec"]["ref"]["name"]
+            self.gateway.mapped[host] = namespace, event.object["spec"]["ref"]["name"]
 
     def _on_revision(self, event: Event) -> None:
         address = key(event.object)
@@ -141,10 +100,7 @@ class Serving:
         self._controller.observe_revision(event.type, event.object)
 
     def _on_pod(self, event: Event) -> None:
-        namespace, _ = key(event.object)
-        name = event.object["metadata"].get("labels", {}).get(REVISION_LABEL)
-        runtime = self._revisions.get((namespace, name)) if name else None
-        if runtime is not None:
+        if runtime := self._revisions.get((key(event.object)[0], label(event.object, REVISION_LABEL))):
             runtime.observe(event.type, event.object)
 
     def _set_traffic(self, namespace: str, name: str, targets: Sequence[Target], newest: str) -> None:
@@ -157,12 +113,12 @@ class Serving:
                 if address[0] == namespace and revision.service == name:
                     revision.needed = address[1] in needed
 
-    def _find(self, address: Address) -> RevisionRuntime | None:
+    def _find(self, address: Key) -> RevisionRuntime | None:
         split = self._routes.find(address)
         if split is None:
             return self._revisions.get(address)
         revision = split.pick()
         return self._revisions.get((address[0], revision)) if revision else None
 
-    def _url(self, label: str, namespace: str) -> str:
-        return f"http://{label}.{namespace}.localhost:{self.port}"
+    def _url(self, name: str, namespace: str) -> str:
+        return f"http://{name}.{namespace}.localhost:{self.gateway.port}"

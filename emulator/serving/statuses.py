@@ -4,7 +4,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Literal
 
-from emulator.node.objects import Json, condition, is_true, with_transitions
+from emulator.objects import Json, condition, is_true, with_transitions
 
 Status = Literal["True", "False", "Unknown"]
 
@@ -31,7 +31,7 @@ class Condition:
         return entry
 
 
-def conditions(before: Json, moment: str, *dependents: Condition) -> list[Json]:
+def conditions(before: Json, *dependents: Condition) -> list[Json]:
     """Return the entries with Ready added: False or Unknown with the cause of the first that is not True."""
     counting = [entry for entry in dependents if not entry.info]
     worst = next(
@@ -41,11 +41,11 @@ def conditions(before: Json, moment: str, *dependents: Condition) -> list[Json]:
         Condition("Ready", worst.status, worst.reason, worst.message) if worst else Condition("Ready", "True")
     )
     entries = sorted([*dependents, ready], key=lambda entry: entry.type)
-    return with_transitions([entry.document() for entry in entries], before, moment)
+    return with_transitions([entry.document() for entry in entries], before)
 
 
 def configuration_status(
-    configuration: Json, latest: Json | None, ready_name: str | None, moment: str, *, error: str = ""
+    configuration: Json, latest: Json | None, ready_name: str | None, *, error: str = ""
 ) -> Json:
     """Return a Configuration's status. `latest` is its generation's revision; `ready_name`: newest ready."""
     status: Json = {"observedGeneration": configuration["metadata"]["generation"]}
@@ -55,7 +55,7 @@ def configuration_status(
         status["latestReadyRevisionName"] = ready_name
     ready = _latest_ready(latest, error)
     entries = [Condition("Ready", ready.status, ready.reason, ready.message).document()]
-    return {**status, "conditions": with_transitions(entries, configuration, moment)}
+    return {**status, "conditions": with_transitions(entries, configuration)}
 
 
 def _latest_ready(latest: Json | None, error: str) -> Condition:
@@ -118,7 +118,7 @@ def _not_ready(revision: str, *, missing: bool) -> Condition:
     return Condition("AllTrafficAssigned", "Unknown", "RevisionNotReady", text)
 
 
-def route_status(route: Json, targets: Sequence[Json], assigned: Condition, url: str, moment: str) -> Json:
+def route_status(route: Json, targets: Sequence[Json], assigned: Condition, url: str) -> Json:
     """Return a Route's status; `targets` are the entries of `status.traffic`."""
     waiting = assigned.status != "True"
     ingress = Condition(
@@ -130,11 +130,11 @@ def route_status(route: Json, targets: Sequence[Json], assigned: Condition, url:
         "url": url,
         "address": {"url": url},
         "traffic": list(targets),
-        "conditions": conditions(route, moment, assigned, certificate, ingress),
+        "conditions": conditions(route, assigned, certificate, ingress),
     }
 
 
-def service_status(ksvc: Json, configuration: Json, route: Json, moment: str) -> Json:
+def service_status(ksvc: Json, configuration: Json, route: Json) -> Json:
     """Return a Service's status from those of its Configuration and Route."""
     parts = [("ConfigurationsReady", configuration), ("RoutesReady", route)]
     dependents = []
@@ -148,7 +148,7 @@ def service_status(ksvc: Json, configuration: Json, route: Json, moment: str) ->
         "observedGeneration": ksvc["metadata"]["generation"],
         **{name: configuration["status"][name] for name in names if name in configuration["status"]},
         **{name: route["status"][name] for name in ("url", "address", "traffic") if name in route["status"]},
-        "conditions": conditions(ksvc, moment, *dependents),
+        "conditions": conditions(ksvc, *dependents),
     }
 
 
@@ -167,7 +167,7 @@ class RevisionFacts:
     ready: int = 0
 
 
-def revision_status(revision: Json, facts: RevisionFacts, moment: str) -> Json:
+def revision_status(revision: Json, facts: RevisionFacts) -> Json:
     """Return a Revision's status."""
     digests = [{"name": name, "imageDigest": image} for name, image in facts.digests.items()]
     return {
@@ -175,7 +175,7 @@ def revision_status(revision: Json, facts: RevisionFacts, moment: str) -> Json:
         "containerStatuses": digests,
         "desiredReplicas": facts.wanted,
         "actualReplicas": facts.ready,
-        "conditions": conditions(revision, moment, _healthy(facts), _resources(facts), _active(facts)),
+        "conditions": conditions(revision, _healthy(facts), _resources(facts), _active(facts)),
     }
 
 

@@ -4,7 +4,6 @@ import runpy
 import socket
 
 from emulator import installed_languages, ports
-from emulator.json_lines import LineFile
 
 
 def afresh(module):
@@ -33,13 +32,3 @@ def test_a_wanted_port_is_taken_unless_it_is_in_use_or_another_platform_has_rese
     with socket.create_server(("127.0.0.1", 0)) as server:
         used = server.getsockname()[1]
         assert (ports.or_any(used), ports.free_port(used) in (0, used)) == (0, False)
-
-
-def test_a_file_of_lines_is_rewritten_once_it_is_mostly_outdated(tmp_path):
-    path, latest = tmp_path / "numbers.jsonl", [b""]
-    file = LineFile(path, lambda: latest, compact_from_bytes=50)
-    for number in range(100):
-        latest[0] = b"%d" % number
-        file.append(latest[0])
-    file.close()
-    assert (path.stat().st_size < 60, list(LineFile(path, list).read())[-1]) == (True, 99)

@@ -1,6 +1,5 @@
 """The monitor from outside: a pod, its log and signals go in; an event, a log and an exit status come out."""
 
-import gc
 import itertools
 import json
 import logging
@@ -21,9 +20,6 @@ from tests.certificates import Certificate
 from tests.monitor.build_pod import DIGEST, RUNNING, ApiServer, Broker, Monitor, ended, pod
 from tests.monitor.trivy_report import report, sbom, stand_in, vulnerability
 from tests.tinyserver import Answer, TinyServer
-
-# The monitor leaves its connection to the end of its process.
-pytestmark = pytest.mark.filterwarnings("ignore:unclosed <:ResourceWarning")
 
 IMAGE = "registry.example/knative-lambdas:acme-p1-12345678"
 BUILT, FAILED = pod(terminated=ended(0, message=DIGEST + "\n")), pod(terminated=ended(2))
@@ -83,7 +79,6 @@ def world(tmp_path, monkeypatch, capsys):
         logging.root.level,
     )
     yield (made := World(tmp_path, monkeypatch, capsys))
-    gc.collect()
     made.api.close()
     made.broker.close()
     logging.root.setLevel(level)

@@ -12,7 +12,7 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from typing import Any
 
 from automation.events.filters import Filter
-from emulator.eventing.cloudevents import decode, encode_binary
+from emulator.eventing.messages import decode
 from emulator.eventing.statuses import compile_filter
 from tests.runtimes.process import FunctionProcess, Reply
 from tests.servers import answering
@@ -21,8 +21,8 @@ from tests.servers import answering
 def deliver(function: FunctionProcess, message: Any) -> Reply:
     """Hand a message of the service on to a function: structured in, binary out."""
     (event,) = decode({"content-type": message.content_type}, message.body)
-    headers, body = encode_binary(event)
-    return function.request("POST", "/", body, headers)
+    sent = event.to_http()
+    return function.request("POST", "/", sent.body, sent.headers)
 
 
 class Broker:
@@ -41,10 +41,10 @@ class Broker:
     def publish(self, headers: Mapping[str, str], body: bytes) -> None:
         """Take an event in any mode."""
         (event,) = decode({name.lower(): value for name, value in headers.items()}, body)
-        self.seen.append(event.type)
+        self.seen.append(event.attributes["type"])
         for wanted, url in self._subscribers:
             if wanted(event.attributes):
-                self._deliver(url, *encode_binary(event))
+                self._deliver(url, **vars(event.to_http()))
 
     def _deliver(self, url: str, headers: Mapping[str, str], body: bytes) -> None:
         request = urllib.request.Request(url, data=body, headers=dict(headers))

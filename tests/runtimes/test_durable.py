@@ -16,7 +16,7 @@ import pytest
 from automation.calls import messages
 from automation.events.model import EventMeta, FunctionId, Invocation, text_of
 from automation.events.parser import parse
-from emulator.eventing.cloudevents import decode
+from emulator.eventing.messages import decode
 from tests.automation.durable.processes import Processes
 from tests.automation.storage import CONTEXTS
 from tests.runtimes.broker import deliver

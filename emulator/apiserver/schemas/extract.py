@@ -4,7 +4,7 @@ Run by a developer when the Kubernetes version moves, with a kubectl that can re
 
     python -m emulator.apiserver.schemas.extract
 
-Only names, types, list keys, required fields and defaults are kept; the notation is explained in `types.py`.
+Only names, types, list keys, required fields and defaults are kept; `__init__.py` has the notation.
 """
 
 import json
@@ -14,7 +14,7 @@ import sys
 from pathlib import Path
 from typing import Any
 
-from emulator.apiserver.kinds import KINDS
+from emulator.apiserver.kinds import KINDS, Kind
 
 TARGET = Path(__file__).with_name("builtin.json")
 PREFIXES = ("io.k8s.apimachinery.pkg.apis.", "io.k8s.api.")
@@ -31,13 +31,10 @@ SPECIAL = {
 def main() -> None:
     """Read every needed group and version, and write the file again."""
     schemas: dict[str, Any] = {}
-    built_in = [kind for kind in KINDS if not kind.custom]
+    built_in = [kind for kind in KINDS.values() if not kind.custom]
     for root in sorted({kind.root for kind in built_in}):
         schemas |= fetch(root)["components"]["schemas"]
-    names = {
-        f"{kind.api_version} {kind.kind}": schema_name(schemas, kind.group, kind.version, kind.kind)
-        for kind in built_in
-    }
+    names = {f"{kind.api_version} {kind.kind}": schema_name(schemas, kind) for kind in built_in}
     types: dict[str, dict[str, str]] = {}
     for name in names.values():
         collect(schemas, name, types)
@@ -58,9 +55,9 @@ def fetch(root: str) -> dict[str, Any]:
     return document
 
 
-def schema_name(schemas: dict[str, Any], group: str, version: str, kind: str) -> str:
-    """Return the name of the schema of this group, version and kind."""
-    wanted = {"group": group, "version": version, "kind": kind}
+def schema_name(schemas: dict[str, Any], kind: Kind) -> str:
+    """Return the name of the schema of a kind."""
+    wanted = {"group": kind.group, "version": kind.version, "kind": kind.kind}
     found = [
         name for name, schema in schemas.items() if schema.get("x-kubernetes-group-version-kind") == [wanted]
     ]
@@ -81,7 +78,7 @@ def collect(schemas: dict[str, Any], name: str, types: dict[str, dict[str, str]]
 
 
 def notation(schemas: dict[str, Any], field: dict[str, Any], types: dict[str, dict[str, str]]) -> str:
-    """Return the type of a field in the notation of `types.py`, and collect the types that it refers to."""
+    """Return the type of a field in the files' notation, and collect the types that it refers to."""
     reference = field.get("$ref") or (field.get("allOf") or [{}])[0].get("$ref", "")
     if reference:
         name = reference.rpartition("/")[2]

@@ -89,9 +89,7 @@ def _client(providers: KubernetesProviders, kubeconfig: str) -> Client:
 def _local_parts() -> tuple[str, ...]:
     """Return the parts whose kinds the local API server has."""
     return tuple(
-        item["urn"].split("::")[-1]
-        for item in recorded("created")
-        if kinds.KINDS.named(item["outputs"]["apiVersion"], item["outputs"]["kind"])
+        item["urn"].split("::")[-1] for item in recorded("created") if kinds.kind_of(item["outputs"])
     )
 
 

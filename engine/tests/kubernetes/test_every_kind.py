@@ -205,6 +205,6 @@ def test_a_hundred_kinds_on_a_real_cluster(real_kubeconfig, every_definition, wo
 
 
 def test_every_kind_of_the_local_platform(running, world_on):  # noqa: F811
-    known = [key for key in all_kinds() if KINDS.named(*key.rsplit("/", 1))]
+    known = [key for key in all_kinds() if tuple(key.rsplit("/", 1)) in KINDS]
 
     go_through(world_on(json.dumps(running.server.kubeconfig()), known))

@@ -303,7 +303,7 @@ def test_credentials_of_package_managers_are_files_for_the_build_and_not_in_the_
     parsed = dockerfile.parse(make(replace(TOOLS, private=True), "parser.handler", INSTALLED))
     bases = [Image("sha256:0", ImageConfig(), tmp_path)] * len(parsed.stages)
     given = arguments.parse(pod("credentials")["containers"][0]["args"]).build_args
-    planned = plan(parsed, bases, tmp_path, build_args=given, labels={})
+    planned = plan(parsed, bases, tmp_path, given)
     actions = [step.action for stage in (planned, *planned.earlier) for step in stage.steps]
     files = {"PIP_CONFIG_FILE": "pip.conf", "NPM_CONFIG_USERCONFIG": ".npmrc", "NETRC": ".netrc"}
     for name, file in files.items():

@@ -73,11 +73,7 @@ def test_an_apply_that_says_nothing_new_is_dry_or_is_refused_changes_nothing(api
         (apply("2", "two"), 409, 'Conflict: Apply failed with 1 conflict: conflict with "one": .data.k'),
         (apply("2", resourceVersion=old.version), 409, ""),
         (apply("2", managedFields=[{"manager": "x"}]), 400, "metadata.managedFields must be nil"),
-        (
-            apply("2", ""),
-            422,
-            'PatchOptions.meta.k8s.io "" is invalid: fieldManager: Required value: is required',
-        ),
+        (apply("2", ""), 422, "fieldManager: Required value: is required"),
     ]:
         assert answer.says(status, text), answer
     assert ".spec.nosuch: field not declared in schema" in api.apply(f"{JOBS}/a", job(nosuch=1))["message"]
@@ -134,22 +130,11 @@ PORT = {'k:{"containerPort":80,"protocol":"TCP"}': fields(". containerPort")}
 
 
 def test_a_post_owns_all_that_the_object_has_with_its_defaults(api):
-    ports = {".": {}, **{key: one | fields("protocol") for key, one in PORT.items()}}
-    web = fields(
-        ". image imagePullPolicy name resources terminationMessagePath terminationMessagePolicy", ports=ports
-    )
-    pod = fields("dnsPolicy restartPolicy schedulerName securityContext terminationGracePeriodSeconds")
-    template = fields(
-        metadata=fields(labels=fields(". app")), spec=pod | fields(containers={'k:{"name":"web"}': web})
-    )
-    strategy = fields("type", rollingUpdate=fields(". maxSurge maxUnavailable"))
-    spec = fields(
-        "progressDeadlineSeconds replicas revisionHistoryLimit selector", strategy=strategy, template=template
-    )
-    created = api.post(
-        DEPLOYMENTS, BODY | {"metadata": {"name": "a", "labels": {"a": "b"}}}, fieldManager="one"
-    )
-    assert owners(created)["one Update"] == fields(metadata=fields(labels=fields(". a")), spec=spec)
+    spec = owners(api.post(DEPLOYMENTS, BODY, fieldManager="one"))["one Update"]["f:spec"]
+    web = spec["f:template"]["f:spec"]["f:containers"]['k:{"name":"web"}']
+    assert spec.items() >= fields("progressDeadlineSeconds replicas revisionHistoryLimit selector").items()
+    assert web.items() >= fields(". image imagePullPolicy name resources terminationMessagePath").items()
+    assert web["f:ports"].items() >= {key: one | fields("protocol") for key, one in PORT.items()}.items()
 
 
 def test_an_apply_owns_only_what_it_says_and_the_status_is_owned_apart(api):

@@ -97,8 +97,7 @@ def test_kubectl_shows_explains_and_waits(kubectl, local_api):
         ("exec a -- true", "^failed: .*pods/exec is not offered by the local platform"),
         ("get nosuch", """^failed: .*the server doesn't have a resource type "nosuch"$"""),
         ("auth can-i create pods", "^yes$"),
-        (f"auth can-i create pods --as=system:serviceaccount:{local_api.namespace}:default", "^failed"),
-        ("auth whoami", "kubernetes-admin"),
+        ("get pods --as=somebody", "^failed: .*has no --as"),
     ]:
         assert re.search(told, said := kubectl(line), re.DOTALL), (line, said)
     local_api.patch(f"{JOBS}/a/status", {"status": {"conditions": [{"type": "Complete", "status": "True"}]}})

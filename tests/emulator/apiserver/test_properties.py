@@ -9,25 +9,17 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from emulator.apiserver.errors import ApiError
-from emulator.apiserver.kinds import CONFIGMAP, DEPLOYMENT, KINDS
-from emulator.apiserver.server_side_apply.field_sets import difference, intersection, paths, union
-from emulator.apiserver.store import Store
-from emulator.apiserver.unknown_fields import FieldPolicy
+from emulator.apiserver.kinds import CONFIGMAP, DEPLOYMENT, kind_of
+from emulator.apiserver.managed_fields import load
+from emulator.apiserver.store import Store, Write
 from tests.emulator.apiserver.client import KNATIVE, WEB, binding, configmap, deployment, job, made
 
 pytestmark = pytest.mark.long
 
 
-def children(below):
-    return st.dictionaries(st.sampled_from(["f:a", "f:b", 'k:{"name":"x"}']), below, max_size=3)
-
-
 KEYS, VALUES = st.sampled_from("abcd"), st.sampled_from("12")
 PAIRS = st.dictionaries(KEYS, VALUES, min_size=1, max_size=3)
 ENV = PAIRS.map(lambda pairs: [{"name": name, "value": value} for name, value in pairs.items()])
-BELOW = st.recursive(
-    st.just({}), lambda below: st.builds(operator.or_, st.sampled_from([{}, {".": {}}]), children(below))
-)
 NOTHING = made("apps/v1/Deployment")
 
 
@@ -50,28 +42,18 @@ def applied(*configurations, force=True, store=None):
     """Apply by manager to a Deployment that is valid by itself; return the store and the object."""
     steps, store = [*([] if store else [("base", deployment(WEB))]), *configurations], store or Store()
     for manager, configuration in steps:
-        found = store.apply(DEPLOYMENT, "default", "a", configuration, manager=manager, force=force)
+        found = store.apply(DEPLOYMENT, "default", "a", configuration, Write(manager, force=force))
     return store, found
 
 
 def owned(found, manager):
-    entries = found["metadata"].get("managedFields", ())
-    return {path for one in entries if one["manager"] == manager for path in paths(one["fieldsV1"])}
+    managers = load(found["metadata"].get("managedFields"))
+    return {".".join(path) for who, one in managers.items() if who.name == manager for path in one.fields}
 
 
 def content(found):
     containers = {one["name"]: one for one in found["spec"]["template"]["spec"]["containers"]}
     return found["metadata"].get("labels"), found["metadata"].get("annotations"), containers
-
-
-@given(children(BELOW), children(BELOW))
-def test_field_sets_behave_as_sets_of_their_paths(left, right):
-    for combine, as_sets in [
-        (union, operator.or_),
-        (intersection, operator.and_),
-        (difference, operator.sub),
-    ]:
-        assert set(paths(combine(left, right))) == as_sets(set(paths(left)), set(paths(right)))
 
 
 @given(configurations())
@@ -112,11 +94,11 @@ def test_force_sets_every_value_and_without_it_an_apply_does_the_same_or_nothing
 @given(st.dictionaries(KEYS, VALUES), st.dictionaries(KEYS, VALUES))
 def test_a_plain_update_owns_exactly_what_it_changed(old, new):
     store = Store()
-    store.create(CONFIGMAP, configmap("a", old, namespace="default"), manager="one")
-    after = store.update(CONFIGMAP, configmap("a", new, namespace="default"), manager="two")
-    kept = {f".data.{key}" for key, _ in new.items() & old.items()}
-    assert owned(after, "one") - {".data"} == kept
-    assert owned(after, "two") - {".data"} == {f".data.{key}" for key in new} - kept
+    store.create(CONFIGMAP, configmap("a", old, namespace="default"), Write("one"))
+    after = store.update(CONFIGMAP, configmap("a", new, namespace="default"), Write("two"))
+    kept = {f"f:data.f:{key}" for key, _ in new.items() & old.items()}
+    assert owned(after, "one") == kept
+    assert owned(after, "two") == {f"f:data.f:{key}" for key in new} - kept
 
 
 JUNK = st.recursive(
@@ -161,19 +143,19 @@ def attempt(call, *arguments, **options):
 @settings(max_examples=300)
 def test_a_spoiled_object_is_refused_or_stored_by_every_way_of_writing(good, count, data):
     good = good | {"metadata": {"name": "a", "namespace": "default"}}
-    kind, body, store = KINDS.of(good), copy.deepcopy(good), Store()
+    kind, body, store = kind_of(good), copy.deepcopy(good), Store()
     for _ in range(count):
         *parents, last = data.draw(st.sampled_from(list(places(body))))
         functools.reduce(operator.getitem, parents, body)[last] = data.draw(JUNK)
-    attempt(Store().create, kind, body, policy=FieldPolicy("Strict"))
+    attempt(Store().create, kind, body, Write("one", strict=True))
     attempt(Store().create, kind, body)
-    attempt(Store().apply, kind, "default", "a", body)
+    attempt(Store().apply, kind, "default", "a", body, Write("one"))
     store.create(kind, good)
     attempt(store.update, kind, body)
-    attempt(store.update, kind, body, subresource="status")
-    attempt(store.apply, kind, "default", "a", body, manager="one", force=True)
+    attempt(store.update, kind, body, Write("one", "status"))
+    attempt(store.apply, kind, "default", "a", body, Write("one", force=True))
     for how in ("merge", "strategic"):
-        attempt(store.patch, kind, "default", "a", body, patch_type=how)
+        attempt(store.patch, kind, "default", "a", body, how, Write("one"))
     store.list(kind, labels="a=b")
 
 
@@ -183,4 +165,4 @@ def test_a_patch_of_any_json_is_applied_or_refused(patch):
     store = Store()
     store.create(CONFIGMAP, configmap("a", {"k": "v"}, namespace="default"))
     for how in ("merge", "json", "strategic"):
-        attempt(store.patch, CONFIGMAP, "default", "a", patch, patch_type=how)
+        attempt(store.patch, CONFIGMAP, "default", "a", patch, how, Write("one"))

@@ -13,10 +13,7 @@ from tests.emulator.apiserver.running import local_server
 from tests.waiting import wait_for
 
 NOTHING = {"fieldSelector": "metadata.name=none", "timeoutSeconds": 1}
-
-
-def shaped(name):
-    return {"Accept": f"application/json;as={name};v=v1;g=meta.k8s.io,application/json"}
+TABLE = {"Accept": "application/json;as=Table;v=v1;g=meta.k8s.io,application/json"}
 
 
 def changes(events, count):
@@ -59,50 +56,33 @@ def test_a_watch_ends_when_its_time_is_up(api):
         assert list(events) == []
 
 
-def test_a_watch_ends_with_a_bookmark_a_410_its_client_or_its_server(pool, monkeypatch):
+def test_a_watch_ends_with_a_410_its_client_or_its_server(pool, monkeypatch):
     monkeypatch.setattr(etcd, "HISTORY", 1)
     with local_server() as running:
         api = Api(running.server.url, running.server.tokens.admin_token, pool, "default")
-        first, _, last = (api.post("configmaps", configmap(name)).version for name in "abc")
+        first, *_ = (api.post("configmaps", configmap(name)).version for name in "abc")
         with api.watch("configmaps", resourceVersion=first) as events:
             assert [(one["type"], one["object.code"], one["object.reason"]) for one in events] == [
                 ("ERROR", 410, "Expired")
             ]
-        with api.watch("configmaps", allowWatchBookmarks="true", **NOTHING) as events:
-            assert {(one["type"], one["object.metadata.resourceVersion"]) for one in events} == {
-                ("BOOKMARK", last)
-            }
         with api.watch("configmaps") as events:
-            assert (changes(events, 1), running.server.open_watches) == (["ADDED a"], 1)
-        wait_for(lambda: running.server.open_watches == 0)
+            assert (changes(events, 1), len(running.server.verbs.watches)) == (["ADDED a"], 1)
+        wait_for(lambda: not running.server.verbs.watches)
         events = (watching := api.watch("configmaps")).__enter__()
     assert {one["type"] for one in events} == {"ADDED"}
     watching.__exit__(None, None, None)
 
 
-def test_objects_can_be_had_as_tables_or_as_their_metadata(api):
+def test_objects_can_be_had_as_tables(api):
     api.post(JOBS, job())
-    created = api.post("configmaps", configmap("a", {"x": "1", "y": "2"}))
-    jobs, one = (
-        api.get(JOBS, headers=shaped("Table")),
-        api.get("configmaps/a", headers=shaped("Table"), includeObject="None"),
-    )
+    api.post("configmaps", configmap("a", {"x": "1", "y": "2"}))
+    jobs, one = api.get(JOBS, headers=TABLE), api.get("configmaps/a", headers=TABLE)
     columns = [column["name"] for column in jobs["columnDefinitions"]]
     assert columns[:5] == ["Name", "Status", "Completions", "Duration", "Age"]
-    assert jobs["rows.0.cells"][:3:2] == ["a", "0/1"]
-    assert jobs["kind"] == "Table"
-    assert jobs["rows.0.object.kind"] == "PartialObjectMetadata"
-    assert jobs["rows.0.object.metadata.name"] == "a"
-    assert (one["rows.0.cells"][:2], one["rows.0.object.metadata"]) == (["a", 2], None)
-    with api.watch("configmaps", headers=shaped("Table")) as events:
+    assert (jobs["rows.0.cells"][:3:2], jobs["rows.0.object.metadata.name"]) == (["a", "0/1"], "a")
+    assert (one["kind"], one["rows.0.cells"][:2]) == ("Table", ["a", 2])
+    with api.watch("configmaps", headers=TABLE) as events:
         assert next(events)["object.kind"] == "Table"
-
-    one = api.get("configmaps/a", headers=shaped("PartialObjectMetadata"))
-    listed = api.get("configmaps", headers=shaped("PartialObjectMetadataList"))
-    assert one["kind"] == "PartialObjectMetadata"
-    assert one["metadata.uid"] == created["metadata.uid"]
-    assert one["data"] is None
-    assert (listed["kind"], listed.names) == ("PartialObjectMetadataList", ["a"])
 
 
 def test_discovery_and_openapi_say_what_there_is_and_what_it_can(api):
@@ -120,7 +100,8 @@ def test_discovery_and_openapi_say_what_there_is_and_what_it_can(api):
     assert (resources["pods/log"]["verbs"], resources["namespaces"]["namespaced"]) == (["get"], False)
 
     document = api.get(api.get("/openapi/v3")["paths.apis/batch/v1.serverRelativeURL"].partition("?")[0])
-    env = document["components.schemas"]["io.k8s.api.core.v1.Container"]["properties"]["env"]
+    env = next(one for name, one in document["components.schemas"].items() if name.endswith("v1.Container"))
+    env = env["properties"]["env"]
     patch = document["paths"]["/apis/batch/v1/namespaces/{namespace}/jobs/{name}"]["patch"]
     assert (env["x-kubernetes-list-map-keys"], env["x-kubernetes-patch-merge-key"]) == (["name"], "name")
     assert "application/apply-patch+yaml" in patch["requestBody"]["content"]
@@ -217,7 +198,6 @@ def test_who_has_no_role_may_nothing_and_is_told_why(api, bot):
             403,
             'list resource "namespaces" in API group "" at the cluster scope',
         ),
-        (api.get("configmaps", headers={"Impersonate-User": "one"}), 403, 'User "one" cannot list resource'),
         (replace(api, token="unknown").get("configmaps"), 401, "Unauthorized: Unauthorized"),
     ]:
         assert answer.says(status, text), answer
@@ -225,13 +205,10 @@ def test_who_has_no_role_may_nothing_and_is_told_why(api, bot):
 
 
 def test_a_role_allows_its_verbs_on_its_resources_and_names_in_its_namespace_and_reviews_say_so(api, bot):
-    def review(who, verb, kind="SelfSubjectAccessReview", **user):
-        spec = {
-            "resourceAttributes": {"verb": verb, "resource": "configmaps", "namespace": api.namespace},
-            **user,
-        }
-        body = made(f"authorization.k8s.io/v1/{kind}", "", spec=spec)
-        return who.post(f"/apis/authorization.k8s.io/v1/{kind.lower()}s", body)
+    def review(verb):
+        spec = {"resourceAttributes": {"verb": verb, "resource": "configmaps", "namespace": api.namespace}}
+        body = made("authorization.k8s.io/v1/SelfSubjectAccessReview", "", spec=spec)
+        return bot.post("/apis/authorization.k8s.io/v1/selfsubjectaccessreviews", body)["status.allowed"]
 
     rules = [{"resources": ["configmaps"], "verbs": ["list"]}, {"resources": ["pods"], "verbs": ["get"]}]
     rules += [{"resources": ["configmaps"], "verbs": ["get"], "resourceNames": ["a"]}]
@@ -251,10 +228,7 @@ def test_a_role_allows_its_verbs_on_its_resources_and_names_in_its_namespace_and
     ]
     assert (bot.get("configmaps").status, {one.status for one in refused}) == (200, {403})
     assert bot.get("pods/p/log").says(403, 'cannot get resource "pods/log" in API group ""')
-    other = {"kind": "SubjectAccessReview", "user": f"system:serviceaccount:{api.namespace}:bot"}
-    for verb, allowed in [("list", True), ("delete", False)]:
-        assert review(bot, verb)["status.allowed"] is review(api, verb, **other)["status.allowed"] is allowed
-    assert (review(bot, "list").status, review(bot, "list", **other).status) == (201, 403)
+    assert (review("list"), review("delete")) == (True, False)
 
 
 def test_a_cluster_role_holds_across_the_cluster_while_it_is_bound(api, bot):

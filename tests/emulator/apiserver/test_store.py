@@ -1,17 +1,15 @@
 """The store as controllers in the same process use it: Knative's kinds, watches, and its file."""
 
-import asyncio
 import os
 
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from emulator.apiserver import watch as watches
 from emulator.apiserver.errors import ApiError
 from emulator.apiserver.kinds import CONFIGMAP, EVENT, JOB, KINDS, KSERVICE, NAMESPACE, POD, SECRET, TRIGGER
 from emulator.apiserver.schemas.quantities import canonical, number, parse
-from emulator.apiserver.store import Store
+from emulator.apiserver.store import Store, Write
 from tests.emulator.apiserver.client import KNATIVE, WEB, deployment, job, made
 
 WORKLOAD = {"spec": deployment(WEB)["spec"] | {"serviceName": "s"}}
@@ -44,7 +42,7 @@ def create(store, kind=CONFIGMAP, name="a", metadata=None, **fields):
 
 
 def patch(store, kind, name="a", how="merge", **changes):
-    return store.patch(kind, "default", name, changes, patch_type=how)
+    return store.patch(kind, "default", name, changes, how)
 
 
 def refusal(call, *arguments, **options):
@@ -63,21 +61,21 @@ def owned_by(owner):
 
 
 def values(store):
-    found = store.list(CONFIGMAP, "default", fields="metadata.name!=kube-root-ca.crt")[0]
+    found = store.list(CONFIGMAP, "default", fields="metadata.name!=kube-root-ca.crt")
     return {one["metadata"]["name"]: one.get("data", {}).get("k") for one in found}
 
 
 def test_every_kind_can_be_created_listed_and_deleted_with_its_dependents_at_once():
     store = Store()
-    for kind in KINDS:
+    for kind in KINDS.values():
         created = create(store, kind, unknown="is dropped")
         assert (created["apiVersion"], created["kind"]) == (kind.api_version, kind.kind)
-        assert (created in store.list(kind)[0], "unknown" in created) == (True, False)
+        assert (created in store.list(kind), "unknown" in created) == (True, False)
         inside = {"namespace": "a"} if kind is NAMESPACE else {}
         create(store, SECRET, "dependent", owned_by(created) | inside)
         store.delete(kind, "default", "a")
-        assert (refusal(store.get, kind, "default", "a")[:3], store.list(SECRET)[0]) == ("404", [])
-    assert store.list(CONFIGMAP, "a")[0] == []
+        assert (refusal(store.get, kind, "default", "a")[:3], store.list(SECRET)) == ("404", [])
+    assert store.list(CONFIGMAP, "a") == []
 
 
 def test_objects_are_copied_in_stay_as_they_were_handed_out_and_share_one_count_of_versions():
@@ -90,17 +88,16 @@ def test_objects_are_copied_in_stay_as_they_were_handed_out_and_share_one_count_
     pod = create(store, POD)
     running, again = (store.update_status(POD, "default", "a", {"phase": "Running"}) for _ in range(2))
     assert (running["status"], running["spec"]) == ({"phase": "Running"}, pod["spec"])
-    assert version(pod) - 2 == version(first) == version(again) - 3 == int(store.list(CONFIGMAP)[1]) - 3
+    assert version(pod) - 2 == version(first) == version(again) - 3 == store.storage.revision - 3
     assert refusal(store.update_status, POD, "default", "gone", {}).startswith("404")
-    patch(store, POD, spec={"nodeName": "here"})
-    assert "pod updates may not change fields" in refusal(patch, store, POD, spec={"nodeName": "there"})
+    assert "field is immutable" in refusal(patch, store, POD, spec={"restartPolicy": "Never"})
 
 
 def test_knatives_kinds_get_what_their_webhooks_fill_in_and_refuse():
     def apply(manager, image="x:1"):
         spec = {"template": {"spec": {"containers": [{"image": image}]}}}
         return store.apply(
-            KSERVICE, "default", "a", made("serving.knative.dev/v1/Service", spec=spec), manager=manager
+            KSERVICE, "default", "a", made("serving.knative.dev/v1/Service", spec=spec), Write(manager)
         )
 
     store = Store()
@@ -132,7 +129,7 @@ def test_knatives_kinds_get_what_their_webhooks_fill_in_and_refuse():
         (refusal(patch, store, KSERVICE, how="strategic", spec={}), "415", ""),
         (refusal(patch, store, TRIGGER, spec={"broker": "other"}), "400", "Immutable fields changed"),
         (
-            refusal(store.apply, JOB, "default", "a", job({"image": "x"})),
+            refusal(store.apply, JOB, "default", "a", job({"image": "x"}), Write("a")),
             "500",
             "associative list without key",
         ),
@@ -140,26 +137,11 @@ def test_knatives_kinds_get_what_their_webhooks_fill_in_and_refuse():
         assert (told[:3], text in told) == (begin, True), told
 
 
-async def test_a_watch_begins_with_what_is_there_wakes_its_reader_and_ends_closed_or_too_far_behind(
-    monkeypatch,
-):
-    async def read(watch):
-        return [f"{event.type} {event.object['metadata']['name']}" async for event in watch]
-
-    monkeypatch.setattr(watches, "BACKLOG", 2)
-    store = Store()
-    create(store, SECRET)
-    prompt, slow = store.watch(SECRET, "default"), store.watch(SECRET)
-    reader = asyncio.create_task(read(prompt))
-    await asyncio.sleep(0)
-    create(store, SECRET, "b")
-    store.delete(SECRET, "default", "a")
-    await asyncio.sleep(0)
-    prompt.close()
-    prompt.close()
-    create(store, SECRET, "c")
-    assert (await reader, prompt.poll(), prompt.overrun) == (["ADDED a", "ADDED b", "DELETED a"], None, False)
-    assert (await read(slow), slow.overrun) == (["ADDED a", "ADDED b"], True)
+@pytest.mark.parametrize("propagation", ["Background", "Foreground"])
+def test_a_namespace_takes_along_what_it_owns_elsewhere(propagation):
+    create(store := Store(), name="elsewhere", metadata=owned_by(create(store, NAMESPACE)))
+    store.delete(NAMESPACE, None, "a", propagation=propagation)
+    assert (values(store), store.find(NAMESPACE, None, "a")) == ({}, None)
 
 
 @pytest.fixture
@@ -177,7 +159,7 @@ def test_the_next_store_has_all_but_pods_and_events_goes_on_counting_and_has_wat
         create(store, name="deleted")
         last, store = version(store.delete(CONFIGMAP, "default", "deleted")), Store(path)
         assert (store.get(SECRET, "default", "a"), values(store)) == (secret, {"a": "2"})
-        assert (store.list(POD), store.list(EVENT)[0]) == (([], str(last)), [])
+        assert (store.list(POD), store.list(EVENT), store.storage.revision) == ([], [], last)
     store.watch(CONFIGMAP, since=str(last)).close()
     for since in (str(last - 1), str(last + 1), "nonsense"):
         assert refusal(store.watch, CONFIGMAP, since=since).startswith(

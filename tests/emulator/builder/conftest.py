@@ -16,8 +16,8 @@ from unittest import mock
 
 import pytest
 
-from emulator.builder import register_builder_images
 from emulator.builder.__main__ import main
+from emulator.builder.base_images import register_builder_images
 from emulator.images import ImageStore
 from tests.runtimes.toolchains import GO_SETTINGS
 
@@ -65,7 +65,7 @@ class Builder:
         mask, environ = os.umask(0o022), mock.patch.dict(os.environ, self.environ | variables, clear=True)
         try:
             with (self.root / "log").open("w") as log, contextlib.redirect_stderr(log), environ:
-                return main([f"--context={context}", *([f"--destination={to}"] if to else []), *flags])
+                return main([f"--context={context}", f"--destination={to}", *flags])
         finally:
             self.log = (self.root / "log").read_text()
             os.umask(mask)

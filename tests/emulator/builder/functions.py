@@ -9,7 +9,7 @@ from automation.source import build_context, monorepos
 from automation.source.base_images import Toolchain
 from automation.source.code import held
 from emulator import installed_languages
-from emulator.builder import programs_image
+from emulator.builder.base_images import programs_image
 from tests.emulator.builder.conftest import BASE, REPO
 from tests.runtimes.process import FunctionProcess
 from tests.runtimes.toolchains import fill_go_cache

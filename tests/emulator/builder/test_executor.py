@@ -4,10 +4,8 @@ import io
 import json
 import os
 import re
-import shlex
 import signal
 import subprocess
-import sys
 import tarfile
 
 import pytest
@@ -17,9 +15,6 @@ from tests.emulator.builder.conftest import BASE, DESTINATION, Builder
 from tests.emulator.node.world import alive
 from tests.emulator.objectstore.conftest import serving
 from tests.waiting import wait_for
-
-WITHOUT_EFFECT = """--insecure --skip-tls-verify --cache-repo=r/cache --cleanup --compressed-caching=false
-    --snapshot-mode=redo --use-new-run --single-snapshot --cache-dir /cache --push-retry=3"""
 
 
 def archive(**member):
@@ -37,54 +32,28 @@ def archive(**member):
     return packed.getvalue()
 
 
-def test_flags_work_in_both_forms_and_the_log_reads_like_kanikos(builder, tmp_path):
-    names = {"a": "digest", "b": "image-name-with-digest", "c": "image-name-tag-with-digest"}
-    flags = [f"--{flag}-file={tmp_path / file}" for file, flag in names.items()] + WITHOUT_EFFECT.split()
-    flags += shlex.split("--dockerfile own -v debug --cache true --cache-ttl=24h --label team=a -d two:2")
-    context = builder.context("", {"deep/own": f"FROM {BASE}\nRUN echo said"})
-    image = builder.built(f"dir://{context}", "--context-sub-path=deep", *flags)
-
-    digest, repository = image.digest, DESTINATION.removesuffix(":p1")
-    written = [digest, f"{repository}@{digest}\ntwo@{digest}\n", f"{DESTINATION}@{digest}\ntwo:2@{digest}\n"]
-    assert [(tmp_path / file).read_text() for file in names] == written
-    assert (image.config.labels, builder.images.resolve("two:2").digest) == ({"team": "a"}, digest)
-    lines = [
-        r"WARN\[0000\] Ignoring the argument 'true'",
-        r"DEBU\[",
-        rf"INFO\[\d{{4}}\] Retrieving image manifest {BASE}",
-    ]
-    lines += ["RUN echo said", r"Running: \[/bin/sh -c echo said\]\nsaid", f"Pushing image to {DESTINATION}"]
-    assert re.search(".*".join([*lines, f"Pushed {repository}@{digest}"]), builder.log, re.DOTALL), (
-        builder.log
-    )
-
-
-def test_a_destination_is_needed_unless_nothing_is_pushed(builder, tmp_path):
-    context, images = builder.context(""), builder.images.list()
-    assert "you must provide --destination" in builder.failure(context, to="")
-    assert builder.run(context, "--no-push", f"--digest-file={tmp_path}/digest", to="") == 0
-    assert builder.images.list() == images
-    assert (tmp_path / "digest").read_text() == builder.built(context).digest
+def test_the_flags_of_a_builds_job_work_and_the_log_reads_like_kanikos(builder, tmp_path):
+    flags = f"--dockerfile own --digest-file={tmp_path}/digest --insecure --use-new-run --push-retry=3 --cache=true"
+    digest = builder.built(builder.context("", {"own": f"FROM {BASE}\nRUN echo said"}), *flags.split()).digest
+    lines = [rf"INFO\[\d{{4}}\] Retrieving image manifest {BASE}", r"Running: \[/bin/sh -c echo said\]\nsaid"]
+    lines += [f"Pushing image to {DESTINATION}", f"Pushed {DESTINATION.removesuffix(':p1')}@{digest}"]
+    assert re.search(".*".join(lines), builder.log, re.DOTALL), builder.log
+    assert (tmp_path / "digest").read_text() == digest
 
 
 @pytest.mark.parametrize(
-    ("flag", "told", "with_usage"),
+    ("flag", "told"),
     [
-        ("--nosuch", "unknown flag: --nosuch", True),
-        ("-x", "unknown shorthand flag: 'x' in -x", True),
-        ("--cache=maybe", 'invalid argument "maybe" for "--cache" flag: expected true or false', True),
-        ("--cache-ttl=soon", 'invalid argument "soon" for "--cache-ttl" flag', True),
-        ("--build-arg=a", 'invalid argument "a" for "--build-arg" flag: expected key=value', True),
-        ("--snapshot-mode=odd", "expected one of full, redo, time", True),
-        ("--tar-path=x.tar", "--tar-path is not supported by the local builder", True),
-        ("--digest-file", "flag needs an argument: --digest-file", True),
-        ("--dockerfile=nosuch", "error resolving dockerfile path", False),
-        ("--context-sub-path=..", "leads out of the context", False),
+        ("--nosuch", "unknown flag: --nosuch"),
+        ("--cache=maybe", "--cache: invalid choice: 'maybe'"),
+        ("--cache-ttl=soon", "--cache-ttl: invalid"),
+        ("--destination=", "you must provide --context and --destination"),
+        ("--context=git://a", "git://a is no folder"),
+        ("--dockerfile=nosuch", "error resolving dockerfile path"),
     ],
 )
-def test_wrong_flags_are_named(builder, flag, told, with_usage):
+def test_wrong_flags_are_named(builder, flag, told):
     assert told in builder.failure(builder.context(""), flag)
-    assert ("Usage:" in builder.log) == with_usage
 
 
 def test_a_failed_command_ends_as_with_kaniko_and_leaves_no_layer(builder):
@@ -95,11 +64,10 @@ def test_a_failed_command_ends_as_with_kaniko_and_leaves_no_layer(builder):
     assert ("\nwhy\n" in builder.log, os.listdir(builder.cache / "layers")) == (True, [])
 
 
-def test_a_context_is_an_archive_in_a_file_on_stdin_or_in_object_storage(builder, tmp_path, monkeypatch):
+def test_a_context_is_an_archive_in_a_file_or_in_object_storage(builder, tmp_path):
     file = tmp_path / "objects/contexts/a.tar.gz"
     file.parent.mkdir(parents=True)
     file.write_bytes(archive())
-    monkeypatch.setattr(sys, "stdin", io.TextIOWrapper(io.BytesIO(file.read_bytes())))
     with serving(ObjectStore(tmp_path / "objects")) as store:
         builder.environ |= {
             "S3_ENDPOINT": store.url,
@@ -107,9 +75,7 @@ def test_a_context_is_an_archive_in_a_file_on_stdin_or_in_object_storage(builder
             "AWS_REGION": "us-west-2",
         }
         builder.environ |= {"AWS_ACCESS_KEY_ID": "local", "AWS_SECRET_ACCESS_KEY": "local-secret"}
-        images = [
-            builder.built(place) for place in (f"tar://{file}", "tar://stdin", "s3://contexts/a.tar.gz")
-        ]
+        images = [builder.built(place) for place in (f"tar://{file}", "s3://contexts/a.tar.gz")]
         missing = builder.failure("s3://contexts/none")
         denied = builder.failure("s3://contexts/a.tar.gz", AWS_SECRET_ACCESS_KEY="wrong")
 
@@ -164,7 +130,9 @@ def test_a_command_ends_with_its_builder_which_cleans_up_if_it_can(
 ):
     (pid := tmp_path / "pid").touch()
     images = builder.images.list()
-    with spawn(builder, builder.context(f"RUN {command.format(pid)}"), "-d", DESTINATION) as process:
+    with spawn(
+        builder, builder.context(f"RUN {command.format(pid)}"), "--destination", DESTINATION
+    ) as process:
         wait_for(pid.read_text)
         process.send_signal(number)
     wait_for(lambda: not alive(int(pid.read_text())))
@@ -176,7 +144,7 @@ def test_builders_that_need_the_same_layer_at_once_run_its_command_once(builder,
     steps = f"RUN echo ran >> {tmp_path}/runs; sleep 0.3\nCOPY code ./"
     codes = {"a:1": "same", "b:1": "same", "c:1": "other"}
     processes = [
-        spawn(builder, builder.context(steps, {"code": code}), "--cache", "-d", tag)
+        spawn(builder, builder.context(steps, {"code": code}), "--cache", "--destination", tag)
         for tag, code in codes.items()
     ]
     assert [process.wait(60) for process in processes] == [0, 0, 0]

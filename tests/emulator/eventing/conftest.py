@@ -76,7 +76,7 @@ class World:
         self.store.create(kind, {"metadata": {"name": name, "namespace": NS, **metadata}, "spec": spec})
 
     def change(self, kind, name, **spec):
-        self.store.patch(kind, NS, name, {"spec": spec}, patch_type="merge")
+        self.store.patch(kind, NS, name, {"spec": spec})
 
     def broker(self, name="default", **spec):
         self.make(BROKER, name, spec)

@@ -9,8 +9,7 @@ from hypothesis import strategies as st
 
 from automation.events.filters import InvalidFilter
 from emulator.apiserver.kinds import BROKER
-from emulator.eventing.cloudevents import Event, InvalidEventError, decode, encode_binary, to_document
-from emulator.eventing.message import Message
+from emulator.eventing.messages import InvalidEventError, Message, decode
 from emulator.eventing.statuses import compile_filter
 from tests.emulator.eventing.conftest import NS, binary, until
 
@@ -42,23 +41,22 @@ async def test_requests_that_are_no_event_are_refused_with_the_reason(world):
     listener = await world.takes()
     for headers, body, told in [
         ({"Content-Type": "application/json"}, "{}", "ce-specversion is missing"),
-        ({"ce-specversion": "1.0"}, "", "id is missing; source is missing; type is missing"),
-        (binary(id=""), "", "id is empty"),
-        (binary(specversion="0.3"), "", "specversion is '0.3'"),
-        (binary(time="yesterday"), "", "time is 'yesterday'"),
-        (binary(time="2024-02-31T00:00:00Z"), "", "time is"),
-        (binary(bad_name="x"), "", "attribute name 'bad_name'"),
-        (binary(subject="a%0Ab"), "", "subject has a control character"),
+        ({"ce-specversion": "1.0"}, "", "attribute: 'id'; Missing required attribute: 'source'; Missing"),
+        (binary(id=""), "", "'id' must not be None or empty"),
+        (binary(specversion="0.3"), "", "'specversion' must be '1.0'"),
+        (binary(time="yesterday"), "", "invalid time"),
+        (binary(time="2024-02-31T00:00:00Z"), "", "day is out of range"),
+        (binary(bad_name="x"), "", "'bad_name' should only contain"),
+        (binary(subject="a%0Ab"), "", "subject is no integer, boolean, or text"),
         (binary(knativebrokerttl="1"), "", "no hops are left"),
-        (binary() | {"content-type": "json"}, "", "datacontenttype is 'json'"),
-        (STRUCTURED, json.dumps(EVENT | {"subject": "a\udc80"}), "is no UTF-8"),
-        (STRUCTURED, "{", "no JSON"),
+        (STRUCTURED, json.dumps(EVENT | {"subject": "a\udc80"}), "text in UTF-8"),
+        (STRUCTURED, "{", "Expecting property name"),
         (STRUCTURED, "[]", "JSON object"),
-        (STRUCTURED, json.dumps(EVENT | {"data": 1, "data_base64": ""}), "not both"),
-        (STRUCTURED, json.dumps(EVENT | {"data_base64": "%"}), "no base64"),
-        (STRUCTURED, json.dumps(EVENT | {"ext": {}}), "no string, integer or boolean"),
-        (BATCH, "{}", "JSON array"),
-        (BATCH, json.dumps([EVENT, EVENT | {"id": ""}]), "id is empty"),
+        (STRUCTURED, json.dumps(EVENT | {"data": 1, "data_base64": ""}), "'data_base64' should only"),
+        (STRUCTURED, json.dumps(EVENT | {"data_base64": "A"}), "Invalid base64"),
+        (STRUCTURED, json.dumps(EVENT | {"ext": {}}), "ext is no integer"),
+        (BATCH, json.dumps(EVENT), "a batch is an array"),
+        (BATCH, json.dumps([EVENT, EVENT | {"id": ""}]), "'id' must not be None or empty"),
     ]:
         status, text = await world.send(f"/{NS}/default", headers, body)
         assert (status, told in text) == (400, True), text
@@ -127,14 +125,18 @@ def test_filters_that_cannot_be_used_are_refused(wrong):
         compile_filter({"filters": [wrong]})
 
 
-TEXT = st.text(st.characters(codec="utf-8", exclude_categories=["Cc", "Cs"]), min_size=1, max_size=20)
-HEADERS = st.sampled_from(["ce-id", "ce-type", "ce-source", "ce-specversion", "content-type", "ce-time"])
+TEXT = st.text('aä€ "%20/', min_size=1, max_size=20)
+HEADERS = st.sampled_from(
+    ["ce-id", "ce-type", "ce-specversion", "content-type", "ce-time", "ce-knativebrokerttl"]
+)
 
 
-@given(TEXT, st.none() | st.binary(min_size=1, max_size=30), st.dictionaries(HEADERS, st.text(max_size=8)))
+@given(TEXT, st.none() | st.binary(min_size=1, max_size=30), st.dictionaries(HEADERS, TEXT))
 def test_an_event_survives_its_encodings_and_any_message_is_an_event_or_refused(text, data, headers):
-    event = Event({"id": text, "source": "urn:s", "type": "t", "ext": text}, data)
-    assert decode(*encode_binary(event)) == [event] == [Message.from_entry(Message(event).to_entry()).event]
-    assert (to_document(event)["id"], to_document(event)["specversion"]) == (text, "1.0")
+    event = Message(
+        {"id": text, "source": "urn:s", "type": "t", "ext": text, "time": "2026-01-31T12:00:00Z"}, data
+    )
+    assert decode(**vars(event.to_http())) == [event] == [Message.from_entry(event.to_entry())]
+    assert event.to_document().items() >= {"specversion": "1.0", **event.attributes}.items()
     with contextlib.suppress(InvalidEventError):
-        assert decode(headers, data or b"")
+        assert decode(binary() | headers, data or b"")

@@ -2,11 +2,13 @@
 
 import asyncio
 from datetime import UTC, datetime, timedelta
+from unittest import mock
 
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from emulator import json_lines
 from emulator.apiserver.kinds import BROKER, PINGSOURCE, SERVICE, TRIGGER
 from emulator.eventing.undelivered_events import Journal
 from tests.emulator.eventing.conftest import FUNCTION, NS, until
@@ -82,7 +84,7 @@ async def test_after_a_restart_events_come_that_waited_or_were_cut_off_and_no_ot
     slow.open.clear()
     for number in "12":
         await world.post(id=number, body=b"\0binary")
-    await until(lambda: world.journal.read_text().count('"ack"') == 2 and slow.received)
+    await until(lambda: slow.received and all(one[1] != "done" for one in Journal(world.journal).pending()))
     await world.restart()
 
     slow.open.set()
@@ -101,7 +103,13 @@ async def test_a_stop_lets_a_delivery_under_way_end(world):
     await subscriber.gets()
     asyncio.get_running_loop().call_soon(subscriber.open.set)
     await world.eventing.stop()
-    assert world.journal.read_text().endswith('{"ack":1,"queue":"t"}\n')
+    assert (world.journal.stat().st_size > 0, list(Journal(world.journal).pending())) == (True, [])
+
+
+@pytest.fixture(scope="module", autouse=True)
+def short_journals():
+    with mock.patch.object(json_lines, "COMPACT_FROM_BYTES", 200):
+        yield
 
 
 @given(st.lists(st.tuples(st.booleans(), st.integers(0, 9), st.sampled_from("ab")), max_size=40))
@@ -109,7 +117,7 @@ def test_the_journal_has_what_was_put_and_not_acknowledged_also_after_half_a_lin
     tmp_path_factory, operations
 ):
     path, expected = tmp_path_factory.mktemp("journal") / "j.jsonl", {}
-    journal = Journal(path, compact_from_bytes=200)
+    journal = Journal(path)
     for is_put, number, queue in operations:
         if is_put:
             made = journal.put({"n": number}, {queue, "b"})
@@ -127,11 +135,11 @@ def test_the_journal_has_what_was_put_and_not_acknowledged_also_after_half_a_lin
 
 
 def test_the_journal_does_not_grow_with_what_is_delivered(tmp_path):
-    journal = Journal(tmp_path / "j.jsonl", compact_from_bytes=1000)
+    journal = Journal(tmp_path / "j.jsonl")
     for _ in range(100):
         journal.ack(journal.put({}, "a"), "a")
     journal.close()
-    assert (tmp_path / "j.jsonl").stat().st_size < 1100
+    assert (tmp_path / "j.jsonl").stat().st_size < 300
 
 
 class Clock:

@@ -8,8 +8,9 @@ from subprocess import PIPE
 
 import pytest
 
+from emulator import log_files
 from emulator.apiserver.kinds import CONFIGMAP, EVENT, POD
-from emulator.node import kubernetes_events, log_files
+from emulator.node import kubernetes_events
 from tests.emulator.node.world import NS, alive, python, running_node, shell, until
 from tests.tinyserver import Answer, TinyServer
 
@@ -183,8 +184,8 @@ async def test_processes_end_with_a_platform_that_is_killed(tmp_path, loop, numb
 async def test_equal_events_are_counted_and_the_oldest_are_forgotten(world):
     recorder, about = kubernetes_events.Recorder(world.store, "test"), world.make(CONFIGMAP).get()
     for reason in ("First", "Second", "Second", *map(str, range(499))):
-        recorder.normal(CONFIGMAP, about, reason, "text")
-    counts = {event["reason"]: event["count"] for event in world.store.list(EVENT)[0]}
+        recorder.record(about, reason, "text")
+    counts = {event["reason"]: event["count"] for event in world.store.list(EVENT)}
     assert (counts.get("First"), counts["Second"], len(counts)) == (None, 2, 500)
 
 

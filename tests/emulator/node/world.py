@@ -62,9 +62,7 @@ class Live:
         self.world, self.store, self.kind, self.name = world, world.store, kind, name
 
     def get(self):
-        return next(
-            (one for one in self.store.list(self.kind, NS)[0] if one["metadata"]["name"] == self.name), {}
-        )
+        return self.store.find(self.kind, NS, self.name) or {}
 
     def __getitem__(self, path):
         found = self.get().get("status", {})
@@ -79,20 +77,18 @@ class Live:
         await until(lambda: self[path] == value, self.get)
 
     def patch(self, **changes):
-        self.store.patch(self.kind, NS, self.name, changes, patch_type="merge")
+        self.store.patch(self.kind, NS, self.name, changes)
 
     async def delete(self, **how):
         self.store.delete(self.kind, NS, self.name, **how)
         await until(lambda: not self.get())
 
     def events(self):
-        return {
-            one["reason"] for one in self.store.list(EVENT)[0] if one["involvedObject"]["name"] == self.name
-        }
+        return {one["reason"] for one in self.store.list(EVENT) if one["involvedObject"]["name"] == self.name}
 
     def pods(self):
         """Return the pods that it controls."""
-        found = [one["metadata"] for one in self.store.list(POD)[0]]
+        found = [one["metadata"] for one in self.store.list(POD)]
         return [
             Pod(self.world, POD, one["name"])
             for one in found
@@ -105,7 +101,7 @@ class Pod(Live):
     def pid(self):
         return int(self["main.containerID"].removeprefix("process://"))
 
-    async def log(self, container="", **how):
+    async def log(self, container="main", **how):
         return b"".join(
             [piece async for piece in self.world.node.logs(NS, self.name, container, **how)]
         ).decode()
@@ -113,12 +109,12 @@ class Pod(Live):
     async def first_line(self):
         """Follow the log of a container that goes on, up to its first line."""
         await self.has("main.started")
-        lines = self.world.node.logs(NS, self.name, follow=True)
+        lines = self.world.node.logs(NS, self.name, "main", follow=True)
         line = await anext(lines)
         await lines.aclose()
         return line.decode().strip()
 
-    async def output(self, container=""):
+    async def output(self, container="main"):
         """Wait until the pod has succeeded, and return a log."""
         await self.has("phase", "Succeeded")
         return await self.log(container)

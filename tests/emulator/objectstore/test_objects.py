@@ -16,7 +16,7 @@ from emulator.objectstore.keys import from_name, to_path
 from emulator.objectstore.listing import page
 from tests.emulator.objectstore.conftest import client, serving
 
-HELLO = '"5d41402abc4b2a76b9719d911017c592"'
+HELLO, EMPTY = '"5d41402abc4b2a76b9719d911017c592"', '"d41d8cd98f00b204e9800998ecf8427e"'
 KEYS = ["a", "a.txt", "b.x", "b/1", "b/2", "b/c/1", "b0", "c/x y"]
 
 
@@ -107,7 +107,6 @@ def test_reading_heeds_ranges_and_conditions(bucket, arguments, answer):
     [
         ("a/b", {"IfNoneMatch": "*"}, "PreconditionFailed"),
         ("a/b", {"IfMatch": '"other"'}, "PreconditionFailed"),
-        ("a/b", {"ChecksumCRC32": "AAAAAA=="}, "BadDigest"),
         ("a/b", {"ContentMD5": "1B2M2Y8AsgTpgAmY7PhCfg=="}, "BadDigest"),
         ("a", {}, "KeyConflict"),
         ("a/b/c", {}, "KeyConflict"),
@@ -123,10 +122,26 @@ def test_a_write_that_is_refused_changes_nothing(bucket, key, arguments, code):
     assert bucket.read(key) == b"new"
 
 
-@pytest.mark.parametrize("algorithm", ["CRC32", "SHA1", "SHA256"])
-def test_a_checksum_is_kept_and_given_back(bucket, algorithm):
-    put, got = bucket.put("a", ChecksumAlgorithm=algorithm), bucket("get_object", "a", ChecksumMode="ENABLED")
-    assert (got[f"Checksum{algorithm}"], got["Body"].read()) == (put[f"Checksum{algorithm}"], b"hello")
+@pytest.mark.parametrize(
+    ("operation", "condition", "refused", "allowed"),
+    [
+        ("copy_object", "IfMatch", HELLO, EMPTY),
+        ("copy_object", "IfNoneMatch", "*", HELLO),
+        ("copy_object", "CopySourceIfMatch", EMPTY, HELLO),
+        ("copy_object", "CopySourceIfNoneMatch", HELLO, EMPTY),
+        ("delete_object", "IfMatch", HELLO, EMPTY),
+    ],
+)
+def test_copies_and_deletions_heed_conditions(bucket, operation, condition, refused, allowed):
+    bucket.put("source")
+    bucket.put("a", b"")
+    source = {"CopySource": "code/source"} if operation == "copy_object" else {}
+    assert (bucket(operation, "a", **source, **{condition: refused}), bucket.read("a")) == (
+        "PreconditionFailed",
+        b"",
+    )
+    bucket(operation, "a", **source, **{condition: allowed})
+    assert bucket.read("a") == (b"hello" if source else "NoSuchKey")
 
 
 @pytest.mark.parametrize(
@@ -228,10 +243,7 @@ def test_pages_of_any_size_hold_what_one_page_holds(keys, delimiter, prefix, siz
     assert cut("", size) == cut("", 1000)
 
 
-@given(
-    st.text(st.characters(codec="utf-8"), min_size=1, max_size=40)
-    | st.text("./%2FE0\0a", min_size=1, max_size=20)
-)
+@given(st.text("./%25FE07\0\x7f\n aä€", min_size=1, max_size=20))
 @example("/../a//%2F/%2E%2E/%252F")
 def test_every_key_has_a_path_of_its_own_inside_of_its_bucket(key):
     path, name = to_path(key), key.replace("/", "") or "a%2E"

@@ -10,6 +10,7 @@ import aiohttp
 import pytest
 
 from emulator.apiserver.kinds import KSERVICE, REVISION
+from emulator.apiserver.store import Write
 from emulator.serving import Serving, ServingOptions
 from tests.emulator.node.world import NS, Live, running_node, until
 
@@ -34,7 +35,7 @@ class Function(Live):
         template = {"metadata": metadata, "spec": {"containers": [container], **spec}}
         service = {"apiVersion": "serving.knative.dev/v1", "kind": "Service", "metadata": {"name": "fn"}}
         service["spec"] = {"template": template, **({"traffic": traffic} if traffic else {})}
-        self.store.apply(KSERVICE, NS, "fn", service, manager="test")
+        self.store.apply(KSERVICE, NS, "fn", service, Write("test"))
 
     async def deploy(self, *arguments, **more):
         """Apply the Service, and return its newest revision when that has its traffic."""
@@ -44,7 +45,7 @@ class Function(Live):
         return Live(self.world, REVISION, self["latestReadyRevisionName"])
 
     def request(self, path="/", method="GET", host="fn.lambda.localhost", headers=None, **more):
-        url = f"http://127.0.0.1:{self.serving.port}{path}"
+        url = f"http://127.0.0.1:{self.serving.gateway.port}{path}"
         return self.client.request(method, url, headers={"Host": host, **(headers or {})}, **more)
 
     async def send(self, *arguments, **more):
@@ -54,9 +55,9 @@ class Function(Live):
 
     async def begin(self, count, path="/held"):
         """Send requests; return their tasks when the gateway has them all."""
-        before = self.serving.metrics.requests
+        before = self.serving.gateway.requests
         tasks = [asyncio.create_task(self.send(path)) for _ in range(count)]
-        await until(lambda: self.serving.metrics.requests == before + count)
+        await until(lambda: self.serving.gateway.requests == before + count)
         return tasks
 
     async def versions(self, count=10, **more):

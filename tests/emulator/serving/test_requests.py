@@ -11,7 +11,7 @@ from hypothesis import strategies as st
 
 from components.manifests.function import knative_service
 from emulator.serving.autoscaling import Autoscaler, Scaling
-from emulator.serving.load_balancing import Backend, CannotStart, Throttler
+from emulator.serving.load_balancing import Backend, Throttler, Unavailable
 from emulator.serving.routing import Split, parse_host
 from emulator.serving.statuses import Target
 from tests.components.examples import FUNCTION
@@ -46,14 +46,14 @@ async def test_requests_and_answers_are_passed_on_as_they_are(fn):
 
 async def test_a_request_goes_to_the_pod_whatever_its_target_says(fn):
     await fn.deploy()
-    other = f"127.0.0.1:{fn.serving.port}"
+    other = f"127.0.0.1:{fn.serving.gateway.port}"
     for line, seen in [
         (f"GET //{other}/x", {"target": f"//{other}/x"}),
-        (f"GET http://fn.lambda.localhost:{fn.serving.port}/y", {"target": "/y"}),
+        (f"GET http://fn.lambda.localhost:{fn.serving.gateway.port}/y", {"target": "/y"}),
         ("GET /a%2Fb?q=%20", {"target": "/a%2Fb?q=%20"}),
         ("OPTIONS *", {"status": "error"}),
     ]:
-        reader, writer = await asyncio.open_connection("127.0.0.1", fn.serving.port)
+        reader, writer = await asyncio.open_connection("127.0.0.1", fn.serving.gateway.port)
         writer.write(f"{line} HTTP/1.1\r\nHost: fn.lambda\r\nConnection: close\r\n\r\n".encode())
         head, _, body = (await reader.read()).partition(b"\r\n\r\n")
         writer.close()
@@ -83,24 +83,21 @@ async def test_a_request_that_takes_too_long_gets_504(fn):
         answer = await fn.send("/held")
     assert answer["code"] == 504
     assert answer["message"] == "no response within 1 s"
-    assert fn.serving.metrics.timeouts == 1
 
 
 async def test_an_idle_function_scales_to_zero_and_requests_wait_for_its_start_up_to_a_limit(fn):
     revision = await fn.deploy(scale={})
-    pid, cold_starts = (await fn.send())["pid"], fn.serving.metrics.cold_starts
+    pid = (await fn.send())["pid"]
     await until(lambda: not revision.pods())
     assert (alive(pid), revision["conditions.Active.status"]) == (False, "False")
     assert revision["conditions.Ready.status"] == fn["conditions.Ready.status"] == "True"
 
     with fn.closed("start"):
         waiting, refused = await fn.begin(20, "/"), await fn.send()
-    answers, metrics = await asyncio.gather(*waiting), fn.serving.metrics
+    answers = await asyncio.gather(*waiting)
     assert refused["code"] == 503
-    assert refused["message"] == "20 requests wait for this revision already; try again later"
+    assert refused["message"] == "20 requests wait for this revision; try again later"
     assert len({one["pid"] for one in answers}) == 1
-    assert (metrics.cold_starts - cold_starts, metrics.rejected) == (20, 1)
-    assert 0 < metrics.last_cold_start_ms < 60_000
 
 
 async def test_load_brings_pods_up_to_max_scale_each_within_its_limit_and_idleness_takes_them_away(fn):
@@ -149,8 +146,8 @@ async def test_waiting_requests_are_served_in_order_unless_they_are_cancelled_or
     (late,) = await waiting(throttler, 1)
     throttler.release(backend)
     assert (await second, late.done(), throttler.concurrency, len(demands)) == (backend, False, 2, 4)
-    throttler.fail_waiting(CannotStart("broken"))
-    with pytest.raises(CannotStart, match="broken"):
+    throttler.fail_waiting(Unavailable("broken"))
+    with pytest.raises(Unavailable, match="broken"):
         await late
 
 

@@ -6,6 +6,7 @@ from dataclasses import replace
 from automation.rollouts import observed
 from components.manifests.function import knative_service
 from emulator.apiserver.kinds import CONFIGURATION, KSERVICE, POD, REVISION, ROUTE
+from emulator.apiserver.store import Write
 from tests.components.examples import FUNCTION
 from tests.emulator.node.world import NS, Live, until
 
@@ -13,13 +14,11 @@ from tests.emulator.node.world import NS, Live, until
 async def test_a_new_service_says_what_knative_says_and_pins_its_image(fn):
     with fn.closed("start"):
         fn.apply()
-        await until(
-            lambda: fn.store.list(POD)[0] and fn.store.list(POD)[0][0]["status"].get("phase") == "Running"
-        )
+        await until(lambda: fn.store.list(POD) and fn.store.list(POD)[0]["status"].get("phase") == "Running")
         assert fn["conditions.Ready.status"] == fn["conditions.RoutesReady.status"] == "Unknown"
     revision, image = await fn.deploy(), f"function@{fn.image.digest}"
 
-    assert fn["url"] == fn["address.url"] == f"http://fn.{NS}.localhost:{fn.serving.port}"
+    assert fn["url"] == fn["address.url"] == f"http://fn.{NS}.localhost:{fn.serving.gateway.port}"
     assert fn["latestCreatedRevisionName"] == revision.name == "fn-00001"
     assert fn["traffic"] == [{"revisionName": "fn-00001", "percent": 100, "latestRevision": True}]
     assert [one["type"] for one in fn["conditions"] if one["lastTransitionTime"]] == [
@@ -90,7 +89,7 @@ async def test_a_deleted_service_takes_everything_along_gets_no_new_pod_and_can_
         assert await fn.versions(1, host=f"blue-fn.{NS}") == {version: 1}
         (pod,), changes = revision.pods(), fn.store.watch(POD)
         await asyncio.gather(fn.delete(propagation=propagation), fn.send())
-        await until(lambda: not any(fn.store.list(kind)[0] for kind in (CONFIGURATION, REVISION, ROUTE, POD)))
+        await until(lambda: not any(fn.store.list(kind) for kind in (CONFIGURATION, REVISION, ROUTE, POD)))
         changes.close()
         assert {change.object["metadata"]["name"] async for change in changes} == {pod.name}
         assert [(await fn.send(host=f"{name}.{NS}"))["code"] for name in ("fn", "blue-fn")] == [404, 404]
@@ -102,7 +101,7 @@ async def test_traffic_is_split_by_percent_also_when_the_platform_starts_again(f
         {"latestRevision": True, "percent": 40},
     ]
     revisions = await fn.deploy("one"), await fn.deploy("two", traffic=traffic)
-    assert fn["traffic"][0]["url"] == f"http://old-fn.{NS}.localhost:{fn.serving.port}"
+    assert fn["traffic"][0]["url"] == f"http://old-fn.{NS}.localhost:{fn.serving.gateway.port}"
     await fn.serving.stop()
     await asyncio.gather(*(pod.delete() for revision in revisions for pod in revision.pods()))
 
@@ -129,7 +128,7 @@ async def test_the_platforms_canary_gets_its_percent_once_it_is_ready_and_nothin
         del spec["serviceAccountName"], spec["volumes"]
         for name in ("envFrom", "securityContext", "volumeMounts"):
             del spec["containers"][0][name]
-        fn.store.apply(KSERVICE, NS, "fn", service, manager="test")
+        fn.store.apply(KSERVICE, NS, "fn", service, Write("test"))
 
     async def seen(number, what):
         return await until(

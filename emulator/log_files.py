@@ -6,33 +6,26 @@ for each start; the one before the latest is `previous`. Lines carry no time sta
 
 import asyncio
 import os
+import re
 from collections.abc import AsyncIterator, Callable
 from pathlib import Path
 
-from emulator.apiserver.interfaces import LEFT_OUT
-
+LEFT_OUT = re.compile(rb"\[(\d+) earlier lines are left out\]\n")
+"""First line of a log that was shortened."""
 MAX_BYTES = 10 * 1024 * 1024
 """Size in bytes beyond which a log file loses its older half."""
 _FOLLOW_SECONDS = 0.05
 _CHUNK_BYTES = 64 * 1024
 
 
-def tail(path: Path, *, max_bytes: int | None = None) -> bytes:
-    """Return a file's content, or its last `max_bytes`; empty if it does not exist."""
+def tail(path: Path, max_bytes: int) -> bytes:
+    """Return the last bytes of a file; empty if it does not exist."""
     try:
         with path.open("rb") as file:
-            if max_bytes is not None:
-                file.seek(max(0, file.seek(0, os.SEEK_END) - max_bytes))
+            file.seek(max(0, file.seek(0, os.SEEK_END) - max_bytes))
             return file.read()
     except FileNotFoundError:
         return b""
-
-
-def last_lines(content: bytes, lines: int | None) -> bytes:
-    """Return the last lines of a text, all where `lines` is None."""
-    if lines is None:
-        return content
-    return b"".join(content.splitlines(keepends=True)[-lines:]) if lines > 0 else b""
 
 
 async def read(path: Path, ended: Callable[[], bool], *, follow: bool = False) -> AsyncIterator[bytes]:

@@ -1,1 +1,0 @@
-"""Field ownership and server-side apply. Pure functions."""

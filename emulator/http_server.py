@@ -1,0 +1,67 @@
+"""What the platform's HTTP servers share."""
+
+from collections.abc import Awaitable, Callable
+from functools import partial
+from ssl import SSLContext
+from typing import Any
+
+from aiohttp import StreamReader, web
+
+HOST = "127.0.0.1"
+
+
+class HttpServer:
+    """Answers requests by one function between `start` and `stop`. `options` are those of aiohttp's server.
+
+    Port 0 takes a free one, which is known after `start`.
+    """
+
+    def __init__(
+        self,
+        handle: Callable[[web.BaseRequest], Awaitable[web.StreamResponse]],
+        port: int = 0,
+        *,
+        host: str = HOST,
+        tls: SSLContext | None = None,
+        **options: Any,
+    ) -> None:
+        self.port = port
+        self._host = host
+        self._tls = tls
+        self._server = partial(web.Server, handle, **{"access_log": None, **options})
+        self._runner: web.ServerRunner | None = None
+
+    @property
+    def url(self) -> str:
+        """The address, without a trailing slash."""
+        return f"{'https' if self._tls else 'http'}://{self._host}:{self.port}"
+
+    async def start(self) -> None:
+        """Listen. Raises OSError if the port is in use."""
+        self._runner = web.ServerRunner(self._server(), shutdown_timeout=1.0)
+        await self._runner.setup()
+        await web.TCPSite(self._runner, self._host, self.port, ssl_context=self._tls).start()
+        self.port = self._runner.addresses[0][1]
+
+    async def stop(self) -> None:
+        """Stop listening, give running requests a second, and close all connections."""
+        if self._runner is not None:
+            await self._runner.cleanup()
+            self._runner = None
+
+
+async def ask_for_body(request: web.BaseRequest) -> None:
+    """Answer `Expect`: clients such as curl and boto3 hold the body back until then."""
+    if request.headers.get("Expect", "").lower() == "100-continue":
+        await request.writer.write(b"HTTP/1.1 100 Continue\r\n\r\n")
+        request.writer.output_size = 0
+
+
+async def read_at_most(stream: StreamReader, limit: int) -> bytes | None:
+    """Return a whole body; None if it has more bytes than the limit."""
+    content = bytearray()
+    async for piece in stream.iter_any():
+        content += piece
+        if len(content) > limit:
+            return None
+    return bytes(content)
