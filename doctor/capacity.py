@@ -3,15 +3,13 @@
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from decimal import Decimal
-from typing import Any, Final
+from typing import Final
 
 from components.manifests.build_monitor import MONITOR_COMPUTE
 from components.manifests.kaniko import EXECUTOR_COMPUTE
-from doctor.cluster import Cluster
+from doctor.cluster import Cluster, Manifest
 from doctor.finding import Finding, State
 from kubernetes_client.rest import NotFound
-
-Manifest = dict[str, Any]
 
 DISPATCHED: Final[Mapping[str, int]] = {"Broker": 2, "Trigger": 1, "RabbitmqSource": 1}
 """Pods that eventing-rabbitmq creates. A Broker has an ingress and a dead letter dispatcher."""

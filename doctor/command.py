@@ -22,9 +22,9 @@ from doctor import (
     public_addresses,
     secrets_at_rest,
 )
-from doctor.cluster import Cluster
+from doctor.cluster import Cluster, Manifest
 from doctor.finding import Finding, State
-from doctor.stack import Manifest, Stack
+from doctor.stack import Stack
 from engine.cli import terminal
 from engine.cli.main import MODULE, own_command, reported
 from engine.cli.session import Given, Session

@@ -1,14 +1,12 @@
 """Checks whether the stack's objects are in the cluster, stay there, and work."""
 
 from collections.abc import Iterator, Sequence
-from typing import Any, Final
+from typing import Final
 
 from components.manifests.service import NAME as SERVICE
-from doctor.cluster import Cluster
+from doctor.cluster import Cluster, Manifest
 from doctor.finding import Finding, State
 from engine.kubernetes.readiness.rules import condition
-
-Manifest = dict[str, Any]
 
 _SUBJECT: Final = "environment"
 _WORKS: Final = ("Ready", "Available", "ClusterAvailable")

@@ -25,7 +25,8 @@ from automation.parts import utc_now
 from automation.rollouts import FunctionTriggers
 from automation.settings import AutomationSettings
 from doctor import object_storage
-from doctor.stack import Manifest, Stack
+from doctor.cluster import Manifest
+from doctor.stack import Stack
 from engine import EngineError
 from engine.cli import terminal
 from engine.cli.main import reported

@@ -2,17 +2,15 @@
 
 import re
 from collections.abc import Iterator, Sequence
-from typing import Any, Final
+from typing import Final
 
 from automation.adapters.kubernetes import NAME as CONFIGMAP
 from automation.background.checks import ENFORCED, IGNORED, POLICIES
 from components.manifests.knative import GATEWAY_LABELS
 from components.manifests.service import NAME as SERVICE
-from doctor.cluster import Cluster
+from doctor.cluster import Cluster, Manifest
 from doctor.finding import Finding, State
 from kubernetes_client.rest import NotFound
-
-Manifest = dict[str, Any]
 
 _GATEWAYS: Final = r".*/(kourier-internal|knative-local-gateway)|contour-internal/envoy"
 """Services, as `namespace/name`, of the gateways inside the cluster that Knative Serving can have."""

@@ -2,19 +2,17 @@
 
 from base64 import b64decode
 from collections.abc import Iterator, Sequence
-from typing import Any, Final
+from typing import Final
 
 import botocore.session
 from botocore.config import Config
 from botocore.exceptions import BotoCoreError, ClientError
 
 from components.manifests.service import NAME
-from doctor.cluster import Cluster
+from doctor.cluster import Cluster, Manifest
 from doctor.finding import Finding, State
 from state_storage.s3_client import S3Client
 from state_storage.s3_contention import CREATED, unheeded
-
-Manifest = dict[str, Any]
 
 _SUBJECT: Final = "storage"
 _SECONDS: Final = 5

@@ -8,15 +8,14 @@ definitions.
 import re
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
-from typing import Any, Final
+from typing import Final
 
-from doctor.cluster import Cluster
+from doctor.cluster import Cluster, Manifest
 from doctor.finding import Finding, State
 from engine.kubernetes.objects.kinds import group_of, is_builtin
 
 _GITHUB: Final = "https://github.com/{}/releases/download/{}/{}"
 
-Manifest = dict[str, Any]
 Needed = frozenset[tuple[str, str]]
 """Required objects by apiVersion and kind."""
 

@@ -3,18 +3,16 @@
 import json
 import re
 from collections.abc import Iterator, Sequence
-from typing import Any, Final
+from typing import Final
 
 from components.manifests import public_address
 from components.manifests.knative import FOR_DOMAINS
 from components.manifests.service import NAME as SERVICE
-from doctor.cluster import Cluster
+from doctor.cluster import Cluster, Manifest
 from doctor.finding import Finding, State
 from doctor.network import INTO_FUNCTIONS, let_in, named
 from engine.kubernetes.readiness.rules import condition
 from kubernetes_client.rest import NotFound
-
-Manifest = dict[str, Any]
 
 _SUBJECT: Final = "public addresses"
 _OUTSIDE: Final = r".*/(kourier|istio-ingressgateway)|contour-external/envoy"

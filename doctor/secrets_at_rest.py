@@ -8,10 +8,8 @@ import botocore.session
 from botocore.config import Config
 from botocore.exceptions import BotoCoreError, ClientError
 
-from doctor.cluster import Cluster
+from doctor.cluster import Cluster, Manifest
 from doctor.finding import Finding, State
-
-Manifest = dict[str, Any]
 
 _SUBJECT: Final = "Secrets at rest"
 _EKS: Final = re.compile(r"\.([a-z]{2}(?:-[a-z]+)+-\d+)\.(?:eks\.amazonaws\.com|api\.aws)", re.IGNORECASE)

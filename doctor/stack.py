@@ -3,16 +3,14 @@
 import tempfile
 from dataclasses import dataclass
 from functools import cached_property
-from typing import Any
 
+from doctor.cluster import Manifest
 from engine import Engine, FileBackend
 from engine.cli import configuration, providers
 from engine.cli.program import ProjectProgram
 from engine.cli.session import Session
 from engine.values.model import unwrap
 from kubernetes_client.kubeconfig import Source
-
-Manifest = dict[str, Any]
 
 
 @dataclass(frozen=True)

@@ -25,11 +25,10 @@ from local import start_message
 from local.api_tokens import admin_token
 from local.client import Client, ClientError
 from local.deploy import DeployFailed, Deployment, Example
-from local.deployment_times import phase_table
 from local.event_recorder import EventRecorder
 from local.examples import Examples, Step
 from local.processes import ROOT, Session, StartFailed
-from local.progress import Phase, Timeline, duration, renderer, visible
+from local.progress import Phase, duration, phase_table, renderer, visible
 from local.restarts import Backoff, PlatformEnded, keep
 from local.settings import people_environment, tracing_environment
 
@@ -245,7 +244,7 @@ async def _deploy_all(
     """
     compiler = asyncio.Lock()
     with renderer(console) as show:
-        deployments = [Deployment(example, client, recorder, show.update) for example in chosen]
+        deployments = [Deployment(example, client, recorder, show) for example in chosen]
 
         async def one(deployment: Deployment) -> None:
             turn = compiler if deployment.example.is_compiled else contextlib.nullcontext()
@@ -263,7 +262,7 @@ async def _deploy_all(
 
 def _report(deployments: Sequence[Deployment], console: Console) -> None:
     console.print()
-    console.print(phase_table(_timelines(deployments)))
+    console.print(phase_table([deployment.timeline for deployment in deployments]))
     console.print()
     for deployment in deployments:
         if deployment.timeline.failure:
@@ -271,10 +270,6 @@ def _report(deployments: Sequence[Deployment], console: Console) -> None:
         else:
             answer = json.dumps(deployment.answer)
             console.print(visible(f"{deployment.example.parser_id} answered {answer}"), soft_wrap=True)
-
-
-def _timelines(deployments: Sequence[Deployment]) -> list[Timeline]:
-    return [deployment.timeline for deployment in deployments]
 
 
 def _print_addresses(addresses: Addresses, console: Console) -> None:

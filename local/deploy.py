@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import Any, NoReturn
 
 import textfiles
-from emulator.addresses import SOURCE_BUCKET
+from emulator.addresses import NAMESPACE, SOURCE_BUCKET
 from kn_lambda.errors import CommandError
 from kn_lambda.function_yaml import manifest_of
 from local.client import JOBS, SERVICES, TRIGGERS, Client, selector
@@ -23,6 +23,9 @@ THIRD_PARTY = "demo"
 # Timeouts in seconds, generous because a first build downloads packages.
 _LIMITS = {Phase.UPLOAD: 30, Phase.START: 60, Phase.BUILD: 600, Phase.ROLLOUT: 120}
 _DEFAULT_LIMIT = 60
+_CORE_OBJECTS = [
+    f"/api/v1/namespaces/{NAMESPACE}/{name}" for name in ("pods", "configmaps", "serviceaccounts")
+]
 _LOOK_SECONDS = 1.0
 """Interval in seconds for checking whether an event has become a dead letter."""
 
@@ -120,7 +123,7 @@ class Deployment:
         self._show(self.timeline)
 
     def _fail(self, reason: str) -> NoReturn:
-        self.timeline.fail(reason)
+        self.timeline.failure = reason
         self._show(self.timeline)
         raise DeployFailed(f"{self.example.parser_id}: {reason}")
 
@@ -192,16 +195,9 @@ class Deployment:
         """Send service.delete and wait until all objects of the function are deleted. Raises DeployFailed."""
         async with self._phase(Phase.DELETE) as notes:
             reply = await self._ask("service.delete", {"reason": "the demo is over"})
-            for path in (SERVICES, TRIGGERS, JOBS, *self._core_objects()):
+            for path in (SERVICES, TRIGGERS, JOBS, *_CORE_OBJECTS):
                 await self._client.gone(path, self._labels)
             notes.append(reply["status"])
-
-    @staticmethod
-    def _core_objects() -> tuple[str, ...]:
-        namespace = JOBS.split("/namespaces/")[1].split("/")[0]
-        return tuple(
-            f"/api/v1/namespaces/{namespace}/{plural}" for plural in ("pods", "configmaps", "serviceaccounts")
-        )
 
     async def _send(self, suffix: str, data: dict[str, Any], prefix: str = PREFIX) -> str:
         return await self._client.send(prefix + suffix, data={**data, **self._ids}, **self._ids)

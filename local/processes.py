@@ -193,7 +193,8 @@ class Session:
         assert self.addresses is not None
         variables = service_environment(self.addresses, port) | dict(self.service_environment)
         await self._spawn(name, ["service"], variables | dict(settings or {}))
-        await self._wait_for(name, lambda: _answers(f"http://127.0.0.1:{port}/readyz"))
+        async with aiohttp.ClientSession() as http:
+            await self._wait_for(name, lambda: _answers(http, f"http://127.0.0.1:{port}/readyz"))
 
     async def start_replica(self, name: str, settings: Mapping[str, str] | None = None) -> Addresses:
         """Start another automation service with the same state and further settings. Return its address.
@@ -255,7 +256,7 @@ class Session:
                 while not await ready():
                     if self._children[name].returncode is not None:
                         raise StartFailed(f"the {name} ended during its start:\n{self.log_tail(name)}")
-                    await asyncio.sleep(0.01)
+                    await asyncio.sleep(0.025)
         except TimeoutError:
             text = f"the {name} was not ready within {_START_SECONDS} s:\n{self.log_tail(name)}"
             raise StartFailed(text) from None
@@ -324,9 +325,9 @@ async def _exists(path: Path) -> bool:
     return path.exists()
 
 
-async def _answers(url: str) -> bool:
+async def _answers(http: aiohttp.ClientSession, url: str) -> bool:
     try:
-        async with aiohttp.ClientSession() as http, http.get(url) as response:
+        async with http.get(url) as response:
             return response.status == 200
     except aiohttp.ClientError:
         return False

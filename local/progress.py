@@ -1,17 +1,13 @@
-"""Progress of deployments: phases of functions, as data and as text that is shown meanwhile.
-
-All but the renderers at the end is pure: a live table on a terminal, plain lines otherwise.
-"""
+"""Progress of deployments: the phases of functions, as data, while they run, and as a table at the end."""
 
 import enum
-import sys
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Collection, Iterator
+from contextlib import contextmanager
 from dataclasses import dataclass, field
-from types import TracebackType
-from typing import Protocol, Self
+from typing import Final
 
-from rich.console import Console
+from rich.console import Console, Group
 from rich.live import Live
 from rich.spinner import Spinner
 from rich.table import Table
@@ -32,6 +28,17 @@ class Phase(enum.StrEnum):
     DELETE = "delete"
 
 
+_MEANINGS: Final = {
+    Phase.UPLOAD: "code into the bucket",
+    Phase.START: "build.start to Job",
+    Phase.BUILD: "Job to image",
+    Phase.ROLLOUT: "build.complete to ready",
+    Phase.ANSWER: "parser.start to first response",
+    Phase.WARM: "parser.start to answer",
+    Phase.DELETE: "service.delete until all objects are deleted",
+}
+
+
 @dataclass
 class Timeline:
     """Durations of a function's phases, which run one after the other."""
@@ -50,16 +57,10 @@ class Timeline:
 
     def end(self, note: str = "") -> None:
         """End the running phase, with a note."""
-        if self.running is None:
-            raise RuntimeError(f"no phase of {self.name} is running: begin one first")
+        assert self.running is not None
         self.seconds[self.running] = self.clock() - self._since
-        if note:
-            self.notes[self.running] = note
+        self.notes[self.running] = note
         self.running = None
-
-    def fail(self, reason: str) -> None:
-        """Record that the running phase failed."""
-        self.failure = reason
 
     @property
     def elapsed(self) -> float:
@@ -72,117 +73,73 @@ def duration(seconds: float) -> str:
     return f"{seconds * 1000:.0f} ms" if seconds < 1 else f"{seconds:.2f} s"
 
 
-class Renderer(Protocol):
-    """Shows timelines while they change; a context manager."""
-
-    def update(self, timeline: Timeline) -> None:
-        """Show a changed timeline."""
-
-    def __enter__(self) -> Self:
-        """Start the display."""
-
-    def __exit__(
-        self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
-    ) -> None:
-        """Stop the display. Its last state remains visible."""
-
-
-class PlainRenderer:
-    """Prints a line for each finished phase: for logs, pipes and CI."""
-
-    def __init__(self, console: Console) -> None:
-        self._console = console
-        self._shown: set[tuple[str, Phase | None]] = set()
-
-    def update(self, timeline: Timeline) -> None:
-        """Print the phases that ended since the last call, and a failure once."""
-        for phase, seconds in timeline.seconds.items():
-            if (timeline.name, phase) not in self._shown:
-                self._shown.add((timeline.name, phase))
-                note = timeline.notes.get(phase, "")
-                self._line(f"{timeline.name:<16} {phase.value:<12} {duration(seconds):>9}  {note}")
-        if timeline.failure and (timeline.name, None) not in self._shown:
-            self._shown.add((timeline.name, None))
-            self._line(f"{timeline.name:<16} failed: {timeline.failure}")
-
-    def _line(self, text: str) -> None:
-        self._console.print(visible(text.rstrip()), soft_wrap=True)
-
-    def __enter__(self) -> Self:
-        """Nothing to prepare."""
-        return self
-
-    def __exit__(
-        self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
-    ) -> None:
-        """Nothing to clean up."""
+@contextmanager
+def renderer(console: Console) -> Iterator[Callable[[Timeline], None]]:
+    """Yield what shows a changed timeline: in a live table on a terminal, else in plain lines."""
+    if not console.is_terminal:
+        yield _plain_lines(console)
+        return
+    timelines: dict[str, Timeline] = {}
+    spinner = Spinner("dots")
+    with Live(
+        console=console,
+        refresh_per_second=12,
+        get_renderable=lambda: _live_table([*timelines.values()], spinner),
+    ):
+        yield lambda timeline: timelines.update({timeline.name: timeline})
 
 
-class LiveRenderer:
-    """A live table with a row per function and a column per phase."""
+def _plain_lines(console: Console) -> Callable[[Timeline], None]:
+    """Return what prints each finished phase, and a failure, once."""
+    printed: set[str] = set()
 
-    def __init__(self, console: Console) -> None:
-        self._timelines: dict[str, Timeline] = {}
-        self._spinner = Spinner("dots")
-        self._live = Live(console=console, refresh_per_second=12, get_renderable=self._table)
+    def show(timeline: Timeline) -> None:
+        texts = [
+            f"{phase:<12} {duration(took):>9}  {timeline.notes[phase]}"
+            for phase, took in timeline.seconds.items()
+        ]
+        for text in texts + ([f"failed: {timeline.failure}"] if timeline.failure else []):
+            if (line := f"{timeline.name:<16} {text}".rstrip()) not in printed:
+                printed.add(line)
+                console.print(visible(line), soft_wrap=True)
 
-    def update(self, timeline: Timeline) -> None:
-        """Update the table. The display refreshes itself."""
-        self._timelines[timeline.name] = timeline
+    return show
 
-    def _table(self) -> Table:
-        table = Table(pad_edge=False, box=None)
-        table.add_column("function", style="bold", no_wrap=True)
-        shown = [phase for phase in Phase if any(self._reached(t, phase) for t in self._timelines.values())]
-        for phase in shown:
-            table.add_column(phase.value, justify="right", no_wrap=True)
-        table.add_column("")
-        for timeline in self._timelines.values():
-            table.add_row(
-                visible(timeline.name),
-                *(self._cell(timeline, phase) for phase in shown),
-                self._note(timeline),
-            )
-        return table
 
-    @staticmethod
-    def _reached(timeline: Timeline, phase: Phase) -> bool:
-        return phase in timeline.seconds or timeline.running is phase
-
-    @staticmethod
-    def _cell(timeline: Timeline, phase: Phase) -> str:
+def _live_table(timelines: Collection[Timeline], spinner: Spinner) -> Table:
+    def cell(timeline: Timeline, phase: Phase) -> str:
         if phase in timeline.seconds:
             return f"[green]{duration(timeline.seconds[phase])}[/green]"
-        if timeline.running is phase:
-            return (
-                f"[yellow]{timeline.elapsed:.1f} s …[/yellow]"
-                if not timeline.failure
-                else "[red]failed[/red]"
-            )
-        return ""
+        if timeline.running is not phase:
+            return ""
+        return "[red]failed[/red]" if timeline.failure else f"[yellow]{timeline.elapsed:.1f} s …[/yellow]"
 
-    def _note(self, timeline: Timeline) -> str | Text | Spinner:
-        if timeline.failure:
-            return visible(timeline.failure.partition("\n")[0], "red")
-        return self._spinner if timeline.running else "[green]ok[/green]"
-
-    def __enter__(self) -> Self:
-        """Start the live display."""
-        self._live.start()
-        return self
-
-    def __exit__(
-        self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
-    ) -> None:
-        """Draw the last state and stop."""
-        self._live.refresh()
-        self._live.stop()
+    phases = [phase for phase in Phase if any(cell(timeline, phase) for timeline in timelines)]
+    table = _table(phases)
+    table.add_column("")
+    for timeline in timelines:
+        state = spinner if timeline.running else "[green]ok[/green]"
+        note = visible(timeline.failure.partition("\n")[0], "red") if timeline.failure else state
+        table.add_row(visible(timeline.name), *(cell(timeline, phase) for phase in phases), note)
+    return table
 
 
-def renderer(console: Console | None = None) -> Renderer:
-    """Return the renderer for the type of output."""
-    console = console or Console(file=sys.stdout)
-    return LiveRenderer(console) if console.is_terminal else PlainRenderer(console)
+def phase_table(timelines: Collection[Timeline]) -> Group:
+    """Return a table of durations by function and phase, with a description of each phase below it."""
+    phases = [phase for phase in Phase if any(phase in timeline.seconds for timeline in timelines)]
+    table = _table(phases, "how long each phase took")
+    for timeline in timelines:
+        cells = [duration(timeline.seconds[phase]) if phase in timeline.seconds else "-" for phase in phases]
+        table.add_row(visible(timeline.name), *cells)
+    return Group(table, *(Text(f"{phase}: {_MEANINGS[phase]}", style="dim") for phase in phases))
+
+
+def _table(phases: list[Phase], title: str | None = None) -> Table:
+    table = Table(title=title, title_justify="left", pad_edge=False, box=None)
+    table.add_column("function", style="bold", no_wrap=True)
+    for phase in phases:
+        table.add_column(phase.value, justify="right", no_wrap=title is None)
+    return table
 
 
 def visible(words: object, style: str = "") -> Text:

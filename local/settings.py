@@ -26,8 +26,7 @@ from local.deploy import THIRD_PARTY
 
 def service_environment(addresses: Addresses, port: int) -> dict[str, str]:
     """Return the automation service's environment variables, independent of the user's own environment."""
-    kept = {key: os.environ[key] for key in ("PATH", "HOME", "LANG", "TMPDIR") if key in os.environ}
-    return kept | {
+    return _inherited() | {
         "MALLOC_ARENA_MAX": "2",  # Equal to the image's value, see Dockerfile.
         "ENVIRONMENT": "local",
         "HOST": "127.0.0.1",
@@ -82,11 +81,14 @@ def tracing_environment(endpoint: str) -> dict[str, str]:
 
 def dead_letter_environment(addresses: Addresses) -> dict[str, str]:
     """Return the variables of the dead letter API, which reads the emulated Broker's folder."""
-    kept = {key: os.environ[key] for key in ("PATH", "HOME", "LANG", "TMPDIR") if key in os.environ}
-    return kept | {
+    return _inherited() | {
         "ENVIRONMENT": "local",
         "PORT": addresses.dead_letter_api.rsplit(":", 1)[1],
         "DLQ_FOLDER": str(Path(addresses.data) / "eventing" / "dead-letters"),
         "TARGET_URL": addresses.broker,
         "API_TOKENS_FILE": str(named_tokens(addresses)),
     }
+
+
+def _inherited() -> dict[str, str]:
+    return {key: os.environ[key] for key in ("PATH", "HOME", "LANG", "TMPDIR") if key in os.environ}

@@ -14,6 +14,7 @@ DOCS = Path(__file__).parents[2] / "docs"
 QUEUE, FUNCTION = ("rabbitmq.com/v1beta1", "Queue"), ("serving.knative.dev/v1", "Service")
 BROKER, RABBITMQ = ("eventing.knative.dev/v1", "Broker"), ("rabbitmq.com/v1beta1", "RabbitmqCluster")
 TOPOLOGY = "messaging-topology-operator"
+SEEN = "/api/v1/namespaces/own/configmaps/knative-lambda-network-policies"
 EKS = "https://0123ABCD.gr7.eu-west-1.eks.amazonaws.com"
 
 
@@ -21,13 +22,10 @@ def cluster(*kinds, minor="34", build="", url="https://api", may=lambda **asked:
     """Return a cluster that serves these kinds, with lists by their plural, and objects by their path."""
     documents = {"/version": {"minor": minor, "gitVersion": f"v1.{minor}.2{build}"}, **lists}
     for group, kind in kinds:
-        documents[f"/apis/{group}"] = {
-            "resources": [{"kind": kind, "name": f"{kind.lower()}s", "namespaced": True}]
-        }
+        resource = {"kind": kind, "name": f"{kind.lower()}s", "namespaced": True}
+        documents[f"/apis/{group}"] = {"resources": [resource]}
     if seen:
-        documents["/api/v1/namespaces/own/configmaps/knative-lambda-network-policies"] = {
-            "data": {"last": seen}
-        }
+        documents[SEEN] = {"data": {"last": seen}}
 
     def get(path):
         if path not in documents:
@@ -45,13 +43,8 @@ def cluster(*kinds, minor="34", build="", url="https://api", may=lambda **asked:
 def made(place, kind=("apps/v1", "Deployment"), spec=None, status=None, **metadata):
     """Return an object at `namespace/name`."""
     metadata["namespace"], metadata["name"] = place.split("/")
-    return {
-        "apiVersion": kind[0],
-        "kind": kind[1],
-        "metadata": metadata,
-        "spec": spec or {},
-        "status": status or {},
-    }
+    head = {"apiVersion": kind[0], "kind": kind[1], "metadata": metadata}
+    return head | {"spec": spec or {}, "status": status or {}}
 
 
 def told(findings):
@@ -66,10 +59,9 @@ def node(name="a", cpu="2", **spec):
     return made(f"/{name}", spec=spec, status={"allocatable": {"cpu": cpu, "memory": "8Gi"}})
 
 
-def pod(namespace, on="a", phase="Running", **metadata):
-    return made(
-        f"{namespace}/p", spec={"nodeName": on, **asking("500m", "1Gi")}, status={"phase": phase}, **metadata
-    )
+def pod(namespace, phase="Running", **more):
+    spec = {"nodeName": "a", **asking("500m", "1Gi")}
+    return made(f"{namespace}/p", spec=spec, status={"phase": phase}, **more)
 
 
 def running(place, image, ready=1, **metadata):
@@ -79,6 +71,7 @@ def running(place, image, ready=1, **metadata):
 
 SERVICE = made("own/knative-lambda-builder")
 EVENTS = made("rabbitmq/events", RABBITMQ)
+ENDED, GOING = pod("x", phase="Succeeded"), made("/events", deletionTimestamp="1")
 CALLED = pod("own", labels={"serving.knative.dev/service": "hello"})
 
 
@@ -88,9 +81,7 @@ def test_kubernetes_is_new_enough_for_admission_policies(minor, state):
 
 
 def test_rights_that_lack_are_named_and_an_administrator_is_asked_nothing_else():
-    user = cluster(
-        QUEUE, may=lambda verb, namespace="", **_: verb != "*" and (verb, namespace) != ("delete", "own")
-    )
+    user = cluster(QUEUE, may=lambda verb, namespace="", **_: verb + namespace not in ("*", "deleteown"))
     administrator = cluster(QUEUE, may=lambda verb, **_: verb == "*")
 
     assert "missing: the account may not delete Queue in own →" in told(rights(user, [made("own/q", QUEUE)]))
@@ -122,13 +113,7 @@ def test_only_a_rabbitmq_needs_a_class_of_volumes(classes, named, finding):
         (cluster(nodes=[node("a", "1"), node("b", "1")]), 1, "1500m", "missing", "; 1 pods fit on no node"),
         (cluster(("karpenter.sh/v1", "NodePool")), 5, "500m", "ok", "adds nodes on demand"),
         (cluster(nodes=[node(unschedulable=True)], pods=[pod("x")]), 1, "1", "missing", "(nodes: 0)"),
-        (
-            cluster(nodes=[node()], pods=[pod("x"), pod("x", phase="Succeeded")]),
-            1,
-            "0",
-            "ok",
-            "1.5 cores and 7.0",
-        ),
+        (cluster(nodes=[node()], pods=[pod("x"), ENDED]), 1, "0", "ok", "1.5 cores and 7.0"),
         (cluster(nodes=[node()], pods=[pod("own"), CALLED]), 1, "0", "ok", "free: 1.5 cores and 7.0 GiB"),
     ],
 )
@@ -149,18 +134,8 @@ def rabbitmq(available):
         ([], [], "ok", "not there yet"),
         ([SERVICE], [rabbitmq("True")], "ok", "all 2 objects are there, and work"),
         ([SERVICE], [], "missing", "RabbitmqCluster events is missing → python -m engine up --refresh"),
-        (
-            [SERVICE],
-            [made("/events", deletionTimestamp="1")],
-            "missing",
-            "deleted → python -m engine up --refresh",
-        ),
-        (
-            [SERVICE],
-            [rabbitmq("False")],
-            "missing",
-            "no endpoints → kubectl -n rabbitmq describe RabbitmqCluster",
-        ),
+        ([SERVICE], [GOING], "missing", "deleted → python -m engine up --refresh"),
+        ([SERVICE], [rabbitmq("False")], "missing", "endpoints → kubectl -n rabbitmq describe Rabbitmq"),
     ],
 )
 def test_objects_of_an_environment_have_to_stay_and_work(service, events, state, finding):
@@ -211,17 +186,9 @@ def topology(tag, **more):
         ([QUEUE], topology(":latest"), "ok: latest "),
         ([QUEUE], topology("@sha256:0a", labels={"app.kubernetes.io/version": "1.23.0"}), "ok: 1.23.0 "),
         ([QUEUE], topology(":1.19.3"), "note: 1.19.3 (rabbitmq.com/v1beta1): it leaves a RabbitMQ that was"),
-        (
-            [QUEUE],
-            topology(":2", ready=0),
-            "missing: 2 (rabbitmq.com/v1beta1), and none of its pods is ready → kubectl",
-        ),
+        ([QUEUE], topology(":2", ready=0), "missing: 2 (rabbitmq.com/v1beta1), and none of its pods is"),
         ([QUEUE], [], "missing: its definitions are there, but no Deployment of it → kubectl apply"),
-        (
-            [],
-            topology(":1.20.1"),
-            "missing: 1.20.1 does not serve rabbitmq.com/v1beta1 Queue → kubectl apply",
-        ),
+        ([], topology(":1.20"), "missing: 1.20 does not serve rabbitmq.com/v1beta1 Queue → kubectl apply"),
         ([], [], "missing: not there → kubectl apply"),
     ],
 )
@@ -237,9 +204,7 @@ def test_knative_is_left_to_the_stack_that_installs_it_or_taken_as_it_is():
     def look(there, *kinds):
         return {one.name: told([one]) for one in operators.look(there, frozenset(kinds))}
 
-    eventing, serving = (
-        ("operator.knative.dev/v1beta1", f"Knative{name}") for name in ("Eventing", "Serving")
-    )
+    eventing, serving = (("operator.knative.dev/v1beta1", f"Knative{one}") for one in ("Eventing", "Serving"))
     alone = look(cluster(), eventing, BROKER)
     beside = look(cluster(), eventing, BROKER, ("eventing.knative.dev/v1alpha1", "RabbitmqBrokerConfig"))
     there = cluster(FUNCTION, deployments=[running("knative-serving/controller", "controller:1.14.0")])
@@ -265,11 +230,8 @@ def test_operators_come_after_what_they_need_and_in_the_release_of_the_docs(plac
 
     assert set(operator.after) <= {one.name for one in operators.OPERATORS[:place]}
     assert f"| {release}{'' if operator.tried else ', from its definitions'} |" in row
-    assert (
-        operator.install in commands
-        if "prometheus" in operator.name
-        else operator.release in operator.install
-    )
+    is_chart = "prometheus" in operator.name
+    assert operator.install in commands if is_chart else operator.release in operator.install
 
 
 def api_server(argument):
@@ -280,11 +242,7 @@ def api_server(argument):
 @pytest.mark.parametrize(
     ("there", "state", "finding"),
     [
-        (
-            api_server("--encryption-provider-config=/e"),
-            "ok",
-            "the API server has --encryption-provider-config",
-        ),
+        (api_server("--encryption-provider-config=/e"), "ok", "the API server has --encryption-provider"),
         (api_server("--secure-port=6443"), "note", "not encrypted: the API server has no --encryption"),
         (cluster(build="-gke.100"), "note", "cannot be seen from here → gcloud container clusters describe"),
         (cluster(url="https://a.hcp.westeurope.azmk8s.io:443"), "note", "from here → az aks show"),
@@ -311,11 +269,11 @@ def test_eks_encrypts_and_tells_with_which_key(monkeypatch, status, keys, findin
     with TinyServer() as eks:
         answers = {"clusters": ["other", "own"]}, {"cluster": {"endpoint": "https://other"}}, {"cluster": own}
         eks.answers = [Answer(status, body) for body in answers]
-        for name, value in {
-            "ENDPOINT_URL_EKS": eks.url,
-            "ACCESS_KEY_ID": "a",
-            "SECRET_ACCESS_KEY": "b",
-        }.items():
+        for name, value in [
+            ("ENDPOINT_URL_EKS", eks.url),
+            ("ACCESS_KEY_ID", "a"),
+            ("SECRET_ACCESS_KEY", "b"),
+        ]:
             monkeypatch.setenv(f"AWS_{name}", value)
         found = told(secrets_at_rest.encryption(cluster(url=EKS), []))
 

@@ -52,9 +52,7 @@ def test_without_a_stack_or_a_cluster_it_says_how_to_name_one(doctor):
 @pytest.mark.cluster
 def test_a_real_cluster_is_told_with_what_it_lacks(doctor, real_kubeconfig, crds, tmp_path):
     file = tmp_path / "Pulumi.dev.yaml"
-    file.write_text(
-        'config:\n  knative-lambda:environment: dev\n  knative-lambda:awsAccountId: "123456789012"'
-    )
+    file.write_text('config:\n knative-lambda:environment: dev\n knative-lambda:awsAccountId: "123456789012"')
     status, said = doctor("--stack", "dev", "--config-file", str(file), "--json", KUBECONFIG=real_kubeconfig)
 
     told = {one["name"]: one for one in json.loads(said.out)}
@@ -121,10 +119,8 @@ async def test_a_bucket_alone_says_what_comes_back_of_functions(tmp_path, monkey
     with serving(ObjectStore(bucket.parent)) as store:
         place = f"s3://states?endpoint={store.url}&use_path_style=true&region=local"
         here = over_s3(store.url, backend_url=place, context_bucket=world.settings.context_bucket)
-        elsewhere = dataclasses.replace(here, registry="registry.elsewhere")
-        plans = [
-            {one["parser_id"]: one["action"] for one in lost_functions.plans(at)} for at in (here, elsewhere)
-        ]
+        away = dataclasses.replace(here, registry="registry.elsewhere")
+        plans = [{one["parser_id"]: one["action"] for one in lost_functions.plans(at)} for at in (here, away)]
 
     # Of p2 there is no code, so its old image is the only hope.
     assert plans == [{"p1": "heal", "p2": "heal"}, {"p1": "build", "p2": "heal"}]

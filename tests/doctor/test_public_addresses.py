@@ -9,6 +9,7 @@ from doctor.public_addresses import lacks
 from tests.doctor.test_checks import cluster
 
 CONFIGS, MAPPINGS, SERVICES = "configmaps", "domainmappings", "services"
+ALL_KEYS = ", ".join(FOR_DOMAINS)
 ISSUER = "/apis/cert-manager.io/v1/clusterissuers/letsencrypt"
 THERE = "ok: the gateway is at 192.0.2.1, where *.fn.example.com has to lead"
 
@@ -54,10 +55,7 @@ def told(changes, manifests):
     ("changes", "wanted"),
     [
         ({}, [THERE]),
-        (
-            {CONFIGS: configs({})},
-            [f"missing: Knative's config-network lacks {', '.join(FOR_DOMAINS)}", THERE],
-        ),
+        ({CONFIGS: configs({})}, [f"missing: Knative's config-network lacks {ALL_KEYS}", THERE]),
         ({CONFIGS: configs(issuer="")}, ["missing: Knative has no issuer that browsers trust", THERE]),
         ({ISSUER: None}, ["missing: there is no ClusterIssuer letsencrypt", THERE]),
         ({ISSUER: ready("False")}, ["missing: ClusterIssuer letsencrypt is not ready: no account", THERE]),
@@ -69,13 +67,9 @@ def test_each_lack_is_named(changes, wanted):
     assert told(changes, stack()) == wanted
 
 
-def test_what_the_stack_sets_itself_is_not_lacking():
-    assert told({CONFIGS: None}, [*stack(), serving(KnativeArgs(replicas=1, issuer="letsencrypt"))]) == [
-        THERE
-    ]
-
-
-def test_nothing_is_lacking_without_a_domain():
+def test_nothing_is_lacking_that_the_stack_sets_itself_or_without_a_domain():
+    own = serving(KnativeArgs(replicas=1, issuer="letsencrypt"))
+    assert told({CONFIGS: None}, [*stack(), own]) == [THERE]
     assert told({CONFIGS: None}, stack(domain="")) == []
 
 

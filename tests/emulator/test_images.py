@@ -65,20 +65,8 @@ def test_what_cannot_be_an_image_or_is_none_is_named(store, tmp_path):
             store.resolve(reference)
     with pytest.raises(ImageNotFound):
         store.tag("functions:acme", UNKNOWN)
-    for text in (
-        "",
-        "h/UP:x",
-        "a/../b",
-        "../x",
-        "a b",
-        "a:",
-        "a:b:c",
-        "a@sha256:12",
-        "a@",
-        "/a",
-        "a//b",
-        "x" * 201,
-    ):
+    wrong = "h/UP:x a/../b ../x a: a:b:c a@sha256:12 a@ /a a//b"
+    for text in ["", "a b", "x" * 201, *wrong.split()]:
         with pytest.raises(InvalidReference):
             store.resolve(text)
 

@@ -22,22 +22,13 @@ def pod(*, age=10, deleted=False, status=None, beside=(), **state):
     now = datetime.now(UTC)
     metadata = {"uid": "uid-1", "creationTimestamp": (now - timedelta(seconds=age)).isoformat()}
     metadata |= {"deletionTimestamp": now.isoformat()} if deleted else {}
-    containers = [
-        {"name": "monitor", "state": {"running": RUNNING}},
-        {"name": "kaniko", "state": state},
-        *beside,
-    ]
-    return {"metadata": metadata, "status": {"containerStatuses": containers, **(status or {})}}
+    containers = [{"name": "monitor", "state": {"running": RUNNING}}, {"name": "kaniko", "state": state}]
+    return {"metadata": metadata, "status": {"containerStatuses": [*containers, *beside], **(status or {})}}
 
 
 def ended(code, *, reason="Error", message=""):
-    return {
-        "exitCode": code,
-        "reason": reason,
-        "message": message,
-        **RUNNING,
-        "finishedAt": "2026-01-02T03:04:47Z",
-    }
+    times = RUNNING | {"finishedAt": "2026-01-02T03:04:47Z"}
+    return {"exitCode": code, "reason": reason, "message": message, **times}
 
 
 class ApiServer(TinyServer):

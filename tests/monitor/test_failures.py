@@ -19,9 +19,7 @@ from monitor.failures import Exit, classify
 OUTPUTS = Path(__file__).with_name("outputs")
 SECTION = re.compile(r"^==== (.+)\n(.+)\n----\n((?:(?!==== ).*\n)+)", re.MULTILINE)
 KEY, SECRET = "AKIAIOSFODNN7EXAMPLE", "wJalrXUtnFEMI/K7MDENG/bPxRfiCYEXAMPLEKEY"  # AWS's own examples
-USAGE = (
-    "Usage:\n  executor [flags]\n\n      --skip-push-permission-check   Skip check of the push permission\n"
-)
+USAGE = "Usage:\n  executor [flags]\n\n    --skip-push-permission-check   Skip check of the push permission\n"
 
 
 def told(output, command="install what is needed"):
@@ -37,9 +35,7 @@ def test_the_message_is_the_tools_own_reason(tool):
     versions = [SECTION.findall(file.read_text()) for file in OUTPUTS.glob(f"{tool}-*.txt")]
     assert min(map(len, versions)) >= 8
     for sections in versions:
-        assert {fault: told(output) for fault, _, output in sections} == {
-            fault: one for fault, one, _ in sections
-        }
+        assert [(fault, told(output)) for fault, _, output in sections] == [one[:2] for one in sections]
 
 
 @pytest.mark.parametrize(
@@ -49,20 +45,14 @@ def test_the_message_is_the_tools_own_reason(tool):
         ("make", "", "error: Running: [/bin/sh -c make]"),
         ("pip install a", "", "dependency_install: Running: [/bin/sh -c pip install a]"),
         ("make", "npm error code E1\nnpm error no room", "dependency_install: no room"),
-        (
-            "npm i",
-            "npm error notarget No version.\nnpm error notarget In most",
-            "dependency_install: No version.",
-        ),
+        ("npm i", "npm error notarget None.\nnpm error notarget In most", "dependency_install: None."),
         ("npm run b", "> tsc\n\na.ts(1,45): error TS2322: no\nend", "error: a.ts(1,45): error TS2322: no"),
         ("npm run b", 'a.ts:2:63: error: Expected ")"', 'error: a.ts:2:63: error: Expected ")"'),
         ("npm run b", "error: the script build wrote none", "error: error: the script build wrote none"),
         ("go build", "# code\ncode/a.go:10:9: undefined: b", "error: code/a.go:10:9: undefined: b"),
     ],
 )
-def test_mistakes_in_code_are_not_those_of_packages_and_unknown_tools_have_last_words(
-    command, output, expected
-):
+def test_mistakes_in_code_are_not_those_of_packages_and_others_have_last_words(command, output, expected):
     assert told(output, command) == expected
 
 
@@ -96,9 +86,7 @@ def test_the_last_telling_line_of_the_log_or_of_the_termination_message_gives_th
 
 
 def test_a_build_that_the_kernel_killed_was_out_of_memory():
-    assert (
-        classify("error: no", Exit(137)).message == "the build was killed with exit code 137: out of memory"
-    )
+    assert classify("error", Exit(137)).message == "the build was killed with exit code 137: out of memory"
 
 
 @pytest.mark.parametrize(
@@ -140,28 +128,10 @@ def test_any_log_has_a_message_of_one_short_line_and_a_short_printable_end_witho
 
 
 def test_a_log_that_is_made_to_be_slow_is_not():
-    words = [
-        "secret",
-        "x",
-        "token=",
-        "-----BEGIN PRIVATE KEY-----",
-        "eyJ",
-        "://",
-        "\x1b]",
-        "/v2/",
-        "a:b@",
-        "s3 ",
-        "go: ",
-    ]
-    lines = [
-        "npm error Found: x",
-        "npm error Missing: x",
-        "cause: x",
-        "x" * 60,
-        '➤ YN0028: │ +"x":',
-        "a.go:1:1: ",
-        "Error: ",
-    ]
+    words = ["secret", "x", "token=", "eyJ", "://", "\x1b]", "/v2/", "a:b@", "s3 ", "go: "]
+    words += ["-----BEGIN PRIVATE KEY-----"]
+    lines = ["npm error Found: x", "npm error Missing: x", "cause: x", "x" * 60, "a.go:1:1: ", "Error: "]
+    lines += ['➤ YN0028: │ +"x":']
     for log in [word * (65536 // len(word)) for word in words] + [f"{line}\n" * 1000 for line in lines]:
         began = time.process_time()
         classify(log, Exit(1))

@@ -24,7 +24,8 @@ from tests.tinyserver import Answer, TinyServer
 IMAGE = "registry.example/knative-lambdas:acme-p1-12345678"
 BUILT, FAILED = pod(terminated=ended(0, message=DIGEST + "\n")), pod(terminated=ended(2))
 PUSHED = json.dumps({"name": IMAGE, "digest": DIGEST})
-SOON = "0.000001"
+SOON, UNPULLED = "0.000001", pod(waiting={"reason": "ErrImagePull"})
+KILLED_SCANNER = pod(beside=[{"name": "scanner", "state": {"terminated": ended(137, reason="OOM")}}])
 
 
 class World:
@@ -74,10 +75,8 @@ class World:
 @pytest.fixture
 def world(tmp_path, monkeypatch, capsys):
     monkeypatch.setattr(logging.root, "handlers", [])
-    handlers, level = (
-        {number: signal.getsignal(number) for number in (SIGTERM, signal.SIGINT)},
-        logging.root.level,
-    )
+    handlers = {number: signal.getsignal(number) for number in (SIGTERM, signal.SIGINT)}
+    level = logging.root.level
     yield (made := World(tmp_path, monkeypatch, capsys))
     made.api.close()
     made.broker.close()
@@ -89,9 +88,7 @@ def world(tmp_path, monkeypatch, capsys):
 
 def test_a_success_is_told_with_all_that_is_known_and_again_with_the_same_id(world):
     trace = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01"
-    world.api.log = (
-        b"INFO[0003] Using caching version of cmd: RUN a\n" * 2 + b"No cached layer found for cmd b"
-    )
+    world.api.log = b"INFO[0003] Using caching version of cmd: RUN a\n" * 2 + b"No cached layer found for cmd"
     assert world.told(BUILT) == world.told(TRACEPARENT=trace, TRACESTATE="a=1")
 
     first, event = world.broker.requests
@@ -124,9 +121,8 @@ def test_a_success_is_told_with_all_that_is_known_and_again_with_the_same_id(wor
         "cache_hits": 2,
         "correlation_id": "corr-1",
     }
-    assert {(one["level"], one["third_party_id"], one["correlation_id"]) for one in world.log} == {
-        ("info", "acme", "corr-1")
-    }
+    ids = {(one["level"], one["third_party_id"], one["correlation_id"]) for one in world.log}
+    assert ids == {("info", "acme", "corr-1")}
 
 
 @pytest.mark.parametrize("message", ["", "sha256:short", f"pushed {DIGEST}", DIGEST.upper()])
@@ -147,17 +143,10 @@ def test_a_failure_is_told_with_reason_message_and_log(world, line, reason, retr
     data, message = world.told(FAILED), f"the build failed with exit code 2: {line}"
 
     assert world.broker.requests[0].headers["ce-type"] == "network.notifi.lambda.build.failed"
-    assert data["status"] == "failed"
-    assert data["reason"] == reason
-    assert data["message"] == message
-    assert data["exit_code"] == 2
+    assert data.items() >= {"status": "failed", "reason": reason, "message": message, "exit_code": 2}.items()
     assert (data["pod_name"], data["log_tail"]) == ("kaniko-build-acme-p1-x", f"INFO[0001] RUN a\n{line}")
-    assert data["error"] == {
-        "type": reason,
-        "message": message,
-        "code": "BUILD_FAILED",
-        "retryable": retryable,
-    }
+    error = {"type": reason, "message": message, "code": "BUILD_FAILED", "retryable": retryable}
+    assert data["error"] == error
     assert [one.query for one in world.api.requests] == [{}, {"container": "kaniko", "tailLines": "1000"}]
 
 
@@ -165,11 +154,7 @@ def test_a_failure_is_told_with_reason_message_and_log(world, line, reason, retr
     ("steps", "variables", "told"),
     [
         ([FAILED], {}, ("error", "BUILD_FAILED", 2)),
-        (
-            [pod(waiting={"reason": "ErrImagePull"})],
-            {"IMAGE_PULL_GRACE_SECONDS": SOON},
-            ("image_pull", "BUILD_FAILED", None),
-        ),
+        ([UNPULLED], {"IMAGE_PULL_GRACE_SECONDS": SOON}, ("image_pull", "BUILD_FAILED", None)),
         ([pod(waiting={})], {"START_GRACE_SECONDS": SOON}, ("never_scheduled", "BUILD_FAILED", None)),
         ([pod(running=RUNNING, age=1799), SIGTERM], {}, ("deadline", "BUILD_TIMEOUT", None)),
     ],
@@ -230,12 +215,8 @@ def test_a_pushed_image_is_told_before_the_pod_shows_it_unless_the_build_fails(w
 
 
 def test_an_event_is_sent_until_the_broker_takes_it(world):
-    world.broker.failures = [
-        Answer(503),
-        Answer(429, headers={"Retry-After": "9"}),
-        Answer(404),
-        Answer(400, "no"),
-    ]
+    slower = Answer(429, headers={"Retry-After": "9"})
+    world.broker.failures = [Answer(503), slower, Answer(404), Answer(400, "no")]
     assert world.told(BUILT)
 
     pauses = [round(later - earlier, 6) for earlier, later in itertools.pairwise(world.broker.tries)]
@@ -273,19 +254,13 @@ def scanned(world, build, code=0, *found):
 
 
 def test_an_image_is_scanned_by_its_digest_and_the_scanners_log_is_the_sbom(world):
-    data, log = scanned(
-        world, BUILT, 0, vulnerability("CVE-2", "LOW"), vulnerability("CVE-1", "CRITICAL", "3.0.2")
-    )
+    found = vulnerability("CVE-2", "LOW"), vulnerability("CVE-1", "CRITICAL", "3.0.2")
+    data, log = scanned(world, BUILT, 0, *found)
 
     assert data["scan"]["counts"] == {"CRITICAL": 1, "HIGH": 0, "MEDIUM": 0, "LOW": 1, "UNKNOWN": 0}
     assert data["scan"]["fixable"] == data["scan"]["counts"] | {"LOW": 0}
-    worst = {
-        "id": "CVE-1",
-        "package": "openssl",
-        "severity": "CRITICAL",
-        "installed": "3.0.1",
-        "fixed": "3.0.2",
-    }
+    worst = {"id": "CVE-1", "package": "openssl", "severity": "CRITICAL"}
+    worst |= {"installed": "3.0.1", "fixed": "3.0.2"}
     assert (data["status"], data["scan"]["findings"][0], json.loads(log)) == ("success", worst, sbom())
     assert (world.folder / "calls").read_text().splitlines() == [
         f"image --format json --output report.json registry.example/knative-lambdas@{DIGEST}",
@@ -295,8 +270,7 @@ def test_an_image_is_scanned_by_its_digest_and_the_scanners_log_is_the_sbom(worl
 
 def test_a_scanner_that_fails_fails_no_build(world):
     data, log = scanned(world, BUILT, 1)
-    assert data["status"] == "success"
-    assert data["scan"]["status"] == "failed"
+    assert (data["status"], data["scan"]["status"]) == ("success", "failed")
     assert log == "FATAL unable to find the image\n"
     assert data["scan"]["message"] == "the scanner ended with 1: FATAL unable to find the image"
 
@@ -309,10 +283,7 @@ def test_a_failed_build_ends_its_scanner_without_a_scan(world):
 @pytest.mark.parametrize(
     ("step", "message"),
     [
-        (
-            pod(beside=[{"name": "scanner", "state": {"terminated": ended(137, reason="OOM")}}]),
-            "ended with 137 (OOM)",
-        ),
+        (KILLED_SCANNER, "ended with 137 (OOM)"),
         (SIGTERM, "the build's deadline passed before the scan ended"),
         (503, "no result within 61 s"),
     ],
@@ -327,11 +298,8 @@ def test_the_caller_of_a_run_gives_its_answer_to_the_broker_and_to_the_log(world
     event = {"specversion": "1.0", "id": "e1", "source": "shop", "type": "t", "data": "ü"}
     with TinyServer() as function:
         function.handler = lambda _: Answer(status, [1], {"ce-type": "answer", "ce-id": str(uuid.uuid4())})
-        variables = world.variables | {
-            "CALL": json.dumps(event),
-            "TIMEOUT_SECONDS": "5",
-            "PORT": str(function.port),
-        }
+        call = {"CALL": json.dumps(event), "TIMEOUT_SECONDS": "5", "PORT": str(function.port)}
+        variables = world.variables | call
         assert [caller.main(variables), caller.main(variables)] == [code, code]
 
     first, second = world.broker.requests

@@ -16,22 +16,18 @@ from monitor.settings import InvalidSettings, settings_from
 from tests.monitor.build_pod import DIGEST, RUNNING, ended, pod
 from tests.monitor.trivy_report import report, vulnerability
 
-NEEDED = dict.fromkeys(
-    ["BUILD_JOB_NAME", "THIRD_PARTY_ID", "PARSER_ID", "IMAGE_URI", "POD_NAME", "POD_NAMESPACE"], "x"
-)
-NEEDED |= {"BROKER_URL": "http://broker", "KUBERNETES_SERVICE_HOST": "10.0.0.1"}
+NAMES = ["BUILD_JOB_NAME", "THIRD_PARTY_ID", "PARSER_ID", "IMAGE_URI", "POD_NAME", "POD_NAMESPACE"]
+NEEDED = dict.fromkeys(NAMES, "x") | {"BROKER_URL": "http://broker", "KUBERNETES_SERVICE_HOST": "10.0.0.1"}
 NOW, RULES = datetime.now(UTC), settings_from(NEEDED).rules
 DRAINED = {"conditions": [{"type": "DisruptionTarget", "status": "True"}]}
-NO_ROOM = {
-    "conditions": [{"type": "PodScheduled", "status": "False", "reason": "Unschedulable", "message": "0/3"}]
-}
+NO_ROOM = {"type": "PodScheduled", "status": "False", "reason": "Unschedulable", "message": "0/3"}
+NO_CONTEXT = "getting the build context s3://b/k failed"
+NOT_PULLED = "the build's own image cannot be pulled"
 PUSHED = json.dumps({"name": "image", "digest": DIGEST})
 
 
 def prepared(*codes):
-    states = [
-        {"terminated": ended(code, message="getting the build context s3://b/k failed")} for code in codes
-    ]
+    states = [{"terminated": ended(one, message=NO_CONTEXT)} for one in codes]
     return pod(waiting={}, status={"initContainerStatuses": [{"state": state} for state in states]})
 
 
@@ -74,12 +70,7 @@ def test_the_verdict_is_that_of_the_first_rule_that_fits(found, stopping, expect
     ("first", "then", "seconds", "expected"),
     [
         ("ErrImagePull", "ErrImagePull", 119, "goes on"),
-        (
-            "ErrImagePull",
-            "ImagePullBackOff",
-            120,
-            "image_pull: the build's own image cannot be pulled: ImagePullBackOff",
-        ),
+        ("ErrImagePull", "ImagePullBackOff", 120, f"image_pull: {NOT_PULLED}: ImagePullBackOff"),
         ("Creating", "ErrImagePull", 300, "goes on"),
         ("Creating", "Creating", 299, "goes on"),
         ("Creating", "Creating", 300, "never_scheduled: the build container did not start: Creating"),
@@ -88,7 +79,7 @@ def test_the_verdict_is_that_of_the_first_rule_that_fits(found, stopping, expect
 )
 def test_a_build_that_waits_for_one_thing_is_given_up_after_its_grace(first, then, seconds, expected):
     began = waiting(pod(waiting={"reason": first}), NOW - timedelta(seconds=seconds), RULES, None)
-    found = pod(waiting={"reason": then}, status=NO_ROOM)
+    found = pod(waiting={"reason": then}, status={"conditions": [NO_ROOM]})
     assert named(verdict(found, NOW, RULES, wait=waiting(found, NOW, RULES, began))) == expected
 
 
@@ -125,17 +116,8 @@ def test_a_push_is_known_by_a_whole_line_in_a_regular_file(tmp_path):
 
 
 def test_pauses_double_up_to_half_a_minute_and_chance_takes_off_up_to_half():
-    assert [delay_seconds(tries, Answer(503, ""), 0) for tries in range(1, 10)] == [
-        0.25,
-        0.5,
-        1,
-        2,
-        4,
-        8,
-        16,
-        30,
-        30,
-    ]
+    pauses = [delay_seconds(tries, Answer(503, ""), 0) for tries in range(1, 10)]
+    assert pauses == [0.25, 0.5, 1, 2, 4, 8, 16, 30, 30]
     assert (delay_seconds(4, Answer(503, ""), 1), delay_seconds(1, Answer(400, ""), 0)) == (1, 30)
 
 
@@ -162,9 +144,9 @@ def test_a_summary_counts_each_package_once_and_has_the_20_worst_in_printable_wo
 
 def test_a_report_of_another_form_or_of_more_than_10_mib_is_refused(tmp_path):
     results = [
-        b'{"SchemaVersion": 2, "Results": %s}' % one for one in (b"[1]", b"7", b'[{"Vulnerabilities": [1]}]')
+        json.dumps({"SchemaVersion": 2, "Results": one}) for one in ([1], 7, [{"Vulnerabilities": [1]}])
     ]
-    for text in (b"", b"[]", b"{}", b'{"SchemaVersion": 3}', *results):
+    for text in (b"", b"[]", b"{}", b'{"SchemaVersion": 3}', *map(str.encode, results)):
         with pytest.raises(trivy.UnreadableReport):
             trivy.summary(text)
     (tmp_path / "report").write_bytes(bytes(10 << 20))

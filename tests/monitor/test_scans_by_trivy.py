@@ -15,18 +15,11 @@ from monitor import trivy
 from tests.monitor import trivy_database
 from tests.monitor.image_registry import serving
 
-pytestmark = pytest.mark.skipif(
-    not shutil.which("trivy"), reason="no Trivy here: put `trivy` on the PATH, 0.70 or newer"
-)
+pytestmark = pytest.mark.skipif(not shutil.which("trivy"), reason="needs `trivy` on the PATH, 0.70 or newer")
 
 KNOWN = (("CVE-2026-0001", "greeting", "1.2.0", "CRITICAL"), ("CVE-2026-0002", "parting", "", "HIGH"))
-WORST = {
-    "id": "CVE-2026-0001",
-    "package": "greeting",
-    "severity": "CRITICAL",
-    "installed": "1.0.0",
-    "fixed": "1.2.0",
-}
+WORST = {"id": "CVE-2026-0001", "package": "greeting", "severity": "CRITICAL"}
+WORST |= {"installed": "1.0.0", "fixed": "1.2.0"}
 
 
 @pytest.fixture(scope="module")
@@ -50,13 +43,8 @@ def image(registry, **packages):
 def run(container, folder, **variables):
     """Run a container's command as in its pod, where the folder is mounted at another place."""
     given = {name: value.replace(scan.FOLDER, str(folder)) for name, value in plain_values(container).items()}
-    return subprocess.run(
-        container["command"],
-        env={"PATH": os.environ["PATH"], **given, **variables},
-        capture_output=True,
-        text=True,
-        timeout=300,
-    )
+    env = {"PATH": os.environ["PATH"], **given, **variables}
+    return subprocess.run(container["command"], env=env, capture_output=True, text=True, timeout=300)
 
 
 def scanner(registry):

@@ -6,10 +6,10 @@ leaf page, longer if need be.
 """
 
 import gzip
-import io
 import json
 import struct
-import tarfile
+
+from tests.monitor.image_registry import packed
 
 MEDIA_TYPE = "application/vnd.aquasec.trivy.db.layer.v1.tar+gzip"
 
@@ -31,19 +31,10 @@ def archive(*found):
             bound["PatchedVersions"] = [fixed]
         packages.setdefault(package, {})[name] = json.dumps(bound).encode()
         details[name] = json.dumps({"Title": name, "Severity": severity}).encode()
-    buckets = {
-        "data-source": {source: json.dumps(vendor).encode()},
-        source: packages,
-        "vulnerability": details,
-    }
+    sources = {source: json.dumps(vendor).encode()}
+    buckets = {"data-source": sources, source: packages, "vulnerability": details}
     about = {"Version": 2, "NextUpdate": "2999-01-01T00:00:00Z", "UpdatedAt": "2026-01-01T00:00:00Z"}
-    whole = io.BytesIO()
-    with tarfile.open(fileobj=whole, mode="w") as files:
-        for name, body in (("trivy.db", _file(buckets)), ("metadata.json", json.dumps(about).encode())):
-            member = tarfile.TarInfo(name)
-            member.size = len(body)
-            files.addfile(member, io.BytesIO(body))
-    return gzip.compress(whole.getvalue())
+    return gzip.compress(packed({"trivy.db": _file(buckets), "metadata.json": json.dumps(about).encode()}))
 
 
 def _file(buckets):

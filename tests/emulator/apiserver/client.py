@@ -1,8 +1,8 @@
 """A bare client of a Kubernetes API server, and objects to send it."""
 
-import contextlib
 import json
 import time
+from contextlib import closing, contextmanager
 from dataclasses import dataclass
 from typing import Any
 from urllib.parse import urlencode
@@ -35,15 +35,13 @@ class Answer:
 
     @property
     def names(self):
-        return [
-            one["metadata"]["name"] for one in self["items"] if one["metadata"]["name"] != "kube-root-ca.crt"
-        ]
+        names = (one["metadata"]["name"] for one in self["items"])
+        return [name for name in names if name != "kube-root-ca.crt"]
 
     @property
     def causes(self):
-        return {
-            one["field"]: one["reason"].removeprefix("FieldValue") for one in self["details.causes"] or ()
-        }
+        causes = self["details.causes"] or ()
+        return {one["field"]: one["reason"].removeprefix("FieldValue") for one in causes}
 
     def says(self, status, text=""):
         return self.status == status and text in f"{self['reason']}: {self['message']}"
@@ -93,11 +91,9 @@ class Api:
     def delete(self, resource, body=None, **query):
         return self.send("DELETE", resource, body, **query)
 
-    @contextlib.contextmanager
+    @contextmanager
     def watch(self, resource, **query):
-        with contextlib.closing(
-            self._open("GET", resource, **{"watch": 1, "timeoutSeconds": 20, **query})
-        ) as reply:
+        with closing(self._open("GET", resource, **{"watch": 1, "timeoutSeconds": 20, **query})) as reply:
             yield (Answer(reply.status, json.loads(line)) for line in reply)
 
     def until(self, resource, holds=lambda answer: answer.status == 200):
@@ -116,12 +112,8 @@ class Api:
 def made(kind, name="a", metadata=None, **fields):
     """Return an object; `kind` has its apiVersion before it, unless that is `v1`."""
     version, _, kind = kind.rpartition("/")
-    return {
-        "apiVersion": version or "v1",
-        "kind": kind,
-        "metadata": {"name": name, **(metadata or {})},
-        **fields,
-    }
+    metadata = {"name": name, **(metadata or {})}
+    return {"apiVersion": version or "v1", "kind": kind, "metadata": metadata, **fields}
 
 
 def configmap(name="a", data=None, **metadata):
@@ -134,13 +126,11 @@ def job(*containers, pod=None, **spec):
     return made("batch/v1/Job", spec={"suspend": True, "template": template, **spec})
 
 
-def deployment(*containers, selector=None, labels=None, **pod):
+def deployment(*containers, labels=None, **pod):
     """Return a Deployment without replicas."""
-    template = {
-        "metadata": {"labels": labels or {"app": "a"}},
-        "spec": {"containers": list(containers), **pod},
-    }
-    spec = {"replicas": 0, "selector": {"matchLabels": selector or {"app": "a"}}, "template": template}
+    labels = labels or {"app": "a"}
+    template = {"metadata": {"labels": labels}, "spec": {"containers": list(containers), **pod}}
+    spec = {"replicas": 0, "selector": {"matchLabels": labels}, "template": template}
     return made("apps/v1/Deployment", spec=spec)
 
 

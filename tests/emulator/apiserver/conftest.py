@@ -14,6 +14,8 @@ import yaml
 from tests.emulator.apiserver.client import Api, made
 from tests.emulator.apiserver.running import local_server
 
+PATIENT = {"maxsize": 8, "retries": False, "timeout": 20}
+
 
 @pytest.fixture(scope="session")
 def running():
@@ -23,7 +25,7 @@ def running():
 
 @pytest.fixture(scope="session")
 def pool():
-    with urllib3.PoolManager(maxsize=8, retries=False, timeout=20) as manager:
+    with urllib3.PoolManager(**PATIENT) as manager:
         yield manager
 
 
@@ -31,10 +33,8 @@ def pool():
 def real_server(real_kubeconfig):
     """A throw-away server, trusted by the certificate that it shows now."""
     config = yaml.safe_load(Path(real_kubeconfig).read_text())
-    named = {
-        part: {one["name"]: one[part] for one in config[f"{part}s"]}
-        for part in ("context", "cluster", "user")
-    }
+    parts = ("context", "cluster", "user")
+    named = {part: {one["name"]: one[part] for one in config[f"{part}s"]} for part in parts}
     context = named["context"][config["current-context"]]
     url, token = named["cluster"][context["cluster"]]["server"], named["user"][context["user"]].get("token")
     if not token:
@@ -42,9 +42,7 @@ def real_server(real_kubeconfig):
     shown = ssl.get_server_certificate((urlsplit(url).hostname, urlsplit(url).port or 443), timeout=5)
     trust = ssl.create_default_context(cadata=shown)
     trust.check_hostname, trust.verify_flags = False, ssl.VERIFY_X509_PARTIAL_CHAIN
-    with urllib3.PoolManager(
-        maxsize=8, retries=False, timeout=20, ssl_context=trust, assert_hostname=False
-    ) as pool:
+    with urllib3.PoolManager(**PATIENT, ssl_context=trust, assert_hostname=False) as pool:
         yield Api(url, token, pool)
 
 

@@ -2,17 +2,7 @@
 
 import pytest
 
-from tests.emulator.apiserver.client import (
-    DEPLOYMENTS,
-    JOBS,
-    SIDE,
-    UNKNOWN_UID,
-    WEB,
-    configmap,
-    deployment,
-    job,
-    made,
-)
+from tests.emulator.apiserver.client import DEPLOYMENTS, JOBS, SIDE, WEB, configmap, deployment, job, made
 
 DEPLOYMENT, CONTAINERS = f"{DEPLOYMENTS}/a", "spec.template.spec.containers"
 
@@ -25,9 +15,8 @@ def owners(answer):
 
 def fields(leaves="", **branches):
     """Return a set of fields as managedFields has it."""
-    return {name if name == "." else f"f:{name}": {} for name in leaves.split()} | {
-        f"f:{name}": below for name, below in branches.items()
-    }
+    named = {leaf: {} for leaf in leaves.split()} | branches
+    return {name if name == "." else f"f:{name}": below for name, below in named.items()}
 
 
 def pairs(text):
@@ -51,9 +40,8 @@ def test_managers_own_what_they_said_last_unless_another_took_it(api, steps, dat
         if manager == "plain":
             answer = api.patch("configmaps/a", {"data": pairs(text)}, fieldManager=manager)
         else:
-            answer = api.apply(
-                "configmaps/a", configmap("a", pairs(text)), manager, force=str(manager == "forced").lower()
-            )
+            force = str(manager == "forced").lower()
+            answer = api.apply("configmaps/a", configmap("a", pairs(text)), manager, force=force)
         assert answer.status == (200 if number else 201)
     assert answer["data"] == pairs(data)
     assert owners(answer) == {manager: fields(data=fields(keys)) for manager, keys in owned.items()}
@@ -63,12 +51,12 @@ def test_an_apply_that_says_nothing_new_is_dry_or_is_refused_changes_nothing(api
     def apply(value, manager="one", *, force="false", **metadata):
         return api.apply("configmaps/a", configmap("a", {"k": value}, **metadata), manager, force=force)
 
-    assert apply("0", uid=UNKNOWN_UID).says(409, "uid mismatch")
+    assert apply("0", uid="unknown").says(409, "uid mismatch")
     old = apply("0")
     created = apply("1", uid=old["metadata.uid"])
     assert apply("1").body == api.apply("configmaps/a", configmap(), "two").body == created.body
     assert api.apply("configmaps/a", configmap("a", {"k": "2"}), dryRun="All")["data"] == {"k": "2"}
-    assert apply("2", force="true", uid=UNKNOWN_UID).status in (409, 422)
+    assert apply("2", force="true", uid="unknown").status in (409, 422)
     for answer, status, text in [
         (apply("2", "two"), 409, 'Conflict: Apply failed with 1 conflict: conflict with "one": .data.k'),
         (apply("2", resourceVersion=old.version), 409, ""),
@@ -86,9 +74,7 @@ def test_a_plain_writer_is_another_manager_until_its_fields_are_handed_over_or_r
     assert api.apply("configmaps/a", configmap("a", {"k": "2"}))["details.causes"] == [cause]
 
     entry = created["metadata.managedFields.0"] | {"operation": "Apply"}
-    moved = api.patch(
-        "configmaps/a", [{"op": "replace", "path": "/metadata/managedFields", "value": [entry]}], "json"
-    )
+    moved = api.patch("configmaps/a", {"metadata": {"managedFields": [entry]}})
     applied = api.apply("configmaps/a", configmap("a", {"k": "2"}))
     assert (list(owners(moved)), applied["data"]) == (["one"], {"k": "2"})
     assert owners(api.put("configmaps/a", configmap("a", {"k": "2"}, managedFields=[{}]))) == {}
@@ -100,14 +86,10 @@ def test_items_of_keyed_lists_are_owned_one_by_one_atomic_lists_whole_and_defaul
     assert sorted(refused.causes) == [f'.{CONTAINERS}[name="side"].image', f'.{CONTAINERS}[name="web"].args']
     assert refused.says(409, 'Apply failed with 2 conflicts: conflicts with "one":\n- .spec')
 
-    extra = made(
-        "apps/v1/Deployment", spec={"template": {"spec": {"containers": [{"name": "extra", "image": "x:1"}]}}}
-    )
-    api.apply(DEPLOYMENT, extra, "two")
-    left = [
-        (one["name"], one["imagePullPolicy"]) for one in api.apply(DEPLOYMENT, deployment(WEB))[CONTAINERS]
-    ]
-    assert left == [("web", "IfNotPresent"), ("extra", "IfNotPresent")]
+    pod = {"spec": {"containers": [{"name": "extra", "image": "x:1"}]}}
+    api.apply(DEPLOYMENT, made("apps/v1/Deployment", spec={"template": pod}), "two")
+    left = {one["name"]: one["imagePullPolicy"] for one in api.apply(DEPLOYMENT, deployment(WEB))[CONTAINERS]}
+    assert [*left.items()] == [("web", "IfNotPresent"), ("extra", "IfNotPresent")]
     policy = api.apply(DEPLOYMENT, deployment(WEB | {"imagePullPolicy": "Never"}), "three")
     assert policy[f"{CONTAINERS}.0.imagePullPolicy"] == "Never"
 
@@ -120,9 +102,8 @@ def test_labels_and_finalizers_are_owned_one_by_one(api):
 
     assert (both["metadata.labels"], len(both["metadata.finalizers"])) == ({"x": "1", "y": "2"}, 2)
     assert (left["metadata.labels"], left["metadata.finalizers"]) == ({"y": "2"}, ["example.com/two"])
-    assert owners(both)["two"] == fields(
-        metadata=fields(finalizers={'v:"example.com/two"': {}}, labels=fields("y"))
-    )
+    second = fields(finalizers={'v:"example.com/two"': {}}, labels=fields("y"))
+    assert owners(both)["two"] == fields(metadata=second)
 
 
 BODY = deployment(WEB | {"ports": [{"containerPort": 80}]})

@@ -19,11 +19,7 @@ def test_a_deletion_needs_its_preconditions_and_names_the_object(api):
     old = api.post("configmaps", configmap())
     uid, version = old["metadata.uid"], api.patch("configmaps/a", {"data": {"k": "2"}}).version
     for options, status, text in [
-        (
-            {"preconditions": {"uid": UNKNOWN_UID}},
-            409,
-            f"precondition ({UNKNOWN_UID}) does not match the UID",
-        ),
+        ({"preconditions": {"uid": UNKNOWN_UID}}, 409, f"({UNKNOWN_UID}) does not match the UID"),
         ({"preconditions": {"resourceVersion": old.version}}, 409, ""),
         ({"propagationPolicy": "Sideways"}, 422, ""),
     ]:

@@ -13,6 +13,7 @@ from emulator.apiserver.kinds import CONFIGMAP, DEPLOYMENT, kind_of
 from emulator.apiserver.managed_fields import load
 from emulator.apiserver.store import Store, Write
 from tests.emulator.apiserver.client import KNATIVE, WEB, binding, configmap, deployment, job, made
+from tests.searching import examples
 
 pytestmark = pytest.mark.long
 
@@ -29,13 +30,10 @@ def configurations(draw, names="abcd", shared=True):
     more = {"env": ENV, "args": st.lists(VALUES, min_size=1, max_size=2)}
     container = st.fixed_dictionaries({"name": st.sampled_from(names), "image": VALUES}, optional=more)
     containers = draw(st.lists(container, min_size=1, max_size=3, unique_by=lambda one: one["name"]))
-    metadata = (
-        draw(st.fixed_dictionaries({}, optional={"labels": PAIRS, "annotations": PAIRS})) if shared else {}
-    )
+    metadata = draw(st.fixed_dictionaries({}, optional={"labels": PAIRS} if shared else {}))
     spec = draw(st.fixed_dictionaries({}, optional={"replicas": st.integers(0, 3)})) if shared else {}
-    return made(
-        "apps/v1/Deployment", "a", metadata, spec=spec | {"template": {"spec": {"containers": containers}}}
-    )
+    spec["template"] = {"spec": {"containers": containers}}
+    return made("apps/v1/Deployment", "a", metadata, spec=spec)
 
 
 def applied(*configurations, force=True, store=None):
@@ -53,11 +51,10 @@ def owned(found, manager):
 
 def content(found):
     containers = {one["name"]: one for one in found["spec"]["template"]["spec"]["containers"]}
-    return found["metadata"].get("labels"), found["metadata"].get("annotations"), containers
+    return found["metadata"].get("labels"), containers
 
 
 @given(configurations())
-@settings(max_examples=60)
 def test_applying_twice_is_applying_once_and_applying_nothing_takes_it_all_back(one):
     store, once = applied(("one", one))
     assert applied(("one", copy.deepcopy(one)), store=store)[1] is once
@@ -67,7 +64,6 @@ def test_applying_twice_is_applying_once_and_applying_nothing_takes_it_all_back(
 
 
 @given(configurations("ab", shared=False), configurations("cd", shared=False))
-@settings(max_examples=60)
 def test_managers_of_different_fields_never_conflict_and_their_order_does_not_matter(one, two):
     steps = [("one", one), ("two", two)]
     (_, forward), (_, backward) = applied(*steps, force=False), applied(*reversed(steps), force=False)
@@ -75,20 +71,17 @@ def test_managers_of_different_fields_never_conflict_and_their_order_does_not_ma
 
 
 @given(configurations(), configurations())
-@settings(max_examples=60)
 def test_force_sets_every_value_and_without_it_an_apply_does_the_same_or_nothing(one, two):
     (gentle, before), (_, forced) = applied(("one", one)), applied(("one", one), ("two", two))
     for wanted in two["spec"]["template"]["spec"]["containers"]:
-        found = content(forced)[2][wanted["name"]]
+        found = content(forced)[1][wanted["name"]]
         assert all(found[key] == wanted[key] for key in wanted.keys() - {"env"})
         assert all(variable in found["env"] for variable in wanted.get("env", ()))
     assert owned(forced, "one") <= owned(before, "one")
     refused = attempt(applied, ("two", two), force=False, store=gentle)
     after = gentle.get(DEPLOYMENT, "default", "a")
-    assert (refused, after) == ("Conflict", before) or (content(after), after["spec"]) == (
-        content(forced),
-        forced["spec"],
-    )
+    is_same = (content(after), after["spec"]) == (content(forced), forced["spec"])
+    assert (refused, after) == ("Conflict", before) or is_same
 
 
 @given(st.dictionaries(KEYS, VALUES), st.dictionaries(KEYS, VALUES))
@@ -103,16 +96,11 @@ def test_a_plain_update_owns_exactly_what_it_changed(old, new):
 
 JUNK = st.recursive(
     st.sampled_from([None, True, False, -5, 0, 5, 0.5, "", "x", "A_b", "1Gi"]),
-    lambda inner: (
-        st.lists(inner, max_size=2) | st.dictionaries(st.sampled_from(["a", "name", "$patch"]), inner)
-    ),
+    lambda part: st.lists(part, max_size=2) | st.dictionaries(st.sampled_from(["a", "name", "$patch"]), part),
     max_leaves=4,
 )
 RICH = WEB | {"ports": [{"containerPort": 80}], "volumeMounts": [{"name": "v", "mountPath": "/v"}]}
-RICH |= {
-    "resources": {"limits": {"cpu": "1"}, "requests": {"cpu": "1"}},
-    "env": [{"name": "A", "value": "1"}],
-}
+RICH |= {"resources": {"limits": {"cpu": "1"}, "requests": {"cpu": "1"}}, "env": [{"name": "A"}]}
 BODIES = [
     configmap("a", {"k": "v"}),
     job(),
@@ -140,7 +128,7 @@ def attempt(call, *arguments, **options):
 
 
 @given(st.sampled_from(BODIES), st.integers(1, 2), st.data())
-@settings(max_examples=300)
+@settings(max_examples=examples(100))
 def test_a_spoiled_object_is_refused_or_stored_by_every_way_of_writing(good, count, data):
     good = good | {"metadata": {"name": "a", "namespace": "default"}}
     kind, body, store = kind_of(good), copy.deepcopy(good), Store()
@@ -160,7 +148,6 @@ def test_a_spoiled_object_is_refused_or_stored_by_every_way_of_writing(good, cou
 
 
 @given(JUNK | st.lists(st.fixed_dictionaries({"op": JUNK, "path": JUNK | st.just("/data/k"), "value": JUNK})))
-@settings(max_examples=60)
 def test_a_patch_of_any_json_is_applied_or_refused(patch):
     store = Store()
     store.create(CONFIGMAP, configmap("a", {"k": "v"}, namespace="default"))

@@ -10,15 +10,12 @@ from emulator.apiserver.errors import ApiError
 from emulator.apiserver.kinds import CONFIGMAP, EVENT, JOB, KINDS, KSERVICE, NAMESPACE, POD, SECRET, TRIGGER
 from emulator.apiserver.schemas.quantities import canonical, number, parse
 from emulator.apiserver.store import Store, Write
-from tests.emulator.apiserver.client import KNATIVE, WEB, deployment, job, made
+from tests.emulator.apiserver.client import KNATIVE, WEB, deployment, job
 
 WORKLOAD = {"spec": deployment(WEB)["spec"] | {"serviceName": "s"}}
 MINIMAL = {
     **dict.fromkeys(["Deployment", "ReplicaSet", "StatefulSet", "DaemonSet"], WORKLOAD),
-    **{
-        name: {"roleRef": {"kind": "ClusterRole", "name": "r"}}
-        for name in ("RoleBinding", "ClusterRoleBinding")
-    },
+    **{f"{scope}RoleBinding": {"roleRef": {"kind": "ClusterRole", "name": "r"}} for scope in ("", "Cluster")},
     "Pod": {"spec": {"containers": [WEB]}},
     "Service": {"spec": {"ports": [{"port": 80}], **KNATIVE["spec"]}},
     "Event": {"involvedObject": {"kind": "Pod", "name": "p"}},
@@ -96,43 +93,22 @@ def test_objects_are_copied_in_stay_as_they_were_handed_out_and_share_one_count_
 def test_knatives_kinds_get_what_their_webhooks_fill_in_and_refuse():
     def apply(manager, image="x:1"):
         spec = {"template": {"spec": {"containers": [{"image": image}]}}}
-        return store.apply(
-            KSERVICE, "default", "a", made("serving.knative.dev/v1/Service", spec=spec), Write(manager)
-        )
+        return store.apply(KSERVICE, "default", "a", {"spec": spec}, Write(manager))
 
     store = Store()
     created, _ = apply("one"), create(store, TRIGGER)
     probe = {"tcpSocket": {"port": 0}, "successThreshold": 1}
     container = {"image": "x:1", "name": "user-container", "resources": {}, "readinessProbe": probe}
-    spec = {
-        "containers": [container],
-        "containerConcurrency": 0,
-        "timeoutSeconds": 300,
-        "enableServiceLinks": False,
-    }
-    assert created["spec"] == {
-        "template": {"spec": spec},
-        "traffic": [{"latestRevision": True, "percent": 100}],
-    }
+    spec = {"containerConcurrency": 0, "timeoutSeconds": 300, "enableServiceLinks": False}
+    assert created["spec"]["template"] == {"spec": spec | {"containers": [container]}}
+    assert created["spec"]["traffic"] == [{"latestRevision": True, "percent": 100}]
     assert (apply("one") is created, created["metadata"]["generation"]) == (True, 1)
     for told, begin, text in [
-        (
-            refusal(apply, "two", "y:1"),
-            "409",
-            '1 conflict: conflict with "one": .spec.template.spec.containers',
-        ),
-        (
-            refusal(create, store, KSERVICE, "b", spec={"template": {}}),
-            "400",
-            "field(s): spec.template.spec.containers",
-        ),
+        (refusal(apply, "two", "y:1"), "409", 'conflict with "one": .spec.template.spec.containers'),
+        (refusal(create, store, KSERVICE, "b", spec={}), "400", "field(s): spec.template.spec.containers"),
         (refusal(patch, store, KSERVICE, how="strategic", spec={}), "415", ""),
         (refusal(patch, store, TRIGGER, spec={"broker": "other"}), "400", "Immutable fields changed"),
-        (
-            refusal(store.apply, JOB, "default", "a", job({"image": "x"}), Write("a")),
-            "500",
-            "associative list without key",
-        ),
+        (refusal(store.apply, JOB, "default", "a", job({}), Write("a")), "500", "list without key"),
     ]:
         assert (told[:3], text in told) == (begin, True), told
 
@@ -162,9 +138,7 @@ def test_the_next_store_has_all_but_pods_and_events_goes_on_counting_and_has_wat
         assert (store.list(POD), store.list(EVENT), store.storage.revision) == ([], [], last)
     store.watch(CONFIGMAP, since=str(last)).close()
     for since in (str(last - 1), str(last + 1), "nonsense"):
-        assert refusal(store.watch, CONFIGMAP, since=since).startswith(
-            "410 Expired: too old resource version"
-        )
+        assert refusal(store.watch, CONFIGMAP, since=since).startswith("410 Expired: too old resource")
 
 
 def test_a_file_that_ends_anywhere_holds_all_that_was_answered_before(path):
@@ -207,14 +181,8 @@ def test_the_kept_form_of_a_quantity_has_the_same_value_and_stays(amount, suffix
 
 
 def test_quantities_are_read_and_kept_as_by_the_real_server():
-    kept = {
-        "1024Mi": "1Gi",
-        "1000m": "1",
-        "0.5": "500m",
-        ".5Gi": "512Mi",
-        "1.1Gi": "1181116006400m",
-        "1000k": "1M",
-    }
+    kept = {"1024Mi": "1Gi", "1000m": "1", "0.5": "500m", ".5Gi": "512Mi", "1000k": "1M"}
+    kept |= {"1.1Gi": "1181116006400m"}
     kept |= {"1000Ki": "1000Ki", "2Ki": "2Ki", "1e3": "1e3", 2: "2", 0.1: "100m", "0": "0", "0Mi": "0"}
     kept |= dict.fromkeys(["", "Mi", "1Q", "one", "1 Gi", "--1"])
     assert {text: canonical(text) for text in kept} == kept

@@ -40,9 +40,8 @@ class Builder:
         self.root, self.images, self.cache = root, ImageStore(root / "images"), root / "cache"
         self.cache.mkdir()
         (self.cache / "python").symlink_to(pythons())
-        register_builder_images(
-            self.images, kaniko_image=EXECUTOR, repo_root=REPO, cache_dir=self.cache, base_images=[BASE]
-        )
+        places = {"repo_root": REPO, "cache_dir": self.cache}
+        register_builder_images(self.images, kaniko_image=EXECUTOR, base_images=[BASE], **places)
         self.executor = self.images.resolve(EXECUTOR).config
         wheels = {"PIP_NO_INDEX": "1", "PIP_FIND_LINKS": str(root)}
         self.environ = {**self.executor.env, **wheels, "GOCACHE": GO_SETTINGS["GOCACHE"]}
@@ -98,6 +97,5 @@ def make_wheel(folder, name, version, source):
         wheel.writestr(f"{name}/__init__.py", source)
         wheel.writestr(f"{info}/METADATA", f"Metadata-Version: 2.1\nName: {name}\nVersion: {version}\n")
         wheel.writestr(f"{info}/WHEEL", "Wheel-Version: 1.0\nRoot-Is-Purelib: true\nTag: py3-none-any\n")
-        wheel.writestr(
-            f"{info}/RECORD", "".join(f"{path},,\n" for path in [*wheel.namelist(), f"{info}/RECORD"])
-        )
+        paths = [*wheel.namelist(), f"{info}/RECORD"]
+        wheel.writestr(paths[-1], "".join(f"{path},,\n" for path in paths))

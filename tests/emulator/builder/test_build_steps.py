@@ -52,10 +52,8 @@ FILES = {"source": "hello", "own": "1"}
 def files(image):
     """Return what an image has: the mode and content of each file by its path."""
     found = [path for path in image.rootfs.rglob("*") if path.is_file()]
-    return {
-        str(path.relative_to(image.rootfs)): f"{path.stat().st_mode & 0o777:o} {path.read_text()}"
-        for path in found
-    }
+    told = {path: f"{path.stat().st_mode & 0o777:o} {path.read_text()}" for path in found}
+    return {str(path.relative_to(image.rootfs)): text for path, text in told.items()}
 
 
 def test_instructions_change_the_image_as_docker_says(builder):
@@ -66,13 +64,8 @@ def test_instructions_change_the_image_as_docker_says(builder):
     assert (config.labels, config.workdir, config.user) == ({"a": "b c", "d": "e"}, "/srv/sub", "1000:1000")
     assert (config.entrypoint, config.cmd) == (("/bin/sh", "-c", "[1]"), ("one", "two"))
     assert config.exposed_ports == ("80/tcp", "53/udp")
-    made = {
-        "srv/sub/x": "750 1",
-        "srv/sub/y": "750 2",
-        "srv/sub/said": "644 hello you again\n",
-        "srv/sub/a b": "644 ",
-    }
-    assert files(image).items() >= made.items()
+    made = {"x": "750 1", "y": "750 2", "said": "644 hello you again\n", "a b": "644 "}
+    assert files(image).items() >= {f"srv/sub/{name}": text for name, text in made.items()}.items()
     assert sorted(os.listdir(image.rootfs / "flat")) == ["x", "y"]
 
 
@@ -145,10 +138,7 @@ def test_words_are_expanded_as_docker_does(word, expected):
     assert expand(word, {"A": "1"}) == expected
 
 
-@given(
-    st.lists(st.text("FROMa\\\n #\"'$ä{}[]=:-<", max_size=8), max_size=4),
-    st.sampled_from(["ENV", "COPY", "RUN", ""]),
-)
+@given(st.lists(st.text("FROMa\\\n #\"'$ä{}[]=:-<")), st.sampled_from(["ENV", "COPY", "RUN", ""]))
 def test_quoted_words_come_back_whatever_is_in_them_and_any_text_is_parsed_or_refused(words, instruction):
     assert [expand(word, {}) for word in split_words(shlex.join(words))] == words
     with contextlib.suppress(DockerfileError):
@@ -165,9 +155,7 @@ def test_quoted_words_come_back_whatever_is_in_them_and_any_text_is_parsed_or_re
         ({"source": "other"}, ["--cache"], True, False),
     ],
 )
-def test_a_command_runs_again_only_if_something_before_it_has_changed(
-    builder, steps, changes, flags, runs, is_same
-):
+def test_a_command_runs_again_only_after_a_change_before_it(builder, steps, changes, flags, runs, is_same):
     first = builder.built(builder.context(steps, FILES), "--cache")
     assert "Running:" in builder.log
     second = builder.built(builder.context(steps, FILES | changes), *flags)
@@ -178,11 +166,7 @@ def test_a_command_runs_again_only_if_something_before_it_has_changed(
 def test_a_layer_outlives_its_image_but_not_its_time_to_live_or_a_changed_instruction(builder, monkeypatch):
     def told(steps=INSTALL):
         builder.built(builder.context(steps, FILES), "--cache", "--cache-ttl=1h")
-        return [
-            text
-            for text in ("Running:", "Using caching version of cmd: RUN cp", "extracting")
-            if text in builder.log
-        ]
+        return [text for text in (*ran, *cached, "extracting") if text in builder.log]
 
     ran, cached = ["Running:"], ["Using caching version of cmd: RUN cp"]
     assert [told(), told()] == [ran, cached]
@@ -201,17 +185,10 @@ def test_all_that_commands_did_comes_back_from_the_cache_and_later_steps_leave_i
     """
     for salt in "1231":
         given = {"code/old/x": "", "code/kept": "old", "code/d/x": "", "salt": salt, "more/x": "2"}
-        app = (
-            builder.built(
-                builder.context(steps + f"LABEL n={len(builder.images.list())}", given), "--cache"
-            ).rootfs
-            / "app"
-        )
+        context = builder.context(steps + f"LABEL n={len(builder.images.list())}", given)
+        app = builder.built(context, "--cache").rootfs / "app"
         assert sorted(os.listdir(app)) == ["d", "empty", "kept", "link", "salt"]
         assert ((app / "kept").read_text(), os.readlink(app / "link")) == ("new\nsecond\n", "kept")
-        assert [(app / name).stat().st_mode & 0o777 for name in ("empty", "d/made", "d/x")] == [
-            0o700,
-            0o644,
-            0o755,
-        ]
+        modes = [(app / name).stat().st_mode & 0o777 for name in ("empty", "d/made", "d/x")]
+        assert modes == [0o700, 0o644, 0o755]
     assert "Running:" not in builder.log

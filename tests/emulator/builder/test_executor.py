@@ -33,7 +33,7 @@ def archive(**member):
 
 
 def test_the_flags_of_a_builds_job_work_and_the_log_reads_like_kanikos(builder, tmp_path):
-    flags = f"--dockerfile own --digest-file={tmp_path}/digest --insecure --use-new-run --push-retry=3 --cache=true"
+    flags = f"--dockerfile own --digest-file={tmp_path}/digest --insecure --push-retry=3 --cache=true"
     digest = builder.built(builder.context("", {"own": f"FROM {BASE}\nRUN echo said"}), *flags.split()).digest
     lines = [rf"INFO\[\d{{4}}\] Retrieving image manifest {BASE}", r"Running: \[/bin/sh -c echo said\]\nsaid"]
     lines += [f"Pushing image to {DESTINATION}", f"Pushed {DESTINATION.removesuffix(':p1')}@{digest}"]
@@ -57,10 +57,9 @@ def test_wrong_flags_are_named(builder, flag, told):
 
 
 def test_a_failed_command_ends_as_with_kaniko_and_leaves_no_layer(builder):
-    told = (
-        "error building image: error building stage: failed to execute command: waiting for process to exit"
-    )
-    assert builder.failure(builder.context("RUN echo why >&2; exit 3"), "--cache") == f"{told}: exit status 3"
+    told = "error building stage: failed to execute command: waiting for process to exit: exit status 3"
+    context = builder.context("RUN echo why >&2; exit 3")
+    assert builder.failure(context, "--cache") == f"error building image: {told}"
     assert ("\nwhy\n" in builder.log, os.listdir(builder.cache / "layers")) == (True, [])
 
 
@@ -69,11 +68,7 @@ def test_a_context_is_an_archive_in_a_file_or_in_object_storage(builder, tmp_pat
     file.parent.mkdir(parents=True)
     file.write_bytes(archive())
     with serving(ObjectStore(tmp_path / "objects")) as store:
-        builder.environ |= {
-            "S3_ENDPOINT": store.url,
-            "S3_FORCE_PATH_STYLE": "true",
-            "AWS_REGION": "us-west-2",
-        }
+        builder.environ |= {"S3_ENDPOINT": store.url, "S3_FORCE_PATH_STYLE": "true", "AWS_REGION": "x"}
         builder.environ |= {"AWS_ACCESS_KEY_ID": "local", "AWS_SECRET_ACCESS_KEY": "local-secret"}
         images = [builder.built(place) for place in (f"tar://{file}", "s3://contexts/a.tar.gz")]
         missing = builder.failure("s3://contexts/none")
@@ -88,34 +83,27 @@ def test_an_archive_that_reaches_out_or_is_damaged_is_refused(builder, tmp_path)
     link = archive(type=tarfile.SYMTYPE, linkname=str(tmp_path))
     for packed in (archive(name="../../evil"), link, archive()[:2500], b"garbage" + archive()):
         (tmp_path / "context").write_bytes(packed)
-        assert builder.failure(f"tar://{tmp_path}/context").startswith(
-            "error resolving source context: failed to unpack"
-        )
+        assert "resolving source context: failed to unpack" in builder.failure(f"tar://{tmp_path}/context")
 
 
-def test_commands_get_the_package_settings_of_the_pod_and_of_the_platforms_user_and_nothing_else(
-    tmp_path, monkeypatch
-):
+def test_commands_get_the_package_settings_of_pod_and_user_and_nothing_else(tmp_path, monkeypatch):
     monkeypatch.setenv("PIP_INDEX_URL", index := "https://user:password@packages.example")
-    builder, given = (
-        Builder(tmp_path),
-        {"AWS_SECRET_ACCESS_KEY": "x", "TOKEN": "x", "HTTPS_PROXY": "z", "HOME": "/pod"},
-    )
+    builder = Builder(tmp_path)
+    given = {"AWS_SECRET_ACCESS_KEY": "x", "TOKEN": "x", "HTTPS_PROXY": "z", "HOME": "/pod"}
     rootfs = builder.built(builder.context("ENV OWN=1\nRUN env > seen"), **given).rootfs
     seen = dict(line.partition("=")[::2] for line in (rootfs / "app/seen").read_text().splitlines())
 
-    assert (
-        seen.items()
-        >= {"OWN": "1", "PIP_INDEX_URL": index, "HTTPS_PROXY": "z", "HOME": os.environ["HOME"]}.items()
-    )
+    wanted = {"OWN": "1", "PIP_INDEX_URL": index, "HTTPS_PROXY": "z", "HOME": os.environ["HOME"]}
+    assert seen.items() >= wanted.items()
     assert not {"AWS_SECRET_ACCESS_KEY", "TOKEN", "PYTHONPATH", "LOCAL_IMAGE_STORE"} & seen.keys()
     assert (builder.cache / "environment.json").stat().st_mode & 0o777 == 0o600
     assert "password" not in json.dumps(builder.executor)
 
 
-def spawn(builder, context, *flags):
+def spawn(builder, context, tag):
+    command = builder.command(context, "--cache", f"--destination={tag}")
     with (builder.root / "log").open("a") as log:
-        return subprocess.Popen(builder.command(context, *flags), env=builder.environ, stderr=log)
+        return subprocess.Popen(command, env=builder.environ, stderr=log)
 
 
 @pytest.mark.parametrize(
@@ -125,14 +113,10 @@ def spawn(builder, context, *flags):
         (signal.SIGKILL, "echo $$ > {}; exec sleep 300", -9),
     ],
 )
-def test_a_command_ends_with_its_builder_which_cleans_up_if_it_can(
-    builder, tmp_path, number, command, status
-):
+def test_a_command_ends_with_its_builder_which_may_clean_up(builder, tmp_path, number, command, status):
     (pid := tmp_path / "pid").touch()
     images = builder.images.list()
-    with spawn(
-        builder, builder.context(f"RUN {command.format(pid)}"), "--destination", DESTINATION
-    ) as process:
+    with spawn(builder, builder.context(f"RUN {command.format(pid)}"), DESTINATION) as process:
         wait_for(pid.read_text)
         process.send_signal(number)
     wait_for(lambda: not alive(int(pid.read_text())))
@@ -143,10 +127,7 @@ def test_a_command_ends_with_its_builder_which_cleans_up_if_it_can(
 def test_builders_that_need_the_same_layer_at_once_run_its_command_once(builder, tmp_path):
     steps = f"RUN echo ran >> {tmp_path}/runs; sleep 0.3\nCOPY code ./"
     codes = {"a:1": "same", "b:1": "same", "c:1": "other"}
-    processes = [
-        spawn(builder, builder.context(steps, {"code": code}), "--cache", "--destination", tag)
-        for tag, code in codes.items()
-    ]
+    processes = [spawn(builder, builder.context(steps, {"code": codes[tag]}), tag) for tag in codes]
     assert [process.wait(60) for process in processes] == [0, 0, 0]
     assert (tmp_path / "runs").read_text() == "ran\n"
     same, again, other = (builder.images.resolve(tag).digest for tag in codes)

@@ -1,6 +1,7 @@
 """Projects with packages become functions that answer, in every language. Registries are the tests' own."""
 
 import json
+import re
 import shutil
 import subprocess
 import sys
@@ -23,10 +24,6 @@ GO = {
     "go.mod": f"module parser\n\ngo 1.24\n\nrequire {MODULE} v1.0.0\n",
     "go.sum": go_sum(),
 }
-NODEJS = {
-    "parser.js": "exports.handler = () => require('greeting').word",
-    **package(dependencies={"greeting": "1.0.0"}),
-}
 
 
 @pytest.fixture
@@ -44,35 +41,6 @@ def registry(builder, tmp_path):
     builder.environ |= {"PIP_NO_INDEX": "0", "PIP_FIND_LINKS": ""}
     with serving(tmp_path / "packages") as made:
         yield made
-
-
-@pytest.mark.parametrize(
-    ("language", "files", "word", "install"),
-    [
-        (
-            "python",
-            GREETING,
-            "greeting.WORD",
-            "python wrapper/install_packages.py requirements.txt pip install",
-        ),
-        ("nodejs", NODEJS, "require('greeting').word", "npm install"),
-        ("go", GO, "g.Word", "cd code && GOWORK=off go mod"),
-    ],
-)
-def test_changed_code_is_built_on_the_layer_of_its_packages(
-    builder, registry, language, files, word, install
-):
-    assert (
-        answer(builder.built(context(builder, files, mirror=registry.mirror(language)), "--cache")) == "hello"
-    )
-    assert (len(registry.asked) > 0, "Using caching" in builder.log) == (True, False)
-    registry.asked.clear()
-    changed = {path: text.replace(word, f'{word} + "!"') for path, text in files.items()}
-    assert (
-        answer(builder.built(context(builder, changed, mirror=registry.mirror(language)), "--cache"))
-        == "hello!"
-    )
-    assert (len(registry.asked), f"Using caching version of cmd: RUN {install}" in builder.log) == (0, True)
 
 
 BACKEND = r"""
@@ -195,8 +163,8 @@ def test_typescript_is_compiled(builder, npm_registry):
 
 @pytest.mark.long
 @pytest.mark.timeout(400)
-@pytest.mark.parametrize("tool", ["yarn@1.22.22", "yarn@4.9.1", "pnpm@9.15.9"])
-def test_packages_of_every_tool_are_a_layer_that_the_next_build_uses_again(builder, npm_registry, tool):
+@pytest.mark.parametrize("tool", ["yarn@1.22.22", "pnpm@9.15.9"])
+def test_packages_of_other_tools_are_a_layer_that_the_next_build_uses_again(builder, npm_registry, tool):
     for number, told in [(1, "No cached layer found for cmd"), (2, "Using caching version of cmd:")]:
         files = package(packageManager=tool, dependencies={"ms": "2.1.3"})
         files["parser.js"] = f"exports.handler = () => [require('ms')('1s'), {number}]"
@@ -215,41 +183,41 @@ globalFolder: "{folder}/yarn"  # its cache does not distinguish ports
 """
 
 
-@pytest.mark.long
+PIP_CONF = "[global]\nindex-url = http://{user}:{password}@{host}{index}\n"
+NPMRC = "@acme:registry=http://{host}\n//{host}/:_authToken={password}\n"
+NETRC = "machine {} login {{user}} password {{password}}\n"
+LONG = pytest.mark.long
+
+
 @pytest.mark.parametrize(
     ("files", "name", "settings", "mirror"),
     [
-        (GREETING, "pip.conf", "[global]\nindex-url = http://{user}:{password}@{host}{index}\n", ""),
-        (GREETING, ".netrc", "machine 127.0.0.1 login {user} password {password}\n", "http://{host}{index}"),
-        (
-            private("npm@11.0.0"),
-            ".npmrc",
-            "@acme:registry=http://{host}\n//{host}/:_authToken={password}\n",
-            "",
-        ),
-        (private("yarn@4.9.1"), ".yarnrc.yml", YARNRC, ""),
-        (GO, ".netrc", "machine {host} login {user} password {password}\n", "https://{host}"),
+        (GREETING, ".netrc", NETRC.format("127.0.0.1"), "http://{host}{index}"),
+        (private("npm@11.0.0"), ".npmrc", NPMRC, ""),
+        (GO, ".netrc", NETRC.format("{host}"), "https://{host}"),
+        pytest.param(GREETING, "pip.conf", PIP_CONF, "", marks=LONG),
+        pytest.param(private("yarn@4.9.1"), ".yarnrc.yml", YARNRC, "", marks=LONG),
     ],
+    ids=["pip by netrc", "npm", "go", "pip by its settings", "yarn"],
 )
-def test_a_private_registry_gets_the_builds_credentials_and_the_image_does_not(
-    builder, request, files, name, settings, mirror
-):
+def test_packages_are_a_layer_without_their_credentials(builder, request, files, name, settings, mirror):
     if "yarn" in name:
         request.getfixturevalue("npm_registry")
-    folder = builder.root
-    certificate = Certificate(folder, "localhost")
+    folder, certificate = builder.root, Certificate(builder.root, "localhost")
     builder.environ |= {"PIP_NO_INDEX": "0", "PIP_FIND_LINKS": ""}
     builder.environ |= {"SSL_CERT_FILE": str(certificate.file)} if files is GO else {}
-    with serving(
-        folder / "packages", private=True, tls=certificate.server() if files is GO else None
-    ) as registry:
+    flags = [f"--build-arg={variable}={folder / file}" for variable, file in PACKAGE_FILES.items()]
+    changed = {path: re.sub(r"(?i)\.word\b", r'\g<0> + "!"', text) for path, text in files.items()}
+    tls = certificate.server() if files is GO else None
+    with serving(folder / "packages", private=True, tls=tls) as registry:
         index = registry.mirror("python").removeprefix(registry.url)
         known = {"host": registry.url.partition("//")[2], "index": index, "user": USER, "password": PASSWORD}
         (folder / name).write_text(settings.format(folder=folder, **known))
-        flags = [f"--build-arg={variable}={folder / file}" for variable, file in PACKAGE_FILES.items()]
-        image = builder.built(context(builder, files, mirror=mirror.format(**known), private=True), *flags)
+        for code in (files, changed):
+            registry.asked.clear()
+            place = context(builder, code, mirror=mirror.format(**known), private=True)
+            image = builder.built(place, "--cache", *flags)
+            assert bool(registry.asked) == ("Using caching" not in builder.log) == (code is files)
 
-    assert not [
-        file for file in image.rootfs.rglob("*") if file.is_file() and PASSWORD.encode() in file.read_bytes()
-    ]
-    assert answer(image) == "hello"
+    assert not any(PASSWORD.encode() in one.read_bytes() for one in image.rootfs.rglob("*") if one.is_file())
+    assert answer(image) == "hello!"

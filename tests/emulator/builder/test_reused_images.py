@@ -29,9 +29,8 @@ def changed(files):
     source = min((path for path in files if path.endswith((".py", ".js", ".go"))), key=len)
     kept = {path: text for path, text in files.items() if not path.endswith((".csv", "tea.txt"))}
     new = {"new/folder/ä file.txt": "new", "run.sh": "#!/bin/sh\n", "long/" * 30 + "name.txt": "long"}
-    return (
-        kept | new | {source: files[source] + ("# changed\n" if source.endswith(".py") else "// changed\n")}
-    )
+    comment = "# changed\n" if source.endswith(".py") else "// changed\n"
+    return kept | new | {source: files[source] + comment}
 
 
 def unpacked(archive, folder):
@@ -70,11 +69,7 @@ def program_of(archive, builder):
     archive.seek(0)
     (file := builder.root / "context.tar.gz").write_bytes(archive.read())
     root = subprocess.check_output(["go", "env", "GOROOT"], text=True).strip()
-    tools = {
-        "GOROOT": root,
-        "GOCACHE": builder.environ["GOCACHE"],
-        "GOMODCACHE": str(builder.root / "modules"),
-    }
+    tools = {"GOROOT": root, "GOCACHE": builder.environ["GOCACHE"], "GOMODCACHE": f"{builder.root}/modules"}
     return compiled(file, builder.root, tools)
 
 
@@ -94,11 +89,8 @@ def test_a_project_answers_and_changed_code_gives_the_image_of_a_build(builder, 
         (folder / "Dockerfile").write_text(dockerfile.rpartition(place)[0])
         image_layers.code_layer(first.archive, image_layers.PLACES[place], 0, code := io.BytesIO())
         program = program_of(second.archive, builder) if go.compilation_of(dockerfile) else None
-        layers = [
-            packed(builder.built(folder, "--cache").rootfs),
-            code.getvalue(),
-            *[b"program"] * bool(program),
-        ]
+        below = packed(builder.built(folder, "--cache").rootfs)
+        layers = [below, code.getvalue(), *[b"program"] * bool(program)]
         digest = registry.add(layers, configuration(image, dockerfile), "old")
         repository = Repository(urllib3.PoolManager(), registry.address, "functions", dict, insecure=True)
         at = f"{registry.address}/functions"
@@ -110,8 +102,6 @@ def test_a_project_answers_and_changed_code_gives_the_image_of_a_build(builder, 
         unpacked(io.BytesIO(layer), tmp_path / "new")
     assert contents(tmp_path / "new") == contents(wanted.rootfs)
     assert config["config"] == configuration(wanted, dockerfile)["config"]
-    assert config["rootfs"]["diff_ids"][:2] == [
-        "sha256:below",
-        image_registry.digest_of(gzip.decompress(layers[1])),
-    ]
+    unpacked_code = image_registry.digest_of(gzip.decompress(layers[1]))
+    assert config["rootfs"]["diff_ids"][:2] == ["sha256:below", unpacked_code]
     assert pushed.digest == image_registry.digest_of(registry.manifests["new"])

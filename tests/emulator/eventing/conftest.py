@@ -53,9 +53,8 @@ class World:
     def _make(self, **options):
         self.store = Store()
         self.store.create(NAMESPACE, {"metadata": {"name": NS}})
-        self.eventing = Eventing(
-            self.store, data_dir=self.data, grace_seconds=0.2, max_body_bytes=1 << 18, **options
-        )
+        options |= {"grace_seconds": 0.2, "max_body_bytes": 1 << 18}
+        self.eventing = Eventing(self.store, data_dir=self.data, **options)
 
     async def restart(self, **options):
         """Begin again on the same data, with a store that knows only the Broker `default`."""
@@ -107,9 +106,7 @@ class World:
             status = self.store.get(kind, NS, name).get("status", {})
             lines = [f"{field}: {value}" for field, value in status.items()]
             told = status.get("conditions", ())
-            lines += [
-                f"{one['type']}: {one['status']} {one.get('reason')} {one.get('message')}" for one in told
-            ]
+            lines += [f"{c['type']}: {c['status']} {c.get('reason')} {c.get('message')}" for c in told]
             return any(line.startswith(says) for line in lines) and status
 
         return await until(found)
@@ -118,10 +115,8 @@ class World:
         return (await self.send(f"/{NS}/{broker}", binary(**attributes), body))[0]
 
     async def send(self, path, headers=None, body=None, method="POST"):
-        async with self.client.request(
-            method, self.eventing.url + path, data=body, headers=headers
-        ) as answer:
-            return answer.status, await answer.text()
+        async with self.client.request(method, self.eventing.url + path, data=body, headers=headers) as got:
+            return got.status, await got.text()
 
     async def letters(self, count=1):
         """Wait until so many dead letters are kept, and return their events."""

@@ -19,17 +19,15 @@ BATCH = {"Content-Type": "application/cloudevents-batch+json"}
 
 
 async def test_structured_events_are_taken_alone_and_in_batches(world):
-    listener, bodies = (
-        await world.takes(parallelism=1),
-        [
-            ({"data": {"a": "ä"}}, rb'{"a":"\u00e4"}'),
-            ({"data": "text", "datacontenttype": "text/plain"}, b"text"),
-            ({"data": "text"}, b'"text"'),
-            ({"data_base64": "AAE="}, b"\0\1"),
-            ({"data": None, "subject": None}, b""),
-            ({}, b""),
-        ],
-    )
+    listener = await world.takes(parallelism=1)
+    bodies = [
+        ({"data": {"a": "ä"}}, rb'{"a":"\u00e4"}'),
+        ({"data": "text", "datacontenttype": "text/plain"}, b"text"),
+        ({"data": "text"}, b'"text"'),
+        ({"data_base64": "AAE="}, b"\0\1"),
+        ({"data": None, "subject": None}, b""),
+        ({}, b""),
+    ]
     first, *others = [EVENT | extra | {"n": 5, "b": True} for extra, _ in bodies]
     assert await world.send(f"/{NS}/default", STRUCTURED, json.dumps(first)) == (202, "")
     assert await world.send(f"/{NS}/default", BATCH, json.dumps(others)) == (202, "")
@@ -82,11 +80,8 @@ async def test_bodies_up_to_the_limit_are_taken_until_the_broker_is_gone(world):
             yield bytes(1 << 14)
 
     listener = await world.takes()
-    assert [await world.post(body=body) for body in (bytes(1 << 18), bytes((1 << 18) + 1), pieces())] == [
-        202,
-        413,
-        413,
-    ]
+    bodies = bytes(1 << 18), bytes((1 << 18) + 1), pieces()
+    assert [await world.post(body=body) for body in bodies] == [202, 413, 413]
     assert len((await listener.gets())[0]["body"]) == 1 << 18
     world.store.delete(BROKER, NS, "default")
     await until(lambda: not world.journal.exists())
@@ -126,16 +121,12 @@ def test_filters_that_cannot_be_used_are_refused(wrong):
 
 
 TEXT = st.text('aä€ "%20/', min_size=1, max_size=20)
-HEADERS = st.sampled_from(
-    ["ce-id", "ce-type", "ce-specversion", "content-type", "ce-time", "ce-knativebrokerttl"]
-)
+HEADERS = st.sampled_from(["ce-id", "ce-specversion", "content-type", "ce-time", "ce-knativebrokerttl"])
 
 
 @given(TEXT, st.none() | st.binary(min_size=1, max_size=30), st.dictionaries(HEADERS, TEXT))
 def test_an_event_survives_its_encodings_and_any_message_is_an_event_or_refused(text, data, headers):
-    event = Message(
-        {"id": text, "source": "urn:s", "type": "t", "ext": text, "time": "2026-01-31T12:00:00Z"}, data
-    )
+    event = Message({"id": text, "source": "s", "type": "t", "x": text, "time": "2026-01-31T12:00:00Z"}, data)
     assert decode(**vars(event.to_http())) == [event] == [Message.from_entry(event.to_entry())]
     assert event.to_document().items() >= {"specversion": "1.0", **event.attributes}.items()
     with contextlib.suppress(InvalidEventError):

@@ -19,19 +19,16 @@ DEFAULT_BROKER = {"ref": {"apiVersion": "eventing.knative.dev/v1", "kind": "Brok
 
 async def test_brokers_and_triggers_are_ready_with_their_addresses(world):
     world.make(SERVICE, "fn", {"ports": [{"port": 8080}]})
-    status = await world.trigger(
-        CORE_SERVICE | {"uri": "/a"}, delivery={"deadLetterSink": {"uri": "http://sink/"}}
-    )
+    delivery = {"deadLetterSink": {"uri": "http://sink/"}}
+    status = await world.trigger(CORE_SERVICE | {"uri": "/a"}, delivery=delivery)
     broker = await world.ready("default", kind=BROKER)
 
     assert broker["address"]["url"] == f"{world.eventing.url}/{NS}/default"
     assert broker["observedGeneration"] == 1
     assert status["subscriberUri"] == f"http://fn.{NS}.svc.cluster.local:8080/a"
     assert status["deadLetterSinkUri"] == "http://sink/"
-    conditions = (
-        "BrokerReady DeadLetterSinkResolved DependencyReady Ready SubscriberResolved SubscriptionReady"
-    )
-    assert [one["type"] for one in status["conditions"]] == conditions.split()
+    names = "BrokerReady DeadLetterSinkResolved DependencyReady Ready SubscriberResolved SubscriptionReady"
+    assert [one["type"] for one in status["conditions"]] == names.split()
     world.function()
     world.move_function("http://fn.localhost")
     await world.ready("t", "subscriberUri: http://fn.localhost/a")
@@ -52,9 +49,7 @@ async def test_a_trigger_names_what_cannot_be_used(world, nowhere, spec, says, w
 
 async def test_a_trigger_waits_for_its_broker_and_its_subscriber_keeps_the_events_and_follows_a_move(world):
     first, second = await world.subscriber(), await world.subscriber()
-    await world.trigger(
-        FUNCTION, broker="late", says='Ready: False BrokerDoesNotExist Broker "late" does not exist'
-    )
+    await world.trigger(FUNCTION, broker="late", says='Ready: False BrokerDoesNotExist Broker "late" does')
     world.broker("late")
     await world.ready("t", f"Ready: False Unable to get the Subscriber's URI failed to get object {NS}/fn")
     assert await world.post(broker="late", id="early") == 202
@@ -113,9 +108,7 @@ def short_journals():
 
 
 @given(st.lists(st.tuples(st.booleans(), st.integers(0, 9), st.sampled_from("ab")), max_size=40))
-def test_the_journal_has_what_was_put_and_not_acknowledged_also_after_half_a_line(
-    tmp_path_factory, operations
-):
+def test_the_journal_has_what_is_not_acknowledged_also_after_half_a_line(tmp_path_factory, operations):
     path, expected = tmp_path_factory.mktemp("journal") / "j.jsonl", {}
     journal = Journal(path)
     for is_put, number, queue in operations:
@@ -180,10 +173,8 @@ async def test_a_ping_comes_at_its_second_by_its_present_schedule(world, clock):
     assert changed.received == gone.received == []
     clock.time += timedelta(seconds=1)
     (event,) = await changed.gets()
-    assert event["type"] == "dev.knative.sources.ping"
-    assert event["time"] == "2026-01-31T12:00:30Z"
-    assert event["body"] == b"hi"
-    assert event["source"] == f"/apis/v1/namespaces/{NS}/pingsources/changed"
+    assert (event["type"], event["time"]) == ("dev.knative.sources.ping", "2026-01-31T12:00:30Z")
+    assert (event["source"], event["body"]) == (f"/apis/v1/namespaces/{NS}/pingsources/changed", b"hi")
 
 
 async def test_a_ping_is_sent_until_it_is_taken_and_missed_ones_are_not_made_up_for(world, clock):
@@ -193,10 +184,7 @@ async def test_a_ping_is_sent_until_it_is_taken_and_missed_ones_are_not_made_up_
     clock.time += timedelta(minutes=1)
     *tries, last = await subscriber.ids(4)
     assert (len(set(tries)), last in tries) == (1, False)
-    assert [(one["time"][11:16], one["who"]) for one in subscriber.received[2:]] == [
-        ("12:01", "me"),
-        ("13:01", "me"),
-    ]
+    assert [one["time"][11:16] + one["who"] for one in subscriber.received[2:]] == ["12:01me", "13:01me"]
 
 
 async def test_a_broker_can_be_the_sink_of_a_ping_and_the_subscriber_of_a_trigger(world, clock):

@@ -10,11 +10,12 @@ import pytest
 
 from emulator.apiserver.kinds import CONFIGMAP, SECRET
 from emulator.images import ImageConfig
-from emulator.node import confinement
+from emulator.node import closed_connections, confinement
 from emulator.node.paths import PathMap
 from emulator.node.pod_addresses import real_port
 from tests.emulator.node.world import NS, python, running_node, shell, until
 
+TELL = "import os, sys\nprint(os.getcwd(), *sys.argv[1:], os.environ['DATA'], os.path.isfile(sys.argv[1]))"
 LISTEN = """
 import os, socket
 server = socket.create_server((os.environ["HOST"] if "{}" == "httpGet" else "", int(os.environ["PORT"])))
@@ -38,10 +39,7 @@ async def test_variables_come_from_the_spec_fields_and_objects_and_none_from_the
         "NOTE": (field("metadata.annotations['note.x/y']"), "n"),
         "LEVEL": ({"configMapKeyRef": {"name": "settings", "key": "level"}}, "debug"),
         "ACCESS": ({"secretKeyRef": {"name": "keys", "key": "access"}}, "s3cret"),
-        "GREETING": (
-            "$(NAME) of $(SPACE), $(UNKNOWN), $$(NAME) $(",
-            "informed of lambda, $(UNKNOWN), $(NAME) $(",
-        ),
+        "GREETING": ("$(NAME) $(SPACE) $(UNKNOWN) $$(NAME) $(", "informed lambda $(UNKNOWN) $(NAME) $("),
         "color": ("red", "red"),
     }
     variables = {name: source for name, (source, _) in given.items()}
@@ -49,9 +47,8 @@ async def test_variables_come_from_the_spec_fields_and_objects_and_none_from_the
     variables["MAYBE"] = {"secretKeyRef": {"name": "no", "key": "no", "optional": True}}
     whole = [{"configMapRef": {"name": "settings"}}, {"secretRef": {"name": "keys"}, "prefix": "KEY_"}]
     metadata = {"labels": {"tp": "acme"}, "annotations": {"note.x/y": "n"}}
-    pod = world.run(
-        shell("", "main", variables, command=["env"], envFrom=whole), name="informed", metadata=metadata
-    )
+    container = shell("", "main", variables, command=["env"], envFrom=whole)
+    pod = world.run(container, name="informed", metadata=metadata)
 
     env = dict(line.split("=", 1) for line in (await pod.output()).splitlines())
     assert all(env.pop(name).startswith(str(world.folder)) for name in ("PATH", "HOME", "TMPDIR"))
@@ -93,10 +90,7 @@ async def test_a_container_waits_for_the_source_of_a_variable(world):
 
 
 async def test_an_image_brings_program_folder_and_variables_and_logs_name_files_as_inside(world):
-    program = (
-        "import os, sys\nprint(os.getcwd(), *sys.argv[1:], os.environ['DATA'], os.path.isfile(sys.argv[1]))"
-    )
-    image = world.image("app:1", program, cmd=("default",), env={"DATA": "/app/main.py:/x"})
+    image = world.image("app:1", TELL, cmd=("default",), env={"DATA": "/app/main.py:/x"})
     plain = world.run({"name": "main", "image": "app:1"})
     given = world.run({"name": "main", "image": "app:1", "args": ["/app/main.py", "s3://b/app"]})
 
@@ -141,9 +135,7 @@ async def test_a_token_is_for_the_container_that_mounts_it_and_ends_with_its_pod
 async def test_only_files_in_volumes_outlive_a_container_and_they_are_no_other_pods(world):
     script = "ls $HOME; test -e $TMPDIR/seen && exit; touch $TMPDIR/seen $HOME/seen; exit 1"
     for _ in range(2):
-        pod = world.run(
-            shell(script, mounts={"v": "/tmp"}), volumes={"v": {"emptyDir": {}}}, restartPolicy="OnFailure"
-        )
+        pod = world.run(shell(script, mounts={"v": "/tmp"}), volumes={"v": {}}, restartPolicy="OnFailure")
         assert (await pod.output(), pod["main.restartCount"]) == ("", 1)
 
 
@@ -166,19 +158,15 @@ def test_paths_of_volumes_are_replaced_and_all_else_stays(text, expected):
 
 def test_an_images_own_paths_of_this_machine_stay(tmp_path):
     (tmp_path / "bin").mkdir()
-    paths, text = (
-        PathMap({str(tmp_path): Path("/real")}, Path("/nowhere")),
-        f"{tmp_path}/bin:{tmp_path}/no:{tmp_path}",
-    )
+    paths = PathMap({str(tmp_path): Path("/real")}, Path("/nowhere"))
+    text = f"{tmp_path}/bin:{tmp_path}/no:{tmp_path}"
     assert paths.translate_image(text) == f"{tmp_path}/bin:/real/no:/real"
     assert paths.translate(text) == "/real/bin:/real/no:/real"
 
 
 async def test_a_container_has_no_packages_of_ours_gains_no_privileges_and_gives_way_if_it_ends(world):
     bare = world.run(shell("python -c 'import aiohttp'; grep NoNewPrivs /proc/self/status"))
-    batch, web = (
-        world.run(shell("echo; exec sleep 600"), restartPolicy=policy) for policy in ("Never", "Always")
-    )
+    batch, web = (world.run(shell("echo; exec sleep 600"), restartPolicy=how) for how in ("Never", "Always"))
     assert (await bare.output()).endswith("No module named 'aiohttp'\nNoNewPrivs:\t1\n")
     assert await batch.first_line() == await web.first_line() == ""
     assert os.getpriority(os.PRIO_PROCESS, batch.pid) > os.getpriority(os.PRIO_PROCESS, web.pid)
@@ -202,30 +190,26 @@ async def test_a_read_only_container_writes_to_its_volumes_and_to_tmp_alone(is_r
     ("own", "probe", "taken"),
     [(False, "httpGet", False), (True, "httpGet", True), (True, "tcpSocket", False)],
 )
-async def test_ports_are_mapped_where_pods_would_meet_each_other_or_somebody_else(
-    tmp_path, own, probe, taken
-):
+async def test_ports_are_mapped_where_pods_would_meet_somebody(tmp_path, own, probe, taken):
     with socket.create_server(("", 0)) as somebody:
         port = somebody.getsockname()[1] if taken else 8080
-        more = {
-            "ports": [{"containerPort": port}],
-            "readinessProbe": {probe: {"port": port}, "periodSeconds": 3600},
-        }
+        readiness = {probe: {"port": port}, "periodSeconds": 3600}
+        more = {"ports": [{"containerPort": port}], "readinessProbe": readiness}
         async with running_node(tmp_path, own_addresses=own) as world:
-            pods = [
-                world.run(python(LISTEN.format(probe), variables={"PORT": str(port)}, **more)) for _ in "12"
-            ]
+            container = python(LISTEN.format(probe), variables={"PORT": str(port)}, **more)
+            pods = [world.run(container), world.run(container)]
             await until(lambda: all(pod["main.ready"] for pod in pods))
             assert port not in {real_port(pod.get(), port) for pod in pods}
             assert (pods[0]["podIP"] == pods[1]["podIP"] == "127.0.0.1") is not own
 
 
-async def test_a_function_is_told_of_a_connection_that_a_cluster_would_close(world):
+async def test_a_function_is_told_of_a_connection_that_a_cluster_would_close(world, monkeypatch):
+    monkeypatch.setattr(closed_connections, "_FIRST_SECONDS", 0.02)
     with socket.create_server(("127.0.0.1", 0)) as broker, socket.create_server(("127.0.0.1", 0)) as database:
         allowed, closed = broker.getsockname(), database.getsockname()
         script = (
             "from socket import create_connection; from time import sleep\n"
-            f"alone = create_connection({allowed}); sleep(1.3); create_connection({closed}).recv(1)"
+            f"alone = create_connection({allowed}); sleep(0.15); create_connection({closed}).recv(1)"
         )
         container = python(script, variables={"BROKER_URL": f"http://127.0.0.1:{allowed[1]}/broker"})
         pod = world.run(container, metadata={"labels": {"serving.knative.dev/revision": "hello-00001"}})

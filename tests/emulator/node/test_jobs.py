@@ -16,7 +16,7 @@ POLICY = {"rules": [LOST_NODE, {"action": "FailJob", "onExitCodes": {"operator":
 
 
 async def test_a_job_completes_with_pods_of_its_own_and_goes_after_its_time_to_live(world):
-    job = world.job("true", completions=3, parallelism=2, ttlSecondsAfterFinished=2)
+    job = world.job("true", completions=3, parallelism=2, ttlSecondsAfterFinished=3600)
     await job.has("conditions.Complete.reason", "CompletionsReached")
     assert (job["succeeded"], job["active"], job["failed"], len(job.pods())) == (3, None, None, 3)
     assert job["startTime"] <= job["completionTime"]
@@ -25,6 +25,7 @@ async def test_a_job_completes_with_pods_of_its_own_and_goes_after_its_time_to_l
     assert metadata["ownerReferences"] == [owner | {"controller": True, "blockOwnerDeletion": True}]
     assert metadata["labels"]["batch.kubernetes.io/job-name"] == job.name
     assert metadata["labels"]["batch.kubernetes.io/controller-uid"] == uid
+    job.patch(spec={"ttlSecondsAfterFinished": 0})
     await until(lambda: not job.get() and not job.pods())
 
 
@@ -37,9 +38,9 @@ async def test_failed_pods_are_replaced_up_to_the_limit_with_those_of_an_earlier
 
 
 async def test_a_job_over_its_deadline_fails_after_its_pods_had_their_grace(world, tmp_path):
-    job = world.job(
-        f"trap 'touch {tmp_path}/bye; exit' TERM; sleep 600 & wait", activeDeadlineSeconds=2, backoffLimit=0
-    )
+    job = world.job(f"trap 'touch {tmp_path}/bye; exit' TERM; sleep 600 & echo; wait", backoffLimit=0)
+    await (await until(job.pods))[0].first_line()
+    job.patch(spec={"activeDeadlineSeconds": 1})
     await job.has("conditions.Failed.reason", "DeadlineExceeded")
     assert (tmp_path / "bye").exists()
     await until(lambda: not job.pods())
@@ -84,11 +85,8 @@ def pod(phase, code=1, disrupted=False, **metadata):
 
 
 def decide(spec, pods, seconds, gone=None, status=None):
-    job = {
-        "metadata": {},
-        "spec": spec,
-        "status": {"startTime": START.isoformat()} if status is None else status,
-    }
+    status = {"startTime": START.isoformat()} if status is None else status
+    job = {"metadata": {}, "spec": spec, "status": status}
     return plan(job, pods, gone or Gone(), START + timedelta(seconds=seconds), backoff_seconds=(10, 360))
 
 
@@ -99,6 +97,7 @@ def in_words(decided):
 
 
 RUNNING, SUCCEEDED, FAILED = pod("Running"), pod("Succeeded"), pod("Failed")
+GOING = pod("Running", deletionTimestamp="1")
 
 
 @pytest.mark.parametrize(
@@ -121,12 +120,7 @@ RUNNING, SUCCEEDED, FAILED = pod("Running"), pod("Succeeded"), pod("Failed")
         ({"podFailurePolicy": POLICY}, [pod("Failed", code=3)], 10, "create"),
         ({"activeDeadlineSeconds": 60}, [RUNNING], 59.9, "wake:60"),
         ({"activeDeadlineSeconds": 60}, [RUNNING], 60, "delete FailureTarget:DeadlineExceeded"),
-        (
-            {"activeDeadlineSeconds": 60},
-            [pod("Running", deletionTimestamp="1")],
-            60,
-            "FailureTarget:DeadlineExceeded",
-        ),
+        ({"activeDeadlineSeconds": 60}, [GOING], 60, "FailureTarget:DeadlineExceeded"),
     ],
 )
 def test_a_jobs_next_step_is_the_same_whether_failed_pods_are_there_or_gone(spec, pods, seconds, expected):
@@ -151,9 +145,8 @@ PODS = st.lists(st.sampled_from([pod("Pending"), RUNNING, SUCCEEDED, FAILED]), m
 
 @given(PODS, st.integers(1, 5), st.integers(0, 4), st.integers(0, 3), st.floats(0, 1e5))
 def test_a_job_never_has_more_pods_than_asked(pods, completions, parallelism, limit, seconds):
-    decided = decide(
-        {"completions": completions, "parallelism": parallelism, "backoffLimit": limit}, pods, seconds
-    )
+    spec = {"completions": completions, "parallelism": parallelism, "backoffLimit": limit}
+    decided = decide(spec, pods, seconds)
     active = len(pods) - pods.count(SUCCEEDED) - pods.count(FAILED)
     assert decided.create <= max(0, min(parallelism, completions - pods.count(SUCCEEDED)) - active)
     assert not (decided.create and decided.delete)

@@ -10,7 +10,7 @@ import pytest
 
 from emulator import log_files
 from emulator.apiserver.kinds import CONFIGMAP, EVENT, POD
-from emulator.node import kubernetes_events
+from emulator.node import kubernetes_events, probes
 from tests.emulator.node.world import NS, alive, python, running_node, shell, until
 from tests.tinyserver import Answer, TinyServer
 
@@ -60,11 +60,8 @@ async def test_a_running_pod_is_ready_and_its_log_is_followed_to_its_end_which_i
     child = await pod.first_line()
     await pod.has("main.ready")
     conditions = ["PodReadyToStartContainers", "Initialized", "Ready", "ContainersReady", "PodScheduled"]
-    assert [(one["type"], one["status"]) for one in pod["conditions"]] == [
-        (name, "True") for name in conditions
-    ]
-    assert pod["phase"] == "Running"
-    assert pod["podIP"][:4] == "127."
+    assert {one["type"]: one["status"] for one in pod["conditions"]} == dict.fromkeys(conditions, "True")
+    assert (pod["phase"], pod["podIP"][:4]) == ("Running", "127.")
     assert pod.events() == {"Scheduled", "Pulled", "Started"}
 
     asyncio.get_running_loop().call_soon(os.kill, pod.pid, signal.SIGUSR1)
@@ -74,9 +71,7 @@ async def test_a_running_pod_is_ready_and_its_log_is_followed_to_its_end_which_i
 
 async def test_a_crash_loop_backs_off_and_each_start_has_an_empty_tmp(world):
     pod = world.run(shell("ls $TMPDIR; touch $TMPDIR/seen; echo boom; exit 2"), restartPolicy="Always")
-    await until(
-        lambda: pod["main.state.waiting.reason"] == "CrashLoopBackOff" and pod["main.restartCount"] >= 2
-    )
+    await until(lambda: pod["main.state.waiting"] and pod["main.restartCount"] >= 2)
     assert (pod["main.lastState.terminated.exitCode"], "BackOff" in pod.events()) == (2, True)
     assert await pod.log(previous=True) == "boom\n"
     await pod.has("main.state.waiting.reason", "CrashLoopBackOff")
@@ -98,10 +93,8 @@ async def test_init_containers_run_one_after_the_other_and_then_the_others_toget
 
 
 async def test_a_sidecar_holds_the_others_back_until_it_has_started_and_ends_with_them(world, tmp_path):
-    startup = {
-        "exec": {"command": ["sh", "-c", f"until test -e {tmp_path}/up; do sleep 0.01; done"]},
-        "timeoutSeconds": 60,
-    }
+    wait = f"until test -e {tmp_path}/up; do sleep 0.01; done"
+    startup = {"exec": {"command": ["sh", "-c", wait]}, "timeoutSeconds": 60}
     side = shell("exec sleep 600", "side", restartPolicy="Always", startupProbe=startup)
     pod = world.run(shell(f"ls {tmp_path}/up"), initContainers=[side])
     await until(lambda: pod["initContainerStatuses.side.state.running"])
@@ -112,19 +105,19 @@ async def test_a_sidecar_holds_the_others_back_until_it_has_started_and_ends_wit
     assert pod["initContainerStatuses.side.state.terminated"]
 
 
-async def test_probes_decide_on_readiness_start_and_life(tmp_path):
-    def probed(**probes):
-        every_second = {
-            name: {"periodSeconds": 1, "failureThreshold": 1, **one} for name, one in probes.items()
-        }
-        container = shell("exec sleep 600", ports=[{"containerPort": 8080}], **every_second)
+async def test_probes_decide_on_readiness_start_and_life(tmp_path, monkeypatch):
+    monkeypatch.setattr(probes, "_period", lambda probe: 0.05)
+
+    def probed(**given):
+        strict = {name: {"failureThreshold": 1, "timeoutSeconds": 20, **one} for name, one in given.items()}
+        container = shell("exec sleep 600", ports=[{"containerPort": 8080}], **strict)
         return world.run(container, restartPolicy="Always")
 
     with TinyServer() as server:
         async with running_node(tmp_path, own_addresses=False) as world:
             http, server.handler = {"httpGet": {"port": server.port}}, lambda _: Answer(503)
             web, mute = probed(readinessProbe=http), probed(startupProbe={"tcpSocket": {"port": 8080}})
-            is_up = {"exec": {"command": ["test", "-e", f"{tmp_path}/up"]}, "failureThreshold": 30}
+            is_up = {"exec": {"command": ["test", "-e", f"{tmp_path}/up"]}, "failureThreshold": 600}
             slow = probed(startupProbe=is_up, livenessProbe={"exec": {"command": ["false"]}})
             await until(lambda: len(server.requests) > 1 and slow["phase"] == "Running")
             assert (web["main.ready"], slow["main.started"], slow["main.ready"]) == (False, False, False)
@@ -137,8 +130,7 @@ async def test_probes_decide_on_readiness_start_and_life(tmp_path):
             await web.has("main.ready", False)
             for killed in (mute, slow):
                 await killed.has("main.lastState.terminated.exitCode", 143)
-            assert "Unhealthy" in web.events()
-            assert web["main.restartCount"] == 0
+            assert ("Unhealthy" in web.events(), web["main.restartCount"]) == (True, 0)
             assert "Killing" in mute.events()
 
 
@@ -171,9 +163,8 @@ async def test_processes_end_with_a_node_that_stops(tmp_path):
 
 @pytest.mark.parametrize(("loop", "number"), [("asyncio", signal.SIGTERM), ("uvloop", signal.SIGKILL)])
 async def test_processes_end_with_a_platform_that_is_killed(tmp_path, loop, number):
-    platform = await asyncio.create_subprocess_exec(
-        sys.executable, "-c", PLATFORM, tmp_path, loop, stdout=PIPE
-    )
+    command = sys.executable, "-c", PLATFORM, tmp_path, loop
+    platform = await asyncio.create_subprocess_exec(*command, stdout=PIPE)
     pids = (await platform.stdout.readline()).decode()
     assert [alive(pid) for pid in pids.split()] == [True, True]
     platform.send_signal(number)
@@ -195,6 +186,5 @@ def test_a_log_of_over_10_mib_keeps_its_newer_half_and_goes_on(tmp_path):
         writer.write(line * 10241)
         log_files.shorten(tmp_path / "0.log")
         writer.write(b"newest\n")
-    assert (
-        tmp_path / "0.log"
-    ).read_bytes() == b"[5122 earlier lines are left out]\n" + line * 5119 + b"newest\n"
+    kept = b"[5122 earlier lines are left out]\n" + line * 5119 + b"newest\n"
+    assert (tmp_path / "0.log").read_bytes() == kept

@@ -10,6 +10,7 @@ from emulator.apiserver.store import Store
 from emulator.apiserver.tokens import Tokens
 from emulator.images import ImageConfig, ImageStore
 from emulator.node import JobController, Node, NodeOptions
+from emulator.objects import controller_of
 
 NS = "lambda"
 
@@ -38,14 +39,8 @@ def shell(script, name="main", variables=None, mounts=None, **more):
         for key, one in (variables or {}).items()
     ]
     volumes = [{"name": volume, "mountPath": path} for volume, path in (mounts or {}).items()]
-    return {
-        "name": name,
-        "image": "sh",
-        "command": ["/bin/sh", "-c", script],
-        "env": env,
-        "volumeMounts": volumes,
-        **more,
-    }
+    command = ["/bin/sh", "-c", script]
+    return {"name": name, "image": "sh", "command": command, "env": env, "volumeMounts": volumes, **more}
 
 
 def python(script, **more):
@@ -88,12 +83,8 @@ class Live:
 
     def pods(self):
         """Return the pods that it controls."""
-        found = [one["metadata"] for one in self.store.list(POD)]
-        return [
-            Pod(self.world, POD, one["name"])
-            for one in found
-            if one["ownerReferences"][0]["name"] == self.name
-        ]
+        found = [one for one in self.store.list(POD) if controller_of(one)["name"] == self.name]
+        return [Pod(self.world, POD, one["metadata"]["name"]) for one in found]
 
 
 class Pod(Live):
@@ -102,9 +93,8 @@ class Pod(Live):
         return int(self["main.containerID"].removeprefix("process://"))
 
     async def log(self, container="main", **how):
-        return b"".join(
-            [piece async for piece in self.world.node.logs(NS, self.name, container, **how)]
-        ).decode()
+        pieces = self.world.node.logs(NS, self.name, container, **how)
+        return b"".join([piece async for piece in pieces]).decode()
 
     async def first_line(self):
         """Follow the log of a container that goes on, up to its first line."""
@@ -122,18 +112,13 @@ class Pod(Live):
 
 class World:
     def __init__(self, folder, **options):
-        self.folder, self.store, self.tokens, self.images = (
-            folder,
-            Store(),
-            Tokens(),
-            ImageStore(folder / "images"),
-        )
+        self.folder, self.store, self.tokens = folder, Store(), Tokens()
+        self.images = ImageStore(folder / "images")
         self.store.create(NAMESPACE, {"metadata": {"name": NS}})
         self.images.register_builtin("sh", ImageConfig(env={"FROM_IMAGE": "yes"}))
         fast = NodeOptions(backoff_seconds=(0.05, 0.2), retry_seconds=0.05, stop_grace_seconds=0.2, **options)
-        self.node = Node(
-            self.store, self.tokens, self.images, api_url="http://api:8001", data_dir=folder, options=fast
-        )
+        places = {"api_url": "http://api:8001", "data_dir": folder}
+        self.node = Node(self.store, self.tokens, self.images, options=fast, **places)
         self.jobs, self.numbers = JobController(self.store, backoff_seconds=(0.01, 0.01)), itertools.count()
 
     def make(self, kind, name="", metadata=None, **fields):
@@ -141,12 +126,10 @@ class World:
         self.store.create(kind, {"metadata": {"name": name, "namespace": NS, **(metadata or {})}, **fields})
         return (Pod if kind is POD else Live)(self, kind, name)
 
-    def run(self, *containers, name="", metadata=None, volumes=None, **spec):
-        """Make a pod; `volumes` are sources by name."""
+    def run(self, *parts, name="", metadata=None, volumes=None, **spec):
+        """Make a pod of containers; `volumes` are sources by name."""
         spec["volumes"] = [{"name": name, **source} for name, source in (volumes or {}).items()]
-        return self.make(
-            POD, name, metadata, spec={"restartPolicy": "Never", "containers": [*containers], **spec}
-        )
+        return self.make(POD, name, metadata, spec={"restartPolicy": "Never", "containers": [*parts], **spec})
 
     def job(self, script, **spec):
         template = {"spec": {"restartPolicy": "Never", "containers": [shell(script)]}}

@@ -17,6 +17,7 @@ from emulator.objectstore.listing import page
 from tests.emulator.objectstore.conftest import client, serving
 
 HELLO, EMPTY = '"5d41402abc4b2a76b9719d911017c592"', '"d41d8cd98f00b204e9800998ecf8427e"'
+ANY_KEYS = st.sets(st.text("ab/", min_size=1, max_size=6))
 KEYS = ["a", "a.txt", "b.x", "b/1", "b/2", "b/c/1", "b0", "c/x y"]
 
 
@@ -26,11 +27,9 @@ class Bucket:
     def __init__(self, s3, folder):
         self.s3, self.folder = s3, folder
 
-    def __call__(self, operation, key=None, **arguments):
+    def __call__(self, operation, key=None, **more):
         try:
-            return getattr(self.s3, operation)(
-                **{"Bucket": "code", **({"Key": key} if key else {}), **arguments}
-            )
+            return getattr(self.s3, operation)(**{"Bucket": "code"} | ({"Key": key} if key else {}) | more)
         except ClientError as error:
             return error.response["Error"]["Code"]
 
@@ -57,9 +56,7 @@ def bucket(served):
     served.folder.mkdir()
     yield served
     shutil.rmtree(served.folder, ignore_errors=True)
-    assert (
-        os.listdir(served.folder.with_name(".tmp")) == os.listdir(served.folder.with_name(".uploads")) == []
-    )
+    assert [os.listdir(served.folder.with_name(name)) for name in (".tmp", ".uploads")] == [[], []]
 
 
 def test_an_object_is_replaced_whole_and_comes_back_as_it_was_put_also_after_a_restart(bucket):
@@ -136,10 +133,8 @@ def test_copies_and_deletions_heed_conditions(bucket, operation, condition, refu
     bucket.put("source")
     bucket.put("a", b"")
     source = {"CopySource": "code/source"} if operation == "copy_object" else {}
-    assert (bucket(operation, "a", **source, **{condition: refused}), bucket.read("a")) == (
-        "PreconditionFailed",
-        b"",
-    )
+    assert bucket(operation, "a", **source, **{condition: refused}) == "PreconditionFailed"
+    assert bucket.read("a") == b""
     bucket(operation, "a", **source, **{condition: allowed})
     assert bucket.read("a") == (b"hello" if source else "NoSuchKey")
 
@@ -177,9 +172,8 @@ def test_a_large_file_goes_in_parts_and_comes_back_in_one(bucket):
 
 def test_an_upload_in_parts_names_wrong_ones_and_can_be_aborted(bucket):
     upload = {"Key": "big", "UploadId": bucket("create_multipart_upload", "big")["UploadId"]}
-    wrong = {
-        "Parts": [{"PartNumber": 2, "ETag": bucket("upload_part", PartNumber=1, Body=b"1", **upload)["ETag"]}]
-    }
+    etag = bucket("upload_part", PartNumber=1, Body=b"1", **upload)["ETag"]
+    wrong = {"Parts": [{"PartNumber": 2, "ETag": etag}]}
     assert bucket("complete_multipart_upload", MultipartUpload=wrong, **upload) == "InvalidPart"
     bucket("abort_multipart_upload", **upload)
     assert (bucket("abort_multipart_upload", **upload), bucket.keys()) == ("NoSuchUpload", [])
@@ -197,9 +191,8 @@ def test_buckets_are_folders_that_are_made_once_and_deleted_only_empty(bucket):
     bucket("delete_object", "a/b")
     bucket("delete_bucket")
     assert (bucket.folder.exists(), bucket("head_bucket")) == (False, "404")
-    assert {bucket("delete_bucket"), bucket("list_objects_v2"), bucket.read("a"), bucket.put("a")} == {
-        "NoSuchBucket"
-    }
+    late = {bucket("delete_bucket"), bucket("list_objects_v2"), bucket.read("a"), bucket.put("a")}
+    assert late == {"NoSuchBucket"}
 
 
 @pytest.mark.parametrize("operation", ["list_objects_v2", "list_objects"])
@@ -228,12 +221,7 @@ def test_listings_are_in_byte_order_and_without_empty_folders(bucket, operation,
     assert bucket("list_objects_v2", StartAfter="b/2")["KeyCount"] == 3
 
 
-@given(
-    st.sets(st.text("ab/", min_size=1, max_size=6)),
-    st.sampled_from(["", "/", "ab"]),
-    st.text("ab/", max_size=2),
-    st.integers(1, 4),
-)
+@given(ANY_KEYS, st.sampled_from(["", "/", "ab"]), st.text("ab/", max_size=2), st.integers(1, 4))
 def test_pages_of_any_size_hold_what_one_page_holds(keys, delimiter, prefix, size):
     def cut(after, size):
         rest = sorted(key for key in keys if key.startswith(prefix) and key > after)

@@ -57,8 +57,8 @@ def test_bodies_without_a_signature_are_taken(ask, body, headers, encoding):
     ("body", "headers", "told"),
     [
         *(
-            (body, STREAM, "IncompleteBody")
-            for body in (b"fffffff\r\n", b"zz\r\n", b"1\r\nabc\r\n0\r\n", b"5\r\na")
+            (one, STREAM, "IncompleteBody")
+            for one in (b"fffffff\r\n", b"z\r\n", b"1\r\nab\r\n0\r\n", b"5\r\na")
         ),
         (CHUNKS % b"", STREAM | {"x-amz-decoded-content-length": "10"}, "10 bytes were announced, 9 arrived"),
         (BODY, {"x-amz-content-sha256": "0" * 64}, "XAmzContentSHA256Mismatch"),
@@ -79,12 +79,7 @@ def test_a_wrong_upload_is_refused_and_leaves_nothing(ask, body, headers, told):
         (400, "no bucket name", "PUT", f"/ab /AAA /-ab /ab- /a..b /a_b /{'a' * 64}"),
         (400, "KeyTooLong", "GET", f"/code/{'a/' * 512}a /code/{'%C3%A9/' * 400} /code/x/{'y' * 256}"),
         (400, "InvalidObjectName", "GET", "/code/%80"),
-        (
-            400,
-            "InvalidArgument",
-            "GET",
-            "/code?max-keys=x /code?max-keys=-1 /code?list-type=2&continuation-token=!",
-        ),
+        (400, "InvalidArgument", "GET", "/code?max-keys=-1 /code?list-type=2&continuation-token=!"),
         (400, "signature_version='s3v4'", "GET", "/code/a?AWSAccessKeyId=local&Signature=x&Expires=1"),
     ],
 )

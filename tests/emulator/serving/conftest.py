@@ -25,11 +25,8 @@ class Function(Live):
 
     def apply(self, version="one", scale=None, traffic=None, image="function:v1", **spec):
         """Apply the Service. Idle pods stay, unless `scale` has other annotations."""
-        container = {
-            "image": image,
-            "env": [{"name": "VERSION", "value": version}],
-            "readinessProbe": {"httpGet": {"path": "/"}},
-        }
+        container = {"image": image, "env": [{"name": "VERSION", "value": version}]}
+        container["readinessProbe"] = {"httpGet": {"path": "/"}}
         notes = {"window": "1h"} if scale is None else scale
         metadata = {"annotations": {f"autoscaling.knative.dev/{name}": text for name, text in notes.items()}}
         template = {"metadata": metadata, "spec": {"containers": [container], **spec}}

@@ -19,9 +19,8 @@ def serve(connection):
             method, target, _ = line.decode().split()
             headers = dict(one.decode().strip().lower().split(": ") for one in iter(stream.readline, b"\r\n"))
             body = stream.read(int(headers.get("content-length", 0)))
-            while "transfer-encoding" in headers and (
-                chunk := stream.read(int(stream.readline(), 16) + 2)[:-2]
-            ):
+            is_chunked = "transfer-encoding" in headers
+            while is_chunked and (chunk := stream.read(int(stream.readline(), 16) + 2)[:-2]):
                 body += chunk
             if target == "/crash":
                 os._exit(3)
@@ -34,12 +33,8 @@ def serve(connection):
             if target == "/held":
                 os.write(1, b"held\n")
                 wait_for("held")
-            seen = {
-                "target": target,
-                "length": len(body),
-                "version": os.environ["VERSION"],
-                "pid": os.getpid(),
-            }
+            seen = {"target": target, "length": len(body), "pid": os.getpid()}
+            seen["version"] = os.environ["VERSION"]
             answer = json.dumps(headers | seen).encode() if method != "HEAD" else b""
             connection.sendall(b"HTTP/1.1 200 OK\r\nContent-Length: %d\r\n\r\n%s" % (len(answer), answer))
     return None

@@ -14,18 +14,15 @@ from tests.emulator.node.world import NS, Live, until
 async def test_a_new_service_says_what_knative_says_and_pins_its_image(fn):
     with fn.closed("start"):
         fn.apply()
-        await until(lambda: fn.store.list(POD) and fn.store.list(POD)[0]["status"].get("phase") == "Running")
+        await until(lambda: fn.store.list(POD, fields="status.phase=Running"))
         assert fn["conditions.Ready.status"] == fn["conditions.RoutesReady.status"] == "Unknown"
     revision, image = await fn.deploy(), f"function@{fn.image.digest}"
 
     assert fn["url"] == fn["address.url"] == f"http://fn.{NS}.localhost:{fn.serving.gateway.port}"
     assert fn["latestCreatedRevisionName"] == revision.name == "fn-00001"
     assert fn["traffic"] == [{"revisionName": "fn-00001", "percent": 100, "latestRevision": True}]
-    assert [one["type"] for one in fn["conditions"] if one["lastTransitionTime"]] == [
-        "ConfigurationsReady",
-        "Ready",
-        "RoutesReady",
-    ]
+    conditions = [one["type"] for one in fn["conditions"] if one["lastTransitionTime"]]
+    assert conditions == ["ConfigurationsReady", "Ready", "RoutesReady"]
     assert revision["containerStatuses"] == [{"name": "user-container", "imageDigest": image}]
     assert revision.pods()[0].get()["spec"]["containers"][0]["image"] == image
     fn.patch(metadata={"labels": {"team": "a"}})
@@ -96,10 +93,7 @@ async def test_a_deleted_service_takes_everything_along_gets_no_new_pod_and_can_
 
 
 async def test_traffic_is_split_by_percent_also_when_the_platform_starts_again(fn):
-    traffic = [
-        {"revisionName": "fn-00001", "percent": 60, "tag": "old"},
-        {"latestRevision": True, "percent": 40},
-    ]
+    traffic = [{"revisionName": "fn-00001", "percent": 60, "tag": "old"}, {"percent": 40}]
     revisions = await fn.deploy("one"), await fn.deploy("two", traffic=traffic)
     assert fn["traffic"][0]["url"] == f"http://old-fn.{NS}.localhost:{fn.serving.gateway.port}"
     await fn.serving.stop()
@@ -117,12 +111,8 @@ async def test_traffic_is_split_by_percent_also_when_the_platform_starts_again(f
 async def test_the_platforms_canary_gets_its_percent_once_it_is_ready_and_nothing_if_it_fails(fn):
     def apply(number, version, **rollout):
         """Apply a function's own Service, without what needs objects that are not here."""
-        own = {
-            "function_name": "fn",
-            "namespace": NS,
-            "image": "function:v1",
-            "variables": (("VERSION", version),),
-        }
+        own = {"function_name": "fn", "namespace": NS, "image": "function:v1"}
+        own["variables"] = (("VERSION", version),)
         service = knative_service(replace(FUNCTION, **own, number=number, **{"pending": True, **rollout}))
         spec = service["spec"]["template"]["spec"]
         del spec["serviceAccountName"], spec["volumes"]
@@ -131,9 +121,8 @@ async def test_the_platforms_canary_gets_its_percent_once_it_is_ready_and_nothin
         fn.store.apply(KSERVICE, NS, "fn", service, Write("test"))
 
     async def seen(number, what):
-        return await until(
-            lambda: (one := observed(fn.get())) and one.number == number and getattr(one, what) and one
-        )
+        await until(lambda: (one := observed(fn.get())) and one.number == number and getattr(one, what))
+        return observed(fn.get())
 
     apply(1, "one")
     assert (await seen(1, "ready")).revision == "fn-00001"

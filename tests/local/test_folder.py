@@ -1,0 +1,94 @@
+"""A platform's folder: whose it is, its tokens and states, and what a start removes."""
+
+import fcntl
+import hashlib
+import json
+import os
+import time
+from pathlib import Path
+
+import pytest
+
+from emulator.addresses import CONTEXT_BUCKET, Addresses
+from emulator.images import ImageConfig, ImageStore
+from kn_lambda.settings import find
+from local import commands, stack, unused_images
+from local.api_tokens import named_tokens, tokens_file
+from local.processes import Session, StartFailed
+from local.settings import service_environment, tracing_environment
+
+OLD = time.time() - unused_images.KEPT_SECONDS - 60
+USED, YOUNG, SUPERSEDED = (hashlib.sha256(bytes(number)).hexdigest() for number in range(3))
+
+
+def write(path, text="", age=None):
+    path.parent.mkdir(parents=True, exist_ok=True)
+    path.write_text(text)
+    os.utime(path, age and (age, age))
+    return path
+
+
+async def test_a_second_platform_leaves_the_folder_of_a_running_one_alone(here):
+    kept, second = write(Path(here.data, "platform.log")), Session(Path(here.data), Path(here.data))
+    with write(Path(f"{here.data}.lock"), str(os.getpid())).open() as first:
+        fcntl.flock(first, fcntl.LOCK_EX)
+        with pytest.raises(StartFailed, match=r"another platform uses .*/run: stop it first"):
+            await second.start(fresh=True)
+    await second.stop()
+    assert kept.exists()
+
+
+def test_tokens_stay_the_same_and_are_kept_from_others(here):
+    own, second = (tokens_file(here, person).read_text().strip() for person in ("local", "reviewer"))
+    named = [f"{own} name=local rights=deploy,approve", f"{second} name=reviewer rights=deploy,approve"]
+    assert named_tokens(here).read_text().splitlines() == named
+    assert {file.stat().st_mode & 0o777 for file in Path(here.data).iterdir()} == {0o600}
+
+
+def test_its_user_finds_the_platform_without_a_configuration(here, tmp_path, monkeypatch):
+    monkeypatch.setattr(os, "environ", {"HOME": str(tmp_path), "XDG_STATE_HOME": str(tmp_path / "state")})
+    tokens_file(here)
+    commands._note(here)
+    here.save()
+    assert (find({}, os.environ, tmp_path).server, Addresses.load(Path(here.data))) == (here.service, here)
+
+
+def test_the_service_gets_nothing_of_the_users_own_environment_but_what_programs_need(here, monkeypatch):
+    monkeypatch.setenv("AWS_PROFILE", "production")
+    variables = service_environment(here, 80)
+    assert ("AWS_PROFILE" in variables, "PATH" in variables, variables["PORT"]) == (False, True, "80")
+    assert (stack.setting("environment"), stack.setting("noSuchKey")) == ("local", "")
+    assert [set(tracing_environment(url).values()) for url in ("", "http://a")] == [set(), {"http://a"}]
+
+
+@pytest.mark.parametrize(
+    ("recorded", "settled"),
+    [
+        ("/old place/.local/run/kubeconfig", "DATA/kubeconfig"),
+        ('/"old"/run/service-kubeconfig', "DATA/service-kubeconfig"),
+        ('{"apiVersion": "v1"}', '{"apiVersion": "v1"}'),
+    ],
+)
+def test_states_name_the_kubeconfigs_of_the_folder_that_they_are_in(tmp_path, recorded, settled):
+    inputs = {"kubeconfig": recorded, "namespace": "/a/b"}
+    state = write(tmp_path / "state/.pulumi/stacks/a/fn.json", json.dumps(inputs))
+    stack.settle(tmp_path)
+    assert json.loads(state.read_text()) == inputs | {"kubeconfig": settled.replace("DATA", str(tmp_path))}
+    assert os.listdir(state.parent) == ["fn.json"]
+
+
+def test_images_and_builds_stay_while_a_stack_names_them_or_they_are_young(tmp_path):
+    unused_images.remove(tmp_path)  # the first start finds nothing
+    store, contexts = ImageStore(tmp_path / "images"), tmp_path / "buckets" / CONTEXT_BUCKET
+    used, young, old = (store.register_builtin(f"fn:{user}", ImageConfig(user=user)) for user in "abc")
+    for digest in (used, old):
+        os.utime(store.root / "images" / digest.removeprefix("sha256:") / "config.json", (OLD, OLD))
+    staying = {f"build-context/a/code/{USED}": OLD, f"build-context/a/{YOUNG}/x": None, "provenance/a": OLD}
+    for key, age in (staying | {f"build-context/a/code/{SUPERSEDED}": OLD, "builds/logs/a": OLD}).items():
+        write(contexts / key, age=age)
+    write(tmp_path / "state/.pulumi/stacks/fn.json", json.dumps({"image": f"fn@{used}", "code": USED}))
+
+    unused_images.remove(tmp_path)
+
+    assert {str(one.relative_to(contexts)) for one in contexts.rglob("*") if one.is_file()} == staying.keys()
+    assert {one.digest: one.references for one in store.list()} == {used: ("fn:a",), young: ("fn:b",)}

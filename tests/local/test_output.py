@@ -1,0 +1,115 @@
+"""What `make run` and `make demo` print, as texts that do nothing on a terminal."""
+
+import io
+import re
+import shlex
+from pathlib import Path
+from types import SimpleNamespace
+
+import pytest
+from hypothesis import example, given
+from hypothesis import strategies as st
+from rich.console import Console
+from rich.text import Text
+
+from kn_lambda.flags import parser
+from local import commands
+from local.deploy import missing
+from local.progress import Phase, Timeline, phase_table, renderer, visible
+from local.start_message import addresses_of, next_steps
+
+HOSTILE = "\x1b[31mred\x1b[0m [bold]x[/bold] \x1b]0;title\x07 \r\u202e [red]"
+SHOWN = r"\x1b[31mred\x1b[0m [bold]x[/bold] \x1b]0;title\x07 \r\u202e [red]"
+
+
+def screen(is_terminal=True):
+    return Console(file=io.StringIO(), force_terminal=is_terminal, color_system="standard", width=10_000)
+
+
+def seen(console):
+    """Return the text on the terminal, decoded by rich."""
+    return Text.from_ansi(console.file.getvalue()).plain
+
+
+def lines(console):
+    return [" ".join(line.split()) for line in seen(console).splitlines()]
+
+
+def timeline(name, *seconds, failure=None):
+    """Return a timeline whose first phases took so long; the next one runs if it has failed."""
+    made, now = Timeline(name, lambda: now, failure=failure), 1
+    for phase, took in zip(Phase, seconds, strict=False):
+        made.begin(phase)
+        now += took
+        assert made.elapsed == pytest.approx(took)
+        made.end("2 files" if phase is Phase.UPLOAD else "")
+    if failure:
+        made.begin(list(Phase)[len(seconds)])
+    return made
+
+
+@pytest.mark.parametrize(
+    ("is_terminal", "expected"),
+    [
+        (False, ["a upload 250 ms 2 files", "a start 1.00 s", "b failed: [oom] no", "room"]),
+        (True, ["function upload start", "a 250 ms 1.00 s ok", "b failed [oom] no"]),
+    ],
+)
+def test_a_pipe_gets_each_phase_and_failure_once_and_a_terminal_the_last_state(is_terminal, expected):
+    with renderer(console := screen(is_terminal)) as show:
+        for one in [timeline("a", 0.25, 1), timeline("b", failure="[oom] no\nroom")] * 2:
+            show(one)
+    assert lines(console)[-len(expected) if is_terminal else 0 :] == expected
+
+
+def test_the_table_has_a_column_for_each_phase_that_somebody_reached():
+    (console := screen(False)).print(phase_table([timeline("a", 0.0004, 75.5), timeline("b", 1)]))
+    rows = ["function upload start", "a 0 ms 75.50 s", "b 1.00 s -"]
+    assert lines(console)[1:] == [*rows, "upload: code into the bucket", "start: build.start to Job"]
+
+
+@given(st.text(st.characters(exclude_characters="\t\n\\")))
+@example("\x1b[2J\x9b31m")
+def test_every_text_can_be_read_back_from_the_terminal(text):
+    (console := screen()).print(visible(text), soft_wrap=True, end="")
+    escapes = re.compile(r"\\(x..|u....|U.{8}|r)")
+    assert escapes.sub(lambda code: code[0].encode().decode("unicode_escape"), seen(console)) == text
+
+
+@pytest.mark.parametrize("is_terminal", [False, True])
+def test_hostile_texts_are_shown_during_a_deployment_and_in_the_report(is_terminal):
+    both = [timeline(HOSTILE, failure=HOSTILE), timeline(HOSTILE)]
+    during, report = screen(is_terminal), screen()
+    with renderer(during) as show:
+        show(both[0])
+    named = SimpleNamespace(parser_id=HOSTILE)
+    commands._report([SimpleNamespace(example=named, timeline=one, answer=HOSTILE) for one in both], report)
+    assert seen(during).count(SHOWN) >= 2, "the name and the error"
+    assert seen(report).count(SHOWN) == 5, "two rows, a failure with its error, and who answered"
+
+
+@pytest.mark.parametrize(
+    ("expected", "answer", "texts"),
+    [
+        ({"a": {"b": 1}}, {"a": {"b": 1, "c": 2}, "d": 3}, []),
+        ({"a": {"b": 1}}, {}, ["answer.a is None, expected an object"]),
+        ({"a": 1, "b": 2}, {"a": 2}, ["answer.a is 2, expected 1", "answer.b is None, expected 2"]),
+    ],
+)
+def test_all_that_an_answer_lacks_is_named(expected, answer, texts):
+    assert missing(expected, answer) == texts
+
+
+@pytest.mark.parametrize("is_made", [False, True])
+def test_all_addresses_are_shown_and_every_command_to_copy_is_one_that_there_is(here, monkeypatch, is_made):
+    monkeypatch.chdir(here.data)
+    Path("mine" if is_made else "other").mkdir()
+    (_, link), *steps = next_steps(here)
+    shown = {here.broker, here.service, here.gateway, here.storage, here.api, here.data, link.split("#")[0]}
+    assert set(addresses_of(here).values()) == shown
+    assert ("/console#ticket=" in link, Path("api-token").read_text().strip() in link) == (True, False)
+    assert any("init mine" in command for _, command in steps) != is_made
+    for program, word, *rest in (shlex.split(part) for _, line in steps for part in line.split(" && ")):
+        if (program, word) != ("cat", f"{here.data}/api-token"):
+            assert program.endswith("kn-lambda")
+            assert word == "--help" or parser(word).parse_args(rest)

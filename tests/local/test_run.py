@@ -1,0 +1,131 @@
+"""What `make run` does beside starting processes: it deploys the examples, and starts again what ends."""
+
+import asyncio
+import base64
+import shutil
+import signal
+from dataclasses import replace
+from pathlib import Path
+from types import SimpleNamespace
+from unittest import mock
+
+import pytest
+from rich.console import Console
+
+from emulator.addresses import BROKER, SOURCE_BUCKET
+from emulator.apiserver.kinds import TRIGGER
+from emulator.apiserver.server import ApiServer
+from emulator.apiserver.tokens import Tokens
+from local import commands
+from local.client import Client
+from local.deploy import DeployFailed, Example
+from local.event_recorder import EventRecorder
+from local.examples import Examples, Step
+from local.restarts import Backoff, PlatformEnded, keep
+from tests.emulator.eventing.conftest import binary, world  # noqa: F401 (a fixture)
+
+GO, PYTHON = {"hello-go", "block-size-go"}, {"hello", "block-summary"}
+
+
+@pytest.mark.parametrize(
+    "story",
+    [
+        "DEPLOY LEAVE change DEPLOY LEAVE",
+        "DEPLOY edit LEAVE change TELL LEAVE",
+        "DEPLOY deploy LEAVE change TELL LEAVE",
+        "DEPLOY delete change LEAVE",
+        "deploy LEAVE delete change LEAVE",  # an earlier version of the platform has deployed it
+        "deploy building LEAVE deploy LEAVE change DEPLOY",
+    ],
+)
+async def test_an_example_is_deployed_when_it_is_new_or_changed_but_not_over_what_people_did(here, story):
+    """In capitals is the step of a new start; the other words are what happens between starts."""
+    folder, bucket = Path(here.data, "hello"), here.buckets / SOURCE_BUCKET / "global/parser/hello"
+    folder.mkdir()
+    (folder / "parser.py").write_text("as it was")
+    function = {"revision": None}
+    client = SimpleNamespace(addresses=here, function=mock.AsyncMock(return_value=function))
+    for number, word in enumerate(story.split(), 1):
+        known = Examples(client, folder.with_name("examples.json"))
+        if word.isupper():
+            assert await known.steps([folder]) == {folder: Step[word]}, number
+        if word in ("change", "edit"):
+            ((folder if word == "change" else bucket) / "parser.py").write_text(word)
+        elif word in ("delete", "building"):
+            function.update(revision=None, phase=word)
+        elif word.lower() == "deploy":
+            shutil.copytree(folder, bucket, dirs_exist_ok=True)
+            function.update(revision=number, phase="ready")
+        if word == "DEPLOY":
+            await known.deployed("hello")
+
+
+def test_a_folder_that_is_not_there_is_named_with_a_remedy(tmp_path):
+    with pytest.raises(DeployFailed, match=r"nowhere is not a folder.*parser\.py"):
+        Example.load(tmp_path / "nowhere")
+
+
+async def test_compiled_examples_are_deployed_one_at_a_time_beside_the_others(monkeypatch):
+    running, seen = set(), []
+
+    async def deploy(self):
+        running.add(self.example.parser_id)
+        await asyncio.sleep(0)  # each other one has the chance to begin
+        seen.append(set(running))
+        running.remove(self.example.parser_id)
+
+    monkeypatch.setattr(commands.Deployment, "deploy", deploy)
+    monkeypatch.setattr(commands.Deployment, "call", mock.AsyncMock())
+    examples = [Example.load(commands.EXAMPLES / name) for name in sorted(GO | PYTHON)]
+    await commands._deploy_all(None, None, examples, Console(quiet=True))
+    assert (len(seen), max(len(GO & one) for one in seen), seen[0] > PYTHON) == (4, 1, True)
+
+
+async def test_an_example_is_decided_on_when_nobody_else_builds_since_its_user_may_deploy_it(monkeypatch):
+    monkeypatch.setattr(commands, "_LOOK_SECONDS", 0)
+    example, platform = Example.load(commands.EXAMPLES / "hello"), mock.AsyncMock()
+    platform.is_building.side_effect = [True, False]
+    platform.steps.return_value = {example.folder: Step.LEAVE}
+    await commands._offer(example, platform, platform, Console(quiet=True))
+    assert [name for name, _, _ in platform.mock_calls] == ["is_building", "is_building", "steps"]
+
+
+@pytest.fixture
+async def client(world, here):  # noqa: F811
+    world.broker(BROKER)
+    await (api := ApiServer(world.store, Tokens())).start()
+    addresses = replace(here, api=api.url, eventing=world.eventing.url)
+    async with Client(addresses, api.tokens.admin_token) as made:
+        yield made
+    await api.stop()
+
+
+async def test_events_are_found_before_and_after_they_arrive_and_the_trigger_is_deleted(world, client):  # noqa: F811
+    async with EventRecorder(client) as recorder:
+        sent = await client.send("early", third_party_id="demo", parser_id="hello", data={"a": 1})
+        late = asyncio.create_task(recorder.first(lambda seen: seen.type == "late"))
+        await world.post(broker=BROKER, type="late", body=b"no JSON")
+        assert (await late).data == "no JSON"
+        early = await recorder.first(lambda seen: seen.type == "early")
+    assert (early.data, early.attributes["id"], world.store.list(TRIGGER)) == ({"a": 1}, sent, [])
+
+
+async def test_a_dead_letter_has_the_message_of_its_receivers_answer(world, client):  # noqa: F811
+    reasons = {'{"error": "a\\nb", "more": 1}': "a\nb", '{"message": "cut': '{"message": "cut', "": ""}
+    for subject, answer in [("other", ""), *(("hello", answer) for answer in reasons)]:
+        why = {"knativeerrorcode": "422", "knativeerrordata": base64.b64encode(answer.encode()).decode()}
+        await world.send("/dead-letters", binary(subject=subject, **why))
+    assert await client.dead_letters("hello") == [f"test failed with 422: {one}" for one in reasons.values()]
+    assert await client.dead_letters("hello", "another event") == []
+
+
+@pytest.mark.parametrize(("name", "starts"), [("service", 2), ("platform", 0)])
+async def test_a_part_that_ends_is_told_of_and_but_for_the_platform_started_again_ever_later(name, starts):
+    session, told = mock.AsyncMock(log=lambda name: "/a.log", log_tail=lambda name, lines: "last words"), []
+    session.ended.side_effect = [-signal.SIGKILL, 3, EOFError]
+    with pytest.raises(EOFError if starts else PlatformEnded):
+        await keep(session, name, told.append, Backoff(0.001))
+    assert told[0] == f"the {name} has ended (signal SIGKILL); its log, /a.log, ends with:\nlast words"
+    assert session.start_again.mock_calls == [mock.call(name)] * starts
+    assert told[1::3] == [f"the {name} restarts in {wait} s" for wait in (0.001, 0.002)][:starts]
+    assert not starts or "(exit status 3)" in told[3]
