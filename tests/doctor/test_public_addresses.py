@@ -79,7 +79,5 @@ def test_nothing_is_lacking_that_the_stack_sets_itself_or_without_a_domain():
 )
 def test_the_gateways_pods_have_the_labels_that_policies_let_in(labels, remedy):
     there = cluster(services=[service("knative-local-gateway", spec={"selector": labels})])
-
     (found,) = gateway(there, stack())
-
     assert found.remedy.removeprefix("python -m engine config set ") == remedy

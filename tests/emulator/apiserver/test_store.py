@@ -106,6 +106,7 @@ def test_knatives_kinds_get_what_their_webhooks_fill_in_and_refuse():
     for told, begin, text in [
         (refusal(apply, "two", "y:1"), "409", 'conflict with "one": .spec.template.spec.containers'),
         (refusal(create, store, KSERVICE, "b", spec={}), "400", "field(s): spec.template.spec.containers"),
+        (refusal(create, store, TRIGGER, "b", spec={}), "400", "got none: spec.subscriber.ref"),
         (refusal(patch, store, KSERVICE, how="strategic", spec={}), "415", ""),
         (refusal(patch, store, TRIGGER, spec={"broker": "other"}), "400", "Immutable fields changed"),
         (refusal(store.apply, JOB, "default", "a", job({}), Write("a")), "500", "list without key"),

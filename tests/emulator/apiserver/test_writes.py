@@ -57,7 +57,9 @@ def test_wrong_requests_are_refused_in_the_real_servers_words_and_change_nothing
         (api.put("configmaps/a", configmap("b")), 400, ""),
         (api.post("configmaps", configmap("b", namespace="default")), 400, ""),
         (api.post("configmaps", made("Secret")), 400, ""),
-        (api.post("configmaps", b"{nope"), 400, "BadRequest"),
+        *((api.post("configmaps", body), 400, "BadRequest") for body in (b"{nope", b"[]", b'{"data": NaN}')),
+        (api.post("configmaps", configmap("b", {"k": "x" * (1 << 20) + "x"})), 422, "Too long"),
+        (api.post("configmaps", configmap("b", annotations={"k": "x" * (256 << 10)})), 422, "Too long"),
         (api.post("configmaps", unknown, fieldValidation="Strict"), 400, 'unknown field "nosuch"'),
         (api.post("configmaps", configmap("b"), dryRun="Maybe"), 422, ""),
         (api.post("secrets", made("Secret", data={"k": "%%%"})), 400, "illegal base64 data"),
@@ -185,16 +187,17 @@ def test_merge_patches_and_json_patches_change_what_they_name(api):
         {"op": "copy", "from": "/data/x", "path": "/data/copy"},
         {"op": "add", "path": "/metadata/labels", "value": {"a-b": "c"}},
         {"op": "remove", "path": "/data/x"},
+        {"op": "add", "path": "/metadata/finalizers/1", "value": "example.com/between"},
         {"op": "replace", "path": "/metadata/annotations/a.b~1c", "value": "2"},
     ]
     patched, again = (api.patch("configmaps/a", operations, "json") for _ in range(2))
-    without = {"$deleteFromPrimitiveList/finalizers": held[:1]}
+    without = {"$deleteFromPrimitiveList/finalizers": held[:1], "finalizers": held[1:]}
     less = api.patch("configmaps/a", {"metadata": without}, STRATEGIC)
     api.patch("configmaps/a", {"metadata": {"finalizers": None}})
 
     assert (merged["data"], patched["data"]) == ({"x": "1", "y": "3"}, {"copy": "9", "z": "3"})
     assert (patched["metadata.labels"], patched["metadata.annotations"]) == ({"a-b": "c"}, {"a.b/c": "2"})
-    assert (again.status, less["metadata.finalizers"]) == (422, held[1:])
+    assert (again.status, less["metadata.finalizers"]) == (422, ["example.com/between", held[1]])
 
 
 def env(**values):

@@ -64,13 +64,16 @@ async def test_a_trigger_waits_for_its_broker_and_its_subscriber_keeps_the_event
 
 
 async def test_a_trigger_that_is_changed_or_deleted_gets_nothing_more_by_its_old_self(world):
-    changed, gone = await world.takes(wants={"type": "old"}), await world.takes("gone")
+    changed, gone = await world.takes(wants={"type": "old"}), await world.takes("gone", parallelism=1)
+    gone.open.clear()
+    assert (await world.post(), await world.post(), await gone.ids()) == (202, 202, ["e1"])
     world.store.delete(TRIGGER, NS, "gone")
     world.change(TRIGGER, "t", filter={"attributes": {"type": "new"}})
     await world.ready("t", "observedGeneration: 2")
     await world.post(id="1", type="old")
     await world.post(id="2", type="new")
-    assert (await changed.ids(), gone.received) == (["2"], [])
+    assert (await changed.ids(), await gone.ids()) == (["2"], ["e1"])
+    await until(lambda: not list(Journal(world.journal).pending()))
 
 
 async def test_after_a_restart_events_come_that_waited_or_were_cut_off_and_no_others(world):
