@@ -1,4 +1,4 @@
-"""Label and field selectors: parsed once into a predicate over objects. Any field can be selected by."""
+"""Label and field selectors: parsed once into a predicate over objects."""
 
 import re
 from collections.abc import Callable
@@ -13,6 +13,11 @@ _SET_BASED = re.compile(rf"{_KEY}\s+(?P<op>in|notin)\s*\((?P<values>[^)]*)\)")
 _EQUALITY = re.compile(rf"{_KEY}\s*(?P<op>==|=|!=)\s*(?P<values>[^\s!=,()]*)")
 _EXISTENCE = re.compile(rf"(?P<op>!?)\s*{_KEY}")
 _COMMA = re.compile(r",(?![^(]*\))")
+_FIELDS = re.compile(
+    r"metadata\.(name|namespace)|spec\.(nodeName|restartPolicy|serviceAccountName)"
+    r"|status\.(phase|podIP|successful)|involvedObject\.\w+|reason|type"
+)
+"""What the real server selects by, for one kind or another. Others are refused: they would match nothing."""
 
 
 def compile_selectors(namespace: str | None, labels: str, fields: str) -> Match:
@@ -36,7 +41,8 @@ def _label(term: str) -> Match:
 
 
 def _field(term: str) -> Match:
-    if not (match := _EQUALITY.fullmatch(term)):
-        raise bad_request(f"invalid field selector: {term!r}")
+    if not (match := _EQUALITY.fullmatch(term)) or not _FIELDS.fullmatch(match["key"]):
+        raise bad_request(f"invalid field selector, or field label not supported: {term!r}")
     path, value, is_wanted = match["key"], match["values"], match["op"] != "!="
-    return lambda obj: (str(at(obj, path, "")) == value) is is_wanted
+    path, default = ("status.succeeded", 0) if path == "status.successful" else (path, "")  # of Jobs
+    return lambda obj: (str(at(obj, path, default)) == value) is is_wanted

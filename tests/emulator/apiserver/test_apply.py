@@ -114,6 +114,7 @@ def test_a_post_owns_all_that_the_object_has_with_its_defaults(api):
     spec = owners(api.post(DEPLOYMENTS, BODY, fieldManager="one"))["one Update"]["f:spec"]
     web = spec["f:template"]["f:spec"]["f:containers"]['k:{"name":"web"}']
     assert spec.items() >= fields("progressDeadlineSeconds replicas revisionHistoryLimit selector").items()
+    assert "f:maxSurge" in spec["f:strategy"]["f:rollingUpdate"]
     assert web.items() >= fields(". image imagePullPolicy name resources terminationMessagePath").items()
     assert web["f:ports"].items() >= {key: one | fields("protocol") for key, one in PORT.items()}.items()
 

@@ -29,6 +29,8 @@ def test_lists_are_sorted_by_name_and_selected_by_labels_and_fields(api):
 
     assert {one: "".join(api.get("configmaps", labelSelector=one).names) for one in by_labels} == by_labels
     assert {one: "".join(api.get("configmaps", fieldSelector=one).names) for one in by_fields} == by_fields
+    api.post(JOBS, job())
+    assert [api.get(JOBS, fieldSelector=f"status.successful={n}").names for n in "01"] == [["a"], []]
     assert (listed["kind"], listed["apiVersion"], listed.version.isdecimal()) == ("ConfigMapList", "v1", True)
     assert api.get("/api/v1/configmaps", labelSelector=f"mine={api.namespace}").names == ["a", "b", "c"]
 

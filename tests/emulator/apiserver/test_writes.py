@@ -67,7 +67,7 @@ def test_wrong_requests_are_refused_in_the_real_servers_words_and_change_nothing
         (api.patch("configmaps/a", failing, "json"), 422, "Invalid"),
         (api.send("PATCH", "configmaps/a", {"data": {}}), 415, "UnsupportedMediaType"),
         (api.get("configmaps", labelSelector="a==b==c"), 400, ""),
-        (api.get("configmaps", fieldSelector="nonsense"), 400, ""),
+        (api.get("configmaps", fieldSelector="data.k=v"), 400, ""),
     ]:
         assert answer.says(status, text), answer
     assert (api.get("configmaps").names, api.get("configmaps/a").body) == (["a"], created.body)
