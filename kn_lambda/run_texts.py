@@ -11,8 +11,7 @@ from automation.functions import texts
 from kn_lambda.function_names import name_of
 from kn_lambda.output import Output, second, shown, shown_lines, table
 
-RUN_CHARACTERS: Final = 8
-"""Beginning of a run's id that is printed; it is enough to name the run."""
+RUN_CHARACTERS: Final = texts.RUN_CHARACTERS
 OPEN: Final = ("waiting", "running")
 """States of runs that have not ended."""
 _RESULT_CHARACTERS: Final = 80

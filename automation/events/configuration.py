@@ -1,4 +1,4 @@
-"""What a function's specification sets, and how two of them differ."""
+"""What a function's specification sets, and that and its changes in people's words."""
 
 import json
 import re
@@ -6,7 +6,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, fields, replace
 from typing import Any, Final
 
-from components.manifests.function import FunctionArgs
+from components.manifests.function import OWN_SERVER, WEB, FunctionArgs
 from components.manifests.kept_calls import Keeping
 
 # Configuration of a function: scale, resources, environment variables, schedules, events and rollout.
@@ -43,7 +43,7 @@ class Schedule:
     name: str
     """Name of the schedule, unique in the function."""
     cron: str
-    """Cron expression, see `automation.parsing.schedules`."""
+    """Cron expression, see `automation.events.cron`."""
     time_zone: str = ""
     """Time zone from the IANA database; empty: the cluster's."""
     payload: str = "null"
@@ -122,7 +122,7 @@ class Configuration:
     schedules: tuple[Schedule, ...] = ()
     """Schedules, sorted by name."""
     on: str = ""
-    """Events that start the function, as JSON text: a list of filters, see `automation.subscriptions`."""
+    """Events that start the function, as JSON text: a list of filters, see `automation.events.triggers`."""
     answers: str = ""
     """Events that the handler answers with, as JSON text: `types`, and `mayCircle` if they may lead back."""
     connections: tuple[str, ...] = ()
@@ -194,6 +194,15 @@ NEW: Final = Configuration(env=((HANDLER_EVENT, "data"),))
 
 MIXED: Final = Configuration(env=((HANDLER_EVENT, "mixed"),))
 """The same for code that reads the event's attributes from the handler's first argument."""
+
+SCALE: Final = (
+    "min_scale",
+    "max_scale",
+    "target_concurrency",
+    "container_concurrency",
+    "scale_down_delay_seconds",
+)
+"""Names of the fields that say how many instances there are, and when."""
 
 EVERYTHING: Final = frozenset(field.name for field in fields(Configuration))
 """Names of all fields of a configuration."""
@@ -310,14 +319,11 @@ def changed_variables(old: Configuration, new: Configuration) -> Iterator[str]:
     before, after = _values(old), _values(new)
     for name in sorted({*before, *after}):
         if name not in after:
-            text = f"{name} goes"
+            yield f"{name} goes"
         elif name not in before:
-            text = f"{name} is new: {after[name]}"
+            yield f"{name} is new: {after[name]}"
         elif before[name] != after[name]:
-            text = f"{name} is {after[name]} instead of {before[name]}"
-        else:
-            continue
-        yield text
+            yield f"{name} is {after[name]} instead of {before[name]}"
 
 
 def _values(configuration: Configuration) -> dict[str, str]:
@@ -384,17 +390,14 @@ def changed_schedules(old: Configuration, new: Configuration) -> Iterator[str]:
     before, after = ({one.name: one for one in each.schedules} for each in (old, new))
     for name in sorted({*before, *after}):
         if name not in after:
-            text = f"{name} ends"
+            yield f"{name} ends"
         elif name not in before:
-            text = f"{name} is new: {_times(after[name])}"
+            yield f"{name} is new: {_times(after[name])}"
         elif _times(before[name]) != _times(after[name]):
-            text = f"{name}: {_times(after[name])} instead of {_times(before[name])}"
+            yield f"{name}: {_times(after[name])} instead of {_times(before[name])}"
         elif before[name] != after[name]:
             payloads = [_short(one[name].payload) for one in (after, before)]
-            text = f"{name} calls with {payloads[0]} instead of {payloads[1]}"
-        else:
-            continue
-        yield text
+            yield f"{name} calls with {payloads[0]} instead of {payloads[1]}"
 
 
 def changed_events(old: Configuration, new: Configuration) -> Iterator[str]:
@@ -424,3 +427,63 @@ def _times(schedule: Schedule) -> str:
 
 def _short(value: str) -> str:
     return value if len(value) <= _SHOWN else f"{value[:_SHOWN]}…"
+
+
+# What a configuration says in people's words; the input is the REST API's.
+
+
+def is_web(revision: Mapping[str, Any]) -> bool:
+    """Return whether a revision answers requests of the web."""
+    return bool(revision["handler"].startswith(WEB) or {"http", "public"} & revision["configuration"].keys())
+
+
+def kind_of(revision: Mapping[str, Any]) -> str:
+    """Return what a revision does at its address."""
+    if revision["handler"] == "Dockerfile":
+        return "a server of its own"
+    if revision["handler"] == WEB + OWN_SERVER:
+        return "a server, by its Procfile or script `start`: it answers requests, and gets events as POST /"
+    if revision["handler"].startswith(WEB):
+        return "a web application: it answers requests, and gets events as POST /"
+    if "durable" in revision["configuration"]:
+        return "a durable handler for events: it refuses requests"
+    if is_web(revision):
+        return "a handler for requests and events"
+    return "a handler: JSON by POST / is an event; GET, forms and other paths are requests of the web"
+
+
+def settings_of(found: Mapping[str, Any]) -> Iterator[tuple[str, str]]:
+    """Yield what a configuration sets, with a label; what it leaves out is the environment's default."""
+    least, most = found.get("min_scale"), found.get("max_scale")
+    if least is not None or most is not None:
+        yield "Instances", f"at least {least or 0}" + (f", at most {most}" if most is not None else "")
+    if limit := found.get("container_concurrency"):
+        yield "Calls at a time", f"{limit} in each instance"
+    sizes = [
+        found.get("cpu_limit") or found.get("cpu_request"),
+        found.get("memory_limit") or found.get("memory_request"),
+    ]
+    if any(sizes):
+        said = [f"{sizes[0]} cores" if sizes[0] else "", f"{sizes[1]} of memory" if sizes[1] else ""]
+        yield "Each instance", ", ".join(filter(None, said))
+    if timeout := found.get("timeout_seconds"):
+        yield "A call may take", f"{timeout} s"
+    if connections := found.get("connections"):
+        yield "Connections", ", ".join(connections)
+    if calls := found.get("calls"):
+        keeping = Keeping(off=calls["off"], mask=calls["mask"], requests=calls["requests"])
+        yield "Calls", kept_of_calls(keeping)
+    if "public" in found:
+        yield "Public", callers(found["public"])
+    for one in found.get("schedules", ()):
+        yield f"Schedule {one['name']}", f"{one['schedule']} ({one['time_zone'] or 'UTC'})"
+    for name, text in found.get("env", {}).items():
+        if name != "HANDLER_EVENT":
+            yield name, str(text)
+    for one in found.get("secrets", ()):
+        yield one["name"], f"from the Secret {one['secret']}, entry {one['key']}"
+    if rollout := found.get("rollout"):
+        steps = ", ".join(f"{step} %" for step in (*rollout["steps"], 100))
+        pause = f"every {rollout['pause_seconds']} s" if rollout["pause_seconds"] else "when somebody says so"
+        shares = f"{steps} of the calls, {pause}" if rollout["steps"] else "all calls at once"
+        yield "New revisions get", shares

@@ -99,8 +99,7 @@ def _versions(service: Service, name: str) -> Iterator[dict[str, Any]]:
 
 
 def _summary(name: str, found: Mapping[str, Any], status: Mapping[str, Any], output: Output) -> str:
-    from automation.events.configuration import taken
-    from automation.functions.settings_texts import kind_of, settings_of
+    from automation.events.configuration import kind_of, settings_of, taken
 
     newest, ended = next(iter(found["revisions"]), None), found.get("ended")
     made = newest and " ".join(filter(None, texts.deed(found["revisions"], 0)))

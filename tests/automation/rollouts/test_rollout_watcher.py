@@ -142,12 +142,8 @@ async def test_nothing_is_decided_without_the_cluster_and_one_thing_by_two_repli
 
 @cases({}, {"observedGeneration": 1})
 def test_a_service_that_knative_has_not_reconciled_is_not_observed(status):
-    assert (
-        observed(
-            {"metadata": {"annotations": {NUMBER: "2"}, "generation": 2, "labels": {}}, "status": status}
-        )
-        is None
-    )
+    metadata = {"annotations": {NUMBER: "2"}, "generation": 2, "labels": {}}
+    assert observed({"metadata": metadata, "status": status}) is None
 
 
 async def test_rollouts_do_not_wait_for_each_other_and_a_defect_with_one_ends_no_round(knative, world):
@@ -191,14 +187,14 @@ def on_a_node(since=0, **waiting):
 
 
 NO_ROOM = {"type": "PodScheduled", "status": "False", "reason": "Unschedulable", "message": "no room"}
-HOMELESS, ENDS = (
-    {"status": {"phase": "Pending", "conditions": [NO_ROOM]}},
-    "the container ends with exit code 1 at every start",
-)
+HOMELESS = {"status": {"phase": "Pending", "conditions": [NO_ROOM]}}
+ENDS = "the container ends with exit code 1 at every start"
 BACK_OFF, NO_IMAGE = 'Back-off pulling image "r.test/x:1"', "the image r.test/x:1 cannot be pulled"
 NOT_FOUND = "ErrImagePull: rpc error: code = NotFound desc = failed to pull and unpack image "
 NOT_FOUND += '"r.test/x:1": r.test/x:1: not found'
 UNPULLED, NO_SECRET = on_a_node(reason="ImagePullBackOff", message=BACK_OFF), 'secret "function-db" not found'
+UNKNOWN_IMAGE = on_a_node(reason="ImagePullBackOff", message=f"{BACK_OFF}: {NOT_FOUND}")
+UNMADE = on_a_node(reason="CreateContainerConfigError", message=NO_SECRET)
 
 
 @cases(
@@ -209,18 +205,8 @@ UNPULLED, NO_SECRET = on_a_node(reason="ImagePullBackOff", message=BACK_OFF), 's
     ("late", [UNPULLED], 30, NO_IMAGE),
     ("late", [crashing(1, status=78, ready="True"), UNPULLED], 30, NO_IMAGE),
     ("late", [on_a_node(reason="ErrImageNeverPull")], 30, NO_IMAGE),
-    (
-        "late",
-        [on_a_node(reason="ImagePullBackOff", message=f"{BACK_OFF}: {NOT_FOUND}")],
-        30,
-        f"{NO_IMAGE}: not found",
-    ),
-    (
-        "late",
-        [on_a_node(reason="CreateContainerConfigError", message=NO_SECRET)],
-        30,
-        f"the container cannot be started: {NO_SECRET}",
-    ),
+    ("late", [UNKNOWN_IMAGE], 30, f"{NO_IMAGE}: not found"),
+    ("late", [UNMADE], 30, f"the container cannot be started: {NO_SECRET}"),
 )
 async def test_a_revision_is_given_up_for_what_its_pods_tell_after_so_many_seconds(
     tag, pods, seconds, why, knative
@@ -250,10 +236,8 @@ async def test_a_function_that_ends_with_ever_other_words_that_are_no_text_delay
         knative.revision_pods = [crashing(3, message=f"{number}: no such file: caf\udce9.txt")]
         knative.round(after=31)
     await world.send(world.delete())
-    assert (
-        "lifecycle.function.deleted" in world.told(),
-        bool(world.automation.state(other).deployment.ready_at),
-    ) == (True, True)
+    assert "lifecycle.function.deleted" in world.told()
+    assert bool(world.automation.state(other).deployment.ready_at) is True
 
 
 async def test_code_in_the_event_is_built_and_runs_with_its_configuration(world):
@@ -267,10 +251,8 @@ async def test_code_in_the_event_is_built_and_runs_with_its_configuration(world)
     )
     template, env = world.cluster.the("Service")["spec"]["template"], world.container()["env"]
     assert template["metadata"]["annotations"]["autoscaling.knative.dev/min-scale"] == "1"
-    assert (template["spec"]["timeoutSeconds"], {"name": "TIMEOUT_SECONDS", "value": "5"} in env) == (
-        35,
-        True,
-    )
+    assert template["spec"]["timeoutSeconds"] == 35
+    assert {"name": "TIMEOUT_SECONDS", "value": "5"} in env
     assert {one["memory"] for one in world.container()["resources"].values()} == {"64Mi"}, (
         "no request above it"
     )
@@ -290,9 +272,7 @@ NIGHTLY = {"configuration": Configuration(schedules=(Schedule(name="nightly", cr
     (NIGHTLY, False, "spec.schedules: this environment has no Knative Eventing"),
 )
 def test_sources_and_schedules_need_an_environment_that_has_them(fields, triggers, problem):
-    storage, functions = (
-        StorageSettings(endpoint="http://minio.test:9000"),
-        FunctionSettings(image_sources=("mirror.test/ours",)),
-    )
+    storage = StorageSettings(endpoint="http://minio.test:9000")
+    functions = FunctionSettings(image_sources=("mirror.test/ours",))
     with refused(problem):
         admit(deploy(**fields), settings(storage=storage, functions=functions, triggers=triggers))
