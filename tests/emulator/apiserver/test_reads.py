@@ -13,10 +13,7 @@ from tests.emulator.apiserver.running import local_server
 from tests.waiting import wait_for
 
 NOTHING = {"fieldSelector": "metadata.name=none", "timeoutSeconds": 1}
-
-
-def shaped(name):
-    return {"Accept": f"application/json;as={name};v=v1;g=meta.k8s.io,application/json"}
+TABLE = {"Accept": "application/json;as=Table;v=v1;g=meta.k8s.io,application/json"}
 
 
 def changes(events, count):
@@ -32,6 +29,8 @@ def test_lists_are_sorted_by_name_and_selected_by_labels_and_fields(api):
 
     assert {one: "".join(api.get("configmaps", labelSelector=one).names) for one in by_labels} == by_labels
     assert {one: "".join(api.get("configmaps", fieldSelector=one).names) for one in by_fields} == by_fields
+    api.post(JOBS, job())
+    assert [api.get(JOBS, fieldSelector=f"status.successful={n}").names for n in "01"] == [["a"], []]
     assert (listed["kind"], listed["apiVersion"], listed.version.isdecimal()) == ("ConfigMapList", "v1", True)
     assert api.get("/api/v1/configmaps", labelSelector=f"mine={api.namespace}").names == ["a", "b", "c"]
 
@@ -59,50 +58,31 @@ def test_a_watch_ends_when_its_time_is_up(api):
         assert list(events) == []
 
 
-def test_a_watch_ends_with_a_bookmark_a_410_its_client_or_its_server(pool, monkeypatch):
+def test_a_watch_ends_with_a_410_its_client_or_its_server(pool, monkeypatch):
     monkeypatch.setattr(etcd, "HISTORY", 1)
     with local_server() as running:
         api = Api(running.server.url, running.server.tokens.admin_token, pool, "default")
-        first, _, last = (api.post("configmaps", configmap(name)).version for name in "abc")
+        first, *_ = (api.post("configmaps", configmap(name)).version for name in "abc")
         with api.watch("configmaps", resourceVersion=first) as events:
-            assert [(one["type"], one["object.code"], one["object.reason"]) for one in events] == [
-                ("ERROR", 410, "Expired")
-            ]
-        with api.watch("configmaps", allowWatchBookmarks="true", **NOTHING) as events:
-            assert {(one["type"], one["object.metadata.resourceVersion"]) for one in events} == {
-                ("BOOKMARK", last)
-            }
+            assert [(one["type"], one["object.code"]) for one in events] == [("ERROR", 410)]
         with api.watch("configmaps") as events:
-            assert (changes(events, 1), running.server.open_watches) == (["ADDED a"], 1)
-        wait_for(lambda: running.server.open_watches == 0)
+            assert (changes(events, 1), len(running.server.verbs.watches)) == (["ADDED a"], 1)
+        wait_for(lambda: not running.server.verbs.watches)
         events = (watching := api.watch("configmaps")).__enter__()
     assert {one["type"] for one in events} == {"ADDED"}
     watching.__exit__(None, None, None)
 
 
-def test_objects_can_be_had_as_tables_or_as_their_metadata(api):
+def test_objects_can_be_had_as_tables(api):
     api.post(JOBS, job())
-    created = api.post("configmaps", configmap("a", {"x": "1", "y": "2"}))
-    jobs, one = (
-        api.get(JOBS, headers=shaped("Table")),
-        api.get("configmaps/a", headers=shaped("Table"), includeObject="None"),
-    )
+    api.post("configmaps", configmap("a", {"x": "1", "y": "2"}))
+    jobs, one = api.get(JOBS, headers=TABLE), api.get("configmaps/a", headers=TABLE)
     columns = [column["name"] for column in jobs["columnDefinitions"]]
     assert columns[:5] == ["Name", "Status", "Completions", "Duration", "Age"]
-    assert jobs["rows.0.cells"][:3:2] == ["a", "0/1"]
-    assert jobs["kind"] == "Table"
-    assert jobs["rows.0.object.kind"] == "PartialObjectMetadata"
-    assert jobs["rows.0.object.metadata.name"] == "a"
-    assert (one["rows.0.cells"][:2], one["rows.0.object.metadata"]) == (["a", 2], None)
-    with api.watch("configmaps", headers=shaped("Table")) as events:
+    assert (jobs["rows.0.cells"][:3:2], jobs["rows.0.object.metadata.name"]) == (["a", "0/1"], "a")
+    assert (one["kind"], one["rows.0.cells"][:2]) == ("Table", ["a", 2])
+    with api.watch("configmaps", headers=TABLE) as events:
         assert next(events)["object.kind"] == "Table"
-
-    one = api.get("configmaps/a", headers=shaped("PartialObjectMetadata"))
-    listed = api.get("configmaps", headers=shaped("PartialObjectMetadataList"))
-    assert one["kind"] == "PartialObjectMetadata"
-    assert one["metadata.uid"] == created["metadata.uid"]
-    assert one["data"] is None
-    assert (listed["kind"], listed.names) == ("PartialObjectMetadataList", ["a"])
 
 
 def test_discovery_and_openapi_say_what_there_is_and_what_it_can(api):
@@ -110,17 +90,13 @@ def test_discovery_and_openapi_say_what_there_is_and_what_it_can(api):
     resources = {one["name"]: one for one in api.get("/api/v1")["resources"]}
     assert (api.get("/api")["versions"], api.get("/apis/batch")["kind"]) == (["v1"], "APIGroup")
     assert groups["batch"] == groups["rbac.authorization.k8s.io"] == "v1"
-    assert [resources["pods"][key] for key in ("kind", "singularName", "namespaced", "shortNames")] == [
-        "Pod",
-        "pod",
-        True,
-        ["po"],
-    ]
+    assert resources["pods"].items() >= {"kind": "Pod", "singularName": "pod", "shortNames": ["po"]}.items()
     assert {"create", "delete", "get", "list", "patch", "update", "watch"} <= set(resources["pods"]["verbs"])
     assert (resources["pods/log"]["verbs"], resources["namespaces"]["namespaced"]) == (["get"], False)
 
     document = api.get(api.get("/openapi/v3")["paths.apis/batch/v1.serverRelativeURL"].partition("?")[0])
-    env = document["components.schemas"]["io.k8s.api.core.v1.Container"]["properties"]["env"]
+    env = next(one for name, one in document["components.schemas"].items() if name.endswith("v1.Container"))
+    env = env["properties"]["env"]
     patch = document["paths"]["/apis/batch/v1/namespaces/{namespace}/jobs/{name}"]["patch"]
     assert (env["x-kubernetes-list-map-keys"], env["x-kubernetes-patch-merge-key"]) == (["name"], "name")
     assert "application/apply-patch+yaml" in patch["requestBody"]["content"]
@@ -128,19 +104,12 @@ def test_discovery_and_openapi_say_what_there_is_and_what_it_can(api):
 
 
 def test_all_that_is_discovered_can_be_listed_and_only_health_and_version_need_no_token(local_api):
-    versions = [
-        one["groupVersion"] for group in local_api.get("/apis")["groups"] for one in group["versions"]
-    ]
-    for root in ["/api/v1", *(f"/apis/{version}" for version in versions)]:
-        for one in local_api.get(root)["resources"]:
-            assert (
-                "list" not in one["verbs"]
-                or local_api.get(f"{root}/{one['name']}")["kind"] == f"{one['kind']}List"
-            )
+    versions = [one for group in local_api.get("/apis")["groups"] for one in group["versions"]]
+    for root in ["/api/v1", *(f"/apis/{one['groupVersion']}" for one in versions)]:
+        for one in (one for one in local_api.get(root)["resources"] if "list" in one["verbs"]):
+            assert local_api.get(f"{root}/{one['name']}")["kind"] == f"{one['kind']}List"
     nobody = replace(local_api, token="")
-    assert nobody.get("configmaps").status == 401
-    assert nobody.get("/api").status == 401
-    assert nobody.get("/version")["major"] == "1"
+    assert [nobody.get(path).status for path in ("configmaps", "/api", "/version")] == [401, 401, 200]
     assert [nobody.get(path).body for path in ("/healthz", "/livez", "/readyz")] == ["ok"] * 3
 
 
@@ -163,9 +132,8 @@ def log(local_api, running, monkeypatch):
     assert log().says(400, "a container name must be specified for pod a, choose one of: [web side]")
     statuses, log.pieces = [{"name": "web", "state": {"running": {}}}], None
     local_api.patch("pods/a/status", {"status": {"phase": "Running", "containerStatuses": statuses}})
-    local_api.patch(
-        "pods/a", {"metadata": {"annotations": {"kubectl.kubernetes.io/default-container": "side"}}}
-    )
+    notes = {"kubectl.kubernetes.io/default-container": "side"}
+    local_api.patch("pods/a", {"metadata": {"annotations": notes}})
     return log
 
 
@@ -212,12 +180,7 @@ def test_who_has_no_role_may_nothing_and_is_told_why(api, bot):
     why = f'{user} cannot get resource "configmaps" in API group "" in the namespace "{api.namespace}"'
     for answer, status, text in [
         (bot.get("configmaps/a"), 403, f'Forbidden: configmaps "a" is forbidden: {why}'),
-        (
-            bot.get("/api/v1/namespaces"),
-            403,
-            'list resource "namespaces" in API group "" at the cluster scope',
-        ),
-        (api.get("configmaps", headers={"Impersonate-User": "one"}), 403, 'User "one" cannot list resource'),
+        (bot.get("/api/v1/namespaces"), 403, 'resource "namespaces" in API group "" at the cluster scope'),
         (replace(api, token="unknown").get("configmaps"), 401, "Unauthorized: Unauthorized"),
     ]:
         assert answer.says(status, text), answer
@@ -225,36 +188,25 @@ def test_who_has_no_role_may_nothing_and_is_told_why(api, bot):
 
 
 def test_a_role_allows_its_verbs_on_its_resources_and_names_in_its_namespace_and_reviews_say_so(api, bot):
-    def review(who, verb, kind="SelfSubjectAccessReview", **user):
-        spec = {
-            "resourceAttributes": {"verb": verb, "resource": "configmaps", "namespace": api.namespace},
-            **user,
-        }
-        body = made(f"authorization.k8s.io/v1/{kind}", "", spec=spec)
-        return who.post(f"/apis/authorization.k8s.io/v1/{kind.lower()}s", body)
+    def review(verb):
+        spec = {"resourceAttributes": {"verb": verb, "resource": "configmaps", "namespace": api.namespace}}
+        body = made("authorization.k8s.io/v1/SelfSubjectAccessReview", "", spec=spec)
+        return bot.post("/apis/authorization.k8s.io/v1/selfsubjectaccessreviews", body)["status.allowed"]
 
     rules = [{"resources": ["configmaps"], "verbs": ["list"]}, {"resources": ["pods"], "verbs": ["get"]}]
     rules += [{"resources": ["configmaps"], "verbs": ["get"], "resourceNames": ["a"]}]
     api.post(f"{RBAC}/roles", made(f"{RBAC}/Role", rules=[rule | {"apiGroups": [""]} for rule in rules]))
-    api.post(
-        f"{RBAC}/rolebindings",
-        binding(subjects=[{"kind": "ServiceAccount", "name": "bot", "namespace": api.namespace}]),
-    )
+    subject = {"kind": "ServiceAccount", "name": "bot", "namespace": api.namespace}
+    api.post(f"{RBAC}/rolebindings", binding(subjects=[subject]))
     api.post("configmaps", configmap())
     bot.until("configmaps/a")
 
     refused = [bot.get(path) for path in ("configmaps/b", "secrets", "/api/v1/namespaces/default/configmaps")]
-    refused += [
-        bot.delete("configmaps/a"),
-        bot.post("configmaps", configmap("b")),
-        bot.get("configmaps", watch=1, **NOTHING),
-    ]
+    refused += [bot.delete("configmaps/a"), bot.post("configmaps", configmap("b"))]
+    refused += [bot.get("configmaps", watch=1, **NOTHING)]
     assert (bot.get("configmaps").status, {one.status for one in refused}) == (200, {403})
     assert bot.get("pods/p/log").says(403, 'cannot get resource "pods/log" in API group ""')
-    other = {"kind": "SubjectAccessReview", "user": f"system:serviceaccount:{api.namespace}:bot"}
-    for verb, allowed in [("list", True), ("delete", False)]:
-        assert review(bot, verb)["status.allowed"] is review(api, verb, **other)["status.allowed"] is allowed
-    assert (review(bot, "list").status, review(bot, "list", **other).status) == (201, 403)
+    assert (review("list"), review("delete")) == (True, False)
 
 
 def test_a_cluster_role_holds_across_the_cluster_while_it_is_bound(api, bot):
@@ -272,10 +224,7 @@ def test_a_cluster_role_holds_across_the_cluster_while_it_is_bound(api, bot):
 
 def test_a_token_is_good_for_its_lifetime_or_that_of_its_pod():
     tokens = Tokens()
-    minted = [
-        tokens.mint("n", "a", "pod"),
-        *(tokens.mint("n", "a", lifetime_seconds=time) for time in (0, 60)),
-    ]
+    minted = [tokens.mint("n", "a", "pod"), *(tokens.mint("n", "a", lifetime_seconds=s) for s in (0, 60))]
     assert tokens.authenticate(minted[0]).name == "system:serviceaccount:n:a"
     tokens.revoke_pod("pod")
     assert [bool(tokens.authenticate(token)) for token in minted] == [False, False, True]

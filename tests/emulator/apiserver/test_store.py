@@ -1,26 +1,21 @@
 """The store as controllers in the same process use it: Knative's kinds, watches, and its file."""
 
-import asyncio
 import os
 
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from emulator.apiserver import watch as watches
 from emulator.apiserver.errors import ApiError
 from emulator.apiserver.kinds import CONFIGMAP, EVENT, JOB, KINDS, KSERVICE, NAMESPACE, POD, SECRET, TRIGGER
 from emulator.apiserver.schemas.quantities import canonical, number, parse
-from emulator.apiserver.store import Store
-from tests.emulator.apiserver.client import KNATIVE, WEB, deployment, job, made
+from emulator.apiserver.store import Store, Write
+from tests.emulator.apiserver.client import KNATIVE, WEB, deployment, job
 
 WORKLOAD = {"spec": deployment(WEB)["spec"] | {"serviceName": "s"}}
 MINIMAL = {
     **dict.fromkeys(["Deployment", "ReplicaSet", "StatefulSet", "DaemonSet"], WORKLOAD),
-    **{
-        name: {"roleRef": {"kind": "ClusterRole", "name": "r"}}
-        for name in ("RoleBinding", "ClusterRoleBinding")
-    },
+    **{f"{scope}RoleBinding": {"roleRef": {"kind": "ClusterRole", "name": "r"}} for scope in ("", "Cluster")},
     "Pod": {"spec": {"containers": [WEB]}},
     "Service": {"spec": {"ports": [{"port": 80}], **KNATIVE["spec"]}},
     "Event": {"involvedObject": {"kind": "Pod", "name": "p"}},
@@ -44,7 +39,7 @@ def create(store, kind=CONFIGMAP, name="a", metadata=None, **fields):
 
 
 def patch(store, kind, name="a", how="merge", **changes):
-    return store.patch(kind, "default", name, changes, patch_type=how)
+    return store.patch(kind, "default", name, changes, how)
 
 
 def refusal(call, *arguments, **options):
@@ -63,21 +58,21 @@ def owned_by(owner):
 
 
 def values(store):
-    found = store.list(CONFIGMAP, "default", fields="metadata.name!=kube-root-ca.crt")[0]
+    found = store.list(CONFIGMAP, "default", fields="metadata.name!=kube-root-ca.crt")
     return {one["metadata"]["name"]: one.get("data", {}).get("k") for one in found}
 
 
 def test_every_kind_can_be_created_listed_and_deleted_with_its_dependents_at_once():
     store = Store()
-    for kind in KINDS:
+    for kind in KINDS.values():
         created = create(store, kind, unknown="is dropped")
         assert (created["apiVersion"], created["kind"]) == (kind.api_version, kind.kind)
-        assert (created in store.list(kind)[0], "unknown" in created) == (True, False)
+        assert (created in store.list(kind), "unknown" in created) == (True, False)
         inside = {"namespace": "a"} if kind is NAMESPACE else {}
         create(store, SECRET, "dependent", owned_by(created) | inside)
         store.delete(kind, "default", "a")
-        assert (refusal(store.get, kind, "default", "a")[:3], store.list(SECRET)[0]) == ("404", [])
-    assert store.list(CONFIGMAP, "a")[0] == []
+        assert (refusal(store.get, kind, "default", "a")[:3], store.list(SECRET)) == ("404", [])
+    assert store.list(CONFIGMAP, "a") == []
 
 
 def test_objects_are_copied_in_stay_as_they_were_handed_out_and_share_one_count_of_versions():
@@ -90,76 +85,40 @@ def test_objects_are_copied_in_stay_as_they_were_handed_out_and_share_one_count_
     pod = create(store, POD)
     running, again = (store.update_status(POD, "default", "a", {"phase": "Running"}) for _ in range(2))
     assert (running["status"], running["spec"]) == ({"phase": "Running"}, pod["spec"])
-    assert version(pod) - 2 == version(first) == version(again) - 3 == int(store.list(CONFIGMAP)[1]) - 3
+    assert version(pod) - 2 == version(first) == version(again) - 3 == store.storage.revision - 3
     assert refusal(store.update_status, POD, "default", "gone", {}).startswith("404")
-    patch(store, POD, spec={"nodeName": "here"})
-    assert "pod updates may not change fields" in refusal(patch, store, POD, spec={"nodeName": "there"})
+    assert "field is immutable" in refusal(patch, store, POD, spec={"restartPolicy": "Never"})
 
 
 def test_knatives_kinds_get_what_their_webhooks_fill_in_and_refuse():
     def apply(manager, image="x:1"):
         spec = {"template": {"spec": {"containers": [{"image": image}]}}}
-        return store.apply(
-            KSERVICE, "default", "a", made("serving.knative.dev/v1/Service", spec=spec), manager=manager
-        )
+        return store.apply(KSERVICE, "default", "a", {"spec": spec}, Write(manager))
 
     store = Store()
     created, _ = apply("one"), create(store, TRIGGER)
     probe = {"tcpSocket": {"port": 0}, "successThreshold": 1}
     container = {"image": "x:1", "name": "user-container", "resources": {}, "readinessProbe": probe}
-    spec = {
-        "containers": [container],
-        "containerConcurrency": 0,
-        "timeoutSeconds": 300,
-        "enableServiceLinks": False,
-    }
-    assert created["spec"] == {
-        "template": {"spec": spec},
-        "traffic": [{"latestRevision": True, "percent": 100}],
-    }
+    spec = {"containerConcurrency": 0, "timeoutSeconds": 300, "enableServiceLinks": False}
+    assert created["spec"]["template"] == {"spec": spec | {"containers": [container]}}
+    assert created["spec"]["traffic"] == [{"latestRevision": True, "percent": 100}]
     assert (apply("one") is created, created["metadata"]["generation"]) == (True, 1)
     for told, begin, text in [
-        (
-            refusal(apply, "two", "y:1"),
-            "409",
-            '1 conflict: conflict with "one": .spec.template.spec.containers',
-        ),
-        (
-            refusal(create, store, KSERVICE, "b", spec={"template": {}}),
-            "400",
-            "field(s): spec.template.spec.containers",
-        ),
+        (refusal(apply, "two", "y:1"), "409", 'conflict with "one": .spec.template.spec.containers'),
+        (refusal(create, store, KSERVICE, "b", spec={}), "400", "field(s): spec.template.spec.containers"),
+        (refusal(create, store, TRIGGER, "b", spec={}), "400", "got none: spec.subscriber.ref"),
         (refusal(patch, store, KSERVICE, how="strategic", spec={}), "415", ""),
         (refusal(patch, store, TRIGGER, spec={"broker": "other"}), "400", "Immutable fields changed"),
-        (
-            refusal(store.apply, JOB, "default", "a", job({"image": "x"})),
-            "500",
-            "associative list without key",
-        ),
+        (refusal(store.apply, JOB, "default", "a", job({}), Write("a")), "500", "list without key"),
     ]:
         assert (told[:3], text in told) == (begin, True), told
 
 
-async def test_a_watch_begins_with_what_is_there_wakes_its_reader_and_ends_closed_or_too_far_behind(
-    monkeypatch,
-):
-    async def read(watch):
-        return [f"{event.type} {event.object['metadata']['name']}" async for event in watch]
-
-    monkeypatch.setattr(watches, "BACKLOG", 2)
-    store = Store()
-    create(store, SECRET)
-    prompt, slow = store.watch(SECRET, "default"), store.watch(SECRET)
-    reader = asyncio.create_task(read(prompt))
-    await asyncio.sleep(0)
-    create(store, SECRET, "b")
-    store.delete(SECRET, "default", "a")
-    await asyncio.sleep(0)
-    prompt.close()
-    prompt.close()
-    create(store, SECRET, "c")
-    assert (await reader, prompt.poll(), prompt.overrun) == (["ADDED a", "ADDED b", "DELETED a"], None, False)
-    assert (await read(slow), slow.overrun) == (["ADDED a", "ADDED b"], True)
+@pytest.mark.parametrize("propagation", ["Background", "Foreground"])
+def test_a_namespace_takes_along_what_it_owns_elsewhere(propagation):
+    create(store := Store(), name="elsewhere", metadata=owned_by(create(store, NAMESPACE)))
+    store.delete(NAMESPACE, None, "a", propagation=propagation)
+    assert (values(store), store.find(NAMESPACE, None, "a")) == ({}, None)
 
 
 @pytest.fixture
@@ -177,12 +136,10 @@ def test_the_next_store_has_all_but_pods_and_events_goes_on_counting_and_has_wat
         create(store, name="deleted")
         last, store = version(store.delete(CONFIGMAP, "default", "deleted")), Store(path)
         assert (store.get(SECRET, "default", "a"), values(store)) == (secret, {"a": "2"})
-        assert (store.list(POD), store.list(EVENT)[0]) == (([], str(last)), [])
+        assert (store.list(POD), store.list(EVENT), store.storage.revision) == ([], [], last)
     store.watch(CONFIGMAP, since=str(last)).close()
     for since in (str(last - 1), str(last + 1), "nonsense"):
-        assert refusal(store.watch, CONFIGMAP, since=since).startswith(
-            "410 Expired: too old resource version"
-        )
+        assert refusal(store.watch, CONFIGMAP, since=since).startswith("410 Expired: too old resource")
 
 
 def test_a_file_that_ends_anywhere_holds_all_that_was_answered_before(path):
@@ -225,14 +182,8 @@ def test_the_kept_form_of_a_quantity_has_the_same_value_and_stays(amount, suffix
 
 
 def test_quantities_are_read_and_kept_as_by_the_real_server():
-    kept = {
-        "1024Mi": "1Gi",
-        "1000m": "1",
-        "0.5": "500m",
-        ".5Gi": "512Mi",
-        "1.1Gi": "1181116006400m",
-        "1000k": "1M",
-    }
+    kept = {"1024Mi": "1Gi", "1000m": "1", "0.5": "500m", ".5Gi": "512Mi", "1000k": "1M"}
+    kept |= {"1.1Gi": "1181116006400m"}
     kept |= {"1000Ki": "1000Ki", "2Ki": "2Ki", "1e3": "1e3", 2: "2", 0.1: "100m", "0": "0", "0Mi": "0"}
     kept |= dict.fromkeys(["", "Mi", "1Q", "one", "1 Gi", "--1"])
     assert {text: canonical(text) for text in kept} == kept

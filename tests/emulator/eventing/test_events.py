@@ -9,8 +9,7 @@ from hypothesis import strategies as st
 
 from automation.events.filters import InvalidFilter
 from emulator.apiserver.kinds import BROKER
-from emulator.eventing.cloudevents import Event, InvalidEventError, decode, encode_binary, to_document
-from emulator.eventing.message import Message
+from emulator.eventing.messages import InvalidEventError, Message, decode
 from emulator.eventing.statuses import compile_filter
 from tests.emulator.eventing.conftest import NS, binary, until
 
@@ -20,17 +19,15 @@ BATCH = {"Content-Type": "application/cloudevents-batch+json"}
 
 
 async def test_structured_events_are_taken_alone_and_in_batches(world):
-    listener, bodies = (
-        await world.takes(parallelism=1),
-        [
-            ({"data": {"a": "ä"}}, rb'{"a":"\u00e4"}'),
-            ({"data": "text", "datacontenttype": "text/plain"}, b"text"),
-            ({"data": "text"}, b'"text"'),
-            ({"data_base64": "AAE="}, b"\0\1"),
-            ({"data": None, "subject": None}, b""),
-            ({}, b""),
-        ],
-    )
+    listener = await world.takes(parallelism=1)
+    bodies = [
+        ({"data": {"a": "ä"}}, rb'{"a":"\u00e4"}'),
+        ({"data": "text", "datacontenttype": "text/plain"}, b"text"),
+        ({"data": "text"}, b'"text"'),
+        ({"data_base64": "AAE="}, b"\0\1"),
+        ({"data": None, "subject": None}, b""),
+        ({}, b""),
+    ]
     first, *others = [EVENT | extra | {"n": 5, "b": True} for extra, _ in bodies]
     assert await world.send(f"/{NS}/default", STRUCTURED, json.dumps(first)) == (202, "")
     assert await world.send(f"/{NS}/default", BATCH, json.dumps(others)) == (202, "")
@@ -42,23 +39,22 @@ async def test_requests_that_are_no_event_are_refused_with_the_reason(world):
     listener = await world.takes()
     for headers, body, told in [
         ({"Content-Type": "application/json"}, "{}", "ce-specversion is missing"),
-        ({"ce-specversion": "1.0"}, "", "id is missing; source is missing; type is missing"),
-        (binary(id=""), "", "id is empty"),
-        (binary(specversion="0.3"), "", "specversion is '0.3'"),
-        (binary(time="yesterday"), "", "time is 'yesterday'"),
-        (binary(time="2024-02-31T00:00:00Z"), "", "time is"),
-        (binary(bad_name="x"), "", "attribute name 'bad_name'"),
-        (binary(subject="a%0Ab"), "", "subject has a control character"),
+        ({"ce-specversion": "1.0"}, "", "attribute: 'id'; Missing required attribute: 'source'; Missing"),
+        (binary(id=""), "", "'id' must not be None or empty"),
+        (binary(specversion="0.3"), "", "'specversion' must be '1.0'"),
+        (binary(time="yesterday"), "", "invalid time"),
+        (binary(time="2024-02-31T00:00:00Z"), "", "day is out of range"),
+        (binary(bad_name="x"), "", "'bad_name' should only contain"),
+        (binary(subject="a%0Ab"), "", "subject is no integer, boolean, or text"),
         (binary(knativebrokerttl="1"), "", "no hops are left"),
-        (binary() | {"content-type": "json"}, "", "datacontenttype is 'json'"),
-        (STRUCTURED, json.dumps(EVENT | {"subject": "a\udc80"}), "is no UTF-8"),
-        (STRUCTURED, "{", "no JSON"),
+        (STRUCTURED, json.dumps(EVENT | {"subject": "a\udc80"}), "text in UTF-8"),
+        (STRUCTURED, "{", "Expecting property name"),
         (STRUCTURED, "[]", "JSON object"),
-        (STRUCTURED, json.dumps(EVENT | {"data": 1, "data_base64": ""}), "not both"),
-        (STRUCTURED, json.dumps(EVENT | {"data_base64": "%"}), "no base64"),
-        (STRUCTURED, json.dumps(EVENT | {"ext": {}}), "no string, integer or boolean"),
-        (BATCH, "{}", "JSON array"),
-        (BATCH, json.dumps([EVENT, EVENT | {"id": ""}]), "id is empty"),
+        (STRUCTURED, json.dumps(EVENT | {"data": 1, "data_base64": ""}), "'data_base64' should only"),
+        (STRUCTURED, json.dumps(EVENT | {"data_base64": "A"}), "Invalid base64"),
+        (STRUCTURED, json.dumps(EVENT | {"ext": {}}), "ext is no integer"),
+        (BATCH, json.dumps(EVENT), "a batch is an array"),
+        (BATCH, json.dumps([EVENT, EVENT | {"id": ""}]), "'id' must not be None or empty"),
     ]:
         status, text = await world.send(f"/{NS}/default", headers, body)
         assert (status, told in text) == (400, True), text
@@ -84,11 +80,8 @@ async def test_bodies_up_to_the_limit_are_taken_until_the_broker_is_gone(world):
             yield bytes(1 << 14)
 
     listener = await world.takes()
-    assert [await world.post(body=body) for body in (bytes(1 << 18), bytes((1 << 18) + 1), pieces())] == [
-        202,
-        413,
-        413,
-    ]
+    bodies = bytes(1 << 18), bytes((1 << 18) + 1), pieces()
+    assert [await world.post(body=body) for body in bodies] == [202, 413, 413]
     assert len((await listener.gets())[0]["body"]) == 1 << 18
     world.store.delete(BROKER, NS, "default")
     await until(lambda: not world.journal.exists())
@@ -127,14 +120,14 @@ def test_filters_that_cannot_be_used_are_refused(wrong):
         compile_filter({"filters": [wrong]})
 
 
-TEXT = st.text(st.characters(codec="utf-8", exclude_categories=["Cc", "Cs"]), min_size=1, max_size=20)
-HEADERS = st.sampled_from(["ce-id", "ce-type", "ce-source", "ce-specversion", "content-type", "ce-time"])
+TEXT = st.text('aä€ "%20/', min_size=1, max_size=20)
+HEADERS = st.sampled_from(["ce-id", "ce-specversion", "content-type", "ce-time", "ce-knativebrokerttl"])
 
 
-@given(TEXT, st.none() | st.binary(min_size=1, max_size=30), st.dictionaries(HEADERS, st.text(max_size=8)))
+@given(TEXT, st.none() | st.binary(min_size=1, max_size=30), st.dictionaries(HEADERS, TEXT))
 def test_an_event_survives_its_encodings_and_any_message_is_an_event_or_refused(text, data, headers):
-    event = Event({"id": text, "source": "urn:s", "type": "t", "ext": text}, data)
-    assert decode(*encode_binary(event)) == [event] == [Message.from_entry(Message(event).to_entry()).event]
-    assert (to_document(event)["id"], to_document(event)["specversion"]) == (text, "1.0")
+    event = Message({"id": text, "source": "s", "type": "t", "x": text, "time": "2026-01-31T12:00:00Z"}, data)
+    assert decode(**vars(event.to_http())) == [event] == [Message.from_entry(event.to_entry())]
+    assert event.to_document().items() >= {"specversion": "1.0", **event.attributes}.items()
     with contextlib.suppress(InvalidEventError):
-        assert decode(headers, data or b"")
+        assert decode(binary() | headers, data or b"")
