@@ -25,7 +25,7 @@ const firstPause, longestPause = 250 * time.Millisecond, 4 * time.Second
 // synSent is the state of such a connection in Linux's list of sockets.
 const synSent = "02"
 
-// pendingConnection is one, and until when it counts after it was seen.
+// pendingConnection is one, and until when it counts; zero while it still waits, however long the next look takes.
 type pendingConnection struct {
 	address string
 	until   time.Time
@@ -37,20 +37,23 @@ var lastPending atomic.Pointer[pendingConnection]
 func watchConnections(isSlow func() bool) {
 	for pause := firstPause; ; {
 		time.Sleep(pause)
-		if !isSlow() {
+		address := ""
+		if isSlow() {
+			pause, address = min(2*pause, longestPause), pending()
+		} else {
 			pause = firstPause
-			continue
 		}
-		pause = min(2*pause, longestPause)
-		if address := pending(); address != "" {
-			lastPending.Store(&pendingConnection{address, time.Now().Add(pause + firstPause)})
+		if last := lastPending.Load(); address != "" {
+			lastPending.Store(&pendingConnection{address: address})
+		} else if last != nil && last.until.IsZero() {
+			lastPending.Store(&pendingConnection{last.address, time.Now().Add(firstPause)})
 		}
 	}
 }
 
 // unanswered returns the address and port of a connection that waits for an answer, or did just now; else nothing.
 func unanswered() string {
-	if last := lastPending.Load(); last != nil && time.Now().Before(last.until) {
+	if last := lastPending.Load(); last != nil && (last.until.IsZero() || time.Now().Before(last.until)) {
 		return last.address
 	}
 	return ""

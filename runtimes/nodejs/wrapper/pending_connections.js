@@ -13,19 +13,16 @@ const LONGEST_MS = 4000;
 // A row of Linux's list of sockets in the state SYN_SENT: remote address and port, and the inode.
 const SYN_SENT = / (\w+):(\w{4}) 02 (?:\S+ +){5}(\d+) /g;
 
-let last = { address: '', until: 0 }; // the one that was seen last, and until when it counts
+let last = { address: '', until: 0 }; // the one that was seen last, and until when it counts: at least until the next look has ended
 
 /** Look for them from now on; `isSlow` says whether a call has run since it was asked before. */
 function watchConnections(isSlow, pause = FIRST_MS) {
   setTimeout(async () => {
-    if (!isSlow()) {
-      watchConnections(isSlow);
-      return;
-    }
-    const next = Math.min(2 * pause, LONGEST_MS);
-    const address = await pending();
-    if (address) last = { address, until: performance.now() + next + FIRST_MS };
-    watchConnections(isSlow, next);
+    const slow = isSlow();
+    const address = slow ? await pending() : '';
+    if (address) last = { address, until: Infinity };
+    else last.until = Math.min(last.until, performance.now() + FIRST_MS);
+    watchConnections(isSlow, slow ? Math.min(2 * pause, LONGEST_MS) : FIRST_MS);
   }, pause).unref();
 }
 

@@ -18,7 +18,7 @@ _SYN_SENT = re.compile(r" (\w+):(\w{4}) 02 (?:\S+ +){5}(\d+) ")
 """A row of Linux's list of sockets in this state: remote address and port, and the inode."""
 
 _last = ("", float("-inf"))
-"""The one that was seen last, and until when it counts."""
+"""The one that was seen last, and until when it counts: at least until the next look has ended."""
 
 
 def watch(is_slow: Callable[[], bool]) -> None:
@@ -37,12 +37,12 @@ def _watch(is_slow: Callable[[], bool]) -> None:
     pause = _FIRST_SECONDS
     while True:
         time.sleep(pause)
-        if not is_slow():
-            pause = _FIRST_SECONDS
-            continue
-        pause = min(2 * pause, _LONGEST_SECONDS)
-        if address := _pending():
-            _last = (address, time.monotonic() + pause + _FIRST_SECONDS)
+        slow = is_slow()
+        pause = min(2 * pause, _LONGEST_SECONDS) if slow else _FIRST_SECONDS
+        if slow and (address := _pending()):
+            _last = (address, float("inf"))
+        else:
+            _last = (_last[0], min(_last[1], time.monotonic() + _FIRST_SECONDS))
 
 
 def _pending() -> str:
