@@ -5,8 +5,10 @@ A request of the web is compared, too: a public function beside the peers' HTTP 
 Each peer is installed into a folder that is kept, and started as its maker's documentation says for
 production. Its function reads and makes events with the CloudEvents SDK that comes with it. `bench-builds`
 calls `measure`; alone, `python -m benchmarks.peers` puts the same into results/builds.json under `peers`.
+With `--requests` it only prints what requests cost.
 """
 
+import argparse
 import shutil
 import statistics
 import subprocess
@@ -130,19 +132,18 @@ def _installed(language: str, peer: Peer) -> Path:
     return folder
 
 
-def measure(languages: Sequence[str] = tuple(PEERS)) -> dict[str, Any]:
+def measure(languages: Sequence[str] = tuple(PEERS), *, events: bool = True) -> dict[str, Any]:
     """Return the figures by language, each with its aim; a peer that is missing has the reason instead."""
     with tempfile.TemporaryDirectory(prefix="bench-peers-") as folder, turns.one_core():
         found = toolchains(Path(folder), [NODE])
         with turns.reader_of_logs() as log:
-            return {name: _measure(found[name], log) for name in languages}
+            return {name: _measure(found[name], log, events) for name in languages}
 
 
-def _measure(runtime: runtimes.Runtime, log: IO[bytes]) -> dict[str, Any]:
+def _measure(runtime: runtimes.Runtime, log: IO[bytes], events: bool) -> dict[str, Any]:
     if runtime.missing():
         return {"skipped": {"wrapper": runtime.missing()}}
-    sides, skipped = {"wrapper": runtimes.wrapped(runtime, log, None, **_CONTAINER)}, {}
-    web = {}
+    sides, web, skipped = {}, {}, {}
     for peer in PEERS[runtime.language]:
         try:
             folder = _installed(runtime.language, peer)
@@ -158,7 +159,11 @@ def _measure(runtime: runtimes.Runtime, log: IO[bytes]) -> dict[str, Any]:
         )
     if not web:
         return {"skipped": skipped}
-    return {"skipped": skipped, **_figures(sides, CPU_AIMS[runtime.language]), **_requests(runtime, web, log)}
+    found: dict[str, Any] = {"skipped": skipped}
+    if events:
+        wrapper = runtimes.wrapped(runtime, log, None, **_CONTAINER)
+        found |= _figures({"wrapper": wrapper, **sides}, CPU_AIMS[runtime.language])
+    return found | _requests(runtime, web, log)
 
 
 def _requests(runtime: runtimes.Runtime, peers: Mapping[str, turns.Start], log: IO[bytes]) -> dict[str, Any]:
@@ -234,9 +239,16 @@ def show(results: Mapping[str, Any]) -> None:
 
 def main() -> int:
     """Measure, print, and put the figures beside those of the other parts of builds."""
-    results = measure(sys.argv[1:] or tuple(PEERS))
+    parser = argparse.ArgumentParser(description="The wrappers beside their peers.")
+    parser.add_argument("languages", nargs="*", help=f"of {', '.join(PEERS)}; default: all")
+    parser.add_argument("--requests", action="store_true", help="requests of the web only; nothing is kept")
+    asked = parser.parse_args()
+    if unknown := [name for name in asked.languages if name not in PEERS]:
+        parser.error(f"{unknown[0]} is no language; allowed are {', '.join(PEERS)}")
+    results = measure(asked.languages or tuple(PEERS), events=not asked.requests)
     show(results)
-    runtimes.keep("peers", results)
+    if not asked.requests:
+        runtimes.keep("peers", results)
     return 0
 
 

@@ -16,6 +16,8 @@ import (
 const (
 	// keptBytes is how much of an answer waits for its end, so that it is sent with its length.
 	keptBytes = 32 << 10
+	// headBytes are enough for the head of a usual answer.
+	headBytes = 256
 	// callerLook is how late a handler that streams hears that its caller has gone.
 	callerLook = 250 * time.Millisecond
 )
@@ -24,6 +26,9 @@ var (
 	errBroken = errors.New("the caller has gone, or the time of the call is over")
 	errLength = errors.New("the answer's body is not as long as its Content-Length says")
 )
+
+// framingHeaders are the server's own.
+var framingHeaders = map[string]bool{"Connection": true, "Content-Length": true, "Keep-Alive": true, "Transfer-Encoding": true}
 
 // exchange is a request of the web with its answer, which is sent piece by piece as an application makes it. It is the
 // application's http.ResponseWriter. Without a peer the answer is kept, as for an event.
@@ -161,31 +166,32 @@ func (e *exchange) watch(peer *connection) {
 
 // framedHead returns the head; last says that the body is whole.
 func (e *exchange) framedHead(last bool) []byte {
-	for _, name := range []string{"Connection", "Keep-Alive", "Transfer-Encoding"} { // the server's own
-		e.head.Del(name)
+	e.length = -1
+	if said := e.head["Content-Length"]; len(said) > 0 {
+		if length, err := strconv.ParseInt(said[0], 10, 64); err == nil && length >= 0 {
+			e.length = length
+		}
 	}
-	var err error
-	if e.length, err = strconv.ParseInt(e.head.Get("Content-Length"), 10, 64); err != nil || e.length < 0 {
-		e.length = -1
-		e.head.Del("Content-Length")
-	}
+	head := response{header: statusLine(make([]byte, 0, headBytes+len(e.body)), e.status)}
 	switch {
-	case !e.hasBody, e.length >= 0:
+	case e.length >= 0:
+		head.set("Content-Length", strconv.FormatInt(e.length, 10))
+	case !e.hasBody:
 	case last:
-		e.head.Set("Content-Length", strconv.Itoa(len(e.body)))
+		head.set("Content-Length", strconv.Itoa(len(e.body)))
 	case !e.request.last: // else the end of the connection is that of the body: HTTP/1.0 has no chunks
 		e.chunked = true
-		e.head.Set("Transfer-Encoding", "chunked")
+		head.set("Transfer-Encoding", "chunked")
 	}
 	if e.request.last {
-		e.head.Set("Connection", "close")
+		head.set("Connection", "close")
 	}
-	if e.head.Get("Date") == "" {
-		e.head.Set("Date", date(time.Now()))
+	if len(e.head["Date"]) == 0 {
+		head.set("Date", date(time.Now()))
 	}
-	head := bytes.NewBufferString("HTTP/1.1 " + strconv.Itoa(e.status) + " " + http.StatusText(e.status) + "\r\n")
-	_ = e.head.Write(head) // which leaves out what would break the framing
-	return append(head.Bytes(), "\r\n"...)
+	whole := bytes.NewBuffer(head.header)
+	_ = e.head.WriteSubset(whole, framingHeaders) // which leaves out what would break the framing
+	return append(whole.Bytes(), "\r\n"...)
 }
 
 // framed takes what was written, and returns it behind the bytes given.

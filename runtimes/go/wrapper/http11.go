@@ -43,7 +43,7 @@ func (r *request) remote() string {
 	if r.peer == nil {
 		return "127.0.0.1:0"
 	}
-	return r.peer.RemoteAddr().String()
+	return r.peer.address
 }
 
 // response is an answer without its framing.
@@ -82,7 +82,8 @@ var singleHeaders = map[string]bool{
 // connection is one peer.
 type connection struct {
 	*net.TCPConn
-	reader *bufio.Reader
+	reader  *bufio.Reader
+	address string
 	// idle says that no request has begun.
 	idle atomic.Bool
 	// left is how many more bytes are read.
@@ -276,19 +277,23 @@ func (c *connection) extendWriting() {
 	}
 }
 
+func statusLine(line []byte, status int) []byte {
+	line = strconv.AppendInt(append(line, "HTTP/1.1 "...), int64(status), 10)
+	return append(append(append(line, ' '), http.StatusText(status)...), "\r\n"...)
+}
+
 // write sends an answer.
 func (c *connection) write(answer *response, withBody bool) error {
 	if answer.isSent {
 		return nil
 	}
 	c.extendWriting()
-	status := "HTTP/1.1 " + strconv.Itoa(answer.status) + " " + http.StatusText(answer.status) + "\r\n"
 	header := append(append(answer.header, "Date: "...), date(time.Now())...)
 	header = strconv.AppendInt(append(header, "\r\nContent-Length: "...), int64(len(answer.body)), 10)
 	if answer.last {
 		header = append(header, "\r\nConnection: close"...)
 	}
-	pieces := net.Buffers{[]byte(status), append(header, "\r\n\r\n"...)}
+	pieces := net.Buffers{statusLine(make([]byte, 0, 32), answer.status), append(header, "\r\n\r\n"...)}
 	if withBody {
 		pieces = append(pieces, answer.body)
 	}

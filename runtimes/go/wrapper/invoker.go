@@ -53,8 +53,9 @@ func newInvoker(settings *settings, onStuck func()) *invoker {
 	return &invoker{settings.timeout, newDeadlines(settings.timeout), places, suspects, onStuck}
 }
 
-// invoke runs the parser and returns how that ended. A call that had to wait does not begin if its peer has gone meanwhile. An outcome that does not wait for the parser's end goes to `early`
-// instead, from another goroutine, and invoke returns false if it returns. onStuck is called when the parser does not end.
+// invoke runs the parser and returns how that ended. A call that had to wait does not begin if its peer has gone meanwhile.
+// An outcome that does not wait for the parser's end goes to `early` instead, from another goroutine, and invoke returns
+// false if it returns. onStuck is called when the parser does not end.
 func (i *invoker) invoke(
 	c *call, parser func() (any, error), peer *connection, early func(outcome),
 ) (made outcome, inTime bool) {
@@ -81,7 +82,7 @@ func (i *invoker) invoke(
 		if told.Swap(true) {
 			return
 		}
-		close(passed.passed)
+		passed.pass()
 		time.AfterFunc(grace, func() {
 			if !ended.Load() {
 				i.onStuck()
@@ -165,6 +166,9 @@ func settle(parser func() (any, error)) (made outcome) {
 	if err != nil {
 		return outcome{failure: fromError(err)}
 	}
+	if value == nil {
+		return outcome{result: nothing}
+	}
 	if raw, isBytes := value.([]byte); isBytes && raw != nil {
 		value = encoded{200, raw, true}
 	}
@@ -192,8 +196,9 @@ type deadlines struct {
 type deadline struct {
 	at     time.Time
 	place  *list.Element
-	passed chan struct{}
-	// onPassed is called from a goroutine of its own when the time is over, and closes passed.
+	passed context.Context
+	pass   func()
+	// onPassed is called from a goroutine of its own when the time is over, and calls pass, which ends passed.
 	onPassed func(*deadline)
 	// timer is there for a call whose event has a deadline of its own; those are few, and in no order.
 	timer *time.Timer
@@ -207,7 +212,8 @@ func newDeadlines(timeout time.Duration) *deadlines {
 
 // add begins a call's time, which ends at the latest at the time given unless that is zero.
 func (d *deadlines) add(began, latest time.Time, onPassed func(*deadline)) *deadline {
-	made := &deadline{at: began.Add(d.timeout), passed: make(chan struct{}), onPassed: onPassed}
+	made := &deadline{at: began.Add(d.timeout), onPassed: onPassed}
+	made.passed, made.pass = context.WithCancel(context.Background())
 	if !latest.IsZero() && latest.Before(made.at) {
 		made.at = latest
 		made.timer = time.AfterFunc(time.Until(latest), func() { onPassed(made) })
@@ -268,15 +274,18 @@ func (c *call) Done() <-chan struct{} {
 	if c.deadline == nil {
 		return nil
 	}
-	return c.deadline.passed
+	return c.deadline.passed.Done()
 }
 
 // Err returns context.DeadlineExceeded when the handler's time is over.
 func (c *call) Err() error {
-	select {
-	case <-c.Done():
-		return context.DeadlineExceeded
-	default:
+	if c.deadline == nil || c.deadline.passed.Err() == nil {
 		return nil
 	}
+	return context.DeadlineExceeded
+}
+
+// AfterFunc is what the package context looks for: without it each context that is made of this one needs a goroutine.
+func (c *call) AfterFunc(action func()) (stop func() bool) {
+	return context.AfterFunc(c.deadline.passed, action)
 }

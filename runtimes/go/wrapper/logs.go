@@ -128,8 +128,9 @@ func (l *lines) logSuccess(c *call, took time.Duration, web *requested) {
 	line := l.begin(make([]byte, 0, lineBytes), time.Now(), slog.LevelInfo, "the event was handled")
 	line = c.appendFields(line, strconv.FormatFloat(milliseconds(took), 'f', -1, 64))
 	if web != nil {
-		told, _ := toJSON(web) // texts and a number
-		line = append(append(line, `,"http":`...), told...)
+		line = appendText(append(line, `,"http":{"method":`...), web.Method)
+		line = appendText(append(line, `,"path":`...), web.Path)
+		line = append(strconv.AppendInt(append(line, `,"status":`...), int64(web.Status), 10), '}')
 	}
 	_ = output.write(append(line, '}', '\n'), true) // a closed output is no reason to fail a call
 }

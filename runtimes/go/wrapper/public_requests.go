@@ -28,6 +28,8 @@ const (
 )
 
 type guard struct {
+	// own is in every host that inside matches, and quicker to look for.
+	own          string
 	inside       *regexp.Regexp
 	tokens, keys []string
 }
@@ -37,8 +39,8 @@ func guardOf(settings settings, getenv func(string) string) (made *guard, err er
 	if getenv("FUNCTION_PUBLIC_URL") == "" {
 		return nil, nil
 	}
-	own := regexp.QuoteMeta(settings.functionName + "." + settings.functionNamespace)
-	made = &guard{inside: regexp.MustCompile(`(?i)^(?:\w+-)?` + own + `(?:\.svc(?:\.[\w.-]*)?|\.localhost)?(?::\d+)?$`)}
+	made = &guard{own: strings.ToLower(settings.functionName + "." + settings.functionNamespace)}
+	made.inside = regexp.MustCompile(`^(?:\w+-)?` + regexp.QuoteMeta(made.own) + `(?:\.svc(?:\.[\w.-]*)?|\.localhost)?(?::\d+)?$`)
 	if made.tokens, err = secrets(getenv, "FUNCTION_TOKEN_FROM", tokenForm, "tokens of 16 characters or more"); err != nil {
 		return nil, err
 	}
@@ -48,7 +50,7 @@ func guardOf(settings settings, getenv func(string) string) (made *guard, err er
 
 // refusal returns the answer to a request by the gateway that must not go on; nil: it may.
 func (g *guard) refusal(request *request) *response {
-	if g == nil || g.inside.MatchString(request.head.Host) {
+	if host := strings.ToLower(request.head.Host); g == nil || strings.Contains(host, g.own) && g.inside.MatchString(host) {
 		return nil
 	}
 	isEvent := strings.HasPrefix(strings.ToLower(request.header.Get("Content-Type")), "application/cloudevents")

@@ -6,6 +6,7 @@ import (
 	"bufio"
 	"context"
 	"errors"
+	"fmt"
 	"net"
 	"runtime/debug"
 	"strconv"
@@ -109,7 +110,7 @@ func (s *server) accept() {
 }
 
 func (s *server) open(accepted *net.TCPConn) {
-	made := &connection{TCPConn: accepted}
+	made := &connection{TCPConn: accepted, address: fmt.Sprint(accepted.RemoteAddr())}
 	made.reader = bufio.NewReader(made)
 	s.lock.Lock()
 	full := len(s.connections) >= maxConnections

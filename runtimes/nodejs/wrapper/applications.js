@@ -18,11 +18,12 @@ const ATTRIBUTES = ['specversion', 'id', 'source', 'type', 'subject', 'time'];
 const SHOWN_BYTES = 200;
 const LISTEN_SECONDS = 30; // how long a module may take to have its server listen
 
-/** A request of the web with its answer, both of node:http. */
+/** A request of the web with its answer, both of node:http, and the body that the server has taken from the parser. */
 class Exchange {
-  constructor(incoming, outgoing) {
+  constructor(incoming, outgoing, body) {
     this.incoming = incoming;
     this.outgoing = outgoing;
+    this.body = body;
   }
 }
 
@@ -87,7 +88,10 @@ function exportedBy(exported, name) {
 function listenerOf(value) {
   if (value instanceof http.Server) {
     // Not by `emit`, which would lose the error of an async listener, and leave its caller waiting.
-    return (incoming, outgoing) => Promise.all(value.listeners('request').map((each) => each.call(value, incoming, outgoing)));
+    return (incoming, outgoing) => {
+      const returned = value.listeners('request').map((each) => each.call(value, incoming, outgoing));
+      return returned.some((each) => each?.then) ? Promise.all(returned) : undefined;
+    };
   }
   if (typeof value === 'function' && (value.handle || OF_NODE.test(String(value)))) {
     return (incoming, outgoing) => value(incoming, outgoing); // Express would take a third argument for `next`
@@ -101,11 +105,20 @@ function fitted(name, listener) {
   return { name, call, isApplication: true };
 }
 
-/** Have a listener answer. The call ends with the answer, or with its connection. */
-function serve(listener, { incoming, outgoing }, context) {
+/** Have a listener answer. The call ends with the answer, or with its connection; one that is sent at once needs no promise. */
+function serve(listener, { incoming, outgoing, body }, context) {
+  const isStream = body && !listener.takesBody;
+  if (isStream) Object.setPrototypeOf(incoming, http.IncomingMessage.prototype); // as frameworks expect it
+  const returned = listener(incoming, outgoing, context, body);
+  const isSent = !returned?.then && outgoing.writableFinished;
+  if (isStream && (!isSent || incoming.eventNames().length)) { // to end a stream that nobody reads costs a fifth of the call
+    if (body.length) incoming.push(body);
+    incoming.push(null);
+  }
+  if (isSent) return undefined;
   return new Promise((resolve, reject) => {
-    outgoing.once('close', resolve).on('error', reject);
-    Promise.resolve(listener(incoming, outgoing, context)).catch(reject);
+    outgoing.on('close', resolve).on('error', reject);
+    returned?.then?.(undefined, reject);
   });
 }
 
@@ -113,8 +126,8 @@ function serve(listener, { incoming, outgoing }, context) {
 async function resultOf(listener, data, context) {
   const [near, far] = duplexPair();
   const failed = new Promise((resolve, reject) => {
-    const server = http.createServer((incoming, outgoing) => serve(listener, { incoming, outgoing }, context).catch(reject));
-    server.emit('connection', far);
+    const served = async (incoming, outgoing) => serve(listener, { incoming, outgoing }, context);
+    http.createServer((...both) => served(...both).catch(reject)).emit('connection', far);
     far.once('close', () => near.push(null));
     context.signal.addEventListener('abort', () => reject(context.signal.reason));
   });

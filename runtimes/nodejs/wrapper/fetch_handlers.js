@@ -3,11 +3,13 @@
 
 const { buffer } = require('node:stream/consumers');
 const { setImmediate: nextTurn } = require('node:timers/promises');
+const light = require('./light_messages');
 const logs = require('./logs');
 const { UNDONE } = require('./results');
 
 const METHODS = ['GET', 'HEAD', 'POST', 'PUT', 'PATCH', 'DELETE', 'OPTIONS'];
 const OF_CONNECTION = new Set(['connection', 'keep-alive', 'transfer-encoding']);
+const NOTHING = Buffer.alloc(0);
 
 /** Return the listener for an object with `fetch` or with functions named as methods; undefined if it has neither. */
 function listenerOf(holder) {
@@ -29,31 +31,41 @@ function executionOf(context) {
   return { waitUntil: (promise) => void Promise.resolve(promise).catch(failed), passThroughOnException() {} };
 }
 
+/** Return a handler as a listener, which takes the request's body where that has arrived. */
 function listening(handler) {
-  return async (incoming, outgoing, context) => {
-    const response = await handler(await requestOf(incoming, outgoing), context);
-    if (!Number.isInteger(response?.status) || !response.headers) {
-      throw new Error('the handler has returned no Response; return one, such as Response.json(data)');
-    }
-    if (outgoing.writableEnded || outgoing.destroyed) return response.body?.cancel(); // too late
-    outgoing.statusCode = response.status;
-    for (const [name, value] of response.headers) {
-      if (!OF_CONNECTION.has(name) && !(response.url && UNDONE.has(name))) outgoing.appendHeader(name, value);
-    }
-    if (response.body && incoming.method !== 'HEAD') return send(response.body.getReader(), outgoing);
-    outgoing.end();
-    return response.body?.cancel();
+  light.load();
+  const listener = (incoming, outgoing, context, body) => {
+    if (!body) return buffer(incoming).then((whole) => listener(incoming, outgoing, context, whole));
+    const hasBody = incoming.method !== 'GET' && incoming.method !== 'HEAD';
+    const response = handler(new light.LightRequest(incoming, outgoing, hasBody ? body : NOTHING), context);
+    return typeof response?.then === 'function' ? response.then((made) => answer(made, outgoing)) : answer(response, outgoing);
   };
+  return Object.assign(listener, { takesBody: true });
 }
 
-async function requestOf(incoming, outgoing) {
-  const { method, url, headers } = incoming;
-  const scheme = headers['x-forwarded-proto'] === 'https' ? 'https' : 'http';
-  const gone = new AbortController();
-  outgoing.once('close', () => outgoing.writableFinished || gone.abort());
-  const bytes = method === 'GET' || method === 'HEAD' ? [] : await buffer(incoming);
-  const whole = url[0] === '/' ? `${scheme}://${headers.host || 'localhost'}${url}` : url;
-  return new Request(whole, { method, headers, body: bytes.length ? bytes : null, signal: gone.signal });
+/** Send a Response; returns a promise if its body is a stream. */
+function answer(response, outgoing) {
+  const whole = light.untouched(response);
+  if (!whole && !(Number.isInteger(response?.status) && response.headers)) {
+    throw new Error('the handler has returned no Response; return one, such as Response.json(data)');
+  }
+  if (outgoing.writableEnded || outgoing.destroyed) return response.body?.cancel(); // too late
+  outgoing.statusCode = response.status;
+  if (whole) {
+    if (whole.headers) setHeaders(outgoing, whole.headers);
+    else if (whole.type) outgoing.setHeader('content-type', whole.type);
+    return void outgoing.end(whole.text);
+  }
+  setHeaders(outgoing, response.headers, response.url);
+  if (response.body && outgoing.req.method !== 'HEAD') return send(response.body.getReader(), outgoing);
+  outgoing.end();
+  return response.body?.cancel();
+}
+
+function setHeaders(outgoing, headers, isFetched) {
+  for (const [name, value] of headers) {
+    if (!OF_CONNECTION.has(name) && !(isFetched && UNDONE.has(name))) outgoing.appendHeader(name, value);
+  }
 }
 
 /** Send a body: with its length if it is there at once, else piece by piece as it comes. */

@@ -41,6 +41,7 @@ async function load(wanted, code) {
 async function loadForWeb(wanted, code) {
   const { LISTEN_SECONDS, Servers, exportedBy, fitted, listenerOf } = require('./applications');
   const servers = new Servers();
+  require('./light_messages').prepare();
   try {
     const module = await imported(wanted, code);
     const listener = exportedBy(module.exported, module.functionName);

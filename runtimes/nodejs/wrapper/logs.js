@@ -45,12 +45,14 @@ function printAtOnce(name) {
 }
 
 /**
- * Write a line that tells nothing unexpected: it waits for others, for FLUSH_MS at most, since a system call for each
+ * Write the line that a successful call ends with. It waits for others, for FLUSH_MS at most, since a system call for each
  * would cost a call more than all else that the wrapper does. A process that is killed may lose it.
  */
-function writeLater(name, message, fields, context) {
+function writeSuccess(context, durationMs, http) {
   if (RANK.info < threshold) return;
-  waiting += lineOf('info', name, message, fields, context);
+  const head = `{"timestamp":"${timestamp()}","level":"info","message":"the event was handled","logger":"wrapper",${prefix}`;
+  const request = http ? `,"http":{"method":"${http.method}","path":${quoted(http.path)},"status":${http.status}}` : '';
+  waiting += `${head}${callFields(context, durationMs)}${request}}\n`;
   if (waiting.length >= FLUSH_CHARACTERS) flush();
   else timer ??= setTimeout(flush, FLUSH_MS).unref();
 }
@@ -190,4 +192,4 @@ function timestamp() {
   return `${secondText}${String(time - whole * 1000).padStart(3, '0')}Z`;
 }
 
-module.exports = { configure, flush, logger, quoted, write, writeLate, writeLater, writeLine };
+module.exports = { configure, flush, logger, quoted, write, writeLate, writeLine, writeSuccess };

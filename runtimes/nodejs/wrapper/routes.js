@@ -220,7 +220,7 @@ function contextIdOf(data) {
 function logOutcome(context, { failure, seconds }, http) {
   const duration_ms = milliseconds(seconds);
   if (!failure) {
-    logs.writeLater('wrapper', 'the event was handled', http ? { duration_ms, http } : { duration_ms }, context);
+    logs.writeSuccess(context, duration_ms, http);
     return;
   }
   const fields = { duration_ms, error_code: failure.code, error: failure.message };

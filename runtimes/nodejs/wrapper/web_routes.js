@@ -5,7 +5,6 @@
 // holds cookies and keys. Other functions load this at their first request.
 
 const { randomUUID } = require('node:crypto');
-const { IncomingMessage } = require('node:http');
 const { Exchange } = require('./applications');
 const failures = require('./call_failures');
 const { DIRECT_SOURCE, DIRECT_TYPE } = require('./events');
@@ -54,7 +53,7 @@ function answer(app, request, send) {
     return;
   }
   const { isApplication } = app.handler;
-  const data = isApplication ? new Exchange(readable(caller, body), response) : functionUrls.eventOf(request, context);
+  const data = isApplication ? new Exchange(caller, response, body) : functionUrls.eventOf(request, context);
   app.invoker.call(data, context, Infinity, caller, (outcome) => {
     try {
       if (!isApplication && !outcome.failure) functionUrls.answer(response, outcome.result);
@@ -81,14 +80,6 @@ function conclude(app, { method, path, caller: { response, socket } }, context, 
   logOutcome(context, outcome, { method, path, status });
   context.recording?.record(outcome);
   context.recording?.finish();
-}
-
-/** Return a request as the stream that frameworks expect; the server has taken its body from the parser. */
-function readable(incoming, body) {
-  Object.setPrototypeOf(incoming, IncomingMessage.prototype);
-  if (body.length) incoming.push(body);
-  incoming.push(null);
-  return incoming;
 }
 
 /** Return the answer to a failed request. Its error may tell what callers must not know. */
