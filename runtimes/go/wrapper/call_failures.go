@@ -108,21 +108,18 @@ func invalidRequest(why *invalidEvent) *failure {
 	return &failure{code: "VALIDATION_ERROR", message: cut(why.message), status: why.status, kind: "request"}
 }
 
+// unavailable is the failure of a call that has not begun, and may later or elsewhere.
+func unavailable(message string) *failure {
+	return &failure{code: "SYSTEM_ERROR", message: message, retryable: true, status: 503, kind: "other"}
+}
+
 func saturated(limit int) *failure {
-	message := fmt.Sprintf("%d calls are running (MAX_CONCURRENCY) and none ended in time", limit)
-	return &failure{code: "SYSTEM_ERROR", message: message, retryable: true, status: 503, kind: "other"}
+	return unavailable(fmt.Sprintf("%d calls are running (MAX_CONCURRENCY) and none ended in time", limit))
 }
 
-// callerGone is the failure of a call that waited for longer than its caller did.
-func callerGone() *failure {
-	message := "the caller has gone; the handler was not called"
-	return &failure{code: "SYSTEM_ERROR", message: message, retryable: true, status: 503, kind: "other"}
-}
+func callerGone() *failure { return unavailable("the caller has gone; the handler was not called") }
 
-func shuttingDown() *failure {
-	message := "the instance is shutting down"
-	return &failure{code: "SYSTEM_ERROR", message: message, retryable: true, status: 503, kind: "other"}
-}
+func shuttingDown() *failure { return unavailable("the instance is shutting down") }
 
 // resultNotJSON is the failure of a result that has no JSON form for what is at this place in it.
 func resultNotJSON(place string, err error) *failure {

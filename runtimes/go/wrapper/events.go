@@ -4,6 +4,7 @@ package wrapper
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/base64"
 	"encoding/json"
 	"fmt"
@@ -16,7 +17,7 @@ import (
 	"unicode/utf8"
 )
 
-// Requests to events: CloudEvents 1.0 over HTTP, binary and structured mode, and plain JSON. Pure.
+// Requests to events: CloudEvents 1.0 over HTTP, binary and structured mode, and plain JSON. Pure but for ids.
 //
 // A request with none of the `ce-` headers is a direct call: its body is the data, or has it as `payload` and nothing
 // else. The `io.knative.lambda.invoke.*` events wrap their data in `payload`; it is taken out, their `invocationId`,
@@ -87,12 +88,12 @@ func (e *event) described() *event {
 	if e != nil {
 		maps.Copy(attributes, e.attributes)
 	}
-	attributes["id"] = either(attributes["id"], newID())
+	attributes["id"] = cmp.Or(attributes["id"], newID())
 	return &event{attributes: attributes}
 }
 
-// decode decodes a request; newID names an event that has no id of its own. The error is an *invalidEvent.
-func decode(header http.Header, body []byte, newID func() string) (*event, error) {
+// decode decodes a request. The error is an *invalidEvent.
+func decode(header http.Header, body []byte) (*event, error) {
 	contentType := header.Get("Content-Type")
 	if _, isEvent := header["Ce-Specversion"]; isEvent && contentType == "" {
 		contentType = jsonData // eventing-rabbitmq drops a content type that is an AMQP property
@@ -101,12 +102,12 @@ func decode(header http.Header, body []byte, newID func() string) (*event, error
 	if packed := header["Content-Encoding"]; packed != nil && (strings.HasPrefix(mediaType, "text/") || isJSON(mediaType)) {
 		plain, err := unpacked(body, packed[0]) // bytes reach the handler as they were sent
 		if err != nil {
-			found, _ := decodeMode(header, mediaType, body, newID)
+			found, _ := decodeMode(header, mediaType, body)
 			return found, err
 		}
 		body = plain
 	}
-	found, err := decodeMode(header, mediaType, body, newID)
+	found, err := decodeMode(header, mediaType, body)
 	if err != nil {
 		return found, err
 	}
@@ -141,14 +142,14 @@ func (e *event) restore() error {
 	return e.takeMetadata(said["metadata"])
 }
 
-func decodeMode(header http.Header, mediaType string, body []byte, newID func() string) (*event, error) {
+func decodeMode(header http.Header, mediaType string, body []byte) (*event, error) {
 	switch {
 	case mediaType == structuredAs:
 		return structured(body)
 	case strings.HasPrefix(mediaType, "application/cloudevents"):
 		return nil, refuse("content type '%s': one event a request, as %s", mediaType, structuredAs)
 	}
-	found, err := binaryOrPlain(header, mediaType, newID)
+	found, err := binaryOrPlain(header, mediaType)
 	if err != nil {
 		return found, err
 	}
@@ -299,7 +300,7 @@ func text(raw json.RawMessage) string {
 	return value
 }
 
-func binaryOrPlain(header http.Header, mediaType string, newID func() string) (*event, error) {
+func binaryOrPlain(header http.Header, mediaType string) (*event, error) {
 	attributes := make(map[string]string, 8)
 	for name, values := range header {
 		if len(name) <= 3 || name[:3] != "Ce-" {
@@ -314,7 +315,7 @@ func binaryOrPlain(header http.Header, mediaType string, newID func() string) (*
 	if len(attributes) == 0 {
 		attributes["specversion"], attributes["id"] = "1.0", newID()
 		attributes["source"], attributes["type"] = directSource, directType
-		attributes["datacontenttype"] = either(mediaType, jsonData)
+		attributes["datacontenttype"] = cmp.Or(mediaType, jsonData)
 		return &event{attributes: attributes, data: nothing}, nil
 	}
 	if mediaType != "" {
@@ -329,10 +330,7 @@ func structured(body []byte) (*event, error) {
 		return nil, refuse("the body is not JSON: it is not UTF-8")
 	}
 	var document map[string]json.RawMessage
-	if err := json.Unmarshal(body, &document); err != nil {
-		if _, other := err.(*json.UnmarshalTypeError); other || len(body) == 0 {
-			return nil, refuse("a structured event is a JSON object")
-		}
+	if err := json.Unmarshal(body, &document); err != nil && len(body) > 0 && !json.Valid(body) {
 		return nil, notJSON(err)
 	}
 	if document == nil {
@@ -423,13 +421,11 @@ func isAttributeName(name string) bool {
 
 func (e *event) holdBase64(encoded json.RawMessage) error {
 	contentType := e.attribute("datacontenttype")
-	mediaType, _, _ := strings.Cut(contentType, ";")
-	mediaType = strings.ToLower(strings.TrimSpace(mediaType))
 	raw, isBase64 := fromBase64(encoded)
 	if !isBase64 {
 		return refuse("data_base64 is not base64")
 	}
-	return e.hold(raw, mediaType, contentType)
+	return e.hold(raw, mediaTypeOf(contentType), contentType)
 }
 
 // fromBase64 decodes a JSON text, in which Go's library would skip line ends.
@@ -447,7 +443,7 @@ func notJSON(err error) error {
 // The binding wants the first, and Knative sends the second. Anything else is latin-1. All may stand in double quotes.
 func unquote(value string) string {
 	value = unescape(value)
-	if isASCII(value) && !strings.Contains(value, "%") {
+	if utf8.ValidString(value) && !strings.Contains(value, "%") {
 		return value
 	}
 	var raw strings.Builder
@@ -484,15 +480,6 @@ func unescape(value string) string {
 		plain.WriteByte(inner[index])
 	}
 	return plain.String()
-}
-
-func isASCII(value string) bool {
-	for index := 0; index < len(value); index++ {
-		if value[index] >= utf8.RuneSelf {
-			return false
-		}
-	}
-	return true
 }
 
 func latin1(value string) string {

@@ -96,16 +96,8 @@ func fitSimple[T any](handler func(T) (map[string]any, error)) function {
 	return func(c *call) (func() (any, error), error) {
 		var data T
 		err := dataInto(c.event, &data)
-		return func() (any, error) { return orNil(handler(data)) }, err
+		return func() (any, error) { return handler(data) }, err
 	}
-}
-
-// orNil keeps a nil map from becoming a value that is not nil.
-func orNil(result map[string]any, err error) (any, error) {
-	if result == nil {
-		return nil, err
-	}
-	return result, err
 }
 
 // eventPosition returns which argument is the event, -1 if none is.

@@ -5,6 +5,7 @@ package wrapper
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -36,7 +37,7 @@ type request struct {
 }
 
 // rawPath returns the path as it was sent.
-func (r *request) rawPath() string { return either(r.head.URL.EscapedPath(), "/") }
+func (r *request) rawPath() string { return cmp.Or(r.head.URL.EscapedPath(), "/") }
 
 // remote returns the address and port of who asks.
 func (r *request) remote() string {
@@ -166,7 +167,7 @@ func (c *connection) read(maxBody int64) (*request, error) {
 		return nil, unread(err)
 	}
 	last := head.Close || !head.ProtoAtLeast(1, 1) || head.ContentLength < 0 && came == nil
-	return &request{head.Method, either(head.URL.Path, "/"), head.Header, body, last, c, head}, nil
+	return &request{head.Method, cmp.Or(head.URL.Path, "/"), head.Header, body, last, c, head}, nil
 }
 
 // awaitHead returns the bytes of a request's head before they are read, nil if the reader's buffer cannot hold them all.

@@ -4,6 +4,7 @@ package wrapper
 
 import (
 	"bytes"
+	"cmp"
 	"compress/zlib"
 	"encoding/base64"
 	"encoding/json"
@@ -82,7 +83,7 @@ type keptCalls struct {
 func newKeptCalls(getenv func(string) string) *keptCalls {
 	made := &keptCalls{usual: usualCalls, odd: oddCalls, filled: time.Now(), forms: map[string]bool{}}
 	said := getenv("KNATIVE_LAMBDA_CALLS")
-	if said == "" && getenv("K_REVISION") == "" || json.Unmarshal([]byte(either(said, "{}")), &made.keeping) != nil {
+	if said == "" && getenv("K_REVISION") == "" || json.Unmarshal([]byte(cmp.Or(said, "{}")), &made.keeping) != nil {
 		return nil
 	}
 	for index, name := range made.keeping.Secrets {

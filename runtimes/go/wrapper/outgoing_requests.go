@@ -4,6 +4,7 @@ package wrapper
 
 import (
 	"bytes"
+	"cmp"
 	"compress/gzip"
 	"crypto/tls"
 	"encoding/base64"
@@ -143,7 +144,7 @@ func (r *runningCalls) RoundTrip(request *http.Request) (*http.Response, error) 
 func askedBy(request *http.Request) keptRequest {
 	address := *request.URL
 	address.User = nil
-	asked := keptRequest{Method: either(request.Method, http.MethodGet), URL: address.String(), Headers: map[string]string{}}
+	asked := keptRequest{Method: cmp.Or(request.Method, http.MethodGet), URL: address.String(), Headers: map[string]string{}}
 	if request.GetBody != nil {
 		if body, err := request.GetBody(); err == nil {
 			sent, _ := io.ReadAll(io.LimitReader(body, maxKeptBytes))

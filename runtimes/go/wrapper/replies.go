@@ -5,7 +5,9 @@ package wrapper
 import (
 	"bytes"
 	"encoding/json"
+	"fmt"
 	"net/http"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -92,13 +94,11 @@ func holdsEvents(result []byte) bool {
 	if !bytes.Contains(result, []byte(`"specversion"`)) {
 		return false
 	}
-	var events []map[string]json.RawMessage
 	if result[0] != '[' {
-		events = make([]map[string]json.RawMessage, 1)
-		if json.Unmarshal(result, &events[0]) != nil {
-			return false
-		}
-	} else if json.Unmarshal(result, &events) != nil {
+		result = slices.Concat([]byte("["), result, []byte("]"))
+	}
+	var events []map[string]json.RawMessage
+	if json.Unmarshal(result, &events) != nil {
 		return false
 	}
 	for _, each := range events {
@@ -179,7 +179,7 @@ func quote(value string) string {
 	var quoted strings.Builder
 	for index := 0; index < len(value); index++ {
 		if character := value[index]; needsQuote(rune(character)) {
-			quoted.WriteString("%" + strings.ToUpper(strconv.FormatInt(int64(character)+0x100, 16)[1:]))
+			fmt.Fprintf(&quoted, "%%%02X", character)
 		} else {
 			quoted.WriteByte(character)
 		}

@@ -4,6 +4,7 @@ package wrapper
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"reflect"
@@ -82,7 +83,7 @@ func misfitIn(value reflect.Value) (name string, part reflect.Value) {
 			field := value.Type().Field(index)
 			tag, _, _ := strings.Cut(field.Tag.Get("json"), ",")
 			if part := value.Field(index); field.IsExported() && tag != "-" && !fits(part) {
-				return "." + either(tag, field.Name), part
+				return "." + cmp.Or(tag, field.Name), part
 			}
 		}
 	}

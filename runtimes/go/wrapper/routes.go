@@ -98,7 +98,7 @@ func (a *app) event(request *request, early func(*response)) *response {
 		came = &arrival{request.header, request.body}
 	}
 	received := a.tracer.receive()
-	found, err := decode(request.header, request.body, newID)
+	found, err := decode(request.header, request.body)
 	if err != nil {
 		found = found.described()
 	}

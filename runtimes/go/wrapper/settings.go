@@ -3,6 +3,7 @@
 package wrapper
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -45,8 +46,8 @@ func settingsFrom(getenv func(string) string) (settings, error) {
 		functionNamespace: read.required("FUNCTION_NAMESPACE"),
 		thirdPartyID:      getenv("THIRD_PARTY_ID"),
 		parserID:          getenv("PARSER_ID"),
-		handler:           read.text("HANDLER", "parser.Handler"),
-		host:              read.text("HOST", "0.0.0.0"),
+		handler:           cmp.Or(getenv("HANDLER"), "parser.Handler"),
+		host:              cmp.Or(getenv("HOST"), "0.0.0.0"),
 		port:              int(read.whole("PORT", 8080, 0, 65535)),
 		timeout:           read.seconds("TIMEOUT_SECONDS", 60, 0.01, 604800),
 		drain:             read.seconds("DRAIN_SECONDS", 30, 0, 3600),
@@ -67,13 +68,6 @@ func settingsFrom(getenv func(string) string) (settings, error) {
 type reader struct {
 	getenv   func(string) string
 	problems []string
-}
-
-func (r *reader) text(name, fallback string) string {
-	if value := r.getenv(name); value != "" {
-		return value
-	}
-	return fallback
 }
 
 func (r *reader) required(names ...string) string {
@@ -117,7 +111,7 @@ func (r *reader) refuse(name string, low, high float64) {
 }
 
 func (r *reader) choice(name, fallback, other string) string {
-	word := r.text(name, fallback)
+	word := cmp.Or(r.getenv(name), fallback)
 	if word != fallback && word != other {
 		r.problems = append(r.problems, fmt.Sprintf("%s is '%s'; allowed are %s, %s", name, word, fallback, other))
 	}
@@ -127,7 +121,7 @@ func (r *reader) choice(name, fallback, other string) string {
 func (r *reader) flag(name string) bool { return r.choice(name, "false", "true") == "true" }
 
 func (r *reader) level(name, fallback string) slog.Level {
-	word := strings.ToLower(r.text(name, fallback))
+	word := strings.ToLower(cmp.Or(r.getenv(name), fallback))
 	if word == "warn" {
 		word = "warning"
 	}

@@ -4,6 +4,7 @@ package wrapper
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/hex"
 	"encoding/json"
 	"errors"
@@ -97,13 +98,13 @@ type tracer struct {
 // newTracer returns the tracer that the environment describes; nil if there is none.
 func newTracer(getenv func(string) string, settings *settings) *tracer {
 	ofTraces := func(name string) string {
-		return either(getenv("OTEL_EXPORTER_OTLP_TRACES_"+name), getenv("OTEL_EXPORTER_OTLP_"+name))
+		return cmp.Or(getenv("OTEL_EXPORTER_OTLP_TRACES_"+name), getenv("OTEL_EXPORTER_OTLP_"+name))
 	}
 	if strings.EqualFold(getenv("OTEL_SDK_DISABLED"), "true") || ofTraces("ENDPOINT") == "" {
 		return nil
 	}
 	base := strings.TrimRight(getenv("OTEL_EXPORTER_OTLP_ENDPOINT"), "/")
-	endpoint := either(getenv("OTEL_EXPORTER_OTLP_TRACES_ENDPOINT"), base+"/v1/traces")
+	endpoint := cmp.Or(getenv("OTEL_EXPORTER_OTLP_TRACES_ENDPOINT"), base+"/v1/traces")
 	parsed, err := url.Parse(endpoint)
 	if ofTraces("PROTOCOL") == "grpc" || err != nil || (parsed.Scheme != "http" && parsed.Scheme != "https") {
 		logger("wrapper").Warn("no spans are sent: OTLP over HTTP and an http(s) URL are needed", "endpoint", endpoint)
@@ -138,7 +139,7 @@ func (t *tracer) begin(c *call, received time.Time) *call {
 		return c
 	}
 	before := c.trace
-	traceID, spanID, flags := either(before.traceID, randomHex(16)), randomHex(8), "00"
+	traceID, spanID, flags := cmp.Or(before.traceID, randomHex(16)), randomHex(8), "00"
 	sampled := t.sampler.wants(before, traceID)
 	if sampled {
 		flags = "01"
@@ -238,7 +239,7 @@ type sampler struct {
 
 // newSampler reads the sampler; values that are not understood count as unset, as the specification says.
 func newSampler(getenv func(string) string) sampler {
-	base, follows := strings.CutPrefix(either(getenv("OTEL_TRACES_SAMPLER"), "parentbased_always_on"), "parentbased_")
+	base, follows := strings.CutPrefix(cmp.Or(getenv("OTEL_TRACES_SAMPLER"), "parentbased_always_on"), "parentbased_")
 	share, err := strconv.ParseFloat(getenv("OTEL_TRACES_SAMPLER_ARG"), 64)
 	switch {
 	case base == "always_off":
@@ -277,7 +278,7 @@ func resource(getenv func(string) string, settings *settings) (found []attribute
 		"lambda.function":    settings.thirdPartyID + "/" + settings.parserID,
 	}
 	maps.Copy(known, pairs(getenv("OTEL_RESOURCE_ATTRIBUTES")))
-	known["service.name"] = either(getenv("OTEL_SERVICE_NAME"), known["service.name"])
+	known["service.name"] = cmp.Or(getenv("OTEL_SERVICE_NAME"), known["service.name"])
 	for name, value := range known {
 		if value != "" {
 			found = append(found, textAttribute(name, value))
@@ -362,14 +363,6 @@ func beginning(text string, length int) string {
 		return text
 	}
 	return strings.ToValidUTF8(strings.Clone(text[:length]), "")
-}
-
-// either returns the first text unless it is empty.
-func either(first, second string) string {
-	if first != "" {
-		return first
-	}
-	return second
 }
 
 func randomHex(bytes int) string {

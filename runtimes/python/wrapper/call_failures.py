@@ -101,7 +101,8 @@ def from_exception(error: BaseException) -> Failure:
     text = _text(error)
     if kind == "network" and _LATE.search(text) and (address := unanswered()):
         text += f"; {_closed(address)}"
-    return Failure(code, text, retryable, 500 if retryable else 422, kind, _stack(error))
+    stack = "".join(traceback.format_exception(error))
+    return Failure(code, text, retryable, 500 if retryable else 422, kind, stack)
 
 
 def timed_out(seconds: float, limit: str = "spec.timeoutSeconds") -> Failure:
@@ -236,7 +237,3 @@ def place_to_write(error: BaseException, text: str) -> str:
     refused = isinstance(error, OSError) and error.filename and error.errno in (errno.EROFS, errno.EACCES)
     told = any(each in text for each in _OF_SQLITE)
     return "; a function can write files below /tmp only" if refused or told else ""
-
-
-def _stack(error: BaseException) -> str:
-    return "".join(traceback.format_exception(type(error), error, error.__traceback__))

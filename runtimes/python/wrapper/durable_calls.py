@@ -30,6 +30,7 @@ _LONGEST_PATH = 4096
 """What the platform says is shorter."""
 _BEHIND_ALL = 10**9
 """A position behind all operations of a run, so that the answer has none of them."""
+_http = urllib.request.build_opener(urllib.request.ProxyHandler({}))
 
 
 class Platform:
@@ -38,7 +39,6 @@ class Platform:
     def __init__(self, url: str, function_name: str) -> None:
         self._url = url.rstrip("/")
         self._function = f":function:{function_name}:"
-        self._http = urllib.request.build_opener(urllib.request.ProxyHandler({}))
 
     def calls(self, data: Any) -> bool:
         """Return whether the platform calls the handler with this. Raises OSError if it does not say."""
@@ -52,7 +52,7 @@ class Platform:
         if len(path) > _LONGEST_PATH:
             return False
         try:
-            with self._http.open(self._url + path, timeout=TIMEOUT_SECONDS) as answer:
+            with _http.open(self._url + path, timeout=TIMEOUT_SECONDS) as answer:
                 return bool(answer.status == 200)
         except urllib.error.HTTPError as error:  # an OSError, too
             error.close()
@@ -68,7 +68,6 @@ class LongCall:
         run = quote(data["DurableExecutionArn"], safe="")
         self._url = f"{url.rstrip('/')}/2025-12-01/durable-executions/{run}/call"
         self._token = data["CheckpointToken"]
-        self._http = urllib.request.build_opener(urllib.request.ProxyHandler({}))
         self._ended = threading.Event()
         self._output: Any = None
         # It may hold up the end of the process a little, so that the last answer is heard.
@@ -92,7 +91,7 @@ class LongCall:
         body = json.dumps({"CheckpointToken": self._token, **what}, default=str).encode()
         while not is_late():
             try:
-                self._http.open(self._url, body, TIMEOUT_SECONDS).close()
+                _http.open(self._url, body, TIMEOUT_SECONDS).close()
                 return True
             except urllib.error.HTTPError as error:
                 error.close()

@@ -111,7 +111,8 @@ class Invoker:
         if not self._suspects.found:
             return self._call(data, context, on_late, is_gone, within_seconds)
         if self._suspects.deaths(context.event):
-            logs.log_ended_process(context)
+            error = "the function's process ended during this call"
+            logs.log_failure(context, error_code=Code.RUNTIME, error=error)
         latest = time.monotonic() + within_seconds
         with self._suspects.turn(context.event, min(self._timeout_seconds, within_seconds)):
             left = latest - time.monotonic()

@@ -31,15 +31,17 @@ _TRACED = ("trace_id", "span_id", "trace_flags")
 """Fields of lines that belong to a call, if that has a trace."""
 _TOKEN = re.compile(r"(CheckpointToken\W{1,12})[\w%+/=]{40,}")
 """Whoever reads it could write into the durable run; errors of AWS's SDK have it in URLs."""
+_log = logging.getLogger("wrapper")
+_handled = ""
+"""The fields that are the same in the line of every successful call, as JSON."""
 
 
 class JsonFormatter(logging.Formatter):
     """Turns a record into one line; values of `extra` become fields, with `_` behind a name that is taken."""
 
-    def __init__(self, settings: Settings) -> None:
+    def __init__(self, fixed: Mapping[str, Any]) -> None:
         super().__init__()
-        self._service = {"name": settings.function_name, "namespace": settings.function_namespace}
-        self._ids = {"third_party_id": settings.third_party_id, "parser_id": settings.parser_id}
+        self._fixed = fixed
 
     def format(self, record: logging.LogRecord) -> str:
         """Return the line, without its line end."""
@@ -48,8 +50,7 @@ class JsonFormatter(logging.Formatter):
             "level": record.levelname.lower(),
             "message": _message(record),
             "logger": record.name,
-            "service": self._service,
-            **self._ids,
+            **self._fixed,
         }
         extra = own_loggers.extra_of(record)
         context = _call()
@@ -138,72 +139,54 @@ class LineHandler(logging.Handler):
 
 def configure(settings: Settings) -> None:
     """Send all logging to standard output, from the configured level on; let prints go out by lines."""
+    global _handled
+    service = {"name": settings.function_name, "namespace": settings.function_namespace}
+    fixed = {"service": service, "third_party_id": settings.third_party_id, "parser_id": settings.parser_id}
+    _handled = _dump({"message": "the event was handled", "logger": "wrapper", **fixed})[1:-1]
     handler = LineHandler()
-    handler.setFormatter(JsonFormatter(settings))
+    handler.setFormatter(JsonFormatter(fixed))
     logging.raiseExceptions = False
     root = logging.getLogger()
     root.handlers[:] = [handler]
     root.setLevel(settings.log_level.upper())
     own_loggers.keep(handler, root.level)
-    _handled.configure(settings)
     atexit.register(flush)
     if hasattr(sys.stdout, "reconfigure"):
         sys.stdout.reconfigure(line_buffering=True, write_through=False)
 
 
-class _Handled:
-    """The line that every successful call ends with, made without a record: most calls have no other."""
-
-    def __init__(self) -> None:
-        self._fixed = ""
-
-    def configure(self, settings: Settings) -> None:
-        ids = {"third_party_id": settings.third_party_id, "parser_id": settings.parser_id}
-        service = {"name": settings.function_name, "namespace": settings.function_namespace}
-        self._fixed = _dump(
-            {"message": "the event was handled", "logger": "wrapper", "service": service, **ids}
-        )[1:-1]
-
-    def line(self, context: Context, duration_ms: float) -> str:
-        event, trace = context.event, context.trace
-        traced = ""
-        if trace.trace_id:
-            traced = (
-                f',"trace_id":"{trace.trace_id}","span_id":"{trace.span_id}","trace_flags":"{trace.flags}"'
-            )
-        return (
-            f'{{"timestamp":"{_timestamp(time.time())}","level":"info",{self._fixed},'
-            f'"correlation_id":{quoted(context.correlation_id)},'
-            f'"invocation":{{"id":{quoted(context.invocation_id)},'
-            f'"cold_start":{"true" if context.cold_start else "false"},"duration_ms":{duration_ms}}},'
-            f'"cloudevent":{{"id":{quoted(event.id)},"type":{quoted(event.type)},'
-            f'"source":{quoted(event.source)}}}{traced}}}\n'
-        )
-
-
-_handled = _Handled()
-_log = logging.getLogger("wrapper")
-
-
 def log_success(context: Context, duration_ms: float, http: Mapping[str, Any] | None = None) -> None:
-    """Log a call that succeeded; `http` describes a request of the web."""
-    if _log.isEnabledFor(logging.INFO):
-        line = _handled.line(context, duration_ms)
-        output.write_later(f'{line[:-2]},"http":{_dump(http)}}}\n' if http else line)
+    """Log a call that succeeded, without a record: most calls have no other line. `http` is of a request."""
+    if not _log.isEnabledFor(logging.INFO):
+        return
+    event, trace, more = context.event, context.trace, ""
+    if trace.trace_id:
+        more = f',"trace_id":"{trace.trace_id}","span_id":"{trace.span_id}","trace_flags":"{trace.flags}"'
+    if http:
+        more += f',"http":{_dump(http)}'
+    output.write_later(
+        f'{{"timestamp":"{_timestamp(time.time())}","level":"info",{_handled},'
+        f'"correlation_id":{quoted(context.correlation_id)},'
+        f'"invocation":{{"id":{quoted(context.invocation_id)},'
+        f'"cold_start":{"true" if context.cold_start else "false"},"duration_ms":{duration_ms}}},'
+        f'"cloudevent":{{"id":{quoted(event.id)},"type":{quoted(event.type)},'
+        f'"source":{quoted(event.source)}}}{more}}}\n'
+    )
 
 
-def log_ended_process(context: Context) -> None:
-    """Log that the process ended during an earlier call with the same event."""
-    token = current.set(context)
-    extra = {"error_code": "RUNTIME_ERROR", "error": "the function's process ended during this call"}
-    _log.error("the event was not handled", extra=extra)
-    current.reset(token)
+def log_failure(context: Context, **fields: Any) -> None:
+    """Log a call that failed."""
+    _log_error(context, "the event was not handled", extra=fields)
 
 
 def log_late_error(call: Context | None, message: str, error: BaseException | None) -> None:
     """Log an error in a thread or task that no code waits for, with the call that started it."""
+    _log_error(call, "what a call left running has failed", exc_info=error, extra={"what": message})
+
+
+def _log_error(call: Context | None, message: str, **told: Any) -> None:
     token = current.set(call)
-    _log.error("what a call left running has failed", exc_info=error, extra={"what": message})
+    _log.error(message, **told)
     current.reset(token)
 
 

@@ -106,7 +106,12 @@ def _serve(
 ) -> int:
     tracer = _tracer(settings) if sends_spans(os.environ) else None
     main_thread = MainThread()
-    app = _routes(settings)(
+    routes = App
+    if settings.web:
+        from .web_routes import WebApp  # not loaded for nothing
+
+        routes = WebApp
+    app = routes(
         settings,
         handler,
         on_stuck=lambda: server.stop(),
@@ -118,8 +123,8 @@ def _serve(
     )
     app.begin()
     limits = Limits(max_body_bytes=settings.max_body_bytes)
-    routes = replayed.around(app) if replayed else app
-    server = Server(routes, host=settings.host, port=settings.port, limits=limits)
+    served = replayed.around(app) if replayed else app
+    server = Server(served, host=settings.host, port=settings.port, limits=limits)
     own = {number: shutdown.own_handler(number) for number in (signal.SIGTERM, signal.SIGINT)}
     server.stop_on(own)
     app.metrics.ready(_age_seconds())
@@ -137,14 +142,6 @@ def _serve(
     if server.stopped_by:
         shutdown.hand_on(server.stopped_by, own[signal.Signals(server.stopped_by)])
     return status
-
-
-def _routes(settings: Settings) -> type[App]:
-    if not settings.web:
-        return App
-    from .web_routes import WebApp  # not loaded for nothing
-
-    return WebApp
 
 
 def _answer_request(app: App, request: Request, connection: Connection) -> Response | None:

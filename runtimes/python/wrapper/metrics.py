@@ -5,6 +5,7 @@ a bucket of durations shows the trace of its last call, if that had one that is 
 """
 
 import bisect
+import functools
 import itertools
 import threading
 import time
@@ -157,26 +158,15 @@ def _escape(value: str) -> str:
     return value.replace("\\", r"\\").replace('"', r"\"").replace("\n", r"\n")
 
 
-class _Memory:
-    """The resident memory in MB, looked up once a second at most: it costs three system calls."""
-
-    def __init__(self) -> None:
-        self._value, self._at = 0.0, float("-inf")
-
-    def __call__(self) -> float:
-        now = time.monotonic()
-        if now - self._at >= 1.0:
-            self._at, self._value = now, _resident_mb()
-        return self._value
+def memory_mb() -> float:
+    """Return the resident memory in MB, looked up once a second at most: it costs three system calls."""
+    return _resident_mb(int(time.monotonic()))
 
 
-memory_mb = _Memory()
-
-
-def _resident_mb() -> float:
-    """Return the resident memory in MB, 0 where the system does not tell."""
+@functools.lru_cache(maxsize=1)
+def _resident_mb(_second: int) -> float:
     try:
         with open("/proc/self/statm", "rb") as file:
             return round(int(file.read().split()[1]) * 4096 / 1e6, 1)
-    except OSError:
+    except OSError:  # the system does not tell
         return 0.0

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any
 
 from . import call_failures, dead_letters, durable, logs, pending_connections, replies
 from .call_failures import Failure, Outcome
-from .context import Context, correlation_id, current, new_id, parse_trace
+from .context import Context, correlation_id, new_id, parse_trace
 from .events import Call, InvalidEvent, decode, described, is_form
 from .handlers import Handler
 from .http11 import Request, Response
@@ -56,6 +56,7 @@ class App:
         self._tracer = tracer
         self._on_stuck = on_stuck
         self.accepting = True
+        """False: further events get 503, and it is unready; calls that run go on."""
         self.stuck = False
         """A handler did not end; the instance has to be replaced."""
         self.metrics = Metrics(settings.function_name, settings.function_namespace)
@@ -99,13 +100,8 @@ class App:
             return self._metrics(request)
         return self._health()
 
-    def stop_accepting(self) -> None:
-        """Answer further events with 503 and be unready; calls that run go on."""
-        self.accepting = False
-
     def _fail(self) -> None:
-        self.stuck = True
-        self.stop_accepting()
+        self.stuck, self.accepting = True, False
         _log.error("a handler did not end in time and cannot be stopped; the instance ends to be replaced")
         self._on_stuck()
 
@@ -228,9 +224,7 @@ def log_outcome(context: Context, outcome: Outcome, http: dict[str, Any] | None 
         extra["http"] = http
     if failure.stack:
         extra["stack"] = failure.stack
-    token = current.set(context)
-    _log.error("the event was not handled", extra=extra)
-    current.reset(token)
+    logs.log_failure(context, **extra)
 
 
 def problem(status: int, message: str, *headers: str) -> Response:

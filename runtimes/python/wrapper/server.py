@@ -232,7 +232,10 @@ class Server:
     def _read(self, connection: Connection, reader: RequestReader) -> Request | None:
         """Return the next request, None when the peer has ended or stays silent."""
         if not reader.in_head:  # else the peer did not wait for its answer
-            data = _receive(connection.socket)
+            try:
+                data = connection.socket.recv(65536)
+            except BlockingIOError:  # its idle time is over
+                return None
             if not data:
                 return None
             reader.receive(data)
@@ -245,8 +248,9 @@ class Server:
         while (request := reader.next_request()) is None:
             if reader.take_continue():
                 sock.sendall(CONTINUE)
-            if (now_in := _phase(reader)) != phase:
-                phase, deadline = now_in, time.monotonic() + self._seconds_for(now_in)
+            if (now_in := "body" if reader.in_body else "head") != phase:
+                seconds = self._limits.body_seconds if reader.in_body else self._limits.head_seconds
+                phase, deadline = now_in, time.monotonic() + seconds
             data = _receive_until(sock, deadline)
             if data is None:
                 raise BadRequest(408, f"the request's {phase} did not arrive in time")
@@ -255,9 +259,6 @@ class Server:
             reader.receive(data)
         sock.settimeout(None)
         return request
-
-    def _seconds_for(self, phase: str) -> float:
-        return self._limits.head_seconds if phase == "head" else self._limits.body_seconds
 
     def _refuse(self, sock: socket.socket, error: BadRequest) -> None:
         headers = ("Content-Type: text/plain; charset=utf-8",)
@@ -284,22 +285,10 @@ def _listen(host: str, port: int) -> socket.socket:
     return listener
 
 
-def _phase(reader: RequestReader) -> str:
-    return "body" if reader.in_body else "head"
-
-
 def _timeval(seconds: float) -> bytes:
     """Return C's struct timeval."""
     whole = int(seconds)
     return struct.pack("@ll", whole, int((seconds - whole) * 1e6) or int(whole == 0))
-
-
-def _receive(sock: socket.socket) -> bytes:
-    """Return the bytes that arrived; none at the peer's end or after the socket's timeout."""
-    try:
-        return sock.recv(65536)
-    except BlockingIOError:
-        return b""
 
 
 def _receive_until(sock: socket.socket, deadline: float) -> bytes | None:

@@ -34,7 +34,7 @@ def leave(_signal: int, _frame: FrameType | None) -> None:
 
 def finish(app: "App", server: "Server", tracer: "Tracer | None", drain_seconds: float) -> int:
     """Let calls finish, once no more are accepted; return the exit status."""
-    app.stop_accepting()
+    app.accepting = False
     latest = time.monotonic() + drain_seconds
     drained = server.drain(drain_seconds)
     if not drained:
