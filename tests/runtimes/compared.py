@@ -8,7 +8,7 @@ import gzip
 import json
 import zlib
 from collections.abc import Callable, Iterator
-from typing import Any, NamedTuple, Protocol
+from typing import Any, NamedTuple
 
 from tests.runtimes.process import EVENT
 
@@ -40,18 +40,10 @@ class Answer(NamedTuple):
     """What an error says, which may differ."""
 
 
-class Wanted(Protocol):
-    """What has to come of a request."""
-
-    def fits(self, answer: Answer) -> bool:
-        """Say whether it came."""
-
-
 class Same(NamedTuple):
     """The same in all languages, whatever it is."""
 
     def fits(self, answer: Answer) -> bool:
-        """Say that it may be."""
         return answer.status != 0
 
 
@@ -61,7 +53,6 @@ class Data(NamedTuple):
     data: Any
 
     def fits(self, answer: Answer) -> bool:
-        """Compare it."""
         return answer.status == 200 and answer.data["result"]["body"]["data"] == self.data
 
 
@@ -71,7 +62,6 @@ class Result(NamedTuple):
     result: Any
 
     def fits(self, answer: Answer) -> bool:
-        """Compare it."""
         return answer.status == 200 and answer.data["result"] == self.result
 
 
@@ -82,7 +72,6 @@ class Attribute(NamedTuple):
     value: str | None
 
     def fits(self, answer: Answer) -> bool:
-        """Compare it."""
         return answer.status == 200 and answer.headers.get(f"ce-{self.name}") == self.value
 
 
@@ -93,13 +82,16 @@ class Refused(NamedTuple):
     why: str = ""
 
     def fits(self, answer: Answer) -> bool:
-        """Compare them."""
         if answer.status != self.status or self.why not in answer.message:
             return False
         if self.status == 405 and "allow" not in answer.headers:
             return False
         of_event = answer.status in (400, 415) and answer.data
         return not of_event or answer.data["error"] == {"code": "VALIDATION_ERROR", "retryable": False}
+
+
+Wanted = Same | Data | Result | Attribute | Refused
+"""What has to come of a request."""
 
 
 class Compared(NamedTuple):

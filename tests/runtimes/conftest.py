@@ -9,6 +9,7 @@ import concurrent.futures
 import contextlib
 import functools
 import os
+import threading
 from pathlib import Path
 
 import pytest
@@ -25,7 +26,7 @@ class Functions(contextlib.ExitStack):
 
     def __init__(self, runtimes, folders):
         super().__init__()
-        self._runtimes, self._folders = runtimes, folders
+        self._runtimes, self._folders, self._lock = runtimes, folders, threading.Lock()
 
     def runtime(self, language):
         """Return a language's runtime; without it the test is skipped."""
@@ -36,19 +37,43 @@ class Functions(contextlib.ExitStack):
     def launch(self, language, code, **env):
         """Start a parser by its name, a folder, or texts by the names of their files; do not wait for it."""
         runtime = self.runtime(language)
-        if isinstance(code, str):
-            function = runtime.start(code, env)
-        elif isinstance(code, Path):
-            function = runtime.start_folder(code, env)
-        elif language == "python":
-            function = Function(self._folders.mktemp("code"), code, env)
-        else:
-            function = runtime.start_folder(write(self._folders.mktemp("code"), code), env)
-        return self.enter_context(contextlib.closing(function))
+        with self._lock:
+            if isinstance(code, str):
+                function = runtime.start(code, env)
+            elif isinstance(code, Path):
+                function = runtime.start_folder(code, env)
+            elif language == "python":
+                function = Function(self._folders.mktemp("code"), code, env)
+            else:
+                function = runtime.start_folder(write(self._folders.mktemp("code"), code), env)
+            return self.enter_context(contextlib.closing(function))
 
     def run(self, language, code, **env):
         """Start it, and wait until it serves."""
         return self.launch(language, code, **env).started()
+
+
+def side_by_side(*cases, languages=LANGUAGES):
+    """Have a test that mostly waits run for all languages and cases at once; it gets `run`, and its case."""
+
+    def decorate(scenario):
+        def one(functions, language, case):
+            try:
+                scenario(lambda code="actions", **env: functions.run(language, code, **env), *case)
+            except Exception as error:
+                error.add_note(f"in {language} {case or ''}")
+                raise
+
+        def test(functions):
+            runs = [(language, case) for language in languages for case in cases or [()]]
+            with concurrent.futures.ThreadPoolExecutor(len(runs)) as pool:
+                ends = [pool.submit(one, functions, *each) for each in runs]
+            for end in sorted(ends, key=lambda end: isinstance(end.exception(), pytest.skip.Exception)):
+                end.result()
+
+        return test
+
+    return decorate
 
 
 def write(folder, files):
@@ -82,9 +107,9 @@ def functions(runtimes, tmp_path_factory):
         yield started
 
 
-@pytest.fixture(scope="session")
+@pytest.fixture(scope="module")  # idle ones cost CPU time, too
 def shared(runtimes, tmp_path_factory):
-    """As `Functions.run`, for tests that leave a function as it was: all get the same process."""
+    """As `Functions.run`, for tests that leave a function as it was: those of a file get the same process."""
     running = {}
 
     def run(language, code, **env):
@@ -96,10 +121,10 @@ def shared(runtimes, tmp_path_factory):
         yield run
 
 
-@pytest.fixture(scope="session", params=LANGUAGES)
-def runtime(request, runtimes, tmp_path_factory):
+@pytest.fixture(params=LANGUAGES)
+def runtime(request, functions):
     """One runtime after the other."""
-    return Functions(runtimes, tmp_path_factory).runtime(request.param)
+    return functions.runtime(request.param)
 
 
 @pytest.fixture
@@ -130,10 +155,3 @@ def actions(common):
 def plain(common):
     """The parser that gives an event's data back."""
     return common("plain")
-
-
-@pytest.fixture
-def pool():
-    """Threads for requests that wait."""
-    with concurrent.futures.ThreadPoolExecutor(110) as executor:
-        yield executor

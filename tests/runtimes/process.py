@@ -1,7 +1,6 @@
 """A function as a process of its own, over HTTP and standard output: the same for every runtime."""
 
 import contextlib
-import http.client
 import json
 import os
 import signal
@@ -11,7 +10,9 @@ import tempfile
 import threading
 import time
 from collections.abc import Mapping, Sequence
+from concurrent.futures import Future, ThreadPoolExecutor
 from dataclasses import dataclass
+from http.client import HTTPConnection
 from pathlib import Path
 from typing import Any, Self
 
@@ -70,6 +71,7 @@ class FunctionProcess:
         self.lines: list[str] = []
         self._news = threading.Condition()
         self._tmp = tempfile.TemporaryDirectory(prefix="function-")
+        self.tmp = Path(self._tmp.name)
         self.process = subprocess.Popen(
             command,
             cwd=folder,
@@ -100,26 +102,39 @@ class FunctionProcess:
 
     def wait_for_record(self, **fields: Any) -> dict[str, Any]:
         """Wait for a log record with these fields."""
-        deadline = time.monotonic() + PATIENCE_SECONDS
+        deadline, seen = time.monotonic() + PATIENCE_SECONDS, 0
         with self._news:  # so that no line comes between the look and the wait
             while True:
-                for record in self.records():
-                    if fields.items() <= record.items():
+                for line in self.lines[seen:]:
+                    if line.startswith("{") and fields.items() <= (record := json.loads(line)).items():
                         return record
+                seen = len(self.lines)
                 assert self._news.wait(deadline - time.monotonic()), f"no {fields} in {self.lines}"
 
-    def wait_for_line(self, text: str) -> None:
-        """Wait for a line of output that is just this text."""
-        deadline = time.monotonic() + PATIENCE_SECONDS
+    def wait_for_line(self, text: str, times: int = 1) -> None:
+        """Wait until so many lines of output are just this text."""
         with self._news:
-            assert self._news.wait_for(lambda: text in self.lines, deadline - time.monotonic()), self.lines
+            assert self._news.wait_for(lambda: self.lines.count(text) >= times, PATIENCE_SECONDS), self.lines
+
+    def printed(self) -> list[str]:
+        """The lines so far that are no records."""
+        return [line for line in self.lines if not line.startswith("{")]
+
+    def last_words(self) -> tuple[int, str]:
+        """Wait for the end of a function that cannot go on; return the exit status and why."""
+        status, last = self.exit_status(), self.records()[-1]
+        assert last["level"] == "critical", self.lines
+        return status, last["message"]
+
+    def http(self) -> contextlib.closing[HTTPConnection]:
+        """A connection for requests."""
+        return contextlib.closing(HTTPConnection("127.0.0.1", self.port, timeout=PATIENCE_SECONDS))
 
     def request(
         self, method: str, path: str, body: bytes | None = None, headers: dict[str, str] | None = None
     ) -> Reply:
         """Send one request over a connection of its own."""
-        connection = http.client.HTTPConnection("127.0.0.1", self.port, timeout=PATIENCE_SECONDS)
-        with contextlib.closing(connection):
+        with self.http() as connection:
             connection.request(method, path, body, headers or {})
             response = connection.getresponse()
             items = {name.lower(): value for name, value in response.getheaders()}
@@ -135,13 +150,20 @@ class FunctionProcess:
         kind = {"content-type": "application/cloudevents+json; charset=utf-8"}
         return self.request("POST", "/", json.dumps(event).encode(), kind)
 
+    def send_later(self, data: Any, **headers: str) -> Future[Reply]:
+        """Post an event from a thread of its own."""
+        pool = ThreadPoolExecutor(1)
+        reply = pool.submit(self.send, data, **headers)
+        pool.shutdown(wait=False)
+        return reply
+
     def connect(self) -> socket.socket:
         """Open a connection."""
         return socket.create_connection(("127.0.0.1", self.port), timeout=PATIENCE_SECONDS)
 
-    def begin(self, data: Any, **headers: str) -> http.client.HTTPConnection:
+    def begin(self, data: Any, **headers: str) -> HTTPConnection:
         """Post an event, and do not wait for the answer."""
-        connection = http.client.HTTPConnection("127.0.0.1", self.port, timeout=PATIENCE_SECONDS)
+        connection = HTTPConnection("127.0.0.1", self.port, timeout=PATIENCE_SECONDS)
         connection.request("POST", "/", json.dumps(data).encode(), _head(headers))
         return connection
 

@@ -7,8 +7,10 @@ import contextlib
 import hashlib
 import json
 import signal
+import tempfile
 import time
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from pathlib import Path
 from urllib.parse import parse_qs, unquote, urlsplit
 
 import pytest
@@ -20,13 +22,12 @@ from emulator.eventing.cloudevents import decode
 from tests.automation.durable.processes import Processes
 from tests.automation.storage import CONTEXTS
 from tests.runtimes.broker import deliver
-from tests.runtimes.conftest import npm
+from tests.runtimes.conftest import npm, side_by_side
 from tests.runtimes.process import EVENT, JSON, TRACEPARENT
 from tests.servers import answering
 from tests.service.otlp import Collector
 
-pytestmark = pytest.mark.parametrize("language", ["python", "nodejs"])
-
+BOTH = ["python", "nodejs"]
 ARN = "arn:aws:lambda:eu-west-1:000000000000:function:lambda-acme-p1:1/durable-execution/r-1/r-1"
 RUN = {"DurableExecutionArn": ARN, "CheckpointToken": "t"}
 PAID = {"ce_type": "order.paid", "ce_id": "e%201", "ce_source": "shop/n%C3%A4h", "ce_subject": "17"}
@@ -52,6 +53,11 @@ def service():
     with answering(ThreadingHTTPServer(("127.0.0.1", 0), Confirms)) as server:
         server.env = {"DURABLE": "true", "AWS_ENDPOINT_URL_LAMBDA": f"http://127.0.0.1:{server.server_port}"}
         yield server
+
+
+@pytest.fixture(params=BOTH)
+def language(request):
+    return request.param
 
 
 @pytest.fixture
@@ -226,15 +232,19 @@ def test_a_function_tells_what_comes_next_or_which_steps_are_others_and_does_not
 
 
 @pytest.mark.long
-def test_a_call_outlasts_its_replica_while_its_own_instance_ends(language, functions, tmp_path):
+@side_by_side(languages=BOTH)
+def test_a_call_outlasts_its_replica_while_its_own_instance_ends(run):
     class Served(Processes):
         def start_function(self):
             env = {"DURABLE": "true", "AWS_ENDPOINT_URL_LAMBDA": self.balancer.url, "FUNCTION_NAME": "f"}
-            self.function = functions.run(language, "durable_long", **env)
+            self.function = run("durable_long", **env)
             self._port = self.function.port
 
-    (tmp_path / "objects" / CONTEXTS).mkdir(parents=True)
-    with contextlib.closing(Served(tmp_path, 8)) as running:  # seconds: by then a wrapper tells of a call
+    with contextlib.ExitStack() as stack:
+        folder = Path(stack.enter_context(tempfile.TemporaryDirectory()))
+        (folder / "objects" / CONTEXTS).mkdir(parents=True)
+        # Seconds of silence: by then a wrapper tells of a call.
+        running = stack.enter_context(contextlib.closing(Served(folder, 8)))
         running.start("replica-0")
         running.begin("r1", seconds=20)
         running.function.wait_for_line("it ran")

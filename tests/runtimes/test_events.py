@@ -11,10 +11,12 @@ from automation.dead_letters.letters import receive
 from automation.events.model import FunctionId
 from automation.events.parser import parse
 from tests.runtimes.broker import deliver
+from tests.runtimes.conftest import side_by_side
 from tests.runtimes.process import EVENT, JSON, TRACEPARENT
 
 _, TRACE, SPAN, _ = TRACEPARENT.split("-")
 ATTRIBUTES = {"id": "e-1", "type": "t.parser.start", "source": "network.notifi.acme"}
+NAMED = {"subject": "pärser one"}
 INVOKE = "io.knative.lambda.invoke."
 TIMEOUT = "io.knative.lambda.response.timeout"
 
@@ -32,9 +34,7 @@ def invoke(function, payload, kind="sync", **metadata):
 
 @pytest.mark.parametrize("subject", ["p%C3%A4rser%20one", "pÃ¤rser one", r'"p\%C3%A4rser one"'])
 def test_attributes_are_encoded_as_the_binding_says_as_knative_sends_them_or_in_quotes(actions, subject):
-    assert actions.send({"do": "attributes"}, ce_subject=subject).result == ATTRIBUTES | {
-        "subject": "pärser one"
-    }
+    assert actions.send({"do": "attributes"}, ce_subject=subject).result == ATTRIBUTES | NAMED
 
 
 def test_a_structured_event_is_like_a_binary_one_and_plain_json_is_a_direct_call(actions):
@@ -132,15 +132,14 @@ def test_every_kind_of_invocation_has_its_payload_as_data_and_is_answered_with_i
 
 def test_the_handler_learns_metadata_trace_and_deadline_of_an_invocation(actions):
     traced = invoke(actions, {"do": "facts"}, traceId=TRACE, spanId=SPAN, deadlineAt=after(5))
-    assert invoke(actions, {"do": "metadata"}, retryCount=2, tea="green").result == {
-        "retryCount": 2,
-        "tea": "green",
-    }
+    metadata = {"retryCount": 2, "tea": "green"}
+    assert invoke(actions, {"do": "metadata"}, **metadata).result == metadata
     assert (traced.result["traceparent"], traced.headers["x-trace-id"]) == (TRACEPARENT, TRACE)
     assert 3 < traced.result["remaining"] <= 5
     assert 50 < invoke(actions, {"do": "facts"}, deadlineAt=after(3600)).result["remaining"] <= 60
 
 
+@side_by_side()
 def test_an_event_past_its_deadline_makes_no_call_and_a_loop_is_answered_for_at_the_deadline(run):
     late = invoke(function := run(), {"do": "log", "n": 1}, deadlineAt=after(-1))
     assert (late.failure, late.headers["ce-type"]) == ((504, "TIMEOUT_ERROR", False), TIMEOUT)
@@ -151,6 +150,7 @@ def test_an_event_past_its_deadline_makes_no_call_and_a_loop_is_answered_for_at_
     assert "printed" not in function.lines
 
 
+@side_by_side()
 def test_a_handler_is_stopped_at_the_events_deadline(run):
     invoke(function := run("later"), {"seconds": 0})
     reply = invoke(function, {"seconds": 3600}, deadlineAt=after(0.5))

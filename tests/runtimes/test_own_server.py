@@ -9,26 +9,18 @@ import pytest
 
 from components.manifests.function import OWN_PATHS, OWN_SERVER, WEB
 from emulator.ports import free_port
+from tests.runtimes.conftest import side_by_side
 from tests.runtimes.process import PATIENCE_SECONDS
 
-pytestmark = pytest.mark.parametrize("runtime", ["python", "nodejs"], indirect=True)
+BOTH = ["python", "nodejs"]
+OWN = {"HANDLER": WEB + OWN_SERVER}
 
 
-@pytest.fixture
-def server(launch):
-    return lambda **env: launch("own_server", HANDLER=WEB + OWN_SERVER, **env)
+@side_by_side(languages=BOTH)
+def test_requests_and_events_reach_it_and_are_counted_and_logged_and_the_function_ends_with_it(run):
+    function = run("own_server", **OWN)
 
-
-def connected(function):
-    return contextlib.closing(
-        http.client.HTTPConnection("127.0.0.1", function.port, timeout=PATIENCE_SECONDS)
-    )
-
-
-def test_requests_and_events_reach_it_and_are_counted_and_logged(server):
-    function = server().started()
-
-    with connected(function) as connection:
+    with function.http() as connection:
         connection.request("POST", "/a%20b?x=1", iter([b"a=", b"1"]), {"host": "shop"})
         answer = connection.getresponse()
         assert json.load(answer) == ["POST", "/a%20b?x=1", "a=1", "shop"]
@@ -42,34 +34,30 @@ def test_requests_and_events_reach_it_and_are_counted_and_logged(server):
     metrics = function.request("GET", f"{OWN_PATHS}/metrics").body.decode().splitlines()
     assert [line.split()[-1] for line in metrics if "invocations_total{" in line] == ["2", "1"]
 
+    with contextlib.suppress(OSError):
+        function.request("GET", "/exit")
+    assert function.exit_status() == 1
+    assert any("server has ended with the status 3" in line for line in function.lines)
 
-def test_a_stream_ends_with_its_caller_or_its_time_and_the_server_after_the_function(server):
-    function = server(TIMEOUT_SECONDS="1").started()
 
-    with connected(function) as connection:
+@side_by_side(languages=BOTH)
+def test_a_stream_ends_with_its_caller_or_its_time_and_the_server_after_the_function(run):
+    function = run("own_server", **OWN, TIMEOUT_SECONDS="1")
+
+    with function.http() as connection:
         connection.request("GET", "/endless")
         assert connection.getresponse().readline() == b"tick\n"
     function.wait_for_record(http={"method": "GET", "path": "/endless", "status": 200}, level="info")
     with pytest.raises(http.client.IncompleteRead):
         function.request("GET", "/endless")
-    function.terminate()
 
-    assert function.exit_status() == 0
+    assert function.stop() == 0
     assert "the server has cleaned up" in function.lines
 
 
-def test_the_function_ends_with_its_server(server):
-    function = server().started()
-
-    with contextlib.suppress(OSError):
-        function.request("GET", "/exit")
-
-    assert function.exit_status() == 1
-    assert any("server has ended with the status 3" in line for line in function.lines)
-
-
-def test_the_server_does_not_outlive_a_function_that_is_killed(server):
-    function = server().started()
+@side_by_side(languages=BOTH)
+def test_the_server_does_not_outlive_a_function_that_is_killed(run):
+    function = run("own_server", **OWN)
     own = psutil.Process(int(next(line for line in function.lines if line.startswith("pid "))[4:]))
 
     function.process.kill()
@@ -79,9 +67,10 @@ def test_the_server_does_not_outlive_a_function_that_is_killed(server):
         assert own.status() == psutil.STATUS_ZOMBIE or not psutil.wait_procs([own], PATIENCE_SECONDS)[1]
 
 
-def test_a_server_cannot_take_the_functions_port_and_is_told_of_its_own(server):
+@pytest.mark.parametrize("language", BOTH)
+def test_a_server_cannot_take_the_functions_port_and_is_told_of_its_own(functions, language):
     port = str(free_port(0))
-    function = server(PORT=port, FIXED=port)
+    status, why = functions.launch(language, "own_server", **OWN, PORT=port, FIXED=port).last_words()
 
-    assert function.exit_status() == 1
-    assert function.records()[-1]["message"].endswith("status 1; it has to listen on the port in $PORT")
+    assert status == 1
+    assert why.endswith("status 1; it has to listen on the port in $PORT")

@@ -7,6 +7,7 @@ import time
 import pytest
 
 from components.manifests.function import OWN_PATHS
+from tests.runtimes.process import JSON
 
 OWN = "lambda-acme-p1.knative-lambda-local"
 INSIDE = {"x-forwarded-for": "10.0.0.1", "host": f"{OWN}.svc.cluster.local"}
@@ -29,85 +30,68 @@ def signed(key=KEY, body=BODY, age=0):
     return {"webhook-id": "m1", "webhook-timestamp": at, "webhook-signature": f"v1,b2xk v1,{signature}"}
 
 
-@pytest.fixture
-def web(launch, runtime):
-    name = "main" if runtime.language == "go" else "app"
-    return lambda **env: launch("web", HANDLER=f"web:parser.{name}", **env)
+WEB = {"HANDLER": "web:parser.app"}
+ANYBODY = {
+    "a request": (OUTSIDE, 200),
+    "an event": (OUTSIDE | EVENT, 403),
+    "a whole event": (OUTSIDE | {"content-type": "Application/CloudEvents+json"}, 403),
+    "one attribute": (OUTSIDE | {"ce-type": "t"}, 403),
+    "one as CGI spells it": (OUTSIDE | {"ce_type": "t"}, 403),
+    "a host that begins as its own": (EVENT | INSIDE | {"host": f"{OWN}.example.com"}, 403),
+    "the Broker": (INSIDE | EVENT, 200),
+    "in capitals": (EVENT | INSIDE | {"host": OWN.upper()}, 200),
+    "by a tag": (EVENT | INSIDE | {"host": f"canary-{OWN}.svc"}, 200),
+    "the local platform": (EVENT | INSIDE | {"host": f"{OWN}.localhost:8080"}, 200),
+    "a Job": (EVENT, 200),
+}
 
 
-def statuses(function, cases):
-    """Return what is wanted, and what the function answers, by the names of the cases."""
-    found = {
-        name: function.request("POST", "/", BODY, {"content-type": "application/json", **headers}).status
-        for name, (headers, _) in cases.items()
-    }
-    return found, {name: status for name, (_, status) in cases.items()}
+def status(function, headers):
+    return function.request("POST", "/", BODY, JSON | headers).status
 
 
 @pytest.mark.parametrize("env", [{}, PUBLIC], ids=["inside", "public"])
-def test_the_platforms_paths_are_for_probes_and_prometheus_alone(web, env):
-    function = web(**env).started()
-
-    for path in ("health", "ready", "metrics"):
-        asked = [function.request("GET", f"{OWN_PATHS}/{path}", None, each) for each in ({}, INSIDE, OUTSIDE)]
-
-        assert [each.status for each in asked] == [200, 403, 403], path
+@pytest.mark.parametrize("path", ["health", "ready", "metrics"])
+def test_the_platforms_paths_are_for_probes_and_prometheus_alone(common, env, path):
+    function = common("web", **WEB, **env)
+    asked = [function.request("GET", f"{OWN_PATHS}/{path}", None, each) for each in ({}, INSIDE, OUTSIDE)]
+    assert [each.status for each in asked] == [200, 403, 403]
 
 
-def test_anybody_sends_requests_to_a_public_function_and_only_the_cluster_events(web):
-    function = web(**PUBLIC).started()
-
-    found, wanted = statuses(
-        function,
-        {
-            "a request": (OUTSIDE, 200),
-            "an event": (OUTSIDE | EVENT, 403),
-            "a whole event": (OUTSIDE | {"content-type": "Application/CloudEvents+json"}, 403),
-            "one attribute": (OUTSIDE | {"ce-type": "t"}, 403),
-            "one as CGI spells it": (OUTSIDE | {"ce_type": "t"}, 403),
-            "a host that begins as its own": (EVENT | INSIDE | {"host": f"{OWN}.example.com"}, 403),
-            "the Broker": (INSIDE | EVENT, 200),
-            "by a tag": (EVENT | INSIDE | {"host": f"canary-{OWN}.svc"}, 200),
-            "the local platform": (EVENT | INSIDE | {"host": f"{OWN}.localhost:8080"}, 200),
-            "a Job": (EVENT, 200),
-        },
-    )
-
-    assert found == wanted
+@pytest.mark.parametrize("name", ANYBODY)
+def test_anybody_sends_requests_to_a_public_function_and_only_the_cluster_events(common, name):
+    headers, wanted = ANYBODY[name]
+    assert status(common("web", **WEB, **PUBLIC), headers) == wanted
 
 
-def test_callers_from_outside_show_a_token_or_a_signature_and_strangers_make_no_call(web):
-    function = web(**PUBLIC, **GUARDS).started()
-
-    found, wanted = statuses(
-        function,
-        {
-            "nothing": (OUTSIDE, 401),
-            "a token": (OUTSIDE | BEARER, 200),
-            "its beginning": (OUTSIDE | {"authorization": f"Bearer {TOKEN[:-1]}"}, 401),
-            "an empty one": (OUTSIDE | {"authorization": "Bearer"}, 401),
-            "one that is no ASCII": (OUTSIDE | {"authorization": f"Bearer {TOKEN[:-1]}ü"}, 401),
-            "another scheme": (OUTSIDE | {"authorization": f"Basic {TOKEN}"}, 401),
-            "a token with an event": (OUTSIDE | BEARER | EVENT, 403),
-            "a signature": (OUTSIDE | signed(), 200),
-            "by another key": (OUTSIDE | signed(key=b"x" * 24), 401),
-            "of another body": (OUTSIDE | signed(body=b"[]"), 401),
-            "an old one": (OUTSIDE | signed(age=400), 401),
-            "one of the future": (OUTSIDE | signed(age=-400), 401),
-            "of no time": (OUTSIDE | signed() | {"webhook-timestamp": "9" * 400}, 401),
-            "the cluster": (INSIDE, 200),
-        },
-    )
-
-    assert found == wanted
+def test_callers_from_outside_show_a_token_or_a_signature_and_strangers_make_no_call(run):
+    function = run("web", **WEB, **PUBLIC, **GUARDS)
+    cases = {
+        "nothing": ({}, 401),
+        "a token": (BEARER, 200),
+        "its beginning": ({"authorization": f"Bearer {TOKEN[:-1]}"}, 401),
+        "an empty one": ({"authorization": "Bearer"}, 401),
+        "one that is no ASCII": ({"authorization": f"Bearer {TOKEN[:-1]}ü"}, 401),
+        "another scheme": ({"authorization": f"Basic {TOKEN}"}, 401),
+        "a token with an event": (BEARER | EVENT, 403),
+        "a signature": (signed(), 200),
+        "by another key": (signed(key=b"x" * 24), 401),
+        "of another body": (signed(body=b"[]"), 401),
+        "an old one": (signed(age=400), 401),
+        "one of the future": (signed(age=-400), 401),
+        "of no time": (signed() | {"webhook-timestamp": "9" * 400}, 401),
+        "the cluster": (INSIDE, 200),
+    }
+    assert [
+        name for name, (sent, wanted) in cases.items() if status(function, OUTSIDE | sent) != wanted
+    ] == []
     assert function.request("GET", "/", None, OUTSIDE).headers["www-authenticate"] == "Bearer"
     metrics = function.request("GET", f"{OWN_PATHS}/metrics").body.decode().splitlines()
     assert sum(int(line.split()[-1]) for line in metrics if "invocations_total{" in line) == 3
 
 
 @pytest.mark.parametrize(("name", "text"), [("TOKENS", ""), ("TOKENS", "short"), ("KEYS", "whsec_c2hvcnQ=")])
-def test_a_function_does_not_start_with_a_guard_that_keeps_nobody_out(web, name, text):
-    function = web(**PUBLIC, **GUARDS | {name: text})
-
-    assert function.exit_status() == 78
-    assert function.records()[-1]["message"].startswith(f"{name} cannot guard the public address; allowed: ")
+def test_a_function_does_not_start_with_a_guard_that_keeps_nobody_out(launch, name, text):
+    ended, why = launch("web", **WEB, **PUBLIC, **GUARDS | {name: text}).last_words()
+    assert ended == 78
+    assert why.startswith(f"{name} cannot guard the public address; allowed: ")

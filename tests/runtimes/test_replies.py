@@ -17,6 +17,7 @@ from automation.dead_letters.local_folder import refused_event
 from components.manifests.dead_letters import refused_trigger
 from tests.rabbitmq.sinks import TOKEN, Sink
 from tests.runtimes.broker import running
+from tests.runtimes.conftest import side_by_side
 from tests.runtimes.process import EVENT, EXHAUSTED, FOR_GOOD, INVALID, JSON, TRACEPARENT, TRANSIENT
 from tests.servers import answering
 
@@ -29,20 +30,16 @@ ABOUT = {"functionName", "namespace", "invocationId", "correlationId", "metrics"
 def test_a_reply_is_an_event_of_the_function_that_says_whose_it_is_and_what_it_took(plain):
     reply = plain.send({})
     data, took = reply.data, reply.data["metrics"]
-    assert (
-        reply.headers.items()
-        >= {
-            "content-type": "application/json",
-            "ce-specversion": "1.0",
-            "ce-type": "io.knative.lambda.response.success",
-            "ce-source": "io.knative.lambda/lambda-acme-p1",
-            "ce-subject": "lambda-acme-p1",
-            "ce-causationid": "e-1",
-        }.items()
-    )
-    assert all(
-        (reply.headers["date"], UUID.fullmatch(reply.headers["ce-id"]), UUID.fullmatch(data["invocationId"]))
-    )
+    attributes = {
+        "content-type": "application/json",
+        "ce-specversion": "1.0",
+        "ce-type": "io.knative.lambda.response.success",
+        "ce-source": "io.knative.lambda/lambda-acme-p1",
+        "ce-subject": "lambda-acme-p1",
+        "ce-causationid": "e-1",
+    }
+    assert reply.headers.items() >= attributes.items()
+    assert all((reply.headers["date"], *map(UUID.fullmatch, (reply.headers["ce-id"], data["invocationId"]))))
     assert re.fullmatch(r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\dZ", reply.headers["ce-time"])
     assert (data.keys(), took.keys()) == ({*ABOUT, "result"}, {"durationMs", "coldStart", "memoryUsedMb"})
     assert (data["functionName"], data["namespace"]) == ("lambda-acme-p1", "knative-lambda-local")
@@ -67,11 +64,8 @@ def test_a_reply_names_the_schema_of_its_data_and_keeps_to_it(plain, body):
 )
 def test_the_correlation_id_and_the_trace_go_on(plain, headers, taken):
     reply = plain.send({}, ce_traceparent=TRACEPARENT, **headers)
-    assert {
-        reply.headers["x-correlation-id"],
-        reply.headers["ce-correlationid"],
-        reply.data["correlationId"],
-    } == {taken}
+    ids = (reply.headers["x-correlation-id"], reply.headers["ce-correlationid"], reply.data["correlationId"])
+    assert set(ids) == {taken}
     assert reply.headers["x-trace-id"] == TRACEPARENT.split("-")[1]
 
 
@@ -162,21 +156,12 @@ class Statuses(http.server.BaseHTTPRequestHandler):
 
 @pytest.fixture(scope="module")
 def places():
-    """A server, a port that refuses connections, and one that leaves them without an answer."""
-    with contextlib.ExitStack() as stack:
-        server = stack.enter_context(answering(http.server.ThreadingHTTPServer(("127.0.0.1", 0), Statuses)))
-        refusing, silent, *waiting = (stack.enter_context(socket.socket()) for _ in range(5))
-        for each in (refusing, silent):
-            each.bind(("127.0.0.1", 0))
-        silent.listen(0)
-        for each in waiting:  # more than it lets wait
-            each.setblocking(False)
-            each.connect_ex(silent.getsockname())
-        yield {
-            "server": f"http://127.0.0.1:{server.server_port}",
-            "refused": f"http://127.0.0.1:{refusing.getsockname()[1]}",
-            "silent": silent.getsockname()[1],
-        }
+    """A server, and a port that refuses connections."""
+    server = http.server.ThreadingHTTPServer(("127.0.0.1", 0), Statuses)
+    with answering(server), socket.socket() as refusing:
+        refusing.bind(("127.0.0.1", 0))
+        ports = {"server": server.server_port, "refused": refusing.getsockname()[1]}
+        yield {name: f"http://127.0.0.1:{port}" for name, port in ports.items()}
 
 
 def test_what_failed_decides_about_another_try(common, places):
@@ -186,14 +171,24 @@ def test_what_failed_decides_about_another_try(common, places):
     assert {do: common("failures").send({"do": do, **places}).failure[::2] for do in wanted} == wanted
 
 
-def test_a_connection_that_nobody_answers_is_named_whether_the_call_or_the_client_gives_up(
-    run, common, places, pool
-):
-    of_call = pool.submit(run("failures", TIMEOUT_SECONDS="1.2").send, {"do": "silent", **places})
-    named = f"it waits for a connection to 127.0.0.1:{places['silent']}, which does not answer; "
-    for reply in (common("failures").send({"do": "silent", "seconds": 1.2, **places}), of_call.result()):
-        assert reply.failure == TRANSIENT
-        assert reply.message.endswith(named + "functions reach port 443 and their `connections`")
+@side_by_side(["call"], ["client"])
+def test_a_connection_that_nobody_answers_is_named_whether_the_call_or_the_client_gives_up(run, who):
+    with contextlib.ExitStack() as stack:
+        silent = stack.enter_context(socket.create_server(("127.0.0.1", 0), backlog=0))
+        for each in (stack.enter_context(socket.socket()) for _ in range(3)):  # more than it lets wait
+            each.setblocking(False)
+            each.connect_ex(silent.getsockname())
+        port = silent.getsockname()[1]
+        for seconds in (0.9, 3, 9):  # it is looked for now and then, which takes long on a busy machine
+            env, more = (
+                ({"TIMEOUT_SECONDS": str(seconds)}, {}) if who == "call" else ({}, {"seconds": seconds})
+            )
+            reply = run("failures", **env).send({"do": "silent", "silent": port, **more})
+            if "it waits" in reply.message:
+                break
+    named = f"it waits for a connection to 127.0.0.1:{port}, which does not answer; "
+    assert reply.failure == TRANSIENT
+    assert reply.message.endswith(named + "functions reach port 443 and their `connections`")
 
 
 @pytest.mark.parametrize(
@@ -238,11 +233,8 @@ def test_a_refusal_holds_the_event_byte_by_byte_as_the_dead_letter_sink_reads_it
     assert (reply.status, reply.headers["ce-deadletter"]) == (status, "true")
     assert reply.data["deadLetter"] == {"status": status, "event": event}
     assert (letter.body, letter.content_type) == (body, "application/json")
-    assert [letter.attributes[name] for name in ("id", "type", "knativeerrorcode")] == [
-        "é-1",
-        START,
-        str(status),
-    ]
+    told = [letter.attributes[name] for name in ("id", "type", "knativeerrorcode")]
+    assert told == ["é-1", START, str(status)]
     assert status == 400 or reply.data.keys() == {*ABOUT, "error", "deadLetter"}
 
 

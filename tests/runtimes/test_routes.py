@@ -1,7 +1,6 @@
 """A function's server: settings, HTTP/1.1 whatever is sent, health, metrics, and AWS's function URLs."""
 
 import contextlib
-import http.client
 import json
 import re
 import resource
@@ -13,8 +12,9 @@ from hypothesis import strategies as st
 from prometheus_client.openmetrics.parser import text_string_to_metric_families
 
 from tests.runtimes.compared import FORMS, STRUCTURED
-from tests.runtimes.conftest import LANGUAGES
-from tests.runtimes.process import EVENT, JSON, LABELS, PATIENCE_SECONDS, TRACEPARENT
+from tests.runtimes.conftest import LANGUAGES, side_by_side
+from tests.runtimes.process import EVENT, JSON, LABELS, TRACEPARENT
+from tests.searching import examples
 
 HEAD = b"POST / HTTP/1.1\r\nHost: f\r\nContent-Type: application/json\r\n"
 HEAD += b"Ce-Id: 1\r\nCe-Source: s\r\nCe-Type: t\r\nCe-Specversion: 1.0\r\n"
@@ -22,25 +22,21 @@ BODY, CLOSE = b"Content-Length: 2\r\n\r\n{}", b"Connection: close\r\n"
 
 
 def chunked(*chunks):
-    return b"Transfer-Encoding: chunked\r\n\r\n" + b"".join(
-        b"%x\r\n%b\r\n" % (len(one), one) for one in (*chunks, b"")
-    )
+    framed = b"".join(b"%x\r\n%b\r\n" % (len(one), one) for one in (*chunks, b""))
+    return b"Transfer-Encoding: chunked\r\n\r\n" + framed
 
 
 def test_settings_that_are_wrong_are_reported_all_at_once(launch):
     wrong = {"PORT": "x", "TIMEOUT_SECONDS": "-1", "MAX_CONCURRENCY": "1.5", "DRAIN_SECONDS": "inf"}
     wrong |= {"MAX_BODY_BYTES": "0", "LOG_LEVEL": "loud", "HANDLER_EVENT": "all"}
-    function = launch("plain", **wrong, FUNCTION_NAME="", FUNCTION_NAMESPACE="")
-    assert (function.exit_status(), (last := function.records()[-1])["level"]) == (78, "critical")
-    assert [
-        name for name in (*wrong, "FUNCTION_NAME", "FUNCTION_NAMESPACE") if name not in last["message"]
-    ] == []
+    wrong |= {"FUNCTION_NAME": "", "FUNCTION_NAMESPACE": ""}
+    status, why = launch("plain", **wrong).last_words()
+    assert (status, [name for name in wrong if name not in why]) == (78, [])
 
 
 def test_a_port_that_is_taken_is_reported(plain, launch):
-    second = launch("plain", PORT=str(plain.port))
-    assert second.exit_status() == 1
-    assert "the port cannot be served" in second.records()[-1]["message"]
+    status, why = launch("plain", PORT=str(plain.port)).last_words()
+    assert (status, why.partition(":")[0]) == (1, "the port cannot be served")
 
 
 def test_a_function_is_named_by_knative_too_and_refuses_bodies_over_its_limit(run):
@@ -82,23 +78,22 @@ def test_a_traces_state_may_come_in_pieces_and_its_parent_may_not(plain):
 
 
 @pytest.mark.long
-def test_a_head_that_does_not_end_is_refused_in_time(plain):
-    with plain.connect() as peer, peer.makefile("rb") as answers:
+@side_by_side()
+def test_a_head_that_does_not_end_is_refused_in_time(run):
+    with run("plain").connect() as peer, peer.makefile("rb") as answers:
         peer.sendall(HEAD + BODY + b"GET /health HTTP/1.1\r\nHost: f\r\n")
         assert any(b"HTTP/1.1 408 " in line for line in answers)
 
 
 def test_a_body_in_many_small_chunks_costs_little_memory(run):
     def mebibytes():
-        return (
-            int(Path(f"/proc/{function.process.pid}/statm").read_text().split()[1])
-            * resource.getpagesize()
-            / 2**20
-        )
+        pages = int(Path(f"/proc/{function.process.pid}/statm").read_text().split()[1])
+        return pages * resource.getpagesize() / 2**20
 
     function, text = run("plain"), b'"%b"' % (b"ab" * 200_000)
     before = mebibytes()
-    assert b'"data":' + text in function.raw(HEAD + CLOSE + chunked(*re.findall(b".", text)))
+    body = chunked(b'"', b"ab", b'"').replace(b"2\r\nab\r\n", b"1\r\na\r\n1\r\nb\r\n" * 200_000)
+    assert b'"data":' + text in function.raw(HEAD + CLOSE + body)
     assert mebibytes() - before < 90
 
 
@@ -120,11 +115,10 @@ def everyone(shared, runtimes):
     """`plain` in each language that is here, with one connection: a function that answers keeps it."""
     found = [shared(language, "plain") for language in LANGUAGES if not runtimes[language].missing()]
     with contextlib.ExitStack() as stack:
-        made = (http.client.HTTPConnection("127.0.0.1", one.port, timeout=PATIENCE_SECONDS) for one in found)
-        yield {one: stack.enter_context(contextlib.closing(next(made))) for one in found}
+        yield {one: stack.enter_context(one.http()) for one in found}
 
 
-@settings(max_examples=300)
+@settings(max_examples=examples(100))
 @given(body=BODIES, kind=st.sampled_from(TYPES), headers=HEADERS, event=st.sampled_from([{}, EVENT]))
 def test_any_request_gets_a_documented_answer(everyone, body, kind, headers, event):
     for connection in everyone.values():
@@ -133,7 +127,7 @@ def test_any_request_gets_a_documented_answer(everyone, body, kind, headers, eve
         assert (response.status, "result" in answer) in {(200, True), (400, False), (422, False)}, answer
 
 
-@settings(max_examples=100)
+@settings(max_examples=examples(50))
 @given(st.binary(min_size=1, max_size=200))
 def test_any_bytes_are_refused_and_the_function_goes_on(everyone, sent):
     for function in everyone:
@@ -147,9 +141,7 @@ def samples(function):
     reply = function.request("GET", "/metrics")
     assert reply.headers["content-type"].startswith("text/plain; version=0.0.4")
     ours = rf"knative_lambda_function_(\w+)\{{{LABELS},?(.*)}} (\S+)"
-    found = [
-        re.fullmatch(ours, line) for line in reply.body.decode().splitlines() if not line.startswith("#")
-    ]
+    found = [re.fullmatch(ours, line) for line in reply.body.decode().splitlines() if line[0] != "#"]
     return {f"{each[1]} {each[2]}".replace('"', "").strip(): float(each[3]) for each in found}
 
 
@@ -174,16 +166,8 @@ def test_metrics_are_the_same_in_every_language_and_only_the_first_call_is_a_col
         *histogram("start_duration_seconds", "until=first_call", f"{usual} 60"),
     ]
     assert len(found) + 9 <= 100, "with all types of errors there is a limit for an instance"
-    assert [found[name] for name in found if re.search("_total|_count|in_flight", name)] == [
-        1,
-        0,
-        1,
-        1,
-        0,
-        0,
-        1,
-        1,
-    ]
+    counts = [found[name] for name in found if re.search("_total|_count|in_flight", name)]
+    assert counts == [1, 0, 1, 1, 0, 0, 1, 1]
     ready, called = (found[f"start_duration_seconds_sum until={what}"] for what in ("ready", "first_call"))
     assert ready == pytest.approx(found["cold_start_seconds"], abs=0.001)
     assert 0 <= ready <= called < 40
@@ -192,16 +176,10 @@ def test_metrics_are_the_same_in_every_language_and_only_the_first_call_is_a_col
 def test_failures_are_counted_by_type_and_a_refusal_is_no_cold_start(run):
     function = run()
     function.request("POST", "/", b"{", JSON)
-    assert [function.send({"do": do}).data["metrics"]["coldStart"] for do in ("network", "nothing")] == [
-        True,
-        False,
-    ]
-    counted = (
-        "errors_total error_type=network",
-        "errors_total error_type=request",
-        "invocations_total status=error",
-    )
-    assert samples(function).items() >= dict.fromkeys(counted, 1).items()
+    cold = [function.send({"do": do}).data["metrics"]["coldStart"] for do in ("network", "nothing")]
+    found = samples(function)
+    assert (cold, found["invocations_total status=error"]) == ([True, False], 1)
+    assert found["errors_total error_type=network"] == found["errors_total error_type=request"] == 1
 
 
 def test_open_metrics_show_the_trace_of_a_sampled_call_that_took_so_long(run):

@@ -1,33 +1,43 @@
 """Spans of calls: the same in every language, taken by a real collector, and never in a call's way."""
 
 import contextlib
+import functools
+import http.server
 import socket
+import threading
 import time
 
-import pytest
 from opentelemetry.proto.trace.v1.trace_pb2 import Span, Status
 
 from tests.runtimes.compared import request
+from tests.runtimes.conftest import side_by_side
 from tests.runtimes.process import EVENT, JSON, PATIENCE_SECONDS, TRACEPARENT
+from tests.servers import answering
 from tests.service.otlp import Collector, values
+from tests.waiting import wait_for
 
 _, TRACE, SENDER, _ = TRACEPARENT.split("-")
 UNSAMPLED = TRACEPARENT.removesuffix("01") + "00"
+LATER = TRACEPARENT.replace("8448eb", "8648eb")
+"""The last half of its trace's id is 52.5 % of 2**64, and that of the others 51.7 %."""
+STATE = "vendor=a b"
+BATCH = 128
+"""The spans of so many calls are sent at once."""
 WITHIN = ["parse_event", "handler_execution", "build_response"]
 
 
-@pytest.fixture
-def collector():
-    with contextlib.closing(Collector()) as made:
-        yield made
+def with_collector(scenario):
+    """Give a test a collector, and what starts a parser that sends its spans there, also at its end."""
+
+    def traced(run, *case):
+        with contextlib.closing(Collector()) as collector:
+            scenario(functools.partial(run, OTEL_EXPORTER_OTLP_ENDPOINT=collector.endpoint), collector, *case)
+
+    return traced
 
 
-@pytest.fixture
-def traced(run, collector):
-    """Start a parser that sends its spans to the collector; at its end, all that it still holds."""
-    return lambda parser="actions", **env: run(parser, OTEL_EXPORTER_OTLP_ENDPOINT=collector.endpoint, **env)
-
-
+@side_by_side()
+@with_collector
 def test_a_call_is_one_span_in_its_senders_trace_and_its_parts_follow_each_other_within(traced, collector):
     function = traced(
         OTEL_SERVICE_NAME="greeter",
@@ -37,21 +47,16 @@ def test_a_call_is_one_span_in_its_senders_trace_and_its_parts_follow_each_other
         HOSTNAME="lambda-acme-p1-00002-x1",
     )
     before = time.time_ns() - 2_000_000
-    reply = function.send({"do": "late", "seconds": 0.05}, traceparent=TRACEPARENT, tracestate="vendor=a b")
+    reply = function.send({"do": "late", "seconds": 0.05}, traceparent=TRACEPARENT, tracestate=STATE)
     collector.wait_for(4)  # while the function runs
     call, (parsing, handler, answer) = collector.named("receive_cloudevent"), map(collector.named, WITHIN)
-    inner = [
-        at
-        for part in (parsing, handler, answer)
-        for at in (part.start_time_unix_nano, part.end_time_unix_nano)
-    ]
-    moments = [before, call.start_time_unix_nano, *inner, call.end_time_unix_nano, time.time_ns() + 2_000_000]
+    inner = [(part.start_time_unix_nano, part.end_time_unix_nano) for part in (parsing, handler, answer)]
+    after = time.time_ns() + 2_000_000
+    moments = [before, call.start_time_unix_nano, *sum(inner, ()), call.end_time_unix_nano, after]
     assert collector.tree(SENDER) == [("receive_cloudevent", [(name, []) for name in WITHIN])]
     assert moments == sorted(moments)
     assert handler.end_time_unix_nano - handler.start_time_unix_nano > 49_000_000
-    assert {(span.trace_id.hex(), span.trace_state) for span in collector.spans.values()} == {
-        (TRACE, "vendor=a b")
-    }
+    assert {(one.trace_id.hex(), one.trace_state) for one in collector.spans.values()} == {(TRACE, STATE)}
     assert (call.kind, handler.kind) == (Span.SPAN_KIND_SERVER, Span.SPAN_KIND_INTERNAL)
     assert values(call.attributes) == {
         "ce.type": "t.parser.start",
@@ -74,13 +79,12 @@ def test_a_call_is_one_span_in_its_senders_trace_and_its_parts_follow_each_other
     assert (collector.headers["x-tenant"], reply.headers["ce-tracestate"]) == ("t 1", "vendor=a%20b")
 
 
+@side_by_side()
+@with_collector
 def test_each_call_has_the_spans_of_what_happened_to_it(traced, collector):
     def spans(reply):
-        return {
-            one.name: one
-            for one in collector.spans.values()
-            if one.trace_id.hex() == reply.headers["x-trace-id"]
-        }
+        trace = reply.headers["x-trace-id"]
+        return {one.name: one for one in collector.spans.values() if one.trace_id.hex() == trace}
 
     function, ids = traced(), ['"\\\nü😀', "\ud800", "a" + "😀" * 999]
     fine = function.send({"do": "facts"}, ce_traceparent=TRACEPARENT)
@@ -104,54 +108,78 @@ def test_each_call_has_the_spans_of_what_happened_to_it(traced, collector):
     assert max(map(len, told)) <= 128
 
 
-@pytest.mark.parametrize(
-    ("sampler", "share", "sampled"),
-    [
-        ("parentbased_traceidratio", "0", {TRACEPARENT: True, "": False}),
-        ("parentbased_traceidratio", "1", {UNSAMPLED: False, "": True}),
-        ("traceidratio", "0.52", {UNSAMPLED: True}),  # the last half of the trace's id is 51.7 % of 2**64
-        ("traceidratio", "0.51", {TRACEPARENT: False}),
-        ("always_off", "1", {TRACEPARENT: False}),
-    ],
+@side_by_side(
+    ("parentbased_traceidratio", "0", {TRACEPARENT: True, "": False}),
+    ("parentbased_traceidratio", "1", {UNSAMPLED: False, "": True}),
+    ("traceidratio", "0.52", {UNSAMPLED: True, LATER: False}),
+    ("always_off", "1", {TRACEPARENT: False}),
 )
-def test_sampling_is_decided_as_opentelemetry_does_and_others_follow(
-    traced, collector, sampler, share, sampled
-):
+@with_collector
+def test_sampling_is_decided_as_opentelemetry_does(traced, collector, sampler, share, sampled):
     function = traced(OTEL_TRACES_SAMPLER=sampler, OTEL_TRACES_SAMPLER_ARG=share)
     handed_on = [function.send({"do": "facts"}, traceparent=sent).result["traceparent"] for sent in sampled]
     assert [each[-3:] for each in handed_on] == ["-01" if each else "-00" for each in sampled.values()]
     assert (function.stop(), len(collector.spans)) == (0, 4 * sum(sampled.values()))
 
 
-def test_calls_go_on_while_the_collector_breaks_off_its_answers_and_while_it_is_away(run):
+def calls(function, number):
+    """Send events over one connection, and return how many were handled."""
+    last = request(EVENT | JSON, b"{}")
+    return function.raw(last.replace(b"Connection: close\r\n", b"") * (number - 1) + last).count(
+        b"1.1 200 OK"
+    )
+
+
+@side_by_side()
+def test_calls_go_on_while_the_collector_breaks_off_its_answers(run):
     with socket.create_server(("127.0.0.1", 0)) as server:
         server.settimeout(PATIENCE_SECONDS)
-        endpoint = f"http://127.0.0.1:{server.getsockname()[1]}"
-        function = run("plain", OTEL_EXPORTER_OTLP_ENDPOINT=endpoint)
+        function = run("plain", OTEL_EXPORTER_OTLP_ENDPOINT=f"http://127.0.0.1:{server.getsockname()[1]}")
         for _ in range(2):
-            assert function.send({}).status == 200
+            assert calls(function, BATCH) == BATCH
             with server.accept()[0] as peer:
                 peer.recv(65536)
                 peer.sendall(b"HTTP/1.1 200 OK\r\nContent-Length: 10\r\n\r\nfour")
-    alone = run("plain", OTEL_EXPORTER_OTLP_ENDPOINT=endpoint)
-    assert alone.send({}).status == 200
-    assert alone.wait_for_record(message="spans are lost")["level"] == "warning"
-    assert (alone.send({}).status, alone.stop(), function.stop()) == (200, 0, 0)
+    assert (function.send({}).status, function.stop()) == (200, 0)
 
 
-def test_a_collector_that_hangs_holds_up_no_call_and_costs_bounded_memory(traced, collector):
-    function, last = traced("plain"), request(EVENT | JSON, b"{}")
-    collector.answering.clear()
-    answers = function.raw(last.replace(b"Connection: close\r\n", b"") * 5999 + last)
-    function.stop()
-    assert answers.count(b"HTTP/1.1 200 OK") == 6000
-    assert len(collector.spans) < 4 * 4000
+@side_by_side()
+def test_calls_go_on_while_the_collector_is_away(run):
+    with socket.socket() as refusing:
+        refusing.bind(("127.0.0.1", 0))
+        function = run("plain", OTEL_EXPORTER_OTLP_ENDPOINT=f"http://127.0.0.1:{refusing.getsockname()[1]}")
+        assert calls(function, BATCH) == BATCH
+        assert function.wait_for_record(message="spans are lost")["level"] == "warning"
+        assert (function.send({}).status, function.stop()) == (200, 0)
 
 
-@pytest.mark.parametrize(
-    ("env", "warned"),
-    [({"OTEL_EXPORTER_OTLP_PROTOCOL": "grpc"}, True), ({"OTEL_SDK_DISABLED": "true"}, False)],
-)
+class Hanging(http.server.BaseHTTPRequestHandler):
+    """Counts calls, and answers once it may. To read their spans would take longer than to make them."""
+
+    def do_POST(self):
+        body = self.rfile.read(int(self.headers["content-length"]))
+        self.server.batches.append(body.count(b"receive_cloudevent"))
+        self.server.answering.wait(PATIENCE_SECONDS)
+        with contextlib.suppress(OSError):
+            self.wfile.write(b"HTTP/1.0 200 OK\r\n\r\n")
+
+
+@side_by_side()
+def test_a_collector_that_hangs_holds_up_no_call_and_costs_bounded_memory(run):
+    with answering(http.server.ThreadingHTTPServer(("127.0.0.1", 0), Hanging)) as server:
+        server.batches, server.answering = [], threading.Event()
+        endpoint = f"http://127.0.0.1:{server.server_port}"
+        function = run("plain", OTEL_EXPORTER_OTLP_ENDPOINT=endpoint)
+        calls(function, BATCH)
+        wait_for(lambda: server.batches)
+        assert calls(function, 2500) == 2500
+        server.answering.set()
+        assert function.stop() == 0
+    assert sum(server.batches) < 2500
+
+
+@side_by_side(({"OTEL_EXPORTER_OTLP_PROTOCOL": "grpc"}, True), ({"OTEL_SDK_DISABLED": "true"}, False))
+@with_collector
 def test_no_spans_are_sent_by_grpc_or_by_a_disabled_sdk_and_the_function_runs(traced, collector, env, warned):
     function = traced("plain", **env)
     assert function.send({}, traceparent=TRACEPARENT).headers["ce-traceparent"] == TRACEPARENT

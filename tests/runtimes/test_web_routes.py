@@ -1,23 +1,23 @@
 """Web applications answer alike by every interface: WSGI, ASGI, `fetch`, node:http and Go's http.Handler."""
 
-import contextlib
 import http.client
 import json
+import re
 
 import pytest
 
 from components.manifests.function import OWN_PATHS
-from tests.runtimes.process import PATIENCE_SECONDS
+from tests.runtimes.conftest import side_by_side
+from tests.runtimes.process import JSON
 
 INTERFACES = {
     "wsgi": ("python", "app"),
     "asgi": ("python", "other"),
     "fetch": ("nodejs", "app"),
     "node": ("nodejs", "other"),
-    "go": ("go", "main"),
+    "go": ("go", "app"),
 }
 FORM = {"content-type": "application/x-www-form-urlencoded"}
-JSON = {"content-type": "application/json"}
 LONG = "x" * 300_000
 REQUESTS = [
     ("GET", "/", "", {}, 200, ["GET", "/", "", "", ""]),
@@ -38,31 +38,15 @@ REQUESTS = [
 ]
 
 
-@pytest.fixture(scope="module", params=INTERFACES)
-def start(request, runtimes):
-    """Start the application by one interface after the other."""
-    language, name = INTERFACES[request.param]
-    if missing := runtimes[language].missing():
-        pytest.skip(missing)
-    with contextlib.ExitStack() as functions:
-
-        def started(**env):
-            function = runtimes[language].start("web", {"HANDLER": f"web:parser.{name}", **env})
-            functions.callback(function.close)
-            return function.started()
-
-        yield started
+@pytest.fixture(params=INTERFACES)
+def interface(request):
+    return INTERFACES[request.param]
 
 
-@pytest.fixture(scope="module")
-def web(start):
-    return start()
-
-
-def connected(function):
-    return contextlib.closing(
-        http.client.HTTPConnection("127.0.0.1", function.port, timeout=PATIENCE_SECONDS)
-    )
+@pytest.fixture
+def web(shared, interface):
+    """The application by one interface after the other."""
+    return shared(interface[0], "web", HANDLER=f"web:parser.{interface[1]}")
 
 
 def logged(function, path, status, method="GET"):
@@ -70,7 +54,7 @@ def logged(function, path, status, method="GET"):
 
 
 def test_requests_are_answered_over_one_connection(web):
-    with connected(web) as connection:
+    with web.http() as connection:
         for method, target, body, headers, status, wanted in REQUESTS:
             connection.request(method, target, body or None, headers)
             answer = connection.getresponse()
@@ -80,7 +64,7 @@ def test_requests_are_answered_over_one_connection(web):
 
 
 def test_headers_arrive_as_the_application_has_set_them(web):
-    with connected(web) as connection:
+    with web.http() as connection:
         connection.request("GET", "/cookies")
         answer = connection.getresponse()
 
@@ -88,8 +72,8 @@ def test_headers_arrive_as_the_application_has_set_them(web):
     assert answer.headers.get_all("set-cookie") == ["a=1", "b=2"]
 
 
-def test_requests_are_counted_and_logged_and_only_errors_of_the_server_are_failures(start):
-    web = start()
+def test_requests_are_counted_and_logged_and_only_errors_of_the_server_are_failures(functions, interface):
+    web = functions.run(interface[0], "web", HANDLER=f"web:parser.{interface[1]}")
 
     raised = [web.request("GET", target) for target in ("/status?404", "/status?502", "/raise")][-1]
 
@@ -99,43 +83,43 @@ def test_requests_are_counted_and_logged_and_only_errors_of_the_server_are_failu
     assert raised.data == {
         "error": f"RUNTIME_ERROR; the function's log has the reason under {lines[2]['correlation_id']}"
     }
-    counts = [
-        line
-        for line in web.request("GET", f"{OWN_PATHS}/metrics").body.split(b"\n")
-        if b"invocations_total{" in line
+    metrics = web.request("GET", f"{OWN_PATHS}/metrics").body.decode()
+    assert re.findall(r'invocations_total{.*status="(.+)"} (.+)', metrics) == [
+        ("success", "1"),
+        ("error", "2"),
     ]
-    assert [line.partition(b"status=")[2] for line in counts] == [b'"success"} 1', b'"error"} 2']
 
 
 def test_a_stream_arrives_as_it_is_made_and_ends_with_its_caller(web):
-    with connected(web) as connection:
+    with web.http() as connection:
         connection.request("GET", "/endless")
         assert connection.getresponse().readline() == b"tick\n"
 
     assert logged(web, "/endless", 200)["level"] == "info"
 
 
-@pytest.mark.parametrize(("path", "code"), [("/broken", "RUNTIME_ERROR"), ("/endless", "TIMEOUT_ERROR")])
-def test_a_stream_that_fails_is_broken_off_and_the_function_goes_on(start, path, code):
-    web = start(TIMEOUT_SECONDS="0.5" if code == "TIMEOUT_ERROR" else "")
+def test_a_stream_that_fails_is_broken_off(web):
+    with pytest.raises(http.client.IncompleteRead):
+        web.request("GET", "/broken")
+
+    assert logged(web, "/broken", 200)["error_code"] == "RUNTIME_ERROR"
+    assert web.request("GET", "/").status == 200
+
+
+@side_by_side(["app"], ["other"])
+def test_a_stream_is_broken_off_when_its_time_is_over_and_the_function_goes_on(run, name):
+    web = run("web", HANDLER=f"web:parser.{name}", TIMEOUT_SECONDS="0.5")
 
     with pytest.raises(http.client.IncompleteRead):
-        web.request("GET", path)
+        web.request("GET", "/endless")
 
-    assert logged(web, path, 200)["error_code"] == code
-    web.terminate()
-    assert web.exit_status() == 0
+    assert (logged(web, "/endless", 200)["error_code"], web.stop()) == ("TIMEOUT_ERROR", 0)
 
 
 @pytest.mark.parametrize(
     ("data", "status", "part", "wanted"),
     [
-        (
-            {"a": 1},
-            200,
-            "result",
-            {"statusCode": 200, "body": ["POST", "/", "", '{"a":1}', "t.parser.start"]},
-        ),
+        ([1, 2], 200, "result", {"statusCode": 200, "body": ["POST", "/", "", "[1,2]", "t.parser.start"]}),
         (None, 200, "result", {"statusCode": 200, "body": ["POST", "/", "", "{}", "t.parser.start"]}),
         (201, 200, "result", {"statusCode": 201, "body": "so"}),
         (405, 422, "error", {"code": "RUNTIME_ERROR", "retryable": False}),
@@ -150,13 +134,10 @@ def test_an_event_is_a_post_whose_status_decides_on_another_try(web, data, statu
     assert (reply.status, found) == (status, wanted)
 
 
-@pytest.mark.parametrize("start", ["asgi"], indirect=True)
-def test_an_application_has_its_lifespan_and_ends_its_background_tasks(start):
-    web = start()
+def test_an_application_has_its_lifespan_and_ends_its_background_tasks(functions):
+    web = functions.run("python", "web", HANDLER="web:parser.other")
 
     web.request("GET", "/background")
-    web.terminate()
 
-    assert web.exit_status() == 0
-    printed = [line for line in web.lines if not line.startswith("{")]
-    assert printed == ["lifespan.startup", "the background task has ended", "lifespan.shutdown"]
+    assert web.stop() == 0
+    assert web.printed() == ["lifespan.startup", "the background task has ended", "lifespan.shutdown"]

@@ -9,7 +9,7 @@ import subprocess
 import sys
 import tempfile
 from collections.abc import Collection, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from pathlib import Path
 
 from automation.source import go
@@ -27,6 +27,8 @@ GO_SETTINGS = {
     "GOCACHE": str(Path(tempfile.gettempdir()) / "knative-lambda-go-cache"),
 }
 """What Go is told in our images, and a cache of the tests' own, kept between runs."""
+GO_PROGRAMS = ("cleanup/parser.go", "optional/main.go", "several/parser.go", "web/main.go")
+"""The suite's parsers that are programs; `several` stands for all others."""
 
 
 @functools.cache
@@ -40,6 +42,15 @@ def fill_go_cache() -> None:
         subprocess.run(["go", "build", "."], cwd=wrapper, env=environ, capture_output=True, check=True)
 
 
+def add_wrapper(language: str, folder: Path) -> None:
+    """Put a language's wrapper into a folder."""
+    source = ROOT / "runtimes" / language / "wrapper"
+    if language == "python":  # with its bytecode, to make which takes longer than a start
+        (folder / "wrapper").symlink_to(source)
+    else:  # Node.js would look for the code beside the link's target
+        shutil.copytree(source, folder / "wrapper", copy_function=shutil.copyfile)
+
+
 @dataclass
 class Interpreted:
     """Python or Node.js: wrapper and code lie side by side."""
@@ -47,7 +58,6 @@ class Interpreted:
     language: str
     command: tuple[str, ...]
     work: Path
-    _folders: dict[str, Path] = field(default_factory=dict)
 
     def missing(self) -> str:
         """Return why functions cannot run here, empty if they can."""
@@ -61,9 +71,8 @@ class Interpreted:
         """Start the parser of a folder."""
         folder = self.work / f"{self.language}-{source.parent.name}-{source.name}"
         if not folder.exists():
-            ignored = shutil.ignore_patterns("__pycache__")
-            shutil.copytree(source, folder / "code", ignore=ignored)
-            shutil.copytree(ROOT / "runtimes" / self.language / "wrapper", folder / "wrapper", ignore=ignored)
+            shutil.copytree(source, folder / "code", ignore=shutil.ignore_patterns("__pycache__"))
+            add_wrapper(self.language, folder)
         return FunctionProcess(self.command, folder, env)
 
 
@@ -88,11 +97,9 @@ class Compiled:
         with (self.programs / "go-parsers.lock").open("w") as lock:
             fcntl.flock(lock, fcntl.LOCK_EX)
             if not (folder / "bin").exists():
-                folders = [each for each in sorted((PARSERS / "go").iterdir()) if each.is_dir()]
-                entries = [
-                    f"{each.name}/{detect([path.name for path in each.iterdir()]).entry}" for each in folders
-                ]
-                self._build(PARSERS / "go", entries, folder)
+                self._build(PARSERS / "go", GO_PROGRAMS, folder)
+            if not (folder / "bin" / parser).exists():
+                (folder / "bin" / parser).symlink_to("several")
         return FunctionProcess([str(folder / "bin" / parser)], folder / "bin", env)
 
     def start_folder(self, source: Path, env: Mapping[str, str]) -> FunctionProcess:
@@ -122,7 +129,7 @@ class Compiled:
             for file, data in program.generated.items():
                 (target / file).write_bytes(data)
             packages.append(f"./{target.relative_to(folder / 'code')}")
-        self._go(folder / "code", "build", "-o", f"{folder}/bin/", *packages)
+        self._go(folder / "code", "build", "-ldflags=-s", "-o", f"{folder}/bin/", *packages)
 
     def _go(self, folder: Path, *arguments: str) -> None:
         fill_go_cache()

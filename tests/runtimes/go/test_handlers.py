@@ -5,6 +5,7 @@ import subprocess
 
 import pytest
 
+from tests.runtimes.conftest import side_by_side
 from tests.runtimes.process import EVENT, FOR_GOOD, INVALID, FunctionProcess
 
 
@@ -108,16 +109,9 @@ def test_garbage_is_collected_before_the_containers_memory_runs_out(taking):
         assert function.started().send({}).result == 90_000_000 < free.send({}).result
 
 
-@pytest.mark.parametrize(
-    ("env", "flushed"),
-    [
-        ({"WAITS": "exits"}, True),
-        ({"WAITS": "returns"}, True),
-        ({"WAITS": "no"}, False),
-        ({"WAITS": "for ever", "DRAIN_SECONDS": "0.3"}, False),
-    ],
-)
-def test_the_end_waits_for_the_functions_clean_up_alone_and_not_for_ever(functions, env, flushed):
-    (function := functions.run("go", "cleanup", **env)).send({"a": 1})
-    assert function.stop() == 0
-    assert ("flushed" in function.lines) == (flushed)
+@side_by_side(["exits"], ["returns"], ["no"], ["for ever"], languages=["go"])
+def test_the_end_waits_for_the_functions_clean_up_alone_and_not_for_ever(run, waits):
+    (function := run("cleanup", WAITS=waits, DRAIN_SECONDS="0.3" if waits == "for ever" else "")).send(
+        {"a": 1}
+    )
+    assert (function.stop(), "flushed" in function.lines) == (0, waits in ("exits", "returns"))

@@ -202,10 +202,8 @@ def test_data_of_any_kind_is_the_event_itself(project):
     for data, kind in (([1, 2], "list"), ("a", "string"), (0, "number"), (False, "boolean")):
         assert function.send(data).result == mixed.send(data).result == [kind, data]
     assert [each.send(None).result for each in (function, mixed)] == [["object", {}], ["object", None]]
-    assert function.request("POST", "/", b"\xff\x00", EVENT | {"content-type": "x/y"}).result == [
-        "bytes",
-        "\xff\x00",
-    ]
+    raw = function.request("POST", "/", b"\xff\x00", EVENT | {"content-type": "x/y"})
+    assert raw.result == ["bytes", "\xff\x00"]
     assert function.request("POST", "/", None, EVENT).result == ["object", {}], "no data is no null"
 
 
@@ -214,11 +212,8 @@ def test_mixed_data_keeps_its_own_values_and_the_envelope_stays_behind(project):
     own = {"do": text, "type": "own", "id": "mine"}
     found = project(HANDLER_EVENT="mixed").send({"do": text, "type": "own"}).result
     assert (found, [*found[2]]) == (["own", "network.notifi.acme", own, own], [*own])
-    assert project(HANDLER="parser.behind", HANDLER_EVENT="mixed").send([1, 2]).result == [
-        2,
-        2,
-        EVENT["ce-type"],
-    ]
+    behind = project(HANDLER="parser.behind", HANDLER_EVENT="mixed")
+    assert behind.send([1, 2]).result == [2, 2, EVENT["ce-type"]]
 
 
 LOST = "Error: no answer; cause: Error: refused"

@@ -2,14 +2,13 @@
 
 import json
 import re
-import shutil
 import subprocess
 
 import pytest
 
 from automation.source.typescript import COMPILER, TYPESCRIPT
 from tests.runtimes.conftest import npm, write
-from tests.runtimes.toolchains import ROOT
+from tests.runtimes.toolchains import add_wrapper
 
 PRICES = """export enum Kind { Green = 1, Black }
 export interface Tea { kind: Kind }
@@ -76,7 +75,7 @@ def compile_(functions, tmp_path):
 
     def compiled(files, *tools):
         node = functions.runtime("nodejs").command[0]
-        shutil.copytree(ROOT / "runtimes/nodejs/wrapper", tmp_path / "wrapper")
+        add_wrapper("nodejs", tmp_path)
         (tmp_path / "compiler").symlink_to(npm(COMPILER, *tools))
         command = [node, "../wrapper/compile_typescript.js", "src/index.ts"]
         done = subprocess.run(command, cwd=write(tmp_path / "code", files), capture_output=True, text=True)
@@ -156,9 +155,8 @@ def test_packages_of_its_workspace_are_compiled_with_it(build, tmp_path):
     ],
 )
 def test_an_error_at_the_start_is_explained(build, source, package, status, told):
-    function = build({**FILES, "src/index.ts": source, "package.json": package})
-    assert function.exit_status() == status
-    assert told in function.records()[-1]["message"]
+    ended, why = build({**FILES, "src/index.ts": source, "package.json": package}).last_words()
+    assert (ended, told in why) == (status, True), why
 
 
 @pytest.mark.parametrize(

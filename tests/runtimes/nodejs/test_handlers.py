@@ -7,7 +7,10 @@ import subprocess
 
 import pytest
 
+from tests.runtimes.conftest import side_by_side
+
 RUN, HANDLER = "exports.run = () => 'called'", "exports.handler = () => 'called'"
+MODULE = {"package.json": '{"type": "module"}'}
 OWN = {
     "parser.js": "exports.handler = () => require('mine') + require('./own')",
     "own.js": "module.exports = 'ed'",
@@ -28,13 +31,7 @@ OWN = {
         ({"parser.js": "module.exports = () => 'called'"}, ""),
         ({"parser.mjs": "export default () => 'called'"}, ""),
         ({"parser.mjs": "export const handler = () => 'called'"}, ""),
-        (
-            {
-                "parser.js": "await 0; export const handler = () => 'called'",
-                "package.json": '{"type": "module"}',
-            },
-            "",
-        ),
+        ({"parser.js": "await 0; export const handler = () => 'called'", **MODULE}, ""),
         ({"parser.js": "exports.__esModule = true; exports.default = () => 'called'"}, ""),
         ({**OWN, "node_modules/mine/index.js": "module.exports = 'call'"}, ""),
     ],
@@ -69,11 +66,9 @@ OTHERS = "none of the functions handler, main, parse, default, lambdaHandler; it
 )
 def test_a_handler_that_cannot_be_called_ends_the_start_with_a_reason(functions, code, wanted, status, told):
     """With 78 the platform waits for no restart; what ends with 1 may pass."""
-    function = functions.launch(
-        "nodejs", code if isinstance(code, dict) else {"parser.js": code}, HANDLER=wanted
-    )
-    assert (function.exit_status(), (last := function.records()[-1])["level"]) == (status, "critical")
-    assert [words for words in told if words not in last["message"]] == []
+    files = code if isinstance(code, dict) else {"parser.js": code}
+    ended, why = functions.launch("nodejs", files, HANDLER=wanted).last_words()
+    assert (ended, [words for words in told if words not in why]) == (status, [])
 
 
 def test_typescript_runs_where_node_runs_it(functions):
@@ -83,10 +78,10 @@ def test_typescript_runs_where_node_runs_it(functions):
     if subprocess.check_output(ask) == b"true\n":
         assert function.started().send(1).result == 2
     else:
-        assert function.exit_status() == 78
-        assert (
-            "app.ts is TypeScript, which Node.js runs by itself from 22.18 on"
-            in function.records()[-1]["message"]
+        status, why = function.last_words()
+        assert (status, "app.ts is TypeScript, which Node.js runs by itself from 22.18 on" in why) == (
+            78,
+            True,
         )
 
 
@@ -99,9 +94,9 @@ exports.handler = async ({ id, busy, idle }) => {
 """
 
 
-def test_a_call_whose_caller_went_while_the_loop_was_held_up_does_not_begin(functions, pool):
+def test_a_call_whose_caller_went_while_the_loop_was_held_up_does_not_begin(functions):
     function = functions.run("nodejs", {"parser.js": BUSY})
-    first = pool.submit(function.send, {"id": "first", "busy": 1000})
+    first = function.send_later({"id": "first", "busy": 1000})
     function.wait_for_line("begun first")
     for number in range(5):
         function.begin({"id": f"gone-{number}", "busy": 200}).close()
@@ -109,27 +104,25 @@ def test_a_call_whose_caller_went_while_the_loop_was_held_up_does_not_begin(func
     assert [line for line in function.lines if line.startswith("begun")] == ["begun first", "begun last"]
 
 
-def test_a_call_beside_an_endless_loop_is_answered_after_its_end(functions, pool):
+def test_a_call_beside_an_endless_loop_is_answered_after_its_end(functions):
     function = functions.run("nodejs", {"parser.js": BUSY}, TIMEOUT_SECONDS="0.8")
-    other = pool.submit(function.send, {"id": "other", "idle": 200})
+    other = function.send_later({"id": "other", "idle": 200})
     function.wait_for_line("begun other")
     assert function.send({"busy": 1e9}).status == 504
     assert other.result().status in (200, 504), "its own time may be over, too"
     assert function.exit_status() == 1
 
 
-@pytest.mark.parametrize(
-    ("listener", "drain"),
-    [
-        ("async () => { await require('timers/promises').setTimeout(300); console.log('flushed'); }", ""),
-        ("() => setTimeout(() => { console.log('flushed'); process.exit(); }, 300)", ""),
-        ("() => { console.log('flushed'); process.exit(0); }", ""),
-        ("() => { console.log('flushed'); setInterval(() => 0, 10); }", "0.3"),
-    ],
+@side_by_side(
+    ("async () => { await require('timers/promises').setTimeout(300); console.log('flushed'); }", ""),
+    ("() => setTimeout(() => { console.log('flushed'); process.exit(); }, 300)", ""),
+    ("() => { console.log('flushed'); process.exit(0); }", ""),
+    ("() => { console.log('flushed'); setInterval(() => 0, 10); }", "0.3"),
+    languages=["nodejs"],
 )
-def test_listeners_of_the_function_finish_before_the_end_or_the_drain_time_does(functions, listener, drain):
+def test_listeners_of_the_function_finish_before_the_end_or_the_drain_time_does(run, listener, drain):
     code = f"process.on('SIGTERM', {listener}); exports.handler = () => process.exit(1);"
-    function = functions.run("nodejs", {"parser.js": code}, DRAIN_SECONDS=drain)
+    function = run({"parser.js": code}, DRAIN_SECONDS=drain)
     assert function.send({}).status == 422
     assert function.stop() == 0
     assert "flushed" in function.lines

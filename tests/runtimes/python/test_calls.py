@@ -218,14 +218,8 @@ def test_any_data_is_a_mixed_event_and_is_given_back_as_it_came(project):
     tells, echoes = (
         project(HANDLER=name, HANDLER_EVENT="mixed") for name in ("parser.tells", "parser.echoes")
     )
-    for data, kind in (
-        ([1, 2], "list"),
-        ("tea", "str"),
-        (7, "int"),
-        (1.5, "float"),
-        (True, "int"),
-        (None, "dict"),
-    ):
+    kinds = [([1, 2], "list"), ("tea", "str"), (7, "int"), (1.5, "float"), (True, "int"), (None, "dict")]
+    for data, kind in kinds:
         assert tells.send(data).result == echoes.send(data).result == data
         tells.wait_for_line(f"{kind} of network.notifi.acme {data}")
     assert (
@@ -318,7 +312,7 @@ def test_lines_of_many_threads_never_mix(logged, project):
     talk = "[(print('printed', 'line'), logging.info('talked')) for _ in range(50)]"
     logged(f"threads(lambda: {talk}, 4)", message="the event was handled")
     assert sum(record["message"] == "talked" for record in project().records()) == 200
-    assert "".join(line for line in project().lines if not line.startswith("{")).count("printed line") == 200
+    assert "".join(project().printed()).count("printed line") == 200
 
 
 def test_records_hide_tokens_of_durable_runs(logged):
@@ -375,4 +369,4 @@ def test_lines_of_the_context_and_of_the_platform_come_whatever_configures_loggi
     function.wait_for_record(message="the event was handled")
     assert "parser.py" in function.wait_for_record(message="the event was not handled")["stack"]
     assert [record["order"] for record in function.records() if record["message"] == "seen"] == [17, 17]
-    assert not [line for line in function.lines if "seen" in line and not line.startswith("{")]
+    assert not [line for line in function.printed() if "seen" in line]

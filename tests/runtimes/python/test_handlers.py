@@ -4,6 +4,7 @@ import contextlib
 
 import pytest
 
+from tests.runtimes.conftest import side_by_side
 from tests.runtimes.process import FOR_GOOD
 
 
@@ -65,11 +66,9 @@ def test_a_folder_whose_modules_import_each_other_by_dots_is_a_package(run, file
 
 
 def test_another_function_than_the_one_named_is_taken_with_a_warning(run):
-    record = (function := run(PARSE, HANDLER="parser.nope")).wait_for_record(
-        level="warning", logger="wrapper.handlers"
-    )
-    assert record["wanted"] == "parser.nope"
-    assert record["found"] == "parser.parse"
+    function = run(PARSE, HANDLER="parser.nope")
+    record = function.wait_for_record(level="warning", logger="wrapper.handlers")
+    assert (record["wanted"], record["found"]) == ("parser.nope", "parser.parse")
     assert function.send({}).result == "parser"
 
 
@@ -119,9 +118,8 @@ def importing(line):
 )
 def test_a_handler_that_cannot_be_called_ends_the_start_with_a_reason(launch, code, wanted, status, told):
     """With 78 the platform waits for no restart; what ends with 1 may pass."""
-    function = launch(code, HANDLER=wanted)
-    assert (function.exit_status(), (last := function.records()[-1])["level"]) == (status, "critical")
-    assert told in last["message"]
+    ended, why = (function := launch(code, HANDLER=wanted)).last_words()
+    assert (ended, told in why) == (status, True), why
     assert "Traceback" not in "".join(function.lines)
 
 
@@ -187,10 +185,10 @@ def test_a_handler_that_needs_the_main_thread_begins_there(run, code, files, lim
         "def mail(): sqlite3.connect(':memory:').execute('select 1')",
     ],
 )
-def test_other_handlers_run_side_by_side(run, pool, code):
+def test_other_handlers_run_side_by_side(run, code):
     top = "import asyncio, os, signal, sqlite3, threading\nboth = threading.Barrier(2, timeout=10)\n"
     function = run(f"{top}{code}\ndef handler(event): mail(), both.wait()")
-    assert [reply.status for reply in pool.map(function.send, [{}, {}])] == [200, 200]
+    assert [call.result().status for call in [*map(function.send_later, [{}, {}])]] == [200, 200]
 
 
 @pytest.mark.parametrize(
@@ -228,8 +226,12 @@ def pool():
     with processes.Pool(2) as pool:
         return pool.map(double, [1, 2])
 
+def rest():
+    for _ in range(400):  # Python hears late of a signal that comes just before a sleep
+        time.sleep(0.05)
+
 def terminate():
-    child = processes.Process(target=time.sleep, args=(20,))
+    child = processes.Process(target=rest)
     child.start()
     child.terminate()
     child.join()
@@ -240,7 +242,7 @@ def interrupt():
     if not (child := os.fork()):
         try:
             os.write(writer, b"!")
-            time.sleep(20)
+            rest()
         except KeyboardInterrupt:
             os._exit(7)
         os._exit(8)
@@ -290,50 +292,42 @@ def test_signals_reach_the_parser_or_stop_the_server_whichever_thread_the_kernel
     assert function.exit_status() == 0
 
 
-def test_a_stuck_handler_in_the_main_thread_is_answered_and_replaced(run):
-    function = run(SIGNALS, MAX_CONCURRENCY="1", TIMEOUT_SECONDS="0.2")
-    assert (function.send("time.sleep(3600)").status, function.exit_status()) == (504, 1)
-
-
-def test_a_handler_that_ends_with_its_time_is_answered_all_the_same(run, pool):
+def test_a_handler_that_ends_with_its_time_is_answered_all_the_same(run):
     """The handler's end and the time limit race for the connection."""
     function = run("import time\ndef handler(seconds): time.sleep(seconds)", TIMEOUT_SECONDS="0.2")
-    replies = pool.map(function.send, [0.19 + n / 2000 for n in range(40)])
-    assert {reply.status for reply in replies} <= {200, 504}
+    calls = [function.send_later(0.19 + n / 2000) for n in range(40)]
+    assert {call.result().status for call in calls} <= {200, 504}
     assert function.request("GET", "/readyz").status == 200
 
 
-def test_neither_an_import_nor_threads_of_the_parser_hold_up_the_end(launch, run):
-    stuck = launch("import time\nprint('importing', flush=True)\ntime.sleep(3600)")
-    busy = run(
-        f"import threading, time\nthreading.Thread(target=time.sleep, args=(3600,)).start()\n{HANDLER}"
-    )
-    stuck.wait_for_line("importing")
-    assert (stuck.stop(), busy.stop()) == (0, 0)
+def test_an_import_does_not_hold_up_the_end(launch):
+    (stuck := launch("import time\nprint('importing')\ntime.sleep(3600)")).wait_for_line("importing")
+    assert stuck.stop() == 0
 
 
 ENDING = """
-import atexit, signal, sys, time
+import atexit, signal, sys, threading, time
 
 def say(text, after=0):
     time.sleep(after)
     print(text, flush=True)
 
 signal.signal(signal.SIGTERM, lambda number, frame: (say(signal.Signals(number).name), sys.exit(0)))
-atexit.register(say, "closed", 2.5)
-
-def handler(event):
-    say("begun"), say("answered", 0.5)
+{}
+def handler(seconds):
+    say("begun"), say("answered", seconds)
 """
+ONE = {"MAX_CONCURRENCY": "1", "TIMEOUT_SECONDS": "0.2"}
 
 
-def test_exit_handlers_run_after_the_last_call(run, pool):
-    call = pool.submit((function := run(ENDING)).send, {})
+@side_by_side(
+    ("atexit.register(say, 'closed', 2.5)", {}, 0.5, (200, 0), "begun answered SIGTERM closed"),
+    ("threading.Thread(target=say, args=('never', 3600)).start()", {}, 0, (200, 0), "begun answered SIGTERM"),
+    ("", ONE, 3600, (504, 1), "begun"),  # stuck in the main thread
+    languages=["python"],
+)
+def test_the_end_waits_for_calls_and_exit_handlers_but_not_for_ever(run, top, env, seconds, ends, printed):
+    call = (function := run({"parser.py": ENDING.format(top)}, **env)).send_later(seconds)
     function.wait_for_line("begun")
-    assert (function.stop(), call.result().status) == (0, 200)
-    assert [line for line in function.lines if not line.startswith("{")] == [
-        "begun",
-        "answered",
-        "SIGTERM",
-        "closed",
-    ]
+    status = function.exit_status() if env else function.stop()
+    assert ((call.result().status, status), function.printed()) == (ends, printed.split())

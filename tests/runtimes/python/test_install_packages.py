@@ -1,6 +1,5 @@
 """The packages that a project lists are installed in its image's build, by pip and without an index here."""
 
-import shutil
 import subprocess
 import sys
 import zipfile
@@ -8,7 +7,7 @@ import zipfile
 import pytest
 
 from runtimes.python.wrapper.install_packages import accepts, for_this_python
-from tests.runtimes.python.wrapper_process import WRAPPER
+from tests.runtimes.toolchains import add_wrapper
 
 WHEEL = "tea-1.0-py3-none-any.whl"
 ABOUT = {
@@ -31,8 +30,7 @@ def build_editable(folder, config_settings=None, metadata_directory=None):
 @pytest.fixture
 def install(tmp_path):
     """Install what files name, with a wheel beside them; return what is said."""
-    (tmp_path / "wrapper").mkdir()
-    shutil.copy(WRAPPER / "install_packages.py", tmp_path / "wrapper")
+    add_wrapper("python", tmp_path)
     code = tmp_path / "code"
     code.mkdir()
     with zipfile.ZipFile(code / WHEEL, "w") as wheel:
@@ -44,7 +42,7 @@ def install(tmp_path):
         for name, text in files.items():
             (code / name.replace("_", ".")).write_text(text.format(wheel=code / WHEEL))
         pip = ["pip", "install", "--no-index", "--disable-pip-version-check"]
-        command = [sys.executable, "../wrapper/install_packages.py", named, *pip]
+        command = [sys.executable, tmp_path / "wrapper/install_packages.py", named, *pip]
         return subprocess.run(command, cwd=code, capture_output=True, text=True, check=True).stdout
 
     return installed

@@ -1,0 +1,21 @@
+// Package parser is the one that its program is named as: to link each would take half a second.
+package parser
+
+import (
+	"os"
+	"path/filepath"
+
+	actions "example.com/conformance/actions"
+	failures "example.com/conformance/failures"
+	kinds "example.com/conformance/kinds"
+	later "example.com/conformance/later"
+	plain "example.com/conformance/plain"
+	url "example.com/conformance/url"
+	whole "example.com/conformance/whole"
+)
+
+// Handler is one of theirs.
+var Handler = map[string]any{
+	"actions": actions.Handler, "failures": failures.Handler, "kinds": kinds.Handler, "later": later.Handler,
+	"plain": plain.Handler, "url": url.Handler, "whole": whole.Handler,
+}[filepath.Base(os.Args[0])]
