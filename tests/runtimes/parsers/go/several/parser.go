@@ -9,13 +9,12 @@ import (
 	failures "example.com/conformance/failures"
 	kinds "example.com/conformance/kinds"
 	later "example.com/conformance/later"
-	plain "example.com/conformance/plain"
 	url "example.com/conformance/url"
 	whole "example.com/conformance/whole"
 )
 
 // Handler is one of theirs.
 var Handler = map[string]any{
-	"actions": actions.Handler, "failures": failures.Handler, "kinds": kinds.Handler, "later": later.Handler,
-	"plain": plain.Handler, "url": url.Handler, "whole": whole.Handler,
+	"actions": actions.Handler, "failures": failures.Handler, "kinds": kinds.Handler, "later": later.Parse,
+	"url": url.Handler, "whole": whole.Handler,
 }[filepath.Base(os.Args[0])]
