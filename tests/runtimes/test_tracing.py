@@ -125,9 +125,8 @@ def test_sampling_is_decided_as_opentelemetry_does(traced, collector, sampler, s
 def calls(function, number):
     """Send events over one connection, and return how many were handled."""
     last = request(EVENT | JSON, b"{}")
-    return function.raw(last.replace(b"Connection: close\r\n", b"") * (number - 1) + last).count(
-        b"1.1 200 OK"
-    )
+    answers = function.raw(last.replace(b"Connection: close\r\n", b"") * (number - 1) + last, ends=False)
+    return answers.count(b"HTTP/1.1 200 OK")
 
 
 @side_by_side()
