@@ -111,7 +111,7 @@ function serve(listener, { incoming, outgoing, body }, context) {
   if (isStream) Object.setPrototypeOf(incoming, http.IncomingMessage.prototype); // as frameworks expect it
   const returned = listener(incoming, outgoing, context, body);
   const isSent = !returned?.then && outgoing.writableFinished;
-  if (isStream && (!isSent || incoming.eventNames().length)) { // to end a stream that nobody reads costs a fifth of the call
+  if (isStream && (!isSent || incoming.eventNames().length)) { // it takes several ticks to end a stream, even unread
     if (body.length) incoming.push(body);
     incoming.push(null);
   }
