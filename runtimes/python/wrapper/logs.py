@@ -176,17 +176,15 @@ def log_success(context: Context, duration_ms: float, http: Mapping[str, Any] | 
 
 def log_failure(context: Context, **fields: Any) -> None:
     """Log a call that failed."""
-    _log_error(context, "the event was not handled", extra=fields)
+    token = current.set(context)
+    _log.error("the event was not handled", extra=fields)
+    current.reset(token)
 
 
 def log_late_error(call: Context | None, message: str, error: BaseException | None) -> None:
     """Log an error in a thread or task that no code waits for, with the call that started it."""
-    _log_error(call, "what a call left running has failed", exc_info=error, extra={"what": message})
-
-
-def _log_error(call: Context | None, message: str, **told: Any) -> None:
     token = current.set(call)
-    _log.error(message, **told)
+    _log.error("what a call left running has failed", exc_info=error, extra={"what": message})
     current.reset(token)
 
 
