@@ -7,7 +7,7 @@ import threading
 
 import pytest
 
-from kn_lambda import retries
+from kn_lambda import responses
 from kn_lambda.client import Service, event
 from kn_lambda.cluster import Cluster, Conflict
 from kn_lambda.errors import Exit
@@ -16,7 +16,17 @@ from kn_lambda.settings import Settings
 from service import VERSION
 from service.errors import NotFound, refuse_routing
 from tests.automation.tables import cases
-from tests.kn_lambda.world import CALL, answer, left_by_a_platform, refused, saying, serving, stream, written
+from tests.kn_lambda.world import (
+    CALL,
+    answer,
+    handlers,
+    left_by_a_platform,
+    refused,
+    saying,
+    serving,
+    stream,
+    written,
+)
 
 DONE, END = answer(status="done"), stream(end={})
 AT_ONCE, HTML = {"retry-after": "0"}, {"content-type": "text/html"}
@@ -48,12 +58,37 @@ def test_a_refusal_says_why_and_which(status, meaning, server, service):
     ((200, HTML, b"<form>"), Exit.UNREACHED, "answers with a page for browsers"),
     ((401, {}, b""), Exit.UNREACHED, "does not know this token"),
     ((413, HTML, b"<h1>nginx</h1>"), Exit.MISUSED, "too long"),
-    (answer(), Exit.DEFECT, "KeyError: 'functions'\n  this is a bug in kn-lambda"),
+    (answer(functions=3), Exit.DEFECT, "TypeError: …\n  this is a bug in kn-lambda"),
     (answer(403, error="no"), Exit.UNREACHED, "error: no"),
     (answer(404, error="\x1b[31mred\x1b[0m"), Exit.UNKNOWN, r"error: \x1b[31mred\x1b[0m"),
 )
 def test_other_answers_are_explained_without_a_further_request(found, status, said, cli, server):
     assert (cli("ls", found), len(server.seen)) == ((status, "", saying(said)), 1)
+
+
+OF_ANOTHER = {
+    "json": ((200, {"content-type": "application/json"}, b'{"hello":\n "world"}'), '{"hello": "world"}'),
+    "list": ((200, {"content-type": "application/json"}, b"[1]"), "[1]"),
+    "text": ((200, {"content-type": "text/plain"}, b"OK" * 500), "OK" * 150 + "…"),
+}
+ASKING = (
+    "ls, get f, history f, events f, why f, diff f, trial f, logs f, logs --correlation c, invoke f, "
+    "invoke f --job, send a.b, deploy, plan, deploy --image f:1, approve, approve p, reject p, promote f, "
+    "rollback f, delete f --yes, build ls, build logs build-1, build cancel f, runs ls, runs show r, "
+    "runs logs r, runs cancel r, runs retry r, runs check f, runs move f, dead ls, dead show l, "
+    "dead purge --yes, env restore"
+)
+
+
+@cases(**OF_ANOTHER)
+def test_the_answer_of_another_server_is_shown_with_the_remedy(found, came, cli, server):
+    server.handler = lambda request: found
+    written(".", handlers("parser.py"))
+    for line in ASKING.split(", "):
+        said = saying(f"{server.url}/… answers 200 without …\n…own address by --server")
+        assert (line, *cli(line)) == (line, Exit.UNREACHED, "", said)
+    assert f": {came}\n" in cli("ls").err
+    assert cli("doctor")[:2] == (Exit.UNREACHED, saying("fail  service…not an automation service"))
 
 
 def no_path():
@@ -125,7 +160,7 @@ def test_a_stream_is_taken_up_where_it_broke_off(server, service):
     (answer(503, AT_ONCE, error="busy"), "busy"),
 )
 def test_a_request_is_sent_again_and_why_is_said(first, why, ends, last, server, service, monkeypatch):
-    monkeypatch.setattr(retries, "SILENCE_SECONDS", -1)
+    monkeypatch.setattr(responses, "SILENCE_SECONDS", -1)
     server.answers = [first, first, last]
     assert ends(service)
     assert service.said == [f"{why.format(server.url)}; trying again for 60 s"]
@@ -196,7 +231,7 @@ class Handler(http.server.BaseHTTPRequestHandler):
     def do_GET(self):
         # It writes before it serves, and hangs while nobody reads.
         print("Handling connection for 80 " + "." * 5000, flush=True)
-        self.wfile.write(b'HTTP/1.0 200 OK\\r\\ncontent-length: 6\\r\\n\\r\\n"done"')
+        self.wfile.write(b'HTTP/1.0 200 OK\\r\\ncontent-length: 11\\r\\n\\r\\n{{"done": 1}}')
         if self.path == "/end":
             print('E1222 14:06:08.8 988 portforward.go:424] "Unhandled Error" err="an error"')
             print("error: lost connection to pod", flush=True)
@@ -217,7 +252,7 @@ server.serve_forever()
 def test_a_tunnel_lasts_longer_than_its_pod_and_ends_with_the_command(kubectl, here):
     kubectl(KUBECTL)
     with Service(IN_A_CLUSTER, (said := []).append) as service:
-        assert {service.get(path) for path in [*["/x"] * 40, "/end", "/x"]} == {"done"}
+        assert all(service.get(path) for path in [*["/x"] * 40, "/end", "/x"])
     call, port = "--context=kind port-forward service/knative-lambda-builder", service.url.rpartition(":")[2]
     assert (here / "calls").read_text() == f"{call} :80\n{call} {port}:80\n"
     assert said[0].endswith("is started again: a warning error: lost connection to pod")
@@ -228,7 +263,7 @@ def test_a_tunnel_waits_for_a_pod_that_is_being_replaced(kubectl, here):
     kubectl(KUBECTL)
     written(here, "pending")
     with Service(IN_A_CLUSTER, (said := []).append) as service:
-        assert (service.get("/x"), said) == ("done", ["the service is starting; trying again for 60 s"])
+        assert (service.get("/x"), said) == ({"done": 1}, ["the service is starting; trying again for 60 s"])
 
 
 def test_a_tunnel_that_never_opens_says_why(kubectl):

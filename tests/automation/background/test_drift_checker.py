@@ -4,19 +4,20 @@ import copy
 import datetime
 import itertools
 from concurrent.futures import ThreadPoolExecutor
+from dataclasses import replace
 from types import SimpleNamespace
 
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from automation.background.drift import MINUTE, DriftChecker, Restorer, taken
+from automation.background.drift import MINUTE, Action, DriftChecker, Restorer, taken
 from automation.errors import DependencyUnavailable
 from automation.events.model import Kind
 from automation.functions.plans import Step
-from automation.functions.restoration import Action
 from automation.periodic_tasks import Place
 from automation.rollouts import FunctionTriggers
+from components.settings.drift import DriftSettings
 from tests.automation import worlds
 from tests.automation.memory import MemoryScanCursor
 from tests.automation.tables import cases
@@ -32,14 +33,14 @@ async def world(make_world):
 
 
 def checker(world, *heals, cursor=None):
-    cursor = cursor or MemoryScanCursor()
+    settings = replace(world.settings, drift=DriftSettings(checks_per_minute=1, heal=heals))
     return DriftChecker(
-        world.engine, world.automation.apply, cursor, world.clock, per_minute=1, heals=frozenset(heals)
+        world.connect(settings=settings), cursor or MemoryScanCursor(), world.automation.apply
     )
 
 
 def counted(checking):
-    return {name: count for name, count in checking.counts.items() if count}
+    return {name: count for name, count in checking.counts().items() if count}
 
 
 def remove(world, kind):
@@ -82,20 +83,16 @@ async def test_drift_is_recorded_and_emitted_once_until_others_restore_the_objec
         world.clock.forward(minutes=1)
     drift = world.describe()["drift"]
     assert (drift["found_at"], "ConfigMap" in world.cluster.kinds()) == (worlds.NOW.isoformat(), False)
-    assert [(one["kind"], one["change"]) for one in drift["resources"]] == [
-        ("ConfigMap", "gone"),
-        ("Trigger", "changed"),
-    ]
+    changes = [f"{one['kind']} {one['change']}" for one in drift["resources"]]
+    assert changes == ["ConfigMap gone", "Trigger changed"]
     world.cluster.objects |= before
     checking.check(world.function)
     types, (found, warning, restored, info) = told(world)
     (changed,) = found["drift"]["resources"][1]["properties"]
     assert (types, changed["path"], changed["found"]) == (DRIFTED + RESTORED, "spec.broker", "another")
-    assert (world.describe()["drift"], restored["healed"], info["startsAt"]) == (
-        None,
-        False,
-        warning["startsAt"],
-    )
+    assert world.describe()["drift"] is None
+    assert restored["healed"] is False
+    assert info["startsAt"] == warning["startsAt"]
 
 
 @cases(["Trigger", "Service"], ["all"])
@@ -104,10 +101,8 @@ async def test_drift_of_kinds_in_the_policy_is_repaired_and_emitted_and_no_job_i
     remove(world, "Service")
     remove(world, "Job")
     checking = checker(world, *heals)
-    assert (checking.round(), world.cluster.kinds()) == (
-        1,
-        ["ConfigMap", "Service", "ServiceAccount", "Trigger"],
-    )
+    assert checking.round() == 1
+    assert world.cluster.kinds() == ["ConfigMap", "Service", "ServiceAccount", "Trigger"]
     assert world.cluster.the("Trigger")["spec"]["broker"] == world.settings.broker_name
     checking.check(world.function)
     assert counted(checking) == {"drifted": 1, "healed": 1, "clean": 1}
@@ -120,20 +115,17 @@ async def test_drift_that_cannot_be_repaired_is_counted_and_tried_at_the_next_tu
     remove(world, "Trigger")
     world.cluster.refuse("create", "Trigger")
     checking = checker(world, "all")
-    assert (checking.round(), checking.counts["failed"], bool(world.recorded.drift)) == (0, 1, True)
+    assert (checking.round(), checking.counts()["failed"], bool(world.recorded.drift)) == (0, 1, True)
     world.cluster.refusals.clear()
     world.clock.forward(minutes=1)
-    assert (checking.round(), checking.counts["healed"], "Trigger" in world.cluster.kinds()) == (1, 1, True)
+    assert (checking.round(), checking.counts()["healed"], "Trigger" in world.cluster.kinds()) == (1, 1, True)
 
 
 async def test_drift_found_during_an_update_is_ignored(world):
     """The check compares objects with a state that is no longer the function's."""
     remove(world, "Trigger")
-    drift = world.engine.drift
-    world.engine.drift = lambda stack: (
-        drift(stack),
-        world.automation.carry_out(world.build_start(force=True)),
-    )[0]
+    drift, update = world.engine.drift, world.build_start(force=True)
+    world.engine.drift = lambda stack: (drift(stack), world.automation.carry_out(update))[0]
     checker(world).check(world.function)
     assert world.recorded.drift is None
 
@@ -151,12 +143,10 @@ TURNS = st.lists(st.tuples(st.integers(0, 2), st.integers(1, 50)), min_size=1, m
 @given(st.integers(1, 40), st.integers(1, 90), TURNS)
 def test_drift_checks_keep_the_rate_over_all_replicas_and_take_stacks_in_turn(count, per_minute, turns):
     """Replicas take turns at any time; one whose cursor has changed since it was read checks no stack."""
-    stacks, cursor, now, order = (
-        [f"fn-{number:03}" for number in range(count)],
-        MemoryScanCursor(),
-        worlds.NOW,
-        [],
-    )
+    stacks = [f"fn-{number:03}" for number in range(count)]
+    cursor = MemoryScanCursor()
+    now = worlds.NOW
+    order = []
     seen = dict.fromkeys(range(3), Place())
     for replica, seconds in turns:
         now += datetime.timedelta(seconds=seconds)

@@ -254,12 +254,8 @@ def test_a_state_that_is_not_understood_is_left_as_it_is(state, why, site):
 
 
 def job(name, is_finished=False):
-    manifest = {
-        "apiVersion": "batch/v1",
-        "kind": "Job",
-        "metadata": {"name": name, "namespace": "n"},
-        "spec": {"of": name},
-    }
+    metadata = {"name": name, "namespace": "n"}
+    manifest = {"apiVersion": "batch/v1", "kind": "Job", "metadata": metadata, "spec": {"of": name}}
     return program(
         kubernetes_resource("job", manifest, ignore_changes=("metadata", "spec") * is_finished), of=name
     )
@@ -304,7 +300,5 @@ def test_other_programs_read_a_stack_in_the_middle_of_an_update(command, tmp_pat
     }
     told = subprocess.check_output([*command, "stack", "export", "--stack", REF.name], cwd=tmp_path, env=env)
     found = json.loads(told)["deployment"]
-    assert ([one["type"] for one in found["pending_operations"]], found["resources"][0]["outputs"]) == (
-        ["updating"],
-        {"a": "1"},
-    )
+    assert [one["type"] for one in found["pending_operations"]] == ["updating"]
+    assert found["resources"][0]["outputs"] == {"a": "1"}

@@ -1,12 +1,14 @@
 """What leads from recorded objects to declared ones, what is tried again, and the list of all functions."""
 
-import random
+from unittest.mock import Mock
+
+import pytest
 
 from automation.errors import DependencyUnavailable, DeployFailed, InvalidEvent, StackBusy
 from automation.events.model import FunctionId
 from automation.function_stacks.function_list import FunctionList, Query
 from automation.function_stacks.objects import differences, merge_patch, planned
-from automation.function_stacks.records import outcome_after
+from automation.function_stacks.records import retried
 from automation.ports import StackMoved
 from components.declarations import Component, kubernetes_resource
 from tests.automation.tables import cases
@@ -33,19 +35,13 @@ def test_differences_have_paths_as_pulumi_writes_them(before, after, only, found
     ({"a": {"b": 1}, "c": [1]}, {"a": {"b": 1}, "c": [2]}, {"a": {"b": 1}, "c": [2]}, {"c": [2]}),
 )
 def test_a_merge_patch_removes_what_is_declared_no_more(before, after, whole, changed):
-    assert (merge_patch(before, after, whole=True), merge_patch(before, after, whole=False)) == (
-        whole,
-        changed,
-    )
+    assert merge_patch(before, after, whole=True) == whole
+    assert merge_patch(before, after, whole=False) == changed
 
 
 def manifest(kind, name="a", **spec):
-    return {
-        "apiVersion": KINDS[kind],
-        "kind": kind,
-        "metadata": {"name": name, "namespace": "n"},
-        "spec": {"x": 1, **spec},
-    }
+    metadata = {"name": name, "namespace": "n"}
+    return {"apiVersion": KINDS[kind], "kind": kind, "metadata": metadata, "spec": {"x": 1, **spec}}
 
 
 @cases(
@@ -64,17 +60,15 @@ def test_a_change_is_made_in_place_where_the_cluster_allows_it(kind, change, ste
     assert [(one.step.op, one.step.reason) for one in found] == steps
 
 
-@cases((StackMoved, 8), (StackBusy, 4), (DependencyUnavailable, 1), (DeployFailed, 1), (InvalidEvent, 1))
-def test_errors_of_contention_alone_have_several_tries(kind, tries):
-    error = kind("x")
-    outcomes = [outcome_after(error, number + 1, random.Random(1)) for number in range(tries)]
-    assert [(one.error, one.final) for one in outcomes] == [*[(error, False)] * (tries - 1), (error, True)]
-
-
-@cases((1, 0.1), (2, 0.2), (3, 0.4))
-def test_waits_double_with_up_to_half_added_by_chance(tries, base):
-    waits = [outcome_after(StackBusy("x"), tries, random.Random(seed)).delay_seconds for seed in range(50)]
-    assert base <= min(waits) < max(waits) <= 1.5 * base
+@cases(
+    (StackMoved, [0.005, 0.01, 0.02, 0.04, 0.08, 0.16, 0.32]),
+    (StackBusy, [0.1, 0.2, 0.4]),
+    *((error, []) for error in (DependencyUnavailable, DeployFailed, InvalidEvent)),
+)
+def test_contention_alone_is_tried_again_after_pauses_with_up_to_half_added_by_chance(error, least, pauses):
+    with pytest.raises(error):
+        retried(Mock(side_effect=error("x"), __name__="work"))()
+    assert all(one < pause <= 1.5 * one for one, pause in zip(least, pauses, strict=True))
 
 
 async def test_functions_are_listed_by_page_and_filter_and_only_changed_stacks_are_read_again(world):
@@ -90,10 +84,8 @@ async def test_functions_are_listed_by_page_and_filter_and_only_changed_stacks_a
     assert (first, found(limit=2, after=after)) == ("greeter mailer", ("orders", ""))
     queries = ({"text": "TP1/Mail"}, {"phase": "building"}, {"phase": "deployed"}, {"third_party_id": "tp2"})
     assert [found(**query)[0] for query in queries] == ["mailer", "greeter mailer orders", "", ""]
-    assert [functions.named(f"lambda-tp1-{name}") for name in ("greeter", "nobody")] == [
-        FunctionId("tp1", "greeter"),
-        None,
-    ]
+    assert functions.named("lambda-tp1-greeter") == FunctionId("tp1", "greeter")
+    assert functions.named("lambda-tp1-nobody") is None
     await world.send(world.build_start(function=FunctionId("tp1", "mailer"), force=True))
     read, outputs = [], world.engine.outputs
     world.engine.outputs = lambda stack: read.append(stack) or outputs(stack)

@@ -14,12 +14,20 @@ from automation import schemas
 from automation.events.configuration import RolloutPolicy
 from automation.events.model import Kind, Sender
 from automation.events.parser import parse
-from automation.events.scan_policy import Exposure, Finding
+from automation.events.scan_policy import Finding
 from automation.events.types import TYPES
-from automation.functions.drift import Drift, Drifted
-from automation.functions.state import BuildAdmitted, BuildStatus, Requested, Rollout, RolloutObserved
+from automation.functions.drift import Drifted
+from automation.functions.state import (
+    BuildAdmitted,
+    BuildStatus,
+    DriftHeal,
+    DriftSeen,
+    ImageScanned,
+    Requested,
+    Rollout,
+    RolloutObserved,
+)
 from automation.functions.state_machine import code_request, decide
-from automation.outbox import sent_events
 from automation.outbox.cloudevents import duration, message, source
 from automation.outbox.sent_events import OutboxConfig, StateChange, outbox_events
 from components.manifests.flux import BUILD, CDEVENTS, EVENTS, LIFECYCLE
@@ -38,11 +46,8 @@ class Told:
     def __init__(self, state, cause, content="v1", kinds=tuple(Kind)):
         event = cause if hasattr(cause, "meta") else None
         if event:
-            cause = (
-                worlds.ready(event, content)
-                if code_request(state, Requested(event=event), NOW)
-                else Requested(event=event)
-            )
+            cause = Requested(event=event)
+            cause = worlds.ready(event, content) if code_request(state, cause, NOW) else cause
         self.after = decide(state, cause, NOW)[0]
         config = OutboxConfig(
             kinds=frozenset(kinds), environment="dev", url_of=lambda name: f"http://{name}.test"
@@ -124,7 +129,7 @@ COMMANDS = {
     "complete": lambda id, state: worlds.complete(id, state.build),
     "fail": lambda id, state: worlds.failed(id, state.build),
     "cancel": lambda id, state: worlds.cancel(id),
-    "roll back": lambda id, state: state.previous and worlds.rollback(id),
+    "roll back": lambda id, state: state.previous and worlds.rollback(id, str(state.previous[-1].number)),
     "delete": lambda id, state: worlds.delete(id),
     "again": lambda id, state: None,
 }
@@ -151,10 +156,8 @@ def test_events_of_starts_and_ends_alternate_in_random_histories(history):
         own = [type for type in seen if type.startswith(begins[:6]) and not type.endswith("updated")]
         assert own[:1] == [begins] or not (own or is_there)
         for first, second in itertools.pairwise(own):
-            assert (first == begins) != (second == begins) or (first, second) == (
-                "build.failed",
-                "build.completed",
-            )
+            is_late_success = (first, second) == ("build.failed", "build.completed")
+            assert (first == begins) != (second == begins) or is_late_success
 
 
 @pytest.mark.parametrize("end", [BUILT, FAILED])
@@ -208,10 +211,8 @@ def test_callbacks_of_the_scheduler_have_the_outcome_of_its_build(end, why):
     asked = replace(building(), build=replace(worlds.build(), context_id="ctx-7"))
 
     callback = {"contextId": "ctx-7", "succeeded": not why, "eventEntries": (), "errorMessage": why}
-    assert (Told(asked, end).data(Kind.CALLBACKS), Told(building(), end).data(Kind.CALLBACKS)) == (
-        [callback],
-        [],
-    )
+    assert Told(asked, end).data(Kind.CALLBACKS) == [callback]
+    assert Told(building(), end).data(Kind.CALLBACKS) == []
 
 
 def test_cdevents_of_a_finished_build_publish_an_artifact_and_deploy_it():
@@ -238,10 +239,8 @@ def test_cdevents_are_those_that_receivers_of_flux_wait_for():
 
     content = incident["subject"]["content"]
     assert {*EVENTS[CDEVENTS][LIFECYCLE], *EVENTS[CDEVENTS][BUILD]} <= types
-    assert (incident["customData"]["severity"], "lambda-tp1-parser1" in content["description"]) == (
-        "warning",
-        True,
-    )
+    assert incident["customData"]["severity"] == "warning"
+    assert "lambda-tp1-parser1" in content["description"]
     assert content["artifactId"] == "pkg:generic/tp1/parser1", "Flux refuses it without a package URL"
 
 
@@ -270,10 +269,8 @@ def test_a_ready_revision_emits_its_events_once_with_its_share(traffic):
 
     function, service = told.data()
     assert (told.types(), told.data(Kind.ALERTS)) == ("function.ready service.ready", [])
-    assert (function["conditions"], service["latestReadyRevision"]) == (
-        [{"type": "Ready", "status": "True"}],
-        "fn-00004",
-    )
+    assert function["conditions"] == [{"type": "Ready", "status": "True"}]
+    assert service["latestReadyRevision"] == "fn-00004"
     assert service["traffic"] == [{"revisionName": name, "percent": share} for name, share in traffic.items()]
     assert not [type for type in told.sent(Kind.CDEVENTS) if "deployed" in type or "updated" in type]
     assert seen(told.after).emitted == ()
@@ -301,38 +298,28 @@ def test_a_revision_that_fails_is_degraded_and_the_next_ready_one_ends_the_alert
         assert (degraded["phase"], seen(failed.after, "other words").emitted) == ("Failed", ())
 
 
-def test_drift_is_told_when_it_is_found_or_changes_and_its_end_says_whether_it_was_healed():
-    drifted = (
-        Drifted(kind="Trigger", name="t", change="changed"),
-        Drifted(kind="Service", name="s", change="gone"),
-    )
-    one, two = (replace(running(), drift=Drift(found_at=NOW, resources=drifted[:count])) for count in (1, 2))
-    healed, changes = replace(running(), healed_at=worlds.at(300)), sent_events.drift_changes
+TRIGGER, SERVICE = (Drifted(kind=kind, name="n", change="changed") for kind in ("Trigger", "Service"))
 
-    for before, after, types in [
-        (running(), one, ["function.drifted"]),
-        (one, two, ["function.drifted"]),
-        (one, one, []),
-    ]:
-        assert [type for type, _ in changes(before, after)] == types
-    assert sent_events.drift_cause(running(), one) != sent_events.drift_cause(one, two)
-    assert sent_events.drift_alert(one, healed, worlds.at(300))["severity"] == "info"
-    assert [data["healed"] for after in (healed, running()) for _, data in changes(one, after)] == [
-        True,
-        False,
-    ]
+
+def test_drift_is_told_when_it_is_found_or_changes_and_its_end_says_whether_it_was_healed():
+    one = Told(running(), DriftSeen(resources=(TRIGGER,)))
+    two, same, over = (
+        Told(one.after, DriftSeen(resources=now)) for now in ((TRIGGER, SERVICE), (TRIGGER,), ())
+    )
+    healed = Told(one.after, DriftHeal())
+    assert [each.check_schemas().types() for each in (one, two, same)] == ["function.drifted"] * 2 + [""]
+    assert one.emitted[0].id != two.emitted[0].id
+    assert [each.data()[0]["healed"] for each in (healed, over)] == [True, False]
+    assert [each.types(Kind.ALERTS) for each in (two, healed)] == ["alert.warning", "alert.info"]
 
 
 def test_an_alert_names_new_vulnerabilities_alone_and_ends_with_an_image_without_them():
-    found = (
-        Finding(id="CVE-1", package="openssl", severity="HIGH"),
-        Finding(id="CVE-2", package="curl", severity="HIGH"),
-    )
-    exposure = Exposure(image=running().running_image, found_at=NOW, findings=found)
-    one, two = (replace(running(), exposure=replace(exposure, findings=found[:count])) for count in (1, 2))
+    def scan(state, count):
+        return Told(state, ImageScanned(image=state.running_image, findings=found[:count]))
 
-    warning, over = (sent_events.vulnerability_alert(one, after, NOW) for after in (two, running()))
-
+    found = tuple(Finding(id=f"CVE-{name}", package=name, severity="HIGH") for name in ("openssl", "curl"))
+    two = scan(one := scan(running(), 1).after, 2)
+    (warning, _), (over,) = two.data(Kind.ALERTS), scan(one, 0).data(Kind.ALERTS)
     assert (warning["severity"], warning["description"]) == ("warning", str(found[1]))
     assert (over["severity"], over["description"], "endsAt" in over) == ("info", str(found[0]), True)
-    assert sent_events.vulnerability_alert(two, one, NOW) is None
+    assert scan(two.after, 1).emitted == ()

@@ -19,7 +19,7 @@ from automation.planning import reject
 from components.settings.approval_rules import GateSettings, InvalidRules, parse
 from tests.automation.conftest import CODE, WRAPPERS, World
 from tests.automation.tables import cases, refused
-from tests.automation.worlds import approving, dry, with_meta
+from tests.automation.worlds import NOW, approving, dry, with_meta
 from tests.searching import examples
 
 DELETING = '[{"name": "no-deleting", "when": {"steps": ["replace", "delete"], "kinds": ["Service"]}}]'
@@ -52,10 +52,7 @@ def ends(world, id="d1"):
     ("[]", ["1 to 32 rules"]),
     ('[1, {"x": 1}]', ["rule 1: give an object", "rule 2: 'x'", "rule 2: name"]),
     ('[{"name": "A b", "when": {}}]', ["name is 'A b'", "when is {}"]),
-    (
-        '[{"name": "a", "when": {"steps": ["remove"], "kind": "Job"}}]',
-        ["'kind' means nothing", "steps is ['remove']"],
-    ),
+    ('[{"when": {"steps": ["remove"], "kind": "Job"}}]', ["'kind' means nothing", "steps is ['remove']"]),
     ('[{"name": "a", "when": {"rights": "lost", "kinds": []}}]', ["kinds is []", "rights is 'lost'"]),
     ('[{"name": "a", "when": {"cores_above": -1, "gib_above": "2"}}]', ["cores_above is -1", "gib_above is"]),
     ('[{"name": "a", "when": {"more_than": true}}]', ["more_than is True"]),
@@ -77,24 +74,19 @@ async def test_an_event_that_trips_a_gate_is_parked_once_with_its_plan_and_chang
     assert (again.message, again.fields | {"steps": 0}) == (parked.message, parked.fields | {"steps": 0})
     assert sorted(map(str, again.fields["steps"])) == sorted(map(str, parked.fields["steps"]))
     assert (await gated.send(dry(gated.deletion))).fields["plan_id"] == shown["plan_id"] in parked.message
-    assert gated.parts.gates.counts == {"parked": 1, "approved": 0, "expired": 0, "rejected": 0}
+    assert gated.parts.gates.counts() == {"parked": 1, "approved": 0, "expired": 0, "rejected": 0}
     assert gated.cluster.objects == gated.before
 
 
 async def test_a_parked_plan_is_emitted_as_one_alert(gated):
-    config, after = (
-        OutboxConfig(kinds=frozenset(Kind) - {Kind.CDEVENTS}, environment="dev", url_of=str),
-        gated.recorded,
-    )
-    changes = (
-        StateChange(before=one, after=after, event=gated.deletion, now=gated.clock.now)
-        for one in (replace(after, parked=None), after)
-    )
-    told = [
-        [(one.type, one.data["annotations"]["planId"]) for one in outbox_events(each, config)]
-        for each in changes
-    ]
-    assert told == [[("io.knative.lambda.notification.alert.warning", after.parked.plan_id)], []]
+    config = OutboxConfig(kinds=frozenset(Kind) - {Kind.CDEVENTS}, environment="dev", url_of=str)
+    after = gated.recorded
+    change = StateChange(before=replace(after, parked=None), after=after, event=gated.deletion, now=NOW)
+    (alert,) = outbox_events(change, config)
+    assert alert.type == "io.knative.lambda.notification.alert.warning"
+    assert alert.data["annotations"]["planId"] == after.parked.plan_id
+    assert (alert.data["startsAt"][11:16], alert.data["endsAt"][11:16]) == ("12:05", "13:05")
+    assert outbox_events(replace(change, before=after), config) == ()
 
 
 @cases("d1", "d2")
@@ -103,11 +95,9 @@ async def test_a_plan_is_approved_without_a_token_also_by_a_new_replica_once_the
     gated.restart()
     assert not gated.describe()["parked"]["outdated"]
     assert (await gated.send(with_meta(gated.approval, id=id))).status == "deleted"
-    assert (gated.cluster.objects, gated.describe()["parked"], gated.parts.gates.counts["approved"]) == (
-        {},
-        None,
-        1,
-    )
+    assert gated.cluster.objects == {}
+    assert gated.describe()["parked"] is None
+    assert gated.parts.gates.counts()["approved"] == 1
 
 
 @cases(("d1", {}), ("d2", {}), ("d1", {"reason": "again"}))
@@ -154,11 +144,9 @@ async def test_a_later_event_supersedes_a_parked_one_and_an_older_one_does_not(g
     gated.clock.forward(minutes=1)
     reply = await gated.send(gated.build_start("e7", force=True))
     ((status, reason),) = ends(gated)
-    assert (gated.describe()["parked"], status, reason.endswith(" e7 took its place")) == (
-        None,
-        "superseded",
-        True,
-    )
+    assert gated.describe()["parked"] is None
+    assert status == "superseded"
+    assert reason.endswith(" e7 took its place") is True
     assert "that waited for approval (plan-" in reply.fields["notes"][0]
 
 
@@ -229,7 +217,7 @@ async def test_a_plan_that_nobody_approves_expires_once_whoever_finds_that(finde
     assert [one() for one in rounds] == [0, 0, 0]
     gated.clock.forward(seconds=1 + (finder == "expire"))
     await gated.send(dry(gated.build_start()))
-    assert gated.parts.gates.counts["expired"] == 0, "a dry run records nothing"
+    assert gated.parts.gates.counts()["expired"] == 0, "a dry run records nothing"
     assert [one() for one in rounds] == [rounds[0] is not int, 0, 0]
     assert gated.cluster.objects == gated.before
     if finder == "next event":
@@ -239,7 +227,7 @@ async def test_a_plan_that_nobody_approves_expires_once_whoever_finds_that(finde
     with pytest.raises(PlanOutdated):
         await gated.send(with_meta(gated.approval, id="d2"))
     assert (gated.describe()["parked"], ends(gated)[0][0]) == (None, "expired")
-    assert finder == "approval" or (gated.cleanup.expire(), gated.parts.gates.counts["expired"]) == (0, 1)
+    assert finder == "approval" or (gated.cleanup.expire(), gated.parts.gates.counts()["expired"]) == (0, 1)
 
 
 async def test_a_plan_is_listed_until_it_would_expire_and_that_of_a_forgotten_function_is_not_counted(
@@ -250,18 +238,14 @@ async def test_a_plan_is_listed_until_it_would_expire_and_that_of_a_forgotten_fu
     await world.send(approving(world.delete("d1"), parked))
     world.clock.forward(hours=25)
     id = parked.fields["plan_id"]
-    assert (world.cleanup.round(), plans.function_of(id), plans.function_of("another")) == (
-        1,
-        world.function,
-        None,
-    )
+    assert world.cleanup.round() == 1
+    assert plans.function_of(id) == world.function
+    assert plans.function_of("another") is None
     assert reject(world.function, id, Ending(), world.parts) is None
     for seconds, expired in ((23 * HOUR - 1, []), (2, [world.function])):
         world.clock.forward(seconds=seconds)
-        assert (plans.expired(world.clock.ago(days=3), world.clock.now), world.cleanup.expire()) == (
-            expired,
-            0,
-        )
+        assert plans.expired(world.clock.ago(days=3), world.clock.now) == expired
+        assert world.cleanup.expire() == 0
     assert plans.function_of(id) is None
 
 
@@ -272,11 +256,9 @@ async def test_the_event_of_a_plan_is_kept_until_its_end_and_a_bucket_that_is_aw
         raise DependencyUnavailable("storage is away")
 
     (plans := gated.parts.plans).keep_event("plan-a", b"{}")
-    assert (plans.event_of("plan-a"), plans.forget_event("plan-a"), plans.event_of("plan-a")) == (
-        b"{}",
-        None,
-        None,
-    )
+    assert plans.event_of("plan-a") == b"{}"
+    assert plans.forget_event("plan-a") is None
+    assert plans.event_of("plan-a") is None
     gated.objects.put = away
     plans.note(gated.function, gated.recorded.parked)
     assert "a plan that waits is not listed yet" in caplog.text

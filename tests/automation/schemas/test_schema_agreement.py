@@ -13,14 +13,19 @@ from automation.errors import InvalidEvent
 from automation.events.field_readers import spellings
 from automation.events.parser import RULES as CALLS
 from automation.events.parser import SERVED, parse
-from automation.events.types import TYPES
+from automation.events.types import NEWER, TYPES
 from tests.automation.tables import cases
 from tests.searching import examples
 
 NOTICES = {name for name in SERVED if ".response." in name or ".parser." in name} | set(CALLS)
 """Types whose data is not checked: that of a call may be the payload itself."""
 
-READ = [(name, version) for name in SERVED if name not in NOTICES for version in TYPES[name].versions]
+TWINS = {NEWER + "command.service.create": NEWER + "command.function.deploy"}
+"""Types that have the schema and the rule of another one."""
+
+READ = [
+    (name, version) for name in SERVED if name not in {*NOTICES, *TWINS} for version in TYPES[name].versions
+]
 
 NOT_READ = {"startedAt", "completedAt", "started_at", "completed_at", "duration", "phase", "logsUrl", "type"}
 NOT_READ |= {"correlationId", "correlation_id", "code", "retryable", "labels", "annotations", "region"}
@@ -67,7 +72,7 @@ Validator = jsonschema.validators.extend(jsonschema.Draft202012Validator, {"patt
 
 def properties(schema):
     """Return the schemas of all top-level fields that a document describes."""
-    found = dict(schema.get("properties", {}))
+    found = {**schema.get("then", {}).get("properties", {}), **schema.get("properties", {})}
     for part in schema.get("allOf", ()):
         for name, own in properties(part).items():
             found.setdefault(name, own)
@@ -189,8 +194,6 @@ def refused(event_type, version, content):
 
 def sayable(content, name=None):
     """Say whether nothing is in the data that a JSON Schema has no words for."""
-    if name is None and "job" in content and "payload" not in content:
-        return False  # a job.start without a payload is a notice, whose limits nobody reads
     if isinstance(content, dict):
         return all(sayable(each, key) for key, each in content.items())
     if isinstance(content, list):
@@ -218,3 +221,16 @@ def test_schema_and_parser_accept_the_same_data_in_any_spelling_and_with_nulls(e
     if sayable(content) and not is_beyond:
         wrong = [error.message for error in Validator(document).iter_errors(content)]
         assert bool(problems) == bool(wrong), (problems, wrong)
+
+
+@cases(({"job": ""}, True), ({"job": "", "payload": 1}, False), ({"job": {"tries": 2}, "payload": 1}, True))
+def test_the_limits_of_a_job_start_are_read_only_beside_a_payload(fields, is_taken):
+    kind, content = "network.notifi.lambda.job.start", {"third_party_id": "a", "parser_id": "b", **fields}
+    assert Validator(schemas.document(kind, "v1.0")).is_valid(content) is is_taken
+    assert (not refused(kind, "v1.0", content)) is is_taken
+
+
+@cases(*TWINS.items())
+def test_a_type_with_two_names_has_one_schema(name, other):
+    about = dict.fromkeys(("$id", "title", "description"))
+    assert schemas.document(name, "v1.0") | about == schemas.document(other, "v1.0") | about
