@@ -17,7 +17,7 @@ from typing import Any, Final
 import textfiles
 from automation.source.go import imports_of, module_of
 from automation.source.handler_files import InvalidManifest, is_beside
-from automation.source.typescript import IMPORT, TYPES
+from automation.source.nodejs_project import IMPORT, TYPES
 from kn_lambda.function_folders import PROJECTS
 from kn_lambda.package_json import MANIFEST, READ_BY_TOOLS, dependencies_of, members_of, package_of
 from textfiles import json_comments

@@ -18,7 +18,7 @@ from packaging.utils import canonicalize_name
 from automation.source.go import folders_in
 from automation.source.handler_files import InvalidManifest
 from automation.source.monorepos import FILE, of_python, workspace_packages
-from automation.source.nodejs_packages import LOCKS
+from automation.source.nodejs_project import LOCKS
 from automation.source.python import PROJECT, toml_of
 from kn_lambda.gitignore import named_in, repository_of, sent
 from kn_lambda.imports_above import search

@@ -12,6 +12,7 @@ from collections.abc import Callable, Iterable, Mapping
 from dataclasses import replace
 from typing import Final
 
+from automation import provenance
 from automation.errors import PlatformError
 from automation.events.model import FunctionId
 from automation.events.scan_policy import COMPLETE, FAILED, Finding, Scan, counted
@@ -20,7 +21,6 @@ from automation.functions.pods import obstacle
 from automation.functions.state import ImageScanned
 from automation.parts import Parts
 from automation.periodic_tasks import SCANS
-from automation.provenance import recorder
 from components.manifests import rescan
 from components.manifests.kaniko import as_pods_know
 from monitor import trivy
@@ -78,7 +78,7 @@ class ImageScanner:
     def _reports(self) -> Mapping[str, Scan]:
         log = self._parts.build_logs.scanned(rescan.NAME)
         try:
-            return reports(recorder.whole(log).decode("utf-8", "replace")) if log else {}
+            return reports(provenance.whole(log).decode("utf-8", "replace")) if log else {}
         except ValueError as error:
             _LOG.warning("the reports of a scan cannot be read", extra={"kl_error": str(error)})
             return {}

@@ -4,7 +4,7 @@ import datetime
 import heapq
 import logging
 import time
-from collections import OrderedDict, defaultdict
+from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, replace
@@ -14,8 +14,7 @@ from typing import Any, Final
 from automation.errors import PlatformError
 from automation.events import model
 from automation.events.model import FunctionId
-from automation.logs.lines import NOT_HANDLED, PodLine, RecentLines, last_of_call, moment_of
-from automation.logs.messages import request_of
+from automation.logs.lines import NOT_HANDLED, PodLine, RecentLines, last_of_call, moment_of, request_of
 from automation.ports import Objects
 from automation.runs import record
 from automation.runs.record import FAILED, SUCCEEDED, Cause, Entry, Listed, Run, milliseconds, own_frames
@@ -44,7 +43,7 @@ class OpenEvents:
     """Events of one function whose calls failed, for all its pods: one of them may handle it at last."""
 
     def __init__(self) -> None:
-        self._open: OrderedDict[tuple[str, str], None] = OrderedDict()
+        self._open: dict[tuple[str, str], None] = {}
 
     def __bool__(self) -> bool:
         return bool(self._open)
@@ -54,7 +53,7 @@ class OpenEvents:
         is_known = (event.source, event.id) in self._open
         self._open[event.source, event.id] = None
         if len(self._open) > _TRIED_AGAIN:
-            self._open.popitem(last=False)
+            del self._open[next(iter(self._open))]
         return is_known
 
     def close(self, event: Cause) -> bool:
@@ -97,15 +96,12 @@ class FailedCalls:
         )
 
     def _failed(self, line: PodLine, told: Mapping[str, Any], event: Cause) -> Entry:
-        entry = self._entry(line, told, event, FAILED)
-        began = entry.at - datetime.timedelta(milliseconds=entry.duration_ms or 0)
-        call = str((told.get("invocation") or {}).get("id", ""))
         return replace(
-            entry,
+            self._entry(line, told, event, FAILED),
             code=str(told.get("error_code", "")),
             message=str(told.get("error", "")),
             stack=str(told.get("stack", ""))[-MAX_STACK_CHARACTERS:],
-            lines=tuple((line.at, line.text[:MAX_CHARACTERS]) for line in self._recent.of_call(call, began)),
+            lines=tuple((one.at, one.text[:MAX_CHARACTERS]) for one in self._recent.of_call(line, told)),
         )
 
 
@@ -342,7 +338,7 @@ class Runs:
 
         try:
             await self._readers.run(keep)
-            self._forget(entry.run_id)
+            self._failed = {key: kept for key, kept in self._failed.items() if entry.run_id not in key.runs}
         except PlatformError as error:
             extra = {"kl_run": entry.run_id, "kl_error": error.message}
             _LOG.warning("a call is not kept as a run", extra=extra)
@@ -367,9 +363,6 @@ class Runs:
             goes_on = any(run.next_try_at or run.state not in (FAILED, SUCCEEDED) for run in runs)
             self._failed[failures] = now + (_SOONEST_SECONDS if goes_on else KEPT_SECONDS), runs
         return self._failed[failures][1]
-
-    def _forget(self, run_id: str) -> None:
-        self._failed = {key: kept for key, kept in self._failed.items() if run_id not in key.runs}
 
     def close(self) -> None:
         """Accept no more requests."""

@@ -13,10 +13,10 @@ from pathlib import PurePosixPath
 from typing import Final
 
 from automation.source import base_images
-from automation.source.base_images import IMAGE, Dependencies, Toolchain, checked, end, in_steps, with_version
-from automation.source.handler_files import GO_NAMES, InvalidManifest, text_of, within
+from automation.source.base_images import IMAGE, Toolchain, checked, end, with_version
+from automation.source.handler_code import GO_LISTENS, GO_PROGRAM
+from automation.source.handler_files import GO_NAMES, GO_TEXT, InvalidManifest, text_of, within
 from automation.source.languages import GO
-from automation.source.web_applications import GO_LISTENS, GO_PROGRAM
 from components.manifests.kaniko import OUTPUT_FOLDER
 from components.settings.builds import GO_PROXY
 
@@ -135,10 +135,6 @@ _VERSION: Final = re.compile(r"(?:go)?(\d+\.\d+)")
 
 _CONSTRAINT: Final = re.compile(r"^//go:build[ \t]+([^\r\n]+)", re.MULTILINE)
 _TRUE: Final = re.compile(r"linux|unix|amd64|arm64|gc|timetzdata|go1\.\d+")
-TEXT: Final = re.compile(
-    r'"(?:\\.|[^"\\\n])*"|`[^`]*`|\'(?:\\.|[^\'\\\n])+\'|//[^\n]*|/\*(?:.*?\*/|.*)', re.DOTALL
-)
-"""Strings and comments of Go."""
 _IMPORT: Final = re.compile(r'^import\b[^"(\n]*(?:"([^"\n]+)"|\(([^)]*)\))', re.MULTILINE)
 _IMPORTED: Final = re.compile(r'^[^"/\n]*"([^"\n]+)"', re.MULTILINE)
 _PACKAGE: Final = re.compile(r"^[ \t]*package[ \t]+([A-Za-z_][A-Za-z0-9_]*)", re.MULTILINE)
@@ -158,6 +154,18 @@ class Place:
     def within(self, name: str) -> str:
         """Return the path of a file or folder of the module."""
         return posixpath.normpath(f"{self.module}/{name}")
+
+
+@dataclass(frozen=True, kw_only=True)
+class Dependencies:
+    """Modules that the build downloads."""
+
+    manifests: Sequence[str] = ()
+    """Files that the installation reads, in the order in which they are copied."""
+    install: bool = False
+    """Whether there are dependencies to install."""
+    local: bool = False
+    """Whether they point to files of the folder, so that the code has to be copied first."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -263,7 +271,9 @@ def program(code: Mapping[str, bytes], entry: str, named: str = "") -> GoProgram
         if path.endswith(".go") and posixpath.dirname(path) == folder and not path.endswith("_test.go")
     )
     texts = {path: text_of(code, path) for path in package_files}
-    sources = {path: TEXT.sub("", text) for path, text in texts.items() if path == entry or _is_built(text)}
+    sources = {
+        path: GO_TEXT.sub("", text) for path, text in texts.items() if path == entry or _is_built(text)
+    }
     imports = {path: imports_of(texts[path]) for path in sources}
     for path, found in imports.items():
         if any(one.startswith(_DURABLE_SDK) for one in found):
@@ -305,7 +315,7 @@ def _server(module: str, listening: Mapping[str, str], imports: Mapping[str, set
             return f'{serve}(nil)("", {found["server"]}.Handler)'
         return f"{serve}({found[0]})" if found["listens"] else found[0]
 
-    outside_texts = re.compile(f"{TEXT.pattern}|(?P<listens>{GO_LISTENS.pattern})", re.DOTALL)
+    outside_texts = re.compile(f"{GO_TEXT.pattern}|(?P<listens>{GO_LISTENS.pattern})", re.DOTALL)
     return GoProgram(
         handler=GO_PROGRAM,
         in_code=True,
@@ -484,12 +494,12 @@ def dockerfile(
     go = "go" if place.workspace else "GOWORK=off go"
     # It only saves time: the build itself says what is wrong.
     warm = f"RUN cd {module} && {go} build {' '.join(compiled)} || true\n" if compiled else ""
-    steps = in_steps(
-        copy_manifests=_copies(dependencies.manifests),
-        install=f"RUN cd {module} && {go} mod download\n{'' if dependencies.local else warm}",
-        copy_code="COPY code ./code\n" + ("COPY modules ./code\n" if mended else ""),
-        dependencies=dependencies,
-    )
+    download = f"RUN cd {module} && {go} mod download\n"
+    steps = "COPY code ./code\n" + ("COPY modules ./code\n" if mended else "")
+    if dependencies.install and dependencies.local:
+        steps += download
+    elif dependencies.install:
+        steps = _copies(dependencies.manifests) + download + warm + steps
     return (
         f"FROM {checked('base_image', tools.base_image, IMAGE)} AS build\n{tools.arguments}"
         f'ENV CGO_ENABLED=0 GOFLAGS="{FLAGS}"{proxy}\n'

@@ -1,6 +1,6 @@
 """Builds functions in JavaScript and TypeScript: the handler's name and the Dockerfile. Pure.
 
-Packages are installed by the tool that wrote the lock (nodejs_packages.py), with the whole project in place.
+Packages are installed by the tool that wrote the lock (nodejs_project.py), with the whole project in place.
 If only manifests can affect the installation, it is a layer of its own before the code. Packages with install
 scripts are then installed again with the project in place, as on its author's machine. npm's hidden lock
 lists these packages; for other tools the build searches the installed packages.
@@ -22,20 +22,22 @@ from types import MappingProxyType
 from typing import Final, NamedTuple
 
 from automation.source import monorepos
-from automation.source.base_images import IMAGE, Dependencies, Toolchain, checked, end
+from automation.source.base_images import IMAGE, Toolchain, checked, end
 from automation.source.code import Code
-from automation.source.handler_files import TYPESCRIPT as SOURCES
-from automation.source.handler_files import InvalidManifest, package_of
-from automation.source.nodejs_packages import (
+from automation.source.handler_files import TYPESCRIPT, InvalidManifest, package_of
+from automation.source.nodejs_project import (
+    COMPILER,
     GROUPS,
+    TYPESCRIPT_COMPILER,
     Packages,
     has_build,
+    has_metadata,
+    is_plain,
     is_used,
     lacks_compiler,
     name_of,
     read,
 )
-from automation.source.typescript import COMPILER, TYPESCRIPT, has_metadata, is_plain
 from components.manifests.function import OWN_SERVER
 from components.settings.builds import INDEX_URL
 
@@ -83,9 +85,9 @@ def files(
     is_server = named == OWN_SERVER
     built = has_build(code) if is_server else made or is_used(code, entry)
     # Packages beside the function are imported by name, which a search in their sources could not follow.
-    beside = any(path.endswith(SOURCES) and not path.startswith(f"{folder}/") for path in whole if folder)
+    beside = any(path.endswith(TYPESCRIPT) and not path.startswith(f"{folder}/") for path in whole if folder)
     compiled = not (built or is_server) and (
-        not is_plain(code, entry, tools.base_image) or (beside and entry.endswith(SOURCES))
+        not is_plain(code, entry, tools.base_image) or (beside and entry.endswith(TYPESCRIPT))
     )
     handler = named or f"{_stem(entry) if made or compiled else _module(code, entry)}.handler"
     if not HANDLER.fullmatch(handler):
@@ -115,16 +117,8 @@ def files(
                 "run `npm install --save-dev typescript`"
             )
         before = _building(tools, entry, needed, folder, name_of(code))
-    text = dockerfile(tools, handler, _dependencies(packages), packages or Packages(), before, folder)
+    text = dockerfile(tools, handler, packages, before, folder)
     return handler, {**own, "Dockerfile": text.encode()}
-
-
-def _dependencies(packages: Packages | None) -> Dependencies:
-    return Dependencies(
-        manifests=packages.manifests if packages else (),
-        install=packages is not None,
-        local=packages is not None and not packages.manifests,
-    )
 
 
 def _stem(entry: str) -> str:
@@ -172,23 +166,18 @@ def _home(code: Mapping[str, bytes], whole: Mapping[str, bytes], folder: str) ->
 
 
 def dockerfile(
-    tools: Toolchain,
-    handler: str,
-    dependencies: Dependencies,
-    packages: Packages = Packages(),  # noqa: B008 - frozen
-    before: str = "",
-    folder: str = "",
+    tools: Toolchain, handler: str, packages: Packages | None, before: str = "", folder: str = ""
 ) -> str:
     """Return the Dockerfile of a Node.js function; packages are in the code's folder. Raises ValueError.
 
     `before` is the stage that makes the code, if there is one; `folder` is the function's in a monorepo.
     """
-    steps = _steps(dependencies, packages, tools, _COPY_MADE if before else _COPY_CODE)
+    steps = _steps(packages, tools, _COPY_MADE if before else _COPY_CODE)
     command = ["node", *(["--enable-source-maps"] if before else []), "/app/wrapper/main.js"]
     return (
         f"{before}FROM {checked('base_image', tools.base_image, IMAGE)}\n{tools.arguments}"
         "ENV NODE_ENV=production PORT=8080\n"
-        f"WORKDIR /app/code\n{''.join(steps)}{'' if before else _prepare(packages)}"
+        f"WORKDIR /app/code\n{''.join(steps)}{'' if before or not packages else _prepare(packages)}"
         f'ENV HANDLER="{checked("handler", handler, HANDLER)}"\n'
         f"{end(command, posixpath.join('/app/code', folder).rstrip('/'))}"
     )
@@ -197,7 +186,7 @@ def dockerfile(
 def _building(tools: Toolchain, entry: str, packages: Packages | None, folder: str, script: str) -> str:
     """Return the stage that runs the project's own build. Developers' packages stay in it."""
     known = packages or Packages()
-    steps = "".join(_steps(_dependencies(packages), known, tools, _COPY_CODE))
+    steps = "".join(_steps(packages, tools, _COPY_CODE))
     # In a workspace they are in its top folder, too.
     installed = [
         posixpath.relpath(posixpath.join(known.place, each), folder or ".") for each in known.folders
@@ -215,7 +204,7 @@ def _building(tools: Toolchain, entry: str, packages: Packages | None, folder: s
 def _compiling(tools: Toolchain, entry: str, *, metadata: bool) -> str:
     """Return the stage that compiles TypeScript. Its first layers are the same for all functions."""
     registry = f"--registry={mirror} " if (mirror := _mirror(tools)) else ""
-    packages = f"{COMPILER} {TYPESCRIPT}" if metadata else COMPILER
+    packages = f"{COMPILER} {TYPESCRIPT_COMPILER}" if metadata else COMPILER
     return (
         f"{_stage(tools)}WORKDIR /app/compiler\n"
         f"RUN npm install --no-package-lock --ignore-scripts {_NPM} {registry}{packages}\n"
@@ -233,15 +222,15 @@ def _mirror(tools: Toolchain) -> str:
     return checked("mirror", tools.mirror, INDEX_URL) if tools.mirror else ""
 
 
-def _steps(dependencies: Dependencies, packages: Packages, tools: Toolchain, copy_code: str) -> list[str]:
+def _steps(packages: Packages | None, tools: Toolchain, copy_code: str) -> list[str]:
     """Return the instructions in the order that makes best use of the layer cache."""
     copy_code = f"{_COPY_WRAPPER}{copy_code}"
-    if not dependencies.install:
+    if packages is None:
         return [copy_code, "WORKDIR /app\n"]
     install = _command(packages, _mirror(tools))
     if tools.private and _is_new_yarn(packages):
         install = f"{_YARN_CREDENTIALS} && {install} && rm ../.yarnrc.yml"
-    if dependencies.local:
+    if not packages.manifests:
         remove = "".join(f'rm -rf "{folder}" && ' for folder in packages.foreign)
         steps = [
             copy_code,
@@ -249,7 +238,7 @@ def _steps(dependencies: Dependencies, packages: Packages, tools: Toolchain, cop
             *_unprepared(packages, f"RUN {remove}{install}\n"),
         ]
     else:
-        names = " ".join(f"code/{name}" for name in dependencies.manifests)
+        names = " ".join(f"code/{name}" for name in packages.manifests)
         quiet = f"{_QUIET_YARN}{install}" if _is_new_yarn(packages) else f"{install} --ignore-scripts"
         steps = [f"COPY {names} ./\n", f"RUN {quiet}\n", copy_code]
         if packages.maybe_scripts:

@@ -13,9 +13,7 @@ from starlette.applications import Starlette
 from starlette.requests import Request
 from starlette.responses import Response
 
-from automation.dead_letters.filters import CATEGORIES
 from automation.dead_letters.letters import (
-    CAUSES,
     REASONS,
     Letters,
     LettersFull,
@@ -29,6 +27,7 @@ from automation.dead_letters.letters import (
 from automation.dead_letters.local_folder import FolderLetters, FolderSessions, refused_event
 from automation.dead_letters.rabbitmq import RabbitmqLetters, RabbitmqSessions
 from automation.dead_letters.replays import DeadLetterManager
+from automation.dead_letters.views import CATEGORIES, CAUSES
 from automation.errors import DependencyUnavailable, PlatformError
 from service.dead_letters import rest
 from service.dead_letters.settings import Settings

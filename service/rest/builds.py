@@ -12,13 +12,12 @@ from starlette.responses import JSONResponse, Response
 
 from automation.app import Automation
 from automation.builds.archive import STATUSES, Entry
+from automation.builds.history import DEFAULT_LIMIT, MAX_LIMIT, Query
 from automation.builds.logs import Piece
-from automation.builds.queries import DEFAULT_LIMIT, MAX_LIMIT, Query
 from automation.errors import InvalidEvent
 from automation.events.field_readers import ATTRIBUTE, BUILD_ID, NAME, Syntax
 from automation.events.types import NEWER
-from automation.provenance import attestations as envelope
-from automation.provenance.chains import hex_of
+from automation.provenance import PAYLOAD_TYPE, hex_of
 from service.cloudevents import Received, answer_body, parse_received
 from service.errors import NotFound, StateConflict
 from service.parts import Service
@@ -195,7 +194,7 @@ def _outcome(build: Entry) -> dict[str, object]:
 def _media_type(attestation: bytes) -> str:
     """Return the content type: a signed envelope, which begins with `payloadType`, or a plain statement."""
     signed = attestation.startswith(b'{"payloadType"')
-    return "application/vnd.dsse.envelope.v1+json" if signed else envelope.PAYLOAD_TYPE
+    return "application/vnd.dsse.envelope.v1+json" if signed else PAYLOAD_TYPE
 
 
 def _asked(asked: QueryParams) -> tuple[str, str]:

@@ -16,7 +16,7 @@ from starlette.responses import JSONResponse, Response
 from automation import long_messages
 from automation.app import Automation
 from automation.calls.messages import FAILS, as_entry, shown
-from automation.dead_letters import texts
+from automation.dead_letters import views
 from automation.durable.checks import MAX_BYTES, REPLAYS, Replays
 from automation.durable.operations import Refused
 from automation.errors import InvalidEvent, PlatformError
@@ -24,7 +24,7 @@ from automation.events.field_readers import NAME, Syntax
 from automation.events.model import Invocation
 from automation.logs.lines import SECOND, PodLine, progress
 from automation.logs.queries import Query as LogQuery
-from automation.runs.kept_calls import Filter
+from automation.runs.calls import Filter
 from automation.runs.list import DEFAULT_LIMIT, MAX_LIMIT, Page, Query
 from automation.runs.record import DURABLE, JOB, RUNNING, SENT_AGAIN, WAITING, Run
 from service import dead_letter_client
@@ -81,7 +81,7 @@ def endpoints(service: Service) -> list[Endpoint]:
         found = await the_run(automation, request)
         told = await whole(automation, found)
         letter = await dead_letter_client.letter_of(service.letters, request, found)
-        return JSONResponse({**told, "data": texts.data_of(letter)} if letter else told)
+        return JSONResponse({**told, "data": views.data_of(letter)} if letter else told)
 
     async def retry(request: Request) -> Response:
         found = await the_run(automation, request)

@@ -2,21 +2,35 @@
 
 import gzip
 import os
+from collections.abc import Iterator
 from pathlib import Path
 from typing import Literal
 
 import pytest
 
+from emulator.addresses import ACCESS_KEY, SECRET_KEY
+from emulator.objectstore import ObjectStore
 from state_storage import compression
 from state_storage.backend import open_backend
 from state_storage.errors import BackendError, Replaced, StackNotFound
 from state_storage.folder import FileBackend
 from state_storage.stack_files import Storage, StorageOptions
 from state_storage.stack_names import StackRef
-from tests import states
+from tests import s3server, states
+from tests.emulator.objectstore.conftest import serving
 
 STACK = StackRef("proj", "dev")
 Kind = Literal["none", "gzip", "zstd"]
+
+
+@pytest.fixture
+def s3_url(s3_credentials: None, monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> Iterator[str]:
+    """A bucket of the local platform: these tests make thousands of requests, and moto is slow."""
+    monkeypatch.setenv("AWS_ACCESS_KEY_ID", ACCESS_KEY)
+    monkeypatch.setenv("AWS_SECRET_ACCESS_KEY", SECRET_KEY)
+    (tmp_path / "states").mkdir()
+    with serving(ObjectStore(tmp_path)) as store:
+        yield s3server.url(store.url, "states", "some/prefix")
 
 
 def test_the_newest_variant_counts_and_of_equals_the_packed_one(root: Path) -> None:
@@ -57,21 +71,14 @@ def test_a_crash_while_packing_is_changed_loses_nothing(root: Path) -> None:
     )
 
 
-def replicas_of(url: str, ours: Kind, theirs: Kind) -> tuple[Storage, Storage]:
-    """Return the storages of two processes."""
-    kinds = (StorageOptions(compression=kind) for kind in (ours, theirs))
-    return Storage(open_backend(url), next(kinds)), Storage(open_backend(url), next(kinds))
-
-
-def taken_over(storage: Storage, data: bytes) -> None:
+def taken_over(storage: Storage, stack: StackRef, data: bytes) -> None:
     """Break the lock of another process, and record something."""
-    storage.cancel(STACK)
-    with storage.locked(STACK):
-        storage.load(STACK)
-        storage.save(STACK, data)
+    storage.cancel(stack)
+    with storage.locked(stack):
+        storage.load(stack)
+        storage.save(stack, data)
 
 
-@pytest.mark.parametrize("written", [0, 1, 2], ids=["before", "between", "after"])
 @pytest.mark.parametrize(
     ("first", "ours", "theirs"),
     [
@@ -84,32 +91,42 @@ def taken_over(storage: Storage, data: bytes) -> None:
     ],
 )
 def test_a_holder_that_was_cut_off_overwrites_nothing(
-    url: str, first: Kind | None, ours: Kind, theirs: Kind, written: int
+    url: str, first: Kind | None, ours: Kind, theirs: Kind
 ) -> None:
     """However many writes it has made before others took over."""
-    we, they = replicas_of(url, ours, theirs)
-    if first:
-        replicas_of(url, first, first)[0].save(STACK, b"first")
-    with we.locked(STACK):
-        we.load(STACK)
+    backends = open_backend(url), open_backend(url)  # of two processes
+    for written in (0, 1, 2):
+        stack = StackRef(f"written-{written}", "dev")
+        if first:
+            Storage(backends[1], StorageOptions(compression=first)).save(stack, b"first")
+        we = Storage(backends[0], StorageOptions(compression=ours))
+        they = Storage(backends[1], StorageOptions(compression=theirs))
+        cut_off(
+            we, they, stack, written, exists=bool(first or written), suffix=compression.EXTENSIONS[theirs]
+        )
+
+
+def cut_off(we: Storage, they: Storage, stack: StackRef, written: int, *, exists: bool, suffix: str) -> None:
+    with we.locked(stack):
+        we.load(stack)
         for number in range(written):
-            we.save(STACK, b"our %d" % number)
-        taken_over(they, b"theirs")
-        they.load(STACK)
-        taken_over(they, b"their last")
-        we.load(STACK)  # as readers do, in other threads of the process
+            we.save(stack, b"our %d" % number)
+        taken_over(they, stack, b"theirs")
+        they.load(stack)
+        taken_over(they, stack, b"their last")
+        we.load(stack)  # as readers do, in other threads of the process
 
         for _ in range(2):
             with pytest.raises(Replaced, match=r"another process has written .*/dev\.json"):
-                we.save(STACK, b"ours")
-        with pytest.raises(Replaced if first or written else StackNotFound):
-            we.remove(STACK)
+                we.save(stack, b"ours")
+        with pytest.raises(Replaced if exists else StackNotFound):
+            we.remove(stack)
 
-    key = f"{STACK.checkpoint_key}{compression.EXTENSIONS[theirs]}"
+    key = f"{stack.checkpoint_key}{suffix}"
     backup = they.backend.read(f"{key}.bak")
-    assert [they.load(STACK), backup and compression.unpack(backup, "")] == [b"their last", b"theirs"]
-    taken_over(we, b"ours, decided anew")
-    assert they.load(STACK) == b"ours, decided anew"
+    assert [they.load(stack), backup and compression.unpack(backup, "")] == [b"their last", b"theirs"]
+    taken_over(we, stack, b"ours, decided anew")
+    assert they.load(stack) == b"ours, decided anew"
 
 
 @pytest.mark.parametrize("first", [None, b"first"], ids=["new", "known"])

@@ -5,6 +5,7 @@ package wrapper
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -36,14 +37,14 @@ type request struct {
 }
 
 // rawPath returns the path as it was sent.
-func (r *request) rawPath() string { return either(r.head.URL.EscapedPath(), "/") }
+func (r *request) rawPath() string { return cmp.Or(r.head.URL.EscapedPath(), "/") }
 
 // remote returns the address and port of who asks.
 func (r *request) remote() string {
 	if r.peer == nil {
 		return "127.0.0.1:0"
 	}
-	return r.peer.RemoteAddr().String()
+	return r.peer.address
 }
 
 // response is an answer without its framing.
@@ -82,7 +83,8 @@ var singleHeaders = map[string]bool{
 // connection is one peer.
 type connection struct {
 	*net.TCPConn
-	reader *bufio.Reader
+	reader  *bufio.Reader
+	address string
 	// idle says that no request has begun.
 	idle atomic.Bool
 	// left is how many more bytes are read.
@@ -165,7 +167,7 @@ func (c *connection) read(maxBody int64) (*request, error) {
 		return nil, unread(err)
 	}
 	last := head.Close || !head.ProtoAtLeast(1, 1) || head.ContentLength < 0 && came == nil
-	return &request{head.Method, either(head.URL.Path, "/"), head.Header, body, last, c, head}, nil
+	return &request{head.Method, cmp.Or(head.URL.Path, "/"), head.Header, body, last, c, head}, nil
 }
 
 // awaitHead returns the bytes of a request's head before they are read, nil if the reader's buffer cannot hold them all.
@@ -276,19 +278,23 @@ func (c *connection) extendWriting() {
 	}
 }
 
+func statusLine(line []byte, status int) []byte {
+	line = strconv.AppendInt(append(line, "HTTP/1.1 "...), int64(status), 10)
+	return append(append(append(line, ' '), http.StatusText(status)...), "\r\n"...)
+}
+
 // write sends an answer.
 func (c *connection) write(answer *response, withBody bool) error {
 	if answer.isSent {
 		return nil
 	}
 	c.extendWriting()
-	status := "HTTP/1.1 " + strconv.Itoa(answer.status) + " " + http.StatusText(answer.status) + "\r\n"
 	header := append(append(answer.header, "Date: "...), date(time.Now())...)
 	header = strconv.AppendInt(append(header, "\r\nContent-Length: "...), int64(len(answer.body)), 10)
 	if answer.last {
 		header = append(header, "\r\nConnection: close"...)
 	}
-	pieces := net.Buffers{[]byte(status), append(header, "\r\n\r\n"...)}
+	pieces := net.Buffers{statusLine(make([]byte, 0, 32), answer.status), append(header, "\r\n\r\n"...)}
 	if withBody {
 		pieces = append(pieces, answer.body)
 	}

@@ -16,8 +16,8 @@ from unittest import mock
 
 import pytest
 
-from emulator.builder import register_builder_images
 from emulator.builder.__main__ import main
+from emulator.builder.base_images import register_builder_images
 from emulator.images import ImageStore
 from tests.runtimes.toolchains import GO_SETTINGS
 
@@ -40,9 +40,8 @@ class Builder:
         self.root, self.images, self.cache = root, ImageStore(root / "images"), root / "cache"
         self.cache.mkdir()
         (self.cache / "python").symlink_to(pythons())
-        register_builder_images(
-            self.images, kaniko_image=EXECUTOR, repo_root=REPO, cache_dir=self.cache, base_images=[BASE]
-        )
+        places = {"repo_root": REPO, "cache_dir": self.cache}
+        register_builder_images(self.images, kaniko_image=EXECUTOR, base_images=[BASE], **places)
         self.executor = self.images.resolve(EXECUTOR).config
         wheels = {"PIP_NO_INDEX": "1", "PIP_FIND_LINKS": str(root)}
         self.environ = {**self.executor.env, **wheels, "GOCACHE": GO_SETTINGS["GOCACHE"]}
@@ -65,7 +64,7 @@ class Builder:
         mask, environ = os.umask(0o022), mock.patch.dict(os.environ, self.environ | variables, clear=True)
         try:
             with (self.root / "log").open("w") as log, contextlib.redirect_stderr(log), environ:
-                return main([f"--context={context}", *([f"--destination={to}"] if to else []), *flags])
+                return main([f"--context={context}", f"--destination={to}", *flags])
         finally:
             self.log = (self.root / "log").read_text()
             os.umask(mask)
@@ -98,6 +97,5 @@ def make_wheel(folder, name, version, source):
         wheel.writestr(f"{name}/__init__.py", source)
         wheel.writestr(f"{info}/METADATA", f"Metadata-Version: 2.1\nName: {name}\nVersion: {version}\n")
         wheel.writestr(f"{info}/WHEEL", "Wheel-Version: 1.0\nRoot-Is-Purelib: true\nTag: py3-none-any\n")
-        wheel.writestr(
-            f"{info}/RECORD", "".join(f"{path},,\n" for path in [*wheel.namelist(), f"{info}/RECORD"])
-        )
+        paths = [*wheel.namelist(), f"{info}/RECORD"]
+        wheel.writestr(paths[-1], "".join(f"{path},,\n" for path in paths))

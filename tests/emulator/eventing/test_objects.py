@@ -2,11 +2,13 @@
 
 import asyncio
 from datetime import UTC, datetime, timedelta
+from unittest import mock
 
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from emulator import json_lines
 from emulator.apiserver.kinds import BROKER, PINGSOURCE, SERVICE, TRIGGER
 from emulator.eventing.undelivered_events import Journal
 from tests.emulator.eventing.conftest import FUNCTION, NS, until
@@ -17,19 +19,16 @@ DEFAULT_BROKER = {"ref": {"apiVersion": "eventing.knative.dev/v1", "kind": "Brok
 
 async def test_brokers_and_triggers_are_ready_with_their_addresses(world):
     world.make(SERVICE, "fn", {"ports": [{"port": 8080}]})
-    status = await world.trigger(
-        CORE_SERVICE | {"uri": "/a"}, delivery={"deadLetterSink": {"uri": "http://sink/"}}
-    )
+    delivery = {"deadLetterSink": {"uri": "http://sink/"}}
+    status = await world.trigger(CORE_SERVICE | {"uri": "/a"}, delivery=delivery)
     broker = await world.ready("default", kind=BROKER)
 
     assert broker["address"]["url"] == f"{world.eventing.url}/{NS}/default"
     assert broker["observedGeneration"] == 1
     assert status["subscriberUri"] == f"http://fn.{NS}.svc.cluster.local:8080/a"
     assert status["deadLetterSinkUri"] == "http://sink/"
-    conditions = (
-        "BrokerReady DeadLetterSinkResolved DependencyReady Ready SubscriberResolved SubscriptionReady"
-    )
-    assert [one["type"] for one in status["conditions"]] == conditions.split()
+    names = "BrokerReady DeadLetterSinkResolved DependencyReady Ready SubscriberResolved SubscriptionReady"
+    assert [one["type"] for one in status["conditions"]] == names.split()
     world.function()
     world.move_function("http://fn.localhost")
     await world.ready("t", "subscriberUri: http://fn.localhost/a")
@@ -50,9 +49,7 @@ async def test_a_trigger_names_what_cannot_be_used(world, nowhere, spec, says, w
 
 async def test_a_trigger_waits_for_its_broker_and_its_subscriber_keeps_the_events_and_follows_a_move(world):
     first, second = await world.subscriber(), await world.subscriber()
-    await world.trigger(
-        FUNCTION, broker="late", says='Ready: False BrokerDoesNotExist Broker "late" does not exist'
-    )
+    await world.trigger(FUNCTION, broker="late", says='Ready: False BrokerDoesNotExist Broker "late" does')
     world.broker("late")
     await world.ready("t", f"Ready: False Unable to get the Subscriber's URI failed to get object {NS}/fn")
     assert await world.post(broker="late", id="early") == 202
@@ -67,13 +64,16 @@ async def test_a_trigger_waits_for_its_broker_and_its_subscriber_keeps_the_event
 
 
 async def test_a_trigger_that_is_changed_or_deleted_gets_nothing_more_by_its_old_self(world):
-    changed, gone = await world.takes(wants={"type": "old"}), await world.takes("gone")
+    changed, gone = await world.takes(wants={"type": "old"}), await world.takes("gone", parallelism=1)
+    gone.open.clear()
+    assert (await world.post(), await world.post(), await gone.ids()) == (202, 202, ["e1"])
     world.store.delete(TRIGGER, NS, "gone")
     world.change(TRIGGER, "t", filter={"attributes": {"type": "new"}})
     await world.ready("t", "observedGeneration: 2")
     await world.post(id="1", type="old")
     await world.post(id="2", type="new")
-    assert (await changed.ids(), gone.received) == (["2"], [])
+    assert (await changed.ids(), await gone.ids()) == (["2"], ["e1"])
+    await until(lambda: not list(Journal(world.journal).pending()))
 
 
 async def test_after_a_restart_events_come_that_waited_or_were_cut_off_and_no_others(world):
@@ -82,7 +82,7 @@ async def test_after_a_restart_events_come_that_waited_or_were_cut_off_and_no_ot
     slow.open.clear()
     for number in "12":
         await world.post(id=number, body=b"\0binary")
-    await until(lambda: world.journal.read_text().count('"ack"') == 2 and slow.received)
+    await until(lambda: slow.received and all(one[1] != "done" for one in Journal(world.journal).pending()))
     await world.restart()
 
     slow.open.set()
@@ -101,15 +101,19 @@ async def test_a_stop_lets_a_delivery_under_way_end(world):
     await subscriber.gets()
     asyncio.get_running_loop().call_soon(subscriber.open.set)
     await world.eventing.stop()
-    assert world.journal.read_text().endswith('{"ack":1,"queue":"t"}\n')
+    assert (world.journal.stat().st_size > 0, list(Journal(world.journal).pending())) == (True, [])
+
+
+@pytest.fixture(scope="module", autouse=True)
+def short_journals():
+    with mock.patch.object(json_lines, "COMPACT_FROM_BYTES", 200):
+        yield
 
 
 @given(st.lists(st.tuples(st.booleans(), st.integers(0, 9), st.sampled_from("ab")), max_size=40))
-def test_the_journal_has_what_was_put_and_not_acknowledged_also_after_half_a_line(
-    tmp_path_factory, operations
-):
+def test_the_journal_has_what_is_not_acknowledged_also_after_half_a_line(tmp_path_factory, operations):
     path, expected = tmp_path_factory.mktemp("journal") / "j.jsonl", {}
-    journal = Journal(path, compact_from_bytes=200)
+    journal = Journal(path)
     for is_put, number, queue in operations:
         if is_put:
             made = journal.put({"n": number}, {queue, "b"})
@@ -127,11 +131,11 @@ def test_the_journal_has_what_was_put_and_not_acknowledged_also_after_half_a_lin
 
 
 def test_the_journal_does_not_grow_with_what_is_delivered(tmp_path):
-    journal = Journal(tmp_path / "j.jsonl", compact_from_bytes=1000)
+    journal = Journal(tmp_path / "j.jsonl")
     for _ in range(100):
         journal.ack(journal.put({}, "a"), "a")
     journal.close()
-    assert (tmp_path / "j.jsonl").stat().st_size < 1100
+    assert (tmp_path / "j.jsonl").stat().st_size < 300
 
 
 class Clock:
@@ -172,10 +176,8 @@ async def test_a_ping_comes_at_its_second_by_its_present_schedule(world, clock):
     assert changed.received == gone.received == []
     clock.time += timedelta(seconds=1)
     (event,) = await changed.gets()
-    assert event["type"] == "dev.knative.sources.ping"
-    assert event["time"] == "2026-01-31T12:00:30Z"
-    assert event["body"] == b"hi"
-    assert event["source"] == f"/apis/v1/namespaces/{NS}/pingsources/changed"
+    assert (event["type"], event["time"]) == ("dev.knative.sources.ping", "2026-01-31T12:00:30Z")
+    assert (event["source"], event["body"]) == (f"/apis/v1/namespaces/{NS}/pingsources/changed", b"hi")
 
 
 async def test_a_ping_is_sent_until_it_is_taken_and_missed_ones_are_not_made_up_for(world, clock):
@@ -185,10 +187,7 @@ async def test_a_ping_is_sent_until_it_is_taken_and_missed_ones_are_not_made_up_
     clock.time += timedelta(minutes=1)
     *tries, last = await subscriber.ids(4)
     assert (len(set(tries)), last in tries) == (1, False)
-    assert [(one["time"][11:16], one["who"]) for one in subscriber.received[2:]] == [
-        ("12:01", "me"),
-        ("13:01", "me"),
-    ]
+    assert [one["time"][11:16] + one["who"] for one in subscriber.received[2:]] == ["12:01me", "13:01me"]
 
 
 async def test_a_broker_can_be_the_sink_of_a_ping_and_the_subscriber_of_a_trigger(world, clock):

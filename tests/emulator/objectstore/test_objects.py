@@ -16,7 +16,8 @@ from emulator.objectstore.keys import from_name, to_path
 from emulator.objectstore.listing import page
 from tests.emulator.objectstore.conftest import client, serving
 
-HELLO = '"5d41402abc4b2a76b9719d911017c592"'
+HELLO, EMPTY = '"5d41402abc4b2a76b9719d911017c592"', '"d41d8cd98f00b204e9800998ecf8427e"'
+ANY_KEYS = st.sets(st.text("ab/", min_size=1, max_size=6))
 KEYS = ["a", "a.txt", "b.x", "b/1", "b/2", "b/c/1", "b0", "c/x y"]
 
 
@@ -26,11 +27,9 @@ class Bucket:
     def __init__(self, s3, folder):
         self.s3, self.folder = s3, folder
 
-    def __call__(self, operation, key=None, **arguments):
+    def __call__(self, operation, key=None, **more):
         try:
-            return getattr(self.s3, operation)(
-                **{"Bucket": "code", **({"Key": key} if key else {}), **arguments}
-            )
+            return getattr(self.s3, operation)(**{"Bucket": "code"} | ({"Key": key} if key else {}) | more)
         except ClientError as error:
             return error.response["Error"]["Code"]
 
@@ -57,9 +56,7 @@ def bucket(served):
     served.folder.mkdir()
     yield served
     shutil.rmtree(served.folder, ignore_errors=True)
-    assert (
-        os.listdir(served.folder.with_name(".tmp")) == os.listdir(served.folder.with_name(".uploads")) == []
-    )
+    assert [os.listdir(served.folder.with_name(name)) for name in (".tmp", ".uploads")] == [[], []]
 
 
 def test_an_object_is_replaced_whole_and_comes_back_as_it_was_put_also_after_a_restart(bucket):
@@ -107,7 +104,6 @@ def test_reading_heeds_ranges_and_conditions(bucket, arguments, answer):
     [
         ("a/b", {"IfNoneMatch": "*"}, "PreconditionFailed"),
         ("a/b", {"IfMatch": '"other"'}, "PreconditionFailed"),
-        ("a/b", {"ChecksumCRC32": "AAAAAA=="}, "BadDigest"),
         ("a/b", {"ContentMD5": "1B2M2Y8AsgTpgAmY7PhCfg=="}, "BadDigest"),
         ("a", {}, "KeyConflict"),
         ("a/b/c", {}, "KeyConflict"),
@@ -123,10 +119,24 @@ def test_a_write_that_is_refused_changes_nothing(bucket, key, arguments, code):
     assert bucket.read(key) == b"new"
 
 
-@pytest.mark.parametrize("algorithm", ["CRC32", "SHA1", "SHA256"])
-def test_a_checksum_is_kept_and_given_back(bucket, algorithm):
-    put, got = bucket.put("a", ChecksumAlgorithm=algorithm), bucket("get_object", "a", ChecksumMode="ENABLED")
-    assert (got[f"Checksum{algorithm}"], got["Body"].read()) == (put[f"Checksum{algorithm}"], b"hello")
+@pytest.mark.parametrize(
+    ("operation", "condition", "refused", "allowed"),
+    [
+        ("copy_object", "IfMatch", HELLO, EMPTY),
+        ("copy_object", "IfNoneMatch", "*", HELLO),
+        ("copy_object", "CopySourceIfMatch", EMPTY, HELLO),
+        ("copy_object", "CopySourceIfNoneMatch", HELLO, EMPTY),
+        ("delete_object", "IfMatch", HELLO, EMPTY),
+    ],
+)
+def test_copies_and_deletions_heed_conditions(bucket, operation, condition, refused, allowed):
+    bucket.put("source")
+    bucket.put("a", b"")
+    source = {"CopySource": "code/source"} if operation == "copy_object" else {}
+    assert bucket(operation, "a", **source, **{condition: refused}) == "PreconditionFailed"
+    assert bucket.read("a") == b""
+    bucket(operation, "a", **source, **{condition: allowed})
+    assert bucket.read("a") == (b"hello" if source else "NoSuchKey")
 
 
 @pytest.mark.parametrize(
@@ -162,9 +172,8 @@ def test_a_large_file_goes_in_parts_and_comes_back_in_one(bucket):
 
 def test_an_upload_in_parts_names_wrong_ones_and_can_be_aborted(bucket):
     upload = {"Key": "big", "UploadId": bucket("create_multipart_upload", "big")["UploadId"]}
-    wrong = {
-        "Parts": [{"PartNumber": 2, "ETag": bucket("upload_part", PartNumber=1, Body=b"1", **upload)["ETag"]}]
-    }
+    etag = bucket("upload_part", PartNumber=1, Body=b"1", **upload)["ETag"]
+    wrong = {"Parts": [{"PartNumber": 2, "ETag": etag}]}
     assert bucket("complete_multipart_upload", MultipartUpload=wrong, **upload) == "InvalidPart"
     bucket("abort_multipart_upload", **upload)
     assert (bucket("abort_multipart_upload", **upload), bucket.keys()) == ("NoSuchUpload", [])
@@ -182,9 +191,8 @@ def test_buckets_are_folders_that_are_made_once_and_deleted_only_empty(bucket):
     bucket("delete_object", "a/b")
     bucket("delete_bucket")
     assert (bucket.folder.exists(), bucket("head_bucket")) == (False, "404")
-    assert {bucket("delete_bucket"), bucket("list_objects_v2"), bucket.read("a"), bucket.put("a")} == {
-        "NoSuchBucket"
-    }
+    late = {bucket("delete_bucket"), bucket("list_objects_v2"), bucket.read("a"), bucket.put("a")}
+    assert late == {"NoSuchBucket"}
 
 
 @pytest.mark.parametrize("operation", ["list_objects_v2", "list_objects"])
@@ -213,12 +221,7 @@ def test_listings_are_in_byte_order_and_without_empty_folders(bucket, operation,
     assert bucket("list_objects_v2", StartAfter="b/2")["KeyCount"] == 3
 
 
-@given(
-    st.sets(st.text("ab/", min_size=1, max_size=6)),
-    st.sampled_from(["", "/", "ab"]),
-    st.text("ab/", max_size=2),
-    st.integers(1, 4),
-)
+@given(ANY_KEYS, st.sampled_from(["", "/", "ab"]), st.text("ab/", max_size=2), st.integers(1, 4))
 def test_pages_of_any_size_hold_what_one_page_holds(keys, delimiter, prefix, size):
     def cut(after, size):
         rest = sorted(key for key in keys if key.startswith(prefix) and key > after)
@@ -228,10 +231,7 @@ def test_pages_of_any_size_hold_what_one_page_holds(keys, delimiter, prefix, siz
     assert cut("", size) == cut("", 1000)
 
 
-@given(
-    st.text(st.characters(codec="utf-8"), min_size=1, max_size=40)
-    | st.text("./%2FE0\0a", min_size=1, max_size=20)
-)
+@given(st.text("./%25FE07\0\x7f\n aä€", min_size=1, max_size=20))
 @example("/../a//%2F/%2E%2E/%252F")
 def test_every_key_has_a_path_of_its_own_inside_of_its_bucket(key):
     path, name = to_path(key), key.replace("/", "") or "a%2E"

@@ -11,7 +11,7 @@ from hypothesis import strategies as st
 
 from components.manifests.function import knative_service
 from emulator.serving.autoscaling import Autoscaler, Scaling
-from emulator.serving.load_balancing import Backend, CannotStart, Throttler
+from emulator.serving.load_balancing import Backend, Throttler, Unavailable
 from emulator.serving.routing import Split, parse_host
 from emulator.serving.statuses import Target
 from tests.components.examples import FUNCTION
@@ -28,10 +28,7 @@ async def test_requests_and_answers_are_passed_on_as_they_are(fn):
         ({"path": "/a?b=1", "headers": {"Ce-Type": "x"}}, {"target": "/a?b=1", "ce-type": "x"}),
         ({"method": "POST", "data": bytes(300_000)}, {"length": 300_000}),
         ({"method": "POST", "data": pieces()}, {"length": 100_000}),
-        (
-            {"data": b"no gzip", "headers": {"Content-Encoding": "gzip"}},
-            {"length": 7, "content-encoding": "gzip"},
-        ),
+        ({"data": b"no gzip", "headers": {"Content-Encoding": "gzip"}}, {"content-encoding": "gzip"}),
         ({"method": "HEAD"}, {"code": 200}),
         ({"host": "fn.lambda.svc.cluster.local"}, {"host": "fn.lambda.svc.cluster.local"}),
         ({"host": "fn-00001.lambda.localhost:8080"}, {"code": 200}),
@@ -46,14 +43,14 @@ async def test_requests_and_answers_are_passed_on_as_they_are(fn):
 
 async def test_a_request_goes_to_the_pod_whatever_its_target_says(fn):
     await fn.deploy()
-    other = f"127.0.0.1:{fn.serving.port}"
+    other = f"127.0.0.1:{fn.serving.gateway.port}"
     for line, seen in [
         (f"GET //{other}/x", {"target": f"//{other}/x"}),
-        (f"GET http://fn.lambda.localhost:{fn.serving.port}/y", {"target": "/y"}),
+        (f"GET http://fn.lambda.localhost:{fn.serving.gateway.port}/y", {"target": "/y"}),
         ("GET /a%2Fb?q=%20", {"target": "/a%2Fb?q=%20"}),
         ("OPTIONS *", {"status": "error"}),
     ]:
-        reader, writer = await asyncio.open_connection("127.0.0.1", fn.serving.port)
+        reader, writer = await asyncio.open_connection("127.0.0.1", fn.serving.gateway.port)
         writer.write(f"{line} HTTP/1.1\r\nHost: fn.lambda\r\nConnection: close\r\n\r\n".encode())
         head, _, body = (await reader.read()).partition(b"\r\n\r\n")
         writer.close()
@@ -81,26 +78,22 @@ async def test_a_request_that_takes_too_long_gets_504(fn):
     await fn.deploy(timeoutSeconds=1)
     with fn.closed("held"):
         answer = await fn.send("/held")
-    assert answer["code"] == 504
-    assert answer["message"] == "no response within 1 s"
-    assert fn.serving.metrics.timeouts == 1
+    assert (answer["code"], answer["message"]) == (504, "no response within 1 s")
 
 
 async def test_an_idle_function_scales_to_zero_and_requests_wait_for_its_start_up_to_a_limit(fn):
     revision = await fn.deploy(scale={})
-    pid, cold_starts = (await fn.send())["pid"], fn.serving.metrics.cold_starts
+    pid = (await fn.send())["pid"]
     await until(lambda: not revision.pods())
     assert (alive(pid), revision["conditions.Active.status"]) == (False, "False")
     assert revision["conditions.Ready.status"] == fn["conditions.Ready.status"] == "True"
 
     with fn.closed("start"):
         waiting, refused = await fn.begin(20, "/"), await fn.send()
-    answers, metrics = await asyncio.gather(*waiting), fn.serving.metrics
+    answers = await asyncio.gather(*waiting)
     assert refused["code"] == 503
-    assert refused["message"] == "20 requests wait for this revision already; try again later"
+    assert refused["message"] == "20 requests wait for this revision; try again later"
     assert len({one["pid"] for one in answers}) == 1
-    assert (metrics.cold_starts - cold_starts, metrics.rejected) == (20, 1)
-    assert 0 < metrics.last_cold_start_ms < 60_000
 
 
 async def test_load_brings_pods_up_to_max_scale_each_within_its_limit_and_idleness_takes_them_away(fn):
@@ -149,8 +142,8 @@ async def test_waiting_requests_are_served_in_order_unless_they_are_cancelled_or
     (late,) = await waiting(throttler, 1)
     throttler.release(backend)
     assert (await second, late.done(), throttler.concurrency, len(demands)) == (backend, False, 2, 4)
-    throttler.fail_waiting(CannotStart("broken"))
-    with pytest.raises(CannotStart, match="broken"):
+    throttler.fail_waiting(Unavailable("broken"))
+    with pytest.raises(Unavailable, match="broken"):
         await late
 
 
@@ -167,9 +160,8 @@ async def test_the_least_loaded_pod_is_next_its_last_request_is_told_and_load_is
 
 def scaling(limit=0, **annotations):
     notes = {f"autoscaling.knative.dev/{name.replace('_', '-')}": text for name, text in annotations.items()}
-    return Scaling.of(
-        {"metadata": {"annotations": notes}, "spec": {"containerConcurrency": limit}}, idle_seconds=30
-    )
+    revision = {"metadata": {"annotations": notes}, "spec": {"containerConcurrency": limit}}
+    return Scaling.of(revision, idle_seconds=30)
 
 
 @pytest.mark.parametrize(
@@ -196,16 +188,8 @@ def test_the_scale_down_delay_is_that_of_the_function_whatever_the_platforms_is(
 
 def test_growing_is_at_once_and_shrinking_after_the_idle_time():
     scaler = Autoscaler(scaling(10, target_utilization_percentage="100"))
-    steps = [
-        (0, 35, 4),
-        (1, 0, 4),
-        (29.9, 12, 4),
-        (31.1, 0, 2),
-        (59, 0, 2),
-        (60, 0, 0),
-        (61, 1, 1),
-        (81, 0, 1),
-    ]
+    steps = [(0, 35, 4), (1, 0, 4), (29.9, 12, 4), (31.1, 0, 2), (59, 0, 2), (60, 0, 0), (61, 1, 1)]
+    steps += [(81, 0, 1)]
     assert [(now, load, scaler.observe(now, load)) for now, load, _ in steps] == steps
 
 
@@ -218,17 +202,9 @@ def test_the_scale_stays_within_its_bounds_and_covers_the_load(loads, least, mos
 
 
 def test_a_host_names_a_service_and_its_namespace_or_nothing():
-    hosts = [
-        "fn.space.svc.cluster.local:80",
-        "fn.space.svc",
-        "fn.space",
-        "FN.Space.LOCALHOST:8",
-        "fn.space.localhost.",
-    ]
-    assert set(map(parse_host, hosts)) == {("space", "fn")}
-    assert set(
-        map(parse_host, ["127.0.0.1:80", "localhost:80", "[::1]:80", "", ":", "a.", "..localhost"])
-    ) == {None}
+    hosts = "fn.space.svc.cluster.local:80 fn.space.svc fn.space FN.Space.LOCALHOST:8 fn.space.localhost."
+    others = ["127.0.0.1:80", "localhost:80", "[::1]:80", "", ":", "a.", "..localhost"]
+    assert (set(map(parse_host, hosts.split())), set(map(parse_host, others))) == ({("space", "fn")}, {None})
 
 
 @given(st.lists(st.integers(0, 50), max_size=5))

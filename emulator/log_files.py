@@ -1,0 +1,69 @@
+"""Log files of containers: paths, reading, following and size limit.
+
+Containers write straight into the files, so logging costs the platform nothing. A container has one file
+for each start; the one before the latest is `previous`. Lines carry no time stamps.
+"""
+
+import asyncio
+import os
+import re
+from collections.abc import AsyncIterator, Callable
+from pathlib import Path
+
+LEFT_OUT = re.compile(rb"\[(\d+) earlier lines are left out\]\n")
+"""First line of a log that was shortened."""
+MAX_BYTES = 10 * 1024 * 1024
+"""Size in bytes beyond which a log file loses its older half."""
+_FOLLOW_SECONDS = 0.05
+_CHUNK_BYTES = 64 * 1024
+
+
+def tail(path: Path, max_bytes: int) -> bytes:
+    """Return the last bytes of a file; empty if it does not exist."""
+    try:
+        with path.open("rb") as file:
+            file.seek(max(0, file.seek(0, os.SEEK_END) - max_bytes))
+            return file.read()
+    except FileNotFoundError:
+        return b""
+
+
+async def read(path: Path, ended: Callable[[], bool], *, follow: bool = False) -> AsyncIterator[bytes]:
+    """Yield the log in pieces, of whole lines where they are long enough for several.
+
+    With `follow` it goes on until `ended` says that nothing more will be written.
+    """
+    position = 0
+    while True:
+        done = not follow or ended()
+        if path.exists() and path.stat().st_size < position:
+            # It was shortened in the meantime. New lines follow after the remaining ones.
+            position = path.stat().st_size
+        while chunk := _chunk(path, position):
+            position += len(chunk)
+            yield chunk
+        if done:
+            return
+        await asyncio.sleep(_FOLLOW_SECONDS)
+
+
+def _chunk(path: Path, position: int) -> bytes:
+    if not path.exists():
+        return b""
+    with path.open("rb") as file:
+        file.seek(position)
+        found = file.read(_CHUNK_BYTES)
+    return found[: found.rfind(b"\n") + 1] or found if len(found) == _CHUNK_BYTES else found
+
+
+def shorten(path: Path) -> None:
+    """Remove the older half of a file above MAX_BYTES. Lines written at that moment may be lost."""
+    if path.stat().st_size > MAX_BYTES:
+        content = path.read_bytes()
+        end = content.find(b"\n", len(content) - MAX_BYTES // 2) + 1
+        before = LEFT_OUT.match(content)
+        lines = content.count(b"\n", 0, end) + (int(before[1]) - 1 if before else 0)
+        with path.open("r+b") as file:
+            # Containers have the file open for appending, so they continue after these lines.
+            file.truncate(0)
+            file.write(b"[%d earlier lines are left out]\n" % lines + content[end:])
