@@ -377,7 +377,10 @@ class Dispatcher:
         else:
             # Until the letter is stored the event stays unacknowledged.
             letter = await self._letter(message, destination, answer)
-            await self._patiently("a dead letter cannot be kept", lambda: self._letters.put(letter))
+            await self._patiently(
+                lambda: self._letters.put(letter),
+                lambda why: logger.warning("a dead letter cannot be kept yet: %s", why),
+            )
         outcome = DELIVERED if is_taken else DEAD
         self._counts.count_delivery(destination.receiver, outcome, time.monotonic() - began)
 
@@ -444,15 +447,15 @@ class Dispatcher:
     async def _read(self, message: Message, function: Callable[..., _T], *given: Any) -> _T:
         """Return a function's result for a message, which may be long."""
         read = partial(long_messages.run, len(message.body), function, *given)
-        return await self._patiently("an event cannot be read", read)
+        return await self._patiently(read, lambda why: logger.warning("an event cannot be read yet: %s", why))
 
-    async def _patiently(self, what: str, do: Callable[[], Awaitable[_T]]) -> _T:
+    async def _patiently(self, do: Callable[[], Awaitable[_T]], tell: Callable[[str], None]) -> _T:
         """Do something, again and again while a dependency is unavailable."""
         for wait in self._waits():
             try:
                 return await do()
             except DependencyUnavailable as error:
-                logger.warning("%s yet: %s", what, error.message)
+                tell(error.message)
                 await asyncio.sleep(wait)
         raise AssertionError("the waits have no end")
 
