@@ -35,7 +35,7 @@ from automation.durable.orchestrator import DURABLE_SECONDS
 from automation.parts import Parts
 from automation.periodic_tasks import BUILDS, LOGS, ROLLOUTS, RUNS, SCANS, TRIALS, PeriodicTask
 from automation.ports import OFF, Tracer
-from automation.rollouts import ROLLOUT_SECONDS, RolloutWatcher
+from automation.rollout_watcher import ROLLOUT_SECONDS, RolloutWatcher
 from automation.settings import AutomationSettings
 from automation.stack_cleanup import CLEANUP_SECONDS, EXPIRY_SECONDS, StackCleanup
 from automation.trial_watcher import TRIAL_SECONDS, TrialWatcher

@@ -34,6 +34,7 @@ from automation.functions import (
     builds,
     public,
     reused_images,
+    revisions,
     rollouts,
     state_machine,
 )
@@ -195,7 +196,7 @@ def _completed(state: FunctionState, request: Requested, parts: Parts) -> tuple[
         parts.build_queue.limiting(event.function.third_party_id) if isinstance(event, BuildRequest) else None
     )
     durable = isinstance(event, FunctionDeploy) and event.configuration.durable
-    may_forget = len(state.previous) >= rollouts.KEPT and state.may_have_runs
+    may_forget = len(state.previous) >= revisions.KEPT and state.may_have_runs
     return state, replace(
         request,
         event=event,
@@ -249,7 +250,7 @@ def _with_image(event: FunctionRollback, state: FunctionState, parts: Parts) -> 
     if state.deployment is None:
         return event
     with contextlib.suppress(InvalidEvent):  # refusing a rollback is left to the decision
-        target = rollouts.target_of(state, event)
+        target = revisions.target_of(state, event)
         if target.content_hash and target.image != state.deployment.image and _lacks(target.image, parts):
             reason = event.reason or f"the image of revision {target.number} is gone"
             return BuildStart.again(event.meta, event.function, target.number, reason)

@@ -18,7 +18,7 @@ from automation.function_stacks import records
 from automation.function_stacks.function_list import Page, Query
 from automation.functions import approvals, public
 from automation.functions.description import describe
-from automation.functions.failures import was_refused
+from automation.functions.failed_calls import was_refused
 from automation.functions.rollouts import USUAL_START
 from automation.functions.state import BuildStatus, FunctionState, Phase
 from automation.functions.status import Observed, Status, status_of

@@ -40,7 +40,7 @@ from automation.ports import (
     Tracer,
 )
 from automation.provenance import ProvenanceRecorder
-from automation.rollouts import CallCounts, FunctionTriggers, RolloutObserver, ServiceObserver
+from automation.rollout_watcher import CallCounts, FunctionTriggers, RolloutObserver, ServiceObserver
 from automation.runs.calls import KeptCalls
 from automation.runs.list import RunStore
 from automation.settings import AutomationSettings

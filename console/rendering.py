@@ -13,7 +13,7 @@ from jinja2 import Environment, FileSystemLoader, StrictUndefined, pass_context
 from jinja2.runtime import Context
 
 from automation.dead_letters import views as letter_texts
-from automation.functions import failures, status, texts
+from automation.functions import failed_calls, status, texts
 from console import graphs, plan_texts, run_steps, times
 from console.command_lines import command_of
 
@@ -137,7 +137,7 @@ _ENVIRONMENT.filters.update(
     numbered=plan_texts.numbered,
     run_title=texts.title_of,
     run_event=texts.event_of,
-    run_error=failures.message_of,
+    run_error=failed_calls.message_of,
 )
 _ENVIRONMENT.globals.update(
     answer=texts.answer,

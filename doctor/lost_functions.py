@@ -22,7 +22,7 @@ from automation.function_stacks import records
 from automation.function_stacks.function_list import FunctionList
 from automation.functions.plans import Step
 from automation.parts import utc_now
-from automation.rollouts import FunctionTriggers
+from automation.rollout_watcher import FunctionTriggers
 from automation.settings import AutomationSettings
 from doctor import object_storage
 from doctor.cluster import Manifest

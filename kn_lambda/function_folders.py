@@ -6,9 +6,10 @@ from collections.abc import Collection
 from pathlib import Path, PurePosixPath
 from typing import Final
 
-from automation.source.code import Code, folders_of
+from automation.source.code import Code
 from automation.source.handler_files import USUAL, defines, is_beside, is_there, main
 from automation.source.languages import Detected, UnknownLanguage, detect
+from automation.source.limits import folders_of
 from kn_lambda.errors import CommandError, Exit
 from kn_lambda.function_yaml import MANIFESTS
 

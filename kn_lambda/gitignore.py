@@ -205,7 +205,7 @@ def named_files(folder: Path, files: Mapping[str, Path], ignored: Set[str], hand
     `files` are all files of the folder, with the ignored ones.
     """
     from automation.source.base_images import MANAGERS
-    from automation.source.code import folders_of
+    from automation.source.limits import folders_of
 
     module = handler.rpartition(".")[0]
     names = {module, module.replace(".", "/")} - {""}

@@ -22,8 +22,9 @@ from typing import Final
 
 from automation.errors import InvalidEvent
 from automation.source.archives import parser_of
-from automation.source.code import Code, Member, folders_of
+from automation.source.code import Code, Member
 from automation.source.handler_files import is_beside, main
+from automation.source.limits import folders_of
 from automation.source.nodejs_project import name_of
 from kn_lambda import function_folders, gitignore
 from kn_lambda.durable_functions import file_with_sdk

@@ -32,7 +32,7 @@ from automation.functions.pods import KEPT_CALLS
 from automation.logs.lines import PodLine
 from automation.logs.sources import DAY, MINUTE
 from automation.ports import Json
-from automation.rollouts import Calls
+from automation.rollout_watcher import Calls
 from automation.settings import AutomationSettings
 from components.manifests.function import CONTAINER, METRICS_PATH, PORT
 from components.manifests.observability import logql

@@ -28,7 +28,7 @@ from automation.functions.state import (
 from automation.functions.status import Observed, Reason, status_of
 from automation.parts import Parts
 from automation.periodic_tasks import Isolated, Place, ScanCursor
-from automation.rollouts import FunctionTriggers, Look
+from automation.rollout_watcher import FunctionTriggers, Look
 from automation.threads import Counts
 from components.settings.drift import ALL_KINDS
 

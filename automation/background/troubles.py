@@ -11,7 +11,7 @@ from typing import Any, Final, NamedTuple, Self
 
 from automation.calls.calls import ProcessEnds
 from automation.events.model import FunctionId
-from automation.functions.failures import may_go_on
+from automation.functions.failed_calls import may_go_on
 from automation.functions.state import Phase
 from automation.functions.status import Reason
 from automation.parts import Parts

@@ -42,7 +42,7 @@ from automation.events.parser import SERVED, is_foreign
 from automation.events.types import NEWER
 from automation.outbox.cloudevents import Message, structured
 from automation.outbox.outbox import EventRefused, EventSink
-from automation.rollouts import FunctionTriggers
+from automation.rollout_watcher import FunctionTriggers
 from automation.threads import BoundedExecutor
 from components.manifests.function import START_EVENT, start_source
 

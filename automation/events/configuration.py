@@ -210,7 +210,7 @@ EVERYTHING: Final = frozenset(field.name for field in fields(Configuration))
 
 @dataclass(frozen=True, kw_only=True)
 class Layers:
-    """Where the settings of an event come from, see `functions.layers`. Names are those of `settings`."""
+    """Where the settings come from, see `functions.setting_layers`. Names are those of `settings`."""
 
     file: Configuration = PLAIN
     in_file: frozenset[str] | None = None

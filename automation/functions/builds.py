@@ -16,7 +16,7 @@ from automation.events.model import (
     FunctionDeploy,
 )
 from automation.events.scan_policy import Exposure
-from automation.functions import layers, replies, reused_images, rollouts
+from automation.functions import replies, reused_images, rollouts, setting_layers
 from automation.functions.replies import Decision
 from automation.functions.state import (
     GIVEN_UP,
@@ -509,8 +509,8 @@ def configured(transition: Transition, event: BuildRequest) -> FunctionState:
     if configuration is NEW and build and build.reads_envelope:
         configuration = MIXED
     if isinstance(event, FunctionDeploy) and event.layers:
-        found = layers.applied(state, configuration, event.layers)
-        configuration, state = found.configuration, layers.without(state, found)
+        found = setting_layers.applied(state, configuration, event.layers)
+        configuration, state = found.configuration, setting_layers.without(state, found)
     elif isinstance(event, FunctionDeploy):
         configuration = configuration.changed(event.configuration, event.said)
     if isinstance(event, FunctionDeploy):

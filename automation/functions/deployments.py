@@ -8,7 +8,7 @@ from urllib.parse import urlsplit
 from automation.errors import InvalidEvent
 from automation.events.configuration import Configuration
 from automation.events.model import BuildComplete, FunctionDeploy, FunctionId, FunctionRollback
-from automation.functions import builds, replies, rollouts
+from automation.functions import builds, replies, revisions, rollouts
 from automation.functions.builds import (
     DEFAULT_HANDLER,
     configured,
@@ -138,10 +138,10 @@ def rollback(transition: Transition) -> Decision:
     event, state = transition.event(FunctionRollback), transition.state
     running = state.deployment
     assert running is not None
-    target = rollouts.target_of(state, event)
+    target = revisions.target_of(state, event)
     original = state.original(target)
     wanted = replace(state, desired_at=transition.time, build=given_up(state.build, transition.now))
-    wanted = rollouts.specified(wanted, target)
+    wanted = revisions.specified(wanted, target)
     if original == state.original(running) and target.configuration == running.configuration:
         return transition.commit(wanted, replies.already_deployed(state, original))
     again = replace(target, restored=original, reason=transition.reason)
@@ -166,7 +166,7 @@ def bring_back(transition: Transition) -> Decision:
     there = replace(state, desired_at=transition.time, deleted_at=None, removed=None)
     there = replace(there, jobs=was.jobs, from_file=was.from_file, wary=was.wary)
     again = replace(was.deployment, restored=0, reason=transition.reason or "brought back")
-    state = rollouts.deployed(transition, rollouts.specified(there, again), again)
+    state = rollouts.deployed(transition, revisions.specified(there, again), again)
     return transition.commit(state, replies.rolled_back(state))
 
 

@@ -12,7 +12,7 @@ from dataclasses import asdict, dataclass, field, replace
 from shlex import quote
 from typing import Any, Final
 
-from automation.functions import failures, texts
+from automation.functions import failed_calls, texts
 
 Json = Mapping[str, Any]
 
@@ -312,20 +312,20 @@ def _failed_calls(found: Json, seen: Observed) -> Iterator[Condition]:
     rollout, serving = found["rollout"], {found["revision"]}
     if not rollout or rollout["ready_at"] or rollout["failure"]:  # else a new one is about to take over
         serving = {one["revision"] for one in found["revisions"] if texts.traffic(found, one)}
-    recent = [one for one in seen.failed if seen.now and failures.may_go_on(one, serving, seen.now)]
+    recent = [one for one in seen.failed if seen.now and failed_calls.may_go_on(one, serving, seen.now)]
     # While the Broker tries, nobody has to act. But of a busy function it always tries the latest calls.
-    final = failures.grouped(one for one in recent if seen.has_more or not one["next_try_at"])
-    errors = final or failures.grouped(recent)
+    final = failed_calls.grouped(one for one in recent if seen.has_more or not one["next_try_at"])
+    errors = final or failed_calls.grouped(recent)
     if not errors:
         return
     usual, count = max(errors, key=lambda one: one.count), sum(one.count for one in errors)
     # Who goes back to a revision that failed in the same way has gained nothing.
     kinds, earlier = {one.kind for one in errors}, texts.earlier(found)
-    alike = failures.grouped(seen.failed, states=("failed", "sent-again", "succeeded"))
+    alike = failed_calls.grouped(seen.failed, states=("failed", "sent-again", "succeeded"))
     began = [one.began_with for one in alike if one.kind in kinds]
     since = None if None in began else min(filter(None, began))
     back = _back(found) if final and since == found["revision"] else ()
-    run, frame = usual.typical, failures.frame_of(usual.typical)
+    run, frame = usual.typical, failed_calls.frame_of(usual.typical)
     show = f"runs show {run['id'][: texts.RUN_CHARACTERS]}"
     last = Remedy(label="See the last failure", command=show, page=f"runs/{run['id']}")
     calls = f"{'At least ' if seen.has_more else ''}{texts.counted(count, 'call')} failed"

@@ -18,7 +18,7 @@ from automation.events.model import (
     FunctionRollback,
     Reply,
 )
-from automation.functions import layers
+from automation.functions import setting_layers
 from automation.functions.replies import DELETED, STARTED, Decision, reply_command
 from automation.functions.state import (
     GIVEN_UP,
@@ -279,7 +279,7 @@ class Transition:
         recorded = answered(state, handled, self.now)
         because = f" ({reason})" if reason else ""
         apply = ApplyStack(message=f"{meta.type} {meta.id}: {answer.status}{because}")
-        answer = answer.with_notes(layers.notes(self.state, event))
+        answer = answer.with_notes(setting_layers.notes(self.state, event))
         return recorded, (*first, apply, *self._leftovers(state), reply_command(meta, answer))
 
     @property

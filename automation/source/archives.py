@@ -22,8 +22,9 @@ from typing import IO, Final, cast
 
 from automation.errors import DependencyUnavailable, InvalidEvent
 from automation.source import languages
-from automation.source.code import PIECE_BYTES, Code, Limits, Member, refusal, shown
+from automation.source.code import PIECE_BYTES, Code, Member
 from automation.source.handler_files import package_of
+from automation.source.limits import Limits, refusal, shown
 
 # Selects the parser's files in an upload, without the files that systems, editors and tools leave there.
 #

@@ -11,8 +11,9 @@ from collections.abc import Iterator, Sequence
 from typing import Final, NamedTuple
 
 from automation.source import handler_files
-from automation.source.code import PIECE_BYTES, Code, refusal
+from automation.source.code import PIECE_BYTES, Code
 from automation.source.handler_files import GO_NAMES, GO_TEXT, SCRIPTS, USUAL, code_of
+from automation.source.limits import refusal
 from components.manifests.function import OWN_SERVER, WEB
 
 GO_LISTENS: Final = re.compile(

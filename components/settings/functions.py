@@ -62,7 +62,9 @@ def _networks(value: str) -> tuple[str, ...]:
 
 @dataclass(frozen=True, kw_only=True)
 class FunctionSettings(Group):
-    """Defaults for fields that a function's specification leaves out.
+    """Defaults for fields that a function's specification leaves out, as far as an environment sets them.
+
+    Those of memory, CPU and scale are in `FunctionArgs` of `components/manifests/function.py`.
 
     None and empty: the service's default.
     """

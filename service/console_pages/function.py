@@ -17,7 +17,7 @@ from automation.errors import PlatformError
 from automation.events.configuration import settings_of
 from automation.events.model import FunctionId
 from automation.functions import texts
-from automation.functions.failures import grouped
+from automation.functions.failed_calls import grouped
 from automation.functions.status import Reason, status_of
 from automation.runs.record import DURABLE, JOB
 from console.graphs import Calls, Pin, count, pins_of

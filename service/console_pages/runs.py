@@ -18,7 +18,7 @@ from automation.dead_letters import views
 from automation.durable.runs import awaited_answer
 from automation.errors import PlatformError
 from automation.events.model import FunctionId
-from automation.functions.failures import grouped, message_of, place_of
+from automation.functions.failed_calls import grouped, message_of, place_of
 from automation.functions.texts import with_subject
 from automation.logs.lines import QUIET, SECOND
 from automation.runs.list import MAX_LIMIT, Query

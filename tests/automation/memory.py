@@ -10,8 +10,9 @@ from automation.errors import DependencyUnavailable, SourceNotFound
 from automation.periodic_tasks import Place
 from automation.ports import ByteStream, LiveLog, Source
 from automation.source.archives import parser_of
-from automation.source.code import Code, Limits, Member
+from automation.source.code import Code, Member
 from automation.source.languages import object_name
+from automation.source.limits import Limits
 
 
 class MemoryStore:

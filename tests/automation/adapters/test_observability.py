@@ -14,7 +14,7 @@ from automation.adapters import observability
 from automation.adapters.observability import PrometheusCalls, PrometheusHistory
 from automation.errors import DependencyUnavailable
 from automation.logs.sources import HOUR, MINUTE
-from automation.rollouts import Calls
+from automation.rollout_watcher import Calls
 from components.manifests.function import METRICS_PATH
 from components.settings.functions import FunctionSettings
 from tests.automation.environments import settings

@@ -16,7 +16,7 @@ from automation.errors import DependencyUnavailable
 from automation.events.model import Kind
 from automation.functions.plans import Step
 from automation.periodic_tasks import Place
-from automation.rollouts import FunctionTriggers
+from automation.rollout_watcher import FunctionTriggers
 from components.settings.drift import DriftSettings
 from tests.automation import worlds
 from tests.automation.memory import MemoryScanCursor

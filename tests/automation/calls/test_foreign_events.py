@@ -18,7 +18,7 @@ from automation.errors import DependencyUnavailable, InvalidEvent
 from automation.events.model import EventMeta, FunctionId
 from automation.events.parser import parse
 from automation.outbox.outbox import EventRefused
-from automation.rollouts import FunctionTriggers
+from automation.rollout_watcher import FunctionTriggers
 from runtimes.python.wrapper import durable
 from runtimes.python.wrapper.context import Context, correlation_id, parse_trace
 from runtimes.python.wrapper.events import decode

@@ -5,7 +5,7 @@ from dataclasses import replace
 from automation.events.configuration import Configuration, Durable, FailureLimit, Schedule, SecretVariable
 from automation.events.model import Commit, FunctionId, Sender
 from automation.events.parser import parse
-from automation.functions import layers, replies
+from automation.functions import replies, setting_layers
 from automation.functions.deployments import admit
 from automation.functions.state import BuildStatus
 from components.settings.builds import BuildSettings
@@ -203,8 +203,8 @@ def deployed(state, file=None, flags=None, unset=()):
     data = {"metadata": {"name": "p1", "namespace": "tp1"}, "spec": {}, "layers": told}
     attributes = {"id": "1", "source": "s", "type": "io.knative.lambda.command.service.update"}
     event = parse(attributes, data, correlation_id="c", traceparent=None)
-    found = layers.applied(state, state.configuration, event.layers)
-    return replace(layers.without(state, found), configuration=found.configuration), found.notes
+    found = setting_layers.applied(state, state.configuration, event.layers)
+    return replace(setting_layers.without(state, found), configuration=found.configuration), found.notes
 
 
 A1, A2, B2 = ({"env": one} for one in ({"A": "1"}, {"A": "2"}, {"B": "2"}))

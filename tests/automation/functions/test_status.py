@@ -6,7 +6,7 @@ from automation.events.configuration import settings_of
 from automation.events.scan_policy import Exposure, Finding
 from automation.functions import texts
 from automation.functions.description import describe
-from automation.functions.failures import grouped
+from automation.functions.failed_calls import grouped
 from automation.functions.status import Observed, Surroundings, conditions_of, outcome, status_of
 from tests.automation import worlds
 from tests.automation.functions import stories

@@ -6,7 +6,7 @@ import pytest
 
 from automation.errors import DependencyUnavailable
 from automation.events.configuration import Configuration
-from automation.rollouts import Calls, FunctionTriggers, RolloutObserver, RolloutWatcher
+from automation.rollout_watcher import Calls, FunctionTriggers, RolloutObserver, RolloutWatcher
 from tests.automation.fakes import Services
 
 NUMBER, PENDING = "build.notifi.network/revision", "build.notifi.network/rollout"

@@ -5,7 +5,7 @@ import threading
 
 import pytest
 
-from automation import rollouts
+from automation import rollout_watcher
 from automation.errors import DependencyUnavailable
 from automation.events.configuration import (
     Configuration,
@@ -17,7 +17,7 @@ from automation.events.configuration import (
 )
 from automation.events.model import FunctionId
 from automation.functions.deployments import admit
-from automation.rollouts import Calls, RolloutWatcher, observed
+from automation.rollout_watcher import Calls, RolloutWatcher, observed
 from components.settings.functions import FunctionSettings
 from components.settings.storage import StorageSettings
 from tests.automation.environments import settings
@@ -161,7 +161,7 @@ async def test_a_new_rollout_is_observed_more_often_and_one_that_hangs_is_not(kn
     assert knative.watch.pace() is None
     knative.deploy("late")
     assert (knative.round(), knative.watch.pace() < 1) == (0, True)
-    monkeypatch.setattr(rollouts, "_EARLY_SECONDS", 0)
+    monkeypatch.setattr(rollout_watcher, "_EARLY_SECONDS", 0)
     assert (knative.round(), knative.watch.pace()) == (0, None)
     knative.is_mended = True
     assert (knative.round(), knative.round(), knative.watch.pace()) == (1, 0, None)

@@ -15,7 +15,8 @@ from hypothesis import strategies as st
 
 from automation.errors import InvalidEvent
 from automation.source import archives
-from automation.source.code import Limits, held
+from automation.source.code import held
+from automation.source.limits import Limits
 from tests.automation.conftest import CODE
 from tests.automation.source.projects import PY, code, context
 from tests.automation.tables import cases, refused

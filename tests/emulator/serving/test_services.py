@@ -3,7 +3,7 @@
 import asyncio
 from dataclasses import replace
 
-from automation.rollouts import observed
+from automation.rollout_watcher import observed
 from components.manifests.function import knative_service
 from emulator.apiserver.kinds import CONFIGURATION, KSERVICE, POD, REVISION, ROUTE
 from emulator.apiserver.store import Write
