@@ -12,6 +12,7 @@ from automation import long_messages
 from automation.app import Automation
 from automation.calls.messages import shown
 from automation.errors import InvalidEvent, PlatformError
+from automation.events.field_readers import header_attributes
 from automation.events.model import (
     Batch,
     BuildComplete,
@@ -95,7 +96,11 @@ class CloudEventHandler:
         if is_batch(dict(pairs)):
             batch = await long_messages.run(len(body), read_batch, pairs, body, context)
             return await self._handle_batch(batch, context)
-        incoming = await long_messages.run(len(body), read, pairs, body, context)
+        try:
+            incoming = await long_messages.run(len(body), read, pairs, body, context)
+        except InvalidEvent:
+            context.add_ids(header_attributes(dict(pairs)))  # binary mode has them, whatever the body is
+            raise
         event, reply = await self.carry_out(incoming, context)
         if reply.status == PARKED:
             await self.keep(reply, pack(pairs, body))
@@ -112,7 +117,7 @@ class CloudEventHandler:
 
         `again`: the platform has kept the event, and its sender chooses nothing of it.
         """
-        context.use_attributes(incoming.attributes)
+        context.describe_unread(incoming.attributes)  # also for the log line of an event that is refused
         event_type = incoming.attributes["type"]
         self._metrics.count_event(event_type, incoming.mode)
         minor = event_type in COUNTED

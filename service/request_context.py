@@ -20,6 +20,7 @@ from automation.events.model import Batch, Event, Sender
 CORRELATION_HEADER: Final = "x-correlation-id"
 TRACE_HEADER: Final = "x-trace-id"
 
+_IDS: Final = ("id", "type")
 _CORRELATION_ID: Final = re.compile(r"[!-~]{1,128}")
 _TRACEPARENT: Final = re.compile(
     r"(?!ff)[0-9a-f]{2}-(?!0{32})([0-9a-f]{32})-(?!0{16})[0-9a-f]{16}-[0-9a-f]{2}"
@@ -84,7 +85,11 @@ class RequestContext:
     def describe_unread(self, attributes: Mapping[str, str]) -> None:
         """Use the attributes of an event whose data is not read, and add its ids to the log line."""
         self.use_attributes(attributes)
-        self.log.update(event_id=attributes["id"][:128], event_type=attributes["type"][:128])
+        self.add_ids(attributes)
+
+    def add_ids(self, attributes: Mapping[str, str]) -> None:
+        """Add an event's id and type to the log line, as far as it has them."""
+        self.log.update({f"event_{name}": attributes[name][:128] for name in _IDS if name in attributes})
 
     def describe(self, event: Event) -> None:
         """Add the event's ids to the log line, never its data."""

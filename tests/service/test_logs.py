@@ -2,8 +2,10 @@
 
 import logging
 
+import pytest
+
 from automation.errors import DependencyUnavailable
-from tests.service.clients import DATA, OLDER, START, binary, structured
+from tests.service.clients import DATA, OLDER, START, alone_in_a_batch, binary, structured
 
 SECRET = "swordfish-in-data"
 
@@ -17,6 +19,22 @@ async def test_an_event_has_one_line_with_its_ids(client, logged):
     assert line.items() >= (ids | request).items()
     assert 0 < line["duration_ms"] < 5000
     assert (line["caller"].partition(":")[0], line["ts"][-6:]) == ("service.middleware", "+00:00")
+
+
+@pytest.mark.parametrize(
+    ("message", "line"),
+    [
+        (binary(id="e-7", data={}), "request answered"),
+        (binary(id="e%2D7", body=b"{"), "request answered"),
+        (structured(id="e-7", data={}), "request answered"),
+        (alone_in_a_batch(id="e-7", data={}), "event of a batch answered"),
+    ],
+)
+async def test_an_event_that_is_refused_for_its_data_is_named(client, logged, message, line):
+    await client.tell(message)
+
+    (told,) = logged(line)
+    assert (told["http_status"], told["event_id"], told["event_type"]) == (400, "e-7", START)
 
 
 async def test_probes_are_for_debugging_refusals_are_warnings_and_failures_errors(client, automation, logged):
