@@ -13,7 +13,7 @@ from starlette.types import Scope
 
 from automation.durable.run_state import hidden
 from automation.errors import PlatformError
-from service.doors import Door, Port
+from service.doors import NOTHING, Door, Port
 from service.errors import AccessDenied, NotFound
 from service.tokens import OPERATE, Holder
 
@@ -29,7 +29,7 @@ LONG_SECONDS: Final = 1.0
 
 
 class UnlistedDoor(Exception):
-    """A route is not on the list of doors; the program does not start."""
+    """A route is not on the list of doors, or nobody checks its door; the program does not start."""
 
 
 @dataclass(frozen=True)
@@ -88,6 +88,8 @@ def _behind(doors: Sequence[Door], endpoint: Endpoint, admit: Admit | None, port
             f"{endpoint.method} {endpoint.path} is not on the list of doors; add it to service/doors.py, "
             "with its ports and what it wants"
         )
+    if admit is None and any(door.wants != NOTHING for door in ours):
+        raise UnlistedDoor(f"{endpoint.method} {endpoint.path} wants something, and no `admit` checks it")
     found = {port: door for door in ours for port in door.ports}
 
     async def answer(request: Request) -> Response:
@@ -99,7 +101,8 @@ def _behind(doors: Sequence[Door], endpoint: Endpoint, admit: Admit | None, port
         if door is None:
             raise _elsewhere(here)
         request.scope["door"], request.scope["ports"] = door, here
-        began, check = time.monotonic(), await admit(request, door) if admit else None
+        began = time.monotonic()
+        check = await admit(request, door) if admit else None
         response = await endpoint.handle(request)
         if holder := getattr(request.state, "holder", None):
             response = shown_to(holder, response)

@@ -500,9 +500,16 @@ async def test_doors_of_the_dead_letter_service(signing, program):
     assert set(wanted) == {f"{door.method} {door.path}" for door in doors.DEAD_LETTERS}
 
 
-def test_a_route_that_is_not_on_the_list_does_not_start():
-    with pytest.raises(UnlistedDoor, match=r"^GET /secrets is not on the list of doors; add it to "):
-        routes(doors.SERVICE, [Endpoint("GET", "/secrets", None)])
+@pytest.mark.parametrize(
+    ("path", "why"),
+    [
+        ("/secrets", "is not on the list of doors; add it to "),
+        ("/functions", "wants something, and no `admit` checks it"),
+    ],
+)
+def test_a_route_that_is_not_on_the_list_or_not_checked_does_not_start(path, why):
+    with pytest.raises(UnlistedDoor, match=f"^GET {path} {why}"):
+        routes(doors.SERVICE, [Endpoint("GET", path, None)])
 
 
 def test_the_docs_have_the_list_that_make_doors_writes():
