@@ -108,7 +108,9 @@ def send(given: Namespace, output: Output) -> int:
             return Exit.DONE
         answer = service.send(sent)
     told = answer.json()
-    text = json.dumps(told) if "functionName" in told else told["message"]
+    # A function's own event comes as it is, and that of an image that others built may hold anything.
+    is_own = "ce-type" in answer.headers and "message" not in told
+    text = json.dumps(told) if is_own else told["message"]
     output.result(told, shown(text), [sent["id"]])
     if answer.status >= 400:
         return Exit.FAILED

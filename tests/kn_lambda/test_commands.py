@@ -205,6 +205,7 @@ NO_CHANGES = answer(**PLAN | {"summary": [], "changes": []})
     ("send order.paid {}", answer(status="parked", message="it waits"), Exit.WAITS, "it waits\n|…"),
     ("invoke a/f", OF_THE_FUNCTION, Exit.FAILED, "…SYSTEM_ERROR…"),
     (f"send {CALL}", OF_THE_FUNCTION, Exit.FAILED, "…SYSTEM_ERROR…"),
+    (f"send {CALL}", answer(200, {"ce-type": "of.an.image"}, total=7), Exit.DONE, '{"total": 7}\n|'),
 )
 def test_the_exit_status_is_that_of_the_result(line, found, status, out_and_err, cli):
     ended = cli(line, found)
