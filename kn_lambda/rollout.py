@@ -49,7 +49,8 @@ def wait(
         answer = service.changed(path, seen, min(30, int(left) + 1)) if seen else service.ask("GET", path)
         if answer.status == 304:
             continue
-        seen, found = answer if "etag" in answer.headers else None, answer.json()
+        seen = answer if "etag" in answer.headers else None
+        found = answer.json()
         stands, tried = outcome(found, revision, build, trial), own_trial(found, build, trial)
         if tried.get("verdict") and not (has_verdict or turn):
             has_verdict = True

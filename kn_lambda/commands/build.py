@@ -14,9 +14,8 @@ def list_builds(given: Namespace, output: Output) -> None:
     """List builds, newest first."""
     with service_of(given) as service:
         name = given.name and service.named(given.name)
-        found = service.get("/builds", **ids_of(name), correlation_id=given.correlation, limit=given.limit)[
-            "builds"
-        ]
+        wanted = {**ids_of(name), "correlation_id": given.correlation}
+        found = service.get("/builds", **wanted, limit=given.limit)["builds"]
     rows = [
         (
             one["build_id"],

@@ -162,10 +162,8 @@ async def _command(
         "source": service.settings.source,
         "subject": f"{build.third_party_id}/{build.parser_id}",
     }
-    ids, context = (
-        {"third_party_id": build.third_party_id, "parser_id": build.parser_id},
-        request.state.context,
-    )
+    ids = {"third_party_id": build.third_party_id, "parser_id": build.parser_id}
+    context = request.state.context
     incoming = parse_received(Received(attributes, {**ids, **data}, "binary"), context)
     sent, reply = await service.cloud_events.carry_out(incoming, context)
     return answer_body(sent.meta, reply, context.trace_id)
