@@ -191,11 +191,11 @@ class Planned:
     def can_be_tried(self) -> bool:
         """Whether a trial could tell anything of what the event leads to."""
         old, new = self.before.serving, self.then.deployment
-        if not (
-            old and new and isinstance(self.request.event, BuildRequest) and rollouts.may_differ(old, new)
-        ):
+        if not (old and new and isinstance(self.request.event, BuildRequest)):
             return False
-        return not (rollouts.why_untried(old, new) or keeping_of(old, self.parts.settings).off)
+        if not rollouts.may_differ(old, new) or rollouts.why_untried(self.before.function, old, new):
+            return False
+        return not keeping_of(old, self.parts.settings).off
 
     def _trial(self) -> list[Line]:
         event, trial = self.request.event, self.before.trial

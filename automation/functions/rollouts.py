@@ -10,6 +10,7 @@ from automation.events.configuration import FailureLimit, RolloutPolicy
 from automation.events.model import (
     BuildComplete,
     FunctionDeploy,
+    FunctionId,
     FunctionPromote,
     FunctionRollback,
     Reply,
@@ -466,7 +467,7 @@ def _trial(
         return None
     if running is None or not may_differ(running, candidate):
         return None
-    why = why_untried(running, candidate)
+    why = why_untried(state.function, running, candidate)
     return Trial(
         id=naming.digest(str(state.function), event.meta.source, event.meta.id),
         candidate=replace(candidate, cause=transition.cause),
@@ -487,11 +488,11 @@ def may_differ(running: Deployment, candidate: Deployment) -> bool:
     return one != other
 
 
-def why_untried(*deployments: Deployment) -> str:
+def why_untried(function: FunctionId, *deployments: Deployment) -> str:
     """Return why no calls of such functions are tried; empty: they are."""
     for one in deployments:
         if one.configuration.durable:
-            return "durable functions are not tried; `kn-lambda runs check` replays their runs"
+            return f"durable functions are not tried; `kn-lambda runs check {function}` replays their runs"
         if one.configuration.http or one.handler.startswith(WEB):
             return "web functions are not tried"
         if one.handler == DOCKERFILE.manifest:

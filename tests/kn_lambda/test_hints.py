@@ -61,6 +61,8 @@ def test_every_hint_is_taken_by_the_parser_and_has_placeholders_only_for_what_is
     hints = {hint for text in texts for hint in HINT.findall(text)} - PUT_TOGETHER
     assert len(hints) > 50
     assert all(map(parsed, hints))
+    of_this_folder = [hint for hint in hints if getattr(parsed(hint), "name", "") is None]
+    assert [hint for hint in of_this_folder if "--correlation" not in hint] == [], "name the function"
     assert {hint for hint in hints if re.search("[A-Z]{3}", hint)} == UNKNOWN
 
 

@@ -17,6 +17,7 @@ from automation.trial_watcher import TrialWatcher
 from components.settings.approval_rules import GateSettings
 from tests.automation.conftest import World
 from tests.automation.tables import cases
+from tests.automation.worlds import dry
 
 NEW = b"def handler(event):\n    return 2\n"
 IMAGE = "registry.test/other:1"
@@ -104,6 +105,24 @@ async def test_whatever_may_answer_otherwise_is_tried(fields, status, stands, wo
     await world.begin()
     assert (await world.send(world.function_deploy(tries=True, **fields))).status == status
     assert world.stands == stands
+
+
+@cases(
+    ({"image": IMAGE}, True),
+    ({"has_source": False, "configuration": Configuration(max_scale=3)}, False),
+    ({"image": IMAGE, "configuration": Configuration(durable=Durable())}, False),
+)
+async def test_a_plan_says_whether_a_trial_could_tell_anything(fields, can_be_tried, world):
+    await world.begin()
+    assert (await world.send(dry(world.function_deploy(**fields)))).fields["can_be_tried"] is can_be_tried
+
+
+async def test_the_hint_for_a_durable_function_names_it(world):
+    await world.begin()
+    durable = Configuration(durable=Durable())
+    await world.send(world.function_deploy(tries=True, image=IMAGE, configuration=durable))
+    (condition,) = status_of(world.describe()).conditions
+    assert f"`kn-lambda runs check {world.function}` replays their runs" in condition.line
 
 
 async def test_nothing_is_tried_unless_somebody_wants_it_and_something_runs(world):
