@@ -199,14 +199,24 @@ class Ecr(Destination):
             "encryptionConfiguration": encryption,
         }
 
-    def _ask(self, place: str, call: Callable[[], Any], absent: set[str]) -> dict[str, Any] | None:
-        """Return the response; None for one of the errors `absent`, _DENIED without permission."""
+    def _ask(
+        self, place: str, call: Callable[[], Any], absent: set[str], right: str = ""
+    ) -> dict[str, Any] | None:
+        """Return the response; None for one of the errors `absent`, _DENIED without permission to read.
+
+        `right` is one without which a repository cannot be made: its lack is an error.
+        """
         try:
             return dict(call())
         except (ClientError, BotoCoreError) as error:
             code = error_code(error) if isinstance(error, ClientError) else ""
             if code in absent:
                 return None
+            if code in _DENIALS and right:
+                raise DependencyUnavailable(
+                    f"the repository {place} is missing and cannot be made: give the service's role {right}, "
+                    "or make the repository"
+                ) from error
             if code in _DENIALS:
                 _LOG.warning("registry not looked at", extra={"kl_repository": place, "kl_error": code})
                 return _DENIED
@@ -215,11 +225,7 @@ class Ecr(Destination):
 
     def _must(self, place: str, right: str, call: Callable[[], Any]) -> None:
         """Make a request that needs a right; another replica may have been faster."""
-        if self._ask(place, call, {"RepositoryAlreadyExistsException"}) is _DENIED:
-            raise DependencyUnavailable(
-                f"the repository {place} is missing and cannot be made: give the service's role {right}, "
-                "or make the repository"
-            )
+        self._ask(place, call, {"RepositoryAlreadyExistsException"}, right)
 
     @property
     def _client(self) -> Any:

@@ -137,6 +137,16 @@ def test_ecr_that_goes_on_failing_is_a_retryable_error_before_the_build(how, pro
         closed(ecr()).make_ready()
 
 
+def test_a_repository_that_may_not_be_made_is_an_error_and_no_lack_of_a_right_to_read(
+    between, closed, caplog
+):
+    between.fail("POST", "/", between.say(400, b'{"__type": "RepositoryNotFoundException"}'), times=1)
+    between.fail("POST", "/", between.say(400, DENIED))
+    with refused("give the service's role ecr:CreateRepository", DependencyUnavailable):
+        closed(ecr()).make_ready()
+    assert "registry not looked at" not in caplog.messages
+
+
 async def test_a_plan_makes_no_repository_and_content_that_is_built_again_gets_a_tag_of_its_own(
     cloud, make_world
 ):
