@@ -83,7 +83,9 @@ def _counts(block: Fields) -> dict[str, int]:
 
 
 def _finding(value: Any, problems: list[str]) -> Finding:
-    block = section(Fields({"findings": value}, problems, "scan"), "findings")
+    block = Fields(value if isinstance(value, dict) else {}, problems, "scan.findings")
+    if not isinstance(value, dict):
+        block.refuse("scan.findings", value, "an object")
     return Finding(
         id=block.required("id", syntax=PRINTABLE),
         package=block.required("package", syntax=PRINTABLE),

@@ -116,6 +116,7 @@ def scan(**fields):
     (COMPLETE, scan(counts={"HIGH": -1}), "-1 is not allowed"),
     (COMPLETE, scan(findings=[FINDING] * 21), "allowed: a list of at most 20 objects"),
     (COMPLETE, scan(findings=[1]), "scan.findings: 1 is not allowed; allowed: an object"),
+    (COMPLETE, scan(findings=[None]), "scan.findings: null is not allowed; allowed: an object"),
     (COMPLETE, scan(findings=[{}]), "id: missing"),
     (CALL, {"payload": 1, "metadata": {"deadlineAt": "soon"}}, 'metadata.deadlineAt: "soon" is not allowed'),
     (CALL, {"payload": "?", "isBase64Encoded": True}, 'payload: "?" is no base64'),
