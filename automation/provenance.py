@@ -331,6 +331,7 @@ class ProvenanceRecorder:
 
     def _attest(self, state: FunctionState, build: Build) -> None:
         statement = statement_of(state.function, build, self._settings, state.reuse)
+        # Sorted, so that equal statements give equal texts.
         body = json.dumps(statement, separators=(",", ":"), sort_keys=True).encode()
         key_file = self._settings.attestation_key_file
         self._objects.put(_key("attestations", build), sealed(body, key_file) if key_file else body, _JSON)

@@ -295,10 +295,8 @@ class KubernetesBuildLogs(InCluster):
         pod = self._pod(job_name)
         state = _state(pod, container)
         if state.keys() & {"running", "terminated"}:
-            path, seconds = (
-                f"{self._pods}/{pod['metadata']['name']}/log",
-                QUIET_SECONDS if follow else COPY_SECONDS,
-            )
+            path = f"{self._pods}/{pod['metadata']['name']}/log"
+            seconds = QUIET_SECONDS if follow else COPY_SECONDS
             with translated(self._WHAT), _if_there_is_a_log():
                 stream = self._client.stream(path, seconds, container=container, follow=str(follow).lower())
                 return LiveLog(_Response(stream), ended="terminated" in state)

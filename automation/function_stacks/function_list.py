@@ -48,7 +48,7 @@ class Query:
     text: str = ""
     """Part of `third party/parser`, in upper or lower case."""
     phase: str = ""
-    """One of `model.Phase`."""
+    """One of `automation.functions.state.Phase`."""
     limit: int = DEFAULT_LIMIT
     after: str = ""
     """The `Page.after` of the page before; empty: from the beginning."""
