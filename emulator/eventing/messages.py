@@ -1,28 +1,34 @@
-"""Events inside a broker, and their way from and to HTTP by the `cloudevents` package. Pure."""
+"""Events inside a broker, and their way from and to HTTP. Pure.
+
+The `cloudevents` package checks attributes and writes binary mode. It does not read here, since it would
+change what a broker has to pass on as it is: it parses data, and cuts times to microseconds.
+"""
 
 import base64
 import contextlib
 import datetime
 import json
+import re
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from typing import Any
 from unicodedata import category
+from urllib.parse import unquote
 
-from cloudevents.core.base import BaseCloudEvent
 from cloudevents.core.bindings import http
 from cloudevents.core.exceptions import CloudEventValidationError
 from cloudevents.core.formats.json import JSONFormat
 from cloudevents.core.v1.event import CloudEvent
 
-from automation.events.http_binding import BATCH, STRUCTURED, is_structured, media_type
+from automation.events.http_binding import BATCH, PREFIX, STRUCTURED, is_structured, media_type
 from emulator.objects import Json
 
 TTL = "knativebrokerttl"
 """The extension in which Knative's brokers count hops. Subscribers never see it."""
 MAX_HOPS = 255
 _PASSED = ("traceparent", "tracestate", "x-request-id")
-_JSON = JSONFormat()
+_MAX_BATCH = 1000
+_TIME = re.compile(r"(\d{4}-\d\d-\d\dT\d\d:\d\d):(?:[0-5]\d|60)(?:\.\d+)?(Z|[+-]\d\d:\d\d)", re.ASCII)
 
 
 class InvalidEventError(ValueError):
@@ -34,13 +40,6 @@ class _AsSent(CloudEvent):
 
     def __init__(self, attributes: Json, data: Any = None) -> None:
         self._attributes, self._data = attributes, data
-
-
-class _Untouched(JSONFormat):
-    """Leaves the body of binary mode as it is: a broker passes data on byte by byte."""
-
-    def read_data(self, body: bytes, datacontenttype: str | None) -> bytes | None:
-        return body or None
 
 
 @dataclass(frozen=True)
@@ -55,16 +54,17 @@ class Message:
 
     def to_http(self) -> http.HTTPMessage:
         """Return the event in binary mode."""
-        return http.to_binary(_AsSent({"specversion": "1.0", **self.attributes}, self.data), _JSON)
+        return http.to_binary(_AsSent({"specversion": "1.0", **self.attributes}, self.data), JSONFormat())
 
     def to_document(self) -> Json:
         """Return the event in the JSON event format. Data that is no JSON is in base64."""
-        data: Any = self.data
-        if self.data and _is_json(self.attributes):
+        document = {"specversion": "1.0", **self.attributes}
+        if self.data is None:
+            return document
+        if _is_json(self.attributes):
             with contextlib.suppress(ValueError):
-                data = json.loads(self.data)
-        document: Json = json.loads(_JSON.write(_AsSent({"specversion": "1.0", **self.attributes}, data)))
-        return document
+                return document | {"data": json.loads(self.data)}
+        return document | {"data_base64": base64.b64encode(self.data).decode()}
 
     def to_entry(self) -> Json:
         """Return the message as an entry of the journal."""
@@ -97,34 +97,50 @@ def decode(headers: Mapping[str, str], body: bytes) -> list[Message]:
             f" ce-id, ce-source, ce-type) or structured mode (content-type: {STRUCTURED})"
         )
     try:
-        if mode in (STRUCTURED, BATCH):
-            events = [_structured(one) for one in (json.loads(body) if mode == BATCH else [json.loads(body)])]
-        else:
-            events = [http.from_binary(http.HTTPMessage(dict(headers), body), _Untouched(), _AsSent)]
-        return [_received(event.get_attributes(), event.get_data(), headers) for event in events]
+        if mode not in (STRUCTURED, BATCH):
+            return [_received(_binary(headers), body or None, headers)]
+        documents = json.loads(body) if mode == BATCH else [json.loads(body)]
+        if not isinstance(documents, list) or len(documents) > _MAX_BATCH:
+            raise ValueError(f"a batch is an array of at most {_MAX_BATCH} events")
+        return [_received(*_structured(document), headers) for document in documents]
     except CloudEventValidationError as error:
         problems = "; ".join(str(reasons[0]) for reasons in error.errors.values())
         raise InvalidEventError(f"invalid CloudEvent: {problems}") from None
-    except (ValueError, TypeError, OverflowError, RecursionError) as error:
-        raise InvalidEventError(f"invalid CloudEvent, or invalid time or data in it: {error}") from None
+    except (ValueError, TypeError, RecursionError) as error:
+        raise InvalidEventError(f"invalid CloudEvent: {error}") from None
 
 
-def _structured(document: Any) -> BaseCloudEvent:
-    """Return the event of a JSON document, with its data as bytes."""
+def _binary(headers: Mapping[str, str]) -> dict[str, str]:
+    """Return the attributes of binary mode. The HTTP binding allows their values in quotes."""
+    attributes = {
+        name.removeprefix(PREFIX): _text(name.removeprefix(PREFIX), unquote(value.strip().strip('"')))
+        for name, value in headers.items()
+        if name.startswith(PREFIX)
+    }
+    if "content-type" in headers:
+        attributes["datacontenttype"] = _text("datacontenttype", headers["content-type"])
+    return attributes
+
+
+def _structured(document: Any) -> tuple[dict[str, str], bytes | None]:
+    """Return the attributes and the data of a JSON document."""
     if not isinstance(document, dict):
-        raise ValueError("a structured event is a JSON object, and a batch is an array of them")
-    event = _JSON.read(_AsSent, json.dumps({name: one for name, one in document.items() if one is not None}))
-    attributes, data = event.get_attributes(), event.get_data()
-    if not isinstance(data, bytes | None):
-        is_text = isinstance(data, str) and not _is_json(attributes)
-        data = (str(data) if is_text else json.dumps(data, separators=(",", ":"))).encode()
-    return _AsSent(attributes, data)
+        raise ValueError("a structured event is a JSON object")
+    data, encoded = document.pop("data", None), document.pop("data_base64", None)
+    attributes = {name: _text(name, value) for name, value in document.items() if value is not None}
+    if data is None:
+        return attributes, None if encoded is None else base64.b64decode(encoded, validate=True)
+    if encoded is not None:
+        raise ValueError("an event has data or data_base64, not both")
+    if isinstance(data, str) and not _is_json(attributes):
+        return attributes, data.encode(errors="surrogatepass")
+    return attributes, json.dumps(data, separators=(",", ":")).encode()
 
 
-def _received(given: Json, data: Any, headers: Mapping[str, str]) -> Message:
+def _received(given: dict[str, str], data: bytes | None, headers: Mapping[str, str]) -> Message:
     """Return the message of a valid event, whose hop count is reduced by one."""
-    _AsSent._validate_attribute(given)
-    attributes = {name: _text(name, value) for name, value in given.items() if name != "specversion"}
+    _AsSent._validate_attribute(given | ({"time": _minute(given["time"])} if "time" in given else {}))
+    attributes = {name: value for name, value in given.items() if name != "specversion"}
     passed = {
         name: value for name, value in headers.items() if name in _PASSED or name.startswith("knative-")
     }
@@ -133,9 +149,15 @@ def _received(given: Json, data: Any, headers: Mapping[str, str]) -> Message:
     return Message(attributes, data, hops, {name: value for name, value in passed.items() if value.isascii()})
 
 
+def _minute(time: str) -> datetime.datetime:
+    """Return the minute of a time: `datetime` has no leap seconds. Raises ValueError."""
+    if match := _TIME.fullmatch(time.upper()):
+        with contextlib.suppress(ValueError):
+            return datetime.datetime.fromisoformat(match[1] + match[2])
+    raise ValueError(f"time is {time[:64]!r}; expected RFC 3339, such as 2024-01-31T12:00:00Z")
+
+
 def _text(name: str, value: Any) -> str:
-    if isinstance(value, datetime.datetime):
-        return value.isoformat().replace("+00:00", "Z")
     # Undecodable bytes of a header have become surrogates, which cannot be sent on.
     if isinstance(value, str) and not any(category(sign) in ("Cc", "Cs") for sign in value):
         return value
@@ -144,5 +166,5 @@ def _text(name: str, value: Any) -> str:
     raise ValueError(f"{name} is no integer, boolean, or text in UTF-8 without control characters")
 
 
-def _is_json(attributes: Mapping[str, Any]) -> bool:
-    return bool(_JSON.JSON_CONTENT_TYPE_PATTERN.match(attributes.get("datacontenttype", "application/json")))
+def _is_json(attributes: Mapping[str, str]) -> bool:
+    return media_type(attributes.get("datacontenttype", "application/json")).endswith(("/json", "+json"))

@@ -24,6 +24,7 @@ async def test_structured_events_are_taken_alone_and_in_batches(world):
         ({"data": {"a": "ä"}}, rb'{"a":"\u00e4"}'),
         ({"data": "text", "datacontenttype": "text/plain"}, b"text"),
         ({"data": "text"}, b'"text"'),
+        ({"data": "text", "datacontenttype": "Application/JSON ; charset=utf-8"}, b'"text"'),
         ({"data_base64": "AAE="}, b"\0\1"),
         ({"data": None, "subject": None}, b""),
         ({}, b""),
@@ -31,8 +32,27 @@ async def test_structured_events_are_taken_alone_and_in_batches(world):
     first, *others = [EVENT | extra | {"n": 5, "b": True} for extra, _ in bodies]
     assert await world.send(f"/{NS}/default", STRUCTURED, json.dumps(first)) == (202, "")
     assert await world.send(f"/{NS}/default", BATCH, json.dumps(others)) == (202, "")
-    got = [(one["body"], one["n"], one["b"]) for one in await listener.gets(6)]
+    got = [(one["body"], one["n"], one["b"]) for one in await listener.gets(len(bodies))]
     assert got == [(body, "5", "true") for _, body in bodies]
+
+
+@pytest.mark.parametrize(
+    "time",
+    [
+        "2026-01-31T12:00:00.123456789Z",
+        "2026-01-31T12:00:00.120Z",
+        "2026-01-31T12:00:00+00:00",
+        "2016-12-31t23:59:60z",
+    ],
+)
+def test_a_time_is_passed_on_as_it_was_written(time):
+    structured = {"content-type": "application/cloudevents+json"}, json.dumps(EVENT | {"time": time}).encode()
+    for (event,) in (
+        decode(*structured),
+        decode(binary(time=time), b""),
+        decode(binary(time=f'"{time}"'), b""),
+    ):
+        assert event.to_http().headers["ce-time"] == event.to_document()["time"] == time
 
 
 async def test_requests_that_are_no_event_are_refused_with_the_reason(world):
@@ -42,18 +62,19 @@ async def test_requests_that_are_no_event_are_refused_with_the_reason(world):
         ({"ce-specversion": "1.0"}, "", "attribute: 'id'; Missing required attribute: 'source'; Missing"),
         (binary(id=""), "", "'id' must not be None or empty"),
         (binary(specversion="0.3"), "", "'specversion' must be '1.0'"),
-        (binary(time="yesterday"), "", "invalid time"),
-        (binary(time="2024-02-31T00:00:00Z"), "", "day is out of range"),
+        (binary(time="yesterday"), "", "time is 'yesterday'; expected RFC 3339"),
+        (binary(time="2024-02-31T00:00:00Z"), "", "expected RFC 3339"),
         (binary(bad_name="x"), "", "'bad_name' should only contain"),
         (binary(subject="a%0Ab"), "", "subject is no integer, boolean, or text"),
         (binary(knativebrokerttl="1"), "", "no hops are left"),
         (STRUCTURED, json.dumps(EVENT | {"subject": "a\udc80"}), "text in UTF-8"),
         (STRUCTURED, "{", "Expecting property name"),
         (STRUCTURED, "[]", "JSON object"),
-        (STRUCTURED, json.dumps(EVENT | {"data": 1, "data_base64": ""}), "'data_base64' should only"),
+        (STRUCTURED, json.dumps(EVENT | {"data": 1, "data_base64": ""}), "not both"),
         (STRUCTURED, json.dumps(EVENT | {"data_base64": "A"}), "Invalid base64"),
+        (STRUCTURED, json.dumps(EVENT | {"data_base64": "!!!!"}), "base64"),
         (STRUCTURED, json.dumps(EVENT | {"ext": {}}), "ext is no integer"),
-        (BATCH, json.dumps(EVENT), "a batch is an array"),
+        *((BATCH, json.dumps(one), "an array of at most 1000") for one in (EVENT, {}, [EVENT] * 1001)),
         (BATCH, json.dumps([EVENT, EVENT | {"id": ""}]), "'id' must not be None or empty"),
     ]:
         status, text = await world.send(f"/{NS}/default", headers, body)
