@@ -89,6 +89,7 @@ _DEFAULTS: dict[Kind, Defaults] = {
         ("spec.strategy.rollingUpdate", {"maxUnavailable": "25%", "maxSurge": "25%"}),
         *_TEMPLATE,
     ],
+    kinds.REPLICASET: [("spec", {"replicas": 1}), *_TEMPLATE],
     kinds.STATEFULSET: [("spec", {"replicas": 1}), *_TEMPLATE],
     kinds.SERVICE: [
         ("spec", {"type": "ClusterIP", "sessionAffinity": "None"}),

@@ -53,7 +53,10 @@ def resume(storage: Storage) -> None:
 
 def _marked(kind: Kind, live: Json, finalizers: list[str]) -> Json:
     since = live["metadata"].get("deletionTimestamp") or timestamp()
-    marked = with_metadata(live, finalizers=finalizers or None, deletionTimestamp=since)
+    # `kubectl describe` crashes on a pod that has the time without the grace period.
+    marked = with_metadata(
+        live, finalizers=finalizers or None, deletionTimestamp=since, deletionGracePeriodSeconds=0
+    )
     return marked | {"status": {"phase": "Terminating"}} if kind is NAMESPACE else marked
 
 

@@ -36,6 +36,8 @@ _MAX_ANNOTATIONS_BYTES, _MAX_DATA_BYTES = 256 << 10, 1 << 20
 
 _POD_SPECS = {kinds.POD: "spec", kinds.JOB: "spec.template.spec", kinds.DEPLOYMENT: "spec.template.spec"}
 _REVISION_SPECS = {kinds.KSERVICE: "spec.template.spec", kinds.REVISION: "spec"}
+_ROLES = {kinds.ROLEBINDING: ("ClusterRole", "Role"), kinds.CLUSTERROLEBINDING: ("ClusterRole",)}
+"""What a binding may refer to. `rbac` relies on it: it takes all but a Role for a ClusterRole."""
 _IMMUTABLE = {
     kinds.POD: ("spec.containers", "spec.initContainers", "spec.volumes", "spec.restartPolicy"),
     kinds.JOB: ("spec.completions", "spec.selector", "spec.template", "spec.completionMode"),
@@ -56,6 +58,9 @@ def validate(kind: Kind, obj: Json, live: Json | None = None) -> None:
         causes += _pod(kind, at(obj, _POD_SPECS[kind], {}), _POD_SPECS[kind])
     if kind in (kinds.CONFIGMAP, kinds.SECRET):
         causes += _data(obj)
+    if kind in _ROLES and (role := at(obj, "roleRef.kind", "")) not in _ROLES[kind]:
+        text = f'Unsupported value: "{role}": supported values: {", ".join(_ROLES[kind])}'
+        causes.append(Cause("FieldValueNotSupported", text, "roleRef.kind"))
     if causes:
         raise invalid(kind, obj["metadata"].get("name", ""), causes)
 

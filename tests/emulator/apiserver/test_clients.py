@@ -73,6 +73,17 @@ def test_kubectl_shows_explains_and_waits(kubectl, local_api):
 
 
 @needs("kubectl")
+def test_kubectl_describes_a_pod_that_is_going_and_a_replica_set_without_a_number(kubectl, local_api):
+    local_api.post("pods", POD | {"metadata": {"name": "a", "finalizers": ["example.com/hold"]}})
+    local_api.delete("pods/a")
+    spec = deployment(WEB)["spec"] | {"replicas": None}
+    local_api.post("apps/v1/replicasets", made("apps/v1/ReplicaSet", spec=spec))
+    said = kubectl("describe pod/a rs/a")
+    local_api.patch("pods/a", {"metadata": {"finalizers": None}})
+    assert re.search("Status: Terminating.*0 current / 1 desired", said, re.DOTALL), said
+
+
+@needs("kubectl")
 def test_kubectl_creates_small_kinds_by_protobuf_and_is_told_a_way_for_others(kubectl, local_api):
     rule = {"apiGroups": [""], "resources": ["pods"], "verbs": ["get", "list"]}
     for line, resource, path, value in [

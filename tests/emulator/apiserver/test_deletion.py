@@ -76,12 +76,13 @@ def test_foreground_deletion_waits_for_a_dependent_with_a_finalizer(api, between
     api.gone("configmaps/last", "configmaps/child", "configmaps/owner")
 
 
-def test_a_dependent_stays_with_another_owner_or_as_an_orphan_but_not_with_one_that_never_was(api):
+@pytest.mark.parametrize("orphan", [{"propagationPolicy": "Orphan"}, {"orphanDependents": True}])
+def test_a_dependent_stays_with_another_owner_or_as_an_orphan_but_not_with_one_that_never_was(api, orphan):
     first, second = owned(api, "first"), owned(api, "second")
     owned(api, "child", first, second)
     owned(api, "haunted", first | {"name": "ghost", "uid": UNKNOWN_UID})
     api.delete("configmaps/first")
     api.until("configmaps/child", lambda answer: answer["metadata.ownerReferences"] == [second])
-    api.delete("configmaps/second", {"propagationPolicy": "Orphan"})
+    api.delete("configmaps/second", orphan)
     api.gone("configmaps/second", "configmaps/haunted")
     assert api.until("configmaps/child", lambda answer: not answer["metadata.ownerReferences"]).status == 200

@@ -84,12 +84,14 @@ def test_invalid_objects_are_refused_with_each_cause(api):
     endless = job(pod={"containers": [], "restartPolicy": None})
     needed = {f"{POD}.containers": "Required", f"{POD}.restartPolicy": "Required"}
     unmounted = WEB | {"volumeMounts": [{"name": "gone", "mountPath": "/x"}]}
+    misspelt = binding() | {"roleRef": {"kind": "role", "name": "a"}}
     far = WEB | {"ports": [{"containerPort": 70000}]}
     for resource, body, causes, text in [
         *(("configmaps", configmap(one), {"metadata.name": "Invalid"}, f'"{one}" is') for one in names),
         *(("configmaps", configmap(labels=one), {"metadata.labels": "Invalid"}, "") for one in labels),
         ("configmaps", configmap(""), {"metadata.name": "Required"}, "name or generateName is required"),
         ("configmaps", configmap("a", {"a/b": "x"}), {"data[a/b]": "Invalid"}, ""),
+        (f"{RBAC}/rolebindings", misspelt, {"roleRef.kind": "NotSupported"}, '"role"'),
         (JOBS, job(WEB, WEB), {f"{POD}.containers[1].name": "Duplicate"}, ""),
         (JOBS, job(greedy), {f"{FIRST}.resources.requests": "Invalid"}, "or equal to cpu limit of 1"),
         (JOBS, job({"name": "a"}), {f"{FIRST}.image": "Required"}, ""),
