@@ -26,7 +26,12 @@ def timestamp(moment: datetime.datetime | None = None) -> str:
 
 def generated_name(base: str) -> str:
     """Return `generateName` with five random letters behind it, cut so that it fits a label."""
-    return base[:58] + "".join(secrets.choice(_ALPHABET) for _ in range(5))
+    return base[:58] + random_suffix()
+
+
+def random_suffix() -> str:
+    """Return the five letters that end a generated name."""
+    return "".join(secrets.choice(_ALPHABET) for _ in range(5))
 
 
 def key(obj: Json) -> Key:

@@ -3,7 +3,7 @@
 import copy
 from collections.abc import Mapping
 
-from emulator.objects import Json, owner_reference
+from emulator.objects import Json, owner_reference, random_suffix
 
 DOMAIN = "serving.knative.dev"
 SERVICE_LABEL = f"{DOMAIN}/service"
@@ -106,7 +106,8 @@ def pod_of(revision: Json, digests: Mapping[str, str]) -> Json:
     labels = metadata["labels"]
     return {
         "metadata": {
-            "generateName": f"{metadata['name']}-deployment-",
+            # Not by generateName, which cuts long names: readers of logs find the revision in a pod's name.
+            "name": f"{metadata['name']}-deployment-{random_suffix()}",
             "namespace": metadata["namespace"],
             "labels": {
                 **labels,

@@ -7,6 +7,7 @@ from automation.rollouts import observed
 from components.manifests.function import knative_service
 from emulator.apiserver.kinds import CONFIGURATION, KSERVICE, POD, REVISION, ROUTE
 from emulator.apiserver.store import Write
+from emulator.serving.manifests import pod_of
 from tests.components.examples import FUNCTION
 from tests.emulator.node.world import NS, Live, until
 
@@ -143,3 +144,9 @@ async def test_the_platforms_canary_gets_its_percent_once_it_is_ready_and_nothin
     apply(4, "two", percent=100, pending=False)
     await until(lambda: len(fn["traffic"]) == 1)
     assert await fn.versions() == {"two": 10}
+
+
+async def test_the_name_of_a_pod_tells_its_revision_however_long_that_is(fn):
+    revision, name = (await fn.deploy()).get(), f"{'f' * 50}-00001"
+    pod = pod_of(revision | {"metadata": revision["metadata"] | {"name": name}}, {"user-container": "x:1"})
+    assert pod["metadata"]["name"].rpartition("-deployment-")[0] == name
