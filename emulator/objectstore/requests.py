@@ -5,14 +5,16 @@ x-amz-checksum-* are neither verified nor kept: nothing is damaged on the way th
 """
 
 import base64
+import contextlib
 import hashlib
 import io
 import re
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Callable
 from typing import IO
 from urllib.parse import parse_qsl, unquote
 
 from aiohttp import web
+from aiohttp.http_exceptions import LineTooLong
 
 from emulator.objectstore.errors import S3Error
 
@@ -20,7 +22,7 @@ _MAX_OBJECT_BYTES = 5 << 30
 """S3's own limit of one PutObject."""
 _MAX_CHUNK_BYTES = 1 << 24
 """Of one aws-chunked chunk, which is held in memory; clients send 64 KiB to 1 MiB."""
-_CHUNK = re.compile(rb"([0-9a-fA-F]{1,8})(?:;.*)?\r\n")
+_CHUNK = re.compile(rb"([0-9a-fA-F]{1,8})(?:;chunk-signature=(\w*))?\r\n")
 _KEPT_HEADERS = (
     "content-type",
     "content-encoding",
@@ -50,6 +52,8 @@ class Request:
         self.bucket, _, self.key = unquote(path, errors="surrogateescape").removeprefix("/").partition("/")
         self.query = dict(parse_qsl(query, keep_blank_values=True, errors="surrogateescape"))
         self.headers = {name.lower(): ",".join(http.headers.getall(name)) for name in http.headers}
+        self.check_chunk: Callable[[bytes, str], None] = lambda data, signature: None
+        """Raises S3Error unless a chunk has the right signature. Set where the signature is verified."""
 
     @property
     def operation(self) -> tuple[str, str, str]:
@@ -99,12 +103,15 @@ class Request:
 
     async def _chunks(self) -> AsyncIterator[bytes]:
         stream = self.http.content
-        while (head := _CHUNK.fullmatch(await stream.readline())) and (
-            size := int(head[1], 16)
-        ) <= _MAX_CHUNK_BYTES:
-            if not size:
-                return  # what follows are checksums
-            yield await stream.readexactly(size)
-            if await stream.readline() != b"\r\n":
-                break
+        with contextlib.suppress(LineTooLong):
+            while head := _CHUNK.fullmatch(await stream.readline()):
+                if (size := int(head[1], 16)) > _MAX_CHUNK_BYTES:
+                    break
+                data = await stream.readexactly(size)
+                self.check_chunk(data, (head[2] or b"").decode())
+                if not size:
+                    return  # what follows are checksums
+                yield data
+                if await stream.readline() != b"\r\n":
+                    break
         raise S3Error("IncompleteBody", f"the body is not in chunks of at most {_MAX_CHUNK_BYTES} bytes")

@@ -34,7 +34,8 @@ class ObjectStore(HttpServer):
         secret_key: str = SECRET_KEY,
         access_log: logging.Logger | None = None,
     ) -> None:
-        super().__init__(self._handle, port, host=host, access_log=access_log)
+        # Content-Encoding describes the object, which is kept as it is sent.
+        super().__init__(self._handle, port, host=host, access_log=access_log, auto_decompress=False)
         self._secrets = {access_key: secret_key}
         self._operations = Operations(Storage(root))
 

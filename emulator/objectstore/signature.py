@@ -1,7 +1,8 @@
 """AWS Signature Version 4, the verifying side, for headers and presigned URLs.
 
 A request without any signature is anonymous, which the local store allows. So signatures guard nothing here:
-they show whether a client has the right keys. Those of a body's chunks are not looked at.
+they show whether a client has the right keys. That of a body's trailer is not looked at,
+since the checksums in it are not either.
 """
 
 import hashlib
@@ -18,34 +19,54 @@ _ALGORITHM = "AWS4-HMAC-SHA256"
 _HEADER = re.compile(rf"{_ALGORITHM}\s+Credential=(\S+?),\s*SignedHeaders=(\S+?),\s*Signature=(\S+)")
 _VERSION_4 = "only Signature Version 4 is supported; with boto3, Config(signature_version='s3v4')"
 _MAX_SKEW = timedelta(minutes=15)
+_MAX_EXPIRY_SECONDS = 7 * 24 * 3600
+_UNSIGNED = "UNSIGNED-PAYLOAD"
 
 
 def verify(request: Request, secrets: Mapping[str, str]) -> None:
-    """Raise S3Error unless a request is anonymous, or rightly signed. `secrets` are by access key."""
+    """Raise S3Error unless a request is anonymous, or rightly signed. `secrets` are by access key.
+
+    A body that is signed chunk by chunk is checked while it is read, by the request's `check_chunk`.
+    """
     query, headers = request.query, request.headers
-    if "X-Amz-Signature" in query:
-        names = ("Credential", "SignedHeaders", "Signature", "Date")
-        credential, signed, signature, date = (query.get(f"X-Amz-{name}", "") for name in names)
-    elif match := _HEADER.fullmatch(headers.get("authorization", "").strip()):
-        credential, signed, signature, date = *match.groups(), headers.get("x-amz-date", "")
+    if match := _HEADER.fullmatch(headers.get("authorization", "").strip()):
+        credential, signed, signature = match.groups()
+        date, payload = headers.get("x-amz-date", ""), headers.get("x-amz-content-sha256", _UNSIGNED)
+        expires = None
     elif "authorization" in headers or "AWSAccessKeyId" in query:
         raise S3Error("AuthorizationHeaderMalformed", _VERSION_4)
+    elif "X-Amz-Signature" in query:
+        names = ("Credential", "SignedHeaders", "Signature", "Date", "Expires")
+        credential, signed, signature, date, expires = (query.get(f"X-Amz-{name}", "") for name in names)
+        payload = query.get("X-Amz-Content-Sha256", _UNSIGNED)
     else:
         return
     access_key, _, scope = credential.partition("/")
     if access_key not in secrets:
         raise S3Error("InvalidAccessKeyId", f"the access key {access_key[:64]!r} does not exist here")
-    _check_time(date, query.get("X-Amz-Expires"))
-    digest = hashlib.sha256(_bytes(_canonical(request, signed))).hexdigest()
-    chained = _bytes(f"AWS4{secrets[access_key]}")
-    for part in (*scope.split("/"), f"{_ALGORITHM}\n{date}\n{scope}\n{digest}"):
-        chained = hmac.digest(chained, _bytes(part), "sha256")
-    if chained.hex() != signature:
+    _check_time(date, expires)
+    key = _bytes(f"AWS4{secrets[access_key]}")
+    for part in scope.split("/"):
+        key = hmac.digest(key, _bytes(part), "sha256")
+    _check(key, signature, _ALGORITHM, date, scope, _sha256(_bytes(_canonical(request, signed, payload))))
+
+    def check_chunk(data: bytes, given: str) -> None:
+        nonlocal signature  # each chunk's depends on the one before it
+        _check(key, given, f"{_ALGORITHM}-PAYLOAD", date, scope, signature, _sha256(b""), _sha256(data))
+        signature = given
+
+    if payload.startswith(f"STREAMING-{_ALGORITHM}-PAYLOAD"):
+        request.check_chunk = check_chunk
+
+
+def _check(key: bytes, signature: str, *lines: str) -> None:
+    computed = hmac.digest(key, _bytes("\n".join(lines)), "sha256").hex()
+    if not hmac.compare_digest(_bytes(computed), _bytes(signature)):
         advice = "check the secret key, and that no proxy changes signed headers or the path"
         raise S3Error("SignatureDoesNotMatch", f"the request's signature is not the computed one; {advice}")
 
 
-def _canonical(request: Request, signed: str) -> str:
+def _canonical(request: Request, signed: str, payload: str) -> str:
     """Return the form that is hashed, in S3's variant: the path is encoded once."""
     pairs = (pair for pair in request.query.items() if pair[0] != "X-Amz-Signature")
     query = sorted([quote(_bytes(part), safe="") for part in pair] for pair in pairs)
@@ -56,7 +77,7 @@ def _canonical(request: Request, signed: str) -> str:
         *(f"{name}:{' '.join(request.headers.get(name, '').split())}" for name in signed.split(";")),
         "",
         signed,
-        request.headers.get("x-amz-content-sha256", "UNSIGNED-PAYLOAD"),
+        payload,
     ]
     return "\n".join(lines)
 
@@ -64,12 +85,20 @@ def _canonical(request: Request, signed: str) -> str:
 def _check_time(date: str, expires: str | None) -> None:
     try:
         age = datetime.now(UTC) - datetime.fromisoformat(date)
+        if expires is not None and int(expires) > _MAX_EXPIRY_SECONDS:
+            raise S3Error(
+                "AccessDenied", f"X-Amz-Expires is {expires}; allowed are {_MAX_EXPIRY_SECONDS} seconds"
+            )
         if expires is not None and age.total_seconds() > int(expires):
             raise S3Error("AccessDenied", "the presigned request has expired")
     except (ValueError, TypeError) as error:
         raise S3Error("AccessDenied", f"the request's date or expiry cannot be read: {error}") from None
     if expires is None and abs(age) > _MAX_SKEW:
         raise S3Error("RequestTimeTooSkewed", f"the request is dated {date}, more than 15 minutes off")
+
+
+def _sha256(data: bytes) -> str:
+    return hashlib.sha256(data).hexdigest()
 
 
 def _bytes(text: str) -> bytes:

@@ -1,11 +1,15 @@
 """Requests as they are on the wire: signatures, streamed bodies, and what no client library sends."""
 
+import hashlib
 import os
 import socket
 from contextlib import closing
 from http.client import HTTPConnection
 
 import pytest
+from botocore.auth import SigV4Auth
+from botocore.awsrequest import AWSRequest
+from botocore.credentials import Credentials
 
 from emulator.objectstore import ObjectStore
 from tests.emulator.objectstore.conftest import client, serving
@@ -42,6 +46,7 @@ def ask(store):
     ("body", "headers", "encoding"),
     [
         (BODY, {"x-amz-checksum-crc64nvme": "rosUhgp5mIg="}, None),
+        (BODY, {"content-encoding": "gzip"}, "gzip"),
         (CHUNKS % b"", {"content-encoding": "aws-chunked,gzip", "x-amz-decoded-content-length": "9"}, "gzip"),
         (CHUNKS % b";chunk-signature=00", STREAM, None),
     ],
@@ -60,6 +65,7 @@ def test_bodies_without_a_signature_are_taken(ask, body, headers, encoding):
             (one, STREAM, "IncompleteBody")
             for one in (b"fffffff\r\n", b"z\r\n", b"1\r\nab\r\n0\r\n", b"5\r\na")
         ),
+        pytest.param(b"1" * (1 << 20), STREAM, "IncompleteBody", id="a line without an end"),
         (CHUNKS % b"", STREAM | {"x-amz-decoded-content-length": "10"}, "10 bytes were announced, 9 arrived"),
         (BODY, {"x-amz-content-sha256": "0" * 64}, "XAmzContentSHA256Mismatch"),
         *((BODY, {"Authorization": one}, "Version 4") for one in ("AWS a:b", "AWS4-HMAC-SHA256 x", "")),
@@ -112,10 +118,28 @@ def test_a_signature_holds_for_its_keys_its_path_and_its_time(store, ask):
         (b"SignatureDoesNotMatch", ask(presigned(secret="nope"))),
         (b"InvalidAccessKeyId", ask(presigned(access="nobody"))),
         (b"has expired", ask(presigned(0))),
+        (b"allowed are 604800 seconds", ask(presigned(604801))),
         (b"RequestTimeTooSkewed", ask("PUT /code/a", BODY, old)),
         (b"date or expiry cannot be read", ask("PUT /code/a", BODY, old | {"x-amz-date": "today"})),
     ]:
         assert (answer[0], told in answer[1]) == (403, True), told
+
+
+def test_a_body_that_is_signed_chunk_by_chunk_is_taken_unless_it_was_changed(store, ask):
+    signed = {"X-Amz-Content-SHA256": "STREAMING-AWS4-HMAC-SHA256-PAYLOAD"}
+    request = AWSRequest("PUT", f"{store.url}/code/a", signed)
+    signer = SigV4Auth(Credentials("local", "local-secret"), "s3", "us-west-2")
+    signer.add_auth(request)
+    head = ["AWS4-HMAC-SHA256-PAYLOAD", request.context["timestamp"], signer.credential_scope(request)]
+    signature, body = request.headers["Authorization"].rpartition("=")[2], b""
+    for chunk in (BODY[:5], BODY[5:], b""):
+        hashes = (hashlib.sha256(one).hexdigest() for one in (b"", chunk))
+        signature = signer.signature("\n".join([*head, signature, *hashes]), request)
+        body += b"%x;chunk-signature=%s\r\n%s\r\n" % (len(chunk), signature.encode(), chunk)
+
+    status, refusal, _ = ask("PUT /code/a", body.replace(b"\n6789", b"\n0000"), dict(request.headers))
+    assert (status, b"SignatureDoesNotMatch" in refusal, ask("GET /code/a")[0]) == (403, True, 404)
+    assert (ask("PUT /code/a", body, dict(request.headers))[0], ask("GET /code/a")[1]) == (200, BODY)
 
 
 @pytest.mark.parametrize(("body", "status"), [(b"whole", 200), (b"wh", 404)])
