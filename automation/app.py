@@ -48,9 +48,9 @@ from automation.events.model import (
 from automation.function_stacks import records
 from automation.function_stacks.function_list import Page, Query
 from automation.functions import replies
+from automation.functions.admission import admit, with_own_image
 from automation.functions.approvals import Ending
 from automation.functions.build_queue import BuildQueue
-from automation.functions.deployments import admit, with_own_image
 from automation.functions.plan_summary import Line
 from automation.functions.plans import PendingApproval
 from automation.functions.state import BuildAdmitted, FunctionState, InternalStimulus, TrialEnded

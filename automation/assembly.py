@@ -32,6 +32,7 @@ from automation.calls.messages import SchedulerCallbacks
 from automation.calls.statistics import ROUND_SECONDS as SAMPLE_SECONDS
 from automation.calls.statistics import CallCounter, CallHistory
 from automation.durable.orchestrator import DURABLE_SECONDS
+from automation.function_stacks import records
 from automation.parts import Parts
 from automation.periodic_tasks import BUILDS, LOGS, ROLLOUTS, RUNS, SCANS, TRIALS, PeriodicTask
 from automation.ports import OFF, Tracer
@@ -78,11 +79,13 @@ def connect(settings: AutomationSettings, tracer: Tracer = OFF) -> Parts:
 
     scheduler, refused = http.scheduler_sink(settings), settings.refused_events_url
     prometheus = settings.functions.prometheus_uri
+    stacks = function_stacks.create(settings)
+    loki = settings.functions.loki_uri
     return Parts(
         settings=settings,
         tracer=tracer,
         wrappers=preparation.read_wrappers(settings.runtimes_folder),
-        stacks=function_stacks.create(settings),
+        stacks=stacks,
         store=S3Store(settings),
         objects=S3Objects(settings),
         images=registries.create(settings),
@@ -101,7 +104,7 @@ def connect(settings: AutomationSettings, tracer: Tracer = OFF) -> Parts:
         topology=None if settings.environment == "local" else KubernetesTopology(settings),
         call_counts=PrometheusCalls(prometheus, settings.namespace) if prometheus else None,
         calls=_call_history(settings),
-        collected_logs=Loki(settings) if settings.functions.loki_uri else None,
+        collected_logs=Loki(settings, lambda one: records.read(stacks, one).state) if loki else None,
         not_durable=StorageConditions(settings).refusal,
     )
 

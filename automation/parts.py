@@ -8,6 +8,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Final, Protocol
 
+from automation.approval_gates import ApprovalGates
 from automation.builds.archive import Archive, BuiltImages
 from automation.builds.history import BuildRecorder, UpdateObserver
 from automation.builds.kept_code import KeptCode
@@ -26,7 +27,7 @@ from automation.function_stacks.function_list import FunctionList
 from automation.functions.state import FunctionState
 from automation.logs.sources import CollectedLogs, PodLogs
 from automation.outbox.outbox import EventSink, Outbox
-from automation.pending_plans import ApprovalGates, PendingPlans
+from automation.pending_plans import PendingPlans
 from automation.periodic_tasks import ScanCursor
 from automation.ports import (
     OFF,

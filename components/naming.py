@@ -39,6 +39,8 @@ _MAX_IMAGE: Final = 512
 _HASH_DIGITS: Final = 8
 _THIRD_PARTY_PART: Final = 16
 _PARSER_PART: Final = 15
+_DEPLOYMENT: Final = "-deployment"
+_GENERATED_FROM: Final = 58
 _LABEL_VALUE: Final = re.compile(r"[A-Za-z0-9]([A-Za-z0-9._-]{0,61}[A-Za-z0-9])?")
 _LOOKS_HASHED: Final = re.compile(rf"-[0-9a-f]{{{_HASH_DIGITS}}}$")
 _UNCLEAN: Final = re.compile(r"[^a-z0-9]+")
@@ -95,6 +97,19 @@ def function_name(third_party_id: str, parser_id: str) -> str:
     """Return the name of a function's Kubernetes objects, a DNS-1123 label of at most 50 characters."""
     prefix = "lambda-"
     return prefix + _function_part(third_party_id, parser_id, MAX_FUNCTION_NAME - len(prefix))
+
+
+def revision_pods(revision: str) -> str:
+    """Return how the names of a revision's pods begin.
+
+    Knative hashes a name that is too long for its Deployment (`kmeta.ChildName`), and Kubernetes cuts what
+    it generates names from.
+    """
+    room = MAX_LABEL - len(_DEPLOYMENT)
+    if len(revision) > room:
+        hashed = hashlib.md5(revision.encode(), usedforsecurity=False).hexdigest()
+        revision = revision[: room - len(hashed)] + hashed
+    return f"{revision}{_DEPLOYMENT}-"[:_GENERATED_FROM]
 
 
 def stack_name(third_party_id: str, parser_id: str) -> str:

@@ -29,11 +29,13 @@ from automation.calls.statistics import (
 from automation.errors import DependencyUnavailable
 from automation.events.model import IDENTIFIED, FunctionId
 from automation.functions.pods import KEPT_CALLS
+from automation.functions.state import FunctionState
 from automation.logs.lines import PodLine
 from automation.logs.sources import DAY, MINUTE
 from automation.ports import Json
 from automation.rollout_watcher import Calls
 from automation.settings import AutomationSettings
+from components import naming
 from components.manifests.function import CONTAINER, METRICS_PATH, PORT
 from components.manifests.observability import logql
 from components.manifests.observability.alerts.delivery import DEPTH
@@ -284,16 +286,28 @@ CONNECT_SECONDS: Final = 3.0
 """The lines of living pods wait for that."""
 PAGE: Final = 5000
 """Lines of one answer; Loki allows as many unless it is configured otherwise."""
+_AROUND: Final = 15
+"""More revisions than a function remembers, and few enough for the 5 KB that Loki allows a query."""
 OLDEST: Final = 30 * DAY
 """How far back is looked, which Loki limits to 30 days and an hour unless it is configured otherwise."""
 
 
-def log_query(namespace: str, function: str, text: str = "") -> str:
-    """Return the LogQL for a function's lines that hold a text.
+def pods_of(function: FunctionId, recorded: Callable[[FunctionId], FunctionState]) -> str:
+    """Return a regular expression of the names of a function's pods; DNS labels need no quoting.
 
-    Both names are DNS labels, and need no quoting.
+    Those of a long name share their beginning with other functions, and go on with a hash for each revision.
+    Then the revisions around the last one that the record knows are named.
     """
-    pods = f"{function}-[0-9]{{5}}-deployment-.+"
+    first = naming.revision_pods(f"{function.name}-00001")
+    if first.startswith(f"{function.name}-00001"):
+        return first.replace(f"{function.name}-00001", f"{function.name}-[0-9]{{5}}") + ".+"
+    last = max((int(one.revision[-5:]) for one in recorded(function).deployments if one.revision), default=0)
+    numbers = range(max(1, last - _AROUND), last + _AROUND)
+    return f"({'|'.join(naming.revision_pods(f'{function.name}-{one:05d}') for one in numbers)}).+"
+
+
+def log_query(namespace: str, pods: str, text: str = "") -> str:
+    """Return the LogQL for the lines of a function's pods that hold a text."""
     holding = f" |= {json.dumps(text, ensure_ascii=False)}" if text else ""
     return logql.lines(namespace, pods, f'container="{CONTAINER}"') + holding
 
@@ -301,8 +315,9 @@ def log_query(namespace: str, function: str, text: str = "") -> str:
 class Loki:
     """See KeptLines. Thread-safe."""
 
-    def __init__(self, settings: AutomationSettings) -> None:
+    def __init__(self, settings: AutomationSettings, recorded: Callable[[FunctionId], FunctionState]) -> None:
         url = settings.functions.loki_uri
+        self._recorded = recorded
         self._url = f"{url.rstrip('/')}/loki/api/v1/query_range"
         self._namespace = settings.namespace
         self._tenant = settings.functions.loki_tenant
@@ -345,7 +360,7 @@ class Loki:
         self, of: FunctionId, start: int, end: int, limit: int, way: str, text: str = ""
     ) -> Iterator[PodLine]:
         fields = {
-            "query": log_query(self._namespace, of.name, text),
+            "query": log_query(self._namespace, pods_of(of, self._recorded), text),
             "start": str(start),
             "end": str(end),
             "limit": str(limit),

@@ -1,13 +1,11 @@
-"""Transitions of deployments: made, rolled back, deleted, healed; and what an environment allows."""
+"""Transitions of deployments: made, rolled back, deleted, healed. Pure."""
 
 import datetime
 from dataclasses import replace
 from typing import Final
-from urllib.parse import urlsplit
 
 from automation.errors import InvalidEvent
-from automation.events.configuration import Configuration
-from automation.events.model import BuildComplete, FunctionDeploy, FunctionId, FunctionRollback
+from automation.events.model import FunctionDeploy, FunctionRollback
 from automation.functions import builds, replies, revisions, rollouts
 from automation.functions.builds import (
     DEFAULT_HANDLER,
@@ -18,7 +16,6 @@ from automation.functions.builds import (
 )
 from automation.functions.drift import GONE, Drift
 from automation.functions.replies import Decision
-from automation.functions.rollouts import NO_LIMIT
 from automation.functions.state import (
     ApplyStack,
     Build,
@@ -32,10 +29,7 @@ from automation.functions.state import (
     RemoveStack,
 )
 from automation.functions.transition import InvalidTransition, Transition
-from automation.settings import AutomationSettings
-from components import naming
 from components.manifests.function import WEB
-from components.manifests.function_connections import FUNCTIONS
 
 # Transitions of function.deploy: an image, code or a configuration.
 
@@ -199,117 +193,3 @@ def heal_drift(transition: Transition) -> Decision:
     if any(one.kind == "Service" and one.change == GONE for one in (*drift.resources, *stimulus.resources)):
         state = rollouts.remade(transition)
     return replace(state, drift=None, healed_at=transition.now), (apply,)
-
-
-# Which specifications an environment allows: images, storage, Secrets, connections and so on.
-
-
-def admit(event: FunctionDeploy, settings: AutomationSettings) -> None:
-    """Raise InvalidEvent, with every problem, if this environment cannot run the specification."""
-    problems = [
-        *_images(event.image, event.function, settings),
-        *_endpoint(event.source_endpoint, settings),
-        *_failures(event.configuration, settings),
-        *_secrets(event, settings),
-        *_connections(event, settings),
-    ]
-    if event.configuration.schedules and not settings.triggers:
-        problems.append(
-            "spec.schedules: this environment has no Knative Eventing, whose PingSources run schedules; "
-            "leave them out, and send invoke.scheduled from a CronJob"
-        )
-    known = {each.name for each in event.configuration.schedules}
-    if event.jobs and "schedules" in event.said and (strange := set(event.jobs.schedules) - known):
-        problems.append(f"spec.jobs.schedules: {', '.join(sorted(strange))} is none of spec.schedules")
-    if problems:
-        raise InvalidEvent(problems[0], details=tuple(problems))
-
-
-def with_own_image(event: BuildComplete, settings: AutomationSettings) -> BuildComplete:
-    """Return a build's result, whose image has to be in the platform's repository. Raises InvalidEvent.
-
-    Where functions may not run each other's code, a result that names no build counts by its tag alone.
-    """
-    repository, image = settings.image_repository, event.image_uri
-    if not image.startswith((f"{repository}:", f"{repository}@")):
-        raise InvalidEvent(f"image_uri {image!r} is not in {repository}, where this platform's images are")
-    if builds.identified(event) or settings.build.source_place != naming.OWN:
-        return event
-    tag = image.partition("@")[0]
-    if found := _others_code(image if tag == repository else tag, event.function, settings):
-        raise InvalidEvent(f"image_uri: {found[0]}")
-    return replace(event, image_uri=tag, image_digest=None)
-
-
-def _images(image: str, function: FunctionId, settings: AutomationSettings) -> list[str]:
-    """Return why a specification may not name an image; it may if that is empty.
-
-    A prefix must end at a separator, or `registry.example` would allow `registry.example.org`.
-    """
-    allowed = (settings.registry, *settings.functions.image_sources)
-    ends = ("/", ":", "@")
-    if not image or any(
-        image.startswith(tuple(f"{prefix.rstrip('/')}{end}" for end in ends)) for prefix in allowed
-    ):
-        return [f"spec.source.image: {problem}" for problem in _others_code(image, function, settings)]
-    return [f"spec.source.image: {image!r} is not allowed; allowed: images of {', '.join(allowed)}"]
-
-
-def _others_code(image: str, function: FunctionId, settings: AutomationSettings) -> list[str]:
-    """Return why an image may hold another function's code, where code has a place of its own."""
-    repository, ids = settings.image_repository, (function.third_party_id, function.parser_id)
-    name = image.removeprefix(repository)
-    if settings.build.source_place != naming.OWN or name == image or name[:1] not in ("", ":", "@"):
-        return []
-    if naming.is_own_image(name[1:], *ids):
-        return []
-    own = naming.function_name(*ids).removeprefix(naming.FUNCTION)
-    return [
-        f"{image!r} is not allowed; allowed in {repository}: tags of builds of {function}, such as "
-        f"{own}-0123abcd, without a digest; push images of your own to another repository"
-    ]
-
-
-def _endpoint(endpoint: str, settings: AutomationSettings) -> list[str]:
-    ours = settings.storage.endpoint
-    if not endpoint or _host(endpoint) == _host(ours):
-        return []
-    return [
-        f"spec.source.minio.endpoint: {endpoint!r} is not this platform's storage, "
-        f"{ours or 'S3 of its region'}; leave endpoint out, and put the code there"
-    ]
-
-
-def _failures(configuration: Configuration, settings: AutomationSettings) -> list[str]:
-    """Refuse a failure limit where no Prometheus measures failures."""
-    limit = configuration.failures
-    if settings.functions.prometheus_uri or limit is None or limit.percent == NO_LIMIT:
-        return []
-    return ["spec.rollout.failures: calls are not counted here; leave it out, or set functionPrometheusUri"]
-
-
-def _secrets(event: FunctionDeploy, settings: AutomationSettings) -> list[str]:
-    prefix = naming.secret_prefix(event.function.third_party_id) if settings.functions.own_secrets else ""
-    return [
-        f"spec.env.{each.name}: the Secret {each.secret!r} is not allowed; allowed: Secrets of third party "
-        f"{event.function.third_party_id}, whose names begin with {prefix}"
-        for each in event.configuration.secrets
-        if not each.secret.startswith(prefix)
-    ]
-
-
-def _connections(event: FunctionDeploy, settings: AutomationSettings) -> list[str]:
-    """Refuse connections that are not there. The local platform has none, as it closes nothing."""
-    allowed = [each.name for each in settings.functions.places if each.is_for(event.function.third_party_id)]
-    unknown = set(event.configuration.connections) - {FUNCTIONS, *allowed}
-    if not unknown or settings.environment == "local":
-        return []
-    known = ", ".join([FUNCTIONS, *allowed])
-    return [
-        f"spec.connections: {', '.join(sorted(unknown))} is not known here; known: {known}; "
-        "whoever runs the environment adds others, by functionConnections in its stack"
-    ]
-
-
-def _host(url: str) -> str:
-    return urlsplit(url if "//" in url else f"//{url}").netloc.lower()

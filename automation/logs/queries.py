@@ -25,6 +25,7 @@ from automation.logs.sources import (
     revision_of,
 )
 from automation.threads import BoundedExecutor
+from components import naming
 
 # Merges the logs of a function's pods, also of those that are gone, and with `follow` of those to come.
 #
@@ -158,8 +159,11 @@ class FunctionLog:
     def _revision_of(self, pod: str) -> int | None:
         """Return the deployment number of a pod that may be gone, by its name."""
         if pod not in self._revisions:
-            name = pod.rpartition("-deployment-")[0]
             state = self._state()
+            names = (one.revision for one in (state.deployments if state else ()) if one.revision)
+            name = next(
+                (one for one in names if pod.startswith((f"{one}-", naming.revision_pods(one)))), None
+            )
             self._revisions[pod] = revision_named(state, name) if state else None
         return self._revisions[pod]
 

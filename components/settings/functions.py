@@ -64,7 +64,7 @@ def _networks(value: str) -> tuple[str, ...]:
 class FunctionSettings(Group):
     """Defaults for fields that a function's specification leaves out, as far as an environment sets them.
 
-    Those of memory, CPU and scale are in `FunctionArgs` of `components/manifests/function.py`.
+    Those of memory, CPU and scale are in `components/manifests/function_defaults.py`.
 
     None and empty: the service's default.
     """

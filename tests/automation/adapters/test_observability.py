@@ -1,21 +1,25 @@
 """Functions' lines as Loki answers them, and their calls as Prometheus does."""
 
 import contextlib
+import hashlib
 import math
 import re
 import shutil
 import socket
 import subprocess
 import time
+from unittest.mock import Mock
 
 import pytest
 
 from automation.adapters import observability
 from automation.adapters.observability import PrometheusCalls, PrometheusHistory
 from automation.errors import DependencyUnavailable
+from automation.events.model import FunctionId
 from automation.logs.sources import HOUR, MINUTE
 from automation.rollout_watcher import Calls
 from components.manifests.function import METRICS_PATH
+from components.manifests.observability.promql import FUNCTION_PODS
 from components.settings.functions import FunctionSettings
 from tests.automation.environments import settings
 from tests.automation.tables import cases, refused
@@ -24,6 +28,8 @@ from tests.tinyserver import Answer
 from tests.waiting import wait_for
 
 POD = "lambda-tp1-parser1-00002-deployment-6c9f-x"
+LONG = FunctionId("9b1deb4d-3b7d-4bad-9bdd-2b0d7b3dcb6d", "1b9d6bcd-bbfd-4b2d-9b5d-ab8dfbbd4bed")
+STATE = Mock(deployments=[Mock(revision=f"{LONG.name}-00040"), Mock(revision="")])
 
 
 def result(*series):
@@ -46,7 +52,9 @@ def loki_with(server, closed, monkeypatch):
             return result(*({"stream": {"pod": pod}, "values": values[pod]} for pod in values))
 
         server.handler, functions = answer, FunctionSettings(loki_uri=server.url, **options)
-        return closed(observability.Loki(settings(functions=functions, loki_login_file=login)))
+        return closed(
+            observability.Loki(settings(functions=functions, loki_login_file=login), lambda _: STATE)
+        )
 
     monkeypatch.setattr(time, "time_ns", lambda: HOUR)
     return make
@@ -63,6 +71,26 @@ def test_lines_of_all_pods_are_in_order_over_all_pages_wherever_loki_has_the_pod
     assert sorted(line.text for line in found) == [text for *_, text in lines[6:]]
     assert [line.at for line in found] == sorted(line.at for line in found)
     assert server.requests[0].path == "/loki/api/v1/query_range"
+
+
+def pod_of(function, generation):
+    """A pod's name, as Knative's `kmeta.ChildName` and Kubernetes' generator of names make it."""
+    name = f"{function.name}-{generation:05}"
+    name = name if len(name) <= 52 else name[:20] + hashlib.md5(name.encode()).hexdigest()
+    return f"{name}-deployment-6c9f7d8b54-"[:58] + "x7k2p"
+
+
+@cases(
+    (FunctionId("acme", "orders"), 1),
+    (FunctionId("acme-and-its-sons", "orders-and-more"), 41),
+    (FunctionId("acme-and-son", "orders-and-more-of-them"), 1),
+    (LONG, 30),
+)
+def test_a_function_has_its_own_lines_however_its_pods_names_are_cut(function, generation, loki_with):
+    sibling = FunctionId(function.third_party_id, f"{function.parser_id}2")
+    lines = [(1, pod_of(function, generation), "own"), (2, pod_of(sibling, generation), "another's")]
+    assert [line.text for line in loki_with(lines).lines(function, 0, 0)] == ["own"]
+    assert re.fullmatch(FUNCTION_PODS, lines[0][1])
 
 
 def test_the_last_lines_are_found_and_with_a_text_those_of_the_minute_before(loki_with):

@@ -6,7 +6,7 @@ from automation.events.configuration import Configuration, Durable, FailureLimit
 from automation.events.model import Commit, FunctionId, Sender
 from automation.events.parser import parse
 from automation.functions import replies, setting_layers
-from automation.functions.deployments import admit
+from automation.functions.admission import admit
 from automation.functions.state import BuildStatus
 from components.settings.builds import BuildSettings
 from components.settings.functions import FunctionSettings

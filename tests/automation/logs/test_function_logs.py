@@ -159,8 +159,9 @@ def test_lines_of_present_pods_come_while_earlier_ones_and_the_record_cannot_be_
     assert second.lines[0].revision is None
 
 
-def test_a_kept_line_without_a_revision_gets_that_of_its_pods_name(pods):
-    kept = Mock(lines=lambda *_: [PodLine(BEGAN * SECOND, f"{KNATIVE}1-deployment-a", None, "kept")])
+@cases("1-deployment-a", "1-deplox7k2p")
+def test_a_kept_line_without_a_revision_gets_that_of_its_pods_name(end, pods):
+    kept = Mock(lines=lambda *_: [PodLine(BEGAN * SECOND, KNATIVE + end, None, "kept")])
     parts = everything(FunctionLog(pods, worlds.running().function, state, Query(), kept))
     assert [line.revision for part in parts for line in part.lines] == [6]
 

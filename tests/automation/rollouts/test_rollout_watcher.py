@@ -16,7 +16,7 @@ from automation.events.configuration import (
     SecretVariable,
 )
 from automation.events.model import FunctionId
-from automation.functions.deployments import admit
+from automation.functions.admission import admit
 from automation.rollout_watcher import Calls, RolloutWatcher, observed
 from components.settings.functions import FunctionSettings
 from components.settings.storage import StorageSettings
