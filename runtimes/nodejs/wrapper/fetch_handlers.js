@@ -54,7 +54,9 @@ function answer(response, outgoing) {
   if (whole) {
     if (whole.headers) setHeaders(outgoing, whole.headers);
     else if (whole.type) outgoing.setHeader('content-type', whole.type);
-    return void outgoing.end(whole.text);
+    if (outgoing.req.method === 'HEAD') return void outgoing.end();
+    // Node.js writes the head in the encoding of a text, and a header's characters are its bytes.
+    return void outgoing.end(whole.headers && whole.text ? Buffer.from(whole.text) : whole.text);
   }
   setHeaders(outgoing, response.headers, response.url);
   if (response.body && outgoing.req.method !== 'HEAD') return send(response.body.getReader(), outgoing);

@@ -116,15 +116,17 @@ function realOf(value) {
   return value?.[REAL]?.() ?? value;
 }
 
-/** Make a class stand in for another: what it lacks is asked of the real object. */
+/** Make a class stand in for another, whose own methods then take stand-ins: code may borrow or replace them. */
 function standIn({ prototype }, Native) {
   delete prototype.constructor;
-  for (const [name, { get, value }] of Object.entries(Object.getOwnPropertyDescriptors(Native.prototype))) {
-    if (name === 'constructor' || Object.hasOwn(prototype, name)) continue;
+  for (const [name, { get, value, enumerable }] of Object.entries(Object.getOwnPropertyDescriptors(Native.prototype))) {
+    const member = get ?? value;
+    if (name === 'constructor' || typeof member !== 'function') continue;
     function passed(...given) {
-      return get ? this[REAL]()[name] : value.apply(this[REAL](), given);
+      return member.apply(realOf(this), given);
     }
-    Object.defineProperty(prototype, name, get ? { get: passed } : { value: passed, writable: true });
+    Object.defineProperty(Native.prototype, name, get ? { get: passed } : { value: passed });
+    if (Object.hasOwn(prototype, name)) Object.defineProperty(prototype, name, { enumerable });
   }
   Object.setPrototypeOf(prototype, Native.prototype);
 }
@@ -180,7 +182,7 @@ function isUsual(init, body) {
 /** Return { status, text, type, headers } of a stand-in whose body nobody has touched; `type` counts without headers. */
 function untouched(response) {
   const state = response?.[STATE];
-  return state?.status && !state.real ? state : undefined;
+  return state?.status && !state.real && !Object.hasOwn(response, 'headers') ? state : undefined;
 }
 
 module.exports = { LightRequest, load, prepare, untouched };

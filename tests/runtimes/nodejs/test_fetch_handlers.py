@@ -25,6 +25,7 @@ WEB = {"HANDLER": "web:parser.handler"}
 BODY = '{"tea": "grün"}'
 HEAD = {"content-type": "application/json", "x-a": "1", "x-b": "2"}
 TEXT, JSON = {"content-type": "text/plain;charset=UTF-8"}, {"content-type": "application/json"}
+NO_TYPE = {"content-type": None}
 COOKIES = "{ status: 201, headers: [['set-cookie', 'a=1'], ['Connection', 'close']] }"
 
 
@@ -66,6 +67,9 @@ def do(shared):
         ("thrown(() => new Response('', { headers: { 'a b': '1' } }))", "TypeError"),
         ("thrown(() => Response.json(undefined))", "TypeError"),
         ("new Response('', { statusText: 'Tea' }).statusText", "Tea"),
+        ("Kept.prototype.text.call(request)", BODY),
+        ("Response.prototype.clone.call(new Response('a')).text()", "a"),
+        ("['url', 'body'].map((name) => { for (const key in request) if (key === name) return 1; })", [1, 1]),
     ],
 )
 def test_requests_and_responses_are_what_code_expects(do, text, value):
@@ -76,12 +80,14 @@ def test_requests_and_responses_are_what_code_expects(do, text, value):
     ("text", "status", "headers", "body"),
     [
         ("new Response('ü')", 200, TEXT | {"content-length": "2"}, "ü"),
-        ("new Response()", 200, {"content-type": None}, ""),
+        ("new Response()", 200, NO_TYPE, ""),
         ("new Response('<p>', typed('text/html'))", 200, {"content-type": "text/html"}, "<p>"),
         (f"Response.json(1, {COOKIES})", 201, JSON | {"set-cookie": "a=1", "connection": "keep-alive"}, "1"),
+        ("new Response('ü', { headers: { 'x-a': 'grün' } })", 200, {"x-a": "grün"}, "ü"),
+        ("Object.defineProperty(new Response('a'), 'headers', { value: new Headers() })", 200, NO_TYPE, "a"),
         ("changed(new Response('a'))", 200, TEXT | {"x-a": "new"}, "a"),
         ("((it) => new Response(it.body, it))(Response.json(1, { status: 404 }))", 404, JSON, "1"),
-        ("new Response(Buffer.from('a'))", 200, {"content-type": None}, "a"),
+        ("new Response(Buffer.from('a'))", 200, NO_TYPE, "a"),
         ("new Mine('a')", 200, TEXT, "a"),
         ("Response.redirect('http://a/')", 302, {"location": "http://a/"}, ""),
         ("fetch(`${origin}/echo`)", 200, JSON, '["GET",null,""]'),
