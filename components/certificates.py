@@ -56,7 +56,10 @@ class Certificates(BaseComponent):
         def leaf(
             part: str, secret: str, namespace: pulumi.Input[str], names: list[str], *usages: str
         ) -> None:
-            self._add(part, manifests.leaf(secret, namespace, names, usages, issuer=issuer), after)
+            wanted = manifests.Leaf(
+                name=secret, namespace=namespace, hosts=names, usages=usages, issuer=issuer
+            )
+            self._add(part, manifests.leaf(wanted), after)
 
         host = f"{service.NAME}.{args.namespace_name}.svc"
         leaf(

@@ -1,11 +1,17 @@
 """Converts a manifest to a Pulumi resource. No other module depends on the SDK's naming."""
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping, Sequence
 from typing import Any, Final
 
 import pulumi
 
-from components.declarations import Component, Program, sdk_version, type_token
+from components.declarations import (
+    Component,
+    Program,
+    kubernetes_resource,  # noqa: F401 - programs of others import it here
+    sdk_version,
+    type_token,
+)
 from components.immutable_fields import immutability
 from components.manifests.metadata import Manifest
 
@@ -50,6 +56,12 @@ class ExistingService(pulumi.CustomResource):
 def kubernetes_object(name: str, manifest: Manifest, opts: pulumi.ResourceOptions) -> KubernetesObject:
     """Create a Kubernetes object of any kind, built-in or custom."""
     return KubernetesObject(name, manifest, opts)
+
+
+def within(component: pulumi.Resource, opts: pulumi.ResourceOptions | None) -> pulumi.ResourceOptions:
+    """Return options for a child that waits for what its component does, for components of others."""
+    waits: Any = opts.depends_on if opts and opts.depends_on else []
+    return pulumi.ResourceOptions(parent=component, depends_on=waits)
 
 
 class BaseComponent(pulumi.ComponentResource):
@@ -109,6 +121,11 @@ def declare(program: Program) -> None:
     created = pulumi.Output.all(*(DeclaredComponent(component).created for component in program.components))
     for name, value in _known_after(created, program.outputs).items():
         pulumi.export(name, value)
+
+
+def declared_program(components: Sequence[Component], outputs: Mapping[str, str]) -> Callable[[], None]:
+    """Return `declare` as an inline program, for programs of others."""
+    return lambda: declare(Program(components=tuple(components), outputs=outputs))
 
 
 def _known_after(created: pulumi.Output[Any], values: Mapping[str, str]) -> dict[str, pulumi.Output[str]]:

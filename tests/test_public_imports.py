@@ -8,7 +8,7 @@ import pytest
 NAMES = {
     "components.access": "Access AccessArgs",
     "components.admission": "Admission AdmissionArgs",
-    "components.amqp_program": "AmqpProgramArgs",
+    "components.amqp_program": "AmqpProgramArgs declare",
     "components.backing": "Backing BackingArgs",
     "components.broker": "Broker BrokerArgs",
     "components.bucket": "Bucket BucketArgs",

@@ -6,6 +6,7 @@ Secrets of ClusterIssuers. The Secret of every certificate also contains the CA'
 """
 
 from collections.abc import Sequence
+from dataclasses import dataclass
 from typing import Any, Final
 
 from components.manifests.metadata import Manifest, manifest_of, platform_labels, platform_meta
@@ -17,6 +18,21 @@ RENEW_BEFORE: Final = "720h0m0s"
 AUTHORITY_LIFETIME: Final = "87600h0m0s"
 
 _API: Final = "cert-manager.io/v1"
+
+
+@dataclass(frozen=True, kw_only=True)
+class Leaf:
+    """A server's or client's certificate."""
+
+    name: str
+    """Name of the Certificate and of its Secret (type kubernetes.io/tls, with `ca.crt`)."""
+    namespace: Any
+    hosts: Sequence[str]
+    """DNS names. The first one is the common name."""
+    usages: Sequence[str]
+    """`server auth`, `client auth`."""
+    issuer: str
+    """Name of the ClusterIssuer."""
 
 
 def self_signed(name: str, namespace: str) -> Manifest:
@@ -45,16 +61,16 @@ def cluster_issuer(name: str, *, secret: str) -> Manifest:
     return manifest_of(_API, "ClusterIssuer", {"name": name, "labels": platform_labels("tls")}, spec=spec)
 
 
-def leaf(name: str, namespace: Any, hosts: Sequence[str], usages: Sequence[str], *, issuer: str) -> Manifest:
-    """Return a certificate that is renewed with a new key 30 days before it expires, in the Secret `name`."""
+def leaf(args: Leaf) -> Manifest:
+    """Return a certificate that is renewed with a new key 30 days before it expires."""
     spec = {
-        "commonName": hosts[0][:64],
-        "dnsNames": list(hosts),
-        "secretName": name,
+        "commonName": args.hosts[0][:64],
+        "dnsNames": list(args.hosts),
+        "secretName": args.name,
         "duration": LIFETIME,
         "renewBefore": RENEW_BEFORE,
         "privateKey": {"algorithm": "ECDSA", "size": 256, "rotationPolicy": "Always"},
-        "usages": ["digital signature", *usages],
-        "issuerRef": {"group": "cert-manager.io", "kind": "ClusterIssuer", "name": issuer},
+        "usages": ["digital signature", *args.usages],
+        "issuerRef": {"group": "cert-manager.io", "kind": "ClusterIssuer", "name": args.issuer},
     }
-    return manifest_of(_API, "Certificate", platform_meta(name, namespace, "tls"), spec=spec)
+    return manifest_of(_API, "Certificate", platform_meta(args.name, args.namespace, "tls"), spec=spec)

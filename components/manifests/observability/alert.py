@@ -1,7 +1,9 @@
 """An alert: condition, severity, summary, command and runbook."""
 
+import functools
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass
-from typing import Final
+from typing import Final, ParamSpec, TypeVar
 
 from components.manifests.metadata import Manifest
 from components.manifests.observability.promql import Scope
@@ -16,6 +18,18 @@ NAME: Final = "{{ or $labels.name $labels.function }}"
 """The function that an alert is about."""
 GET: Final = "kn-lambda {{ if $labels.name }}get {{ $labels.name }}{{ else }}ls{{ end }}"
 """The command that tells what is wrong with it."""
+_P = ParamSpec("_P")
+_T = TypeVar("_T")
+
+
+def as_list(generator: Callable[_P, Iterator[_T]]) -> Callable[_P, list[_T]]:
+    """Have a generator return a list: programs of others add to it, and read it more than once."""
+
+    @functools.wraps(generator)
+    def listed(*arguments: _P.args, **named: _P.kwargs) -> list[_T]:
+        return list(generator(*arguments, **named))
+
+    return listed
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -30,7 +44,7 @@ class Alert:
     severity: str = WARNING
     summary: str
     """What is wrong, with Prometheus' templates."""
-    command: str
+    command: str = ""
     """What to run first. It changes nothing, and works as it is pasted."""
 
     def rule(self, scope: Scope) -> Manifest:
@@ -46,7 +60,7 @@ class Alert:
             },
             "annotations": {
                 # In one text, as pagers show little else.
-                "summary": f"{self.summary} Next: {self.command}",
+                "summary": f"{self.summary} Next: {self.command}" if self.command else self.summary,
                 "runbook_url": f"{scope.runbook}#{self.name.lower()}",
             },
         }

@@ -15,7 +15,7 @@ from functools import partial
 from typing import Final
 
 from components.manifests.metadata import Manifest
-from components.manifests.observability.alert import CRITICAL, WARNING, Alert
+from components.manifests.observability.alert import CRITICAL, WARNING, Alert, as_list
 from components.manifests.observability.alerts.builds import USERS_FAULTS
 from components.manifests.observability.alerts.functions import CALLS, FAILED_CALLS, several_fail
 from components.manifests.observability.promql import (
@@ -82,7 +82,7 @@ class Objective:
     """PromQL for the number of failures by window, with the label `namespace` only."""
     all: dict[str, str]
     """PromQL for the number of all requests, likewise."""
-    command: str
+    command: str = ""
     """What to run first when its alerts fire."""
     is_widespread: Callable[[str], str] | None = None
     """Returns a condition for a window. What fails for one function alone has alerts that name it."""
@@ -93,8 +93,9 @@ class Objective:
         return round(1 - self.percent / 100, 6)
 
 
+@as_list
 def objectives(scope: Scope) -> Iterator[Objective]:
-    """Yield the objectives (contract, section 6). Failures in the code of a build's author do not count."""
+    """Return the objectives (contract, section 6). Failures in the code of a build's author do not count."""
     yield Objective(
         name="events-availability",
         alert="EventsAvailabilityBudgetBurn",
@@ -167,8 +168,9 @@ def calls_rule(scope: Scope) -> Manifest:
     return {"record": CALLS, "expr": increase_since_birth(calls, "5m", "namespace", "function", "status")}
 
 
+@as_list
 def recordings(scope: Scope, objective: Objective) -> Iterator[Manifest]:
-    """Yield the rules that record an objective's failure rate for each window, and its requests."""
+    """Return the rules that record an objective's failure rate for each window, and its requests."""
     labels = {"slo": objective.name}
     for window in WINDOWS:
         failing = f"({objective.failed[window]}) / (({objective.all[window]}) > 0)"
@@ -179,8 +181,9 @@ def recordings(scope: Scope, objective: Objective) -> Iterator[Manifest]:
     yield {"record": BUDGET, "expr": allowed, "labels": {**labels, "namespace": scope.namespace}}
 
 
+@as_list
 def burn_alerts(scope: Scope, objective: Objective) -> Iterator[Alert]:
-    """Yield the alerts of an objective, one per severity."""
+    """Return the alerts of an objective, one per severity."""
     slo = f'slo="{objective.name}"'
 
     def exceeds(burn: Burn, window: str) -> str:

@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 from typing import Final
 
-from components.manifests.observability.alert import CRITICAL, Alert
+from components.manifests.observability.alert import CRITICAL, Alert, as_list
 from components.manifests.observability.promql import (
     ACCEPTED,
     BUILD_JOBS,
@@ -33,8 +33,9 @@ _STUCK_SECONDS: Final = 20 * 60
 _FEW: Final = 3
 
 
+@as_list
 def alerts(scope: Scope) -> Iterator[Alert]:
-    """Yield the alerts, most severe first."""
+    """Return the alerts, most severe first."""
     theirs = f'reason!~"{"|".join(USERS_FAULTS)}"'
     failed, ended = scope.service("build_failures_total", theirs), scope.service("builds_total")
     yield Alert(

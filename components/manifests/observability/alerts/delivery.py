@@ -3,7 +3,7 @@
 import re
 from collections.abc import Iterator
 
-from components.manifests.observability.alert import CRITICAL, WARNING, Alert
+from components.manifests.observability.alert import CRITICAL, WARNING, Alert, as_list
 from components.manifests.observability.promql import (
     CONSUMER_JOB,
     DEAD_LETTERS_JOB,
@@ -52,8 +52,9 @@ def _consumers(scope: Scope) -> str:
     return f"max by (queue) ({scope.broker(CONSUMERS, scope.consumed_queues)})"
 
 
+@as_list
 def alerts(scope: Scope) -> Iterator[Alert]:
-    """Yield the alerts."""
+    """Return the alerts."""
     # The other alerts here are silent without RabbitMQ's metrics. A single node is back within two minutes.
     yield Alert(
         name="RabbitMQDown",

@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 from typing import Final
 
-from components.manifests.observability.alert import CRITICAL, GET, NAME, Alert
+from components.manifests.observability.alert import CRITICAL, GET, NAME, Alert, as_list
 from components.manifests.observability.alerts.delivery import BACKLOGS, waiting
 from components.manifests.observability.promql import FAILING, Scope, bound, increase, rate, share, total
 
@@ -21,8 +21,9 @@ _SEVERAL: Final = 3
 """Functions whose calls fail at the same time by more than chance."""
 
 
+@as_list
 def alerts(scope: Scope) -> Iterator[Alert]:
-    """Yield the alerts."""
+    """Return the alerts."""
     # The service's numbers: a function's own count each delivery, and die with its process.
     failed = _named(scope.service("knative_lambda_failed_calls"))
     succeeded = "2 * " + total(scope.ours(CALLS, 'status="success"'), "function")  # of five minutes

@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 from typing import Final
 
-from components.manifests.observability.alert import CRITICAL, Alert
+from components.manifests.observability.alert import CRITICAL, Alert, as_list
 from components.manifests.observability.alerts import delivery
 from components.manifests.observability.promql import (
     ACCEPTED,
@@ -31,8 +31,9 @@ _TRIES: Final = 30
 """More than the deliveries of one event in five minutes."""
 
 
+@as_list
 def alerts(scope: Scope) -> Iterator[Alert]:
-    """Yield the alerts, most severe first."""
+    """Return the alerts, most severe first."""
     yield Alert(
         name="BuilderServiceDown",
         # Replicas come and go. The alert fires if none responds, or none exists.

@@ -22,6 +22,11 @@ _ALARMS = {
 }
 
 
+def handler(scope: Scope, metric: str) -> str:
+    """Return a selector of the dead letter handler's metrics, for dashboards of others."""
+    return scope.handler(metric)
+
+
 def plan(scope: Scope) -> Dashboard:
     """Return the dashboard."""
     rows = (
