@@ -106,9 +106,17 @@ def waits(monkeypatch):
     return asked
 
 
-@pytest.mark.parametrize("name", ["dev", "prd"])
-def test_an_upgrade_changes_only_what_can_change(tmp_path, waits, existing, name):
-    stack = existing if name == "dev" else earlier(tmp_path, name, "e2de68c")
+@pytest.mark.parametrize(
+    ("name", "commit"),
+    [
+        ("prd", "e2de68c"),
+        ("dev", "45d6c23"),
+        pytest.param("stg", "72505c2", marks=pytest.mark.long),
+        pytest.param("prd", "b5a4ad7e", marks=pytest.mark.long),
+    ],
+)
+def test_an_upgrade_changes_only_what_can_change(tmp_path, waits, request, name, commit):
+    stack = request.getfixturevalue("existing") if name == "dev" else earlier(tmp_path, name, commit)
     before = stack.objects()
     assert (stack.run("up", platform(environment=name)).keys(), waits) == ({"update"}, [])
     after = stack.objects()

@@ -4,6 +4,7 @@ import json
 
 import pytest
 
+from components import component_args
 from components.manifests import function_connections
 from components.manifests.function_connections import Connection, NoPods, behind
 from components.manifests.mesh import MESHES
@@ -280,6 +281,16 @@ def test_pods_of_a_mesh_reach_those_that_they_may_by_its_port(mesh):
     ]
     assert let_through(policies(mesh=mesh), ALLOWED + pods + strangers) == ALLOWED + pods
     assert let_through(policies(), pods) == []
+
+
+@pytest.mark.parametrize(
+    ("ingress", "labels"),
+    [("kourier", {"app": "3scale-kourier-gateway"}), ("istio", {"istio": "ingressgateway"})],
+)
+def test_with_a_domain_only_the_gateways_pods_reach_functions(ingress, labels):
+    settings = parse(functionDomain="fn.example.com", knativeIssuer="letsencrypt", knativeIngress=ingress)
+    policy = network_policies(component_args.network(settings, OURS))["functions"]
+    assert policy["spec"]["ingress"][0]["from"][1]["podSelector"] == {"matchLabels": labels}
 
 
 def test_probes_of_istio_are_let_through():
