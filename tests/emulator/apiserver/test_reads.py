@@ -54,7 +54,8 @@ def test_a_watch_sends_what_is_there_what_was_missed_and_what_enters_or_leaves_i
 
 
 def test_a_watch_ends_when_its_time_is_up(api):
-    with api.watch("configmaps", **NOTHING) as events:
+    # From any version: for the newest, a real server waits for its cache, which may take longer.
+    with api.watch("configmaps", resourceVersion=0, **NOTHING) as events:
         assert list(events) == []
 
 
