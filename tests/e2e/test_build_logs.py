@@ -15,6 +15,7 @@ from tests.e2e.test_main_path import HELLO, post
 pytestmark = pytest.mark.asyncio(loop_scope="session")
 
 NO_PACKAGE = "this is no requirement"
+OWN_BACKEND = '[build-system]\nrequires = []\nbuild-backend = "backend"\nbackend-path = ["."]\n'
 
 
 class Reader:
@@ -94,7 +95,10 @@ async def test_a_failed_build_makes_no_service_and_its_log_outlives_its_pod(pars
 async def test_a_first_build_takes_no_calls_and_its_end_is_that_of_its_readers(
     parser, client, http, session, reader, kn
 ):
-    await client.put_code(parser.write(HELLO).folder, parser.id)
+    (parser.folder / "endless").mkdir()
+    (parser.folder / "endless/pyproject.toml").write_text(OWN_BACKEND)
+    (parser.folder / "endless/backend.py").write_text("import time\ntime.sleep(600)\n")
+    await client.put_code(parser.write(HELLO, "./endless\n").folder, parser.id)
     build_id = (await post(http, session, "build.start", parser.id))[1]["build_id"]
     reading = asyncio.create_task(reader.log(build_id))
     assert '"code": "conflict"' in (await kn(f"invoke {parser.id} --async -o json", Exit.FAILED)).out

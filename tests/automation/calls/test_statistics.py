@@ -104,6 +104,7 @@ def test_quantiles_are_those_of_prometheus(level, calls, expected):
 async def test_an_answer_serves_all_readers_of_ten_seconds_and_none_waits_long(monkeypatch):
     source, answers = Mock(history=Mock(side_effect=[1, 2])), threading.Event()
     readers = CallStatistics(source)
+    monkeypatch.setattr(statistics, "PATIENCE_SECONDS", 60)
     assert [await readers.of(HELLO) for _ in range(3)] == [1, 1, 1]
     monkeypatch.setattr(statistics, "FRESH_SECONDS", -1)
     assert await readers.of(HELLO) == 2
