@@ -109,7 +109,7 @@ def send(given: Namespace, output: Output) -> int:
         answer = service.send(sent)
     told = answer.json()
     # A function's own event comes as it is, and that of an image that others built may hold anything.
-    is_own = "ce-type" in answer.headers and "message" not in told
+    is_own = "functionName" in told or ("ce-type" in answer.headers and "message" not in told)
     text = json.dumps(told) if is_own else told["message"]
     output.result(told, shown(text), [sent["id"]])
     if answer.status >= 400:
