@@ -23,8 +23,8 @@ from typing import Any, Final
 
 from automation.builds import preparation
 from automation.source import build_context
-from automation.source.base_images import Toolchain
 from automation.source.code import held
+from automation.source.language_versions import Toolchain
 from benchmarks.cluster import Cluster, cluster
 from benchmarks.measure import options, publish
 from benchmarks.runtimes import BARE

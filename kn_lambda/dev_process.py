@@ -21,12 +21,12 @@ from automation.events.configuration import MIXED, NEW, Configuration
 from automation.events.field_readers import Fields
 from automation.events.function_spec import requests
 from automation.logs.lines import read
-from automation.source import base_images, go, languages, monorepos, nodejs, python
-from automation.source.base_images import Toolchain
+from automation.source import go, language_versions, languages, monorepos, nodejs, python
 from automation.source.code import held
 from automation.source.go import GO_FOLDER, GO_MAIN, Place
 from automation.source.handler_code import reads_envelope
 from automation.source.handler_files import InvalidManifest
+from automation.source.language_versions import Toolchain
 from components.manifests.function import WEB, health_path
 from components.manifests.function_variables import RESERVED
 from kn_lambda import child_processes, platform_code
@@ -181,10 +181,10 @@ def _program(
         makers: dict[str, Callable[..., tuple[str, Mapping[str, bytes]]]]
         makers = {languages.GO.name: go.files, languages.NODEJS.name: nodejs.files}
         # Other than slim images, this machine may have what packages from repositories need.
-        image = base_images.IMAGES[language].removesuffix("-slim")
+        image = language_versions.IMAGES[language].removesuffix("-slim")
         if detected.language is languages.NODEJS:
             image = f"node:{child_processes.run(['node', '--version'], folder).removeprefix('v')}"
-        tools = Toolchain(base_image=image, run_image=base_images.IMAGES["alpine"])
+        tools = Toolchain(base_image=image, run_image=language_versions.IMAGES["alpine"])
         entry, own = detected.entry, code
         if around.is_needed and detected.language is languages.GO:
             files = joined(folder, contents_of(folder, named), around, place).files

@@ -204,7 +204,7 @@ def named_files(folder: Path, files: Mapping[str, Path], ignored: Set[str], hand
 
     `files` are all files of the folder, with the ignored ones.
     """
-    from automation.source.base_images import MANAGERS
+    from automation.source.language_versions import MANAGERS
     from automation.source.limits import folders_of
 
     module = handler.rpartition(".")[0]

@@ -20,7 +20,15 @@ from automation.events.model import BuildRequest, FunctionDeploy, FunctionId
 from automation.functions.state import Build, CodeRequest, PreparedBuild
 from automation.ports import OPEN, Destination, Source, SourceStore, free_tag
 from automation.settings import AutomationSettings
-from automation.source import archives, base_images, build_context, handler_code, languages, monorepos, python
+from automation.source import (
+    archives,
+    build_context,
+    handler_code,
+    language_versions,
+    languages,
+    monorepos,
+    python,
+)
 from automation.source.code import Code, held
 from automation.source.handler_files import package_of, text_of
 from automation.source.image_layers import COMPILED
@@ -107,7 +115,11 @@ def nearest(offered: Sequence[str], usual: str, said: Sequence[Wanted]) -> str |
     """
     old = unsupported(offered, said)
     fits = [version for version in offered if all(one.accepts(version) or one in old for one in said)]
-    newer = [version for version in fits if old or base_images.order(version) >= base_images.order(usual)]
+    newer = [
+        version
+        for version in fits
+        if old or language_versions.order(version) >= language_versions.order(usual)
+    ]
     return next(iter(newer or reversed(fits)), None)
 
 
@@ -140,7 +152,7 @@ def _nodejs(code: Mapping[str, bytes], folder: PurePosixPath) -> _Said:
 
 
 def _managers(code: Mapping[str, bytes], folder: PurePosixPath, language: Language) -> _Said:
-    return [(name, _line(code, folder / name), _one) for name in base_images.MANAGERS[language.name]]
+    return [(name, _line(code, folder / name), _one) for name in language_versions.MANAGERS[language.name]]
 
 
 def _one(text: str) -> Callable[[str], bool] | None:
@@ -233,14 +245,14 @@ def choose_runtime(
     """
     language = detected.language
     image = settings.stack_image(language)
-    present = _version(language, base_images.tag_version(image))
+    present = _version(language, language_versions.tag_version(image))
     if language is GO or (image and not present):
         return Chosen(None)
     had = last.runtime.removeprefix(language.name) if last and last.runtime.startswith(language.name) else ""
-    earlier = base_images.EARLIER if last else base_images.DEFAULTS
+    earlier = language_versions.EARLIER if last else language_versions.DEFAULTS
     usual = had or present or earlier[language.name]
     said = wanted(code, language, detected.entry)
-    offered = sorted({*language.versions, *filter(None, [present])}, key=base_images.order)
+    offered = sorted({*language.versions, *filter(None, [present])}, key=language_versions.order)
     asked = " and ".join(f"{one.text} of {one.file}" for one in unsupported(offered, said))
     if all(one.accepts(usual) for one in said) or (
         last and _texts(said) == _texts(said_before(last, detected))

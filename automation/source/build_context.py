@@ -22,8 +22,8 @@ from isal import isal_zlib
 
 from automation.errors import DependencyUnavailable
 from automation.source import go, handler_files, image_layers, languages, monorepos, nodejs, python
-from automation.source.base_images import HANDLER, Toolchain
 from automation.source.code import PIECE_BYTES, Code
+from automation.source.language_versions import HANDLER, Toolchain
 from automation.source.languages import DOCKERFILE, GO, NODEJS, Detected
 from automation.source.limits import Limits, problems, refusal
 

@@ -12,10 +12,10 @@ from dataclasses import dataclass, field, replace
 from pathlib import PurePosixPath
 from typing import Final
 
-from automation.source import base_images
-from automation.source.base_images import IMAGE, Toolchain, checked, end, with_version
+from automation.source import language_versions
 from automation.source.handler_code import GO_LISTENS, GO_PROGRAM
 from automation.source.handler_files import GO_NAMES, GO_TEXT, InvalidManifest, text_of, within
+from automation.source.language_versions import IMAGE, Toolchain, checked, end, with_version
 from automation.source.languages import GO
 from components.manifests.kaniko import OUTPUT_FOLDER
 from components.settings.builds import GO_PROXY
@@ -452,9 +452,9 @@ def _compiler(code: Mapping[str, bytes], place: Place, tools: Toolchain) -> Tool
     asked = [match[1] for words in lines if (match := _VERSION.match(words[-1]))]
     if not asked:
         return tools
-    wanted = max(asked, key=base_images.order)
-    present = base_images.tag_version(tools.base_image)
-    if tools.runtime and present and base_images.order(present) < base_images.order(wanted):
+    wanted = max(asked, key=language_versions.order)
+    present = language_versions.tag_version(tools.base_image)
+    if tools.runtime and present and language_versions.order(present) < language_versions.order(wanted):
         raise InvalidManifest(
             f"go.mod asks for Go {wanted}, and the event for {tools.runtime}; leave the event's version out"
         )

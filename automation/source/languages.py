@@ -11,7 +11,7 @@ from pathlib import PurePosixPath
 from types import MappingProxyType
 from typing import Final
 
-from automation.source import base_images, handler_code, handler_files, nodejs_project
+from automation.source import handler_code, handler_files, language_versions, nodejs_project
 from automation.source.code import Code, held
 from components.manifests.function import OWN_SERVER, WEB
 
@@ -45,32 +45,37 @@ class Language:
         image.
         """
         asked = (runtime or "").removeprefix(self.name)
-        known = sorted(filter(None, (*self.versions, present)), key=base_images.order)
+        known = sorted(filter(None, (*self.versions, present)), key=language_versions.order)
         return next(
-            (each for each in known if asked and base_images.order(each) >= base_images.order(asked)), None
+            (
+                each
+                for each in known
+                if asked and language_versions.order(each) >= language_versions.order(asked)
+            ),
+            None,
         )
 
 
 PYTHON: Final = Language(
     name="python",
-    versions=tuple(base_images.ENDS["python"]),
-    outdated=base_images.OUTDATED["python"],
+    versions=tuple(language_versions.ENDS["python"]),
+    outdated=language_versions.OUTDATED["python"],
     entries=handler_files.PYTHON_FILES,
     suffixes=(".py",),
     manifest="requirements.txt",
 )
 NODEJS: Final = Language(
     name="nodejs",
-    versions=tuple(base_images.ENDS["nodejs"]),
-    outdated=base_images.OUTDATED["nodejs"],
+    versions=tuple(language_versions.ENDS["nodejs"]),
+    outdated=language_versions.OUTDATED["nodejs"],
     entries=handler_files.NODEJS_FILES,
     suffixes=(".js", ".mjs", ".cjs"),
     manifest="package.json",
 )
 GO: Final = Language(
     name="go",
-    versions=tuple(base_images.ENDS["go"]),
-    outdated=base_images.OUTDATED["go"],
+    versions=tuple(language_versions.ENDS["go"]),
+    outdated=language_versions.OUTDATED["go"],
     entries=handler_files.GO_FILES,
     suffixes=(".go",),
     manifest="go.mod",

@@ -22,9 +22,9 @@ from types import MappingProxyType
 from typing import Final, NamedTuple
 
 from automation.source import monorepos
-from automation.source.base_images import IMAGE, Toolchain, checked, end
 from automation.source.code import Code
 from automation.source.handler_files import TYPESCRIPT, InvalidManifest, package_of
+from automation.source.language_versions import IMAGE, Toolchain, checked, end
 from automation.source.nodejs_project import (
     COMPILER,
     GROUPS,

@@ -14,7 +14,7 @@ from fnmatch import fnmatchcase
 from pathlib import PurePosixPath
 from typing import Any, Final
 
-from automation.source import base_images
+from automation.source import language_versions
 from automation.source.code import Code, held
 from automation.source.handler_files import (
     SCRIPTS,
@@ -459,7 +459,7 @@ def is_plain(code: Mapping[str, bytes], entry: str, image: str = "") -> bool:
     """Return whether Node.js can run an entry file as it is, by the version in the tag of its image."""
     if not entry.endswith(TYPESCRIPT):
         return True
-    version = base_images.order(base_images.tag_version(image) or "24")
+    version = language_versions.order(language_versions.tag_version(image) or "24")
     if version < _SINCE[: len(version)]:
         return False
     source = code if isinstance(code, Code) else held(code)

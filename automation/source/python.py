@@ -18,8 +18,8 @@ from urllib.parse import urlsplit
 from packaging.requirements import InvalidRequirement, Requirement
 from packaging.utils import canonicalize_name
 
-from automation.source.base_images import HANDLER, IMAGE, Toolchain, checked, end
 from automation.source.handler_files import InvalidManifest, called, json_of, text_of
+from automation.source.language_versions import HANDLER, IMAGE, Toolchain, checked, end
 from components.settings.builds import INDEX_URL
 
 # Finds the file that lists a Python project's dependencies, and whether other files affect them.

@@ -4,8 +4,8 @@ import tarfile
 from typing import NamedTuple
 
 from automation.source import build_context, monorepos
-from automation.source.base_images import Toolchain
 from automation.source.code import held
+from automation.source.language_versions import Toolchain
 
 TOOLS = Toolchain(base_image="base:1", run_image="run:1")
 PY, JS = "def handler(event): ...\n", "exports.handler = () => 1;\n"

@@ -16,9 +16,9 @@ from hypothesis import strategies as st
 from automation.errors import DependencyUnavailable
 from automation.functions.program import build_args
 from automation.source import build_context, go, image_layers, nodejs, python
-from automation.source.base_images import Toolchain
 from automation.source.code import PIECE_BYTES, Code, Member
 from automation.source.image_layers import CodePlace, Layer, NotReplaceable, place_of_code
+from automation.source.language_versions import Toolchain
 from automation.source.languages import PYTHON, Detected
 from automation.source.limits import MAX_TEXT_BYTES, Limits, problems
 from automation.source.nodejs_project import Packages

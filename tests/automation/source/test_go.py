@@ -5,8 +5,8 @@ import subprocess
 from dataclasses import replace
 
 from automation.source import go
-from automation.source.base_images import Toolchain
 from automation.source.handler_files import InvalidManifest
+from automation.source.language_versions import Toolchain
 from tests.automation.source.projects import code, context, in_order
 from tests.automation.tables import cases, refused
 

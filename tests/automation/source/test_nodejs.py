@@ -5,7 +5,7 @@ import re
 from dataclasses import replace
 
 from automation.source import nodejs, nodejs_project
-from automation.source.base_images import Toolchain
+from automation.source.language_versions import Toolchain
 from automation.source.languages import detect
 from tests.automation.source.projects import JS, code, context, in_order
 from tests.automation.tables import cases, refused

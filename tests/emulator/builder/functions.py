@@ -6,8 +6,8 @@ import pytest
 
 from automation.builds import preparation
 from automation.source import build_context, monorepos
-from automation.source.base_images import Toolchain
 from automation.source.code import held
+from automation.source.language_versions import Toolchain
 from emulator import installed_languages
 from emulator.builder.base_images import programs_image
 from tests.emulator.builder.conftest import BASE, REPO

@@ -1,4 +1,4 @@
-"""Versions of the base images that functions are built on, and the date on which support of each ends. Pure.
+"""Versions of the languages and base images that functions are built on, and when support of each ends. Pure.
 
 The dates are those of https://devguide.python.org/versions, https://github.com/nodejs/Release,
 https://go.dev/doc/devel/release (support of a Go version ends with the second release after it, in February
@@ -118,7 +118,7 @@ def ending(today: datetime.date, notice: datetime.timedelta = NOTICE) -> Iterato
         for version, end in versions.items():
             if end <= (today + notice).isoformat():
                 role = ", the default," if version == default else ""
-                yield f"{name} {version}{role} ends on {end}: see automation/source/base_images.py"
+                yield f"{name} {version}{role} ends on {end}: see automation/source/language_versions.py"
 
 
 def missing(today: datetime.date) -> Iterator[str]:
