@@ -229,6 +229,8 @@ def observe(transition: Transition) -> Decision:
     deployment, rollout = state.deployment, state.rollout
     if deployment is None or state.applied is None or seen.number != state.applied.number:
         return state, ()
+    if rollout is not None and seen.at and seen.at < rollout.began_at:
+        return state, ()  # of the Service that was there before it was lost, and made again
     if rollout is not None and rollout.awaits_stable:
         return _applied(state, _joined(state, rollout, seen, transition.now))
     if seen.ready and not deployment.revision:

@@ -180,6 +180,7 @@ def test_a_real_prometheus_tells_of_a_revisions_calls_and_of_triggers_with_many_
     )
     wait_for(has_scraped)
     assert ours.calls("fn-00001") == other.calls("fn-00002") == Calls(total=0, failed=0)
+    wait_for(ours.backlog)  # of another target, which is scraped at another moment
     assert ours.backlog() == {"lambda-a-slow": 1400}
     with refused("parse error", DependencyUnavailable):
         wrong.calls("fn-00002")

@@ -1,6 +1,7 @@
 """How a new revision comes to its traffic, when it is given up, and how it begins again after a loss."""
 
 from dataclasses import replace
+from datetime import timedelta
 
 from hypothesis import given, settings
 from hypothesis import strategies as st
@@ -192,6 +193,14 @@ def test_a_rollout_begins_again_with_its_service(before, percent, applied, reaso
     assert state.rollout.percent == percent
     assert state.rollout.is_starting is True
     assert state.applied.number == applied
+
+
+@cases(of_the_lost_one=(-1, ""), of_the_new_one=(0, "fn-00004"))
+def test_only_a_look_at_a_service_that_was_made_again_makes_it_ready(seconds, revision):
+    lost = WATCHED.after(healed())
+    began = lost.state.rollout.began_at
+    seen = lost.after(ready(at=began + timedelta(seconds=seconds)))
+    assert seen.state.deployment.revision == revision
 
 
 def test_a_canary_gets_its_share_again_once_the_revision_beside_it_has_started():

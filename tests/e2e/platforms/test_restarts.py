@@ -55,7 +55,6 @@ async def specs(client):
 async def lose_and_restore(functions, session, client):
     """Delete all objects of the functions and the image of one, and have them brought back."""
     image = (await specs(client))[0]["template"]["spec"]["containers"][0]["image"]
-    # The image first: the service may put an object back by itself, and its revision would find the image.
     ImageStore(session.data / "images").remove("sha256:" + image.rpartition(":")[2])
     for path in (SERVICES, TRIGGERS, f"{CORE}/configmaps", f"{CORE}/serviceaccounts", JOBS):
         for found in [each for one in functions for each in await objects(client, path, one.id)]:
