@@ -17,7 +17,7 @@ from local.client import JOBS, SERVICES, TRIGGERS, Client
 from local.deploy import THIRD_PARTY, Deployment, Example
 from local.event_recorder import EventRecorder
 from local.processes import Session
-from tests.e2e.conftest import new_parser, objects
+from tests.e2e.conftest import eventually, new_parser, objects
 
 pytestmark = pytest.mark.long
 
@@ -54,6 +54,12 @@ async def specs(client):
 
 async def lose_and_restore(functions, session, client):
     """Delete all objects of the functions and the image of one, and have them brought back."""
+
+    async def have_arrived():
+        found = [await client.function(THIRD_PARTY, one.id) for one in functions]
+        return all(one["revisions"][0]["ready_at"] for one in found)
+
+    await eventually(have_arrived)  # or the update that records it would put a Service back
     image = (await specs(client))[0]["template"]["spec"]["containers"][0]["image"]
     ImageStore(session.data / "images").remove("sha256:" + image.rpartition(":")[2])
     for path in (SERVICES, TRIGGERS, f"{CORE}/configmaps", f"{CORE}/serviceaccounts", JOBS):
