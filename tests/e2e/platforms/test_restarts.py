@@ -52,14 +52,13 @@ async def specs(client):
     return [found["spec"] for found in (await client.api("GET", SERVICES))["items"]]
 
 
+async def are_ready(functions, client):
+    found = [await client.function(THIRD_PARTY, one.id) for one in functions]
+    return all(one["revisions"][0]["ready_at"] for one in found)
+
+
 async def lose_and_restore(functions, session, client):
     """Delete all objects of the functions and the image of one, and have them brought back."""
-
-    async def have_arrived():
-        found = [await client.function(THIRD_PARTY, one.id) for one in functions]
-        return all(one["revisions"][0]["ready_at"] for one in found)
-
-    await eventually(have_arrived)  # or the update that records it would put a Service back
     image = (await specs(client))[0]["template"]["spec"]["containers"][0]["image"]
     ImageStore(session.data / "images").remove("sha256:" + image.rpartition(":")[2])
     for path in (SERVICES, TRIGGERS, f"{CORE}/configmaps", f"{CORE}/serviceaccounts", JOBS):
@@ -85,6 +84,8 @@ async def test_functions_answer_after_a_kill_a_loss_a_copy_and_a_move(tmp_path):
             functions = [new_parser(tmp_path, client, recorder).write(code) for code in codes]
             await asyncio.gather(*(one.deployment().deploy() for one in functions))
         await client.api("POST", f"{CORE}/secrets", {"metadata": {"name": "by-hand"}})
+        # Or the update that records it would be cut off, and later put back a Service that is to be lost.
+        await eventually(lambda: are_ready(functions, client))
         before = await specs(client)
         for pid in first.pids.values():
             os.kill(pid, signal.SIGKILL)
