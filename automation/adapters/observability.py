@@ -326,14 +326,14 @@ class Loki:
         self._pool = http.proxied_pool(url, timeout=timeout, retries=False)
 
     def lines(self, function: FunctionId, since: int, tail: int) -> Iterator[PodLine]:
-        now = time.time_ns()
+        pods, now = pods_of(function, self._recorded), time.time_ns()
         start = max(since + 1, now - OLDEST)
         if tail:
-            yield from _logged(self._page(function, start, now, min(tail, PAGE), "backward"))
+            yield from _logged(self._page(pods, start, now, min(tail, PAGE), "backward"))
             return
         known: set[PodLine] = set()
         """Lines of the moment that the next page begins with."""
-        while found := sorted(self._page(function, start, now, PAGE, "forward")):
+        while found := sorted(self._page(pods, start, now, PAGE, "forward")):
             yield from _logged(line for line in found if line not in known)
             last = found[-1].at
             known = {line for line in found if line.at == last}
@@ -343,24 +343,24 @@ class Loki:
 
     def holding(self, function: FunctionId, text: str, since: int, until: int) -> Iterator[Sequence[PodLine]]:
         """See KeptLines. Calls of more than a minute are without what they printed first."""
-        since = max(since, time.time_ns() - OLDEST)
-        times = sorted(line.at for line in self._page(function, since, until, PAGE, "backward", text))
+        pods, since = pods_of(function, self._recorded), max(since, time.time_ns() - OLDEST)
+        times = sorted(line.at for line in self._page(pods, since, until, PAGE, "backward", text))
         spans = list[tuple[int, int]]()
         for at in times:
             begun = spans.pop()[0] if spans and spans[-1][1] > at - MINUTE else at - MINUTE
             spans.append((begun, at))
         for start, end in reversed(spans):
-            yield _logged(self._page(function, max(start, since), end + 1, PAGE, "forward"))
+            yield _logged(self._page(pods, max(start, since), end + 1, PAGE, "forward"))
 
     def close(self) -> None:
         """Release connections."""
         self._pool.clear()
 
     def _page(
-        self, of: FunctionId, start: int, end: int, limit: int, way: str, text: str = ""
+        self, pods: str, start: int, end: int, limit: int, way: str, text: str = ""
     ) -> Iterator[PodLine]:
         fields = {
-            "query": log_query(self._namespace, pods_of(of, self._recorded), text),
+            "query": log_query(self._namespace, pods, text),
             "start": str(start),
             "end": str(end),
             "limit": str(limit),
