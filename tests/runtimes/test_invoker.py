@@ -59,7 +59,7 @@ def test_a_handler_that_is_a_little_late_costs_no_instance_and_a_stuck_one_does(
     calls = [{"do": "late", "seconds": 0.45}, {"do": "late", "seconds": 0}, stuck]
     assert ([function.send(each).status for each in calls], function.exit_status()) == ([504, 200, 504], 1)
     assert function.wait_for_record(message=GIVEN_UP)["level"] == "error"
-    assert set(function.printed()) <= {"hanging", "Waiting for the debugger to disconnect..."}, "no trace"
+    assert set(function.printed()) <= {"hanging"}, "no trace"
 
 
 @side_by_side()
