@@ -50,10 +50,12 @@ from automation.functions.state import (
     RemoveStack,
     Requested,
     SendReply,
+    ServiceLost,
     StoreContext,
 )
 from automation.functions.state_machine import ended
 from automation.parts import Parts
+from automation.ports import ResourceGone
 from automation.source.image_layers import NotReplaceable, Pushed
 from components import naming
 from components.manifests.function import WEB
@@ -170,8 +172,8 @@ def _read(event: FunctionEvent, parts: Parts) -> Record:
     record = records.read(parts.stacks, event.function)
     rolls_out = isinstance(event, BuildComplete | FunctionDeploy) or parts.settings.pushes_images
     if rolls_out and not event.meta.dry_run and rollouts.wants_a_look(record.state):
-        seen = parts.rollouts.look(event.function)
-        if seen and apply(event.function, seen, parts):
+        at, seen = parts.clock(), parts.rollouts.look(event.function)
+        if seen and apply(event.function, replace(seen, at=at), parts):
             return records.read(parts.stacks, event.function)
     return record
 
@@ -415,7 +417,11 @@ def _update(command: ApplyStack, change: _Change, parts: Parts) -> None:
         parts.stacks.record(record.stack, outputs(state, settings), **said)
     else:
         program = function_program(state, settings, record.state)
-        parts.stacks.up(record.stack, program, **said, restore=command.restore)
+        try:
+            parts.stacks.up(record.stack, program, **said, restore=command.restore)
+        except ResourceGone:
+            apply(state.function, ServiceLost(), parts)
+            raise
     for each in parts.observers:
         each.after(record.state, state, change.event)
     history.record_spans(parts.tracer, record.state, state, change.event, change.now)

@@ -28,6 +28,10 @@ class StackMoved(StackBusy):
     """The stack has changed since the caller read it; read it again and decide anew."""
 
 
+class ResourceGone(StackMoved):
+    """A resource that the program says must exist does not; record that, and decide anew."""
+
+
 @dataclass(frozen=True, kw_only=True)
 class Snapshot:
     """A stack's outputs and the version token of its checkpoint; an absent stack has neither."""
@@ -66,8 +70,8 @@ class DeploymentEngine(Protocol):
         Applying a program again changes nothing. `expect` is the version that the decision was based on. A
         failed update keeps its finished steps in the state, and the next update continues from there.
         `restore` refreshes the resources first, except builds' Jobs, and undoes changes that others made.
-        Raises StackMoved (nothing was changed), StackBusy (another process holds the lock), DeployFailed,
-        DependencyUnavailable.
+        Raises StackMoved (nothing was changed), StackBusy (another process holds the lock), ResourceGone,
+        DeployFailed, DependencyUnavailable.
         """
 
     def record(self, stack: str, outputs: Mapping[str, str], *, expect: str, message: str) -> Snapshot:

@@ -43,6 +43,8 @@ class Program:
     components: tuple[Component, ...] = ()
     outputs: Mapping[str, str] = field(default_factory=dict)
     """Known once all resources exist."""
+    must_exist: tuple[str, ...] = ()
+    """Types of resources that the declaration follows from: one that is gone is not just created again."""
 
 
 def kubernetes_resource(

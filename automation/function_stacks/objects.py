@@ -153,6 +153,10 @@ class ObjectRefused(Exception):
         """Whether the call may have had its effect all the same."""
 
 
+class ObjectGone(ObjectRefused):
+    """An object that must exist does not."""
+
+
 class Objects:
     """Objects by their manifests. Methods raise ObjectRefused."""
 
@@ -172,8 +176,8 @@ class Objects:
                     time.sleep(pause)
         raise AssertionError("the last try raises")
 
-    def change(self, recorded: Json, manifest: Mapping[str, Any]) -> Json:
-        """Change a recorded object, or create it if it is gone.
+    def change(self, recorded: Json, manifest: Mapping[str, Any], *, must_exist: bool = False) -> Json:
+        """Change a recorded object. One that is gone is created, unless it must exist.
 
         A merge patch knows no managers: what others have changed of the declared fields is undone, and what
         they have added stays.
@@ -189,6 +193,8 @@ class Objects:
             else:
                 if "deletionTimestamp" not in live["metadata"]:
                     return live
+        if must_exist:
+            raise ObjectGone(f"{manifest['kind']} {recorded['id']} is gone")
         return self.create(manifest)
 
     def delete(self, recorded: Json) -> None:

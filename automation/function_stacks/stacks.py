@@ -10,8 +10,9 @@ written down that it works on a stack has it, until its record is there or the n
 - A creation without an answer stays in the state as pending. The next update looks for its object by manager
   and labels, deletes it, and creates it anew. It is not adopted: a Job may have ended meanwhile, and its
   result would have been taken for that of an unknown build. A change without an answer is made again.
-- An object that was deleted by hand comes back with the next event that changes it, or by healing. A Job that
-  has ended is never put back: that would build again. An object that somebody else has made is left alone.
+- An object that was deleted by hand comes back with the next event that changes it, or by healing. If it is
+  the Knative Service, the event is decided again without its revisions. A Job that has ended is never put
+  back: that would build again. An object that somebody else has made is left alone.
 
 `pulumi`, `python -m engine` and replicas of 0.1.0 take Pulumi's lock files, and read the state after that. So
 the service looks for locks before its first write and after its last one (`claimed` in
@@ -34,9 +35,18 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import Any, Final
 
 from automation.errors import DependencyUnavailable, DeployFailed, StackBusy
-from automation.function_stacks.objects import JOB, ObjectRefused, Objects, Planned, name_of, planned, step_of
+from automation.function_stacks.objects import (
+    JOB,
+    ObjectGone,
+    ObjectRefused,
+    Objects,
+    Planned,
+    name_of,
+    planned,
+    step_of,
+)
 from automation.functions.plans import Step
-from automation.ports import Listed, Snapshot, StackMoved
+from automation.ports import Listed, ResourceGone, Snapshot, StackMoved
 from components.declarations import Component, Program, Resource
 from state_storage.errors import BackendError, CheckpointRefused, ConcurrentUpdateError, Replaced, StackError
 from state_storage.locks import StackMutexes, birth
@@ -201,7 +211,7 @@ class Update:
         self._state = state
         self._message = message
         self._started = time.time()
-        self._components: Sequence[Component] = ()
+        self._program = Program()
         self._changes: Counter[str] = Counter()
         self._until = 0.0
 
@@ -210,23 +220,21 @@ class Update:
         self._state.outputs = outputs
         return self._finish("succeeded")
 
-    def carry_out(
-        self, components: Sequence[Component], outputs: Mapping[str, str], *, restore: bool = False
-    ) -> str:
-        """Bring about the components with these outputs, and return the state's version.
+    def carry_out(self, program: Program, *, restore: bool = False) -> str:
+        """Bring about the program's components and outputs, and return the state's version.
 
         With `restore` changes by others are undone. Raises ObjectRefused.
         """
-        state, self._components = self._state, components
+        state, self._program = self._state, program
         is_settled = not state.pending
         try:
             self._undo_creations()
-            steps = [*planned(state.objects, components, unsure=state.pending, restore=restore)]
-            if is_settled and not steps and state.outputs == outputs:
+            steps = [*planned(state.objects, program.components, unsure=state.pending, restore=restore)]
+            if is_settled and not steps and state.outputs == program.outputs:
                 return state.version
             self._changes = Counter(one.step.op for one in steps)
             self._touch([one for one in steps if one.declared])
-            state.outputs, state.pending = outputs, {}
+            state.outputs, state.pending = program.outputs, {}
             self._delete([one.step.name for one in steps if not one.declared])
         except ObjectRefused:
             self._finish("failed")
@@ -265,7 +273,8 @@ class Update:
             try:
                 self._confirm()
                 if step.op == "update":
-                    live = self._objects.change(state.objects[new.name], step.after)
+                    must_exist = new.type in self._program.must_exist
+                    live = self._objects.change(state.objects[new.name], step.after, must_exist=must_exist)
                 else:
                     if step.op == "replace":
                         self._objects.delete(state.objects.pop(new.name))
@@ -298,7 +307,7 @@ class Update:
             raise ObjectRefused("the API server is too slow; the next try goes on from here")
 
     def _save(self, *, forced: bool = True) -> bytes:
-        data = self._state.encode(self._components, self._message)
+        data = self._state.encode(self._program.components, self._message)
         self._storage.save(self._stack, data, forced=forced)
         return data
 
@@ -366,7 +375,7 @@ class FunctionStacks:
             again = restore or ref in self._unsettled
             self._unsettled.add(ref)
             try:
-                return update.carry_out(program.components, program.outputs, restore=again)
+                return update.carry_out(program, restore=again)
             except ObjectRefused:  # the record is written
                 self._unsettled.discard(ref)
                 raise
@@ -402,7 +411,7 @@ class FunctionStacks:
         def change(ref: StackRef) -> str:
             state = self._free(ref, expect)
             if state.objects or state.pending:
-                Update(self._storage, self._objects, ref, state, "removed").carry_out((), {})
+                Update(self._storage, self._objects, ref, state, "removed").carry_out(Program())
             if not state.is_new:
                 self._storage.remove(ref)
             return ""
@@ -481,6 +490,8 @@ def translated(stack: str) -> Iterator[None]:
     except StackError as error:
         said = f"stack {stack} cannot be updated"
         raise DeployFailed(f"{said}: {error}", public=said) from error
+    except ObjectGone as error:
+        raise ResourceGone(f"stack {stack} cannot be updated: {error}") from error
     except ObjectRefused as error:
         said = f"the update of stack {stack} failed"
         raise DeployFailed(said, details=(str(error),), public=said) from error

@@ -15,10 +15,10 @@ from automation.functions.state import Build, BuildStatus, Deployment, FunctionS
 from automation.settings import AutomationSettings
 from automation.source.languages import DOCKERFILE
 from components import naming
-from components.declarations import Program
+from components.declarations import Program, type_token
 from components.function_stack import build_component, function_component
 from components.manifests import trial
-from components.manifests.function import WEB, FunctionArgs
+from components.manifests.function import SERVING, WEB, FunctionArgs
 from components.manifests.function_connections import FUNCTIONS
 from components.manifests.function_variables import RESERVED, RESERVED_IF_DURABLE, OwnOfDurable, OwnOfPublic
 from components.manifests.kaniko import BuildArgs
@@ -47,7 +47,9 @@ def function_program(
     if state.applied:
         function = function_args(state, state.applied, settings)
         components.append(function_component("function", function))
-    return Program(components=tuple(components), outputs=outputs(state, settings))
+    # Knative's revisions go with their Service.
+    must_exist = (type_token(SERVING, "Service"),) if state.names_revisions else ()
+    return Program(components=tuple(components), outputs=outputs(state, settings), must_exist=must_exist)
 
 
 def outputs(state: FunctionState, settings: AutomationSettings) -> dict[str, str]:

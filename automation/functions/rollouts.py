@@ -222,6 +222,13 @@ def remade(transition: Transition) -> FunctionState:
     )
 
 
+def lose_service(transition: Transition) -> Decision:
+    """Forget the revisions of a Service that is gone. It comes back by healing, or with the next change."""
+    if transition.state.deployment is None:
+        return transition.state, ()
+    return remade(transition), (ApplyStack(message="its Knative Service is gone", records=True),)
+
+
 def observe(transition: Transition) -> Decision:
     """Continue or roll back the rollout, depending on the Knative Service's status."""
     state, seen = transition.state, transition.stimulus

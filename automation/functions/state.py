@@ -518,6 +518,12 @@ class FunctionState:
         return (*self.previous, self.deployment) if self.deployment else self.previous
 
     @property
+    def names_revisions(self) -> bool:
+        """Whether it relies on revisions that Knative has made of the function's Service."""
+        names = [one.revision for one in self.deployments]
+        return self.deployment is not None and any([*names, self.rollout and self.rollout.stable_revision])
+
+    @property
     def may_have_runs(self) -> bool:
         """Whether durable runs may not have ended: one of its revisions is durable."""
         return any(one.configuration.durable for one in self.deployments)
@@ -688,6 +694,11 @@ class RolloutObserved:
 
 
 @dataclass(frozen=True, kw_only=True)
+class ServiceLost:
+    """An update has found that the function's Knative Service is gone."""
+
+
+@dataclass(frozen=True, kw_only=True)
 class DriftSeen:
     """Result of a drift check of the function's objects."""
 
@@ -725,7 +736,14 @@ class TrialEnded:
 
 
 InternalStimulus = (
-    TrialEnded | BuildAdmitted | RolloutObserved | TombstoneExpired | DriftSeen | DriftHeal | ImageScanned
+    TrialEnded
+    | BuildAdmitted
+    | RolloutObserved
+    | TombstoneExpired
+    | ServiceLost
+    | DriftSeen
+    | DriftHeal
+    | ImageScanned
 )
 """Stimuli that do not come from an event."""
 

@@ -55,6 +55,7 @@ from automation.functions.state import (
     Phase,
     Requested,
     RolloutObserved,
+    ServiceLost,
     Stimulus,
     TombstoneExpired,
     TrialEnded,
@@ -108,6 +109,7 @@ _IN_ANY_PHASE: Final[dict[type, _Handler]] = {
     DriftHeal: deployments.heal_drift,
     FunctionPromote: rollouts.promote,
     RolloutObserved: rollouts.observe,
+    ServiceLost: rollouts.lose_service,
     TrialEnded: rollouts.end_trial,
 }
 
