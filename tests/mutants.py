@@ -4,19 +4,29 @@
 
 The same code gets the same faults, so tests that are rewritten can be held to what they found before. It
 works in a copy: whatever ends it, the checkout stays as it is.
+
+A fault meets the files of tests that call its function; all of them if it is in a module's constant, or in
+code that runs in another process. To learn which those are, this file is also a plugin of pytest.
 """
 
 import argparse
 import ast
+import json
 import os
 import random
 import shutil
 import subprocess
 import sys
 import tempfile
+import threading
+from collections import defaultdict
 from collections.abc import Iterator
+from inspect import CO_OPTIMIZED
 from pathlib import Path
+from types import CodeType, FrameType
 from typing import NamedTuple
+
+import pytest
 
 ROOT = Path(__file__).parents[1]
 HERE = "not cluster and not node and not rabbitmq and not browser and not long"
@@ -30,6 +40,8 @@ PAIRS = (
     (ast.Add, ast.Sub),
 )
 OTHER = {one: other for pair in PAIRS for one, other in (pair, pair[::-1])}
+CALLERS = "callers.json"
+"""In the copy: the files of tests that have called a function, by each `path:line` of it."""
 
 
 class Mutant(NamedTuple):
@@ -73,6 +85,38 @@ def mutants_of(file: Path, source: bytes) -> Iterator[Mutant]:
                 yield Mutant(file, test, ast.Constant(False))
             case ast.Return(value=ast.expr() as value) if not isinstance(value, ast.Constant):
                 yield Mutant(file, value, ast.Constant(None))
+            case ast.Expr(value=ast.Call() | ast.Await() as call):
+                yield Mutant(file, call, ast.Constant(None))
+
+
+class Callers:
+    """A plugin of pytest that writes CALLERS."""
+
+    def __init__(self) -> None:
+        self._test, self._root = "", str(ROOT)
+        self._called = defaultdict[tuple[str, CodeType], set[str]](set)
+
+    def _note(self, frame: FrameType, *_: object) -> None:
+        code = frame.f_code
+        if code.co_filename.startswith(self._root) and code.co_flags & CO_OPTIMIZED:  # no module or class
+            self._called[code.co_filename, code].add(self._test)
+
+    def pytest_runtest_logstart(self, nodeid: str) -> None:
+        self._test = nodeid.partition("::")[0]
+        sys.settrace(self._note)
+        threading.settrace(self._note)
+
+    def pytest_sessionfinish(self) -> None:
+        sys.settrace(None)
+        lines = defaultdict(list)
+        for (file, code), tests in list(self._called.items()):
+            for line in {line for *_, line in code.co_lines()} - {code.co_firstlineno}:
+                lines[f"{os.path.relpath(file, ROOT)}:{line}"] += tests
+        (ROOT / CALLERS).write_text(json.dumps(lines))
+
+
+def pytest_configure(config: pytest.Config) -> None:
+    config.pluginmanager.register(Callers())
 
 
 def passes(copy: Path, tests: list[str]) -> bool:
@@ -99,14 +143,15 @@ def main() -> str | None:
     chosen, killed = random.Random(0).sample(found, min(given.count, len(found))), 0
     with tempfile.TemporaryDirectory() as place:
         copy = shutil.copytree(ROOT, Path(place) / "copy", ignore=shutil.ignore_patterns(".*", "__pycache__"))
-        if not passes(copy, tests):
+        if not passes(copy, ["-p", "tests.mutants", *tests]):
             return (
                 f"{' '.join(tests)}: these tests are not there, or fail without a fault; name others by TESTS"
             )
+        callers = json.loads((copy / CALLERS).read_text())
         for one in chosen:
             source = one.file.read_bytes()
             (copy / one.file).write_bytes(one.applied(source))
-            if passes(copy, tests):
+            if passes(copy, sorted(set(callers.get(f"{one.file}:{one.node.lineno}", tests)))):
                 sys.stdout.write(f"not found: {one}\n")
             else:
                 killed += 1

@@ -17,6 +17,7 @@ from tests.mutants import mutants_of
         ("x = a - 1", {"x = a + 1", "x = a - 2"}),
         ("x = True if a else b", {"x = False if a else b", "x = True if False else b"}),
         ("def f():\n    return a", {"def f():\n    return None"}),
+        ("f(a)", {"None"}),
         ("x = f'{a + 1}'", set()),
     ],
 )
