@@ -1,20 +1,19 @@
 """An API server's client over objects in memory."""
 
 import pickle
-import threading
 import uuid
 
 from kubernetes_client.rest import AlreadyExists, ApiError, Conflict, NotFound
+from tests.automation.fakes import Fake
 
 
-class Cluster:
+class Cluster(Fake):
     """Open to be looked at and broken: `refuse` makes calls of a verb on a kind fail."""
 
     def __init__(self):
         self.objects = {}
         self.calls = []
         self.refusals = set()
-        self._lock = threading.Lock()
 
     def refuse(self, verb, kind):
         self.refusals.add((verb, kind))
@@ -27,6 +26,10 @@ class Cluster:
         found = [value for (name, _), value in self.objects.items() if name == kind]
         assert len(found) == 1, f"{len(found)} objects of kind {kind}"
         return found[0]
+
+    def done_to(self, kind):
+        """Return verb and name of each call that was to change an object of a kind."""
+        return [(verb, name) for verb, its_kind, name in self.calls if its_kind == kind]
 
     def get(self, path):
         return _copy(self._at(path)[1])
@@ -43,9 +46,7 @@ class Cluster:
 
     def patch(self, path, body, kind, **query):
         assert kind == "merge"
-        key, found = self._at(path)
-        if body["metadata"].get("uid", found["metadata"]["uid"]) != found["metadata"]["uid"]:
-            raise Conflict(409, "Conflict", "Precondition failed: UID in precondition")
+        key, found = self._at(path, body["metadata"].get("uid"))
         changed = _merged(found, _copy(body))
         if "dryRun" not in query:
             self._did("update", found)
@@ -53,28 +54,24 @@ class Cluster:
         return _copy(changed)
 
     def delete(self, path, options):
-        key, found = self._at(path)
-        if options["preconditions"].get("uid", found["metadata"]["uid"]) != found["metadata"]["uid"]:
-            raise Conflict(409, "Conflict", "Precondition failed: UID in precondition")
+        key, found = self._at(path, options["preconditions"].get("uid"))
         self._did("delete", found)
         self.objects.pop(key, None)
         return {}
 
-    def close(self):
-        pass
-
-    def _at(self, path):
+    def _at(self, path, uid=None):
         *_, namespace, plural, name = path.split("/")
         for (kind, id_), found in list(self.objects.items()):
             if f"{kind.lower()}s" == plural and id_ == f"{namespace}/{name}":
+                if uid and uid != found["metadata"]["uid"]:
+                    raise Conflict(409, "Conflict", "Precondition failed: UID in precondition")
                 return (kind, id_), found
         raise NotFound(404, "NotFound", f"{path} is not there")
 
     def _did(self, verb, manifest):
-        with self._lock:
-            self.calls.append((verb, manifest["kind"], manifest["metadata"]["name"]))
-            if (verb, manifest["kind"]) in self.refusals:
-                raise ApiError(422, "Refused", f"the cluster refuses to {verb} {manifest['kind']}")
+        self.calls.append((verb, manifest["kind"], manifest["metadata"]["name"]))
+        if (verb, manifest["kind"]) in self.refusals:
+            raise ApiError(422, "Refused", f"the cluster refuses to {verb} {manifest['kind']}")
 
 
 def _copy(manifest):

@@ -15,7 +15,23 @@ KNATIVE = "lambda-tp1-parser1-0000"
 ANSWER = FunctionResponse(status=200, headers={"ce-type": "io.knative.lambda.response.success"}, body=b"{}")
 
 
-class Broker:
+class Killed(BaseException):
+    """The process ends here."""
+
+
+def away(*_):
+    """Stand in for a method of a system that does not answer."""
+    raise DependencyUnavailable("it is away")
+
+
+class Fake:
+    """Has no connection that would have to be closed."""
+
+    def close(self):
+        pass
+
+
+class Broker(Fake):
     """Takes events, or does not."""
 
     def __init__(self):
@@ -26,11 +42,8 @@ class Broker:
             raise self.error
         self.sent.append(json.loads(message.body))
 
-    def close(self):
-        pass
 
-
-class Functions:
+class Functions(Fake):
     """Answers calls."""
 
     def __init__(self):
@@ -45,11 +58,8 @@ class Functions:
     def obstacle(self, name, path):
         return ""
 
-    def close(self):
-        pass
 
-
-class Pods:
+class Pods(Fake):
     """Pods with lines at seconds after BEGAN, as an API server tells of them."""
 
     def __init__(self):
@@ -73,26 +83,16 @@ class Pods:
         if self.down:
             self.down -= 1
             raise DependencyUnavailable("the API server is away")
-        return [
-            {
-                "metadata": {
-                    "name": name,
-                    "creationTimestamp": stamp(0),
-                    "labels": {
-                        "serving.knative.dev/revision": f"{KNATIVE}{self.revisions[name]}",
-                        "build.notifi.network/third-party-id": self.functions[name].third_party_id,
-                        "build.notifi.network/parser-id": self.functions[name].parser_id,
-                    },
-                },
-                "status": {
-                    "containerStatuses": [{"name": "function", "restartCount": int(name in self.before)}]
-                },
-            }
-            for name in self.written
-        ]
+        return [self._pod(name) for name in self.written]
 
-    def close(self):
-        pass
+    def _pod(self, name):
+        labels = {
+            "serving.knative.dev/revision": f"{KNATIVE}{self.revisions[name]}",
+            "build.notifi.network/third-party-id": self.functions[name].third_party_id,
+            "build.notifi.network/parser-id": self.functions[name].parser_id,
+        }
+        status = {"containerStatuses": [{"name": "function", "restartCount": int(name in self.before)}]}
+        return {"metadata": {"name": name, "creationTimestamp": stamp(0), "labels": labels}, "status": status}
 
     def read(self, pod, *, since, tail, limit, previous):
         self.reads[pod] += 1
@@ -110,7 +110,7 @@ def stamp(second):
     return f"{whole:%Y-%m-%dT%H:%M:%S}{'.' + fraction if fraction else ''}Z"
 
 
-class JobCluster:
+class JobCluster(Fake):
     """See RunCluster."""
 
     def __init__(self):
@@ -159,9 +159,6 @@ class JobCluster:
     def provide(self, config_map):
         assert config_map["metadata"]["name"] in self.all
 
-    def close(self):
-        pass
-
     def end(self, job, status=None, *, at=60, reason="", kind="", **said):
         """Have a Job end: with the function's answer if a status is given."""
         if status:
@@ -173,7 +170,7 @@ class JobCluster:
         self.all[job]["status"]["conditions"] = [condition]
 
 
-class Services:
+class Services(Fake):
     """Knows no Knative Service; `earlier` is a replica of an earlier release, with these `ports`."""
 
     def __init__(self):
@@ -196,9 +193,6 @@ class Services:
 
     def earlier_replica(self, port):
         return "" if port in self.ports else self.earlier
-
-    def close(self):
-        pass
 
 
 class Subscriptions:

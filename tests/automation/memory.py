@@ -13,22 +13,25 @@ from automation.source.archives import parser_of
 from automation.source.code import Code, Member
 from automation.source.languages import object_name
 from automation.source.limits import Limits
+from tests.automation.fakes import Fake
 
 
-class MemoryStore:
-    """A SourceStore: objects by (bucket, key), open to be looked at and changed."""
+class MemoryStore(Fake):
+    """A SourceStore: objects by (bucket, key), open to be looked at and changed.
+
+    Each step on the dictionary is atomic, and loops go through copies: threads need no lock.
+    """
 
     def __init__(self, context_bucket: str = "contexts", limits: Limits = Limits()) -> None:  # noqa: B008 - frozen
         self.context_bucket = context_bucket
         self.objects: dict[tuple[str, str], bytes] = {}
         self._limits = limits
-        self._lock = threading.Lock()
 
     def read(self, source: Source) -> Code:
         folder = source.key.rstrip("/") + "/"
         found = {
             key.removeprefix(folder): Member(size=len(data), place=key)
-            for (bucket, key), data in self._snapshot().items()
+            for (bucket, key), data in self.objects.copy().items()
             if bucket == source.bucket and key.startswith(folder) and not key.endswith("/")
         }
         code = Code(found or self._single(source), lambda wanted: self._contents(source.bucket, wanted))
@@ -37,62 +40,49 @@ class MemoryStore:
         return code
 
     def copy(self, source: Source, target: Source) -> bool:
-        with self._lock:
-            found = self.objects.get((source.bucket, source.key))
-            if found is not None:
-                self.objects[target.bucket, target.key] = found
+        found = self.objects.get((source.bucket, source.key))
+        if found is not None:
+            self.objects[target.bucket, target.key] = found
         return found is not None
 
     def keys(self, folder: Source) -> list[str]:
-        inside = (key for bucket, key in self._snapshot() if bucket == folder.bucket)
+        inside = (key for bucket, key in self.objects.copy() if bucket == folder.bucket)
         return sorted(key for key in inside if key.startswith(folder.key))
 
     def remove(self, place: Source) -> None:
-        with self._lock:
-            self.objects.pop((place.bucket, place.key), None)
+        self.objects.pop((place.bucket, place.key), None)
 
     def put_context(self, key: str, archive: IO[bytes]) -> None:
         archive.seek(0)
-        data = archive.read()
-        with self._lock:
-            self.objects[self.context_bucket, key] = data
+        self.objects[self.context_bucket, key] = archive.read()
 
     def remove_context(self, key: str) -> None:
-        with self._lock:
-            self.objects.pop((self.context_bucket, key), None)
+        self.objects.pop((self.context_bucket, key), None)
 
     def remove_contexts(self, prefix: str) -> None:
-        for bucket, key in self._snapshot():
+        for bucket, key in self.objects.copy():
             if bucket == self.context_bucket and key.startswith(prefix):
-                with self._lock:
-                    self.objects.pop((bucket, key), None)
+                self.objects.pop((bucket, key), None)
 
     def check(self) -> None:
         pass
 
-    def close(self) -> None:
-        pass
-
     def _contents(self, bucket: str, wanted: Sequence[Member]) -> Iterator[Iterable[bytes]]:
         for member in wanted:
-            data = self._snapshot().get((bucket, member.place))
+            data = self.objects.get((bucket, member.place))
             if data is None:
                 raise DependencyUnavailable(f"{member.place} was taken away while it was read; send again")
             yield (data,)
 
     def _single(self, source: Source) -> dict[str, Member]:
         key = source.key.rstrip("/")
-        data = self._snapshot().get((source.bucket, key))
+        data = self.objects.get((source.bucket, key))
         if data is None:
             raise SourceNotFound(f"there is no code at s3://{source.bucket}/{source.key}")
         return {object_name(source.key): Member(size=len(data), place=key)}
 
-    def _snapshot(self) -> dict[tuple[str, str], bytes]:
-        with self._lock:
-            return dict(self.objects)
 
-
-class MemoryObjects:
+class MemoryObjects(Fake):
     """See Objects: a store in memory, open to be looked at."""
 
     def __init__(self) -> None:
@@ -123,11 +113,8 @@ class MemoryObjects:
             found = sorted(key for key in self.objects if key.startswith(prefix) and key > after)
         yield from found
 
-    def close(self) -> None:
-        pass
 
-
-class MemoryScanCursor:
+class MemoryScanCursor(Fake):
     """See ScanCursor: for several replicas in one process."""
 
     def __init__(self) -> None:
@@ -145,9 +132,6 @@ class MemoryScanCursor:
             self._known = replace(place, version=str(next(self._moves)))
             return True
 
-    def close(self) -> None:
-        pass
-
 
 class MemoryStream:
     """See ByteStream: the given pieces, one after the other."""
@@ -163,7 +147,7 @@ class MemoryStream:
         self.closed = True
 
 
-class MemoryLogs:
+class MemoryLogs(Fake):
     """See LiveLogs: the logs of pods by their Jobs' names; all of them have ended."""
 
     def __init__(self) -> None:
@@ -181,6 +165,3 @@ class MemoryLogs:
     def scanned(self, job_name: str) -> ByteStream | None:
         log = self.scans.get(job_name)
         return None if log is None else MemoryStream([log])
-
-    def close(self) -> None:
-        pass

@@ -13,11 +13,13 @@ from automation.events.types import TYPES
 from automation.outbox.outbox import Breaker, BreakerPolicy, EventRefused, GuardedSink, Outbox, Sinks
 from automation.outbox.sent_events import OutboxConfig
 from tests.automation.conftest import World
+from tests.automation.fakes import Fake
 
 EVERYTHING = frozenset(Kind)
+NEVER_OPEN = BreakerPolicy(failures=1_000_000, open_seconds=0)
 
 
-class Listener:
+class Listener(Fake):
     """A sink that keeps what it takes; `failing` is the share of calls that it fails."""
 
     def __init__(self, seed=1):
@@ -40,9 +42,6 @@ class Listener:
         if fails:
             raise DependencyUnavailable("the listener took it, and nobody will know")
 
-    def close(self):
-        pass
-
     def wait_for(self, enough, seconds=30):
         """Wait until `enough` says so of what came."""
         with self._arrived:
@@ -59,10 +58,6 @@ class Listener:
         return list(reversed(once.values()))
 
 
-def guarded(listener):
-    return GuardedSink(listener, Breaker(BreakerPolicy(failures=1_000_000, open_seconds=0)))
-
-
 class TellingWorld(World):
     """See World. `broker` and `scheduler` outlive the processes."""
 
@@ -73,7 +68,8 @@ class TellingWorld(World):
 
     def restart(self):
         telling = OutboxConfig(kinds=self.kinds, environment="local", url_of=self.settings.url_of)
-        self.outbox = Outbox(telling, Sinks(guarded(self.broker), guarded(self.scheduler)))
+        sinks = [GuardedSink(listener, Breaker(NEVER_OPEN)) for listener in (self.broker, self.scheduler)]
+        self.outbox = Outbox(telling, Sinks(*sinks))
         super().restart()
 
     def told(self):

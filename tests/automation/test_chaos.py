@@ -5,17 +5,17 @@ Senders do what a Trigger does: send again until they are told that it is done, 
 
 import json
 import random
+from dataclasses import replace
 
 import pytest
 
 from automation.errors import DependencyUnavailable, Fault, PlatformError
-from automation.events.model import Kind
+from automation.events.model import FunctionId, Kind
 from automation.functions.state import BuildStatus, Phase
-from engine import BackendError, FileBackend, StackRef
+from engine import BackendError, StackRef
 from kubernetes_client.rest import ApiError, Unreachable
 from state_storage.stack_files import Storage
-from tests.automation.conftest import CODE, DIGEST, with_function
-from tests.automation.mortals import a_minute_passes
+from tests.automation.conftest import CODE, DIGEST, OTHER_DIGEST
 from tests.automation.telling import TellingWorld
 
 SHARE = 0.3
@@ -71,7 +71,7 @@ class ChaoticWorld(TellingWorld):
     """See TellingWorld. Once `chance` says so, everything that it works on fails."""
 
     def __init__(self, folder, seed, **settings):
-        self.chance, self.folder = Chance(seed), folder.parent
+        self.chance = Chance(seed)
         super().__init__(folder, frozenset({Kind.LIFECYCLE}), **settings)
         self.outbox.close(1)
         writes = ("read", "put_context", "remove_contexts")
@@ -84,9 +84,8 @@ class ChaoticWorld(TellingWorld):
 
     def open_client(self):
         refused, dropped = ApiError(422, "Invalid", "refused"), Unreachable("the connection broke off")
-        return Failing(
-            super().open_client(), self.chance, ("create", "patch", "delete", "get"), refused, dropped
-        )
+        calls = ("create", "patch", "delete", "get")
+        return Failing(super().open_client(), self.chance, calls, refused, dropped)
 
     def fail(self, share):
         self.chance.share = self.broker.failing = share
@@ -95,13 +94,13 @@ class ChaoticWorld(TellingWorld):
         """Send until it is answered with success, as a Trigger does; a minute goes by between two tries."""
         for _ in range(TRIES):
             try:
-                return self.automation.carry_out(event)
+                return self.do(event)
             except PlatformError as error:
                 if error.fault is Fault.SENDER:
                     raise
                 # No lock may grow old whose holder is at work: what sends events ends, and begins anew.
                 self.outbox.close(30)
-                a_minute_passes(self.folder)
+                self.age_locks()
                 self.restart()
         raise AssertionError(f"{event.meta.id} was refused {TRIES} times")
 
@@ -117,7 +116,7 @@ def lives(world, parser):
     """The events of a function's life, with the state that each answer promises."""
 
     def of(event):
-        return world.deliver(with_function(event, "tp1", parser))
+        return world.deliver(replace(event, function=FunctionId("tp1", parser)))
 
     def built(started, digest):
         done = of(world.build_complete(started, f"{parser}-complete-{digest[-1]}", image_digest=digest))
@@ -143,7 +142,7 @@ def lives(world, parser):
         of(world.delete(f"{parser}-delete"))
         assert world.state(parser).phase is Phase.DELETED
     else:
-        built(second, "sha256:" + "e" * 64)
+        built(second, OTHER_DIGEST)
 
 
 @pytest.mark.parametrize("seed", [0, *(pytest.param(seed, marks=pytest.mark.long) for seed in (1, 2))])
@@ -163,31 +162,12 @@ def test_events_take_effect_once_while_three_of_ten_calls_fail(seed, tmp_path, p
     for parser in PARSERS:
         world.outbox.send(f"fn-tp1-{parser}", world.state(parser))
     world.outbox.close(30)
-    assert objects(world) == expected(world)
-    assert told(world) == {parser: TOLD[parser in DELETED] for parser in PARSERS}
-
-
-def objects(world):
-    """Return the names of all functions' objects and contexts."""
-    return sorted(name.partition("/")[2] for _, name in world.cluster.objects)
-
-
-def expected(world):
-    """Return the names that the stacks have recorded."""
-    storage, project = Storage(FileBackend(world.settings.backend_url)), world.settings.project
+    storage, project = Storage(world.open_state()), world.settings.project
     files = [storage.load(StackRef(project, f"fn-tp1-{parser}")) for parser in PARSERS]
     stacks = [json.loads(file)["checkpoint"]["latest"] for file in files]
-    resources = [one for stack in stacks for one in stack["resources"]]
-    named = [one["inputs"]["metadata"]["name"] for one in resources if "metadata" in one.get("inputs", {})]
     assert not any("pending_operations" in stack for stack in stacks)
-    return sorted(named)
-
-
-def told(world):
-    """Return the types of the events that the broker took, by function, each event once, sorted."""
-    types = {parser: [] for parser in PARSERS}
-    for event in world.broker.events:
-        types[event["subject"].partition("/")[2]].append(
-            event["type"].removeprefix("io.knative.lambda.lifecycle.")
-        )
-    return {parser: sorted(found) for parser, found in types.items()}
+    inputs = [one.get("inputs", {}) for stack in stacks for one in stack["resources"]]
+    recorded = [one["metadata"]["name"] for one in inputs if "metadata" in one]
+    assert sorted(one["metadata"]["name"] for one in world.cluster.objects.values()) == sorted(recorded)
+    told = [(one["subject"], one["type"].partition(".lifecycle.")[2]) for one in world.broker.events]
+    assert sorted(told) == [(f"tp1/{parser}", kind) for parser in PARSERS for kind in TOLD[parser in DELETED]]

@@ -49,11 +49,11 @@ class Queues(EventQueues):
         """Open the gate, and return each answer in a word."""
         self.gate.set()
         ends = await asyncio.wait_for(asyncio.gather(*answers, return_exceptions=True), 20)
-        words = (
-            ("again" if end.repeated else end.status) if isinstance(end, Reply) else type(end).__name__
-            for end in ends
-        )
-        return " ".join(words)
+        return " ".join(map(word, ends))
+
+
+def word(end):
+    return ("again" if end.repeated else end.status) if isinstance(end, Reply) else type(end).__name__
 
 
 @pytest.fixture
@@ -74,9 +74,7 @@ def functions(count):
 
 def again(event, **attributes):
     """Return the event as it is delivered once more."""
-    return with_meta(
-        event, traceparent=f"00-{'1' * 32}-{'2' * 16}-01", correlation_id="another", **attributes
-    )
+    return with_meta(event, traceparent=f"00-{'1' * 32}-{'2' * 16}-01", correlation_id="other", **attributes)
 
 
 def batch(*events):
@@ -149,9 +147,7 @@ async def test_repetitions_take_no_place_and_have_a_limit_of_their_own(queues):
     assert (await queues.told(answers)).split() == ["done", *["again"] * 100, *["done"] * 9]
 
 
-async def test_after_the_reply_only_what_the_record_called_a_repetition_is_answered_from_memory(
-    queues, monkeypatch
-):
+async def test_later_only_what_the_record_called_a_repetition_is_answered_from_memory(queues, monkeypatch):
     """For a while, and also where the queue is full: senders repeat whole batches because of that."""
     for event in (AWAY, AWAY, A, A):
         await queues.told(await queues.put(event))
@@ -182,16 +178,9 @@ async def test_an_event_is_handled_and_its_repetitions_answered_though_senders_a
 
 
 async def test_functions_without_events_take_no_memory(queues):
-    def sizes():
-        return [
-            len(one)
-            for one in vars(queues).values()
-            if isinstance(one, dict | set) and one is not queues.contexts
-        ]
-
     await queues.told(await queues.put(*functions(5), A, B))
     await asyncio.sleep(0)
-    assert set(sizes()) == {0}
+    assert [name for name, one in vars(queues).items() if isinstance(one, dict | set) and one] == ["contexts"]
 
 
 @cases((10, "done superseded done"), (0.01, f"{DOWN} {DOWN} {DOWN}"))

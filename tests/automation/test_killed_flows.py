@@ -4,99 +4,88 @@ Writes are those of the state, of the cluster, of the storage and of the turns. 
 files as they are: so one life is enough, whose files are kept at each moment.
 """
 
-import dataclasses
 import json
+import pickle
+from dataclasses import replace
 
 import pytest
 
-from automation.events.configuration import Configuration, RolloutPolicy
-from automation.events.model import FunctionPromote, Kind
+from automation.events.configuration import Configuration
+from automation.events.model import Kind
 from automation.functions import record
 from automation.functions.state import RolloutObserved
 from components.settings.approval_rules import GateSettings
-from tests.automation.conftest import CODE
-from tests.automation.mortals import MortalWorld, a_minute_passes
+from tests.automation.conftest import CODE, OTHER_DIGEST
+from tests.automation.functions import stories
+from tests.automation.functions.rollouts import CANARY
+from tests.automation.tables import cases
+from tests.automation.telling import TellingWorld
 from tests.automation.worlds import dry, with_meta
-from tests.killing import KILLED, Moments, Remains, in_a_process
+from tests.killing import KILLED, Moments, MortalBackend, Remains, in_a_process
 
 pytestmark = pytest.mark.long
 
 STACK = "fn-tp1-p1"
 KINDS = frozenset({Kind.LIFECYCLE, Kind.AUDIT, Kind.CALLBACKS})
-OTHER = "sha256:" + "e" * 64
-IMAGE = "registry.test/other@sha256:" + "f" * 64
-CANARY = RolloutPolicy(steps=(10, 50), pause_seconds=60, ready_within_seconds=300)
 GATES = GateSettings(rules='[{"name": "no-deleting", "when": {"steps": ["delete"], "kinds": ["Service"]}}]')
 
 
-def nothing(world):
-    """Begin with nothing."""
+class MortalWorld(TellingWorld):
+    """See TellingWorld; all that it works on is in files. One thing at a time, so moments repeat."""
 
+    def __init__(self, folder, moments=None, **settings):
+        self.folder, self.moments = folder, moments or Moments(None)
+        folder.mkdir(exist_ok=True)
+        super().__init__(folder / "state", KINDS, **settings)
 
-def building(world):
-    return world.do(world.build_start("start"))
+    def restart(self):
+        self.keep(self.cluster, "objects", "create", "patch", "delete")
+        self.keep(self.store, "objects", "copy", "remove", "put_context", "remove_contexts")
+        self.keep(self.observer, "given", "record_admissions")
+        self.broker.send = lambda message: self.note("told", json.loads(message.body))
+        super().restart()
 
+    def open_state(self):
+        return MortalBackend(super().open_state(), self.moments)
 
-def rolling_out(world):
-    started = building(world)
-    world.do(world.build_complete(started, "complete"))
+    def keep(self, fake, attribute, *writes):
+        """Have an attribute outlive the process: these methods save it, with a moment before and after."""
 
+        def saving(write):
+            def call(*arguments, **options):
+                answer = write(*arguments, **options)
+                self.moments.passed()
+                file.with_suffix(".draft").write_bytes(pickle.dumps(getattr(fake, attribute)))
+                file.with_suffix(".draft").replace(file)
+                self.moments.passed()
+                return answer
 
-def an_update(world):
-    rolling_out(world)
-    world.put(CODE + b"# newer\n")
-    started = world.do(world.build_start("start-2"))
-    world.do(world.build_complete(started, "complete-2", image_digest=OTHER))
+            return call
 
+        if (file := self.folder / type(fake).__name__).exists():
+            setattr(fake, attribute, pickle.loads(file.read_bytes()))
+        for name in writes:
+            setattr(fake, name, saving(getattr(fake, name)))
 
-def failing(world):
-    failed = world.build_failed(building(world))
-    world.do(dataclasses.replace(failed, meta=world.meta("build.failed", "fail")))
+    def note(self, name, value):
+        with (self.folder / name).open("a") as file:
+            print(json.dumps(value), file=file)
 
+    def notes(self, name):
+        file = self.folder / name
+        return [*map(json.loads, file.read_text().splitlines())] if file.exists() else []
 
-def retrying(world):
-    failing(world)
-    world.do(world.build_start("retry", retry=True, force=True))
+    def do(self, event):
+        """Have an event carried out, and write down that it was answered."""
+        self.reply = super().do(event)
+        self.note("answered", event.meta.id)
 
-
-def superseding(world):
-    building(world)
-    world.put(CODE + b"# newer\n")
-    world.do(world.build_start("start-2"))
-
-
-def cancelling(world):
-    building(world)
-    world.do(world.cancel("cancel"))
-
-
-def deleting_a_build(world):
-    building(world)
-    world.do(world.delete("delete"))
-
-
-def deleting(world):
-    rolling_out(world)
-    world.do(world.delete("delete"))
-
-
-def rolling_back(world):
-    an_update(world)
-    world.do(world.rollback("1", "rollback"))
-
-
-def an_image(world):
-    world.do(world.function_deploy("deploy", image=IMAGE))
-
-
-def inline_code(world):
-    world.do(world.function_deploy("deploy", code={"parser.py": CODE}, language="python"))
-
-
-def configuring(world):
-    rolling_out(world)
-    configuration = Configuration(env=(("A", "1"),))
-    world.do(world.function_deploy("configure", has_source=False, configuration=configuration))
+    def live(self, flow):
+        """Take these steps, from the beginning."""
+        self.put()
+        for step in flow.split():
+            STEPS[step](self)
+        self.outbox.close(30)
 
 
 def seen(world, number):
@@ -105,170 +94,110 @@ def seen(world, number):
     world.automation.apply(world.function, RolloutObserved(number=number, ready=True, revision=revision))
 
 
-def a_stable_image(world):
-    an_image(world)
-    seen(world, 1)
+def approve(world, asking):
+    """Ask for the plan of a deletion, and send the same event with the plan's id if it gets one."""
+    if plan := world.automation.carry_out(asking).fields.get("plan_id"):
+        world.do(with_meta(asking, plan_id=plan, dry_run=False))
 
 
-def a_canary(world):
-    a_stable_image(world)
-    newer = IMAGE.replace("f", "a")
-    world.do(world.function_deploy("canary", image=newer, configuration=Configuration(rollout=CANARY)))
-    seen(world, 2)
-
-
-def promoting(world):
-    a_canary(world)
-    meta = dataclasses.replace(world.meta("", "promote"), type="io.knative.lambda.command.function.promote")
-    world.do(FunctionPromote(meta=meta, function=world.function, percent=100))
-
-
-def approving(world):
-    """A dry run, and the same event with its plan's id."""
-    rolling_out(world)
-    event = world.delete("delete")
-    planned = world.automation.carry_out(dry(event))
-    world.do(with_meta(event, plan_id=planned.fields.get("plan_id")))
-
-
-def passing_a_gate(world):
-    """The event is parked with its plan, and approved."""
-    rolling_out(world)
-    event = world.delete("delete")
-    parked = world.automation.carry_out(event)
-    if parked.status == "parked":
-        world.do(with_meta(event, plan_id=parked.fields["plan_id"]))
-
-
-def waiting_for_a_turn(world):
-    building(world)
-    world.build_starter.round()
-
-
-def taking_a_slot(world):
-    building(world)
-
-
-FLOWS = [
-    (nothing, building),
-    (building, rolling_out),
-    (building, failing),
-    (failing, retrying),
-    (building, superseding),
-    (building, cancelling),
-    (building, deleting_a_build),
-    (rolling_out, an_update),
-    (rolling_out, deleting),
-    (an_update, rolling_back),
-    (nothing, an_image),
-    (nothing, inline_code),
-    (rolling_out, configuring),
-    (a_stable_image, a_canary),
-    (a_canary, promoting),
-    (rolling_out, approving),
-    (rolling_out, passing_a_gate),
-    (nothing, waiting_for_a_turn),
-    (nothing, taking_a_slot),
-]
-"""Flows, and their beginnings, in which no process is killed."""
-
-
-SETTINGS = {
-    waiting_for_a_turn: {"build_limit": 1},
-    taking_a_slot: {"build_limit": 5, "slots": True},
-    passing_a_gate: {"gates": GATES},
+NEWER = {"image": "registry.test/other@sha256:" + "a" * 64, "configuration": Configuration(rollout=CANARY)}
+VARIABLE = Configuration(env=(("A", "1"),))
+STEPS = {
+    "start": lambda world: world.start("start"),
+    "complete": lambda world: world.complete(world.reply, "complete"),
+    "fail": lambda world: world.fail_build(world.reply, "fail"),
+    "retry": lambda world: world.start("retry", retry=True, force=True),
+    "edit": lambda world: world.put(CODE + b"# newer\n"),
+    "start-2": lambda world: world.start("start-2"),
+    "complete-2": lambda world: world.complete(world.reply, "complete-2", image_digest=OTHER_DIGEST),
+    "cancel": lambda world: world.do(world.cancel("cancel")),
+    "delete": lambda world: world.do(world.delete("delete")),
+    "rollback": lambda world: world.do(world.rollback("1", "rollback")),
+    "code": lambda world: world.specify("deploy", code={"parser.py": CODE}, language="python"),
+    "configure": lambda world: world.specify("configure", has_source=False, configuration=VARIABLE),
+    "image": lambda world: world.specify("deploy", image=stories.OTHER),
+    "ready": lambda world: seen(world, 1),
+    "canary": lambda world: world.specify("canary", **NEWER),
+    "ready-2": lambda world: seen(world, 2),
+    "promote": lambda world: world.do(replace(with_meta(stories.promote(), id="p"), function=world.function)),
+    "plan": lambda world: approve(world, dry(world.delete("delete"))),
+    "park": lambda world: approve(world, world.delete("delete")),
+    "turn": lambda world: world.build_starter.round(),
 }
+UPDATE = "start complete edit start-2 complete-2"
 
 
-class Place:
-    """A folder with all files that outlive a process."""
-
-    def __init__(self, folder, flow):
-        self.folder, self._settings = folder, SETTINGS.get(flow, {})
-        folder.mkdir(exist_ok=True)
-
-    def live(self, flow, moments=None):
-        """Carry a flow out from its beginning."""
-        world = MortalWorld(self.folder, moments, kinds=KINDS, **self._settings)
-        world.put()
-        flow(world)
-        world.outbox.close(30)
-
-    def deaths(self, flow):
-        """Yield copies of this place, each as the death of the process at one of the moments leaves it."""
-        self.live(flow, remains := Remains(self.folder))
-        for number, files in enumerate(remains.found):
-            place = Place(self.folder.with_name(f"death-{number}"), flow)
-            for path, data in files.items():
-                (place.folder / path).parent.mkdir(parents=True, exist_ok=True)
-                (place.folder / path).write_bytes(data)
-            yield place
-
-    def live_on(self, flow):
-        """Have the events again, and the next replica tell what was left to tell; return the end."""
-        self.live(flow)
-        world = MortalWorld(self.folder, kinds=KINDS, **self._settings)
-        if state := world.engine.outputs(STACK).state():
-            world.outbox.send(STACK, state)
-        world.outbox.close(30)
-        world.build_starter.round()
-        if state:  # as the hourly sweep does
-            code = world.parts.kept_code
-            code.settle(state, code.hashes(STACK), forgotten=False)
-        told = [json.loads(line) for line in world.broker.path.read_text().splitlines()]
-        return {
-            "record": _settled(state) if state else "",
-            "cluster": {key: _without_uid(value) for key, value in world.cluster.objects.items()},
-            "store": world.store.objects,
-            "turns": world.observer.given.jobs,
-            "told": {id: kind for id, *kind in told},
-        }
-
-    def left_over(self):
-        """Return the locks that are still there."""
-        return list((self.folder / "state" / ".pulumi" / "locks").rglob("*.json"))
-
-    def forgotten(self):
-        """Return the events that were answered and are not in the record."""
-        answers = self.folder / "answers"
-        answered = answers.read_text().split() if answers.exists() else []
-        path = self.folder / f"state/.pulumi/stacks/knative-lambda-functions/{STACK}.json"
-        held = path.read_text() if path.exists() else ""
-        return [id for id in answered if f'\\"id\\":\\"{id}\\"' not in held]
+def end_of(folder, flow, **settings):
+    """Have the events again, and the next replica tell what was left to tell; return the end."""
+    MortalWorld(folder, **settings).live(flow)
+    world = MortalWorld(folder, **settings)
+    state = world.recorded
+    world.outbox.send(STACK, state)
+    world.outbox.close(30)
+    world.build_starter.round()
+    code = world.parts.kept_code
+    code.settle(state, code.hashes(STACK), forgotten=False)  # as the hourly sweep does
+    for one in world.cluster.objects.values():
+        del one["metadata"]["uid"]
+    text = record.dumps(replace(state, outbox=()))
+    return {
+        # Whether a build had to wait when it was asked for depends on the death.
+        "record": text.replace('"status":"queued"', '"status":"started"'),
+        "cluster": world.cluster.objects,
+        "store": world.store.objects,
+        "turns": world.observer.given.jobs,
+        "told": {one["id"]: (one["type"], one.get("data", {}).get("action")) for one in world.notes("told")},
+        "locks": [*(folder / "state" / ".pulumi" / "locks").rglob("*.json")],
+    }
 
 
-def _settled(state):
-    """Return the record as text. Whether a build had to wait when it was asked for depends on the death."""
-    return record.dumps(dataclasses.replace(state, outbox=())).replace(
-        '"status":"queued"', '"status":"started"'
-    )
+def carried_on(folder, flow, **settings):
+    """Return the end after a death, by which no answered event may be lost."""
+    world = MortalWorld(folder, **settings)
+    world.outbox.close(30)
+    assert set(world.notes("answered")) <= {one.id for one in world.recorded.handled}, folder.name
+    world.age_locks()
+    return end_of(folder, flow, **settings)
 
 
-def _without_uid(value):
-    return {**value, "metadata": {k: v for k, v in value["metadata"].items() if k != "uid"}}
+@cases(
+    ("", "start", {}),
+    ("start", "complete", {}),
+    ("start", "fail", {}),
+    ("start fail", "retry", {}),
+    ("start", "edit start-2", {}),
+    ("start", "cancel", {}),
+    ("start", "delete", {}),
+    ("start complete", "edit start-2 complete-2", {}),
+    ("start complete", "delete", {}),
+    (UPDATE, "rollback", {}),
+    ("", "image", {}),
+    ("", "code", {}),
+    ("start complete", "configure", {}),
+    ("image ready", "canary ready-2", {}),
+    ("image ready canary ready-2", "promote", {}),
+    ("start complete", "plan", {}),
+    ("start complete", "park", {"gates": GATES}),
+    ("", "start turn", {"build_limit": 1}),
+    ("", "start", {"build_limit": 5, "slots": True}),
+)
+def test_flows_cut_off_at_any_write_end_like_undisturbed_ones(before, then, settings, tmp_path):
+    """No process is killed in the steps `before`."""
+    flow, remains = f"{before} {then}", Remains(tmp_path / "life")
+    end = end_of(tmp_path / "whole", flow, **settings)
+    MortalWorld(tmp_path / "life", **settings).live(before)
+    MortalWorld(tmp_path / "life", remains, **settings).live(flow)
+    assert len(remains.found) > 3
+    assert end["locks"] == []
+    for moment, files in enumerate(remains.found):
+        folder = tmp_path / f"death-{moment}"
+        for path, data in files.items():
+            (folder / path).parent.mkdir(parents=True, exist_ok=True)
+            (folder / path).write_bytes(data)
+        assert carried_on(folder, flow, **settings) == end, folder.name
 
 
-@pytest.mark.parametrize(("before", "flow"), FLOWS, ids=lambda flow: flow.__name__)
-def test_flows_cut_off_at_any_write_end_like_undisturbed_ones(tmp_path, before, flow):
-    whole, place = Place(tmp_path / "whole", flow), Place(tmp_path / "place", flow)
-    end = whole.live_on(flow)
-    place.live(before)
-    for moment, left in enumerate(place.deaths(flow)):
-        carried_on(left, flow, end, moment)
-    assert moment > 2
-
-
-def test_a_killed_process_leaves_what_its_files_have_shown(tmp_path):
-    end = Place(tmp_path / "whole", an_update).live_on(an_update)
-    for last in (1, 5, 12):
-        place = Place(tmp_path / str(last), an_update)
-        assert in_a_process(lambda: place.live(an_update, Moments(last))) == KILLED  # noqa: B023
-        carried_on(place, an_update, end, last)
-
-
-def carried_on(place, flow, end, moment):
-    """Go on after a death, and check that all is as if there had been none."""
-    assert place.forgotten() == [], f"answered before the death at moment {moment}"
-    a_minute_passes(place.folder)
-    assert place.live_on(flow) == end, f"after the death at moment {moment}"
-    assert place.left_over() == []
+@cases(1, 5, 12)
+def test_a_killed_process_leaves_what_its_files_have_shown(moment, tmp_path):
+    assert in_a_process(lambda: MortalWorld(tmp_path / "death", Moments(moment)).live(UPDATE)) == KILLED
+    assert carried_on(tmp_path / "death", UPDATE) == end_of(tmp_path / "whole", UPDATE)

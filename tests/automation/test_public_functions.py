@@ -1,18 +1,17 @@
 """A function is on the internet only by its word, with a guard before it, and within its owner's limit."""
 
-import dataclasses
+from dataclasses import replace
 
 import pytest
 
-from automation.errors import InvalidEvent
 from automation.events.configuration import Configuration, Public
 from automation.events.model import FunctionId
 from automation.events.parser import parse
 from components.settings.approval_rules import GateSettings
 from components.settings.functions import FunctionSettings
+from tests.automation.tables import cases, refused
 
-URL = "https://tp1-p1.fn.example.com"
-IMAGE = "registry.test/other:1"
+DOMAIN, URL = "fn.example.com", "https://tp1-p1.fn.example.com"
 INSIDE = Configuration(http=True)
 PUBLIC = Configuration(http=True, public=Public())
 WITH_TOKEN = Configuration(http=True, public=Public(token_from="TOKEN"), env=(("TOKEN", "t" * 16),))
@@ -21,15 +20,12 @@ ANYBODY = "gains the right to answer anybody there, without a token or a signatu
 
 
 @pytest.fixture
-def make(make_world):
-    def made(domain="fn.example.com", instances="", **settings):
-        return make_world(functions=FunctionSettings(domain=domain, public_instances=instances), **settings)
-
-    return made
+def world(make_world):
+    return make_world(functions=FunctionSettings(domain=DOMAIN))
 
 
-async def deploy(world, configuration, **fields):
-    return await world.send(world.function_deploy(image=IMAGE, configuration=configuration, **fields))
+def deploy(world, configuration, **fields):
+    return world.specify(image="registry.test/other:1", configuration=configuration, **fields)
 
 
 def address(world):
@@ -41,15 +37,10 @@ def address(world):
     return told
 
 
-async def test_a_public_function_gets_an_address_and_a_guard_and_stays_cluster_local(make):
-    world = make()
-
-    await deploy(world, dataclasses.replace(WITH_TOKEN, env=(("FUNCTION_TOKEN_FROM", ""), *WITH_TOKEN.env)))
-
+def test_a_public_function_gets_an_address_and_a_guard_and_stays_cluster_local(world):
+    deploy(world, replace(WITH_TOKEN, env=(("FUNCTION_TOKEN_FROM", ""), *WITH_TOKEN.env)))
     service, mapping = world.cluster.the("Service"), world.cluster.the("DomainMapping")
-    variables = {
-        one["name"]: one["value"] for one in service["spec"]["template"]["spec"]["containers"][0]["env"]
-    }
+    variables = {one["name"]: one["value"] for one in world.container()["env"]}
     assert address(world) == variables["FUNCTION_PUBLIC_URL"] == URL
     assert variables["FUNCTION_TOKEN_FROM"] == "TOKEN"
     assert service["metadata"]["labels"]["networking.knative.dev/visibility"] == "cluster-local"
@@ -57,112 +48,74 @@ async def test_a_public_function_gets_an_address_and_a_guard_and_stays_cluster_l
     assert mapping["metadata"]["annotations"] == {"networking.knative.dev/http-protocol": "redirected"}
 
 
-async def test_the_address_never_leads_to_a_revision_that_is_not_public(make):
-    world = make()
-    await deploy(world, INSIDE)
-    world.ready()
+def test_the_address_never_leads_to_a_revision_that_is_not_public(world):
+    def while_it_starts_and_then(configuration, **fields):
+        deploy(world, configuration, **fields)
+        first = address(world)
+        world.ready()
+        return first, address(world)
 
-    await deploy(world, PUBLIC)
-    assert address(world) is None
-    world.ready()
-    assert address(world) == URL
-    await deploy(world, WITH_TOKEN)
-    assert address(world) == URL
-    world.ready()
-    await deploy(world, INSIDE)
-    assert address(world) is None
-    world.ready()
-    await deploy(world, PUBLIC, canary=(10,))
-    world.ready()
-    assert address(world) is None
+    assert while_it_starts_and_then(INSIDE) == (None, None)
+    assert while_it_starts_and_then(PUBLIC) == (None, URL)
+    assert while_it_starts_and_then(WITH_TOKEN) == (URL, URL)
+    assert while_it_starts_and_then(INSIDE) == (None, None)
+    assert while_it_starts_and_then(PUBLIC, canary=(10,)) == (None, None)
 
 
-@pytest.mark.parametrize(
-    ("before", "after", "gained"),
-    [
-        (INSIDE, PUBLIC, [ANYBODY, REACHED]),
-        (INSIDE, WITH_TOKEN, [REACHED]),
-        (WITH_TOKEN, PUBLIC, [ANYBODY]),
-        (PUBLIC, WITH_TOKEN, []),
-        (PUBLIC, INSIDE, []),
-    ],
+@cases(
+    (INSIDE, PUBLIC, [ANYBODY, REACHED]),
+    (INSIDE, WITH_TOKEN, [REACHED]),
+    (WITH_TOKEN, PUBLIC, [ANYBODY]),
+    (PUBLIC, WITH_TOKEN, []),
+    (PUBLIC, INSIDE, []),
 )
-async def test_a_gate_holds_what_lets_more_callers_in(make, before, after, gained):
-    world = make()
-    await deploy(world, before)
+def test_a_gate_holds_what_lets_more_callers_in(before, after, gained, world):
+    deploy(world, before)
     world.ready()
-    gated = make(gates=GateSettings(rules='[{"name": "rights", "when": {"rights": "widened"}}]'))
-    gated.cluster.objects = world.cluster.objects
-
-    reply = await deploy(gated, after, id="second")
-
-    lines = [line["text"] for line in reply.fields.get("summary", ()) if line["attention"]]
-    assert (reply.status == "parked", lines) == (bool(gained), gained)
+    world.reconfigure(gates=GateSettings(rules='[{"name": "rights", "when": {"rights": "widened"}}]'))
+    reply = deploy(world, after)
+    assert [line["text"] for line in reply.fields.get("summary", ()) if line["attention"]] == gained
+    assert (reply.status == "parked") == bool(gained)
 
 
-@pytest.mark.parametrize(
-    ("settings", "configuration", "problem"),
-    [
-        ({"domain": ""}, PUBLIC, "this environment has no domain for functions"),
-        (
-            {},
-            dataclasses.replace(WITH_TOKEN, env=()),
-            "spec.http.tokenFrom: the function has no variable TOKEN",
-        ),
-        ({"instances": "50,tp1=0"}, PUBLIC, "may have 0 instances together.*take `public` away"),
-        (
-            {"instances": "4,tp2=50"},
-            PUBLIC,
-            "wants 10, and its others have 0; set spec.scaling.maxReplicas to 4",
-        ),
-    ],
+@cases(
+    ("", "", PUBLIC, "this environment has no domain for functions"),
+    (DOMAIN, "", replace(WITH_TOKEN, env=()), "spec.http.tokenFrom: the function has no variable TOKEN"),
+    (DOMAIN, "50,tp1=0", PUBLIC, "may have 0 instances together…take `public` away"),
+    (DOMAIN, "4,tp2=50", PUBLIC, "wants 10, and its others have 0; set spec.scaling.maxReplicas to 4"),
 )
-async def test_what_cannot_be_public_is_refused_before_anything_is_made(
-    make, settings, configuration, problem
-):
-    world = make(**settings)
-
-    with pytest.raises(InvalidEvent, match=problem):
-        await deploy(world, configuration)
+def test_what_cannot_be_public_is_refused_before_anything_is_made(domain, most, wanted, problem, make_world):
+    world = make_world(functions=FunctionSettings(domain=domain, public_instances=most))
+    with refused(problem):
+        deploy(world, wanted)
     assert not world.cluster.objects
 
 
-async def test_an_image_without_a_wrapper_is_not_public(make):
-    world = make()
-    world.store.objects.clear()
-    world.put(b"FROM scratch\n", "Dockerfile")
-
-    with pytest.raises(InvalidEvent, match="in an image of a Dockerfile nothing keeps callers from posing"):
-        await world.send(world.function_deploy(configuration=PUBLIC))
+def test_an_image_without_a_wrapper_is_not_public(world):
+    with refused("in an image of a Dockerfile nothing keeps callers from posing"):
+        world.specify(code={"Dockerfile": b"FROM scratch\n"}, configuration=PUBLIC)
 
 
-async def test_public_functions_of_a_third_party_share_its_limit_also_on_the_way_back(make):
-    world = make(instances="15")
-    await deploy(world, PUBLIC)
+def test_public_functions_of_a_third_party_share_its_limit_also_on_the_way_back(make_world):
+    world = make_world(functions=FunctionSettings(domain=DOMAIN, public_instances="15"))
+    deploy(world, PUBLIC)
     world.ready()
-    await deploy(world, PUBLIC, function=FunctionId("tp10", "p2"))
-
-    with pytest.raises(InvalidEvent, match="its others have 10"):
-        await deploy(world, PUBLIC, function=FunctionId("tp1", "p2"))
-    await deploy(world, INSIDE)
+    deploy(world, PUBLIC, function=FunctionId("tp10", "p2"))
+    with refused("its others have 10"):
+        deploy(world, PUBLIC, function=FunctionId("tp1", "p2"))
+    deploy(world, INSIDE)
     world.ready()
-    await deploy(world, PUBLIC, function=FunctionId("tp1", "p2"))
-    with pytest.raises(InvalidEvent, match="its others have 10"):
-        await world.send(world.rollback())
+    deploy(world, PUBLIC, function=FunctionId("tp1", "p2"))
+    with refused("its others have 10"):
+        world.do(world.rollback())
 
 
-async def test_a_function_is_public_as_long_as_its_file_says_so(make):
-    world, said = make(), []
-    source = {"type": "image", "image": {"repository": "registry.test/other", "tag": "1"}}
-    for number, file in enumerate([{"http": {"public": True}}, {"http": {}}, {"http": {"public": True}}, {}]):
-        attributes = {"id": str(number), "source": "ci", "type": "io.knative.lambda.command.service.update"}
-        data = {
-            "metadata": {"namespace": "tp1", "name": "p1"},
-            "spec": {"source": source},
-            "layers": {"file": file},
-        }
-        await world.send(parse(attributes, data, correlation_id="c", traceparent=None))
+@cases({"http": {}}, {})
+def test_a_function_is_public_as_long_as_its_file_says_so(later, world):
+    spec = {"source": {"type": "image", "image": {"repository": "registry.test/other", "tag": "1"}}}
+    for id, file, url in (("1", {"http": {"public": True}}, URL), ("2", later, None)):
+        attributes = {"id": id, "source": "ci", "type": "io.knative.lambda.command.service.update"}
+        data = {"metadata": {"namespace": "tp1", "name": "p1"}, "spec": spec, "layers": {"file": file}}
+        world.do(parse(attributes, data, correlation_id="c", traceparent=None))
         world.ready()
-        said.append(address(world))
-
-    assert said == [URL, None, URL, None]
+        assert address(world) == url

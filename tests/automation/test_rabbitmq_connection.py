@@ -26,9 +26,7 @@ def connection(outcomes):
     the_broker_refuses=([[None, DeliveryError(None, None)]], DeliveryError),
     the_broker_is_silent=([[None, TimeoutError()]], TimeoutError),
 )
-async def test_only_a_connection_that_was_closed_since_its_last_use_is_made_again(
-    outcomes, error, monkeypatch
-):
+async def test_only_a_connection_closed_since_its_last_use_is_made_again(outcomes, error, monkeypatch):
     granted, link = [*map(connection, outcomes)], rabbitmq.Link(None)
     monkeypatch.setattr(rabbitmq, "connect", AsyncMock(side_effect=granted))
     with pytest.raises(error) if error else contextlib.nullcontext():

@@ -3,6 +3,8 @@
 Any doubt and any error lead to a build.
 """
 
+from unittest.mock import Mock
+
 import pytest
 
 from automation.builds.unreported import finding
@@ -14,33 +16,32 @@ from automation.ports import BuildObjects
 from automation.source.image_layers import NOT_COMPILED, NOT_REPLACEABLE, NotReplaceable, Pushed
 from components.settings.builds import BuildSettings
 from components.settings.scan import ScanSettings
-from tests.automation.conftest import CODE, DIGEST, World
+from tests.automation.conftest import CODE, DIGEST, OTHER_DIGEST
 from tests.automation.tables import cases
 from tests.automation.worlds import NOW, dry
 
-OTHER, KANIKO, REUSES = "sha256:" + "e" * 64, "registry.test/kaniko:1", "the rest of its image is reused"
-FIRST, SECOND = (f"registry.test/knative-lambdas@{digest}" for digest in (DIGEST, OTHER))
+KANIKO, REUSES = "registry.test/kaniko:1", "the rest of its image is reused"
+EDITED = {"parser.py": CODE + b"# edited"}
+FIRST, SECOND = (f"registry.test/knative-lambdas@{digest}" for digest in (DIGEST, OTHER_DIGEST))
 
 
 @pytest.fixture
 def deployed(make_world):
     """Makes a world whose function was built once. As by default, only images that run are scanned."""
 
-    async def make(reuse="job", kind=World, digest=DIGEST, code=None, **settings):
+    def make(reuse="job", digest=DIGEST, code=None, **settings):
         scans = ScanSettings(image="registry.test/trivy:1", builds=False)
         build = BuildSettings(executor_image=KANIKO, reuse=reuse)
-        world = make_world(kind, environment="dev", build=build, scans=scans, **settings)
-        await world.send(
-            world.build_complete(await world.send(world.function_deploy(code=code)), image_digest=digest)
-        )
+        world = make_world(environment="dev", build=build, scans=scans, **settings)
+        world.complete(world.specify(code=code), image_digest=digest)
         return world
 
     return make
 
 
-async def change(world, number=1, **fields):
+def change(world, number=1, **fields):
     world.put(CODE + b"#" * number, parser=fields.get("function", world.function).parser_id)
-    return await world.send(world.build_start(**fields))
+    return world.start(**fields)
 
 
 def reused(world):
@@ -49,36 +50,29 @@ def reused(world):
     return None if container["image"] == KANIKO else container["args"][1]
 
 
-async def test_changed_code_always_reuses_the_image_that_was_built_by_a_job_that_is_watched_like_a_build(
-    deployed,
-):
-    world = await deployed()
-    world.put(CODE + b"# planned")
-    summary = (await world.send(dry(world.build_start()))).fields["summary"]
-    assert {line["about"]: line["text"] for line in summary}[
-        "build"
-    ] == "none: the image is an earlier one with other code"
-    reply, container = await change(world), world.container("Job")
+async def test_changed_code_always_reuses_the_built_image_by_a_job_that_is_watched_like_a_build(deployed):
+    world = deployed()
+    summary = (await world.send(dry(world.function_deploy(code=EDITED)))).fields["summary"]
+    told = {line["about"]: line["text"] for line in summary}
+    assert told["build"] == "none: the image is an earlier one with other code"
+    reply, container = change(world), world.container("Job")
+    assert REUSES in reply.message
     assert container["image"] == "registry.test/monitor:1"
     assert container["args"][1:] == [FIRST, reply.fields["image_uri"]]
     failed = {"type": "Failed", "status": "True", "lastTransitionTime": "2020-01-01T00:00:00+00:00"}
     unreported = BuildObjects({**world.cluster.the("Job"), "status": {"conditions": [failed]}}, ())
-    assert (REUSES in reply.message, finding(unreported, NOW).function) == (True, world.function)
-    assert (await world.send(world.build_complete(reply, image_digest=OTHER))).fields["revision"] == 2
-    await change(world, 2)
+    assert finding(unreported, NOW).function == world.function
+    assert world.complete(reply, image_digest=OTHER_DIGEST).fields["revision"] == 2
+    log = (await world.automation.builds.find(reply.fields["build_id"], preview=True)).logs_preview
+    assert log == f"Nothing is built: the image is {FIRST} with other code\n", "its node had no log yet"
+    change(world, 2)
     assert reused(world) == FIRST
 
 
-class WithSlots(World):
-    slots = True
-
-
-async def test_changed_code_passes_the_builds_that_wait(deployed):
-    world = await deployed(kind=WithSlots, build_limit=2)  # its Job counts until Kubernetes has seen its end
-    others = [
-        await change(world, function=FunctionId("tp1", parser), force=True) for parser in ("runs", "waits")
-    ]
-    assert [one.status for one in (*others, await change(world))] == ["started", "queued", "started"]
+def test_changed_code_passes_the_builds_that_wait(deployed):
+    world = deployed(slots=True, build_limit=2)  # its Job counts until Kubernetes has seen its end
+    others = [change(world, function=FunctionId("tp1", parser), force=True) for parser in ("runs", "waits")]
+    assert [one.status for one in (*others, change(world))] == ["started", "queued", "started"]
 
 
 @cases(
@@ -90,81 +84,74 @@ async def test_changed_code_passes_the_builds_that_wait(deployed):
     a_new_function_a_day_later=(24, {"function": FunctionId("tp1", "p2")}, False),
     of_another_third_party=(0, {"function": FunctionId("tp2", "p2")}, False),
 )
-async def test_an_image_is_reused_only_if_no_more_than_the_code_may_differ(
-    hours, fields, is_reused, deployed
-):
-    (world := await deployed()).clock.forward(hours=hours)
-    reply = await world.send(world.function_deploy(**{"code": {"parser.py": CODE + b"#"}, **fields}))
+def test_an_image_is_reused_only_if_no_more_than_the_code_may_differ(hours, fields, is_reused, deployed):
+    (world := deployed()).clock.forward(hours=hours)
+    reply = world.specify(**{"code": EDITED, **fields})
     assert (reply.status, REUSES in reply.message) == ("started", is_reused)
 
 
-async def test_an_image_without_a_known_digest_is_not_reused(deployed):
-    await change(world := await deployed(digest=None))
+@cases((None, False), (DIGEST, True))
+def test_an_image_is_not_reused_without_a_known_digest_or_by_a_retry(digest, retry, deployed):
+    change(world := deployed(digest=digest), retry=retry)
     assert reused(world) is None
 
 
-async def test_an_image_with_new_vulnerabilities_is_built_once(deployed):
-    (world := await deployed()).ready()
+def test_an_image_with_new_vulnerabilities_is_built_once(deployed):
+    (world := deployed()).ready()
     world.clock.forward(hours=1)
     found = Finding(id="CVE-1", severity="CRITICAL", package="openssl")
     world.automation.apply(world.function, ImageScanned(image=FIRST, findings=(found,)))
     for number, image in ((1, None), (2, SECOND)):
-        reply = await change(world, number)
+        reply = change(world, number)
         assert reused(world) == image
-        await world.send(world.build_complete(reply, image_digest=OTHER))
+        world.complete(reply, image_digest=OTHER_DIGEST)
 
 
 @cases(({"reason": "registry_access"}, [SECOND]), ({"exit_code": NOT_REPLACEABLE}, [None, None, SECOND]))
-async def test_a_failed_reuse_is_built_under_its_name_and_an_unfit_image_tried_once_a_day(
-    failure, then, deployed
-):
-    started = await change(world := await deployed())
-    reply = await world.send(world.build_failed(started, **failure))
-    assert reply.status == "started"
-    assert reply.fields["build_id"] == started.fields["build_id"]
+def test_a_failed_reuse_is_built_under_its_name_and_an_unfit_image_tried_once_a_day(failure, then, deployed):
+    started = change(world := deployed())
+    reply = world.fail_build(started, **failure)
+    assert (reply.status, reply.fields["build_id"]) == ("started", started.fields["build_id"])
     assert reused(world) is None
     assert world.cluster.the("Job")["metadata"]["name"] == started.fields["job_name"]
     assert reply.fields["image_uri"].startswith(f"{started.fields['image_uri']}-"), "the tag may be taken"
     for number, image in enumerate(then, 2):
-        await world.send(world.build_complete(reply, image_digest=OTHER))
+        world.complete(reply, image_digest=OTHER_DIGEST)
         world.clock.forward(hours=25 * (number == 3))
-        reply = await change(world, number)
+        reply = change(world, number)
         assert reused(world) == image
 
 
 @cases("job", "service")
-async def test_changed_go_is_compiled_with_the_compiler_that_the_build_has_kept(reuse, deployed):
+def test_changed_go_is_compiled_with_the_compiler_that_the_build_has_kept(reuse, deployed):
     go = b"package parser\n\nfunc Handler(event any) (any, error) { return 1, nil }\n"
-    world = await deployed(reuse, code={"parser.go": go})
+    world = deployed(reuse, code={"parser.go": go})
     (keeper,) = world.cluster.the("Job")["spec"]["template"]["spec"]["initContainers"]
-    started = await world.send(world.function_deploy(code={"parser.go": go + b"// changed\n"}))
+    started = world.specify(code={"parser.go": go + b"// changed\n"})
     assert world.container("Job")["args"][1:] == [FIRST, started.fields["image_uri"], keeper["args"][0]]
-    assert (await world.send(world.build_failed(started, exit_code=NOT_COMPILED))).status == "build_failed"
+    assert world.fail_build(started, exit_code=NOT_COMPILED).status == "build_failed"
     assert "Job" not in world.cluster.kinds(), "a build would find the same error, later"
 
 
-async def test_a_service_that_may_push_rolls_changed_code_out_at_once_and_pushes_nothing_for_a_plan(deployed):
+def test_a_service_that_may_push_rolls_changed_code_out_at_once_and_pushes_nothing_for_a_plan(deployed):
     def push(image, reused, context):
         pushed.append((image, reused, context.read(2)))
-        world.destination.pushed[image] = OTHER
-        return Pushed(digest=OTHER, image_bytes=7)
+        world.destination.pushed[image] = OTHER_DIGEST
+        return Pushed(digest=OTHER_DIGEST, image_bytes=7)
 
-    world, pushed = await deployed("service"), []
+    world, pushed = deployed("service"), []
     world.destination.push_code = push
-    await world.send(dry(world.function_deploy(code={"parser.py": CODE + b"# planned"})))
-    reply, told = await change(world), world.describe()
+    world.do(dry(world.function_deploy(code=EDITED)))
+    reply, told = change(world), world.describe()
     assert pushed == [(reply.fields["image_uri"], FIRST, b"\x1f\x8b")]
     assert "Job" not in world.cluster.kinds()
     assert (told["revision"], told["revisions"][0]["image_uri"]) == (2, SECOND)
     assert (told["build"]["status"], told["build"]["image_bytes"]) == ("succeeded", 7)
     assert reply.fields["content_hash"] in world.contexts()[-1]
-    assert (await change(world)).status == "skipped"
+    assert change(world).status == "skipped"
 
 
 @cases(DependencyUnavailable("no answer"), NotReplaceable("it is another"))
-async def test_a_service_that_cannot_push_has_the_code_built(error, deployed):
-    def push(*_):
-        raise error
-
-    (world := await deployed("service")).destination.push_code = push
-    assert ((await change(world)).status, reused(world)) == ("started", None)
+def test_a_service_that_cannot_push_has_the_code_built(error, deployed):
+    (world := deployed("service")).destination.push_code = Mock(side_effect=error)
+    assert (change(world).status, reused(world)) == ("started", None)

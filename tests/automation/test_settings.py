@@ -53,8 +53,10 @@ async def test_the_automation_is_assembled_from_settings_alone(tmp_path, nobody,
     monkeypatch.setattr("botocore.retries.standard.ExponentialBackoff.delay_amount", lambda *_: 0.0)
     storage = {"storage": StorageSettings(endpoint=nobody), "access_key_id": "k", "secret_access_key": "s"}
     made = assembly.create(settings(backend_url=f"file://{tmp_path}", **storage))
-    assert (await made.ready())["state"] == "ok"
+    told = await made.ready()
     await made.close(1)
+    assert (told.keys(), told["state"]) == ({"state", "storage"}, "ok")
+    assert "storage" in told["storage"], "readiness says what is wrong with the dependency that is down"
 
 
 @cases(

@@ -56,9 +56,7 @@ def test_whoever_waits_gets_a_place_in_the_end():
 
 
 @cases((1, 2, ()), (8, 4, ("acme",)))
-async def test_questions_beyond_the_limit_are_refused_for_a_while_and_hold_up_no_others(
-    threads, limit, whose
-):
+async def test_questions_beyond_the_limit_are_refused_meanwhile_and_hold_up_no_others(threads, limit, whose):
     readers, end = BoundedExecutor(threads=threads, limit=limit), threading.Event()
     waiting = [asyncio.create_task(readers.run(end.wait, *whose)) for _ in range(limit)]
     await asyncio.sleep(0)
@@ -77,10 +75,8 @@ async def test_questions_come_again_that_wait_at_the_end_come_later_or_lose_thei
         end.wait(5)
         return own.submit(int).result()
 
-    readers = BoundedExecutor(threads=1)
-    own = ThreadPoolExecutor(1)
-    begun = threading.Event()
-    end = threading.Event()
+    readers, own = BoundedExecutor(threads=1), ThreadPoolExecutor(1)
+    begun, end = threading.Event(), threading.Event()
     answers = [asyncio.create_task(readers.run(one)) for one in (read, int, int)]
     await asyncio.to_thread(begun.wait)
     answers[-1].cancel()
@@ -136,9 +132,8 @@ async def test_work_beyond_the_memory_limit_is_refused_unless_it_is_alone():
 
 def test_processes_end_with_a_parent_that_was_killed():
     program = f"import os, automation.long_messages as it; print(it.wait_for({LONG}, os.getpid), flush=True)"
-    done = subprocess.run(
-        [sys.executable, "-c", f"{program}; os.kill(os.getpid(), 9)"], capture_output=True, check=False
-    )
+    command = [sys.executable, "-c", f"{program}; os.kill(os.getpid(), 9)"]
+    done = subprocess.run(command, capture_output=True, check=False)
     assert done.returncode == -signal.SIGKILL
     wait_for(lambda: birth(int(done.stdout)) is None)
 
@@ -166,9 +161,7 @@ async def test_a_periodic_task_goes_on_after_a_defect_and_tasks_that_wait_hold_u
 
 
 @cases((StackBusy, "WARNING"), (UnreadableRecord, "WARNING"), (KeyError, "ERROR"))
-def test_an_error_with_one_object_of_a_round_is_logged_and_the_end_of_the_process_is_none(
-    error, level, caplog
-):
+def test_an_error_with_one_object_of_a_round_is_logged_and_an_interruption_is_raised(error, level, caplog):
     with Isolated("not swept", kl_stack="fn-1"):
         raise error("it is busy")
     with pytest.raises(KeyboardInterrupt), Isolated("not swept"):

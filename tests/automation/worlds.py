@@ -1,28 +1,12 @@
-"""Worlds to start from, events to happen in them, and a checker that refuses worlds that cannot be."""
+"""States of a function to start from, and events to happen in them."""
 
 import datetime
 import hashlib
 from dataclasses import replace
 
-from automation.events.model import (
-    BuildCancel,
-    BuildComplete,
-    BuildFailed,
-    BuildStart,
-    EventMeta,
-    FunctionDeploy,
-    FunctionId,
-    FunctionRollback,
-    ServiceDelete,
-)
-from automation.functions.state import (
-    Build,
-    BuildStatus,
-    Deployment,
-    FunctionState,
-    PreparedBuild,
-    Requested,
-)
+from automation.events import model
+from automation.events.model import EventMeta, FunctionId
+from automation.functions.state import Build, BuildStatus, Deployment, FunctionState, PreparedBuild, Requested
 
 FUNCTION = FunctionId("tp1", "parser1")
 NOW = datetime.datetime(2026, 1, 31, 12, tzinfo=datetime.UTC)
@@ -54,48 +38,44 @@ def approving(event, plan):
 
 def name(handler, id="n1", time=None):
     """Return an update that names the handler, and brings no code."""
-    event = meta(id, time, "io.knative.lambda.command.service.update")
-    return FunctionDeploy(meta=event, function=FUNCTION, has_source=False, handler=handler, said=frozenset())
+    event = deploy(id, time, has_source=False, handler=handler, said=frozenset())
+    return with_meta(event, type="io.knative.lambda.command.service.update")
+
+
+def deploy(id="p1", time=None, **fields):
+    event = meta(id, time, "io.knative.lambda.command.function.deploy")
+    return model.FunctionDeploy(meta=event, function=FUNCTION, **fields)
 
 
 def start(id="e1", time=None, **fields):
-    return BuildStart(meta=meta(id, time), function=FUNCTION, **fields)
+    return model.BuildStart(meta=meta(id, time), function=FUNCTION, **fields)
 
 
-def complete(id="c1", build=None, **fields):
-    named = (
-        {"job_name": build.job_name, "build_id": build.build_id, "content_hash": build.content_hash}
-        if build
-        else {}
-    )
-    fields = {
-        "image_uri": build.image if build else f"{REPOSITORY}:other",
-        "image_digest": DIGEST,
-        **named,
-        **fields,
-    }
-    event = meta(id, fields.pop("time", None), "network.notifi.lambda.build.complete")
-    return BuildComplete(meta=event, function=FUNCTION, **fields)
+def complete(id="c1", build=None, time=None, **fields):
+    named = {name: getattr(build, name) for name in ("job_name", "build_id", "content_hash") if build}
+    image = {"image_uri": build.image if build else f"{REPOSITORY}:other", "image_digest": DIGEST}
+    event = meta(id, time, "network.notifi.lambda.build.complete")
+    return model.BuildComplete(meta=event, function=FUNCTION, **{**image, **named, **fields})
 
 
 def failed(id="f1", build=None, **fields):
     named = {"job_name": build.job_name, "build_id": build.build_id} if build else {}
     event = meta(id, None, "network.notifi.lambda.build.failed")
-    return BuildFailed(meta=event, function=FUNCTION, **{"reason": "oom", **named, **fields})
+    return model.BuildFailed(meta=event, function=FUNCTION, **{"reason": "oom", **named, **fields})
 
 
 def delete(id="d1", time=None):
-    return ServiceDelete(meta=meta(id, time, "network.notifi.lambda.service.delete"), function=FUNCTION)
+    return model.ServiceDelete(meta=meta(id, time, "network.notifi.lambda.service.delete"), function=FUNCTION)
 
 
 def cancel(id="x1", time=None, **fields):
     event = meta(id, time, "io.knative.lambda.command.build.cancel")
-    return BuildCancel(meta=event, function=FUNCTION, **fields)
+    return model.BuildCancel(meta=event, function=FUNCTION, **fields)
 
 
 def rollback(id="r1", revision=None, time=None):
     event = meta(id, time, "io.knative.lambda.command.function.rollback")
-    return FunctionRollback(meta=event, function=FUNCTION, revision=revision)
+    return model.FunctionRollback(meta=event, function=FUNCTION, revision=revision)
 
 
 def content_hash(content):
@@ -171,18 +151,12 @@ def cancelled():
 
 def grown():
     """A function that has run three contents; the second one has another image than the others."""
-    older = [
-        replace(
-            deployment(f"v{number}"),
-            number=number,
-            cause=f"e{number}",
-            build_id=f"build-{number}",
-            ready_at=at(-150),
-            image=f"{REPOSITORY}@{DIGEST if number != 2 else 'sha256:' + 'c' * 64}",
-        )
-        for number in (1, 2, 3)
-    ]
-    return replace(running(), deployment=older[2], previous=(older[0], older[1]))
+    first, second, third = (
+        replace(deployment(f"v{n}"), number=n, cause=f"e{n}", build_id=f"build-{n}", ready_at=at(-150))
+        for n in (1, 2, 3)
+    )
+    second = replace(second, image=f"{REPOSITORY}@sha256:{'c' * 64}")
+    return replace(running(), deployment=third, previous=(first, second))
 
 
 def broken():
@@ -191,42 +165,3 @@ def broken():
 
 def deleted():
     return FunctionState(function=FUNCTION, desired_at=at(-100), deleted_at=at(-100))
-
-
-def impossible(state):
-    """Return the reasons why a state is impossible; empty for a possible one."""
-    problems = []
-    present = state.build is not None or state.deployment is not None
-    if state.deleted_at is not None and present:
-        problems.append("a deleted function builds or runs something")
-    if (present or state.deleted_at is not None) and state.desired_at is None:
-        problems.append("something is there that no event decided")
-    if state.build is not None:
-        problems += _impossible_build(state)
-    numbers = [one.number for one in (*state.previous, *([state.deployment] if state.deployment else []))]
-    if numbers != sorted(numbers) or len({*numbers} - {0}) != len([one for one in numbers if one]):
-        problems.append("deployments are not counted upwards")
-    if state.previous and state.deployment is None:
-        problems.append("something ran before nothing")
-    if len(state.previous) > 10:
-        problems.append("more deployments are remembered than allowed")
-    keys = [(seen.source, seen.id) for seen in state.handled]
-    if len(keys) != len(set(keys)):
-        problems.append("an event was handled twice")
-    if len(keys) > 32:
-        problems.append("more events are remembered than allowed")
-    return problems
-
-
-def _impossible_build(state):
-    build, deployment = state.build, state.deployment
-    problems = []
-    if build.status is BuildStatus.SUCCEEDED and deployment is None:
-        problems.append("a build succeeded and nothing runs")
-    if build.status is BuildStatus.SUPERSEDED and deployment is None:
-        problems.append("a build was given up for content that does not run")
-    if build.status is BuildStatus.FAILED and not build.reason:
-        problems.append("a build failed without a reason")
-    if build.status is not BuildStatus.FAILED and (build.reason or build.log_tail):
-        problems.append("a build that did not fail has a reason")
-    return problems

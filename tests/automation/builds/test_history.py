@@ -4,15 +4,13 @@ import io
 import json
 import tarfile
 from dataclasses import replace
+from functools import partial
 from types import SimpleNamespace
 from unittest.mock import Mock
 
-import pytest
-
 from automation.builds import archive, history
 from automation.builds.history import Query
-from automation.builds.kept_code import CodeArchive
-from automation.errors import DependencyUnavailable, RevisionNotFound
+from automation.errors import RevisionNotFound
 from automation.events.configuration import Configuration
 from automation.events.model import FunctionId
 from automation.functions.state import BuildStatus, BuiltImage
@@ -21,15 +19,13 @@ from components.settings.storage import StorageSettings
 from tests.automation import worlds
 from tests.automation.conftest import CODE, DIGEST, World
 from tests.automation.environments import settings
+from tests.automation.fakes import away
 from tests.automation.memory import MemoryObjects
 from tests.automation.tables import cases, refused
 from tests.automation.worlds import NOW, at, dry
 
 IMAGE, LOG = f"registry.test/knative-lambdas@{DIGEST}", b"INFO[0000] one\nERROR two\n"
-
-
-def away(*_):
-    raise DependencyUnavailable("it is away")
+KILLED = {"message": "killed", "exit_code": 137}
 
 
 async def listed(world, **query):
@@ -44,72 +40,56 @@ def superseding(world, _):
 
 @cases(
     (World.build_complete, {}, {"status": "succeeded", "duration": 42, "reason": None, "image_uri": IMAGE}),
-    (World.build_complete, {}, {"third_party_id": "tp1", "parser_id": "p1", "cache_hits": None}),
     (World.build_complete, {"duration_seconds": 7.5, "cache_hits": 0}, {"duration": 7.5, "cache_hits": 0}),
-    (World.build_failed, {}, {"status": "failed", "reason": "oom"}),
-    (World.build_failed, {"message": "killed", "exit_code": 137}, {"message": "killed", "exit_code": 137}),
+    (World.build_failed, KILLED, {"status": "failed", "reason": "oom", **KILLED}),
     (lambda world, _: world.cancel(), {}, {"status": "failed", "reason": "cancelled", "duration": 42}),
     (lambda world, _: world.delete(), {}, {"status": "failed", "reason": "deleted", "duration": 42}),
     (superseding, {}, {"status": "failed", "reason": "superseded", "duration": 42}),
 )
-async def test_a_build_is_found_from_its_start_and_with_its_end_and_log_without_its_job(
-    end, said, kept, world
-):
-    started = await world.send(world.build_start())
+async def test_a_build_is_found_from_its_start_and_with_end_and_log_without_its_job(end, said, kept, world):
+    started = world.start()
     running = await world.automation.builds.find(started.fields["build_id"])
     assert (running.status, running.ended_at, running.duration) == ("running", None, None)
     world.logs.logs[running.job_name] = LOG
     world.clock.forward(seconds=42)
-    await world.send(end(world, started, **said))
+    world.do(end(world, started, **said))
     world.logs.logs.clear()
     found = await world.automation.builds.find(running.build_id, preview=True)
+    kept = {"third_party_id": "tp1", "parser_id": "p1", "cache_hits": None, **kept}
     assert {name: getattr(found, name) for name in kept} == kept
     assert (found.logs_preview, world.archive.open_log(found).read()) == (LOG.decode(), LOG)
     assert (await listed(world))[-1] == f"tp1/p1 {found.status}"
 
 
 @cases(({"pod_name": "pod-1"}, ["Failed: no image"]), ({"pod_name": "another"}, []), ({}, []))
-async def test_a_failed_build_is_recorded_and_emitted_with_its_pods_events_if_they_are_known(
-    pod, lines, world
-):
+def test_a_failed_build_is_recorded_and_emitted_with_its_pods_events_if_they_are_known(pod, lines, world):
     world.observer.pod_events = lambda name: ("Failed: no image",) if name == "pod-1" else away()
-    await world.send(world.build_failed(await world.send(world.build_start()), **pod))
+    world.fail_build(world.start(), **pod)
     assert (archive.entry_of(world.function, world.recorded.build).pod_events or []) == lines
     emitted = cloudevents.of_build(world.recorded, world.recorded.build, "failed", NOW)
     assert emitted.get("podEvents", []) == lines
 
 
-async def test_a_build_that_ends_before_its_node_has_its_log_says_what_it_reuses(make_world):
-    world = make_world(environment="dev")
-    await world.deploy()
-    world.put(CODE + b"# changed\n")
-    started, _ = await world.deploy()
-    log = (await world.automation.builds.find(started.fields["build_id"], preview=True)).logs_preview
-    assert log == f"Nothing is built: the image is {IMAGE} with other code\n"
-
-
 @cases((World.build_complete, "succeeded"), (World.build_failed, "failed"))
-async def test_a_build_whose_end_is_not_stored_has_its_functions_and_is_stored_by_a_repetition(
-    end, status, world
-):
-    started = await world.send(world.build_start())
+async def test_an_end_that_is_not_stored_is_told_by_the_record_and_stored_by_a_repetition(end, status, world):
+    started = world.start()
     world.objects.put, id, event = away, started.fields["build_id"], end(world, started)
-    await world.send(event)
-    assert (await world.automation.builds.find(id)).status == status
+    world.do(event)
+    found = await world.automation.builds.find(id)
+    assert (found.status, found.image_uri == IMAGE) == (status, status == "succeeded")
     assert await listed(world) == [f"tp1/p1 {status}"]
-    assert ((await world.automation.builds.find(id)).image_uri == IMAGE) == (status == "succeeded")
     del world.objects.put
-    assert ((await world.send(event)).status, world.archive.find(id).status) == ("skipped", status)
+    assert (world.do(event).status, world.archive.find(id).status) == ("skipped", status)
 
 
 async def test_lists_are_newest_first_are_filtered_and_read_the_stacks_of_builds_under_way_only(world):
-    await world.send(dry(world.build_start()))
+    world.do(dry(world.build_start()))
     assert (world.objects.objects, (await world.automation.builds.find("nobody", preview=True))) == ({}, None)
-    await world.send(world.build_failed(await world.send(world.build_start(build_id="b1"))))
+    world.fail_build(world.start(build_id="b1"))
     for function in (FunctionId("tp1", "p2"), FunctionId("tp2", "p3")):
         world.put(parser=function.parser_id)
         world.clock.forward(seconds=1)
-        await world.send(world.build_start(function=function, build_id="b1"))
+        world.start(function=function, build_id="b1")
     third, second, first = "tp2/p3 running", "tp1/p2 running", "tp1/p1 failed"
     world.engine.outputs = reads = Mock(wraps=world.engine.outputs)
     assert (await listed(world), reads.call_count) == ([third, second, first], 2)
@@ -126,7 +106,7 @@ def entry(seconds, **fields):
     return replace(archive.entry_of(worlds.FUNCTION, build), **fields)
 
 
-async def test_entries_are_found_by_their_requests_time_whenever_they_are_stored(world):
+def test_entries_are_found_by_their_requests_time_whenever_they_are_stored(world):
     ended = entry(1, status="succeeded", ended_at=at(60).isoformat())
     world.archive.put(entry(1), entry(3), entry(2), ended)
     assert (world.archive.find("build-1"), world.archive.find("another")) == (entry(3), None)
@@ -196,85 +176,62 @@ def spans(before, after, event=None):
 )
 def test_a_build_has_a_span_below_its_event_at_any_end(after, status, failure):
     attributes = {"lambda.function": "tp1/parser1", "build.job_name": RUNNING.job_name}
-    attributes["build.status"] = status
-    assert spans(RUNNING, after) == [
-        ("build", PARENT, attributes | ({"error.type": "oom"} if failure else {}), failure)
-    ]
+    attributes |= {"build.status": status, **({"error.type": "oom"} if failure else {})}
+    assert spans(RUNNING, after) == [("build", PARENT, attributes, failure)]
 
 
 def test_steps_lie_below_their_build_and_nothing_has_a_span_but_the_end_of_a_traced_build():
     assert [parent for _, parent, *_ in spans(RUNNING, DONE, SUCCESS)] == [PARENT, *["below build"] * 3]
-    for builds in (
-        (RUNNING, RUNNING),
-        (None, RUNNING),
-        (DONE, None),
-        (replace(RUNNING, traceparent=""), None),
-    ):
-        assert spans(*builds) == []
+    assert spans(RUNNING, RUNNING) == spans(None, RUNNING) == spans(DONE, None) == []
+    assert spans(replace(RUNNING, traceparent=""), None) == []
 
 
 # The code of revisions.
 
 
-@pytest.fixture
-def archives(world):
-    archives = CodeArchive(world.store, world.automation.state, world.settings)
-    yield archives
-    archives.close()
-
-
-async def deploy(world, *numbers):
+def deploy(world, *numbers):
     for number in numbers:
         world.put(CODE + b"#" * number)
-        await world.deploy(digest=f"sha256:{number:064}")
+        world.roll_out(digest=f"sha256:{number:064}")
 
 
-async def test_an_upload_is_found_by_its_digest(world, archives):
+async def test_an_upload_is_found_by_its_digest(world):
+    archives = world.automation.code
     place, other = (archives.place(world.function, digit * 64) for digit in "ab")
     await archives.put(place, io.BytesIO(b"archive"))
     assert (await archives.has(place), await archives.has(other)) == (True, False)
 
 
-async def test_code_is_kept_once_beyond_its_context_while_a_revision_can_run_it(world, archives):
-    await deploy(world, *range(1, 13))
-    await world.send(world.build_complete(await world.send(world.build_start(force=True))))
-    await world.send(world.build_failed(await world.send(superseding(world, None))))
+async def test_code_is_kept_once_beyond_its_context_while_a_revision_can_run_it(world):
+    deploy(world, *range(1, 13))
+    world.complete(world.start(force=True))
+    world.fail_build(world.do(superseding(world, None)))
     world.store.remove_contexts("build-context/")
     assert (world.kept_code(), len(world.kept_code())) == (world.recorded.content_hashes, 10)
-    with await archives.of_revision(world.function, 3) as made, tarfile.open(fileobj=made) as files:
+    of_revision = partial(world.automation.code.of_revision, world.function)
+    with await of_revision(3) as made, tarfile.open(fileobj=made) as files:
         assert files.extractfile("parser.py").read() == CODE + b"###"
-    await world.send(world.function_deploy(image="registry.test/mine:1"))
+    world.specify(image="registry.test/mine:1")
     for number, problem in ((14, "runs an image that others built"), (2, "remembers no revision 2")):
         with refused(problem, RevisionNotFound):
-            await archives.of_revision(world.function, number)
+            await of_revision(number)
 
 
-async def test_code_of_a_deleted_function_stays_for_a_day(world):
-    await world.deploy()
-    await world.send(world.delete())
-    for hours, left in ((23, 1), (2, 0)):
-        world.clock.forward(hours=hours)
-        world.cleanup.round()
-        assert (len(world.kept_code()), len(list(world.engine.listed()))) == (left, left)
-
-
-async def test_code_that_could_not_be_kept_stops_no_rollout_and_is_kept_by_a_sweep_while_it_exists(
-    world, archives
-):
+async def test_code_that_could_not_be_kept_stops_no_rollout_and_is_kept_by_a_sweep_while_it_exists(world):
     world.store.copy = away
-    assert ((await world.deploy())[1].status, world.kept_code()) == ("service_created", set())
+    assert (world.roll_out().status, world.kept_code()) == ("service_created", set())
     del world.store.copy
     assert (world.cleanup.round(), world.kept_code()) == (0, world.recorded.content_hashes)
     world.store.remove_contexts("")
     world.replica().cleanup.round()
     with refused("the code of revision 1 of tp1/p1 is kept no more", RevisionNotFound):
-        await archives.of_revision(world.function, 1)
+        await world.automation.code.of_revision(world.function, 1)
 
 
-async def test_code_that_was_kept_since_the_state_was_read_is_not_removed(world):
-    await deploy(world, 1)
+def test_code_that_was_kept_since_the_state_was_read_is_not_removed(world):
+    deploy(world, 1)
     before, listed = world.recorded, world.parts.kept_code.hashes("fn-tp1-p1")
-    await deploy(world, 2)
+    deploy(world, 2)
     world.parts.kept_code.settle(before, listed, forgotten=False)
     assert world.kept_code() == world.recorded.content_hashes
 
@@ -293,17 +250,17 @@ def test_code_is_kept_beside_the_stacks_if_that_is_in_the_same_storage(backend, 
     assert made.protected_place == place
 
 
-async def test_a_rollback_to_a_revision_without_its_image_builds_it_again(world):
-    await deploy(world, 1)
+def test_a_rollback_to_a_revision_without_its_image_builds_it_again(world):
+    deploy(world, 1)
     world.ready()
-    await world.send(world.function_deploy(has_source=False, configuration=Configuration(min_scale=1)))
-    await deploy(world, 2)
+    world.specify(has_source=False, configuration=Configuration(min_scale=1))
+    deploy(world, 2)
     first = world.recorded.numbered(1)
     world.store.remove_contexts("build-context/")
     world.destination.gone.add(first.image)
-    planned = await world.send(dry(world.rollback("1")))
-    started, repeated = [await world.send(world.rollback("1", id="back")) for _ in range(2)]
-    done = await world.send(world.build_complete(started))
+    planned = world.do(dry(world.rollback("1")))
+    started, repeated = [world.do(world.rollback("1", id="back")) for _ in range(2)]
+    done = world.complete(started)
     assert planned.fields["steps"][0]["type"].endswith(":Job")
     assert (started.status, repeated.status, done.status) == ("started", "skipped", "service_created")
     now = world.recorded.deployment

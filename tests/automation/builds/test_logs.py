@@ -14,9 +14,8 @@ from tests.automation import worlds
 from tests.automation.memory import MemoryLogs, MemoryObjects, MemoryStream
 from tests.automation.tables import cases, refused
 
-TEXT = st.binary(max_size=200) | st.lists(st.sampled_from([b"a", b"\r", b"\n", b"\r\n", b"step"])).map(
-    b"".join
-)
+WORDS = st.lists(st.sampled_from([b"a", b"\r", b"\n", b"\r\n", b"step"]))
+TEXT = st.binary(max_size=200) | WORDS.map(b"".join)
 KEY = b"a\n-----BEGIN RSA PRIVATE KEY-----\nMIIE\nabcd\n-----END RSA PRIVATE KEY-----\nb"
 FULL = b"x" * MAX_LINE_BYTES
 
@@ -62,6 +61,7 @@ RUNNING = entry_of(worlds.FUNCTION, worlds.build())
 FAILED = replace(RUNNING, status="failed", reason="oom")
 AGAIN = replace(RUNNING, image_uri="registry.test/x:2")
 LOG, LINES = b"one\ntwo\nthree\n", ["1 one", "2 two", "3 three"]
+NO_LOGS, WAITING = [None] * 2 * LOOKS, [RUNNING] * (2 * LOOKS + 1)
 
 
 class Breaking(MemoryStream):
@@ -106,12 +106,7 @@ def whole():
     followed=([None, live(b"one\ntw", b"o\n"), whole()], [*[RUNNING] * 6, FAILED], {}, LINES),
     its_pod_deleted=([live(b"one\nhalf of tw", stream=Breaking)], [RUNNING, FAILED], {"stored": LOG}, LINES),
     broken_off=([live(b"one\ntwo\nthr", stream=Breaking), whole()], [RUNNING, RUNNING, FAILED], {}, LINES),
-    no_node=(
-        [*[None] * 2 * LOOKS, whole()],
-        [*[RUNNING] * (2 * LOOKS + 1), FAILED],
-        {"obstacle": "full"},
-        ["full", *LINES],
-    ),
+    no_node=([*NO_LOGS, whole()], [*WAITING, FAILED], {"obstacle": "full"}, ["full", *LINES]),
     built_after_a_failed_reuse=(
         [live(b"nothing is built\n", ended=True), whole()],
         [RUNNING, AGAIN, replace(AGAIN, status="failed")],

@@ -105,32 +105,32 @@ def test_the_base_image_of_the_stack_counts_unless_the_project_names_a_version(i
     ("parser.py", b"", "parser.py … is empty"),
     (".python-version", b"2.7\n", ".python-version asks for python 2.7; … 3.15: …python3.14"),
 )
-async def test_code_that_cannot_be_built_is_refused_before_anything_is_made(name, data, problem, world):
+def test_code_that_cannot_be_built_is_refused_before_anything_is_made(name, data, problem, world):
     world.put(data, name)
     with refused(problem):
-        await world.send(world.build_start())
+        world.start()
     assert (world.contexts(), world.cluster.kinds()) == ([], [])
 
 
-async def test_a_function_keeps_its_version_until_an_event_or_its_files_name_another(world):
-    async def built(**fields):
-        return (await world.send(world.build_start(force=True, **fields))).fields["runtime"]
+def test_a_function_keeps_its_version_until_an_event_or_its_files_name_another(world):
+    def built(**fields):
+        return world.start(force=True, **fields).fields["runtime"]
 
     def as_by_releases_that_recorded_no_default():
         world.record(build=replace(world.recorded.build, runtime=""))
 
-    assert await built(language="python") == "python3.14"
+    assert built(language="python") == "python3.14"
     as_by_releases_that_recorded_no_default()
-    assert await built() == "python3.11"
-    assert await built(runtime="python3.13") == await built() == "python3.13"
+    assert built() == "python3.11"
+    assert built(runtime="python3.13") == built() == "python3.13"
     world.put(b"3.12\n", ".python-version")
-    assert await built() == "python3.12"
+    assert built() == "python3.12"
     as_by_releases_that_recorded_no_default()
-    assert await built() == "python3.11", "it was built against its file, which says the same"
-    assert await built(runtime="python3.9") == "python3.11"
+    assert built() == "python3.11", "it was built against its file, which says the same"
+    assert built(runtime="python3.9") == "python3.11"
     world.put(b"3.10\n", ".python-version")
     for _ in range(2):
-        reply = await world.send(world.build_start(force=True))
+        reply = world.start(force=True)
         assert "; python3.11 takes the place of 3.10 of .python-version, which is not" in reply.message
 
 
@@ -143,7 +143,7 @@ async def test_equal_content_sent_to_two_replicas_at_once_makes_one_job(world):
     both_read, reads, read = threading.Barrier(2), itertools.count(), world.store.read
     world.store.read, other = reading, world.replica()
     replies = await asyncio.gather(*(replica.send(replica.build_start()) for replica in (world, other)))
-    (job,) = [name for verb, kind, name in world.cluster.calls if (verb, kind) == ("create", "Job")]
+    ((_, job),) = world.cluster.done_to("Job")
     assert {(reply.status, reply.fields["job_name"]) for reply in replies} == {("started", job)}
     assert len(world.contexts()) == 1
     await other.automation.close(5)
@@ -154,11 +154,44 @@ async def test_equal_content_sent_to_two_replicas_at_once_makes_one_job(world):
     ("event.source", (("HANDLER_EVENT", "data"),), "data"),
     ("event['a']", (), "data"),
 )
-async def test_a_new_function_whose_code_reads_the_events_attributes_gets_them(body, env, gets, world):
+def test_a_new_function_whose_code_reads_the_events_attributes_gets_them(body, env, gets, world):
     code = {"parser.py": f"def handler(event):\n    return {body}\n".encode()}
-    reply = await world.send(world.function_deploy(code=code, configuration=Configuration(env=env)))
+    reply = world.specify(code=code, configuration=Configuration(env=env))
     assert world.recorded.configuration.env == (("HANDLER_EVENT", gets),)
     assert ("so HANDLER_EVENT is mixed" in reply.message) is (gets == "mixed")
+
+
+@cases(
+    elsewhere={"source_bucket": "elsewhere", "source_prefix": "code/", "priority": "high"},
+    python={"code": {"main.py": CODE, "requirements.txt": b"six\n", "lib/tool.sh": b"#!/bin/sh\n"}},
+    nodejs={"code": {"index.js": b"exports.handler = () => 7\n"}},
+    dockerfile={"code": {"Dockerfile": b"FROM scratch\n", "code/app": b"\x7fELF"}},
+)
+def test_retries_build_the_code_of_the_first_event(source, world):
+    world.store.objects["elsewhere", "code/parser.py"] = CODE + b"# elsewhere"
+    world.fail_build(first := world.specify(**source))
+    second = world.start(retry=True, reason="the mirror is back")
+    assert world.describe()["events"][0]["reason"] == "the mirror is back"
+    for _ in range(2):
+        world.do(world.cancel("repeated"))
+    third = world.start(retry=True)
+    assert len({one.fields["content_hash"] for one in (first, second, third)}) == 1
+    assert len({one.fields["job_name"] for one in (first, second, third)}) == 3
+
+
+@cases(({"language": "python"}, "parser.py", CODE), ({}, "Dockerfile", b"FROM scratch\n"))
+def test_a_retry_that_names_a_place_leaves_the_first_code_and_its_runtime_behind(fields, name, data, world):
+    world.fail_build(first := world.specify(code={"index.js": b"exports.handler = 7"}, runtime="nodejs24"))
+    world.store.objects["elsewhere", f"code/{name}"] = data
+    other = world.start(retry=True, source_bucket="elsewhere", source_prefix="code/", **fields)
+    assert other.fields["content_hash"] != first.fields["content_hash"]
+
+
+def test_a_retry_of_deleted_inline_code_is_refused_with_the_remedy(world):
+    world.fail_build(world.specify(code={"parser.py": CODE}))
+    world.store.remove_contexts("")
+    with refused("send the specification again, with the code in spec.source", SourceNotFound):
+        world.start(retry=True)
 
 
 APP = b"def handler(event): ...\n\ndef orders(event): ...\n"
@@ -168,105 +201,96 @@ def template(world, kind="Service"):
     return world.cluster.the(kind)["spec"]["template"]
 
 
-async def called(world, event, **files):
+def called(world, event, **files):
     """Send an event, with these files in place of the bucket's if any; return the handler that then runs."""
     for key in [key for key in world.store.objects if files and key[0] == world.settings.source_bucket]:
         del world.store.objects[key]
     for name, data in files.items():
         world.put(data, name.replace("_", "."))
-    if (reply := await world.send(event)).status == "started":
-        await world.send(world.build_complete(reply))
+    if (reply := world.do(event)).status == "started":
+        world.complete(reply)
     return next((each["value"] for each in world.container()["env"] if each["name"] == "HANDLER"), None)
 
 
-async def test_a_named_handler_stays_with_builds_retries_and_updates_and_returns_with_a_rollback(world):
+def test_a_named_handler_stays_with_builds_retries_and_updates_and_returns_with_a_rollback(world):
     deploy, start = world.function_deploy, world.build_start
-    assert await called(world, deploy(handler="app.orders", language="python"), app_py=APP) == "app.orders"
+    assert called(world, deploy(handler="app.orders", language="python"), app_py=APP) == "app.orders"
     update = deploy(handler=None, has_source=False, configuration=Configuration(min_scale=1))
     for event in (start(), start(retry=True, force=True), update, start(force=True)):
-        assert await called(world, event, app_py=APP + b"# edited") == "app.orders"
+        assert called(world, event, app_py=APP + b"# edited") == "app.orders"
     world.ready()
     with refused("app.orders is named as the handler… there is shop.py"):
-        await called(world, start(), shop_py=APP)
-    assert await called(world, deploy(handler="")) == "shop.handler"
-    assert await called(world, start(), shop_py=APP, parser_py=APP) == "parser.handler", "it follows its file"
-    assert await called(world, world.rollback()) == "app.orders"
-    assert await called(world, start(), app_py=APP + b"# again") == "app.orders"
+        called(world, start(), shop_py=APP)
+    assert called(world, deploy(handler="")) == "shop.handler"
+    assert called(world, start(), shop_py=APP, parser_py=APP) == "parser.handler", "it follows its file"
+    assert called(world, world.rollback()) == "app.orders"
+    assert called(world, start(), app_py=APP + b"# again") == "app.orders"
 
 
-async def test_a_handler_named_by_an_update_during_a_build_is_used_after_it(world):
+def test_a_handler_named_by_an_update_during_a_build_is_used_after_it(world):
     world.put(APP)
-    started = await world.send(world.build_start())
-    await world.send(world.function_deploy(handler="parser.orders", has_source=False))
+    started = world.start()
+    world.specify(handler="parser.orders", has_source=False)
     for event in (world.build_complete(started), world.build_start(force=True)):
-        assert await called(world, event) == "parser.orders"
+        assert called(world, event) == "parser.orders"
 
 
 @cases(("app.orders", {"app_py": APP}, "app.orders"), ("", {}, "parser.handler"))
-async def test_records_of_earlier_versions_have_a_named_handler_by_the_running_one(named, stays, kept, world):
-    await called(world, world.function_deploy(handler=named), app_py=APP)
+def test_records_of_earlier_versions_have_a_named_handler_by_the_running_one(named, stays, kept, world):
+    called(world, world.function_deploy(handler=named), app_py=APP)
     world.record(handler=None)
-    assert await called(world, world.build_start(), parser_py=APP, **stays) == kept
+    assert called(world, world.build_start(), parser_py=APP, **stays) == kept
 
 
-async def test_a_folder_with_a_dockerfile_is_built_by_it_and_has_no_handler(world):
+def test_a_folder_with_a_dockerfile_is_built_by_it_and_has_no_handler(world):
     own = {"Dockerfile": b"FROM scratch\n"}
-    assert await called(world, world.build_start(), **own, server_py=b"serve()\n") is None
+    assert called(world, world.build_start(), **own, server_py=b"serve()\n") is None
     assert world.container()["readinessProbe"]["tcpSocket"] == {"port": 8080}
     assert world.container()["securityContext"]["runAsNonRoot"]
     assert "HANDLER" not in world.cluster.the("ConfigMap")["data"]
     for event in (world.build_start(), world.rollback("1"), world.build_start(retry=True, force=True)):
-        assert await called(world, event, **own, server_py=b"serve(2)\n") is None
-    assert await called(world, world.build_start(), **own, parser_py=CODE) == "parser.handler"
+        assert called(world, event, **own, server_py=b"serve(2)\n") is None
+    assert called(world, world.build_start(), **own, parser_py=CODE) == "parser.handler"
     code = {**own, "go.mod": b"module shop\n", "orders/a.go": b"package orders\nfunc Handler(event any) {}\n"}
-    by_itself, named = [
-        await world.send(world.function_deploy(code=code, handler=one)) for one in (None, "orders.Handler")
-    ]
-    assert "own Dockerfile: no handler is named" in by_itself.message
-    assert "Dockerfile" not in named.message
+    assert "own Dockerfile: no handler is named" in world.specify(code=code, handler=None).message
+    assert "Dockerfile" not in world.specify(code=code, handler="orders.Handler").message
 
 
-async def test_the_kind_and_the_platforms_paths_follow_each_revisions_code_and_specification(world):
-    async def kind(event, **files):
-        handler, notes = await called(world, event, **files), template(world)["metadata"]["annotations"]
+def test_the_kind_and_the_platforms_paths_follow_each_revisions_code_and_specification(world):
+    def kind(event, **files):
+        handler, notes = called(world, event, **files), template(world)["metadata"]["annotations"]
         return handler, world.container()["readinessProbe"]["httpGet"]["path"], notes.get(METRICS_PATH)
 
     events, web = ("parser.handler", "/health", None), ("/_knative-lambda/health", "/_knative-lambda/metrics")
-    assert await kind(world.build_start()) == events
+    assert kind(world.build_start()) == events
     world.ready()
-    assert await kind(world.build_start(), parser_py=b"app = Flask(__name__)\n") == ("web:parser.app", *web)
-    named = world.function_deploy(has_source=False, handler="parser.app")
-    assert await kind(named) == ("web:parser.app", *web)
-    assert await kind(world.rollback()) == events
-    answering = Configuration(http=True)
-    declared = world.function_deploy(has_source=False, configuration=answering)
-    assert await kind(declared) == ("web:parser.handler", *web)
-    with refused("a durable function answers no requests"):
-        await world.send(world.function_deploy(configuration=replace(answering, durable=Durable())))
-
-
-async def test_a_web_application_waits_for_the_end_of_an_upgrade(world):
     world.services.earlier = "knative-lambda-builder-1"
     with refused("a web application: the service's pod", ReplicaOutdated):
-        await called(world, world.build_start(), parser_py=b"app = Flask(__name__)\n")
+        kind(world.build_start(), parser_py=b"app = Flask(__name__)\n")
+    world.services.earlier = ""  # the upgrade has ended
+    assert kind(world.build_start()) == ("web:parser.app", *web)
+    named = world.function_deploy(has_source=False, handler="parser.app")
+    assert kind(named) == ("web:parser.app", *web)
+    assert kind(world.rollback()) == events
+    answering = Configuration(http=True)
+    declared = world.function_deploy(has_source=False, configuration=answering)
+    assert kind(declared) == ("web:parser.handler", *web)
+    with refused("a durable function answers no requests"):
+        world.specify(configuration=replace(answering, durable=Durable()))
 
 
-async def test_a_function_runs_on_nodes_of_the_architecture_of_its_build_or_for_an_image_the_present_one(
-    world,
-):
-    def nodes(*kinds):
-        return [
-            template(world, one)["spec"].get("nodeSelector", {}).get("kubernetes.io/arch") for one in kinds
-        ]
+def test_a_function_runs_on_nodes_of_the_architecture_of_its_build_or_for_an_image_the_present_one(world):
+    def nodes(kind):
+        return template(world, kind)["spec"].get("nodeSelector", {}).get("kubernetes.io/arch")
 
-    await world.deploy()
+    world.roll_out()
     world.reconfigure(functions=FunctionSettings(architecture="arm64"))
-    await world.send(world.function_deploy(has_source=False, configuration=Configuration(min_scale=1)))
-    assert nodes("Job", "Service") == [None, None]
-    await world.send(world.function_deploy(image="registry.test/knative-lambdas:1"))
-    assert nodes("Service") == ["arm64"]
-    await called(world, world.build_start(force=True))
-    assert nodes("Job", "Service") == ["arm64", "arm64"]
+    world.specify(has_source=False, configuration=Configuration(min_scale=1))
+    assert nodes("Job") is nodes("Service") is None
+    world.specify(image="registry.test/knative-lambdas:1")
+    assert nodes("Service") == "arm64"
+    world.complete(world.start(force=True))
+    assert nodes("Job") == nodes("Service") == "arm64"
 
 
 def test_every_language_has_its_wrapper_without_leftovers_and_a_missing_folder_is_named(tmp_path):

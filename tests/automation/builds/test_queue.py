@@ -1,15 +1,17 @@
 """Builds that wait: recorded, released in turn by any replica, given up, refused; nothing is left behind."""
 
 import contextlib
+from itertools import chain, repeat
+from unittest.mock import DEFAULT, Mock
 
 import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from automation.builds.queue import FRESH, RESERVED_FOR, build_queue
+from automation.builds.queue import FRESH, RESERVED_FOR, BuildStarter, build_queue
 from automation.errors import DeployFailed, InvalidEvent, Saturated, StackBusy
 from automation.events.model import FunctionId
-from automation.functions.state import GIVEN_UP, BuildAdmitted
+from automation.functions.state import GIVEN_UP
 from automation.ports import Admissions, Reservation
 from components.settings.builds import BuildSettings
 from tests.automation.conftest import CODE, World
@@ -26,38 +28,29 @@ def world(make_world):
     return make_world(build_limit=2, third_party_build_limit=1, waiting_build_limit=4)
 
 
-class WithSlots(World):
-    slots = True
-
-
 @pytest.fixture
 def one_slot(make_world):
     """One build may run, and does so at once."""
-    return make_world(WithSlots, build_limit=1)
+    return make_world(slots=True, build_limit=1)
 
 
-async def start(world, *functions, id=None):
+def start(world, *functions, id=None):
     """Request builds of functions, ten seconds apart; return the last reply."""
     for function in (FunctionId(*name.split("/")) for name in functions):
         world.put(parser=function.parser_id)
         world.clock.forward(seconds=10)
-        reply = await world.send(world.build_start(id, function=function))
+        reply = world.start(id, function=function)
     return reply
 
 
 def running(world):
     """Return the functions whose Jobs may run."""
-    return sorted(
-        str(FunctionId.labelled(job)) for job in world.observer.jobs() if not job["spec"]["suspend"]
-    )
+    jobs = [job for job in world.observer.jobs() if not job["spec"]["suspend"]]
+    return sorted(str(FunctionId.labelled(job)) for job in jobs)
 
 
-def done_to_jobs(world):
-    return [verb for verb, kind, _ in world.cluster.calls if kind == "Job"]
-
-
-async def test_a_build_waits_for_days_keeps_its_settings_and_has_its_deadline_from_its_turn(world):
-    await start(world, "tp1/p1")
+def test_a_build_waits_for_days_keeps_its_settings_and_has_its_deadline_from_its_turn(world):
+    start(world, "tp1/p1")
     world.clock.forward(days=3)
     assert world.cleanup.round() == 0
     build = world.latest_build()
@@ -67,100 +60,92 @@ async def test_a_build_waits_for_days_keeps_its_settings_and_has_its_deadline_fr
     build, pod = world.latest_build(), world.cluster.the("Job")["spec"]["template"]["spec"]
     assert (build.status, build.started_at, running(world)) == ("running", world.clock.now, ["tp1/p1"])
     assert (build.lost_at - build.started_at).total_seconds() == 1800 + 300
-    assert done_to_jobs(world) == ["create", "update"]
+    assert [verb for verb, _ in world.cluster.done_to("Job")] == ["create", "update"]
     assert pod["containers"][0]["image"] == "registry.test/kaniko:1"
 
 
 async def test_builds_wait_at_a_visible_place_or_are_refused_until_the_end_of_one_makes_room(world):
-    first = await start(world, "tp1/p1")
+    first = start(world, "tp1/p1")
     world.build_starter.round()
-    third = await start(world, "tp1/p2", "tp1/p3")
+    third = start(world, "tp1/p2", "tp1/p3")
     world.clock.forward(seconds=10)
-    told = (await world.automation.describe(FunctionId("tp1", "p3")))["build"]
+    told = world.describe(FunctionId("tp1", "p3"))["build"]
     assert (first.status, third.status, told["status"]) == ("started", "queued", "queued")
     assert told["job_name"] == third.fields["job_name"]
     assert told["queue"] == {"position": 2, "waiting": 2, "running": 1, "limit": 2}
     with refused("2 are allowed", Saturated) as error:
-        await start(world, "tp1/p9", id="again")
+        start(world, "tp1/p9", id="again")
     assert error.value.retry_after
     assert not world.describe(FunctionId("tp1", "p9"))
     await world.send(world.build_failed(first))
     assert (world.build_starter.round(), running(world)) == (1, ["tp1/p2"])
-    assert (await start(world, "tp1/p9", id="again")).status == "queued"
+    assert start(world, "tp1/p9", id="again").status == "queued"
 
 
-async def test_no_build_starts_before_those_that_wait_for_a_node(world):
-    await start(world, "tp1/p1")
+def test_no_build_starts_before_those_that_wait_for_a_node(world):
+    start(world, "tp1/p1")
     world.build_starter.round()
-    await start(world, "tp2/p1")
+    start(world, "tp2/p1")
     world.observer.full = True
     assert (world.build_starter.round(), bool(world.build_starter.pace())) == (0, True)
     world.observer.full = False
     assert world.build_starter.round() == 1
 
 
-async def test_newer_code_takes_the_place_of_its_functions_waiting_build(world):
-    await start(world, "tp1/p1", "tp1/p2")
+@cases(World.cancel, World.delete)
+def test_newer_code_takes_the_place_of_a_waiting_build_and_one_that_is_given_up_leaves_nothing(end, world):
+    start(world, "tp1/p1")
     since = world.latest_build().queued_at
     world.clock.forward(seconds=60)
     world.put(CODE + b"# newer")
-    await world.send(world.build_start())
-    assert (world.latest_build().queued_at, len(world.observer.jobs())) == (since, 2)
-    assert len(world.contexts()) == 2
-
-
-@cases(World.cancel, World.delete)
-async def test_a_waiting_build_that_is_given_up_leaves_no_job_and_no_context(event, world):
-    await start(world, "tp1/p1")
-    await world.send(event(world))
+    world.start()
+    assert world.latest_build().queued_at == since
+    assert len(world.observer.jobs()) == len(world.contexts()) == 1
+    world.do(end(world))
     assert (world.observer.jobs(), world.contexts(), world.build_starter.round()) == ([], [], 0)
 
 
-async def test_a_waiting_build_whose_job_is_gone_is_reported_as_lost(world):
-    await start(world, "tp1/p1")
+def test_a_waiting_build_whose_job_is_gone_is_reported_as_lost(world):
+    start(world, "tp1/p1")
     world.cluster.objects.clear()
     world.clock.forward(minutes=16)
     assert (world.cleanup.round(), len(world.observer.reports)) == (1, 1)
     assert (world.latest_build().status, world.latest_build().reason) == ("failed", "lost")
 
 
-async def test_turns_that_a_killed_replica_gave_count_and_without_limits_all_builds_begin(world):
-    last = await start(world, "tp1/p1", "tp2/p1", "tp3/p1")
+def test_turns_that_a_killed_replica_gave_count_and_without_limits_all_builds_begin(world):
+    last = start(world, "tp1/p1", "tp2/p1", "tp3/p1")
     world.observer.record_admissions(Admissions(frozenset({last.fields["job_name"]})))
     assert (world.build_starter.round(), running(world)) == (2, ["tp1/p1", "tp3/p1"])
     assert world.replica(build_limit=0, third_party_build_limit=0).build_starter.round() == 1
 
 
-async def test_a_replica_begins_nothing_if_another_gave_the_turns_since_its_look(world):
-    await start(world, "tp1/p1", "tp2/p1", "tp3/p1")
-    look, others = world.observer.jobs, [world.starter()]
+def test_a_replica_begins_nothing_if_another_gave_the_turns_since_its_look(world):
+    start(world, "tp1/p1", "tp2/p1", "tp3/p1")
+    look, others = world.observer.jobs, [world.replica().build_starter]
     world.observer.jobs = lambda: (look(), others and others.pop().round())[0]
     world.build_starter.round()
     assert len(running(world)) == 2
 
 
-async def test_a_job_without_a_record_does_not_delay_other_builds(world):
+def test_a_job_without_a_record_does_not_delay_other_builds(world):
     """A process that died between making a Job and recording it leaves such a Job."""
-    await start(world, "tp1/p1")
+    start(world, "tp1/p1")
     job, old = world.cluster.the("Job"), {"build.notifi.network/queued-at": "2020-01-01T00:00:00+00:00"}
     stray = job | {"metadata": job["metadata"] | {"name": "stray", "annotations": old}}
     world.cluster.objects["Job", "knative-lambda-local/stray"] = stray
     assert (world.build_starter.round(), stray["spec"]["suspend"]) == (1, True)
 
 
-async def test_a_build_whose_function_is_busy_keeps_its_turn(world):
-    def begin(function, job_name):
-        if busy and busy.pop():
-            raise StackBusy("another process is at it")
-        return world.automation.admit_build(function, job_name)
-
-    await start(world, "tp1/p1", "tp2/p1")
-    busy, starter = [True], world.starter(admit=begin)
+def test_a_build_whose_function_is_busy_keeps_its_turn(world):
+    start(world, "tp1/p1", "tp2/p1")
+    admit = Mock(wraps=world.automation.admit_build, side_effect=chain([StackBusy("x")], repeat(DEFAULT)))
+    starter = BuildStarter(world.observer, world.parts.build_queue, admit, world.clock)
     assert (starter.round(), len(world.observer.given.jobs), starter.round()) == (1, 2, 1)
 
 
-async def test_the_queue_has_jobs_that_have_not_ended_and_counts_turns_and_reservations_as_running(world):
-    await start(world, "tp1/p1")
+def test_the_queue_has_jobs_that_have_not_ended_and_counts_turns_and_reservations_as_running(world):
+    start(world, "tp1/p1")
     job, limits = world.cluster.the("Job"), world.settings.build_limits
     name = job["metadata"]["name"]
     ended = job | {"status": {"conditions": [{"type": "Failed", "status": "True"}]}}
@@ -171,7 +156,7 @@ async def test_the_queue_has_jobs_that_have_not_ended_and_counts_turns_and_reser
     assert [(one.name, one.waits) for one in queue.jobs] == [(name, False), ("b", False)]
 
 
-async def test_the_queue_is_read_again_after_some_seconds_and_reservations_end(world):
+def test_the_queue_is_read_again_after_some_seconds_and_reservations_end(world):
     counts = [len(world.parts.build_queue.read().jobs)]
     world.observer.given = Admissions(reserved=(Reservation("a", "tp1", world.clock.now),))
     for time in (0 * FRESH, FRESH, RESERVED_FOR - FRESH):
@@ -180,44 +165,43 @@ async def test_the_queue_is_read_again_after_some_seconds_and_reservations_end(w
     assert counts == [0, 0, 1, 0]
 
 
-async def test_a_build_with_a_free_slot_runs_by_one_update_and_the_next_one_waits(one_slot):
+def test_a_build_with_a_free_slot_runs_by_one_update_and_the_next_one_waits(one_slot):
     event = one_slot.build_start()
-    assert ((await one_slot.send(dry(event))).status, one_slot.observer.given) == ("planned", Admissions())
-    reply, build, taken = await one_slot.send(event), one_slot.latest_build(), one_slot.observer.given
+    assert (one_slot.do(dry(event)).status, one_slot.observer.given) == ("planned", Admissions())
+    reply, build, taken = one_slot.do(event), one_slot.latest_build(), one_slot.observer.given
     assert (reply.status, build.status) == ("started", "running")
     assert (build.queued_at, build.started_at) == (None, one_slot.clock.now)
-    assert done_to_jobs(one_slot) == ["create"]
+    assert one_slot.cluster.done_to("Job") == [("create", build.job_name)]
     for again in (event, one_slot.build_start()):
-        await one_slot.send(again)
+        one_slot.do(again)
         assert one_slot.observer.given == taken, "only new builds take slots"
-    assert (await start(one_slot, "tp2/p1")).status == "queued"
+    assert start(one_slot, "tp2/p1").status == "queued"
     assert (one_slot.build_starter.round(), running(one_slot)) == (0, ["tp1/p1"])
 
 
-async def test_a_slot_counts_for_all_replicas_while_its_job_is_created(one_slot):
+def test_a_slot_counts_for_all_replicas_while_its_job_is_created(one_slot):
     one_slot.parts.build_queue.read()
     other = one_slot.replica()
     with other.parts.build_slots.reserved(OTHER, "job-of-another") as queue:
-        assert (queue, (await one_slot.send(one_slot.build_start())).status) == (None, "queued")
+        assert (queue, one_slot.start().status) == (None, "queued")
         assert (one_slot.build_starter.round(), other.build_starter.round()) == (0, 0)
         assert one_slot.parts.build_queue.read().running == {"tp2": 1}
     assert other.build_starter.round() == 1, "its own replica knows at once that no Job came of it"
 
 
-async def test_the_slot_of_a_replica_that_ended_is_free_after_some_seconds(one_slot):
+def test_the_slot_of_a_replica_that_ended_is_free_after_some_seconds(one_slot):
     (_never_left := one_slot.replica().parts.build_slots.reserved(OTHER, "job-of-another")).__enter__()
-    assert (await start(one_slot, "tp1/p1")).status == "queued"
-    assert one_slot.build_starter.round() == 0
+    assert (start(one_slot, "tp1/p1").status, one_slot.build_starter.round()) == ("queued", 0)
     one_slot.clock.forward(seconds=5)
     assert one_slot.build_starter.round() == 1
 
 
-async def test_a_slot_is_free_again_when_the_cluster_refuses_its_job(one_slot):
+def test_a_slot_is_free_again_when_the_cluster_refuses_its_job(one_slot):
     one_slot.cluster.refuse("create", "Job")
     with pytest.raises(DeployFailed):
-        await one_slot.send(one_slot.build_start())
+        one_slot.start()
     one_slot.cluster.refusals.clear()
-    assert (await one_slot.send(one_slot.build_start(function=OTHER))).status == "started"
+    assert one_slot.start(function=OTHER).status == "started"
 
 
 def everything(world):
@@ -228,11 +212,11 @@ def deliver(world, event, started):
     """Deliver an event twice; a result of a build that is not the latest, or given up, changes nothing."""
     before, latest = everything(world), world.latest_build()
     with contextlib.suppress(InvalidEvent, Saturated):
-        reply, after = world.automation.carry_out(event), everything(world)
+        reply, after = world.do(event), everything(world)
         started += [reply] * (reply.status in ("started", "queued") and "job_name" in reply.fields)
         if job := getattr(event, "job_name", None):
             assert after == before or (job == latest.job_name and latest.status not in GIVEN_UP)
-        world.automation.carry_out(event)
+        world.do(event)
         assert everything(world) == after
 
 
@@ -251,9 +235,7 @@ def test_events_in_any_order_leave_one_job_at_most_and_no_old_contexts(tmp_path_
         if what == "round":
             world.build_starter.round()
         elif what == "turn":  # of a build that may be long gone
-            world.automation.apply(
-                world.function, BuildAdmitted(job_name=some.fields["job_name"], deadline_seconds=60)
-            )
+            world.automation.admit_build(world.function, some.fields["job_name"])
         else:
             results = {"complete": world.build_complete, "failed": world.build_failed}
             start = world.build_start(time=world.clock.now, retry=what == "retry", force=what == "force")

@@ -3,7 +3,6 @@
 import contextlib
 import itertools
 from collections import Counter
-from dataclasses import replace
 
 from hypothesis import given, settings
 from hypothesis import strategies as st
@@ -11,17 +10,13 @@ from hypothesis import strategies as st
 from automation.builds.queue import BuildQueueReader, BuildSlots, BuildStarter
 from automation.errors import DependencyUnavailable, StackBusy
 from automation.events.model import FunctionId, Priority
-from automation.ports import Admissions
 from automation.settings import Limits
 from components.manifests import kaniko
-from tests.automation.conftest import Clock
+from tests.automation.conftest import Clock, ClusterObserver
+from tests.automation.fakes import Killed
 from tests.searching import examples
 
 LABEL = "build.notifi.network/"
-
-
-class Killed(BaseException):
-    """The replica's process ends here."""
 
 
 ERRORS = {"killed": Killed, "unavailable": DependencyUnavailable, "busy": StackBusy}
@@ -44,20 +39,19 @@ class Replica:
     def record(self, number):
         """Record a build, as the update of its function's stack does: its Job waits unless a slot is free."""
         cluster, function = self.cluster, self.cluster.new(number)
-        with (
-            contextlib.suppress(*ERRORS.values()),
-            self.slots.reserved(function, function.parser_id) as queue,
-        ):
+        slot = self.slots.reserved(function, function.parser_id)
+        with contextlib.suppress(*ERRORS.values()), slot as queue:
             cluster.create_slowly(function, number, waits=queue is not None)
 
 
-class Cluster:
+class Cluster(ClusterObserver):
     """Jobs and the object that says whose turn it is. Before and after every call anything may happen, also
     whole rounds of other replicas: that is how their steps come between those of one."""
 
     def __init__(self, limits, happenings):
+        super().__init__(world=None)
         self.limits, self.happenings, self.clock = limits, happenings, Clock()
-        self.all, self.given, self.numbers = {}, Admissions(), itertools.count()
+        self.all, self.numbers = {}, itertools.count()
         self.recorded = set()
         """Jobs whose functions' stacks know that they have begun."""
         self.depth = self.creations = 0
@@ -66,9 +60,7 @@ class Cluster:
     def call(self):
         self.go_on()
         yield
-        running = Counter(
-            self.all[name]["metadata"]["labels"][f"{LABEL}third-party-id"] for name in self.named(False)
-        )
+        running = Counter(FunctionId.labelled(self.all[name]).third_party_id for name in self.named(False))
         assert running.total() <= self.limits.running
         assert not self.limits.third_party or max(running.values(), default=0) <= self.limits.third_party
         self.go_on()
@@ -117,9 +109,6 @@ class Cluster:
         if names := self.named(waiting):
             del self.all[names[number % len(names)]]
 
-    def lacks_nodes(self):
-        return False
-
     def jobs(self):
         with self.call():
             return list(self.all.values())
@@ -130,10 +119,7 @@ class Cluster:
 
     def record_admissions(self, turns):
         with self.call():
-            if turns.version != self.given.version:
-                return ""
-            self.given = replace(turns, version=str(int(turns.version or 0) + 1))
-            return self.given.version
+            return super().record_admissions(turns)
 
     def begin(self, function, name):
         """Let a Job begin and record that, as the update of its function's stack does; False: it knew."""

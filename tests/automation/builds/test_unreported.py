@@ -97,17 +97,15 @@ LOST = {"conditions": [{"type": "DisruptionTarget", "status": "True"}]}
     begun_again_elsewhere=(ended(143, status={"phase": "Failed", **LOST}), None, ""),
     no_pod_yet=(None, None, ""),
 )
-def test_a_build_is_reported_as_failed_once_it_cannot_end_well_and_its_monitor_is_late(
-    pod, condition, reason
-):
+def test_a_build_that_cannot_end_well_is_reported_as_failed_once_its_monitor_is_late(pod, condition, reason):
     observer = Observer(job(), pod, condition)
     assert finder(observer).round() == bool(reason)
     assert [json.loads(one.body)["reason"] for one in observer.reports] == reason.split()
 
 
 @cases((0, "service_created", DIGEST), (137, "build_failed", "unknown instruction"))
-async def test_the_report_ends_the_build_and_has_one_id_however_often_it_is_made(code, status, detail, world):
-    await world.send(world.build_start())
+def test_the_report_ends_the_build_and_has_one_id_however_often_it_is_made(code, status, detail, world):
+    world.start()
     observer = Observer(world.cluster.the("Job"), ended(code), condition("BackoffLimitExceeded"))
     unreported = finder(observer, world.latest_build)
     assert (unreported.round(), unreported.round()) == (1, 1)

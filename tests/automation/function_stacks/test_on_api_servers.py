@@ -28,19 +28,14 @@ from tests.emulator.apiserver.running import local_server
 
 STACK, CONFIG, BUILDING = "fn-t1-p1", "lambda-t1-p1-config", replace(STATE, build=BUILD)
 CONFIG_MAP = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": CONFIG}}
-KNATIVE = {"services": "serving", "triggers": "eventing", "pingsources": "sources"}
-GROUPS = {
-    "configmaps": "api",
-    "jobs": "apis/batch",
-    **{kind: f"apis/{KNATIVE[kind]}.knative.dev" for kind in KNATIVE},
-}
+GROUPS = {"configmaps": "api", "jobs": "apis/batch", "services": "apis/serving.knative.dev"}
+GROUPS |= {"triggers": "apis/eventing.knative.dev", "pingsources": "apis/sources.knative.dev"}
 
 
 def running(variable="A", **configuration):
     configuration = Configuration(env=((variable, "1"),), **configuration)
-    return replace(
-        STATE, deployment=replace(DEPLOYMENT, image=f"r.test/f@sha256:{1:064}", configuration=configuration)
-    )
+    deployment = replace(DEPLOYMENT, image=f"r.test/f@sha256:{1:064}", configuration=configuration)
+    return replace(STATE, deployment=deployment)
 
 
 class Site:
@@ -66,9 +61,8 @@ class Site:
 
     def by_engine(self, state):
         """Run the same program with Pulumi's SDK."""
-        done = self.engine.up(
-            self.ref, partial(declare, function_program(state, self.place, self.before)), config=self.config
-        )
+        program = function_program(state, self.place, self.before)
+        done = self.engine.up(self.ref, partial(declare, program), config=self.config)
         self.before = state
         return set(done.changes)
 
@@ -89,10 +83,9 @@ class Site:
 
 @pytest.fixture(scope="module")
 def local_kubeconfig(tmp_path_factory):
+    file = tmp_path_factory.mktemp("local") / "kubeconfig"
     with local_server() as started:
-        (file := tmp_path_factory.mktemp("local") / "kubeconfig").write_text(
-            json.dumps(started.server.kubeconfig())
-        )
+        file.write_text(json.dumps(started.server.kubeconfig()))
         yield str(file)
 
 
@@ -157,9 +150,8 @@ def test_fields_that_another_manager_owns_are_changed_and_removed(site):
     site.up(running(), function_report_refused=True)
     ours, path = site.get("configmaps", CONFIG)["data"], site.path("configmaps", CONFIG)
     theirs = {**CONFIG_MAP, "data": ours | {"HANDLER": "x", "MORE": "x"}}
-    site.server._send(
-        "PATCH", f"{path}?fieldManager=gitops&force=true", theirs, kind="application/apply-patch+yaml"
-    )
+    apply = "application/apply-patch+yaml"
+    site.server._send("PATCH", f"{path}?fieldManager=gitops&force=true", theirs, kind=apply)
     site.up(running())
     assert site.get("configmaps", CONFIG)["data"] == ours | {"REPORT_REFUSED": "", "MORE": "x"}
 

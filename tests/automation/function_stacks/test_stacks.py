@@ -6,11 +6,15 @@ import subprocess
 import sys
 import time
 from pathlib import Path
+from unittest.mock import Mock
 
 import pytest
 
-from automation.errors import DependencyUnavailable, DeployFailed, StackBusy
-from automation.function_stacks.objects import Objects
+from automation.errors import DependencyUnavailable, DeployFailed, InvalidEvent, StackBusy
+from automation.events.model import FunctionId
+from automation.function_stacks.function_list import FunctionList, Query
+from automation.function_stacks.objects import Objects, differences, merge_patch, planned
+from automation.function_stacks.records import retried
 from automation.function_stacks.stacks import FunctionStacks
 from automation.ports import StackMoved
 from components.declarations import Component, Program, kubernetes_resource
@@ -19,14 +23,12 @@ from state_storage.folder import FileBackend
 from state_storage.stack_files import Storage, StorageOptions
 from state_storage.stack_names import StackRef
 from tests.automation.clusters import Cluster
+from tests.automation.fakes import Killed
 from tests.automation.tables import cases, refused
 from tests.on_the_path import needs
 
 REF = StackRef("functions", "fn-a")
-
-
-class Killed(BaseException):
-    """The process ends."""
+ENGINE = [sys.executable, "-m", "engine"]
 
 
 def config_map(name, value):
@@ -52,9 +54,8 @@ class Site:
         self.stacks = FunctionStacks(self.storage, Objects(self.cluster), "functions", {}, lambda: is_ordered)
 
     def up(self, declared=None, restore=False, **data):
-        return self.stacks.up(
-            REF.name, declared or maps(**data), expect=self.now.version, message="said", restore=restore
-        )
+        declared = declared or maps(**data)
+        return self.stacks.up(REF.name, declared, expect=self.now.version, message="said", restore=restore)
 
     @property
     def now(self):
@@ -62,9 +63,8 @@ class Site:
 
     @property
     def live(self):
-        return {
-            one["metadata"]["name"]: one.get("data", {}).get("value") for one in self.cluster.objects.values()
-        }
+        objects = self.cluster.objects.values()
+        return {one["metadata"]["name"]: one.get("data", {}).get("value") for one in objects}
 
     def once(self, verb, before=lambda: None, after=lambda: None):
         """Have something happen around the next call of a verb."""
@@ -77,7 +77,7 @@ class Site:
         setattr(self.cluster, verb, call)
 
     def die_before(self, verb, declared):
-        self.once(verb, before=raising(Killed()))
+        self.once(verb, before=Mock(side_effect=Killed))
         with pytest.raises(Killed):
             self.up(declared)
 
@@ -87,17 +87,9 @@ class Site:
     def lock(self, seconds=0, **more):
         """Leave a lock of another program."""
         owner = {"pid": 1, "username": "ann", "hostname": "vm", "timestamp": "2026-01-01T00:00:00.5Z", **more}
-        self.storage.backend.write(
-            key := f"{REF.locks_folder.rstrip('/')}/1.json", json.dumps(owner).encode()
-        )
+        key = f"{REF.locks_folder.rstrip('/')}/1.json"
+        self.storage.backend.write(key, json.dumps(owner).encode())
         self.age(seconds, key)
-
-
-def raising(error):
-    def fail():
-        raise error
-
-    return fail
 
 
 @pytest.fixture(params=[True, False], ids=["conditions", "locks"])
@@ -122,7 +114,7 @@ WRITES = {
 )
 @pytest.mark.parametrize(("error", "told"), [(Unreachable("it broke off"), DeployFailed), (Killed(), Killed)])
 def test_a_call_without_an_answer_is_settled_by_the_next_update(verb, first, then, error, told, site):
-    site.once(verb, after=raising(error))
+    site.once(verb, after=Mock(side_effect=error))
     with pytest.raises(told):
         site.up(**first)
     assert site.now.outputs == ({} if verb == "delete" else {"a": "1"}), "deletions come after the record"
@@ -136,9 +128,7 @@ def test_an_object_of_somebody_else_is_left_alone_also_in_the_place_of_one_of_ou
     for _ in range(2):
         with pytest.raises(DeployFailed) as error:
             site.up(a="1", b="1")
-        assert (
-            "ConfigMap n/b: it already exists, and this function has not created it" in error.value.details[0]
-        )
+        assert "n/b: it already exists, and this function has not created it" in error.value.details[0]
     with pytest.raises(DeployFailed):
         site.up(a="2")
     site.up()
@@ -150,10 +140,9 @@ def test_what_others_have_changed_is_seen_and_undone_when_asked(site):
     assert site.stacks.drift(REF.name) == ()
     site.cluster.objects["ConfigMap", "n/a"]["data"] = {"value": "theirs", "more": "stays"}
     del site.cluster.objects["ConfigMap", "n/b"]
-    found = {
-        one.name: (one.op, *(each.path for each in one.differences)) for one in site.stacks.drift(REF.name)
-    }
-    assert found == {"a": ("update", "data.value"), "b": ("delete",)}
+    changed, gone = site.stacks.drift(REF.name)
+    assert [(one.name, one.op) for one in (changed, gone)] == [("a", "update"), ("b", "delete")]
+    assert [one.path for one in changed.differences] == ["data.value"]
     for restore, left in ((False, {"a": "theirs"}), (True, {"a": "1", "b": "1"})):
         site.up(restore=restore, a="1", b="1")
         assert (site.live, site.cluster.objects["ConfigMap", "n/a"]["data"]["more"]) == (left, "stays")
@@ -235,9 +224,8 @@ def test_earlier_states_are_kept_unless_the_storage_does(versions, history, file
     site = Site(tmp_path, history_limit=2, keeps_versions=lambda: versions)
     for value in "123":
         site.up(a=value)
-    assert [
-        (one["message"], one["result"], one["resourceChanges"]) for one in site.storage.history.entries(REF)
-    ] == history
+    entries = site.storage.history.entries(REF)
+    assert [(one["message"], one["result"], one["resourceChanges"]) for one in entries] == history
     assert sum(one.is_file() for one in tmp_path.rglob("*")) == files
 
 
@@ -256,9 +244,8 @@ def test_a_state_that_is_not_understood_is_left_as_it_is(state, why, site):
 def job(name, is_finished=False):
     metadata = {"name": name, "namespace": "n"}
     manifest = {"apiVersion": "batch/v1", "kind": "Job", "metadata": metadata, "spec": {"of": name}}
-    return program(
-        kubernetes_resource("job", manifest, ignore_changes=("metadata", "spec") * is_finished), of=name
-    )
+    ignored = ("metadata", "spec") if is_finished else ()
+    return program(kubernetes_resource("job", manifest, ignore_changes=ignored), of=name)
 
 
 @cases(
@@ -280,25 +267,103 @@ def test_a_storage_that_is_away_is_an_unavailable_dependency(is_ordered, tmp_pat
         Site(tmp_path, is_ordered).up(a="1")
 
 
-@pytest.mark.parametrize(
-    "command", [[sys.executable, "-m", "engine"], pytest.param(["pulumi"], marks=needs("pulumi"))]
-)
+@pytest.mark.parametrize("command", [ENGINE, pytest.param(["pulumi"], marks=needs("pulumi"))])
 def test_other_programs_read_a_stack_in_the_middle_of_an_update(command, tmp_path):
     (site := Site(tmp_path / "state")).up(a="1")
     site.die_before("patch", maps(a="2"))
     (tmp_path / "Pulumi.yaml").write_text(f"name: {REF.project}\nruntime: python\n")
-    env = {
-        "BACKEND_URL": f"file://{site.folder}",
-        "HOME": f"{tmp_path}/home",
-        "CONFIG_PASSPHRASE": "",
-        "SKIP_UPDATE_CHECK": "true",
-    }
-    env = {
-        **os.environ,
+    env = os.environ | {
         "PYTHONPATH": str(Path(__file__).parents[3]),
-        **{f"PULUMI_{name}": env[name] for name in env},
+        "PULUMI_BACKEND_URL": f"file://{site.folder}",
+        "PULUMI_HOME": f"{tmp_path}/home",
+        "PULUMI_CONFIG_PASSPHRASE": "",
+        "PULUMI_SKIP_UPDATE_CHECK": "true",
     }
     told = subprocess.check_output([*command, "stack", "export", "--stack", REF.name], cwd=tmp_path, env=env)
     found = json.loads(told)["deployment"]
     assert [one["type"] for one in found["pending_operations"]] == ["updating"]
     assert found["resources"][0]["outputs"] == {"a": "1"}
+
+
+# What leads from recorded objects to declared ones, and what is tried again.
+
+KINDS = {"Job": "batch/v1", "Trigger": "eventing.knative.dev/v1", "ConfigMap": "v1"}
+
+
+@cases(
+    ({"a": {"b": 1}}, {"a": {"b": 2}}, None, {"a.b": (1, 2)}),
+    ({"a": [{"b": 1}]}, {"a": [{"b": 1, "c": 2}]}, None, {"a[0].c": (None, 2)}),
+    ({"a": [1]}, {"a": [1, 2]}, None, {"a": ([1], [1, 2])}),
+    ({"a": {"x.y/z": 1}}, {"a": {}}, None, {'a["x.y/z"]': (1, None)}),
+    ({"a": 1}, {"a": 1, "theirs": 2}, {"a": 1}, {}),
+    ({"a": [{"b": 1}]}, {"a": [{"b": 1, "theirs": 2}]}, {"a": [{"b": 1}]}, {}),
+    ({"a": {"b": 1}}, {"a": "theirs"}, {"a": {"b": 1}}, {"a": ({"b": 1}, "theirs")}),
+)
+def test_differences_have_paths_as_pulumi_writes_them(before, after, only, found):
+    assert {one.path: (one.before, one.after) for one in differences(before, after, only)} == found
+
+
+@cases(
+    ({"a": 1, "b": 1}, {"a": 1}, {"a": 1, "b": None}, {"b": None}),
+    ({"a": {"b": 1, "c": 1}}, {"a": {"c": 2}}, {"a": {"b": None, "c": 2}}, {"a": {"b": None, "c": 2}}),
+    ({"a": {"b": 1}, "c": [1]}, {"a": {"b": 1}, "c": [2]}, {"a": {"b": 1}, "c": [2]}, {"c": [2]}),
+)
+def test_a_merge_patch_removes_what_is_declared_no_more(before, after, whole, changed):
+    assert merge_patch(before, after, whole=True) == whole
+    assert merge_patch(before, after, whole=False) == changed
+
+
+def manifest(kind, name="a", **spec):
+    metadata = {"name": name, "namespace": "n"}
+    return {"apiVersion": KINDS[kind], "kind": kind, "metadata": metadata, "spec": {"x": 1, **spec}}
+
+
+@cases(
+    ("ConfigMap", {}, []),
+    ("ConfigMap", {"x": 2}, [("update", "")]),
+    ("ConfigMap", {"name": "b"}, [("replace", "metadata.name cannot be changed in place")]),
+    ("Job", {"suspend": False}, [("update", "")]),
+    ("Job", {"x": 2}, [("replace", "spec cannot be changed in place")]),
+    ("Trigger", {"x": 2}, [("update", "")]),
+    ("Trigger", {"filter": [1]}, [("replace", "spec.filter cannot be changed in place")]),
+)
+def test_a_change_is_made_in_place_where_the_cluster_allows_it(kind, change, steps):
+    new = kubernetes_resource("it", manifest(kind, **change))
+    old = {"urn": "urn:pulumi:s::p::t::it", "type": new.type, "id": "n/a", "inputs": manifest(kind)}
+    found = planned({"it": old}, [Component(type="t", name="t", resources=(new,))])
+    assert [(one.step.op, one.step.reason) for one in found] == steps
+
+
+@cases(
+    (StackMoved, [0.005, 0.01, 0.02, 0.04, 0.08, 0.16, 0.32]),
+    (StackBusy, [0.1, 0.2, 0.4]),
+    *((error, []) for error in (DependencyUnavailable, DeployFailed, InvalidEvent)),
+)
+def test_contention_alone_is_tried_again_after_pauses_with_up_to_half_added_by_chance(error, least, pauses):
+    with pytest.raises(error):
+        retried(Mock(side_effect=error("x"), __name__="work"))()
+    assert all(one < pause <= 1.5 * one for one, pause in zip(least, pauses, strict=True))
+
+
+# The list of all stacks.
+
+
+def test_functions_are_listed_by_page_and_filter_and_only_changed_stacks_are_read_again(world):
+    def found(**query):
+        page = functions.page(Query(**query))
+        return " ".join(one["parser_id"] for one in page.functions), page.after
+
+    for parser in ("greeter", "mailer", "orders"):
+        world.put(parser=parser)
+        world.start(function=FunctionId("tp1", parser))
+    functions = FunctionList(world.engine, world.clock)
+    first, after = found(limit=2)
+    assert (first, found(limit=2, after=after)) == ("greeter mailer", ("orders", ""))
+    queries = ({"text": "TP1/Mail"}, {"phase": "building"}, {"phase": "deployed"}, {"third_party_id": "tp2"})
+    assert [found(**query)[0] for query in queries] == ["mailer", "greeter mailer orders", "", ""]
+    assert functions.named("lambda-tp1-greeter") == FunctionId("tp1", "greeter")
+    assert functions.named("lambda-tp1-nobody") is None
+    world.start(function=FunctionId("tp1", "mailer"), force=True)
+    read, outputs = [], world.engine.outputs
+    world.engine.outputs = lambda stack: read.append(stack) or outputs(stack)
+    assert (found() == found(), read) == (True, ["fn-tp1-mailer"])

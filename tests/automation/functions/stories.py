@@ -8,15 +8,18 @@ makes a step of the story so far. An event without an id gets a new one.
 
 from dataclasses import dataclass, field, replace
 from functools import reduce
+from itertools import pairwise
 
 from automation.events.configuration import Configuration
+from automation.events.model import FunctionPromote
 from automation.functions import record
 from automation.functions.description import describe
-from automation.functions.state import ApplyStack, FunctionState, Requested, RolloutObserved
+from automation.functions.state import ApplyStack, BuildStatus, FunctionState, Requested, RolloutObserved
 from automation.functions.state_machine import code_request, decide
 from tests.automation import worlds
-from tests.automation.functions import rollouts
 from tests.automation.worlds import at
+
+OTHER = "registry.test/other@sha256:" + "e" * 64
 
 
 @dataclass(frozen=True)
@@ -29,7 +32,7 @@ class Function:
     def after(self, *steps, **environment):
         """Return the function after these steps; `environment` is what a request has beside its event."""
         after = self._take(list(steps), environment)
-        assert record.loads(record.dumps(after.state)) == after.state
+        assert after.state is self.state or record.loads(record.dumps(after.state)) == after.state
         return after
 
     @property
@@ -63,7 +66,8 @@ class Function:
         is_event = hasattr(step, "meta")
         stimulus = self._request(step, environment) if is_event else step
         state, commands = decide(self.state, stimulus, at(self.seconds))
-        assert worlds.impossible(state) == [] or environment.get("awaited"), "only runs keep more revisions"
+        _assert_possible(state)
+        assert len(state.previous) <= 10 or environment.get("awaited"), "only runs keep more revisions"
         if is_event:
             assert state == self.state or ApplyStack in map(type, commands), "what changes is applied"
             assert commands[-1].reply.fields["event_id"] == stimulus.event.meta.id
@@ -78,9 +82,23 @@ class Function:
         if code is None:
             return request
         made = worlds.prepared(code.event, code.event.source_prefix or "v1")
-        return replace(
-            request, build=replace(made, named=code.handler or "", handler=code.handler or made.handler)
-        )
+        build = replace(made, named=code.handler or "", handler=code.handler or made.handler)
+        return replace(request, build=build)
+
+
+def _assert_possible(state):
+    build, runs = state.build, state.deployment
+    assert not (state.deleted_at and (build or runs)), "a deleted function builds or runs something"
+    assert state.desired_at or not (build or runs or state.deleted_at), "no event has decided what is there"
+    assert runs or not state.previous, "something ran before nothing"
+    numbers = [one.number for one in state.deployments]
+    assert all(one < later or one == later == 0 for one, later in pairwise(numbers)), "numbers do not rise"
+    events = {(seen.source, seen.id) for seen in state.handled}
+    assert len(events) == len(state.handled) <= 32, "an event was handled twice, or too many are remembered"
+    if build:
+        assert runs or build.status not in (BuildStatus.SUCCEEDED, BuildStatus.SUPERSEDED), "nothing runs"
+        assert (build.status is BuildStatus.FAILED) == bool(build.reason), "failures alone have a reason"
+        assert build.reason or not build.log_tail, "failures alone have a log"
 
 
 def _time(seconds):
@@ -94,23 +112,24 @@ def start(content=None, id="", sent=None, **fields):
 
 def code(content, **fields):
     """What `kn-lambda deploy` sends."""
-    return rollouts.deploy("", source_prefix=content, **{"said": frozenset(), **fields})
+    return worlds.deploy("", source_prefix=content, **{"said": frozenset(), **fields})
 
 
-def image(name=rollouts.OTHER, **fields):
+def image(name=OTHER, **fields):
     """An image that was built elsewhere; the settings stay, unless others are given."""
-    return rollouts.deploy("", image=name, **fields, **({} if "configuration" in fields else {"said": set()}))
+    return worlds.deploy("", image=name, **fields, **({} if "configuration" in fields else {"said": set()}))
 
 
 def configure(reason="", **settings):
     """An update of these settings alone."""
     said = frozenset({*settings, *(["secrets"] if "env" in settings else [])})
     configuration = Configuration(**settings)
-    return rollouts.deploy("", has_source=False, configuration=configuration, said=said, reason=reason)
+    return worlds.deploy("", has_source=False, configuration=configuration, said=said, reason=reason)
 
 
 def promote(percent=100):
-    return worlds.with_meta(rollouts.promote(percent), id="")
+    meta = worlds.meta("", type="io.knative.lambda.command.function.promote")
+    return FunctionPromote(meta=meta, function=worlds.FUNCTION, percent=percent)
 
 
 def rollback(revision=None, sent=None):

@@ -4,18 +4,10 @@ from dataclasses import replace
 
 from automation.events.configuration import Configuration, FailureLimit, JobLimits, RolloutPolicy
 from automation.events.model import FunctionId
+from automation.functions import plans
 from automation.functions.approvals import are_one_person, matching_rules, plan_ids
 from automation.functions.plan_summary import summary
-from automation.functions.plans import (
-    CodeChange,
-    Demand,
-    FileChange,
-    PendingApproval,
-    Plan,
-    Step,
-    demand,
-    granted,
-)
+from automation.functions.plans import CodeChange, Demand, FileChange, PendingApproval, Plan, Step
 from automation.functions.state import Author, BuildStatus, Handled, Rollout
 from components.manifests.function_connections import labels
 from components.settings.approval_rules import parse
@@ -31,9 +23,8 @@ def step(op="replace", kind="Service", before=None, after=None):
 def service(most=1, cpu="1", memory="1Gi", least=0, containers=1, reaches=(), **container):
     """Return the Knative Service of a function with so many pods."""
     scale = {"autoscaling.knative.dev/min-scale": str(least), "autoscaling.knative.dev/max-scale": str(most)}
-    spec = {
-        "containers": [{"resources": {"requests": {"cpu": cpu, "memory": memory}}, **container}] * containers
-    }
+    container["resources"] = {"requests": {"cpu": cpu, "memory": memory}}
+    spec = {"containers": [container] * containers}
     template = {"metadata": {"annotations": scale, "labels": labels(reaches)}, "spec": spec}
     return {"apiVersion": "serving.knative.dev/v1", "kind": "Service", "spec": {"template": template}}
 
@@ -99,10 +90,10 @@ def test_a_plan_trips_a_rule_that_it_meets_in_all_conditions(when, planned, trip
 
 
 def test_demand_is_that_of_all_containers_of_a_knative_service_at_its_maximum_scale():
-    found = demand(service(4, "250m", "512Mi", least=1, containers=2))
+    found = plans.demand(service(4, "250m", "512Mi", least=1, containers=2))
     assert (found.cores, found.gib, found.always) == (2, 4, 0.25)
     assert found.as_json()["monthly_usd"] == round(found.monthly_usd, 2) > 0
-    assert demand({"apiVersion": "v1", "kind": "Service", "spec": {}}) is None
+    assert plans.demand({"apiVersion": "v1", "kind": "Service", "spec": {}}) is None
 
 
 READS = {"rules": [{"verbs": ["get", "list"], "resources": ["pods"]}]}
@@ -122,23 +113,19 @@ BINDS = {"roleRef": {"kind": "Role", "name": "admin"}, "subjects": [ACCOUNT]}
 )
 def test_rights_are_listed_by_their_holder(kind, fields, rights):
     manifest = {"kind": kind, "metadata": {"name": "reader", "namespace": "ns"}, **fields}
-    assert list(map(str, granted(manifest))) == rights
+    assert list(map(str, plans.granted(manifest))) == rights
 
 
-def test_a_plan_of_a_changed_role_has_gained_and_lost_rights():
+def test_a_plan_counts_its_steps_and_names_the_rights_that_are_gained_and_lost():
     jobs = {"apiGroups": ["batch"], "resources": ["jobs"]}
     rules = (jobs | {"verbs": ["get", verb]} for verb in ("list", "create"))
-    told = updating(*({"kind": "Role", "metadata": {"name": "r"}, "rules": [one]} for one in rules)).as_json()
-    assert told["rights_gained"] == ["Role r: create jobs.batch"]
-    assert told["rights_lost"] == ["Role r: list jobs.batch"]
-
-
-def test_a_plan_counts_its_steps_and_names_new_connections():
-    planned = plan(
-        step("delete"), step("delete", "Job"), step("update", after=service(reaches=["orders-db"]))
-    )
-    assert (planned.counts, [one.removes for one in planned.steps]) == ({"update": 1, "delete": 2}, [1, 0, 0])
-    assert planned.as_json()["rights_gained"] == ["Service : reach orders-db"]
+    old, new = ({"kind": "Role", "metadata": {"name": "r"}, "rules": [one]} for one in rules)
+    changes = step("update", "Role", old, new), step("update", after=service(reaches=["orders-db"]))
+    planned = plan(step("delete"), step("delete", "Job"), *changes)
+    assert planned.counts == {"update": 2, "delete": 2}
+    assert [one.removes for one in planned.steps] == [True, False, False, False]
+    assert planned.as_json()["rights_gained"] == ["Role r: create jobs.batch", "Service : reach orders-db"]
+    assert planned.as_json()["rights_lost"] == ["Role r: list jobs.batch"]
 
 
 def test_lines_of_code_are_limited_in_size():
@@ -220,9 +207,8 @@ def test_a_summary_names_the_revision_of_a_rollback_and_an_image_that_was_built_
     before = replace(GROWN, previous=previous, authors=(Author(revision=1, name="Ada"),))
     back = "back to: what revision 1 was, deployed 2026-01-31 11:56 UTC by Ada (ticket 42)"
     assert back in told(fourth(restored=1), before)
-    assert "code: that of the image x:1, which was built elsewhere" in told(
-        fourth(image="x:1", content_hash="")
-    )
+    elsewhere = fourth(image="x:1", content_hash="")
+    assert "code: that of the image x:1, which was built elsewhere" in told(elsewhere)
 
 
 EDITED = FileChange(path="a.py", change="changed", lines=("@@", "+1", "+2", "-1"))

@@ -1,30 +1,23 @@
-"""Builds: their turn, their results, retries, images that are reused, and further scans."""
+"""Builds: their turn, their results, retries, and further scans."""
 
-from collections import Counter
 from dataclasses import replace
 
-from hypothesis import given
-from hypothesis import strategies as st
-
-from automation.errors import SourceNotFound
 from automation.events.configuration import Configuration
 from automation.events.model import FunctionId
-from automation.events.parser import parse
 from automation.events.scan_policy import Finding
-from automation.functions import reused_images
 from automation.functions.build_queue import BuildJob, BuildQueue
-from automation.functions.state import BuildStatus, BuiltImage, ImageScanned, Requested
+from automation.functions.state import BuildStatus, ImageScanned, Requested
 from automation.functions.state_machine import after_build, decide
 from automation.settings import Limits
 from components.settings.scan import ScanSettings
 from tests.automation import worlds
-from tests.automation.conftest import CODE
-from tests.automation.functions.rollouts import OTHER, deploy, sound
-from tests.automation.functions.stories import Function, built, cancel, configure, failed, image, start
+from tests.automation.functions.rollouts import sound
+from tests.automation.functions.stories import OTHER, Function, built, cancel, configure, failed, image, start
 from tests.automation.tables import cases, refused
-from tests.automation.worlds import DIGEST, NOW, REPOSITORY, at
+from tests.automation.worlds import DIGEST, NOW, REPOSITORY, at, deploy
 
 LIMITS, NO_LIMITS = Limits(running=5, third_party=3, waiting=10), Limits(running=0, third_party=0, waiting=0)
+LOG = "x" * 9000 + "the end"
 PRIORITIES = ("low", "normal", "urgent", "high")
 
 
@@ -68,10 +61,6 @@ def test_a_priority_overtakes_normal_builds_that_came_up_to_so_many_minutes_earl
         assert names(queue("", [job("a1"), job("a2", seconds, priority)]).order) == order
 
 
-def test_a_build_that_is_passed_over_leaves_its_turn_to_the_next():
-    assert names(queue("aa", many("a", 2)).admissible({"a0"})) == "a1"
-
-
 @cases(
     a_free_slot=(queue("aabb", []), "d", False, True),
     another_waits_for_it=(queue("aabb", many("c", 1)), "d", False, False),
@@ -89,22 +78,6 @@ def test_builds_are_refused_for_a_third_party_with_half_of_the_places_and_for_al
     assert half.refusal("b") is None
     assert "5 builds of third party a wait, 5 are allowed; 3 builds run, 5 are allowed" in half.refusal("a")
     assert "10 builds wait, 10 are allowed; 0 builds run, 5 are allowed" in full.refusal("z")
-
-
-JOB = st.tuples(st.sampled_from("abc"), st.integers(0, 5000), st.sampled_from(PRIORITIES), st.booleans())
-
-
-@given(drawn=st.lists(JOB, max_size=25), total=st.integers(0, 6), own=st.integers(0, 6))
-def test_builds_begin_up_to_all_limits_in_random_queues(drawn, total, own):
-    jobs = [job(f"{whose}{number}", *rest) for number, (whose, *rest) in enumerate(drawn)]
-    line = queue("", jobs, Limits(running=total, third_party=own, waiting=0))
-    begun, waiting = line.admissible(), [one for one in jobs if one.waits]
-    after = Counter(one.name[0] for one in jobs if not one.waits or one in begun)
-    assert not begun or not total or after.total() <= total
-    assert all(not own or after[one.name[0]] <= own for one in begun)
-    assert Counter(line.order) == Counter(waiting)
-    full = total and after.total() >= total
-    assert all(full or (own and after[one.name[0]] >= own) for one in waiting if one not in begun)
 
 
 @cases(
@@ -127,12 +100,6 @@ def test_an_image_is_rolled_out_by_its_digest_where_that_is_known(steps, name):
     assert Function().after(steps).revision.image == name
 
 
-def test_a_failed_build_is_recorded_with_reason_and_the_end_of_its_log():
-    kept = Function().after(start(), failed(exit_code=137, log_tail="x" * 9000 + "the end")).state.build
-    assert (kept.reason, kept.exit_code, kept.has_job) == ("oom", 137, False)
-    assert kept.log_tail == "the end".rjust(4096, "x")
-
-
 @cases(
     a_first_image=(worlds.absent(), image(), "skipped", OTHER),
     a_newer_image=(sound(), image(), "skipped", OTHER),
@@ -143,11 +110,13 @@ def test_the_success_of_a_build_that_counted_as_lost_undoes_no_newer_image(befor
     assert (after.reply.status, after.revision.image) == (status, runs)
 
 
-def test_a_failed_build_is_over_once_its_mistake_is_taken_back():
-    after = Function().after(start("v1"), built(), start("bad"), failed(), start("v1"))
+def test_a_failed_build_is_recorded_with_the_end_of_its_log_and_over_once_its_mistake_is_taken_back():
+    broken = Function().after(start("v1"), built(), start("bad"), failed(exit_code=137, log_tail=LOG))
+    kept = broken.state.build
+    assert (kept.reason, kept.exit_code, kept.has_job, kept.log_tail) == ("oom", 137, False, LOG[-4096:])
+    after = broken.after(start("v1"))
     assert after.reply.status == "skipped"
-    assert after.state.build.status == "superseded"
-    assert after.revision.number == 1
+    assert (after.state.build.status, after.revision.number) == ("superseded", 1)
 
 
 @cases(worlds.absent(), worlds.running(), worlds.updating(), worlds.broken())
@@ -163,8 +132,6 @@ def test_the_forecast_of_a_build_equals_its_end_but_for_image_time_and_scan(befo
     for other in (worlds.delete(), worlds.cancel(), worlds.rollback()):
         assert after_build(state, Requested(event=other), NOW) is state
 
-
-# Retries.
 
 RETRY = start(retry=True)
 CANCELLED_TOO_LATE = [start(build_id="b7"), 10, failed(), cancel(build_id="b7"), 4000]
@@ -189,82 +156,8 @@ def test_a_retry_of_another_than_the_latest_build_is_refused(before, retry, prob
         Function(before).after(retry)
 
 
-def test_the_event_type_build_retry_is_a_retry():
-    attributes = {"id": "1", "source": "s", "type": "io.knative.lambda.command.build.retry"}
-    data = {"name": "greeter", "namespace": "acme", "forceRebuild": True, "reason": "again"}
-    event = parse(attributes, data, correlation_id="c", traceparent=None)
-    assert (event.retry, event.force, event.reason) == (True, True, "again")
-
-
-@cases(
-    elsewhere={"source_bucket": "elsewhere", "source_prefix": "code/", "priority": "high"},
-    python={"code": {"main.py": CODE, "requirements.txt": b"six\n", "lib/tool.sh": b"#!/bin/sh\n"}},
-    nodejs={"code": {"index.js": b"exports.handler = () => 7\n"}},
-    dockerfile={"code": {"Dockerfile": b"FROM scratch\n", "code/app": b"\x7fELF"}},
-)
-async def test_a_retry_builds_the_code_of_the_first_event_unless_it_names_a_place(source, world):
-    world.store.objects["elsewhere", "code/parser.py"] = CODE + b"# elsewhere"
-    first = await world.send(world.function_deploy(**source))
-    await world.send(world.build_failed(first))
-    second = await world.send(world.build_start(retry=True, reason="the mirror is back"))
-    assert world.describe()["events"][0]["reason"] == "the mirror is back"
-    for _ in range(2):
-        await world.send(world.cancel("repeated"))
-    third = await world.send(world.build_start(retry=True))
-    assert len({one.fields["content_hash"] for one in (first, second, third)}) == 1
-    assert len({one.fields["job_name"] for one in (first, second, third)}) == 3
-    await world.send(world.build_failed(third))
-    world.store.objects["elsewhere", "mended/Dockerfile"] = b"FROM scratch\n"
-    other = await world.send(
-        world.build_start(retry=True, source_bucket="elsewhere", source_prefix="mended/")
-    )
-    assert other.fields["content_hash"] != first.fields["content_hash"]
-
-
-async def test_a_retry_in_another_language_leaves_the_runtime_behind(world):
-    first = world.function_deploy(code={"index.js": b"exports.handler = () => 7"}, runtime="nodejs24")
-    await world.send(world.build_failed(await world.send(first)))
-    world.store.objects["elsewhere", "code/parser.py"] = CODE
-    retry = world.build_start(retry=True, language="python", source_bucket="elsewhere", source_prefix="code/")
-    assert (await world.send(retry)).status == "started"
-
-
-async def test_a_retry_of_deleted_inline_code_is_refused_with_the_remedy(world):
-    await world.send(world.build_failed(await world.send(world.function_deploy(code={"parser.py": CODE}))))
-    world.store.remove_contexts("")
-    with refused("send the specification again, with the code in spec.source", SourceNotFound):
-        await world.send(world.build_start(retry=True))
-
-
-# Changed code in an earlier image.
-
-BUILT = BuiltImage(below_code="packages", began_at=NOW, image=f"{REPOSITORY}@{DIGEST}")
-
-
-def begun(earlier=BUILT, seconds=0, **prepared):
-    """Return the state after a build of other code has begun."""
-    build = replace(worlds.prepared(start()), **{"below_code": "packages", **prepared})
-    return reused_images.begun(replace(worlds.updating(), built=earlier), build, at(seconds))
-
-
-@cases(
-    equal_packages=({}, True),
-    another_functions=({"earlier": None, "alike": BUILT}, True),
-    other_packages=({"below_code": "others"}, False),
-    unknown_packages=({"below_code": ""}, False),
-    forced=({"event": start(force=True)}, False),
-    retry=({"event": RETRY}, False),
-    refused_before=({"in_full": True}, False),
-    old=({"seconds": 2 * 24 * 3600}, False),
-    not_built_yet=({"earlier": replace(BUILT, image="")}, False),
-)
-def test_an_image_gets_the_new_code_unless_there_is_a_doubt(difference, is_reused):
-    reuse = begun(**difference).reuse
-    assert (reuse and reuse.image) == (BUILT.image if is_reused else None)
-
-
 def test_findings_in_the_image_that_runs_are_recorded_with_their_first_time():
-    def scan(count, name=BUILT.image):
+    def scan(count, name=f"{REPOSITORY}@{DIGEST}"):
         found = (Finding(id=f"CVE-{number}", package="openssl", severity="HIGH") for number in range(count))
         return ImageScanned(image=name, findings=tuple(found))
 

@@ -1,22 +1,16 @@
-"""Deployments: what is allowed, which settings they have, who made them, and the way back."""
+"""Deployments: what a function allows, which settings they have, who made them, and the way back."""
 
 from dataclasses import replace
 
-from automation.events.configuration import Configuration, Durable, FailureLimit, Schedule, SecretVariable
-from automation.events.model import Commit, FunctionId, Sender
+from automation.events.configuration import Configuration, Durable, FailureLimit, Schedule
+from automation.events.model import Commit, Sender
 from automation.events.parser import parse
 from automation.functions import replies, setting_layers
-from automation.functions.admission import admit
 from automation.functions.state import BuildStatus
-from components.settings.builds import BuildSettings
-from components.settings.functions import FunctionSettings
 from components.settings.scan import ALLOW, ScanSettings
-from state_storage.stack_files import Storage
-from state_storage.stack_names import StackRef
 from tests.automation import worlds
-from tests.automation.conftest import CODE
-from tests.automation.environments import settings
-from tests.automation.functions.rollouts import OTHER, deploy, sound
+from tests.automation.functions import stories
+from tests.automation.functions.rollouts import sound
 from tests.automation.functions.stories import (
     Function,
     breaks,
@@ -33,66 +27,9 @@ from tests.automation.functions.stories import (
     start,
 )
 from tests.automation.tables import cases, refused
-from tests.automation.worlds import DIGEST
+from tests.automation.worlds import DIGEST, deploy
 
 NEW, SOUND, GROWN, RUNNING = (Function(one()) for one in (worlds.absent, sound, worlds.grown, worlds.running))
-OURS = "registry.test/knative-lambdas"
-
-
-@cases(
-    ("registry.test/team/a:1", True, True),
-    ("registry.test.evil/a:1", False, False),
-    ("ghcr.io/us/a@sha256:1", True, True),
-    ("ghcr.io/others/a", False, False),
-    ("", True, True),
-    (f"{OURS}:tp1-parser1-0123abcd", True, True),
-    (f"{OURS}:tp1-parser1-0123abcd-4567cdef", True, True),
-    (f"{OURS}:tp1-parser1-deadbeef-0123abcd-4567cdef", True, False),
-    (f"{OURS}:bank-risk-0123abcd", True, False),
-    (OURS, True, False),
-    (f"{OURS}@{DIGEST}", True, False),
-    (f"{OURS}:tp1-parser1-0123abcd@{DIGEST}", True, False),
-)
-def test_images_come_from_allowed_registries_and_not_of_others_code(name, usually, where_code_is_apart):
-    functions = FunctionSettings(image_sources=("ghcr.io/us/",))
-    for place, allowed in (("own-first", usually), ("own", where_code_is_apart)):
-        environment = settings(functions=functions, build=BuildSettings(source_place=place))
-        with refused("" if allowed else "spec.source.image"):
-            admit(deploy(image=name), environment)
-
-
-def secret(name):
-    return {"secrets": (SecretVariable(name="TOKEN", secret=name, key="token"),)}
-
-
-PLACES = '{"orders-db": "postgres.data.svc:5432", "stock": {"to": "10.0.0.0/8:80", "thirdParties": ["acme"]}}'
-STRICT = settings(functions=FunctionSettings(own_secrets=True, connections=PLACES))
-ALLOWED = "is not allowed; allowed: Secrets of third party acme, whose names begin with function-acme-"
-
-
-@cases(
-    ("acme", secret("function-other-token"), settings(), ""),
-    ("acme", secret("function-acme-token"), STRICT, ""),
-    ("acme", secret("function-other-x"), STRICT, f"spec.env.TOKEN: the Secret 'function-other-x' {ALLOWED}"),
-    ("acme", secret("function-acmeeu.12345678-x"), STRICT, ALLOWED),
-    ("acme", secret("function-acme"), STRICT, ALLOWED),
-    ("acme", {"connections": ("orders-db", "stock", "functions")}, STRICT, ""),
-    ("other", {"connections": ("stock",)}, STRICT, "stock is not known here; known: functions, orders-db;"),
-    ("acme", {"connections": ("a", "b")}, STRICT, "a, b is not known here; … functions, orders-db, stock;"),
-    ("acme", {"connections": ("mail",)}, replace(STRICT, environment="local"), ""),
-)
-def test_secrets_and_connections_are_those_that_the_environment_allows(whose, wanted, environment, problem):
-    with refused(problem):
-        admit(replace(configure(**wanted), function=FunctionId(whose, "p1")), environment)
-
-
-@cases((99, "spec.rollout.failures: calls are not counted here"), (100, ""))
-async def test_a_failure_limit_needs_a_source_of_call_counts(percent, problem, world):
-    limited = Configuration(failures=FailureLimit(percent=percent))
-    with refused(problem):
-        await world.send(world.function_deploy(image="registry.test/i:1", configuration=limited))
-
-
 DURABLE, NO_ROOM = RUNNING.after(configure(durable=Durable())), {"not_durable": "no room"}
 AWS = configure(env=(("AWS_ENDPOINT_URL_LAMBDA", "https://vpce.test"),))
 
@@ -153,6 +90,7 @@ def test_an_image_or_a_rollback_gives_up_the_build_under_way(event, status):
 
 def test_code_that_runs_is_skipped_with_its_failure_if_it_does_not_work():
     assert "runs this content already" in RUNNING.after(start("v0")).reply.message
+    assert "it does not work: exit code 1" in NEW.after(image(), crashing(60), image()).reply.message
     reply = NEW.after(start(), built(), crashing(60), start()).reply
     assert "it does not work: exit code 1; mend it, or `force`" in reply.message
     assert "it does not work; mend it, or `force`" in replies.public(reply).message
@@ -163,7 +101,7 @@ def env(**variables):
 
 
 DATA, MIXED = {"HANDLER_EVENT": "data"}, {"HANDLER_EVENT": "mixed"}
-DOORS = (start(), deploy(code={"parser.py": b""}), deploy(image=OTHER))
+DOORS = (start(), deploy(code={"parser.py": b""}), deploy(image=stories.OTHER))
 EARLIER = (worlds.running, worlds.building, worlds.broken, worlds.cancelled)
 
 
@@ -290,28 +228,20 @@ def test_a_revision_has_the_reason_of_its_event():
     assert [one["reason"] for one in shown[:5]] == [None, "3", "2", "1", None]
 
 
-async def test_a_rollback_finds_a_revision_by_its_build_start_and_reasons_are_shown(world):
-    """The event that made the revision is the monitor's; senders of a rollback know the build.start."""
-    for id, text in (("wanted", b""), ("newer", b"# 2"), ("skipped", b"# 2"), ("newest", b"# 3")):
-        world.put(CODE + text)
-        if (started := await world.send(world.build_start(id))).status == "started":
-            world.clock.forward(seconds=10)
-            await world.send(world.build_complete(started, image_digest=f"sha256:{worlds.content_hash(id)}"))
-    assert (await world.send(world.rollback("wanted"))).fields["restored"] == 1
-    assert (await world.send(replace(world.rollback("skipped"), reason="too\nslow"))).fields["restored"] == 2
-    await world.send(world.build_start())
-    await world.send(replace(world.cancel(), reason="a typo"))
-    told = world.describe()
+def test_reasons_of_rollbacks_and_cancellations_are_shown_on_one_line_and_recorded_with_the_update():
+    steps = [replace(rollback(), reason="too\nslow"), start(), stories.cancel(reason="a typo")]
+    told = (after := GROWN.after(steps)).described
     assert (told["revisions"][0]["reason"], told["build"]["message"]) == ("too slow", "a typo")
-    assert [one["reason"] for one in told["events"][:3]] == ["a typo", None, "too slow"]
-    history = Storage(world.open_state()).history.entries(StackRef(world.settings.project, "fn-tp1-p1"))
-    assert any(one["message"].endswith("cancelled (a typo)") for one in history)
+    assert [one["reason"] for one in told["events"]] == ["a typo", None, "too slow"]
+    assert after.commands[0].message.endswith("cancelled (a typo)")
 
 
 # Rollbacks.
 
 TWO = NEW.after(runs("v1"), runs("v2"))
 BACK = [rollback(), ready()]
+# The event that makes a revision is the monitor's; senders of a rollback know the build.start.
+ASKED = NEW.after(start("v1", "wanted"), built(), 10, start("v2"), built(), start("v2", "skipped"))
 FIRST, SECOND, THIRD = worlds.grown().deployments
 # Versions until 72505c2 recorded the number of the copy that was restored.
 COPY, COPY_OF_COPY = replace(SECOND, number=4, restored=2), replace(SECOND, number=5, restored=4)
@@ -323,6 +253,8 @@ COPIES = Function(replace(worlds.grown(), previous=(FIRST, SECOND, THIRD, COPY),
     by_number=(GROWN, "1", 1),
     by_build=(GROWN, "build-2", 2),
     by_event=(GROWN, "e1", 1),
+    by_build_start=(ASKED, "wanted", 1),
+    by_one_that_was_skipped=(ASKED.after(20, start("v3"), built()), "skipped", 2),
     by_content=(GROWN, worlds.content_hash("v1"), 1),
     by_digest_the_latest=(GROWN.after(image()), DIGEST, 3),
     a_number_before_an_event=(Function(replace(GROWN.state, deployment=replace(THIRD, cause="1"))), "1", 1),
@@ -364,7 +296,6 @@ def test_ten_revisions_are_remembered_and_those_that_durable_runs_need():
     twelve = [rollback(str(number)) for number in range(2, 14)]
     needed = GROWN.after(twelve, awaited=frozenset({2, 3}))
     later = needed.after(rollback("14"), awaited=frozenset({3}))
-    remembered = [
-        [one.number for one in each.state.previous] for each in (GROWN.after(twelve), needed, later)
-    ]
-    assert remembered == [[*range(5, 15)], [2, 3, *range(5, 15)], [3, *range(6, 16)]]
+    assert [one.number for one in GROWN.after(twelve).state.previous] == [*range(5, 15)]
+    assert [one.number for one in needed.state.previous] == [2, 3, *range(5, 15)]
+    assert [one.number for one in later.state.previous] == [3, *range(6, 16)]

@@ -4,7 +4,7 @@ import contextlib
 from dataclasses import replace
 
 import pytest
-from hypothesis import given, settings
+from hypothesis import given
 from hypothesis import strategies as st
 
 from automation.errors import InvalidEvent
@@ -20,7 +20,6 @@ from tests.automation.functions.rollouts import sound
 from tests.automation.functions.stories import Function, cancel, delete, image, promote, rollback, start
 from tests.automation.tables import cases, refused
 from tests.automation.worlds import absent, at, broken, building, cancelled, deleted, grown, running, updating
-from tests.searching import examples
 
 DAY = 24 * 3600
 LATEST, EARLIER = worlds.build(), worlds.build(job="kaniko-build-tp1-parser1-ffffffff")
@@ -74,6 +73,7 @@ def test_an_event_leads_to_its_phase_reply_and_commands(before, event, phase, st
 
 
 @cases(
+    *((before, promote()) for before in (absent, building, broken, deleted, sound)),
     success_of_an_earlier_build=(building, worlds.complete(build=EARLIER)),
     success_of_an_unknown_build=(absent, worlds.complete(build=EARLIER)),
     success_after_deletion=(deleted, SUCCESS),
@@ -92,9 +92,6 @@ def test_an_event_leads_to_its_phase_reply_and_commands(before, event, phase, st
     outdated_deletion=(running, delete(sent=-101)),
     outdated_start=(running, start(sent=-101)),
     start_before_deletion=(deleted, start(sent=-101)),
-    **{
-        f"promotion_of_{one.__name__}": (one, promote()) for one in (absent, building, broken, deleted, sound)
-    },
 )
 def test_an_event_that_comes_too_late_or_means_nothing_changes_nothing(before, event):
     after = Function(before()).after(event)
@@ -122,10 +119,8 @@ def test_a_repeated_event_gets_the_first_reply_and_applies_the_stack_again():
     after = Function().after(FIRST, FIRST)
     assert (after.statuses, after.reply.fields) == ("started skipped", after.replies[0].fields)
     assert [COMMANDS[type(one).__name__] for one in after.commands] == ["apply", "reply"]
-
-
-def test_requests_that_were_superseded_in_the_queue_count_as_handled():
-    assert Function().after(start(), superseded=(FIRST.meta,)).after(FIRST).reply.status == "skipped"
+    superseded_in_the_queue = Function().after(start(), superseded=(FIRST.meta,))
+    assert superseded_in_the_queue.after(FIRST).reply.status == "skipped"
 
 
 def test_replies_are_kept_of_32_events_and_events_are_known_for_a_day():
@@ -145,12 +140,6 @@ def test_a_deleted_function_is_forgotten_after_a_day_and_no_other():
         assert error.value.details[-1].endswith("network.notifi.lambda.service.delete -> deleted")
 
 
-async def test_a_function_with_only_a_cancellation_is_forgotten_after_a_day(world):
-    await world.send(world.cancel())
-    world.clock.forward(hours=25)
-    assert (world.cleanup.round(), list(world.engine.listed())) == (1, [])
-
-
 def test_only_a_rollback_that_names_its_revision_brings_a_deleted_function_back():
     ran = replace(sound(), jobs=JobLimits(), from_file=("jobs",))
     gone = Function(ran).after(delete(), delete())
@@ -163,16 +152,6 @@ def test_only_a_rollback_that_names_its_revision_brings_a_deleted_function_back(
             gone.after(rollback(revision))
 
 
-@cases(
-    deleted_and_running=replace(deleted(), deployment=worlds.deployment()),
-    undecided=replace(running(), desired_at=None),
-    built_and_not_running=replace(building(), build=worlds.build("v1", BuildStatus.SUCCEEDED)),
-    a_reason_without_failure=replace(building(), build=replace(LATEST, reason="oom")),
-)
-def test_the_checker_of_all_stories_finds_states_that_cannot_be(state):
-    assert worlds.impossible(state)
-
-
 # Any order.
 
 BAD = worlds.content_hash("bad")
@@ -180,13 +159,9 @@ BAD = worlds.content_hash("bad")
 
 def command(number, what):
     """Return the event with this place in a history; `what` is a content, or the name of another command."""
-    id, time = f"e{number}", at(number - 100)
-    return {
-        "delete": worlds.delete(id, time),
-        "cancel": worlds.cancel(id, time),
-        "rollback": worlds.rollback(id, time=time),
-        "name": worlds.name(f"app.orders{number}", id, time),
-    }.get(what) or start(what, id, number - 100)
+    others = {"delete": delete(), "cancel": cancel(), "rollback": rollback()}
+    others["name"] = worlds.name(f"app.orders{number}")
+    return worlds.with_meta(others.get(what) or start(what), id=f"e{number}", time=at(number - 100))
 
 
 def result(build):
@@ -194,7 +169,6 @@ def result(build):
     return (worlds.failed if build.content_hash == BAD else worlds.complete)("", build)
 
 
-@settings(max_examples=examples(50))
 @given(st.lists(st.sampled_from(["v1", "v2", "v3", "bad", "delete"]), min_size=1, max_size=8), st.data())
 def test_events_in_any_order_and_repetition_end_with_the_latest_one(history, data):
     events = [command(*each) for each in enumerate(history)]
@@ -218,7 +192,6 @@ def test_events_in_any_order_and_repetition_end_with_the_latest_one(history, dat
     assert function.after(*order).state == state, "all of them once more change nothing"
 
 
-@settings(max_examples=examples(50))
 @given(
     st.lists(st.sampled_from(["v1", "v2", "bad", "delete", "cancel", "rollback", "name"]), max_size=10),
     st.lists(st.sampled_from(["v1", "v2", "bad", "cancel"]), max_size=4),
@@ -265,6 +238,11 @@ def test_each_type_needs_the_right_to_deploy_unless_operators_may_send_it(kind):
     found = event(kind, {"image_uri": "registry.test/functions:a", "status": status, "spec": spec})
     assert needed(found) == ("operate" if kind in OPERATORS_SEND else "deploy")
     assert needed(found, again=True) == ("operate" if kind in OPERATORS_SEND_AGAIN else "deploy")
+
+
+def test_the_event_type_build_retry_is_a_retry():
+    found = event(RETRY, {"forceRebuild": True, "reason": "again"})
+    assert (found.retry, found.force, found.reason) == (True, True, "again")
 
 
 def test_an_event_of_others_needs_the_rights_of_a_call():

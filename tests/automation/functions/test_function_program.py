@@ -17,9 +17,7 @@ from tests.automation.worlds import NOW, at
 STATE = FunctionState(function=FunctionId("t1", "p1"))
 BUILD = worlds.build(job="job")
 DEPLOYMENT = Deployment(image="registry.test/functions@sha256:1", handler="parser.handler", deployed_at=NOW)
-SETTINGS = settings(
-    cache_repository="layers", pull_secret="pull", push_secret="push", durable_url="http://own"
-)
+SETTINGS = settings(cache_repository="c", pull_secret="pull", push_secret="push", durable_url="http://own")
 TRACED = replace(SETTINGS, function_otlp_endpoint="http://collector.test:4318", function_trace_ratio=0.1)
 
 
@@ -29,7 +27,7 @@ def args(told=SETTINGS, **configuration):
 
 def test_builds_and_functions_get_the_environments_secrets_cache_and_collector():
     build, traced = build_args(STATE, BUILD, SETTINGS), environment(args(TRACED))
-    assert (build.push_secret, build.cache_repository) == ("push", "registry.test/layers")
+    assert (build.push_secret, build.cache_repository) == ("push", "registry.test/c")
     assert args().pull_secret == "pull"
     assert not [name for name in environment(args()) if name.startswith("OTEL_")]
     assert traced["OTEL_EXPORTER_OTLP_ENDPOINT"] == "http://collector.test:4318"
@@ -37,6 +35,14 @@ def test_builds_and_functions_get_the_environments_secrets_cache_and_collector()
     assert traced["OTEL_TRACES_SAMPLER"] == "parentbased_traceidratio"
     assert traced["OTEL_TRACES_SAMPLER_ARG"] == "0.1"
     assert "deployment.environment=dev" in traced["OTEL_RESOURCE_ATTRIBUTES"]
+
+
+def test_a_function_has_its_own_scale_and_time_limit_and_requests_no_more_than_its_limit():
+    made = args(min_scale=1, memory_limit="64Mi", timeout_seconds=5)
+    assert (made.min_scale, made.timeout_seconds, dict(made.variables)["TIMEOUT_SECONDS"]) == (1, 5, "5")
+    assert {one["memory"] for one in container(made)["resources"].values()} == {"64Mi"}
+    made = args(secrets=(SecretVariable(name="TOKEN", secret="function-x", key="token"),))
+    assert made.secret_variables == (("TOKEN", "function-x", "token"),)
 
 
 FREE = ("AWS_REGION", "AWS_ACCESS_KEY_ID", "LOG_LEVEL", "OTEL_SERVICE_NAME", "HANDLER_EVENT", "durable")
@@ -109,8 +115,6 @@ def test_a_pod_without_a_node_and_a_job_without_a_pod_have_a_reason(reason_of, f
     nobody_can_end_its_pod=({"FailureTarget": -21}, "FailureTarget", True),
 )
 def test_a_job_has_ended_by_its_conditions(since, end, over):
-    true = [
-        {"type": one, "status": "True", "lastTransitionTime": at(since[one]).isoformat()} for one in since
-    ]
+    true = [{"type": one, "status": "True", "lastTransitionTime": str(at(since[one]))} for one in since]
     job = {"status": {"conditions": [{"type": "Failed", "status": "False"}, *true]}}
     assert ((job_end(job) or {}).get("type"), is_over(job, at(100))) == (end, over)

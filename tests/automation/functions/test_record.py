@@ -9,7 +9,7 @@ from types import NoneType
 from typing import get_args, get_origin, get_type_hints
 
 import pytest
-from hypothesis import given, settings
+from hypothesis import given
 from hypothesis import strategies as st
 
 from automation.errors import InvalidEvent
@@ -21,7 +21,6 @@ from tests.automation import worlds
 from tests.automation.functions import stories
 from tests.automation.functions.stories import Function
 from tests.automation.tables import cases
-from tests.searching import examples
 
 
 def filled(kind):
@@ -91,10 +90,8 @@ def marked(data, mark):
     return {name: one if name in FREE else marked(one, mark) for name, one in data.items()} | {"added": mark}
 
 
-def unmarked(data):
-    return json.loads(
-        json.dumps(data), object_hook=lambda one: {k: v for k, v in one.items() if k != "added"}
-    )
+def unmarked(state):
+    return json.loads(record.dumps(state), object_hook=lambda it: {k: it[k] for k in it if k != "added"})
 
 
 def marks(state):
@@ -134,7 +131,6 @@ UPDATES = (
 )
 
 
-@settings(max_examples=examples(40))
 @given(st.sampled_from(STARTS), st.lists(st.sampled_from(UPDATES), min_size=3, max_size=8))
 def test_it_survives_any_update_of_what_it_belongs_to_and_changes_no_decision(state, updates):
     plain, newer = Function(state), Function(read(marked(written(state), "x")))
@@ -142,7 +138,7 @@ def test_it_survives_any_update_of_what_it_belongs_to_and_changes_no_decision(st
         before = marks(newer.state)
         with contextlib.suppress(InvalidEvent):
             plain, newer = plain.after(seconds, update), newer.after(seconds, update)
-        assert unmarked(written(newer.state)) == written(plain.state)
+        assert unmarked(newer.state) == written(plain.state)
         assert all(before.get(key, is_marked) == is_marked for key, is_marked in marks(newer.state).items())
 
 

@@ -9,16 +9,8 @@ from automation.events.configuration import RolloutPolicy, SecretVariable
 from automation.functions.drift import CHANGED, GONE, MASKED, Drifted, drifted
 from automation.functions.plans import Difference, Step
 from automation.functions.state import RolloutObserved
-from tests.automation.functions.stories import (
-    Function,
-    built,
-    configure,
-    crashing,
-    failed,
-    image,
-    ready,
-    start,
-)
+from tests.automation.functions import stories
+from tests.automation.functions.stories import Function, built, crashing, failed, image, ready, start
 from tests.automation.tables import cases
 from tests.automation.worlds import content_hash
 
@@ -76,7 +68,7 @@ def test_an_image_counts_as_gone_when_its_pod_cannot_pull_it(message, action):
 
 def test_a_plan_names_duration_objects_and_secrets():
     secrets = (SecretVariable(name="KEY", secret="function-tp1", key="KEY"),)
-    state = RUNS.after(configure(secrets=secrets), ready()).state
+    state = RUNS.after(stories.configure(secrets=secrets), ready()).state
     found = drift.restoration_of(state, replace(NO_IMAGE, drifted=(SERVICE, TRIGGER)))
     assert (found.revision, found.build_seconds) == (2, 90.0)
     assert (found.objects, found.secrets) == (("Service ns/lambda-tp1-parser1",), (("function-tp1", "KEY"),))

@@ -1,9 +1,8 @@
 """How a new revision comes to its traffic, when it is given up, and how it begins again after a loss."""
 
 from dataclasses import replace
-from datetime import timedelta
 
-from hypothesis import given, settings
+from hypothesis import given
 from hypothesis import strategies as st
 
 from automation.errors import InvalidEvent
@@ -12,24 +11,11 @@ from automation.functions.drift import CHANGED, GONE, Drifted
 from automation.functions.rollouts import AGAIN
 from automation.functions.state import DriftHeal, DriftSeen, Phase, RolloutObserved
 from tests.automation import worlds
+from tests.automation.functions import stories
 from tests.automation.functions.rollouts import CANARY, sound
-from tests.automation.functions.stories import (
-    Function,
-    built,
-    code,
-    configure,
-    crashing,
-    failed,
-    image,
-    promote,
-    ready,
-    rollback,
-    start,
-    starting,
-)
+from tests.automation.functions.stories import Function, built, code, crashing, image, promote, ready
 from tests.automation.tables import cases
 from tests.automation.worlds import at
-from tests.searching import examples
 
 LIMIT = FailureLimit(percent=5, min_calls=20, watch_seconds=300)
 WATCHING = RolloutPolicy(failures=LIMIT)
@@ -41,8 +27,8 @@ STEPS = PAUSES.after(image())
 """Revision 4 gets 10 %, 50 % and all, a minute each, and has to be ready within 300 s."""
 WAITS = Function(sound(RolloutPolicy(steps=(20,)))).after(image(), ready(5))
 WATCHED, WATCHED_CANARY = (SOUND.after(image(), ready(5), policy=one) for one in (WATCHING, IN_STEPS))
-ANOTHER, RETRY = image("registry.test/another:1"), start(retry=True)
-ONCE = code("v8", canary=(20,))
+ANOTHER, CONFIGURE = image("registry.test/another:1"), stories.configure(min_scale=1)
+ONCE, RETRIED = code("v8", canary=(20,)), [stories.failed(), stories.start(retry=True)]
 
 
 def own_limit(percent, **more):
@@ -70,10 +56,10 @@ def calls(count, failures):
     replaced_by_another_canary=(STEPS, [ready(5), ANOTHER], (10, THIRD)),
     the_first_has_nobody_to_share_with=(NEW, [image(configuration=Configuration(rollout=CANARY))], (100, "")),
     steps_of_one_deployment=(SOUND, [image(canary=(10, 50)), ready(5)], (10, THIRD)),
-    not_the_next=(SOUND, [image(canary=(10,)), ready(5), promote(), configure(min_scale=1)], (100, FOURTH)),
+    not_the_next=(SOUND, [image(canary=(10,)), ready(5), promote(), CONFIGURE], (100, FOURTH)),
     with_the_functions_pause=(PAUSES, [image(canary=(30,)), ready(5), ready(64)], (30, THIRD)),
     and_none_of_its_steps=(PAUSES, [image(canary=(30,)), ready(5), ready(65)], None),
-    steps_of_a_build_joined_and_retried=(SOUND, [ONCE, code("v8"), failed(), RETRY, built()], (20, THIRD)),
+    steps_of_a_build_joined_and_retried=(SOUND, [ONCE, code("v8"), RETRIED, built()], (20, THIRD)),
     not_of_the_next_build=(SOUND, [ONCE, built(), ready(), promote(), code("v9"), built()], (100, FOURTH)),
     nor_of_one_that_supersedes_it=(SOUND, [ONCE, code("v9"), built()], (100, THIRD)),
     steps_of_the_environment=(WATCHED_CANARY, [], (10, THIRD)),
@@ -88,11 +74,6 @@ def calls(count, failures):
 def test_a_revision_gets_its_share_of_the_traffic(before, steps, share):
     after = before.after(steps)
     assert (after.share, after.state.given_up) == (share, None)
-
-
-def test_a_revision_that_is_ready_has_knatives_name_and_the_time():
-    revision = PLAIN.after(ready(5), ready(10)).revision
-    assert (revision.revision, revision.ready_at) == (FOURTH, at(5))
 
 
 def test_only_a_canary_is_promoted():
@@ -115,7 +96,7 @@ def test_a_function_with_its_own_steps_has_the_environments_failure_limit():
     at_its_own_limit=(own_limit(40, min_calls=50), calls(100, 40)),
     few_by_default=(own_limit(5), calls(19, 19)),
     a_limit_of_all_calls=(own_limit(100), calls(1000, 1000)),
-    still_in_time=(STEPS, starting(299)),
+    still_in_time=(STEPS, stories.starting(299)),
     not_failing_for_long=(PLAIN, crashing(39, since=10)),
     not_for_long_when_it_was_seen=(STEPS, crashing(300, since=10, at=at(39))),
     seen_ready_since=(STEPS.after(ready(50)), crashing(60, since=10, at=at(45))),
@@ -131,8 +112,8 @@ def test_an_observation_that_decides_nothing_changes_nothing(before, seen):
     (WATCHED_CANARY, calls(20, 2), "2 of 20 calls failed, more than 5 %"),
     (own_limit(5), calls(20, 2), "2 of 20 calls failed, more than 5 %"),
     (own_limit(40, min_calls=50), calls(100, 41), "41 of 100 calls failed, more than 40 %"),
-    (STEPS, starting(300, message="no image"), "it was not ready within 300 s: no image"),
-    (STEPS.after(ready(5), configure(min_scale=3)), crashing(60), "exit code 1"),
+    (STEPS, stories.starting(300, message="no image"), "it was not ready within 300 s: no image"),
+    (STEPS.after(ready(5), CONFIGURE), crashing(60), "exit code 1"),
     (PLAIN, crashing(40, since=10), "exit code 1"),
 )
 def test_a_revision_that_fails_is_given_up_for_the_stable_one(before, seen, why):
@@ -147,12 +128,11 @@ def test_a_revision_that_fails_is_given_up_for_the_stable_one(before, seen, why)
 @cases(
     the_first=(NEW.after(image(), crashing(60)), Phase.FAILED, 1),
     while_another_serves=(NEW.after(image(), ANOTHER, crashing(60, serving="fn-00001")), Phase.READY, 2),
-    a_restored_one=(PLAIN.after(starting(600), crashing(1200, since=700)), Phase.READY, 5),
+    a_restored_one=(PLAIN.after(stories.starting(600), crashing(1200, since=700)), Phase.READY, 5),
 )
 def test_a_revision_that_fails_without_a_way_back_stays_and_may_become_ready(function, standing, number):
     state = function.state
-    assert state.rollout.failure == "exit code 1"
-    assert state.standing == standing
+    assert (state.rollout.failure, state.standing) == ("exit code 1", standing)
     assert state.deployment.number == number
     assert function.after(ready()).share is None
 
@@ -165,8 +145,9 @@ def healed(kind="Service", change=GONE):
     return [DriftSeen(resources=(drifted,)), DriftHeal()]
 
 
-def test_a_service_that_is_made_again_has_other_names_for_its_revisions():
-    before = PLAIN.after(ready(5))
+def test_a_ready_revision_has_knatives_name_and_the_time_and_others_once_its_service_is_made_again():
+    before = PLAIN.after(ready(5), ready(10))
+    assert (before.revision.revision, before.revision.ready_at) == (FOURTH, at(5))
     after = before.after(10, healed())
     assert {one.revision for one in after.state.deployments} == {""}
     assert (after.share, after.state.rollout.began_at) == ((100, ""), at(10))
@@ -190,22 +171,19 @@ HASTY = PAUSES.after(image(reason="faster"), ready(5))
 def test_a_rollout_begins_again_with_its_service(before, percent, applied, reason):
     state = before.after(healed()).state
     assert (state.deployment.number, state.deployment.reason) == (before.revision.number, reason)
-    assert state.rollout.percent == percent
-    assert state.rollout.is_starting is True
+    assert (state.rollout.percent, state.rollout.is_starting) == (percent, True)
     assert state.applied.number == applied
 
 
 @cases(of_the_lost_one=(-1, ""), of_the_new_one=(0, "fn-00004"))
 def test_only_a_look_at_a_service_that_was_made_again_makes_it_ready(seconds, revision):
     lost = WATCHED.after(healed())
-    began = lost.state.rollout.began_at
-    seen = lost.after(ready(at=began + timedelta(seconds=seconds)))
-    assert seen.state.deployment.revision == revision
+    assert lost.after(ready(at=at(lost.seconds + seconds))).revision.revision == revision
 
 
 def test_a_canary_gets_its_share_again_once_the_revision_beside_it_has_started():
     lost = HASTY.after(healed())
-    assert lost.after(starting(10)).state == lost.state
+    assert lost.after(stories.starting(10)).state == lost.state
     broken = lost.after(crashing(60, since=10))
     assert (broken.state.standing, broken.state.rollout.failure) == (Phase.FAILED, "exit code 1")
     for before in (lost, broken):
@@ -260,12 +238,10 @@ def look(function):
     )
 
 
-HAPPENING = st.tuples(
-    st.sampled_from(HAPPENINGS), st.sampled_from(SOUND_FATES + BAD_FATES), st.integers(1, 60)
-)
+FATES = st.sampled_from(SOUND_FATES + BAD_FATES)
+HAPPENING = st.tuples(st.sampled_from(HAPPENINGS), FATES, st.integers(1, 60))
 
 
-@settings(max_examples=examples(40))
 @given(st.lists(HAPPENING, min_size=8, max_size=30), st.sampled_from(POLICIES))
 def test_working_revisions_keep_their_traffic_with_late_repeated_or_lost_observations(happenings, policy):
     function, looks = SOUND, []
@@ -273,9 +249,9 @@ def test_working_revisions_keep_their_traffic_with_late_repeated_or_lost_observa
         looks += [look(function)] * (what == "look")
         step = {
             "deploy": image(f"registry.test/i{index}:{fate}-{number}"),
-            "configure": configure(max_scale=number),
+            "configure": stories.configure(max_scale=number),
             "promote": promote(number),
-            "rollback": rollback(),
+            "rollback": stories.rollback(),
             "look": looks[-1:] if number > 15 else [],  # else nobody tells of it yet, or ever
             "late look": looks and looks[number % len(looks)],
             "time": function.seconds + number,
@@ -295,7 +271,5 @@ def test_working_revisions_keep_their_traffic_with_late_repeated_or_lost_observa
     state = function.after([lambda now: now.seconds + 40, look] * 20).state
     assert all(fate_of(one)[0] in BAD_FATES for one in state.previous if one.failure)
     assert fate_of(state.deployment)[0] in (*SOUND_FATES, "errs")
-    waits = (
-        state.rollout and not state.rollout.steps and state.rollout.percent < 100 and not policy.pause_seconds
-    )
-    assert not state.rollout or waits or state.rollout.failure, "it comes to an end, or waits for somebody"
+    if (left := state.rollout) and not left.failure:
+        assert (left.steps, left.percent < 100, policy.pause_seconds) == ((), True, 0), "it ends, or waits"

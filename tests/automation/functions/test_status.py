@@ -53,12 +53,10 @@ def failed(*runs, **seen):
 def judged(found, seen=None):
     """Return the state, the worst condition, and the command that comes next."""
     status = status_of(found, seen)
-    worst = status.conditions[:1]
-    return (
-        status.state,
-        *(one.line for one in worst),
-        *(to.command for one in worst for to in one.remedies[:1]),
-    )
+    if not status.conditions:
+        return (status.state,)
+    worst = status.conditions[0]
+    return status.state, worst.line, *(one.command for one in worst.remedies[:1])
 
 
 F, BY_HAND = "tp1/parser1", replace(CANARY, pause_seconds=0)
@@ -73,9 +71,7 @@ EXPOSURE = Exposure(image=sound().deployment.image, found_at=NOW, findings=(CVE,
 PLAN = {"plan_id": "p1", "type": "x", "parked_by": "Ben", "parked_at": "", "summary": ["gains a Secret"]}
 PARKED, DRIFT = {"parked": PLAN}, {"drift": {"found_at": ""}}
 QUESTION = "abcdef012345", {"id": "1", "name": "the boss", "question": "May Bob?", "began_at": ""}
-SYNTAX = (
-    'parser cannot be imported: File "/app/code/a/b.py", line 3\n  def f()\n     ^\nSyntaxError: no colon'
-)
+SYNTAX = 'parser cannot be imported: File "/app/code/a/b.py", line 3\n  if x\n     ^\nSyntaxError: no colon'
 BACK, SHOW, AGAIN = f"rollback {F} 2", "runs show run-1", {"next_try_at": NOW}
 
 
@@ -234,7 +230,7 @@ def test_a_function_is_described_with_its_revisions_newest_first_and_null_for_wh
     assert [Function().described[name] for name in ("build", "rollout", "revisions")] == [None, None, []]
 
 
-ALL = "has all of the traffic"
+ALL, IN_STEPS = "has all of the traffic", {"steps": [5], "pause_seconds": 9}
 
 
 @cases(
@@ -270,10 +266,7 @@ def test_a_revision_is_told_by_author_and_deed():
     ({"schedules": [{"name": "a", "schedule": "@daily", "time_zone": None}]}, {"Schedule a": "@daily (UTC)"}),
     ({"env": {"CURRENCY": "CHF", "HANDLER_EVENT": "1"}}, {"CURRENCY": "CHF"}),
     ({"secrets": [{"name": "K", "secret": "shop", "key": "api"}]}, {"K": "from the Secret shop, entry api"}),
-    (
-        {"rollout": {"steps": [5], "pause_seconds": 9}},
-        {"New revisions get": "5 %, 100 % of the calls, every 9 s"},
-    ),
+    ({"rollout": IN_STEPS}, {"New revisions get": "5 %, 100 % of the calls, every 9 s"}),
 )
 def test_settings_are_told_in_words_and_defaults_are_left_out(configuration, said):
     assert dict(settings_of(configuration)) == said

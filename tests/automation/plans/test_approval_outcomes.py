@@ -9,7 +9,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from automation.durable.journal import OpenRun
-from automation.errors import ApprovalDenied, DependencyUnavailable, InvalidEvent, PlanOutdated
+from automation.errors import ApprovalDenied, InvalidEvent, PlanOutdated
 from automation.events.configuration import Configuration, Durable
 from automation.events.model import Kind, Sender
 from automation.functions.approvals import Ending
@@ -17,7 +17,8 @@ from automation.outbox.sent_events import OutboxConfig, StateChange, outbox_even
 from automation.pending_plans import Query
 from automation.planning import reject
 from components.settings.approval_rules import GateSettings, InvalidRules, parse
-from tests.automation.conftest import CODE, WRAPPERS, World
+from tests.automation.conftest import CODE, OTHER_DIGEST, WRAPPERS, World
+from tests.automation.fakes import away
 from tests.automation.tables import cases, refused
 from tests.automation.worlds import NOW, approving, dry, with_meta
 from tests.searching import examples
@@ -28,13 +29,14 @@ HOUR, EARLIER_ID = 3600, "plan-" + "0" * 32
 
 
 @pytest.fixture
-async def gated(make_world):
+def gated(make_world):
     """A function runs, and its deletion waits for an hour. Other settings would change its objects."""
-    await (world := make_world(gates=GateSettings(rules=DELETING, expiry_seconds=HOUR))).deploy()
+    world = make_world(gates=GateSettings(rules=DELETING, expiry_seconds=HOUR))
+    world.roll_out()
     world.reconfigure(function_log_level="debug")
     world.clock.forward(minutes=5)
     world.before, world.deletion = dict(world.cluster.objects), world.delete("d1", world.clock.now)
-    world.parked = await world.send(by("ann", world.deletion))
+    world.parked = world.do(by("ann", world.deletion))
     world.approval = approving(world.deletion, world.parked)
     return world
 
@@ -64,21 +66,22 @@ def test_mistakes_in_rules_are_reported_together(text, problems):
     assert [one for one in problems if one not in "\n".join(error.value.problems)] == []
 
 
-async def test_an_event_that_trips_a_gate_is_parked_once_with_its_plan_and_changes_no_object(gated):
+def test_an_event_that_trips_a_gate_is_parked_once_and_can_be_rejected_with_no_object_changed(gated):
     parked, shown = gated.parked, gated.describe()["parked"]
     assert (parked.status, parked.kind, parked.fields["gates"]) == ("parked", "plan", ["no-deleting"])
     assert (parked.fields["changes"], shown["event_id"], shown["parked_by"]) == ({"delete": 5}, "d1", "ann")
     assert (shown["plan_id"], shown["expires_at"]) == (parked.fields["plan_id"], parked.fields["expires_at"])
     gated.clock.forward(minutes=5)
-    again = await gated.send(gated.deletion)
+    again = gated.do(gated.deletion)
     assert (again.message, again.fields | {"steps": 0}) == (parked.message, parked.fields | {"steps": 0})
     assert sorted(map(str, again.fields["steps"])) == sorted(map(str, parked.fields["steps"]))
-    assert (await gated.send(dry(gated.deletion))).fields["plan_id"] == shown["plan_id"] in parked.message
+    assert gated.do(dry(gated.deletion)).fields["plan_id"] == shown["plan_id"] in parked.message
     assert gated.parts.gates.counts() == {"parked": 1, "approved": 0, "expired": 0, "rejected": 0}
-    assert gated.cluster.objects == gated.before
+    assert reject(gated.function, shown["plan_id"], Ending(), gated.parts)
+    assert (ends(gated)[0][0], gated.cluster.objects) == ("rejected", gated.before)
 
 
-async def test_a_parked_plan_is_emitted_as_one_alert(gated):
+def test_a_parked_plan_is_emitted_as_one_alert(gated):
     config = OutboxConfig(kinds=frozenset(Kind) - {Kind.CDEVENTS}, environment="dev", url_of=str)
     after = gated.recorded
     change = StateChange(before=replace(after, parked=None), after=after, event=gated.deletion, now=NOW)
@@ -90,37 +93,37 @@ async def test_a_parked_plan_is_emitted_as_one_alert(gated):
 
 
 @cases("d1", "d2")
-async def test_a_plan_is_approved_without_a_token_also_by_a_new_replica_once_the_revision_is_ready(id, gated):
+def test_a_plan_is_approved_without_a_token_also_by_a_new_replica_once_the_revision_is_ready(id, gated):
     gated.ready()
     gated.restart()
     assert not gated.describe()["parked"]["outdated"]
-    assert (await gated.send(with_meta(gated.approval, id=id))).status == "deleted"
+    assert gated.do(with_meta(gated.approval, id=id)).status == "deleted"
     assert gated.cluster.objects == {}
     assert gated.describe()["parked"] is None
     assert gated.parts.gates.counts()["approved"] == 1
 
 
 @cases(("d1", {}), ("d2", {}), ("d1", {"reason": "again"}))
-async def test_a_plan_is_approved_by_somebody_with_the_right_who_has_not_sent_it_too(id, others, gated):
+def test_a_plan_is_approved_by_somebody_with_the_right_who_has_not_sent_it_too(id, others, gated):
     event = replace(with_meta(gated.deletion, id=id), **others)
-    approval = approving(event, await gated.send(by("user-1", event, also=("Eve@example.com",))))
+    approval = approving(event, gated.do(by("user-1", event, also=("Eve@example.com",))))
     for name in ("ANN", "eve@example.com", "user-1"):
         with refused("needs approval by another sender", ApprovalDenied):
-            await gated.send(by(name, approval, approves=True))
+            gated.do(by(name, approval, approves=True))
     with refused("no right to approve", ApprovalDenied):
-        await gated.send(by("bob", approval))
-    assert (await gated.send(by("bob", approval, deploys=False, approves=True))).status == "deleted"
+        gated.do(by("bob", approval))
+    assert gated.do(by("bob", approval, deploys=False, approves=True)).status == "deleted"
 
 
-async def test_a_dry_run_opens_no_gate_and_lets_no_approver_deploy(make_world):
+def test_a_dry_run_opens_no_gate_and_lets_no_approver_deploy(make_world):
     world = make_world(gates=GateSettings(rules=DELETING))
-    start = approving(world.build_start(), await world.send(dry(world.build_start())))
+    start = approving(world.build_start(), world.do(dry(world.build_start())))
     with refused("no right to deploy", ApprovalDenied):
-        await world.send(by("bob", start, deploys=False, approves=True))
-    await world.send(world.build_complete(await world.send(by("ann", start))))
-    deletion = approving(world.delete(), await world.send(dry(world.delete())))
+        world.do(by("bob", start, deploys=False, approves=True))
+    world.complete(world.do(by("ann", start)))
+    deletion = approving(world.delete(), world.do(dry(world.delete())))
     with refused("trips no-deleting", ApprovalDenied):
-        await world.send(by("ann", deletion, approves=True))
+        world.do(by("ann", deletion, approves=True))
 
 
 @cases(
@@ -130,117 +133,97 @@ async def test_a_dry_run_opens_no_gate_and_lets_no_approver_deploy(make_world):
     ("d1", {"changes": {"delete": 4}}),
     ("d1", {"steps": ()}),
 )
-async def test_a_plan_of_a_release_whose_ids_stood_for_objects_approves_its_own_event_and_steps(
-    id, other, gated
-):
+def test_a_plan_of_a_release_whose_ids_stood_for_objects_approves_its_own_event_and_steps(id, other, gated):
     gated.record(parked=replace(gated.recorded.parked, base_version="7", plan_id=EARLIER_ID, **other))
     with refused("…" if other or id != "d1" else "", PlanOutdated):
-        assert (await gated.send(with_meta(gated.deletion, id=id, plan_id=EARLIER_ID))).status == "deleted"
+        assert gated.do(with_meta(gated.deletion, id=id, plan_id=EARLIER_ID)).status == "deleted"
 
 
-async def test_a_later_event_supersedes_a_parked_one_and_an_older_one_does_not(gated):
-    assert (await gated.send(gated.delete("older", gated.clock.ago(minutes=1)))).status == "skipped"
+def test_a_later_event_supersedes_a_parked_one_and_an_older_one_does_not(gated):
+    assert gated.do(gated.delete("older", gated.clock.ago(minutes=1))).status == "skipped"
     assert gated.describe()["parked"]["event_id"] == "d1"
     gated.clock.forward(minutes=1)
-    reply = await gated.send(gated.build_start("e7", force=True))
+    assert "that waited for approval (plan-" in gated.start("e7", force=True).fields["notes"][0]
     ((status, reason),) = ends(gated)
-    assert gated.describe()["parked"] is None
-    assert status == "superseded"
-    assert reason.endswith(" e7 took its place") is True
-    assert "that waited for approval (plan-" in reply.fields["notes"][0]
+    assert (status, gated.describe()["parked"]) == ("superseded", None)
+    assert reason.endswith(" e7 took its place")
 
 
-async def test_the_result_of_a_build_outdates_a_plan_whose_event_is_then_planned_anew(gated):
-    started = await gated.send(gated.build_start(force=True))
-    parked = await gated.send(gated.delete("d2"))
-    await gated.send(gated.build_complete(started, image_digest="sha256:" + "e" * 64))
-    assert (gated.describe()["parked"]["event_id"], gated.describe()["parked"]["outdated"]) == ("d2", True)
+@cases("a result", "a request")
+def test_another_event_outdates_a_plan_whose_event_is_then_planned_anew(other, make_world):
+    world = make_world(gates=GateSettings(rules=DELETING))
+    world.roll_out()
+    started, deletion = world.start(force=True), world.delete("d1")
+    parked = world.do(deletion)
+    result = world.build_complete(started, image_digest=OTHER_DIGEST)
+    world.do(result if other == "a result" else world.function_deploy(code={"parser.py": CODE + b"#"}))
+    assert (world.describe()["parked"]["event_id"], world.describe()["parked"]["outdated"]) == ("d1", True)
     with pytest.raises(PlanOutdated):
-        await gated.send(approving(gated.delete("d2"), parked))
-    anew = await gated.send(gated.delete("d2"))
-    assert (await gated.send(approving(gated.delete("d2"), anew))).status == "deleted"
+        world.do(approving(deletion, parked))
+    assert world.do(approving(deletion, world.do(deletion))).status == "deleted"
 
 
-async def test_an_approval_after_another_event_is_refused_and_the_event_can_wait_again(make_world):
-    await (world := make_world(gates=GateSettings(rules=DELETING))).deploy()
-    approval = approving(world.delete("d1"), await world.send(world.delete("d1")))
-    await world.send(world.build_start(force=True))
-    with pytest.raises(PlanOutdated):
-        await world.send(approval)
-    assert (await world.send(world.delete("d1"))).status == "parked"
-
-
-async def test_an_event_that_no_rule_holds_any_more_is_carried_out_unplanned_and_replaces_nothing(gated):
+def test_an_event_that_no_rule_holds_any_more_is_carried_out_unplanned_and_replaces_nothing(gated):
     gated.reconfigure(gates=GateSettings())
     gated.engine.preview = None
-    reply = await gated.send(gated.deletion)
+    reply = gated.do(gated.deletion)
     assert (reply.status, "notes" in reply.fields, ends(gated)) == ("deleted", False, [("deleted", None)])
 
 
-async def test_a_first_build_waits_in_the_place_of_the_one_before_over_sweeps_and_upgrades(
-    make_world, monkeypatch
-):
+def test_a_first_build_waits_in_the_place_of_the_one_before_over_sweeps_and_upgrades(make_world, monkeypatch):
     """Another release writes other objects, and builds with other files of its own."""
-    await (world := make_world(gates=BUILDING)).send(world.build_start("e1"))
+    world = make_world(gates=BUILDING)
+    world.start("e1")
     world.put(CODE + b"# newer\n")
-    parked = await world.send(world.build_start("e2"))
+    parked = world.start("e2")
     assert (parked.status, ends(world, "e1")[0][0], world.cleanup.round()) == ("parked", "superseded", 0)
     assert "that waited for approval (plan-" in parked.fields["notes"][0]
     monkeypatch.setitem(WRAPPERS["python"], "__main__.py", b"print('newer')\n")
     world.reconfigure(function_log_level="debug")
-    assert (await world.send(approving(world.build_start("e2"), parked))).status == "started"
+    assert world.do(approving(world.build_start("e2"), parked)).status == "started"
 
 
 async def test_the_deletion_of_a_function_waits_if_runs_would_be_stopped(make_world):
     rule = '{"name": "runs", "when": {"runs_above": 0, "steps": ["delete"], "kinds": ["Service"]}}'
     world = make_world(gates=GateSettings(rules=f"[{rule}]"))
-    await world.send(
-        world.function_deploy(image="registry.test/a:1", configuration=Configuration(durable=Durable()))
-    )
+    world.specify(image="registry.test/a:1", configuration=Configuration(durable=Durable()))
     world.parts.open_runs.add(world.function, OpenRun(1, "a"))
     told = (await world.send(world.delete())).fields
     assert told["summary"][-1] == {"about": "runs", "text": "1 durable run is stopped", "attention": True}
     assert datetime.datetime.fromisoformat(told["expires_at"]) == world.clock.ago(days=-1), "by default"
     world.parts.open_runs.remove(world.function, OpenRun(1, "a"))
-    assert (told["gates"], (await world.send(world.delete())).status) == (["runs"], "deleted")
-
-
-async def test_a_plan_that_is_rejected_changes_no_object(gated):
-    assert reject(gated.function, gated.parked.fields["plan_id"], Ending(), gated.parts)
-    assert (ends(gated)[0][0], gated.cluster.objects) == ("rejected", gated.before)
+    assert (told["gates"], world.do(world.delete()).status) == (["runs"], "deleted")
 
 
 @cases("round", "expire", "next event", "approval")
-async def test_a_plan_that_nobody_approves_expires_once_whoever_finds_that(finder, gated):
+def test_a_plan_that_nobody_approves_expires_once_whoever_finds_that(finder, gated):
     rounds = [getattr(one.cleanup, finder, int) for one in (gated, gated.replica(), gated)]
     gated.clock.forward(seconds=HOUR - 1)
     assert [one() for one in rounds] == [0, 0, 0]
     gated.clock.forward(seconds=1 + (finder == "expire"))
-    await gated.send(dry(gated.build_start()))
+    gated.do(dry(gated.build_start()))
     assert gated.parts.gates.counts()["expired"] == 0, "a dry run records nothing"
     assert [one() for one in rounds] == [rounds[0] is not int, 0, 0]
     assert gated.cluster.objects == gated.before
     if finder == "next event":
-        await gated.send(gated.build_start())
-    late = await gated.send(gated.approval)
+        gated.start()
+    late = gated.do(gated.approval)
     assert (late.status, "expired" in late.message) == ("skipped", True)
     with pytest.raises(PlanOutdated):
-        await gated.send(with_meta(gated.approval, id="d2"))
+        gated.do(with_meta(gated.approval, id="d2"))
     assert (gated.describe()["parked"], ends(gated)[0][0]) == (None, "expired")
     assert finder == "approval" or (gated.cleanup.expire(), gated.parts.gates.counts()["expired"]) == (0, 1)
 
 
-async def test_a_plan_is_listed_until_it_would_expire_and_that_of_a_forgotten_function_is_not_counted(
-    make_world,
-):
-    await (world := make_world(gates=GateSettings(rules=DELETING, expiry_seconds=48 * HOUR))).deploy()
-    parked, plans = await world.send(world.delete("d1")), world.parts.plans
-    await world.send(approving(world.delete("d1"), parked))
+def test_a_plan_is_listed_until_it_would_expire_and_that_of_a_forgotten_function_is_not_counted(make_world):
+    world = make_world(gates=GateSettings(rules=DELETING, expiry_seconds=48 * HOUR))
+    world.roll_out()
+    parked, plans = world.do(world.delete("d1")), world.parts.plans
+    world.do(approving(world.delete("d1"), parked))
     world.clock.forward(hours=25)
     id = parked.fields["plan_id"]
     assert world.cleanup.round() == 1
-    assert plans.function_of(id) == world.function
-    assert plans.function_of("another") is None
+    assert (plans.function_of(id), plans.function_of("another")) == (world.function, None)
     assert reject(world.function, id, Ending(), world.parts) is None
     for seconds, expired in ((23 * HOUR - 1, []), (2, [world.function])):
         world.clock.forward(seconds=seconds)
@@ -249,15 +232,10 @@ async def test_a_plan_is_listed_until_it_would_expire_and_that_of_a_forgotten_fu
     assert plans.function_of(id) is None
 
 
-async def test_the_event_of_a_plan_is_kept_until_its_end_and_a_bucket_that_is_away_stops_nothing(
-    gated, caplog
-):
-    def away(*_):
-        raise DependencyUnavailable("storage is away")
-
+def test_the_event_of_a_plan_is_kept_until_its_end_and_a_bucket_that_is_away_stops_nothing(gated, caplog):
     (plans := gated.parts.plans).keep_event("plan-a", b"{}")
     assert plans.event_of("plan-a") == b"{}"
-    assert plans.forget_event("plan-a") is None
+    plans.forget_event("plan-a")
     assert plans.event_of("plan-a") is None
     gated.objects.put = away
     plans.note(gated.function, gated.recorded.parked)
@@ -265,13 +243,11 @@ async def test_the_event_of_a_plan_is_kept_until_its_end_and_a_bucket_that_is_aw
 
 
 TOUCHING = '[{"name": "touching", "when": {"steps": ["update", "replace", "delete"], "kinds": ["Service"]}}]'
-HAPPENINGS = st.sampled_from(
-    ["build", "delete", "complete", "approve", "approve", "again", "lost", "time", "rounds", "restart"]
-)
+STEPS = ["build", "delete", "complete", "approve", "approve", "again", "lost", "time", "rounds", "restart"]
 
 
 @settings(max_examples=examples(8))
-@given(steps=st.lists(st.tuples(HAPPENINGS, st.integers(0, 90)), min_size=6, max_size=14))
+@given(steps=st.lists(st.tuples(st.sampled_from(STEPS), st.integers(0, 90)), min_size=6, max_size=14))
 def test_events_in_any_order_pass_no_gate_without_approval(tmp_path_factory, steps):
     def image():
         return world.container()["image"] if "Service" in world.cluster.kinds() else None
@@ -289,14 +265,13 @@ def test_events_in_any_order_pass_no_gate_without_approval(tmp_path_factory, ste
             world.cleanup.round()
         events = {"approve": approvals, "again": sent, "build": [world.build_start(time=world.clock.now)]}
         events["delete"] = [world.delete(time=world.clock.now)]
-        events["complete"] = what == "complete" and [
-            world.build_complete(started, image_digest=f"sha256:{number % 7:064}")
-        ]
+        if what == "complete":
+            events[what] = [world.build_complete(started, image_digest=f"sha256:{number % 7:064}")]
         before, objects, waited = image(), dict(world.cluster.objects), (world.describe() or {}).get("parked")
         if choice := events.get(what):
             event, reply = choice[number % len(choice)], None
             with contextlib.suppress(PlanOutdated, InvalidEvent):
-                reply = world.automation.carry_out(event)
+                reply = world.do(event)
                 sent.append(event)
             if reply is None or reply.status == "parked":
                 assert world.cluster.objects == objects
@@ -309,13 +284,11 @@ def test_events_in_any_order_pass_no_gate_without_approval(tmp_path_factory, ste
                 assert not (waited and waited["plan_id"] == event.meta.plan_id and waited["outdated"])
         shown = [one for one in [world.describe()["parked"]] if one]
         assert all(datetime.datetime.fromisoformat(one["expires_at"]) > world.clock.now for one in shown)
-        assert [one["plan_id"] for one in world.parts.plans.page(Query()).plans] == [
-            one["plan_id"] for one in shown
-        ]
+        listed = world.parts.plans.page(Query()).plans
+        assert [one["plan_id"] for one in listed] == [one["plan_id"] for one in shown]
 
 
 @cases(("tp1/p1", "parked"), ("tp1/p1-too", "started"))
-async def test_a_rule_that_names_functions_holds_up_no_others(name, status, make_world):
+def test_a_rule_that_names_functions_holds_up_no_others(name, status, make_world):
     rule = f'{{"name": "one", "when": {{"functions": ["{name}"]}}}}'
-    (world := make_world(gates=GateSettings(rules=f"[{rule}]"))).put()
-    assert (await world.send(world.build_start())).status == status
+    assert make_world(gates=GateSettings(rules=f"[{rule}]")).start().status == status

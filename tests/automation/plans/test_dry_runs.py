@@ -9,15 +9,15 @@ from automation.events.configuration import Configuration, Schedule
 from automation.events.model import Notice
 from automation.planning import contents, differences
 from automation.source.build_context import pack
-from tests.automation.conftest import CODE
+from tests.automation.conftest import CODE, OTHER_DIGEST
 from tests.automation.tables import cases, refused
 from tests.automation.worlds import approving, dry
 
 NEWER, KINDS = CODE + b"# newer\n", ["ConfigMap", "Job", "Service", "ServiceAccount", "Trigger"]
 
 
-async def plan_of(world, event):
-    before, plan = world.everything(), await world.send(dry(event))
+def plan_of(world, event):
+    before, plan = world.everything(), world.do(dry(event))
     assert (plan.status, world.everything()) == ("planned", before)
     return plan
 
@@ -26,99 +26,94 @@ def steps(plan):
     return {step["type"].rpartition(":")[2]: step for step in plan.fields["steps"]}
 
 
-async def test_a_plan_of_a_first_build_has_all_objects_as_the_event_itself_then_makes_them(world):
-    plan = await plan_of(world, world.build_start("e0"))
+def test_a_plan_of_a_first_build_has_all_objects_as_the_event_itself_then_makes_them(world):
+    plan = plan_of(world, world.build_start("e0"))
     told = plan.fields
     job = steps(plan)["Job"]
     (planned,) = steps(plan)["Service"]["after"]["spec"]["template"]["spec"]["containers"]
-    assert plan.kind == "plan"
-    assert told["changes"] == {"create": 5}
-    assert told["phase_before"] == "absent"
-    assert told["phase_after"] == "building"
+    assert (plan.kind, told["changes"]) == ("plan", {"create": 5})
+    assert (told["phase_before"], told["phase_after"]) == ("absent", "building")
     assert (told["steps"][0], job["op"], job["after"]["spec"]["backoffLimit"]) == (job, "create", 1)
     assert told["reply"]["status"] == "started"
     assert job["id"] == f"knative-lambda-local/{told['reply']['job_name']}"
-    started = await world.send(world.build_start("e0"))
-    await world.send(world.build_complete(started))
+    started = world.start("e0")
+    world.complete(started)
     assert (started.fields["job_name"], sorted(steps(plan))) == (told["reply"]["job_name"], KINDS)
     assert planned == world.container() | {"image": told["reply"]["image_uri"]}
 
 
-async def test_plans_of_changes_have_reasons_differences_and_cost(world):
-    _, done = await world.deploy()
-    deletion = await plan_of(world, world.delete())
+def test_plans_of_changes_have_reasons_differences_and_cost(world):
+    done = world.roll_out()
+    deletion = plan_of(world, world.delete())
     assert (deletion.fields["changes"], sorted(steps(deletion))) == ({"delete": 5}, KINDS)
     ten_pods = {"cores": 1.0, "gib": 1.25, "monthly_usd": 33.67}
     assert deletion.fields["demand"] == {"before": ten_pods, "after": None}
     world.put(NEWER)
-    build = steps(await plan_of(world, world.build_start()))
+    build = steps(plan_of(world, world.build_start()))
     assert [(kind, step["op"]) for kind, step in build.items()] == [("Job", "replace"), ("Service", "update")]
     assert build["Job"]["reason"] == "spec, metadata.name cannot be changed in place"
-    result = world.build_complete(await world.send(world.build_start()), image_digest="sha256:" + "e" * 64)
-    (service,) = steps(await plan_of(world, result)).values()
+    result = world.build_complete(world.start(), image_digest=OTHER_DIGEST)
+    (service,) = steps(plan_of(world, result)).values()
     (image,) = (one for one in service["differences"] if one["path"].endswith("containers[0].image"))
     assert service["op"] == "update"
     assert image["before"] == done.fields["image_uri"]
-    assert image["after"][-64:] == "e" * 64
+    assert image["after"].endswith(OTHER_DIGEST)
 
 
 async def test_plans_of_notices_and_late_events_are_empty_and_errors_are_the_events_own(world):
-    await world.send(world.build_start(time=world.clock.now))
-    late = (await plan_of(world, world.build_start(time=world.clock.ago(minutes=5)))).fields
+    world.start(time=world.clock.now)
+    before, event = world.everything(), world.build_start(time=world.clock.ago(minutes=5))
+    late = (await world.send(dry(event))).fields
     assert (late["reply"]["status"], late["summary"], late["revision_after"]) == ("skipped", [], None)
-    assert steps(await plan_of(world, Notice(meta=world.meta("job.start"), kind="job.start"))) == {}
+    notice = await world.send(dry(Notice(meta=world.meta("job.start"), kind="job.start")))
+    assert (notice.status, steps(notice)) == ("planned", {})
     with pytest.raises(SourceNotFound):
-        await world.send(dry(world.build_start(source_prefix="nowhere/")))
+        world.do(dry(world.build_start(source_prefix="nowhere/")))
+    assert world.everything() == before
 
 
 @cases({}, {"build_limit": 5, "third_party_build_limit": 3})
-async def test_a_plan_has_one_id_for_equal_events_and_any_of_them_approves_it_once(limits, make_world):
+def test_a_plan_has_one_id_for_equal_events_and_any_of_them_approves_it_once(limits, make_world):
     world = make_world(**limits)
-    plan, same = [await plan_of(world, world.build_start()) for _ in range(2)]
+    plan, same = [plan_of(world, world.build_start()) for _ in range(2)]
     world.clock.forward(seconds=30)
     approval = approving(world.build_start(), plan)
     assert same.fields["plan_id"] == plan.fields["plan_id"]
-    assert [(await world.send(approval)).status for _ in range(2)] == ["started", "skipped"]
+    assert [world.do(approval).status for _ in range(2)] == ["started", "skipped"]
     assert world.cluster.kinds() == ["Job"]
 
 
-async def test_an_approved_event_is_decided_at_the_time_of_its_plans_check(world, monkeypatch):
+def test_an_approved_event_is_decided_at_the_time_of_its_plans_check(world, monkeypatch):
     """A build may count as lost a moment later: then another would be started, which the plan did not say."""
-    started, plan = await world.send(world.build_start()), await plan_of(world, world.build_start())
+    started, plan = world.start(), plan_of(world, world.build_start())
     passing, late = iter([world.clock.now] * 2), world.clock.now + datetime.timedelta(days=1)
     monkeypatch.setattr(type(world.clock), "__call__", lambda clock: next(passing, late))
-    assert (await world.send(approving(world.build_start(), plan))).fields["job_name"] == started.fields[
-        "job_name"
-    ]
+    assert world.do(approving(world.build_start(), plan)).fields["job_name"] == started.fields["job_name"]
 
 
 @cases(False, True)
-async def test_a_plan_approves_no_other_code_or_configuration_and_nothing_after_another_event(runs, world):
+def test_a_plan_approves_no_other_code_or_configuration_and_nothing_after_another_event(runs, world):
     def event(id, mode="safe", code=NEWER, **more):
         configuration = Configuration(env=(("MODE", mode),), **more)
         return world.function_deploy(id, code={"parser.py": code}, configuration=configuration)
 
-    async def is_refused(other, plan):
+    def is_refused(other, plan):
         before = world.everything()
         with refused("send the event with dryrun to see it", PlanOutdated):
-            await world.send(approving(other, plan))
+            world.do(approving(other, plan))
         return world.everything() == before
 
     if runs:
-        await world.deploy()
-    plan, data = await plan_of(world, event("a")), {"HANDLER_EVENT": "data"}
-    assert plan.fields["configuration"] == {
-        "before": {"env": data} if runs else {},
-        "after": {"env": data | {"MODE": "safe"}},
-    }
+        world.roll_out()
+    plan, data = plan_of(world, event("a")), {"HANDLER_EVENT": "data"}
+    before = {"env": data} if runs else {}
+    assert plan.fields["configuration"] == {"before": before, "after": {"env": data | {"MODE": "safe"}}}
     schedules = (Schedule(name="s", cron="@daily"),)
     for other in ({"mode": "risky"}, {"max_scale": 50}, {"schedules": schedules}, {"code": CODE + b"#"}):
-        assert await is_refused(event("a", **other), plan)
-    assert await is_refused(event("c", "c"), await plan_of(world, event("b", "b"))), (
-        "values that equal ids count"
-    )
-    assert (await world.send(approving(event("d"), plan))).status == "started"
-    assert await is_refused(event("a"), plan)
+        assert is_refused(event("a", **other), plan)
+    assert is_refused(event("c", "c"), plan_of(world, event("b", "b"))), "values that equal ids count"
+    assert world.do(approving(event("d"), plan)).status == "started"
+    assert is_refused(event("a"), plan)
 
 
 TEXT = b"one\ntwo\nthree\n"

@@ -16,21 +16,22 @@ from automation.functions import record
 from automation.functions.state import Reuse
 from components.settings.scan import ScanSettings
 from tests.automation import worlds
-from tests.automation.conftest import CODE, DIGEST
+from tests.automation.conftest import CODE, DIGEST, OTHER_DIGEST
 from tests.automation.environments import settings
+from tests.automation.fakes import away
 from tests.automation.memory import MemoryStream
 from tests.automation.tables import cases, refused
 
-OTHER, ASKED = "sha256:" + "e" * 64, {"id": "asked", "source": "network.notifi.tp1"}
+ASKED = {"id": "asked", "source": "network.notifi.tp1"}
 NOT_KEPT = "something of a function's provenance is not kept"
 
 
 async def built(world, id="asked", log=b"", **result):
     """Have a build take 30 seconds, and return it; `log` is what its scanner prints."""
-    started = await world.send(world.build_start(id))
+    started = world.start(id)
     world.logs.scans[started.fields["job_name"]] = log
     world.clock.forward(seconds=30)
-    await world.send(world.build_complete(started, id=f"end-of-{id}", **result))
+    world.complete(started, id=f"end-of-{id}", **result)
     world.logs.scans.clear()
     return await world.automation.builds.find(started.fields["build_id"])
 
@@ -46,7 +47,7 @@ async def test_a_chain_has_event_code_job_and_image_and_is_found_by_each_without
     update = {"event_id": "end-of-asked", "at": world.clock.now.isoformat(), "stack": "fn-tp1-p1"}
     assert update.items() <= first["update"].items()
     world.put(CODE + b"# newer")
-    await built(world, "again", image_digest=OTHER)
+    await built(world, "again", image_digest=OTHER_DIGEST)
     world.engine.outputs = None
     assert await evidence.by_digest(DIGEST) == await evidence.by_digest(build.content_hash) == [first]
     assert await evidence.by_event("asked") == await evidence.by_event("end-of-asked") == [first]
@@ -60,14 +61,11 @@ async def test_a_chain_has_event_code_job_and_image_and_is_found_by_each_without
 async def test_chains_of_a_rollback_and_of_an_image_built_elsewhere_outlive_their_function(world):
     assert await world.evidence.of_revision(world.function, 1) is None
     await built(world)
-    for event in (
-        world.function_deploy("theirs", image=f"registry.test/x@{OTHER}"),
-        world.rollback("1", "back"),
-        world.delete(),
-    ):
+    image = world.function_deploy("theirs", image=f"registry.test/x@{OTHER_DIGEST}")
+    for event in (image, world.rollback("1", "back"), world.delete()):
         world.clock.forward(seconds=1)
-        await world.send(event)
-    ours, (theirs,) = [await world.evidence.by_digest(digest) for digest in (DIGEST, OTHER)]
+        world.do(event)
+    ours, (theirs,) = [await world.evidence.by_digest(digest) for digest in (DIGEST, OTHER_DIGEST)]
     assert [(one["revision"], one["update"]["restored"]) for one in ours] == [(3, 1), (1, None)]
     assert [one["event"] for one in ours] == [ASKED] * 2
     assert ours[0]["update"]["event_id"] == "back"
@@ -87,13 +85,10 @@ async def test_a_chain_of_an_earlier_version_has_gaps_and_a_search_finds_a_limit
 
 
 async def test_what_could_not_be_stored_is_stored_with_the_repeated_event(world):
-    def away(*_):
-        raise DependencyUnavailable("storage is away")
-
-    event, world.objects.put = world.build_complete(await world.send(world.build_start())), away
-    await world.send(event)
+    event, world.objects.put = world.build_complete(world.start()), away
+    world.do(event)
     del world.objects.put
-    assert (await world.evidence.by_digest(DIGEST), (await world.send(event)).status) == ([], "skipped")
+    assert (await world.evidence.by_digest(DIGEST), world.do(event).status) == ([], "skipped")
     assert [found["revision"] for found in await world.evidence.by_digest(DIGEST)] == [1]
     assert await world.evidence.attestation(await world.automation.builds.find(world.latest_build().build_id))
 
@@ -106,19 +101,17 @@ async def test_a_statement_has_event_code_and_job_of_the_image(world):
     assert statement["predicateType"] == "https://slsa.dev/provenance/v1"
     assert statement["subject"] == [{"name": world.latest_build().image, "digest": {"sha256": "d" * 64}}]
     assert definition["externalParameters"]["event"] == ASKED
-    assert {"job": build.job_name, "executor_image": "registry.test/kaniko:1"}.items() <= definition[
-        "internalParameters"
-    ].items()
-    assert [one["digest"] for one in definition["resolvedDependencies"]] == [
-        {"contextHash": build.content_hash}
-    ]
+    internal, (code,) = definition["internalParameters"], definition["resolvedDependencies"]
+    assert (internal["job"], internal["executor_image"]) == (build.job_name, "registry.test/kaniko:1")
+    assert code["digest"] == {"contextHash": build.content_hash}
     times = {"startedOn": "2026-01-31T12:00:00Z", "finishedOn": "2026-01-31T12:00:30Z"}
     assert details["metadata"] == {"invocationId": build.job_name, **times}
     assert details["builder"]["id"].endswith("/local/knative-lambda-local")
 
 
 def test_an_image_with_replaced_code_is_attested_as_derived_from_its_base():
-    build, reuse = replace(worlds.build(), digest=DIGEST), Reuse(image=f"r.test/f@{OTHER}", by_service=True)
+    build = replace(worlds.build(), digest=DIGEST)
+    reuse = Reuse(image=f"r.test/f@{OTHER_DIGEST}", by_service=True)
     told = provenance.statement_of(worlds.FUNCTION, build, settings(), reuse)["predicate"]["buildDefinition"]
     assert told["buildType"] == "https://build.notifi.network/code-layer/v1"
     assert told["internalParameters"].keys() == {"namespace", "build_id", "handler"}
@@ -127,7 +120,7 @@ def test_an_image_with_replaced_code_is_attested_as_derived_from_its_base():
 
 
 async def test_a_build_that_failed_or_has_no_digest_is_not_attested(world):
-    await world.send(world.build_failed(await world.send(world.build_start(build_id="failed"))))
+    world.fail_build(world.start(build_id="failed"))
     for build in ((await world.automation.builds.find("failed")), await built(world, image_digest=None)):
         assert await world.evidence.attestation(build) is None
 
@@ -153,17 +146,14 @@ async def test_a_statement_is_signed_as_dsse_says_and_its_changes_are_detected(m
 
 
 @cases(None, b"", b"no key", another_kind=pem(ec.generate_private_key(ec.SECP256R1())))
-async def test_a_key_that_cannot_be_used_stops_no_rollout_and_is_told_with_the_remedy(
-    text, make_world, tmp_path, caplog
-):
+async def test_a_bad_key_stops_no_rollout_and_is_told_with_the_remedy(text, make_world, tmp_path, caplog):
     if text is not None:
         (tmp_path / "key.pem").write_bytes(text)
     build = await built(world := make_world(attestation_key_file=tmp_path / "key.pem"))
     assert (build.status, await world.evidence.attestation(build)) == ("succeeded", None)
     assert NOT_KEPT in caplog.text
-    with refused(
-        "openssl genpkey -algorithm ed25519" if text and b"KEY" in text else "…", DependencyUnavailable
-    ):
+    remedy = "openssl genpkey -algorithm ed25519" if text and b"KEY" in text else "…"
+    with refused(remedy, DependencyUnavailable):
         provenance.sealed(b"", tmp_path / "key.pem")
 
 
@@ -174,21 +164,15 @@ BAD = Scan(status="complete", counts={"CRITICAL": 1}, findings=(FINDING,))
 
 
 @cases((CLEAN, None, []), (BAD, "vulnerabilities", ["CVE-1"]))
-async def test_sbom_and_attestation_outlive_the_pod_also_of_an_image_that_is_refused(
-    scan, reason, found, make_world
-):
+async def test_sbom_and_attestation_outlive_the_pod_also_of_a_refused_image(scan, reason, found, make_world):
     build = await built(world := make_world(scans=ScanSettings(severity="HIGH")), log=SBOM, scan=scan)
     assert (build.reason, build.scan["counts"]) == (reason, scan.counts)
     assert [one["id"] for one in build.scan["findings"]] == found
     assert (await world.evidence.sbom(build), bool(await world.evidence.attestation(build))) == (SBOM, True)
 
 
-@cases(
-    (None, SBOM), *((CLEAN, log) for log in (b"", b"FATAL no such image", b"[]", b'{"bomFormat": "SPDX"}'))
-)
-async def test_a_build_without_a_scan_or_a_valid_sbom_has_none_and_the_function_runs(
-    scan, log, world, caplog
-):
+@cases((None, SBOM), (CLEAN, b""), (CLEAN, b"FATAL"), (CLEAN, b"[]"), (CLEAN, b'{"bomFormat": "SPDX"}'))
+async def test_a_build_without_a_scan_or_a_valid_sbom_has_none_and_succeeds(scan, log, world, caplog):
     build = await built(world, log=log, scan=scan)
     assert (build.status, await world.evidence.sbom(build)) == ("succeeded", None)
     assert (NOT_KEPT in caplog.text) == bool(scan)

@@ -1,5 +1,6 @@
 """Rollouts from the event to the traffic: what Knative and pods tell, and what follows from it."""
 
+import datetime
 import json
 import threading
 
@@ -7,31 +8,106 @@ import pytest
 
 from automation import rollout_watcher
 from automation.errors import DependencyUnavailable
-from automation.events.configuration import (
-    Configuration,
-    Durable,
-    FailureLimit,
-    RolloutPolicy,
-    Schedule,
-    SecretVariable,
-)
+from automation.events.configuration import Configuration, Durable, FailureLimit, RolloutPolicy
 from automation.events.model import FunctionId
-from automation.functions.admission import admit
-from automation.rollout_watcher import Calls, RolloutWatcher, observed
-from components.settings.functions import FunctionSettings
-from components.settings.storage import StorageSettings
-from tests.automation.environments import settings
-from tests.automation.functions.rollouts import deploy
-from tests.automation.rollouts.conftest import NUMBER, Knative
-from tests.automation.tables import cases, refused
+from automation.rollout_watcher import Calls, FunctionTriggers, RolloutObserver, RolloutWatcher, observed
+from tests.automation.fakes import Services, away
+from tests.automation.tables import cases
 from tests.automation.telling import TellingWorld
 from tests.automation.worlds import at
 
 CANARY = RolloutPolicy(steps=(20,), pause_seconds=60)
+NUMBER, PENDING = "build.notifi.network/revision", "build.notifi.network/rollout"
+
+
+class Knative(Services):
+    """Tells of the Services that were applied. The tag of an image says whether it is `late` or `broken`."""
+
+    def __init__(self, world):
+        super().__init__()
+        self.world, self.revision_pods, self.rested = world, [], []
+        self.unready = {}
+        """Conditions of Triggers by name; None: there is no such Trigger."""
+        self.obstacle = lambda name, path: ""
+        self.is_mended = False
+        triggers = FunctionTriggers(self.trigger)
+        world.parts.rollouts = RolloutObserver(self, triggers, lambda *asked: self.obstacle(*asked))
+        self.watch = RolloutWatcher(world.parts.rollouts, world.automation.apply, world.clock, self)
+
+    def deploy(self, tag, handler="", function=None, **configuration):
+        fields = {"handler": handler, "configuration": Configuration(**configuration), "function": function}
+        return self.world.specify(image=f"registry.test/mine:{tag}", **fields)
+
+    def round(self, after=0):
+        self.world.clock.forward(seconds=after)
+        return self.watch.round()
+
+    def run(self, *tags, **configuration):
+        """Deploy these images, with a round after each but the last."""
+        for tag in tags:
+            self.round()
+            self.deploy(tag, **configuration)
+
+    @property
+    def tag(self):
+        return self.world.container()["image"].partition("@")[0].rpartition(":")[2]
+
+    @property
+    def traffic(self):
+        shares = self.world.cluster.the("Service")["spec"].get("traffic", ())
+        return [(one["tag"], one.get("revisionName", "latest"), one["percent"]) for one in shares]
+
+    @property
+    def failures(self):
+        return [one["failure"] for one in self.world.describe()["revisions"]]
+
+    def services(self):
+        return [self.told(one) for one in self.world.cluster.objects.values() if one["kind"] == "Service"]
+
+    def service(self, function):
+        return next((one for one in self.services() if one["metadata"]["name"] == function.name), None)
+
+    def pending(self):
+        return [one for one in self.services() if one["metadata"]["labels"].get(PENDING) == "pending"]
+
+    def pods(self, revision):
+        assert revision in [one["status"]["latestCreatedRevisionName"] for one in self.services()]
+        return self.revision_pods
+
+    def rest(self, function, revisions):
+        self.rested.append(set(revisions))
+
+    def calls(self, revision):
+        return Calls(total=0, failed=0)
+
+    def trigger(self, name):
+        condition, now = self.unready.get(name, {"status": "True"}), datetime.datetime.now(datetime.UTC)
+        ready = {"type": "Ready", "lastTransitionTime": now.isoformat()}
+        return condition and {"status": {"conditions": [ready | condition]}}
+
+    def told(self, service):
+        image = "" if self.is_mended else service["spec"]["template"]["spec"]["containers"][0]["image"]
+        status = "False" if ":broken" in image else "Unknown" if ":late" in image else "True"
+        number, since = int(service["metadata"]["annotations"][NUMBER]), self.world.clock.ago(seconds=100)
+        ready = f"fn-{number - (status != 'True')}"
+        condition = {"status": status, "message": "exit code 1", "lastTransitionTime": since.isoformat()}
+        status = {
+            "observedGeneration": 1,
+            "latestReadyRevisionName": ready,
+            "latestCreatedRevisionName": f"fn-{number}",
+            "conditions": [{"type": name, **condition} for name in ("ConfigurationsReady", "Ready")],
+            "traffic": [{"revisionName": ready, **one} for one in service["spec"].get("traffic", ())],
+        }
+        return {**service, "metadata": {**service["metadata"], "generation": 1}, "status": status}
+
+
+@pytest.fixture
+def knative(world):
+    return Knative(world)
 
 
 @cases(True, False)
-async def test_a_canary_gets_its_share_and_then_all_traffic_also_before_the_first_round(is_seen, knative):
+def test_a_canary_gets_its_share_and_then_all_traffic_also_before_the_first_round(is_seen, knative):
     knative.deploy("a")
     if is_seen:
         assert (knative.round(), knative.pending(), knative.round()) == (1, [], 0)
@@ -44,10 +120,8 @@ async def test_a_canary_gets_its_share_and_then_all_traffic_also_before_the_firs
 
 def waiting(world):
     told = world.describe()
-    rollout = told["rollout"] or {}
-    return (
-        f"{told['phase']} {told['revision']}: {rollout.get('failure') or rollout.get('waits') or 'arrived'}"
-    )
+    why = (told["rollout"] or {}).get("failure") or (told["rollout"] or {}).get("waits") or "arrived"
+    return f"{told['phase']} {told['revision']}: {why}"
 
 
 @cases(
@@ -55,9 +129,7 @@ def waiting(world):
     ("parser.handler", 660, "ready 2: it was not ready within 600 s: it runs, but no request reaches it"),
     strangers_are_not_asked=("Dockerfile", 60, "ready 2: arrived"),
 )
-async def test_a_revision_is_ready_when_requests_reach_it_and_no_older_one_would_do_better(
-    handler, seconds, told, knative
-):
+def test_a_revision_is_ready_when_requests_reach_it_or_reach_no_older_one(handler, seconds, told, knative):
     answers = ["", "no route", "no route", ""]
     knative.obstacle = lambda name, path: answers.pop(0)
     knative.run("a", "b", handler=handler)
@@ -78,7 +150,7 @@ OWN, OTHERS, UNKNOWN = "lambda-tp1-p1", "knative-lambda-foreign-events", {"statu
     ({OTHERS: UNKNOWN}, '[{"type": "a"}]', 60, f"updating 1: … the Trigger {OTHERS}"),
     ({OTHERS: UNKNOWN}, "", 60, "ready 1: … arrived"),
 )
-async def test_a_revision_is_ready_when_events_reach_it(unready, on, seconds, told, knative):
+def test_a_revision_is_ready_when_events_reach_it(unready, on, seconds, told, knative):
     knative.unready = unready
     knative.deploy("a", on=on)
     knative.round(after=seconds)
@@ -89,10 +161,9 @@ async def test_a_revision_is_ready_when_events_reach_it(unready, on, seconds, to
     assert knative.world.recorded.rollout is None
 
 
-async def test_revisions_that_are_kept_for_durable_runs_keep_no_pods_once_they_have_no_traffic(knative):
-    knative.run(
-        "a", "late", durable=Durable(), min_scale=2, failures=FailureLimit(percent=10, watch_seconds=300)
-    )
+def test_revisions_that_are_kept_for_durable_runs_keep_no_pods_once_they_have_no_traffic(knative):
+    watched = FailureLimit(percent=10, watch_seconds=300)
+    knative.run("a", "late", durable=Durable(), min_scale=2, failures=watched)
     assert (knative.round(), knative.rested) == (0, [])
     knative.is_mended = True
     for _ in range(3):
@@ -100,7 +171,7 @@ async def test_revisions_that_are_kept_for_durable_runs_keep_no_pods_once_they_h
     assert knative.rested == [{"fn-1"}], "they are not asked for again in each round"
 
 
-async def test_a_revision_that_does_not_start_is_replaced_by_the_newest_working_one(knative):
+def test_a_revision_that_does_not_start_is_replaced_by_the_newest_working_one(knative):
     knative.run("a", "b", env=(("MODE", "old"),))
     knative.deploy("broken", env=(("MODE", "new"),))  # no round has seen b
     assert (knative.round(), knative.round(after=31)) == (0, 1)
@@ -111,30 +182,26 @@ async def test_a_revision_that_does_not_start_is_replaced_by_the_newest_working_
     assert again.message == "lambda-tp1-p1 runs this content already; `force` (--force) builds it again"
 
 
-async def test_a_broken_image_deployed_again_is_skipped_with_its_failure(knative):
-    knative.deploy("broken")
-    knative.round(after=31)
-    assert "it does not work: exit code 1" in knative.deploy("broken").message
-
-
-async def test_a_rollback_gets_all_traffic_from_knative_without_a_round(knative, world):
+def test_a_rollback_gets_all_traffic_from_knative_without_a_round(knative, world):
     knative.run("a", "b")
     knative.round()
-    await world.send(world.rollback())
+    world.do(world.rollback())
     assert (knative.tag, knative.traffic) == ("a", [])
 
 
-async def test_a_round_reads_call_counts_if_it_can_and_rolls_a_failing_revision_back(make_world):
+def test_a_round_reads_call_counts_if_it_can_and_rolls_a_failing_revision_back(make_world):
     knative = Knative(make_world(rollout=RolloutPolicy(failures=FailureLimit(percent=5))))
     knative.run("a", "b")
-    for knative.counts in (None, {"fn-2": Calls(total=30, failed=3)}):
-        assert knative.round() == 1
+    knative.calls = away
+    assert knative.round() == 1
+    knative.calls = {"fn-2": Calls(total=30, failed=3)}.get
+    assert knative.round() == 1
     assert (knative.tag, knative.failures) == ("a", [None, "3 of 30 calls failed, more than 5 %", None])
 
 
-async def test_nothing_is_decided_without_the_cluster_and_one_thing_by_two_replicas(knative, world):
+def test_nothing_is_decided_without_the_cluster_and_one_thing_by_two_replicas(knative, world):
     knative.deploy("a")
-    seen, knative.is_down = observed(knative.service(world.function)), True
+    seen, knative.pending = observed(knative.service(world.function)), away
     with pytest.raises(DependencyUnavailable):
         knative.round()
     assert [world.automation.apply(world.function, seen) for _ in range(2)] == [True, False]
@@ -146,7 +213,7 @@ def test_a_service_that_knative_has_not_reconciled_is_not_observed(status):
     assert observed({"metadata": metadata, "status": status}) is None
 
 
-async def test_rollouts_do_not_wait_for_each_other_and_a_defect_with_one_ends_no_round(knative, world):
+def test_rollouts_do_not_wait_for_each_other_and_a_defect_with_one_ends_no_round(knative, world):
     def observe(function, seen):
         met.wait(20)
         return {"a": True, "b": True}[function.parser_id]
@@ -154,10 +221,10 @@ async def test_rollouts_do_not_wait_for_each_other_and_a_defect_with_one_ends_no
     met = threading.Barrier(3)
     for parser in ("a", "a-defect", "b"):
         knative.deploy("a", function=FunctionId("tp1", parser))
-    assert RolloutWatcher(knative.observer, observe, world.clock).round() == 2
+    assert RolloutWatcher(world.parts.rollouts, observe, world.clock).round() == 2
 
 
-async def test_a_new_rollout_is_observed_more_often_and_one_that_hangs_is_not(knative, monkeypatch):
+def test_a_new_rollout_is_observed_more_often_and_one_that_hangs_is_not(knative, monkeypatch):
     assert knative.watch.pace() is None
     knative.deploy("late")
     assert (knative.round(), knative.watch.pace() < 1) == (0, True)
@@ -208,9 +275,7 @@ UNMADE = on_a_node(reason="CreateContainerConfigError", message=NO_SECRET)
     ("late", [UNKNOWN_IMAGE], 30, f"{NO_IMAGE}: not found"),
     ("late", [UNMADE], 30, f"the container cannot be started: {NO_SECRET}"),
 )
-async def test_a_revision_is_given_up_for_what_its_pods_tell_after_so_many_seconds(
-    tag, pods, seconds, why, knative
-):
+def test_a_revision_is_given_up_for_what_its_pods_tell_after_some_seconds(tag, pods, seconds, why, knative):
     knative.run("a", tag)
     knative.revision_pods = pods
     assert not seconds or knative.round(after=seconds - 1) == 0
@@ -218,61 +283,22 @@ async def test_a_revision_is_given_up_for_what_its_pods_tell_after_so_many_secon
 
 
 @cases(came_too_early=crashing(1), was_ready=crashing(4, since=68), has_a_late_node=on_a_node(48))
-async def test_a_pod_has_time_to_start(pod, knative):
+def test_a_pod_has_time_to_start(pod, knative):
     knative.run("a", "late")
-    for knative.revision_pods, seconds in (([HOMELESS], 48), ([pod], 25)):
+    for seen, seconds in ((HOMELESS, 48), (pod, 25)):
+        knative.revision_pods = [seen]
         assert knative.round(after=seconds) == 0
     knative.is_mended = True
     assert (knative.round(), knative.failures) == (1, [None, None])
 
 
-async def test_a_function_that_ends_with_ever_other_words_that_are_no_text_delays_no_other_and_can_be_deleted(
-    make_world,
-):
+def test_a_function_whose_last_words_change_and_are_no_text_delays_no_other_and_can_be_deleted(make_world):
     knative, other = Knative(world := make_world(TellingWorld)), FunctionId("tp1", "z")
     knative.deploy("late")
     knative.deploy("a", function=other)
     for number in range(3):
         knative.revision_pods = [crashing(3, message=f"{number}: no such file: caf\udce9.txt")]
         knative.round(after=31)
-    await world.send(world.delete())
+    world.do(world.delete())
     assert "lifecycle.function.deleted" in world.told()
-    assert bool(world.automation.state(other).deployment.ready_at) is True
-
-
-async def test_code_in_the_event_is_built_and_runs_with_its_configuration(world):
-    secrets = (SecretVariable(name="TOKEN", secret="function-x", key="token"),)
-    wanted = Configuration(
-        min_scale=1, memory_limit="64Mi", timeout_seconds=5, secrets=secrets, env=(("A", "$(B)"),)
-    )
-    code = {"parser.py": b"def handler(event): ..."}
-    await world.send(
-        world.build_complete(await world.send(world.function_deploy(code=code, configuration=wanted)))
-    )
-    template, env = world.cluster.the("Service")["spec"]["template"], world.container()["env"]
-    assert template["metadata"]["annotations"]["autoscaling.knative.dev/min-scale"] == "1"
-    assert template["spec"]["timeoutSeconds"] == 35
-    assert {"name": "TIMEOUT_SECONDS", "value": "5"} in env
-    assert {one["memory"] for one in world.container()["resources"].values()} == {"64Mi"}, (
-        "no request above it"
-    )
-    assert {"name": "A", "value": "$$(B)"} in env, "Kubernetes would put another variable's value there"
-    assert {"name": "TOKEN", "valueFrom": {"secretKeyRef": {"name": "function-x", "key": "token"}}} in env
-
-
-NIGHTLY = {"configuration": Configuration(schedules=(Schedule(name="nightly", cron="@daily"),))}
-
-
-@cases(
-    ({"image": "registry.test.evil/x:1"}, True, "allowed: images of registry.test, mirror.test/ours"),
-    ({"image": "mirror.test/other/x:1"}, True, "spec.source.image"),
-    ({"image": "mirror.test/ours/x:1", "source_endpoint": "minio.test:9000"}, True, ""),
-    ({"source_endpoint": "minio.evil:9000"}, True, "is not this platform's storage, http://minio.test:9000"),
-    (NIGHTLY, True, ""),
-    (NIGHTLY, False, "spec.schedules: this environment has no Knative Eventing"),
-)
-def test_sources_and_schedules_need_an_environment_that_has_them(fields, triggers, problem):
-    storage = StorageSettings(endpoint="http://minio.test:9000")
-    functions = FunctionSettings(image_sources=("mirror.test/ours",))
-    with refused(problem):
-        admit(deploy(**fields), settings(storage=storage, functions=functions, triggers=triggers))
+    assert world.automation.state(other).deployment.ready_at

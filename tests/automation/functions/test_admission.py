@@ -1,0 +1,93 @@
+"""What an environment allows: images, storage, schedules, failure limits, Secrets and connections."""
+
+from dataclasses import replace
+
+from automation.events.configuration import FailureLimit, Schedule, SecretVariable
+from automation.events.model import FunctionId
+from automation.functions.admission import admit, with_own_image
+from components.settings.builds import BuildSettings
+from components.settings.functions import FunctionSettings
+from components.settings.storage import StorageSettings
+from tests.automation.environments import settings
+from tests.automation.functions.stories import configure
+from tests.automation.tables import cases, refused
+from tests.automation.worlds import DIGEST, REPOSITORY, complete, deploy
+
+PLACES = '{"orders-db": "postgres.data.svc:5432", "stock": {"to": "10.0.0.0/8:80", "thirdParties": ["acme"]}}'
+OWN = FunctionSettings(own_secrets=True, connections=PLACES, image_sources=("ghcr.io/us/", "m.test/ours"))
+STRICT = settings(functions=OWN, storage=StorageSettings(endpoint="http://minio.test:9000"))
+
+
+@cases(
+    ("registry.test/team/a:1", True, True),
+    ("registry.test.evil/a:1", False, False),
+    ("ghcr.io/us/a@sha256:1", True, True),
+    ("ghcr.io/others/a", False, False),
+    ("m.test/ours/a:1", True, True),
+    ("", True, True),
+    (f"{REPOSITORY}:tp1-parser1-0123abcd", True, True),
+    (f"{REPOSITORY}:tp1-parser1-0123abcd-4567cdef", True, True),
+    (f"{REPOSITORY}:tp1-parser1-deadbeef-0123abcd-4567cdef", True, False),
+    (f"{REPOSITORY}:bank-risk-0123abcd", True, False),
+    (REPOSITORY, True, False),
+    (f"{REPOSITORY}@{DIGEST}", True, False),
+    (f"{REPOSITORY}:tp1-parser1-0123abcd@{DIGEST}", True, False),
+)
+def test_images_come_from_allowed_registries_and_not_of_others_code(name, usually, where_code_is_apart):
+    for place, allowed in (("own-first", usually), ("own", where_code_is_apart)):
+        with refused("" if allowed else "spec.source.image"):
+            admit(deploy(image=name), replace(STRICT, build=BuildSettings(source_place=place)))
+
+
+@cases(
+    ("", f"{REPOSITORY}:by-hand", f"{REPOSITORY}:by-hand"),
+    ("own", f"{REPOSITORY}:tp1-parser1-0123abcd@{DIGEST}", f"{REPOSITORY}:tp1-parser1-0123abcd"),
+    ("own", f"{REPOSITORY}:bank-risk-0123abcd", "push images of your own to another repository"),
+    ("own", f"{REPOSITORY}@{DIGEST}", "push images of your own to another repository"),
+    ("", "elsewhere.test/knative-lambdas:x", "is not in registry"),
+    ("", "registry.test/other:x", "is not in registry"),
+    ("", f"{REPOSITORY}-evil:x", "is not in registry"),
+)
+def test_a_result_without_a_build_brings_only_an_image_that_may_be_its_functions(place, image, told):
+    with refused("" if told.startswith(REPOSITORY) else told):
+        event = with_own_image(complete(image_uri=image), settings(build=BuildSettings(source_place=place)))
+        assert (event.image_uri, event.image_digest) == (told, None if place == "own" else DIGEST)
+
+
+def secret(name):
+    return configure(secrets=(SecretVariable(name="TOKEN", secret=name, key="token"),))
+
+
+def reaching(*connections):
+    return configure(connections=connections)
+
+
+ALLOWED = "is not allowed; allowed: Secrets of third party acme, whose names begin with function-acme-"
+NIGHTLY = configure(schedules=(Schedule(name="nightly", cron="@daily"),))
+
+
+@cases(
+    (secret("function-other-token"), settings(), ""),
+    (secret("function-acme-token"), STRICT, ""),
+    (secret("function-other-x"), STRICT, f"spec.env.TOKEN: the Secret 'function-other-x' {ALLOWED}"),
+    (secret("function-acmeeu.12345678-x"), STRICT, ALLOWED),
+    (secret("function-acme"), STRICT, ALLOWED),
+    (reaching("orders-db", "stock", "functions"), STRICT, ""),
+    (reaching("a", "b"), STRICT, "a, b is not known here; … functions, orders-db, stock;"),
+    (reaching("mail"), replace(STRICT, environment="local"), ""),
+    (deploy(image="m.test/other/x:1"), STRICT, "allowed: images of registry.test, ghcr.io/us/, m.test/ours"),
+    (deploy(source_endpoint="minio.test:9000"), STRICT, ""),
+    (deploy(source_endpoint="minio.evil:9000"), STRICT, "this platform's storage, http://minio.test:9000"),
+    (NIGHTLY, STRICT, ""),
+    (NIGHTLY, settings(triggers=False), "spec.schedules: this environment has no Knative Eventing"),
+    (configure(failures=FailureLimit(percent=99)), STRICT, "spec.rollout.failures: calls are not counted"),
+    (configure(failures=FailureLimit(percent=100)), STRICT, ""),
+)
+def test_a_specification_needs_an_environment_that_has_and_allows_what_it_names(event, environment, problem):
+    with refused(problem):
+        admit(replace(event, function=FunctionId("acme", "p1")), environment)
+
+
+def test_a_connection_of_another_third_party_is_not_known():
+    with refused("stock is not known here; known: functions, orders-db;"):
+        admit(reaching("stock"), STRICT)
