@@ -17,7 +17,7 @@ from local.client import JOBS, SERVICES, TRIGGERS, Client
 from local.deploy import THIRD_PARTY, Deployment, Example
 from local.event_recorder import EventRecorder
 from local.processes import Session
-from tests.e2e.conftest import eventually, new_parser, objects
+from tests.e2e.conftest import new_parser, objects
 
 pytestmark = pytest.mark.long
 
@@ -52,11 +52,6 @@ async def specs(client):
     return [found["spec"] for found in (await client.api("GET", SERVICES))["items"]]
 
 
-async def are_ready(functions, client):
-    found = [await client.function(THIRD_PARTY, one.id) for one in functions]
-    return all(one["revisions"][0]["ready_at"] for one in found)
-
-
 async def lose_and_restore(functions, session, client):
     """Delete all objects of the functions and the image of one, and have them brought back."""
     image = (await specs(client))[0]["template"]["spec"]["containers"][0]["image"]
@@ -84,8 +79,6 @@ async def test_functions_answer_after_a_kill_a_loss_a_copy_and_a_move(tmp_path):
             functions = [new_parser(tmp_path, client, recorder).write(code) for code in codes]
             await asyncio.gather(*(one.deployment().deploy() for one in functions))
         await client.api("POST", f"{CORE}/secrets", {"metadata": {"name": "by-hand"}})
-        # Or the update that records it would be cut off, and later put back a Service that is to be lost.
-        await eventually(lambda: are_ready(functions, client))
         before = await specs(client)
         for pid in first.pids.values():
             os.kill(pid, signal.SIGKILL)
