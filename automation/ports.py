@@ -38,6 +38,8 @@ class Snapshot:
 
     outputs: Mapping[str, Any] = field(default_factory=dict)
     version: str = ""
+    is_unfinished: bool = False
+    """Whether an update has begun to touch resources, and has not recorded what became of them."""
 
     def state(self) -> FunctionState | None:
         """Return the function's recorded state; None if there is none. Raises UnreadableRecord."""

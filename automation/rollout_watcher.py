@@ -20,7 +20,7 @@ from automation.functions.pods import Undelivered, failure, undelivered, without
 from automation.functions.state import RolloutObserved
 from automation.periodic_tasks import Isolated
 from components import naming
-from components.manifests.function import NUMBER, ON
+from components.manifests.function import NUMBER, ON, ROLLOUT
 
 # Tells whether events reach functions: the Broker loses those that come before a Trigger is ready.
 
@@ -74,6 +74,9 @@ class FunctionTriggers:
 #
 # Each run lists the Knative Services with the label of a pending rollout. Every replica does so: the second
 # one finds the rollout decided. No state of a rollout is kept in memory.
+#
+# The label goes before the record of that is written, which may fail. So a rollout that leaves the list gets
+# one more look, unless this replica has just changed it; and so does each that the sweep finds in a record.
 
 ROLLOUT_SECONDS: Final = 10.0
 """Interval of the checks of running rollouts."""
@@ -167,6 +170,8 @@ class RolloutObserver:
         self._obstacle = obstacle
         self._reached: dict[str, str] = {}
         """Number of the deployment that was reached last, by the Service's uid."""
+        self.doubted: set[FunctionId] = set()
+        """Functions whose records may have a rollout although their Services say that it has ended."""
 
     def look(self, function: FunctionId) -> RolloutObserved | None:
         """Return the state of a function's rollout; None if it is not known yet. Raises PlatformError."""
@@ -236,6 +241,7 @@ class RolloutWatcher:
         """
         at = self._clock()
         pending = self._rollouts.services.pending()
+        services = [*pending, *self._unlisted(pending)]
         known, now = self._begun, time.monotonic()
         self._begun = {key: known.get(key, now) for key in map(_rollout, pending)}
         self._resting = {key: names for key, names in self._resting.items() if key in self._begun}
@@ -244,15 +250,27 @@ class RolloutWatcher:
             return not ended() and context.run(self._carry_on, service, at)
 
         with ThreadPoolExecutor(_TOGETHER, thread_name_prefix="rollout") as pool:
-            return sum(pool.map(carry_on, [copy_context() for _ in pending], pending))
+            return sum(pool.map(carry_on, [copy_context() for _ in services], services))
+
+    def _unlisted(self, pending: Sequence[Json]) -> list[Json]:
+        """Return the Services of doubted functions that are not among the pending ones."""
+        doubted, names = self._rollouts.doubted, {service["metadata"]["name"] for service in pending}
+        found = {one: self._rollouts.services.service(one) for one in doubted.copy() if one.name not in names}
+        doubted -= {function for function, service in found.items() if service is None}
+        return [service for service in found.values() if service]
 
     def _carry_on(self, service: Json, at: datetime.datetime) -> bool:
         function = FunctionId.labelled(service)
+        self._rollouts.doubted.add(function)
         with Isolated("a rollout cannot be carried on", kl_function=str(function)):
-            seen = self._rollouts.seen(service)
-            if seen and seen.ready:
+            if (seen := self._rollouts.seen(service)) is None:
+                return False
+            if seen.ready:
                 self._rest(function, service)
-            return seen is not None and self._observe(function, replace(self._counted(seen), at=at))
+            changed = self._observe(function, replace(self._counted(seen), at=at))
+            if changed or ROLLOUT not in service["metadata"]["labels"]:
+                self._rollouts.doubted.discard(function)
+            return changed
         return False
 
     def _rest(self, function: FunctionId, service: Json) -> None:

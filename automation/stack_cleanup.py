@@ -1,6 +1,7 @@
 """Checks all functions' stacks: removes those deleted 24 hours ago, reports lost builds, and has code kept.
 
-It also renews durable functions whose events go elsewhere than the settings say, as after an upgrade.
+It also renews durable functions whose events go elsewhere than the settings say, as after an upgrade, and
+has rollouts looked at whose last step a killed replica did not record.
 
 Expired approvals are found by object name within a minute; the hourly round catches the rest.
 
@@ -97,6 +98,8 @@ class StackCleanup:
         parts.kept_code.settle(state, kept, forgotten=is_forgotten)
         if snapshot.outputs.get(START_EVENTS, "") != start_events_url(state, parts.settings):
             self._apply(state.function, DriftHeal(renew=True))
+        if state.rollout:
+            parts.rollouts.doubted.add(state.function)
         unsent = parts.outbox is not None and parts.outbox.found(stack.name, state, now)
         if not unsent and _is_settled(state):
             self._settled[stack.name] = stack.mark

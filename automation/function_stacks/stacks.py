@@ -365,7 +365,7 @@ class FunctionStacks:
     def outputs(self, stack: str) -> Snapshot:
         with translated(stack):
             state = self._read(StackRef(self._project, stack))
-        return Snapshot(outputs=state.outputs, version=state.version)
+        return Snapshot(outputs=state.outputs, version=state.version, is_unfinished=bool(state.pending))
 
     def up(
         self, stack: str, program: Program, *, expect: str, message: str, restore: bool = False

@@ -3,6 +3,7 @@
 import datetime
 import json
 import threading
+from unittest.mock import patch
 
 import pytest
 
@@ -11,6 +12,7 @@ from automation.errors import DependencyUnavailable
 from automation.events.configuration import Configuration, Durable, FailureLimit, RolloutPolicy
 from automation.events.model import FunctionId
 from automation.rollout_watcher import Calls, FunctionTriggers, RolloutObserver, RolloutWatcher, observed
+from state_storage.stack_files import Storage
 from tests.automation.fakes import Services, away
 from tests.automation.tables import cases
 from tests.automation.telling import TellingWorld
@@ -336,3 +338,28 @@ def test_what_was_seen_of_a_service_is_not_recorded_after_its_loss(look, knative
     knative.obstacle = lambda *_: lose_service(knative.world)
     look(knative)
     assert not any(one.revision or one.ready_at for one in knative.world.recorded.deployments)
+
+
+@cases(
+    readiness=(["a"], False, [1, 0]),
+    readiness_and_the_replica=(["a"], True, [1, 0]),
+    a_rollback=(["a", "broken"], False, [0, 1, 1, 0]),
+    a_rollback_and_the_replica=(["a", "broken"], True, [0, 1, 1, 0]),
+)
+def test_a_rollout_ends_although_the_record_of_its_last_step_is_lost(tags, dies, changes, knative):
+    """The Service has the step by then: no label of a rollout, or a number that the record does not know."""
+    knative.run(*tags)
+    world, save = knative.world, Storage.save
+
+    def fail_at_last(*arguments, forced):
+        return away() if forced else save(*arguments, forced=forced)
+
+    with patch.object(Storage, "save", fail_at_last):
+        assert knative.round(after=60) == 0
+    if dies:
+        world.restart()
+        knative = Knative(world)
+        world.cleanup.round()
+    assert [knative.round(after=10) for _ in changes] == changes
+    assert (world.recorded.rollout, world.engine.drift(world.function.stack)) == (None, ())
+    assert (knative.tag, knative.pending(), world.parts.rollouts.doubted) == ("a", [], set())
