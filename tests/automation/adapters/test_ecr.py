@@ -69,15 +69,14 @@ def push(cloud, image):
     ({"access_key_id": "key"}, "key"),
     ({}, "key"),
 )
-def test_ecr_is_never_asked_with_the_key_of_other_storage(
+def test_ecr_is_never_asked_with_another_storages_key(
     storage, signer, between, closed, monkeypatch, tmp_path
 ):
     """A file has the credentials that come after the environment's, as a pod's role does."""
     (tmp_path / "role").write_text("[default]\naws_access_key_id = role\naws_secret_access_key = secret\n")
     monkeypatch.setenv("AWS_SHARED_CREDENTIALS_FILE", str(tmp_path / "role"))
-    closed(registries.create(settings(registry=REGISTRY, secret_access_key="secret", **storage))).has(
-        f"{IMAGES}:t"
-    )
+    registry = closed(registries.create(settings(registry=REGISTRY, secret_access_key="secret", **storage)))
+    registry.has(f"{IMAGES}:t")
     assert f"Credential={signer}/" in between.credentials[0]
     assert f"/{REGION}/ecr/" in between.credentials[0]
 
@@ -112,17 +111,14 @@ def test_a_registry_other_than_ecr_needs_no_repository(registry, between):
     assert (other.is_taken(f"{registry}/knative-lambdas:t"), between.requests) == (False, [])
 
 
-def test_ecr_says_what_a_tag_stands_for_and_is_asked_again_when_it_throttles_or_breaks_off(
-    cloud, between, closed
-):
+def test_ecr_says_what_a_tag_stands_for_though_it_throttles_or_breaks_off_at_first(cloud, between, closed):
     (destination := closed(ecr())).make_ready()
     push(cloud, "t")
     (image,) = cloud.describe_images(repositoryName="knative-lambdas")["imageDetails"]
+    pushed = Pushed(digest=image["imageDigest"], image_bytes=image["imageSizeInBytes"])
     for how in (between.say(400, THROTTLED), between.drop):
         between.fail("POST", "/", how, times=2)
-        assert destination.find(f"{IMAGES}:t") == Pushed(
-            digest=image["imageDigest"], image_bytes=image["imageSizeInBytes"]
-        )
+        assert destination.find(f"{IMAGES}:t") == pushed
     assert destination.find(f"{IMAGES}:absent") == Pushed(digest="", image_bytes=None)
     known = {f"{IMAGES}:t": True, f"{IMAGES}@{DIGEST}": False, "ghcr.io/a/b:t": None}
     assert {image: destination.has(image) for image in known} == known
@@ -137,9 +133,7 @@ def test_ecr_that_goes_on_failing_is_a_retryable_error_before_the_build(how, pro
         closed(ecr()).make_ready()
 
 
-def test_a_repository_that_may_not_be_made_is_an_error_and_no_lack_of_a_right_to_read(
-    between, closed, caplog
-):
+def test_a_repository_that_may_not_be_made_is_an_error_about_that_right_alone(between, closed, caplog):
     between.fail("POST", "/", between.say(400, b'{"__type": "RepositoryNotFoundException"}'), times=1)
     between.fail("POST", "/", between.say(400, DENIED))
     with refused("give the service's role ecr:CreateRepository", DependencyUnavailable):
@@ -147,9 +141,7 @@ def test_a_repository_that_may_not_be_made_is_an_error_and_no_lack_of_a_right_to
     assert "registry not looked at" not in caplog.messages
 
 
-async def test_a_plan_makes_no_repository_and_content_that_is_built_again_gets_a_tag_of_its_own(
-    cloud, make_world
-):
+async def test_a_plan_makes_no_repository_and_content_that_is_built_again_gets_a_new_tag(cloud, make_world):
     world = make_world(environment="dev", registry=REGISTRY)
     world.destination = registries.create(world.settings)
     world.restart()

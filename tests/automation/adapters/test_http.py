@@ -5,6 +5,7 @@ from functools import partial
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
 import pytest
+import urllib3
 
 from automation.adapters import http
 from automation.adapters.http import DeadLetterClient, HttpDeadLetterSink, HttpFunctions, HttpSink, keys_of
@@ -25,17 +26,13 @@ def test_events_go_over_one_connection_in_structured_mode(server, closed):
     sink, server.answers = closed(HttpSink(server.url, 5)), [Answer(202)] * 3
     for _ in range(3):
         sink.send(MESSAGE)
-    sent = [({name.lower(): text for name, text in one.headers.items()}, one.body) for one in server.requests]
-    assert [(headers["content-type"], body) for headers, body in sent] == [
-        (MESSAGE.content_type, {"id": "1"})
-    ] * 3
+    assert [one.body for one in server.requests] == [{"id": "1"}] * 3
+    assert urllib3.HTTPHeaderDict(server.requests[0].headers)["content-type"] == MESSAGE.content_type
     assert server.connections == 1
 
 
 @cases(([301, 401, 404, 429, 500, 503], DependencyUnavailable), ([400, 413, 415, 422], EventRefused))
-def test_a_refusal_of_an_event_or_a_letter_is_for_good_unless_a_retry_may_help(
-    statuses, error, server, closed
-):
+def test_an_event_or_a_letter_is_refused_for_good_unless_a_retry_may_help(statuses, error, server, closed):
     events, letters = closed(HttpSink(server.url, 5)), closed(HttpDeadLetterSink(server.url, connections=1))
     server.answers = [*map(Answer, statuses), Answer(statuses[-1])]
     for status in statuses:
@@ -91,9 +88,8 @@ def test_a_function_is_called_and_looked_at_by_its_host_name_below_localhost(sta
     answered = functions.call(NAME, MESSAGE, 5)
     assert (answered.status, answered.headers["ce-type"], answered.body) == (status, "t", b'"no"')
     assert (functions.obstacle(NAME), server.requests[1].path) == ("", "/health")
-    assert {one.headers["host"] for one in server.requests} == {
-        f"{NAME}.knative-lambda-local.localhost:{server.port}"
-    }
+    host = f"{NAME}.knative-lambda-local.localhost:{server.port}"
+    assert [one.headers["host"] for one in server.requests] == [host, host]
 
 
 @cases(
@@ -125,9 +121,7 @@ def test_a_response_that_does_not_begin_or_does_not_end_within_the_time_limit_is
     is_unknown=(lambda it: it.say(404, b"no route"), "answers 404: no route"),
     is_closed=(lambda it: it.say(503, b"upstream connect error"), "answers 503: upstream connect error"),
 )
-def test_a_function_is_reached_if_something_behind_its_gateway_takes_the_request(
-    how, why, faults, closed, monkeypatch
-):
+def test_a_function_is_reached_if_its_gateway_passes_the_request_on(how, why, faults, closed, monkeypatch):
     monkeypatch.setattr(http, "_LOOK", 30 if why else 0.2)
     faults.fail("GET", "/health", how(faults))
     said = closed(gateway(faults.url)).obstacle(NAME)

@@ -1,21 +1,12 @@
 """What is read from a cluster and kept there, with the local platform's API server."""
 
-import asyncio
+import contextlib
 import json
-import threading
 from dataclasses import replace
 
 import pytest
 
 from automation.adapters import kubernetes
-from automation.adapters.kubernetes import (
-    KubernetesBuildLogs,
-    KubernetesFunctionLogs,
-    KubernetesJobRuns,
-    KubernetesRollouts,
-    KubernetesSubscriptions,
-    KubernetesTaskTurns,
-)
 from automation.adapters.observability import PodMetrics
 from automation.calls.subscribers import Said
 from automation.errors import DependencyUnavailable
@@ -35,6 +26,7 @@ from monitor.events import Message
 from tests.automation.environments import settings
 from tests.automation.tables import cases, refused
 from tests.automation.worlds import NOW
+from tests.emulator.objectstore.conftest import serving
 from tests.tinyserver import Answer
 
 POD = {"restartPolicy": "Never", "containers": [{"name": "kaniko", "image": "registry.test/x"}]}
@@ -71,20 +63,9 @@ class Cluster:
 
 
 @pytest.fixture
-def api_server():
-    loop, server = asyncio.new_event_loop(), ApiServer(Store(), Tokens())
-    (thread := threading.Thread(target=loop.run_forever)).start()
-    asyncio.run_coroutine_threadsafe(server.start(), loop).result()
-    yield server
-    asyncio.run_coroutine_threadsafe(server.stop(), loop).result()
-    loop.call_soon_threadsafe(loop.stop)
-    thread.join()
-    loop.close()
-
-
-@pytest.fixture
-def cluster(api_server, closed):
-    return Cluster(api_server, closed)
+def cluster():
+    with serving(ApiServer(Store(), Tokens())) as server, contextlib.ExitStack() as adapters:
+        yield Cluster(server, lambda adapter: adapters.enter_context(contextlib.closing(adapter)))
 
 
 def of(parser, component="function"):
@@ -92,18 +73,18 @@ def of(parser, component="function"):
 
 
 def test_a_build_has_no_log_before_it_begins_and_the_clusters_refusal_of_its_pod_is_its_obstacle(cluster):
-    logs = cluster.adapter(KubernetesBuildLogs)
+    logs = cluster.adapter(kubernetes.KubernetesBuildLogs)
     message = 'Error creating: pods "b-x" is forbidden: exceeded quota'
     cluster.put("Pod", "a-x", {"batch.kubernetes.io/job-name": "a"})
     assert (logs.open("a", follow=False), logs.open("b", follow=True), logs.obstacle("b")) == (None, None, "")
-    cluster.put(
-        "Event", "e", {}, involvedObject={"kind": "Job", "name": "b"}, reason="FailedCreate", message=message
-    )
+    job = {"kind": "Job", "name": "b"}
+    cluster.put("Event", "e", {}, involvedObject=job, reason="FailedCreate", message=message)
     assert "exceeded quota" in logs.obstacle("b")
 
 
 def test_jobs_of_runs_are_created_once_and_listed_until_their_end_is_recorded(cluster):
-    jobs, labels = cluster.adapter(KubernetesJobRuns), of("sum", job_run.COMPONENT) | {job_run.RUN: "a"}
+    jobs = cluster.adapter(kubernetes.KubernetesJobRuns)
+    labels = of("sum", job_run.COMPONENT) | {job_run.RUN: "a"}
     made = [jobs.create(manifest("Job", name, labels, {job_run.ASKED_AT: NOW.isoformat()})) for name in "aab"]
     jobs.begin("a")
     jobs.settle("b")
@@ -116,7 +97,7 @@ def test_jobs_of_runs_are_created_once_and_listed_until_their_end_is_recorded(cl
 def test_services_are_found_by_their_function_and_by_a_pending_rollout(cluster):
     cluster.put("Service", "lambda-acme-new", of("new") | {ROLLOUT: PENDING})
     cluster.put("Service", "lambda-acme-old", of("old"))
-    functions = cluster.adapter(KubernetesRollouts)
+    functions = cluster.adapter(kubernetes.KubernetesRollouts)
     assert [one["metadata"]["name"] for one in functions.pending()] == ["lambda-acme-new"]
     assert functions.service(FunctionId("acme", "old"))["metadata"]["name"] == "lambda-acme-old"
     assert functions.service(FunctionId("acme", "nobody")) is None
@@ -132,34 +113,35 @@ def test_replicas_that_cannot_read_newer_records_are_told_by_their_ports(names, 
     ports = [{"name": name, "containerPort": port} for port, name in enumerate(names.split(), 8080)]
     spec = {"containers": [{"name": "service", "image": "registry.test/x", "ports": ports}]}
     cluster.put("Pod", "replica", platform_labels("service"), spec=spec, status={"phase": phase})
-    functions = cluster.adapter(KubernetesRollouts)
+    functions = cluster.adapter(kubernetes.KubernetesRollouts)
     assert {port for port in ("durable", "broker") if functions.earlier_replica(port) == "replica"} == lacks
 
 
 def test_revisions_at_rest_keep_no_pods(cluster):
     for name, least in (("a", "2"), ("b", "2"), ("c", "0")):
         cluster.put("Revision", name, of("sum"), {MIN_SCALE: least})
-    cluster.adapter(KubernetesRollouts).rest(FunctionId("acme", "sum"), {"a", "c"})
+    cluster.adapter(kubernetes.KubernetesRollouts).rest(FunctionId("acme", "sum"), {"a", "c"})
     found = [one["metadata"] for one in cluster.client.list(cluster.path("Revision"))["items"]]
     assert {one["name"]: one["annotations"][MIN_SCALE] for one in found} == {"a": "0", "b": "2", "c": "0"}
 
 
 def test_functions_that_take_events_are_listed_with_what_they_say_and_followed(cluster):
-    subscriptions, said = cluster.adapter(KubernetesSubscriptions), Said('[{"type": "order.created"}]', "{}")
+    subscriptions = cluster.adapter(kubernetes.KubernetesSubscriptions)
     takes = {ON: '[{"type": "order.created"}]', ANSWERS: "{}"}
     cluster.put("Service", "lambda-acme-first", of("first") | {ON: "true"}, takes)
     cluster.put("Service", "lambda-acme-silent", of("silent"))
     found, version = subscriptions.all()
     cluster.put("Service", "lambda-acme-later", of("later") | {ON: "true"}, takes)
-    assert found == {FunctionId("acme", "first"): said}
-    assert next(subscriptions.changes(version, 10)) == (FunctionId("acme", "later"), said)
+    assert found == {FunctionId("acme", "first"): Said(*takes.values())}
+    assert next(subscriptions.changes(version, 10)) == (FunctionId("acme", "later"), Said(*takes.values()))
 
 
 def test_each_task_has_a_position_that_all_replicas_know_and_the_slower_of_two_is_refused(cluster):
-    one, other = (cluster.adapter(KubernetesTaskTurns, "logs") for _ in range(2))
+    one, other = (cluster.adapter(kubernetes.KubernetesTaskTurns, "logs") for _ in range(2))
     assert (one.place(), one.move(Place(last="fn-a", at=NOW))) == (Place(), True)
     known = other.place()
-    assert (known.last, known.at, cluster.adapter(KubernetesTaskTurns).place()) == ("fn-a", NOW, Place())
+    assert (known.last, known.at) == ("fn-a", NOW)
+    assert cluster.adapter(kubernetes.KubernetesTaskTurns).place() == Place()
     assert (other.move(replace(known, last="fn-b")), one.move(replace(known, last="fn-c"))) == (True, False)
     assert one.place().last == "fn-b"
 
@@ -170,38 +152,30 @@ def test_objects_with_our_labels_and_without_ids_as_people_make_them_for_a_try_a
     cluster.put("Job", "odd", run)
     cluster.put("Job", "never-asked-for", of("sum") | run)
     cluster.put("Service", "odd", {ROLLOUT: PENDING, ON: "true"})
-    assert (
-        cluster.adapter(KubernetesFunctionLogs).pods(None) == list(cluster.adapter(PodMetrics).look()) == []
-    )
-    assert cluster.adapter(KubernetesJobRuns).jobs() == cluster.adapter(KubernetesRollouts).pending() == []
-    assert cluster.adapter(KubernetesSubscriptions).all()[0] == {}
+    assert cluster.adapter(kubernetes.KubernetesFunctionLogs).pods(None) == []
+    assert list(cluster.adapter(PodMetrics).look()) == []
+    assert cluster.adapter(kubernetes.KubernetesJobRuns).jobs() == []
+    assert cluster.adapter(kubernetes.KubernetesRollouts).pending() == []
+    assert cluster.adapter(kubernetes.KubernetesSubscriptions).all()[0] == {}
 
 
-def test_a_cluster_that_cannot_be_reached_or_breaks_off_is_an_unavailable_dependency(
-    server, faults, closed, tmp_path
-):
+def test_a_cluster_that_cannot_be_reached_or_breaks_off_is_unavailable(server, faults, closed, tmp_path):
     with pytest.raises(DependencyUnavailable):
-        closed(KubernetesRollouts(settings(kubeconfig=str(tmp_path / "absent")))).pending()
+        closed(kubernetes.KubernetesRollouts(settings(kubeconfig=str(tmp_path / "absent")))).pending()
     faults.fail("GET", "/log", faults.break_off)
-    logs = closed(
-        KubernetesFunctionLogs(settings(kubeconfig=server.kubeconfig().replace(server.url, faults.url)))
-    )
+    breaking = settings(kubeconfig=server.kubeconfig().replace(server.url, faults.url))
+    logs = closed(kubernetes.KubernetesFunctionLogs(breaking))
     with refused("the function's log cannot be read", DependencyUnavailable):
         logs.read("pod", since=0, tail=0, limit=1000, previous=False)
 
 
 def test_what_rabbitmqs_operator_could_not_declare_is_tried_again(server, closed):
-    ready = {
-        "new": [],
-        **{name: [{"type": "Ready", "status": str(name == "good")}] for name in ("good", "bad")},
-    }
-    bindings = [{"metadata": {"name": name}, "status": {"conditions": ready[name]}} for name in ready]
-    server.handler = lambda it: Answer(
-        200, {"metadata": {}, "items": bindings * it.path.endswith("/bindings")}
-    )
-    topology = closed(
-        kubernetes.KubernetesTopology(settings(namespace="own", kubeconfig=server.kubeconfig()))
-    )
+    ready, failed = ([{"type": "Ready", "status": status}] for status in ("True", "False"))
+    states = {"new": [], "good": ready, "bad": failed}
+    items = [{"metadata": {"name": name}, "status": {"conditions": states[name]}} for name in states]
+    server.handler = lambda it: Answer(200, {"metadata": {}, "items": items * it.path.endswith("/bindings")})
+    own = settings(namespace="own", kubeconfig=server.kubeconfig())
+    topology = closed(kubernetes.KubernetesTopology(own))
     topology.declare(*topology.undeclared(ours=True))
     change = server.requests[-1]
     assert (change.method, change.path) == ("PATCH", "/apis/rabbitmq.com/v1beta1/namespaces/own/bindings/bad")

@@ -4,7 +4,6 @@ import contextlib
 import hashlib
 import math
 import re
-import shutil
 import socket
 import subprocess
 import time
@@ -13,7 +12,7 @@ from unittest.mock import Mock
 import pytest
 
 from automation.adapters import observability
-from automation.adapters.observability import PrometheusCalls, PrometheusHistory
+from automation.adapters.observability import Loki, PrometheusCalls, PrometheusHistory
 from automation.errors import DependencyUnavailable
 from automation.events.model import FunctionId
 from automation.logs.sources import HOUR, MINUTE
@@ -24,6 +23,7 @@ from components.settings.functions import FunctionSettings
 from tests.automation.environments import settings
 from tests.automation.tables import cases, refused
 from tests.automation.worlds import FUNCTION
+from tests.on_the_path import needs
 from tests.tinyserver import Answer
 from tests.waiting import wait_for
 
@@ -52,18 +52,14 @@ def loki_with(server, closed, monkeypatch):
             return result(*({"stream": {"pod": pod}, "values": values[pod]} for pod in values))
 
         server.handler, functions = answer, FunctionSettings(loki_uri=server.url, **options)
-        return closed(
-            observability.Loki(settings(functions=functions, loki_login_file=login), lambda _: STATE)
-        )
+        return closed(Loki(settings(functions=functions, loki_login_file=login), lambda _: STATE))
 
     monkeypatch.setattr(time, "time_ns", lambda: HOUR)
     return make
 
 
 @cases(True, False)
-def test_lines_of_all_pods_are_in_order_over_all_pages_wherever_loki_has_the_pod(
-    is_label, loki_with, server, monkeypatch
-):
+def test_lines_are_in_order_over_pages_wherever_loki_has_their_pod(is_label, loki_with, server, monkeypatch):
     monkeypatch.setattr(observability, "PAGE", 4)
     lines = [(1 + number // 3, f"{POD}{number % 2}", f"line {number:02}") for number in range(20)]
     other = (5, "lambda-tp1-parser1-more-00001-deployment-a", "of another function")
@@ -102,9 +98,7 @@ def test_the_last_lines_are_found_and_with_a_text_those_of_the_minute_before(lok
 
 
 @cases(("ops:pass:word\n", "Basic b3BzOnBhc3M6d29yZA=="), ("glsa_1\n", "Bearer glsa_1"))
-def test_loki_gets_a_tenant_and_a_login_and_its_errors_are_in_the_message(
-    login, sent, loki_with, server, tmp_path
-):
+def test_loki_gets_a_tenant_and_a_login_and_its_errors_are_told(login, sent, loki_with, server, tmp_path):
     (tmp_path / "login").write_text(login)
     server.answers = [Answer(400, "too many")]
     with refused("too many", DependencyUnavailable):
@@ -122,9 +116,7 @@ def test_metrics_are_read_at_the_port_and_path_in_a_pods_annotations(annotations
     assert observability.address(pod) == f"http://127.1.2.3:{place}"
 
 
-def test_the_calls_of_a_revision_are_counted_with_the_failed_ones_or_the_error_is_told(
-    server, nobody, closed
-):
+def test_calls_of_a_revision_are_counted_with_the_failed_ones_or_the_error_is_told(server, nobody, closed):
     counts = [{"metric": {"status": kind}, "value": [0, n]} for kind, n in (("success", "7"), ("error", "3"))]
     server.answers = [result(*counts), Answer(200, {"status": "error", "error": "too many samples"})]
     assert closed(PrometheusCalls(server.url, "ns")).calls("fn-00001") == Calls(total=10, failed=3)
@@ -158,8 +150,6 @@ scrape_configs:
 @pytest.fixture
 def prometheus(faults, tmp_path):
     """The URL of a Prometheus that scrapes an instance of `fn-00002`, and RabbitMQ."""
-    if not shutil.which("prometheus"):
-        pytest.skip("prometheus is not installed: apt-get install prometheus")
     faults.fail("GET", "/metrics", faults.say(200, EXPOSED, Content_Type="text/plain; version=0.0.4"))
     (tmp_path / "prometheus.yml").write_text(SCRAPES % faults.address)
     with socket.create_server(("127.0.0.1", 0)) as probe:
@@ -170,14 +160,13 @@ def prometheus(faults, tmp_path):
         process.terminate()
 
 
+@needs("prometheus")
 def test_a_real_prometheus_tells_of_a_revisions_calls_and_of_triggers_with_many_events(prometheus, closed):
     def has_scraped():
         with contextlib.suppress(DependencyUnavailable):
             return ours.calls("fn-00002") == Calls(total=20, failed=3)
 
-    ours, other, wrong = (
-        closed(PrometheusCalls(prometheus, namespace)) for namespace in ("ns", "other", 'ns"')
-    )
+    ours, other, wrong = (closed(PrometheusCalls(prometheus, name)) for name in ("ns", "other", 'ns"'))
     wait_for(has_scraped)
     assert ours.calls("fn-00001") == other.calls("fn-00002") == Calls(total=0, failed=0)
     wait_for(ours.backlog)  # of another target, which is scraped at another moment

@@ -65,10 +65,9 @@ def test_a_registry_that_fails_delays_no_event(how, problem, faults):
 
 
 def logins(folder, **entries):
-    (folder / "config.json").write_text(
-        json.dumps({"auths": {"other.test": {"auth": "b3RoZXI="}, **entries}})
-    )
-    return folder / "config.json"
+    file = folder / "config.json"
+    file.write_text(json.dumps({"auths": {"other.test": {"auth": "b3RoZXI="}, **entries}}))
+    return file
 
 
 def test_a_registry_is_queried_with_a_token_for_the_pull_secret(faults, tmp_path):
@@ -110,9 +109,8 @@ def registry():
 )
 def test_a_blob_is_pushed_or_the_status_is_told(status, login, content, problem, registry):
     registry.written, registry.login = status, login or registry.login
-    repository = Repository(
-        urllib3.PoolManager(), registry.address, "functions", lambda: {"Authorization": login}, insecure=True
-    )
+    pool, headers = urllib3.PoolManager(), {"Authorization": login}
+    repository = Repository(pool, registry.address, "functions", lambda: headers, insecure=True)
     with refused(problem, DependencyUnavailable):
         repository.push_blob(digest_of(b"layer"), 5, content)
         assert registry.blobs == {digest_of(b"layer"): b"layer"}
@@ -138,16 +136,13 @@ NEEDLESS = """GOROOT/bin/gofmt GOROOT/pkg/tool/linux_amd64/vet GOROOT/src/fmt/fm
     GOROOT/src/cmd/go/main.go GOMODCACHE/cache/download/example.com/tea/@v/v1.0.0.zip"""
 
 
-def test_a_compiler_is_kept_with_what_compiling_needs_anew_after_half_a_day_and_used_for_a_day(
-    registry, tmp_path
-):
+def test_what_compiling_needs_is_kept_anew_after_half_a_day_and_used_for_a_day(registry, tmp_path):
     def keep(output, ended):
         (tmp_path / output).mkdir()
         compiler_cache.main(image, {**INSECURE, "BUILDER_OUTPUT": str(tmp_path / output)}, ended)
         return (tmp_path / output / PACKED).exists()
 
     image, packed = f"{registry.address}/functions:compiler", tmp_path / "first" / PACKED
-    folder = tmp_path / "used"
     for file in (tmp_path / path for path in f"{NEEDED} {NEEDLESS}".split()):
         file.parent.mkdir(parents=True, exist_ok=True)
         file.write_text("content")
@@ -159,13 +154,10 @@ def test_a_compiler_is_kept_with_what_compiling_needs_anew_after_half_a_day_and_
                 archive.add(tmp_path / name, arcname=".")
         (packed / WHOLE).touch()
         keeping.result()
-    folder.mkdir()
-    assert compiler_cache.unpacked(image, folder, INSECURE) == {
-        name: str(folder / name) for name in COMPILER_FOLDERS
-    }
-    assert {str(path.relative_to(folder)) for path in folder.rglob("*") if path.is_file()} == {
-        *NEEDED.split()
-    }
+    (folder := tmp_path / "used").mkdir()
+    places = compiler_cache.unpacked(image, folder, INSECURE)
+    files = {str(path.relative_to(folder)) for path in folder.rglob("*") if path.is_file()}
+    assert (places, files) == ({name: str(folder / name) for name in COMPILER_FOLDERS}, {*NEEDED.split()})
     ended.set()  # further builds fail before they pack anything
     layers, config = registry.image("compiler")
     for hours, is_wanted in ((11, False), (13, True), (25, True)):

@@ -1,5 +1,6 @@
-"""Code, contexts and objects in the local object store, by the S3 API; the stores in memory do the same."""
+"""Code, contexts and objects by the S3 API, as the stores in memory have them too; and its failures."""
 
+import contextlib
 import io
 import itertools
 import os
@@ -9,11 +10,11 @@ from unittest.mock import patch
 
 import pytest
 
-from automation.adapters import context_download
+from automation.adapters import context_download, s3
 from automation.adapters.s3 import FIRST_KEYS, S3Objects, S3Store, StorageConditions
-from automation.errors import DependencyUnavailable, InvalidEvent, SourceNotFound
+from automation.errors import DependencyUnavailable, InvalidEvent, SourceDenied, SourceNotFound
 from automation.ports import Source
-from automation.source import build_context
+from automation.source.code import PIECE_BYTES
 from components.settings.builds import BuildSettings
 from emulator.objectstore import ObjectStore
 from monitor.failures import Exit, Reason, classify
@@ -21,6 +22,7 @@ from tests.automation.failing_proxy import proxy
 from tests.automation.memory import MemoryObjects, MemoryStore
 from tests.automation.storage import CONTEXTS, over_s3
 from tests.automation.tables import cases, refused
+from tests.emulator.objectstore.conftest import client as client_of
 from tests.emulator.objectstore.conftest import serving
 
 
@@ -92,9 +94,8 @@ def test_code_beyond_the_limits_is_refused(limit, store_with):
 
 
 def test_files_of_any_size_and_number_are_read_only_when_they_are_streamed(store_with):
-    files = {f"f{number:03}": b"%d" % number * (number % 2) for number in range(120)} | {
-        "g": bytes(range(256)) * 12_000
-    }
+    files = {f"f{number:03}": b"%d" % number * (number % 2) for number in range(120)}
+    files["g"] = bytes(range(256)) * 12_000
     store = store_with({f"p1/{name}": data for name, data in files.items()})
     code = store.read(source("p1/"))
     assert (code.sizes, whole(code), code.held) == ({name: len(files[name]) for name in files}, files, {})
@@ -102,13 +103,14 @@ def test_files_of_any_size_and_number_are_read_only_when_they_are_streamed(store
 
 
 @cases(10, 3_000_000)
-def test_a_file_that_is_replaced_while_it_is_read_is_a_retryable_error(size, store_with):
-    code = store_with({"p1/parser.py": bytes(size), "p1/other.py": b"x"}).read(source("p1/"))
-    store_with({"p1/parser.py": b"\x01" * (size + 1)})
-    with refused("read", DependencyUnavailable):
-        build_context.pack(
-            (at, code.sizes[at], pieces) for at, pieces in zip(sorted(code), code.stream(), strict=True)
-        )
+def test_a_file_that_is_replaced_while_it_is_read_is_a_retryable_error(size, url, buckets, closed):
+    (buckets / "code/p1").mkdir()
+    (buckets / "code/p1/other.py").write_bytes(b"x")
+    (buckets / "code/p1/parser.py").write_bytes(bytes(size))
+    code = closed(S3Store(over_s3(url))).read(source("p1/"))
+    (buckets / "code/p1/parser.py").write_bytes(b"\x01" * (size + 1))
+    with refused("changed while it was read", DependencyUnavailable):
+        whole(code)
 
 
 def test_contexts_are_stored_copied_and_removed_alone_or_by_folder_however_often(store_with):
@@ -140,9 +142,8 @@ def test_storage_that_does_not_answer_or_lacks_its_bucket_is_a_retryable_error(n
 @cases("memory", "s3", "minio")
 def test_a_key_has_its_last_body_and_keys_are_in_order_over_several_pages(kind, url, closed, request):
     endpoint = request.getfixturevalue("minio_server") if kind == "minio" else url
-    objects = (
-        MemoryObjects() if kind == "memory" else closed(S3Objects(over_s3(endpoint, context_bucket="states")))
-    )
+    settings = over_s3(endpoint, context_bucket="states")
+    objects = closed(MemoryObjects() if kind == "memory" else S3Objects(settings))
     names = [f"index/{number:04}" for number in range(FIRST_KEYS + 5)]
     for key, body in (("a/b c", b"first"), ("a/b c", b"second"), *zip(names[::-1], itertools.repeat(b""))):
         objects.put(key, body, "text/plain")
@@ -153,9 +154,8 @@ def test_a_key_has_its_last_body_and_keys_are_in_order_over_several_pages(kind, 
 
 
 def test_durable_runs_are_stored_beside_the_stacks(url, buckets, closed):
-    objects = closed(
-        S3Objects(over_s3(url, backend_url=f"s3://states/dev?endpoint={url}&s3ForcePathStyle=true"))
-    )
+    backend = f"s3://states/dev?endpoint={url}&s3ForcePathStyle=true"
+    objects = closed(S3Objects(over_s3(url, backend_url=backend)))
     for key in ("runs/r1", "durable/r2"):
         objects.put(key, b"other", "text/plain")
     assert [objects.create("durable/r1", body) for body in (b"first", b"second")] == [True, False]
@@ -177,7 +177,8 @@ def test_functions_may_be_durable_once_the_storage_is_known_to_create_an_object_
         assert conditions.refusal() == ""
         between.fail("PUT", "durable", between.say(200, b""))
         assert "lets several writers create the same object" in StorageConditions(over_s3(address)).refusal()
-    assert not [path for path in buckets.glob("[!.]*/**/*") if path.is_file()]
+    assert {request.split("/")[1] for request in between.requests} == {CONTEXTS}
+    assert not [path for path in (buckets / CONTEXTS).rglob("*") if path.is_file()]
 
 
 def test_the_context_is_downloaded_as_in_its_container_or_the_monitor_is_told_why_not(url, buckets, tmp_path):
@@ -193,3 +194,82 @@ def test_the_context_is_downloaded_as_in_its_container_or_the_monitor_is_told_wh
     with refused("getting the build context s3://contexts/none.tar.gz failed: ", SystemExit) as ended:
         download("none.tar.gz")
     assert classify("", Exit(1, "Error", ended.value.code)).reason == Reason.S3_ACCESS
+
+
+# Failures, by a proxy before the server.
+
+OURS, THEIRS, BUILDS, LIST = "our-code", "their-code", "build-contexts", "list-type=2"
+FILES = {"parser.py": b"def handler(event): ...\n", "lib/big.bin": bytes(range(256)) * (PIECE_BYTES // 100)}
+NO_FILES = dict.fromkeys(("", "lib/", "empty/", "Icon\r"), b"")
+"""Markers of folders, and a leftover with a name that no file may have."""
+
+
+@pytest.fixture(scope="module", params=["local", "minio"])
+def client(request, running):
+    address = request.getfixturevalue("minio_server") if request.param == "minio" else running[0]
+    with contextlib.closing(client_of(address)) as client:
+        for bucket in (OURS, BUILDS):
+            client.create_bucket(Bucket=bucket)
+        for name, data in (FILES | NO_FILES).items():
+            client.put_object(Bucket=OURS, Key=f"p1/{name}", Body=data)
+        yield client
+
+
+@pytest.fixture
+def failing(client, closed, monkeypatch):
+    """Makes a store whose requests with a part in their path fail: by a status and a code, or as named."""
+    with proxy(client.meta.endpoint_url) as (between, url):
+
+        def make(request, how, times=1_000_000):
+            monkeypatch.setattr(s3, "_READ_SECONDS", 0.1 if how == "stall" else 30)  # five times
+            fault = getattr(between, how) if isinstance(how, str) else between.refuse(*how)
+            between.fail(*request.split(), fault, times)
+            return closed(S3Store(over_s3(url, source_bucket=OURS, context_bucket=BUILDS)))
+
+        make.requests = between.requests
+        yield make
+
+
+@cases(
+    (LIST, (503, "SlowDown"), 1),
+    ("parser.py", (500, "InternalError"), 3),
+    ("parser.py", "drop", 3),
+    ("parser.py", "break_off", 3),
+    ("big.bin", (503, "SlowDown"), 1),
+    ("big.bin", "break_off", 1),
+)
+def test_an_error_that_passes_is_retried_and_a_small_file_takes_one_request(part, how, requests, failing):
+    assert whole(failing(f"GET {part}", how, times=2).read(source("p1/", OURS))) == FILES
+    assert failing.requests.count(f"GET /{OURS}/p1/parser.py") == requests
+
+
+@cases(
+    (LIST, (503, "SlowDown"), OURS, DependencyUnavailable, "SlowDown"),
+    ("big.bin", (500, "InternalError"), OURS, DependencyUnavailable, "InternalError"),
+    ("parser.py", "drop", OURS, DependencyUnavailable, "not answer"),
+    ("parser.py", "break_off", OURS, DependencyUnavailable, "not answer"),
+    ("parser.py", "stall", OURS, DependencyUnavailable, "not answer"),
+    ("parser.py", (404, "NoSuchKey"), OURS, DependencyUnavailable, "changed while it was read"),
+    (LIST, (403, "AccessDenied"), THEIRS, SourceDenied, "give its role s3:GetObject"),
+    (LIST, (403, "AccessDenied"), OURS, DependencyUnavailable, "AccessDenied"),
+    (LIST, (403, "InvalidAccessKeyId"), OURS, DependencyUnavailable, "InvalidAccessKeyId"),
+    (LIST, (404, "NoSuchBucket"), THEIRS, SourceNotFound, THEIRS),
+    (LIST, (404, "NoSuchBucket"), OURS, DependencyUnavailable, "NoSuchBucket"),
+)
+def test_an_error_that_stays_is_the_senders_only_in_its_bucket(part, how, bucket, error, problem, failing):
+    with refused(problem, error) as failure:
+        whole(failing(f"GET {part}", how).read(source("p1/", bucket)))
+    assert bool(failure.value.retry_after) == (bucket == OURS)
+
+
+@cases("drop", "stall")
+def test_a_context_is_stored_as_a_whole_or_not_at_all(how, failing, client):
+    with pytest.raises(DependencyUnavailable):
+        failing(f"PUT {BUILDS}", how).put_context("never/c", io.BytesIO(bytes(3_000_000)))
+    assert "Contents" not in client.list_objects_v2(Bucket=BUILDS, Prefix="never/")
+
+
+def test_a_context_is_sent_again_from_its_beginning(failing, client):
+    (archive := io.BytesIO(b"0123456789" * 1000)).seek(5)
+    failing(f"PUT {BUILDS}", (503, "SlowDown"), times=2).put_context("again/c", archive)
+    assert client.get_object(Bucket=BUILDS, Key="again/c")["Body"].read() == archive.getvalue()

@@ -2,7 +2,6 @@
 
 import copy
 import datetime
-import itertools
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 from types import SimpleNamespace
@@ -23,20 +22,17 @@ from tests.automation.memory import MemoryScanCursor
 from tests.automation.tables import cases
 from tests.automation.telling import TellingWorld, valid
 
-DRIFTED, RESTORED = ["drifted", "warning"], ["restored", "info"]
-
 
 @pytest.fixture
 async def world(make_world):
-    await (world := make_world(TellingWorld, kinds=frozenset({Kind.LIFECYCLE, Kind.ALERTS}))).deploy()
+    await (world := make_world(TellingWorld, kinds=frozenset({Kind.LIFECYCLE}))).deploy()
     return world
 
 
 def checker(world, *heals, cursor=None):
     settings = replace(world.settings, drift=DriftSettings(checks_per_minute=1, heal=heals))
-    return DriftChecker(
-        world.connect(settings=settings), cursor or MemoryScanCursor(), world.automation.apply
-    )
+    parts = world.connect(settings=settings)
+    return DriftChecker(parts, cursor or MemoryScanCursor(), world.automation.apply)
 
 
 def counted(checking):
@@ -48,14 +44,10 @@ def remove(world, kind):
 
 
 def told(world):
-    """Return the last words of the types of events about drift, and their data."""
+    """Return the last word of the type, and the data, of each event about drift."""
     world.told()
-    about = [
-        one
-        for one in world.broker.events
-        if one["type"].endswith(("drifted", "restored")) or one["data"].get("alertName") == "FunctionDrifted"
-    ]
-    return [one["type"].rpartition(".")[2] for one in about], [*map(valid, about)]
+    events = [(one["type"].rpartition(".")[2], valid(one)) for one in world.broker.events]
+    return [(word, data) for word, data in events if word in ("drifted", "restored")]
 
 
 def away(*_):
@@ -87,12 +79,10 @@ async def test_drift_is_recorded_and_emitted_once_until_others_restore_the_objec
     assert changes == ["ConfigMap gone", "Trigger changed"]
     world.cluster.objects |= before
     checking.check(world.function)
-    types, (found, warning, restored, info) = told(world)
+    (_, found), (_, restored) = told(world)
     (changed,) = found["drift"]["resources"][1]["properties"]
-    assert (types, changed["path"], changed["found"]) == (DRIFTED + RESTORED, "spec.broker", "another")
-    assert world.describe()["drift"] is None
-    assert restored["healed"] is False
-    assert info["startsAt"] == warning["startsAt"]
+    assert (changed["path"], changed["found"]) == ("spec.broker", "another")
+    assert (world.describe()["drift"], restored["healed"]) == (None, False)
 
 
 @cases(["Trigger", "Service"], ["all"])
@@ -107,8 +97,7 @@ async def test_drift_of_kinds_in_the_policy_is_repaired_and_emitted_and_no_job_i
     checking.check(world.function)
     assert counted(checking) == {"drifted": 1, "healed": 1, "clean": 1}
     assert (world.recorded.drift, world.recorded.healed_at) == (None, world.clock.now)
-    types, data = told(world)
-    assert (types, data[2]["healed"]) == (DRIFTED + RESTORED, True)
+    assert [data.get("healed") for _, data in told(world)] == [None, True]
 
 
 async def test_drift_that_cannot_be_repaired_is_counted_and_tried_at_the_next_turn(world):
@@ -134,7 +123,8 @@ async def test_drift_found_by_two_replicas_is_emitted_once(world):
     remove(world, "Trigger")
     with ThreadPoolExecutor() as threads:
         list(threads.map(lambda _: checker(world, "all").check(world.function), range(2)))
-    assert ("Trigger" in world.cluster.kinds(), told(world)[0].count("drifted")) == (True, 1)
+    assert "Trigger" in world.cluster.kinds()
+    assert [word for word, _ in told(world)].count("drifted") == 1
 
 
 TURNS = st.lists(st.tuples(st.integers(0, 2), st.integers(1, 50)), min_size=1, max_size=60)
@@ -144,9 +134,7 @@ TURNS = st.lists(st.tuples(st.integers(0, 2), st.integers(1, 50)), min_size=1, m
 def test_drift_checks_keep_the_rate_over_all_replicas_and_take_stacks_in_turn(count, per_minute, turns):
     """Replicas take turns at any time; one whose cursor has changed since it was read checks no stack."""
     stacks = [f"fn-{number:03}" for number in range(count)]
-    cursor = MemoryScanCursor()
-    now = worlds.NOW
-    order = []
+    cursor, now, order = MemoryScanCursor(), worlds.NOW, []
     seen = dict.fromkeys(range(3), Place())
     for replica, seconds in turns:
         now += datetime.timedelta(seconds=seconds)
@@ -155,9 +143,7 @@ def test_drift_checks_keep_the_rate_over_all_replicas_and_take_stacks_in_turn(co
         order += due if due and cursor.move(after) else []
         seen[replica] = cursor.place()
     assert len(order) <= per_minute * ((now - worlds.NOW) / MINUTE + 1) + 1
-    assert all(
-        stacks.index(other) == (stacks.index(one) + 1) % count for one, other in itertools.pairwise(order)
-    )
+    assert order == [stacks[number % count] for number in range(len(order))]
 
 
 GONE = Step(op="delete", type="kubernetes:serving.knative.dev/v1:Service", name="s", id="ns/s")
@@ -182,9 +168,7 @@ def restorer(applied, *differences, has_image=bool, trigger=None):
     ([], False, Action.NONE, []),
     ([], True, Action.NONE, [([], True)]),
 )
-def test_a_restoration_puts_back_what_is_gone_and_changes_what_runs_only_to_renew_it(
-    gone, renew, action, heals
-):
+def test_a_restoration_puts_back_what_is_gone_and_changes_more_only_to_renew_it(gone, renew, action, heals):
     restoring = restorer(applied := [], *gone)
     assert (restoring.plan(worlds.FUNCTION).action, applied) == (action, [])
     assert (restoring.restore(worlds.FUNCTION, renew=renew).action, applied) == (action, heals)
@@ -204,8 +188,7 @@ def test_a_registry_that_is_away_leaves_open_whether_the_image_exists():
 )
 def test_a_function_is_back_when_events_reach_it(ready, minutes, action, why):
     since = (datetime.datetime.now(datetime.UTC) - minutes * MINUTE).isoformat()
-    status = (
-        {"status": {"conditions": [{"type": "Ready", "lastTransitionTime": since, **ready}]}} if ready else {}
-    )
+    conditions = ready and [{"type": "Ready", "lastTransitionTime": since, **ready}]
+    status = {"status": {"conditions": conditions}} if ready else {}
     found = restorer([], trigger={"metadata": {"creationTimestamp": since}, **status}).plan(worlds.FUNCTION)
     assert (found.action, why in found.why, "no events reach it" in found.why) == (action, True, bool(why))

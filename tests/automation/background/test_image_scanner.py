@@ -55,14 +55,10 @@ class World(TellingWorld):
     def finish(self, *found, code=0):
         """Run the Job's script with a scanner that finds this; return the alerts that follow."""
         self.calls = stand_in(self.folder, report(*found), code)
-        env = {
-            **plain_values(self.scanner),
-            "SCAN_FOLDER": str(self.folder),
-            "PATH": f"{self.folder}:{os.environ['PATH']}",
-        }
-        self.logs.scans[rescan.NAME] = subprocess.run(
-            self.scanner["command"], env=env, capture_output=True, check=False
-        ).stdout
+        env = plain_values(self.scanner) | {"SCAN_FOLDER": str(self.folder)}
+        env["PATH"] = f"{self.folder}:{os.environ['PATH']}"
+        ran = subprocess.run(self.scanner["command"], env=env, capture_output=True, check=False)
+        self.logs.scans[rescan.NAME] = ran.stdout
         self.jobs.all[rescan.NAME]["status"] = {"phase": "Succeeded"}
         self.round()
         return self.alerts()
@@ -98,9 +94,7 @@ async def test_a_new_finding_is_one_warning_and_one_critical_alert_until_another
 
 
 @cases(({"ignore_unfixed": True}, [], []), ({"severity": ""}, [OPENSSL], both(FIXED)))
-async def test_findings_count_by_the_policy_and_without_one_if_they_are_critical_and_fixed(
-    scans, more, alerts, make_world
-):
+async def test_findings_count_by_the_policy_or_else_if_critical_and_fixed(scans, more, alerts, make_world):
     (world := make_world(World, **scans)).run()
     others = vulnerability("CVE-3", "CRITICAL"), vulnerability(severity="LOW", fixed="2")
     assert world.scan(CURL, *others, *more) == alerts

@@ -1,6 +1,7 @@
 """Lines of pods are kept by one replica at a time, each once, also after the end of pods and replicas."""
 
 import time
+from unittest.mock import Mock, patch
 
 import pytest
 
@@ -29,15 +30,11 @@ class World(Pods):
         self.metadata, self.fields, self.collector = {"creationTimestamp": stamp(0)}, {}, self.replica()
 
     def pods(self, function):
-        return [
-            pod | self.fields | {"metadata": pod["metadata"] | self.metadata}
-            for pod in super().pods(function)
-        ]
+        found = super().pods(function)
+        return [pod | self.fields | {"metadata": pod["metadata"] | self.metadata} for pod in found]
 
     def replica(self):
-        return FunctionLogCollector(
-            self, self.kept, self.runs.add, state, self.cursor, self.clock, lambda *_: None
-        )
+        return FunctionLogCollector(self, self.kept, self.runs.add, state, self.cursor, self.clock, Mock())
 
     def lines(self):
         return [line.text for line in self.kept.lines(FUNCTION, 0, 0)]
@@ -99,32 +96,25 @@ def test_lines_are_read_by_one_replica_until_it_is_silent_then_by_another(world)
 
 @cases(False, True)
 def test_lines_and_failed_calls_outlive_their_pod_and_a_storage_that_was_away(is_away, world):
-    def away(*_):
-        raise DependencyUnavailable("the storage is away")
-
     world.write("a", 4.5, "printed by it")
     world.write("a", 5, failed(5).text)
     if is_away:
-        world.objects.put = away
-        with pytest.raises(DependencyUnavailable):
+        away = DependencyUnavailable("the storage is away")
+        with patch.object(world.objects, "put", side_effect=away), pytest.raises(DependencyUnavailable):
             world.collector.round()
-        del world.objects.put
     else:
         world.collector.round()
     world.written.clear()
     world.collector.round()
     (run,) = world.runs.page(Query()).runs
-    assert run.function == FUNCTION
+    assert (run.function, run.entry.revision, run.attempts) == (FUNCTION, 6, 1)
     assert run.entry.message == "KeyError: 'vat'"
-    assert run.entry.revision == 6
-    assert run.attempts == 1
     assert run.as_json(whole=True)["lines"][0]["text"] == world.lines()[0] == "printed by it"
 
 
 def test_failed_calls_of_durable_functions_are_left_to_their_runs(world):
-    world.fields["spec"] = {
-        "containers": [{"name": "function", "env": [{"name": "DURABLE", "value": "true"}]}]
-    }
+    container = {"name": "function", "env": [{"name": "DURABLE", "value": "true"}]}
+    world.fields["spec"] = {"containers": [container]}
     world.write("a", 5, failed(5).text)
     world.collector.round()
     assert (world.runs.failures(), world.stored("runs/entries/")) == ({}, 1)
