@@ -167,7 +167,8 @@ def test_durable_runs_are_stored_beside_the_stacks(url, buckets, closed):
     assert (buckets / CONTEXTS / "runs/r1").read_bytes() == b"other"
 
 
-def test_functions_may_be_durable_once_the_storage_is_known_to_create_an_object_once(url, buckets):
+def test_functions_may_be_durable_if_the_storage_creates_an_object_once(url, buckets, monkeypatch):
+    monkeypatch.setattr("state_storage.s3_contention.KEYS", 1)  # more are for faults that show at times only
     with proxy(url) as (between, address):
         between.fail("PUT", "durable", between.drop)
         conditions = StorageConditions(over_s3(address))
