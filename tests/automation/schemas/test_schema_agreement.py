@@ -1,11 +1,12 @@
 """Schemas and parser agree on data in the spelling of the schema: both accept it, or neither does."""
 
 import functools
+import itertools
 import json
 import re
 
 import jsonschema
-from hypothesis import HealthCheck, given, settings
+from hypothesis import given
 from hypothesis import strategies as st
 
 from automation import schemas
@@ -13,29 +14,31 @@ from automation.errors import InvalidEvent
 from automation.events.field_readers import spellings
 from automation.events.parser import RULES as CALLS
 from automation.events.parser import SERVED, parse
-from automation.events.types import NEWER, TYPES
+from automation.events.types import LEGACY, NEWER, TYPES
 from tests.automation.tables import cases
-from tests.searching import examples
 
 NOTICES = {name for name in SERVED if ".response." in name or ".parser." in name} | set(CALLS)
 """Types whose data is not checked: that of a call may be the payload itself."""
-
-TWINS = {NEWER + "command.service.create": NEWER + "command.function.deploy"}
-"""Types that have the schema and the rule of another one."""
-
-READ = [
-    (name, version) for name in SERVED if name not in {*NOTICES, *TWINS} for version in TYPES[name].versions
-]
+CREATE, DEPLOY = NEWER + "command.service.create", NEWER + "command.function.deploy"
+JOB = LEGACY + "job.start"
+READ = [(name, one) for name in SERVED if name not in {*NOTICES, CREATE} for one in TYPES[name].versions]
 
 NOT_READ = {"startedAt", "completedAt", "started_at", "completed_at", "duration", "phase", "logsUrl", "type"}
 NOT_READ |= {"correlationId", "correlation_id", "code", "retryable", "labels", "annotations", "region"}
-NOT_READ |= {"pullPolicy", "eventing"}
-"""Fields that a schema describes and the service does not read: any value is accepted."""
+NOT_READ |= {"pullPolicy", "eventing", "file", "flags", "unset"}
+"""Fields that a schema describes and the service does not read, or only in part: more is accepted."""
+NOT_READ_OF_FAILURES = NOT_READ | {"imageUri", "imageDigest", "digest"}
 
-NOT_READ_OF_FAILURES = {"imageUri", "imageDigest", "digest"}
-
-KEYS = {"s3_prefix", "s3Prefix", "key", "prefix"}
-"""Fields whose length counts in bytes."""
+BESIDE = {
+    "job": {"payload": 1},
+    "source": {"runtime": {"language": "python"}},
+    "version": {"language": "python"},
+    "tag": {"repository": "r.test/a"},
+    "parserId": {"thirdPartyId": "a"},
+    **{name: {"parserId": "a"} for name in ("thirdPartyId", "organizationId")},
+    **{name: {"public": True} for name in ("tokenFrom", "signatureFrom")},
+}
+"""What a field needs beside it."""
 
 BEYOND_SCHEMAS = (
     "contradicts",  # one value said twice, in two ways
@@ -43,194 +46,152 @@ BEYOND_SCHEMAS = (
     "do not rise",  # the order of a list
     "is there twice",  # two objects of a list that share one field
     "too much",  # the size of many values together
+    "give a unit",  # the size of a quantity, which may be a text
     "a cron schedule",  # numbers within bounds, and in order
     ".filters[",  # filters may be inside one another
     "the name of a time zone",  # a list of others'
 )
 """Words of the problems that no JSON Schema can say, each by its reason; alone they prove no disagreement."""
 
-anything = st.recursive(
-    st.none() | st.booleans() | st.integers() | st.floats(allow_nan=False, allow_infinity=False) | st.text(),
-    lambda inner: st.lists(inner, max_size=2) | st.dictionaries(st.text(), inner, max_size=2),
-    max_leaves=4,
-)
-
-
-def ecma_pattern(validator, pattern, instance, schema):
-    """Check a pattern as ECMA 262 reads it: `$` is the end of the text, not what is before a last newline."""
-    found = validator.is_type(instance, "string") and not ecma(pattern).search(instance)
-    return [jsonschema.ValidationError(f"{instance!r} does not match {pattern!r}")] if found else []
-
 
 @functools.cache
 def ecma(pattern):
+    """Read a pattern as ECMA 262 does: `$` is the end of the text, not what is before a last newline."""
     return re.compile(re.sub(r"\$(?![^\[\]]*\])", r"\\Z", pattern))
 
 
-Validator = jsonschema.validators.extend(jsonschema.Draft202012Validator, {"pattern": ecma_pattern})
+def check_pattern(validator, pattern, instance, schema):
+    if validator.is_type(instance, "string") and not ecma(pattern).search(instance):
+        yield jsonschema.ValidationError(f"{instance!r} does not match {pattern!r}")
+
+
+Validator = jsonschema.validators.extend(jsonschema.Draft202012Validator, {"pattern": check_pattern})
 
 
 def properties(schema):
-    """Return the schemas of all top-level fields that a document describes."""
-    found = {**schema.get("then", {}).get("properties", {}), **schema.get("properties", {})}
-    for part in schema.get("allOf", ()):
-        for name, own in properties(part).items():
-            found.setdefault(name, own)
-    return found
+    """Return the schemas of the fields of an object."""
+    inherited = {name: own for part in schema.get("allOf", ()) for name, own in properties(part).items()}
+    return inherited | schema.get("then", {}).get("properties", {}) | schema.get("properties", {})
 
 
-def read_by_the_parser(field):
-    """Return the schemas of an object's fields without those that the parser takes as they are."""
-    return {name: each for name, each in properties(field).items() if name not in NOT_READ or "const" in each}
+def required(schema):
+    parts = (*schema.get("allOf", ()), *schema.get("anyOf", ())[:1])
+    return {*schema.get("required", ()), *(name for part in parts for name in required(part))}
 
 
-def once(make):
-    """Have equal schemas share one strategy: Hypothesis examines each before its first example."""
-    made = {}
-
-    @functools.wraps(make)
-    def shared(field):
-        key = json.dumps(field, sort_keys=True)
-        if key not in made:
-            made[key] = make(field)
-        return made[key]
-
-    return shared
+def choices(schema):
+    """Return the forms that a value may have; alternatives that only require fields are none."""
+    return [one for one in schema.get("anyOf", schema.get("oneOf", ())) if [*one] != ["required"]]
 
 
-@once
-def right(field):
-    """Return values as a schema wants them; those of objects are held to it, so that depth spoils nothing."""
-    if field.get("type") == "object":
-        return right_object(field).filter(Validator(field).is_valid)
-    good = [right(each) for name in ("anyOf", "oneOf") for each in field.get(name, ())]
-    good += [st.sampled_from(field["enum"])] if "enum" in field else []
-    good += [st.just(field["const"])] if "const" in field else []
-    good += [st.from_regex(ecma(field["pattern"]))] if "pattern" in field else []
-    good += [st.sampled_from(field["examples"])] if "examples" in field else []
-    if field.get("type") == "integer":
-        good += [st.integers(field.get("minimum", -9), field.get("maximum", 9))]
-    if field.get("type") == "array":
-        good += [st.lists(right(field["items"]), max_size=3)]
-    return st.one_of(good or [st.booleans() if field.get("type") == "boolean" else st.text()])
+def least(schema):
+    """Return a right value with no more than it needs."""
+    if choices(schema):
+        return least(choices(schema)[0])
+    if schema.get("type") == "object" or properties(schema):
+        return {name: least(properties(schema)[name]) for name in sorted(required(schema))}
+    texts = [text for text in ("a", "a/b", "0" * 8) if ecma(schema.get("pattern", "")).search(text)]
+    by_type = {"integer": [schema.get("minimum", 1)], "boolean": [True], "array": [[]]}
+    values = schema.get("examples") or schema.get("enum") or by_type.get(str(schema.get("type")), texts)
+    return schema.get("const", values[0])
 
 
-def right_object(field):
-    """Return objects whose fields are right, each for itself."""
-    if "oneOf" in field:
-        return st.one_of([right(each) for each in field["oneOf"]])
-    if "propertyNames" in field:
-        return st.dictionaries(
-            right(field["propertyNames"]), right(field["additionalProperties"]), max_size=2
-        )
-    inner = {name: right(each) for name, each in properties(field).items()}
-    needed = {name: inner.pop(name) for name in field.get("required", ()) if name in inner}
-    return st.fixed_dictionaries(needed, optional=inner)
+def places(schema, unread, put=lambda value: value):
+    """Yield the schema of each value at any depth, and what makes whole data of such a value."""
+    yield schema, put
+    for choice in choices(schema):
+        yield from places(choice, unread, put)
+    if "items" in schema:
+        yield from places(schema["items"], unread, lambda item: put([item]))
+    if "propertyNames" in schema:
+        names, values = schema["propertyNames"], schema["additionalProperties"]
+        yield names, lambda name: put({str(name): least(values)})
+        yield values, lambda value: put({least(names): value})
+    for name, field in (fields := properties(schema)).items():
+        if name not in unread or "const" in field:
+            rest = least(schema) | {key: one for key, one in BESIDE.get(name, {}).items() if key in fields}
+            yield from places(field, unread, lambda value, name=name, rest=rest: put(rest | {name: value}))
 
 
-def spoiled(whole, fields):
-    """Return right objects in which one field may be wrong."""
-    parts = [st.tuples(st.just(name), st.deferred(lambda each=each: value(each))) for name, each in fields]
-    return st.builds(lambda all_, one: {**all_, one[0]: one[1]}, whole, st.one_of(parts)) if parts else whole
-
-
-@once
-def value(field):
-    """Return values of a field: good ones, nearly good ones and anything."""
-    good = [right(field)]
-    if field.get("type") == "integer":
-        good += [st.sampled_from([field.get("minimum", -9) - 1, field.get("maximum", 9) + 1])]
-    if field.get("type") == "object":
-        fields = read_by_the_parser(field)
-        inner = {name: st.deferred(lambda each=each: value(each)) for name, each in fields.items()}
-        good += [spoiled(right(field), fields.items()), st.fixed_dictionaries({}, optional=inner)]
-    good += [value(each) for name in ("anyOf", "oneOf") for each in field.get(name, ()) if "type" in each]
-    if field.get("type") == "array":
-        good += [st.lists(st.deferred(lambda: value(field["items"])), max_size=3)]
-    return st.one_of([*good, *good, st.text(), st.booleans(), anything.filter(lambda each: each is not None)])
+def probes(schema):
+    """Yield right values, those at and beyond each bound, and some of other types."""
+    yield from (right := least(schema), *schema.get("examples", ()), *schema.get("enum", ()), [True])
+    if isinstance(right, str):
+        yield from ("", f"{right}\n", f"-{right.upper()}", 1)
+    for bound, step in (("minimum", -1), ("maximum", 1)):
+        yield from (schema[bound], schema[bound] + step) if bound in schema else ()
+    if "maxLength" in schema:
+        yield from ("a" * schema["maxLength"], "a" * (schema["maxLength"] + 1))
+    if isinstance(right, dict):
+        yield right | {"unknown": 1}
+        yield from ({name: right[name] for name in right if name != absent} for absent in right)
+        rules = json.dumps([schema.get(word) for word in ("not", "if", "then", "dependentRequired")])
+        related = [{name: least(field)} for name, field in properties(schema).items() if f'"{name}"' in rules]
+        yield from (right | one | other for one, other in itertools.combinations(related, 2))
 
 
 @functools.cache
-def strategy(event_type, version):
-    """Return data of a type in the spelling of its schema, more or less as it should be."""
-    document = schemas.document(event_type, version)
-    fields = properties(document)
-    failed = event_type.endswith(("failed", "timeout"))
-    unread = NOT_READ | NOT_READ_OF_FAILURES if failed else NOT_READ
-    read = {name: value(field) for name, field in fields.items() if name not in unread}
-    ids = [name for name in fields if snake(name) in ("third_party_id", "organization_id", "parser_id")]
-    good = {name: st.sampled_from(["acme", "greeter"]) for name in ids}
-    named = st.builds(
-        lambda some, named: {**some, **named},
-        st.fixed_dictionaries({}, optional=read),
-        st.fixed_dictionaries(good),
-    )
-    whole = right({**document, "type": "object"})
-    checked = [(name, field) for name, field in fields.items() if name in read]
-    return st.fixed_dictionaries({}, optional=read) | named | whole | spoiled(whole, checked)
+def places_of(event_type, version):
+    unread = NOT_READ_OF_FAILURES if event_type.endswith(("failed", "timeout")) else NOT_READ
+    return list(places(schemas.document(event_type, version), unread))
 
 
-@st.composite
-def data(draw, event_type, version):
-    """Draw from `strategy`, under a name that is short: Hypothesis writes out what a strategy is made of."""
-    return draw(strategy(event_type, version))
-
-
-def snake(name):
-    return re.sub("[A-Z]", lambda letter: f"_{letter[0].lower()}", name)
-
-
-def refused(event_type, version, content):
+def problems(event_type, version, data):
     """Return the parser's problems with data that comes in an envelope which names a function."""
     envelope = {"id": "1", "source": "network.notifi.acme", "type": event_type, "subject": "acme/greeter"}
     if TYPES[event_type].versions[0] != version:
         envelope["dataschema"] = f"http://x/{version}"
     try:
-        parse(envelope, content, correlation_id="c", traceparent=None)
+        parse(envelope, data, correlation_id="c", traceparent=None)
     except InvalidEvent as error:
         return error.details
     return ()
 
 
-def sayable(content, name=None):
-    """Say whether nothing is in the data that a JSON Schema has no words for."""
-    if isinstance(content, dict):
-        return all(sayable(each, key) for key, each in content.items())
-    if isinstance(content, list):
-        return all(sayable(each, name) for each in content)
-    if isinstance(content, str):
-        return not re.search("[\ud800-\udfff]", content) and (
-            name not in KEYS or len(content.encode()) <= 1024
-        )
-    return isinstance(content, int)
+def disagreement(event_type, version, data):
+    """Return the data and the problems that only one of the two has with it; None if they agree."""
+    found = problems(event_type, version, data)
+    if found and all(any(words in problem for words in BEYOND_SCHEMAS) for problem in found):
+        return None
+    error = next(Validator(schemas.document(event_type, version)).iter_errors(data), None)
+    return (data, found or error.message) if bool(found) != bool(error) else None
 
 
 @cases(*READ)
-@settings(
-    max_examples=examples(12), suppress_health_check=[HealthCheck.too_slow, HealthCheck.filter_too_much]
-)
-@given(draws=st.data())
-def test_schema_and_parser_accept_the_same_data_in_any_spelling_and_with_nulls(event_type, version, draws):
-    content, document = draws.draw(data(event_type, version)), schemas.document(event_type, version)
-    problems = refused(event_type, version, content)
-    snakes = {snake(name): item for name, item in content.items()}
-    camels = {spellings(name)[-1]: item for name, item in snakes.items()}
-    for spelled in (snakes, camels, {**dict.fromkeys(properties(document)), **content}):
-        assert bool(refused(event_type, version, spelled)) == bool(problems)
-    is_beyond = problems and all(any(words in problem for words in BEYOND_SCHEMAS) for problem in problems)
-    if sayable(content) and not is_beyond:
-        wrong = [error.message for error in Validator(document).iter_errors(content)]
-        assert bool(problems) == bool(wrong), (problems, wrong)
+def test_schema_and_parser_accept_the_same_values_of_each_field(event_type, version):
+    tried = [put(value) for schema, put in places_of(event_type, version) for value in probes(schema)]
+    assert [found for data in tried if (found := disagreement(event_type, version, data))] == []
+    assert not problems(event_type, version, tried[0]), "else both would refuse everything"
+
+
+@cases(*READ)
+def test_fields_mean_the_same_in_any_spelling_and_null_is_no_value(event_type, version):
+    schema = schemas.document(event_type, version)
+    for name, field in properties(schema).items():
+        for data in (least(schema) | {name: value} for value in (least(field), [True])):
+            snakes = {re.sub("([A-Z])", r"_\1", name).lower(): value for name, value in data.items()}
+            camels = {spellings(name)[-1]: value for name, value in snakes.items()}
+            forms = data, snakes, camels, dict.fromkeys(properties(schema)) | data
+            assert len({bool(problems(event_type, version, form)) for form in forms}) == 1, data
+
+
+TEXTS = [(*kind, *place) for kind in READ for place in places_of(*kind) if "pattern" in place[0]]
+CHARACTERS = st.characters(max_codepoint=0x2FFF)
+
+
+@given(st.integers(0, len(TEXTS) - 1), st.data())
+def test_schema_and_parser_accept_the_same_random_texts(number, draws):
+    event_type, version, schema, put = TEXTS[number]
+    text = draws.draw(st.from_regex(ecma(schema["pattern"]), alphabet=CHARACTERS) | st.text(CHARACTERS))
+    assert disagreement(event_type, version, put(text)) is None
 
 
 @cases(({"job": ""}, True), ({"job": "", "payload": 1}, False), ({"job": {"tries": 2}, "payload": 1}, True))
 def test_the_limits_of_a_job_start_are_read_only_beside_a_payload(fields, is_taken):
-    kind, content = "network.notifi.lambda.job.start", {"third_party_id": "a", "parser_id": "b", **fields}
-    assert Validator(schemas.document(kind, "v1.0")).is_valid(content) is is_taken
-    assert (not refused(kind, "v1.0", content)) is is_taken
+    data = {"third_party_id": "a", "parser_id": "b", **fields}
+    assert (disagreement(JOB, "v1.0", data), not problems(JOB, "v1.0", data)) == (None, is_taken)
 
 
-@cases(*TWINS.items())
-def test_a_type_with_two_names_has_one_schema(name, other):
+def test_creating_a_service_has_the_schema_of_deploying_a_function():
     about = dict.fromkeys(("$id", "title", "description"))
-    assert schemas.document(name, "v1.0") | about == schemas.document(other, "v1.0") | about
+    assert schemas.document(CREATE, "v1.0") | about == schemas.document(DEPLOY, "v1.0") | about

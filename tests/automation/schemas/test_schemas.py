@@ -27,7 +27,7 @@ def test_each_type_and_version_has_a_valid_schema_without_references_and_no_othe
     documents = {f"/schemas/{name}/{version}": schemas.document(name, version) for name, version in ALL}
     for id, document in documents.items():
         assert document["$id"] == id
-        assert bool(document["title"]) is True
+        assert document["title"]
         assert '"$ref"' not in json.dumps(document)
     for file in schemas.FOLDER.rglob("*.json"):  # not the documents, which repeat the same definitions
         Validator.check_schema(json.loads(file.read_text()))
@@ -39,9 +39,8 @@ def test_definitions_are_all_used_and_their_examples_are_valid():
     texts = "".join(path.read_text() for path in schemas.FOLDER.rglob("*.json"))
     assert set(re.findall(r'"\$ref": "[^"]*/(\w+)"', texts)) == set(DEFINITIONS)
     for definition in DEFINITIONS.values():
-        assert [
-            one for one in definition.get("examples", ()) if not Validator(definition).is_valid(one)
-        ] == []
+        for example in definition.get("examples", ()):
+            Validator(definition).validate(example)
 
 
 def test_schemas_name_the_languages_versions_and_variables_of_the_code():
@@ -55,15 +54,8 @@ def test_schemas_name_the_languages_versions_and_variables_of_the_code():
 
 
 def report(diagnosis=None, digest=None):
-    ids = {
-        "third_party_id": "demo",
-        "parser_id": "hello",
-        "build_id": "build-1",
-        "correlation_id": "order-42",
-    }
-    build = Build(
-        **ids, job_name="kaniko-build-demo", image_uri="registry.example/f:d", content_hash="0" * 64
-    )
+    ids = {"third_party_id": "demo", "parser_id": "hello", "build_id": "build-1", "correlation_id": "c-1"}
+    build = Build(**ids, job_name="kaniko-build-demo", image_uri="registry.test/f:d", content_hash="0" * 64)
     times = {"started_at": NOW, "completed_at": NOW}
     verdict = Verdict(diagnosis=diagnosis, image_digest=digest, exit_code=137 if diagnosis else 0, **times)
     sent = message(build, verdict, pod_uid="u", log="line\n" * 200)
