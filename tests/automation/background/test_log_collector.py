@@ -14,8 +14,8 @@ from automation.runs.list import Query, RunStore
 from tests.automation.conftest import Clock
 from tests.automation.fakes import BEGAN, Pods, stamp
 from tests.automation.logs.test_function_logs import state
+from tests.automation.logs.test_lines import failed
 from tests.automation.memory import MemoryObjects, MemoryScanCursor
-from tests.automation.runs.test_failed_calls import failed
 from tests.automation.tables import cases
 from tests.automation.worlds import FUNCTION
 

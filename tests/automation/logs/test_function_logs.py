@@ -4,6 +4,7 @@ import itertools
 import random
 import time
 from dataclasses import replace
+from functools import partial
 from types import SimpleNamespace
 from unittest.mock import Mock
 
@@ -18,8 +19,8 @@ from automation.logs.queries import CorrelatedLogs, FunctionLog, Query
 from automation.logs.sources import HOUR, MINUTE, SPAN, KeptLogs
 from tests.automation import worlds
 from tests.automation.fakes import BEGAN, KNATIVE, Pods
+from tests.automation.logs.test_lines import logged
 from tests.automation.memory import MemoryObjects
-from tests.automation.runs.test_failed_calls import told
 from tests.automation.tables import cases
 
 
@@ -29,14 +30,15 @@ def pods(monkeypatch):
     return Pods()
 
 
-def state(_=None):
+def state(_=None, named=KNATIVE):
+    """Return a function whose revisions 6 and 7 are the first and the second for Knative."""
     running = worlds.running()
-    newest = replace(running.deployment, number=7, revision=f"{KNATIVE}2")
-    return replace(running, deployment=newest, previous=(replace(newest, number=6, revision=f"{KNATIVE}1"),))
+    newest = replace(running.deployment, number=7, revision=f"{named}2")
+    return replace(running, deployment=newest, previous=(replace(newest, number=6, revision=f"{named}1"),))
 
 
 def log(pods, **query):
-    return FunctionLog(pods, worlds.running().function, state, Query(**query))
+    return FunctionLog(pods, worlds.FUNCTION, state, Query(**query))
 
 
 def texts(*parts):
@@ -51,18 +53,9 @@ def everything(reading):
     return parts
 
 
-def test_lines_of_all_pods_are_in_order_with_pod_and_revision(pods):
-    pods.write("old", 1, "one")
-    pods.write("new", 2.25, "two", revision=2)
-    pods.write("old", 2.5, "three")
-    (part,) = everything(log(pods))
-    assert [line[1:] for line in part.lines] == [("old", 6, "one"), ("new", 7, "two"), ("old", 6, "three")]
-    assert part.lines[1].at == BEGAN * 10**9 + 2_250_000_000
-
-
-def test_a_log_is_followed_while_pods_end_and_start(pods):
+def test_a_log_is_followed_while_pods_end_and_start_and_the_record_is_read_for_new_pods_only(pods):
     pods.write("a", 1, "one")
-    following = log(pods, follow=True)
+    following = FunctionLog(pods, worlds.FUNCTION, recorded := Mock(wraps=state), Query(follow=True))
     first = following.read()
     pods.written.clear()
     gone, quiet = following.read(), following.read()
@@ -71,6 +64,7 @@ def test_a_log_is_followed_while_pods_end_and_start(pods):
     pods.write("b", 9.5, "three", revision=2)
     assert (texts(first), first.pods, gone.pods, quiet.pods) == (["one"], 1, 0, None)
     assert (texts(back), back.pods, texts(following.read())) == (["two"], 1, ["three"])
+    assert recorded.call_count == 2
     following.close()
     assert following.read().ended
 
@@ -100,11 +94,14 @@ def test_a_pods_lines_are_read_whole_and_in_order(written, query, lines, pods, m
     assert (texts(*parts), parts[0].pods) == (lines, int(bool(lines)))
 
 
-def test_lines_of_several_pods_are_in_order_beyond_one_reading(pods, monkeypatch):
+def test_lines_of_all_pods_are_in_order_beyond_one_reading_with_pod_and_revision(pods, monkeypatch):
     monkeypatch.setattr(sources, "PIECE_BYTES", 200)
-    for (second, text), pod in itertools.product(MANY, "ab"):
-        pods.write(pod, second + (pod == "b") / 1000, pod + text)
-    assert texts(*everything(log(pods))) == [pod + text for _, text in MANY for pod in "ab"]
+    for second, text in MANY:
+        pods.write("old", second, text)
+        pods.write("new", second + 0.001, text, revision=2)
+    found, both = [line for part in everything(log(pods)) for line in part.lines], [("old", 6), ("new", 7)]
+    assert [line[1:] for line in found] == [(*pod, text) for _, text in MANY for pod in both]
+    assert found[1].at == BEGAN * SECOND + 1_001_000_000
 
 
 def test_a_failure_that_passes_is_retried_and_one_that_stays_is_an_error(pods):
@@ -140,30 +137,35 @@ def test_a_lost_node_leaves_out_the_lines_of_its_pods_only(pods, monkeypatch):
     assert texts(following.read()) == ["lost"]
 
 
-class Away:
-    """Kept lines that end with an error."""
-
-    def lines(self, function, since, tail):
-        yield PodLine((BEGAN + 1) * 10**9, "gone", 6, "kept")
+def test_lines_of_present_pods_come_while_earlier_ones_and_the_record_cannot_be_read(pods):
+    def earlier(*_):
+        yield PodLine((BEGAN + 1) * SECOND, "gone", 6, "kept")
         raise DependencyUnavailable("Loki is away")
 
-
-def unknown(_):
-    raise DependencyUnavailable("storage is away")
-
-
-def test_lines_of_present_pods_come_while_earlier_ones_and_the_record_cannot_be_read(pods):
     pods.write("a", 2, "one")
-    first, second = everything(FunctionLog(pods, worlds.running().function, unknown, Query(), Away()))
+    unknown = Mock(side_effect=DependencyUnavailable("storage is away"))
+    first, second = everything(FunctionLog(pods, worlds.FUNCTION, unknown, Query(), Mock(lines=earlier)))
     assert (texts(first, second), first.unread) == (["kept", "one"], "earlier ones: Loki is away")
     assert second.lines[0].revision is None
 
 
-@cases("1-deployment-a", "1-deplox7k2p")
-def test_a_kept_line_without_a_revision_gets_that_of_its_pods_name(end, pods):
-    kept = Mock(lines=lambda *_: [PodLine(BEGAN * SECOND, KNATIVE + end, None, "kept")])
-    parts = everything(FunctionLog(pods, worlds.running().function, state, Query(), kept))
-    assert [line.revision for part in parts for line in part.lines] == [6]
+LONG = "lambda-9b1deb4d-3b7d-4bad-9bdd-2b0d7b3dcb6d-orders-of-the-0000"
+
+
+@cases(
+    whole=(KNATIVE, f"{KNATIVE}1-deployment-a", 6),
+    cut_by_kubernetes=(KNATIVE, f"{KNATIVE}1-deplox7k2p", 6),
+    hashed_by_knative=(LONG, "lambda-9b1deb4d-3b7d130bfe56f4bd3ddb8f99293ad85fcd12-deplox7k2p", 6),
+    hashed_and_of_no_known_revision=(
+        LONG,
+        "lambda-9b1deb4d-3b7d8196696b3451c36f9406e41a0fb7b551-deplox7k2p",
+        None,
+    ),
+)
+def test_a_kept_line_without_a_revision_gets_that_of_its_pods_name(revisions, pod, revision, pods):
+    kept = Mock(lines=lambda *_: [PodLine(BEGAN * SECOND, pod, None, "kept")])
+    parts = everything(FunctionLog(pods, worlds.FUNCTION, partial(state, named=revisions), Query(), kept))
+    assert [line.revision for part in parts for line in part.lines] == [revision]
 
 
 def test_a_log_that_takes_long_to_read_is_read_less_often(pods, monkeypatch):
@@ -172,15 +174,6 @@ def test_a_log_that_takes_long_to_read_is_read_less_often(pods, monkeypatch):
     monkeypatch.setattr(queries, "time", clock(0.0, 0.0, 0.1))
     following.read()
     assert following._pause == pytest.approx(2)
-
-
-def test_the_record_is_read_when_a_pod_is_new_and_not_in_each_round(pods):
-    reading = FunctionLog(pods, worlds.FUNCTION, recorded := Mock(wraps=state), Query(follow=True))
-    pods.write("a", 1, "one")
-    rounds = [reading.read() for _ in range(3)]
-    pods.write("b", 2, "two", revision=2)
-    assert texts(*rounds, reading.read()) == ["one", "two"]
-    assert recorded.call_count == 2
 
 
 # Lines in a bucket.
@@ -206,10 +199,9 @@ def test_kept_lines_of_several_pods_are_in_order(kept):
     pods = [[PodLine(at, pod, 1, "x") for at in sorted(chance.sample(range(4 * SPAN), 300))] for pod in "abc"]
     for part in chance.sample([lines[at : at + 50] for lines in pods for at in range(0, 300, 50)], 18):
         kept.put(ORDERS, part)
+    ordered = sorted(itertools.chain(*pods))
     for since in (0, SPAN):
-        assert list(kept.lines(ORDERS, since, 0)) == sorted(
-            one for one in itertools.chain(*pods) if one.at > since
-        )
+        assert list(kept.lines(ORDERS, since, 0)) == [one for one in ordered if one.at > since]
 
 
 def line(ago, text, pod="pod-a"):
@@ -239,7 +231,7 @@ def find(pods, kept):
 
 def handled(id="order-42"):
     """Return the line with which a runtime ends a call of 200 ms."""
-    return told(0, "the event was handled", "1", duration_ms=200, correlation_id=id, timestamp=None).text
+    return logged(0, "the event was handled", "1", duration_ms=200, correlation_id=id, timestamp=None).text
 
 
 async def test_an_event_is_followed_through_functions_with_what_their_calls_printed_before(find, kept):
@@ -255,9 +247,8 @@ async def test_lines_are_read_once_from_storage_and_pods_and_in_their_period_onl
     now, steps = int(time.time()), [("orders", "order-42 came"), ("orders", "order-42 went")]
     pods.write("pod-a", now - 60 - BEGAN, "order-42 came", function=ORDERS)
     pods.write("pod-a", now - 5 - BEGAN, "order-42 went", function=ORDERS)
-    kept.put(
-        ORDERS, [line(3 * HOUR, "order-42 long ago"), PodLine((now - 60) * SECOND, "pod-a", 3, steps[0][1])]
-    )
+    came = PodLine((now - 60) * SECOND, "pod-a", 3, "order-42 came")
+    kept.put(ORDERS, [line(3 * HOUR, "order-42 long ago"), came])
     assert (await find(), await find(2 * HOUR, HOUR)) == ((steps, True), ([], True))
     assert await find(4 * HOUR, HOUR) == ([("orders", "order-42 long ago")], True)
     kept.holding = Mock(side_effect=DependencyUnavailable("storage is away"))

@@ -3,10 +3,10 @@
 import json
 import math
 
-from automation.logs.lines import EventLines, correlated, progress, read
-from tests.automation.runs.test_failed_calls import calls, failed, line
-from tests.automation.runs.test_failed_calls import told as logged
+from automation.logs.lines import SECOND, EventLines, PodLine, correlated, progress, read
+from automation.runs.list import FailedCalls, OpenEvents
 from tests.automation.tables import cases
+from tests.automation.worlds import FUNCTION, NOW, at
 
 IDS = {"third_party_id": "shop", "parser_id": "orders", "service": {"name": "f"}, "logger": "function"}
 EVENT = {"source": "shop", "id": "e-1", "type": "order.paid", "subject": "17"}
@@ -49,6 +49,29 @@ def test_only_the_end_of_a_failed_call_leads_to_its_run(told, is_error, is_routi
     assert (said.is_error, said.is_routine, said.failed_event) == (is_error, is_routine, failed_event)
 
 
+def line(second, text):
+    return PodLine(int((NOW.timestamp() + second) * SECOND), "pod-a", 7, text)
+
+
+def logged(second, message, call, *, duration_ms=1000, **fields):
+    """Return a line of a function's runtime."""
+    said = {"timestamp": at(second).isoformat().replace("+00:00", "Z"), "level": "error", "message": message}
+    said |= {"logger": "wrapper", "correlation_id": f"c-{call}"}
+    said["invocation"] = {"id": call, "cold_start": False, "duration_ms": duration_ms}
+    said["cloudevent"] = {"id": f"e-{call}", "type": "order.created", "source": "shop"}
+    return line(second, json.dumps(said | fields))
+
+
+def calls():
+    return FailedCalls(FUNCTION, OpenEvents())
+
+
+def failed(second, call="1", error="KeyError: 'vat'", **fields):
+    return logged(
+        second, "the event was not handled", call, error_code="RUNTIME_ERROR", error=error, **fields
+    )
+
+
 HANDLED = "the event was handled"
 BEFORE, PRINTED, AFTER = line(3, "before"), line(4.2, "printed"), line(5.2, "after")
 OWN, OTHERS = logged(4.5, "logged", "1", duration_ms=None), logged(4.6, "of another", "2")
@@ -86,7 +109,7 @@ def test_a_function_may_write_lines_that_look_like_its_runtimes_with_any_fields(
 
 def test_progress_is_the_latest_line_that_has_it():
     said = {3: {"progress": 0.3}, 1: {"progress": "1/10"}, 4: {}, 6: {"progress": {"a": 1}}}
-    lines = [line(at, json.dumps({"message": f"page {at}", **fields})) for at, fields in said.items()]
+    lines = [line(page, json.dumps({"message": f"page {page}", **more})) for page, more in said.items()]
     lines += [line(5, 'no "progress" at all'), line(7, '{"progress":' + "[" * 5000)]
     assert progress(lines) == {"value": 0.3, "message": "page 3", "at": "2026-01-31T12:00:03+00:00"}
     assert progress(lines[2:]) is None

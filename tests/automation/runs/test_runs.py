@@ -1,12 +1,23 @@
-"""Runs in a bucket: what entries add up to, lists, and numbers of failed calls."""
+"""Runs in a bucket: what entries add up to, and lists; failed calls in logs, and which are recorded."""
 
-import datetime
+import json
 
 import pytest
 
 from automation.events.model import FunctionId
-from automation.runs.list import MAX_EVENT_BYTES, Query, RunStore
-from automation.runs.record import ANSWERED, FAILED, SENT_AGAIN, SUCCEEDED, Cause, Entry, fold
+from automation.logs.lines import MAX_LINES, read
+from automation.runs.list import (
+    MAX_ALIKE,
+    MAX_EVENT_BYTES,
+    MAX_RECORDED,
+    FailedCalls,
+    OpenEvents,
+    Query,
+    RunStore,
+    fewer,
+)
+from automation.runs.record import ANSWERED, FAILED, SENT_AGAIN, SUCCEEDED, Cause, Entry, fold, own_frames
+from tests.automation.logs.test_lines import HANDLED, calls, failed, line, logged
 from tests.automation.memory import MemoryObjects
 from tests.automation.tables import cases
 from tests.automation.worlds import FUNCTION, at
@@ -26,14 +37,11 @@ def store():
     store.close()
 
 
-def found(store, event="e1"):
-    return store.find(entry(0, event).run_id)
-
-
 def test_a_run_is_read_as_it_was_written_also_by_a_later_version(store):
     written = entry(1, revision=3, message="KeyError: 'ü'", stack="…", lines=((5, "a"), (6, "b")), more=2)
     store.add([written])
-    assert (found(store).entry, found(store).title) == (written, "order e1")
+    run = store.find(written.run_id)
+    assert (run.entry, run.title) == (written, "order e1")
     assert Entry.loads(written.dumps().replace(b'{"kind"', b'{"later": 1, "kind"')) == written
 
 
@@ -51,8 +59,7 @@ def test_runs_are_listed_once_the_latest_first_page_by_page(store):
 
 
 def test_failures_count_the_calls_of_the_last_day(store):
-    day = datetime.timedelta(days=1).total_seconds()
-    store.add([entry(3600 - day - 1, "old"), entry(1, more=9), entry(2), entry(3, "e3", kind=ANSWERED)])
+    store.add([entry(-23 * 3600 - 1, "old"), entry(1, more=9), entry(2), entry(3, "e3", kind=ANSWERED)])
     failures = store.failures()[FUNCTION]
     assert (failures.count, failures.last_at) == (10 + 1, at(3))
 
@@ -62,8 +69,8 @@ def test_an_event_is_kept_with_its_run_unless_it_is_long(store):
     store.add([short, long])
     store.keep_event(short.run_id, b"{}")
     store.keep_event(long.run_id, b"." * (MAX_EVENT_BYTES + 1))
-    assert (store.event(short.run_id), found(store).has_event) == (b"{}", True)
-    assert (store.event(long.run_id), found(store, "e2").has_event) == (None, False)
+    assert (store.event(short.run_id), store.find(short.run_id).has_event) == (b"{}", True)
+    assert (store.event(long.run_id), store.find(long.run_id).has_event) == (None, False)
 
 
 def test_runs_are_found_by_the_correlation_id_of_their_event(store):
@@ -118,3 +125,108 @@ def test_an_event_that_may_succeed_is_delivered_again_unless_it_is_kept(entries,
 
 def test_a_run_needs_a_failed_call():
     assert fold(of_kinds(SUCCEEDED)) is None
+
+
+# Failed calls in the lines of a pod's log.
+
+OWN = [line(4.5, "printed by it"), logged(4.6, "logged by it", "1")]
+MANY = [line(4.1 + number / 10_000, str(number)) for number in range(MAX_LINES + 50)]
+
+
+@cases(
+    ([line(1, "long before"), logged(2, HANDLED, "0"), *OWN, logged(4.7, "other", "2")], OWN),
+    (MANY, MANY[-MAX_LINES:]),
+)
+def test_a_failed_call_has_its_event_its_error_and_the_last_lines_that_were_written_during_it(lines, own):
+    (found,) = calls().feed([*lines, failed(5, stack="the stack")])
+    assert (found.event.id, found.event.type, found.event.source) == ("e-1", "order.created", "shop")
+    assert (found.code, found.message, found.stack) == ("RUNTIME_ERROR", "KeyError: 'vat'", "the stack")
+    assert (found.revision, found.duration_ms, found.at) == (7, 1000, at(5))
+    assert found.lines == tuple((one.at, one.text) for one in own)
+
+
+def test_lines_that_the_function_logs_itself_are_no_failed_calls():
+    own = json.dumps({"message": "the event was not handled", "logger": "mine", "cloudevent": {}})
+    assert not list(calls().feed([line(1, own), line(2, '{"the event was not handled"')]))
+
+
+def test_failed_calls_of_one_kind_are_recorded_by_the_last_ones_and_counted():
+    alike = [failed(second, str(second), f"KeyError: '{second}'") for second in range(10)]
+    other = failed(20, "x", "ValueError: no")
+    recorded = fewer(calls().feed([*alike, other]))
+    counted = {"KeyError: '7'": 0, "KeyError: '8'": 0, "KeyError: '9'": 10 - MAX_ALIKE, "ValueError: no": 0}
+    assert [(one.message, one.more) for one in recorded] == [*counted.items()]
+
+
+def test_failed_calls_beyond_the_limit_are_counted_only():
+    recorded = fewer(entry(number, message=f"Error{number}: no") for number in range(500))
+    assert (len(recorded), sum(1 + one.more for one in recorded)) == (MAX_RECORDED, 500)
+
+
+def test_an_event_that_is_handled_at_last_has_succeeded_in_any_pod():
+    events = OpenEvents()
+    lines = [failed(1, "1"), logged(2, HANDLED, "2")]
+    assert [one.kind for one in FailedCalls(FUNCTION, events).feed(lines)] == ["failed"]
+    again = [logged(3, HANDLED, "1"), logged(4, HANDLED, "1")]
+    (found,) = FailedCalls(FUNCTION, events).feed(again)
+    assert (found.kind, found.event.id, found.at) == ("succeeded", "e-1", at(3))
+
+
+def test_events_that_are_tried_again_and_again_count_once():
+    lines = [failed(12 * again + call, str(call)) for again in range(4) for call in range(12)]
+    kept = fewer(calls().feed(lines))
+    assert sum(one.more for one in kept) == 12
+
+
+def test_a_call_is_found_whose_code_has_printed_without_a_line_end():
+    last = failed(1)
+    (found,) = calls().feed([last._replace(text=f"{{ 30 %...{last.text}")])
+    assert found.message == "KeyError: 'vat'"
+    assert read(f"30 %...{last.text}").text == "30 %... order.created e-1 failed after 1.0 s: KeyError: 'vat'"
+
+
+PYTHON = """Traceback (most recent call last):
+  File "/app/wrapper/invoker.py", line 249, in run
+    value = self._handler(self._data, self.context)
+  File "/app/code/parser.py", line 5, in handler
+    return {"total": total(event)}
+  File "/app/code/lib/prices.py", line 3, in total
+    return parse(order)
+  File "/app/venv/lib/python3.14/site-packages/yaml/__init__.py", line 81, in parse
+    return loader.get()
+KeyError: 'vat'
+"""
+NODEJS = """TypeError: Cannot read properties of undefined (reading 'length')
+    at parse (/app/code/node_modules/yaml/index.js:9:1)
+    at exports.total (/app/code/lib/prices.js:1:40)
+    at async file:///app/code/index.mjs:2:89
+    at #run (/app/wrapper/invoker.js:97:29)
+    at AsyncLocalStorage.run (node:async_hooks:346:14)"""
+GO = """goroutine 13 [running]:
+runtime/debug.Stack()
+\truntime/debug/stack.go:26 +0x5e
+example.com/f/knative_lambda.settle.func1()
+\texample.com/f/knative_lambda/invoker.go:131 +0x3d
+panic({0x766bc0?, 0x27403084c210?})
+\truntime/panic.go:860 +0x13a
+example.com/f/prices.Total(...)
+\texample.com/f/prices/total.go:7
+example.com/f.Handler({0x27403083e5e0?}, {{0x0?, 0x2?, 0x0?}})
+\texample.com/f/parser.go:12 +0xb7
+github.com/x/y.Call()
+\tgithub.com/x/y@v1.2.3/call.go:1 +0x1
+example.com/f/knative_lambda.settle(0x812470?)
+\texample.com/f/knative_lambda/invoker.go:134 +0x67
+"""
+
+
+@cases(
+    (PYTHON, [("parser.py", 5, "handler"), ("lib/prices.py", 3, "total")]),
+    (NODEJS, [("index.mjs", 2, ""), ("lib/prices.js", 1, "exports.total")]),
+    (GO, [("parser.go", 12, "f.Handler"), ("prices/total.go", 7, "prices.Total")]),
+    ("", []),
+    ("a text of the function's own", []),
+)
+def test_own_frames_are_those_in_the_functions_files_the_innermost_last(stack, places):
+    unpacked = stack.replace("/app/", "/home/ada/my project/.local/images/abc/rootfs/app/")
+    assert [*own_frames(stack)] == [*own_frames(unpacked)] == places
