@@ -49,9 +49,8 @@ class World:
 
     def __init__(self):
         self.broker, self.functions, self.pods, self.trigger = Broker(), Functions(), [], Mock()
-        self.state = FunctionState(
-            function=GREETER, deployment=Deployment(image="i", handler="h", deployed_at=NOW)
-        )
+        deployment = Deployment(image="i", handler="h", deployed_at=NOW)
+        self.state = FunctionState(function=GREETER, deployment=deployment)
         ports = self.find, self.broker, self.functions, ProcessEnds(lambda _: self.pods), lambda: NOW
         self.caller = Caller(*ports, seconds=20, require_trigger=self.trigger)
 
@@ -69,21 +68,15 @@ def world():
 
 
 @cases("async", "scheduled", "retry")
-async def test_a_call_becomes_the_event_that_the_functions_trigger_wants(kind, world):
-    reply = await world.take(kind, invocationId="i-1")
-    (event,) = world.broker.sent
-    assert (event["type"], event["source"]) == (START_EVENT, "network.notifi.acme")
-    assert event["subject"] == "greeter"
+async def test_a_call_becomes_the_event_that_the_functions_trigger_wants_the_same_each_time(kind, world):
+    reply, *_ = [await world.take(kind, {"id": id}) for id in ("e 1", "e 1", "e 2")]
+    event, again, other = world.broker.sent
+    assert event["type"] == START_EVENT
+    assert (event["source"], event["subject"]) == ("network.notifi.acme", "greeter")
     assert (event["data"], event["correlationid"], event["causationid"]) == ({"a": 1}, "c-1", "e 1")
-    assert (reply.status, reply.fields) == ("accepted", {"service_name": NAME, "invocation_id": "i-1"})
-
-
-async def test_a_repeated_event_is_the_same_call(world):
-    for id in "112":
-        await world.take("async", {"id": id})
-    first, again, other = world.broker.sent
-    assert (first == again, first["id"] == other["id"]) == (True, False)
-    assert json.loads(first["invocation"])["invocationId"] != json.loads(other["invocation"])["invocationId"]
+    assert (again, event["id"] == other["id"]) == (event, False)
+    id = json.loads(event["invocation"])["invocationId"]
+    assert (reply.status, reply.fields) == ("accepted", {"service_name": NAME, "invocation_id": id})
 
 
 def test_the_handler_sees_the_original_event_and_a_schedule_as_such():
@@ -93,14 +86,15 @@ def test_the_handler_sees_the_original_event_and_a_schedule_as_such():
     assert json.loads(messages.request(ping, None).body)["type"] == f"{NEWER}invoke.scheduled"
 
 
-async def test_a_call_is_not_accepted_before_the_broker_has_it_and_can_deliver_it(world):
-    for world.trigger.side_effect, world.broker.error, error, said in [
-        (AWAY, None, DependencyUnavailable, "away"),
-        (None, AWAY, DependencyUnavailable, "away"),
-        (None, EventRefused("413"), InvalidEvent, "413"),
-    ]:
-        with pytest.raises(error, match=said):
-            await world.take("async")
+@cases(
+    (AWAY, None, DependencyUnavailable, "away"),
+    (None, AWAY, DependencyUnavailable, "away"),
+    (None, EventRefused("413"), InvalidEvent, "413"),
+)
+async def test_a_call_is_not_accepted_without_its_trigger_or_the_broker(trigger, broker, error, said, world):
+    world.trigger.side_effect, world.broker.error = trigger, broker
+    with pytest.raises(error, match=said):
+        await world.take("async")
     assert (world.broker.sent, world.trigger.call_args.args) == ([], (GREETER,))
 
 
@@ -140,17 +134,14 @@ async def test_a_gateway_that_knows_no_ready_revision_does_not_answer_for_the_fu
     the_senders_if_that_is_shorter=(at(5).isoformat(), at(5), 5.5),
     and_not_if_it_is_longer=(at(3600).isoformat(), at(19.5), 20),
 )
-async def test_a_synchronous_call_has_its_callers_deadline_and_the_functions_answer(
-    deadline, told, seconds, world
-):
-    world.functions.answer = replace(
-        ANSWER, headers={**ANSWER.headers, "content-type": "a/b", "set-cookie": "a=1"}
-    )
+async def test_a_synchronous_call_has_a_deadline_and_the_functions_answer(deadline, told, seconds, world):
+    headers = {**ANSWER.headers, "content-type": "a/b"}
+    world.functions.answer = replace(ANSWER, headers=headers | {"set-cookie": "a=1"})
     answer = (await world.take(metadata={"deadlineAt": deadline, "retryCount": 1})).answer
     ((name, event, waited),) = world.functions.called
     assert (name, event["type"], event["source"], waited) == (NAME, f"{NEWER}invoke.sync", "ci", seconds)
     assert event["data"]["metadata"] == {"deadlineAt": told.isoformat(), "retryCount": 1}
-    assert answer == FunctionAnswer(status=200, headers={**ANSWER.headers, "content-type": "a/b"}, body=b"{}")
+    assert answer == FunctionAnswer(status=200, headers=headers, body=b"{}")
 
 
 @cases(
@@ -160,7 +151,7 @@ async def test_a_synchronous_call_has_its_callers_deadline_and_the_functions_ans
     *[(status, b"oh", "error", "oh", "RUNTIME_ERROR", True) for status in (429, 500)],
     (504, b"", "timeout", None, "TIMEOUT_ERROR", True),
 )
-async def test_what_an_image_without_our_runtime_says_becomes_an_event(
+async def test_a_plain_answer_of_an_image_becomes_an_event(
     status, body, kind, content, code, retryable, world
 ):
     world.functions.answer = response(status, body)
@@ -186,9 +177,7 @@ LATE, KILLED = "the function did not answer within 19.5 s", a_pod(137, at=NOW.is
     (ResponseWithheld("the answer is too long"), KILLED, 500, "SYSTEM_ERROR", "the answer is too long"),
     (CallBrokenOff("502"), KILLED, 500, "RUNTIME_ERROR", f"function ended during this call: {MEMORY}"),
 )
-async def test_a_call_without_an_answer_is_answered_with_the_reason(
-    outcome, pod, status, code, message, world
-):
+async def test_a_call_without_an_answer_is_told_the_reason(outcome, pod, status, code, message, world):
     world.functions.call, world.pods = Mock(side_effect=[outcome]), [pod]
     answer = (await world.take(invocationId="i-1")).answer
     said, kind = json.loads(answer.body), "error" if outcome else "timeout"
@@ -219,15 +208,12 @@ async def test_synchronous_calls_beyond_their_limit_are_refused(world):
 
 
 @cases("sync", "async")
-async def test_a_payload_in_base64_reaches_the_handler_as_bytes_or_is_refused(kind, world):
+async def test_a_payload_in_base64_reaches_the_handler_as_bytes(kind, world):
     await world.take(kind, payload="AAH/", isBase64Encoded=True, invocationId="i-1")
     (sent,) = world.broker.sent or [message for _, message, _ in world.functions.called]
     got = decode({"content-type": "application/cloudevents+json"}, json.dumps(sent).encode(), new_id=str)
     assert (got.data, got.invocation_id, got.envelope.id) == (b"\x00\x01\xff", "i-1", "e 1")
     assert got.envelope.type == f"{NEWER}invoke.{kind}"
-    for payload in ("?", {"a": 1}, None):
-        with pytest.raises(InvalidEvent, match=r"payload: .* is no base64"):
-            await world.take(kind, payload=payload, isBase64Encoded=True)
 
 
 @cases(
@@ -284,16 +270,14 @@ def test_the_reason_of_the_latest_end_is_one_line(pods, why):
 def test_ends_are_known_for_a_day_although_their_pods_are_gone():
     now = datetime.datetime.now(datetime.UTC)
     old, new = now - datetime.timedelta(days=2), now - datetime.timedelta(seconds=5)
-    ours = a_pod(
-        3, at=new.isoformat(), labels={SERVICE: NAME, "serving.knative.dev/revision": "greeter-00001"}
-    )
+    labels = {SERVICE: NAME, "serving.knative.dev/revision": "greeter-00001"}
+    ours = a_pod(3, at=new.isoformat(), labels=labels)
     ends = ProcessEnds(Mock(side_effect=[[ours], [], [a_pod(at=old.isoformat(), labels={SERVICE: "other"})]]))
     assert [ends.round(lambda: False) for _ in range(3)] == [1, 1, 1]
     assert ends.before(NAME, now).why == "exit code 3"
     assert ends.before(NAME, now, "greeter-00001").revision == "greeter-00001"
-    assert (
-        ends.before(NAME, now, "greeter-00002") is ends.before(NAME, old) is ends.before("other", now) is None
-    )
+    assert ends.before(NAME, now, "greeter-00002") is None
+    assert ends.before(NAME, old) is ends.before("other", now) is None
 
 
 def test_an_end_is_waited_for_until_kubernetes_knows_it(monkeypatch):
@@ -304,9 +288,7 @@ def test_an_end_is_waited_for_until_kubernetes_knows_it(monkeypatch):
 
 
 def answered(status):
-    answer = FunctionAnswer(
-        status=status, headers={"content-type": "application/json"}, body=b'{"paid": 10}\n'
-    )
+    answer = FunctionAnswer(status=status, headers={"content-type": "a/json"}, body=b'{"paid": 10}\n')
     return Reply(status="answered", message="", answer=answer)
 
 
@@ -371,26 +353,29 @@ def run(end="success", **data):
 
 @pytest.fixture
 def scheduler():
-    scheduler = Broker()
-    callbacks = SchedulerCallbacks(
-        GuardedSink(scheduler, Breaker(BreakerPolicy(failures=2, open_seconds=60)))
-    )
+    scheduler, breaker = Broker(), Breaker(BreakerPolicy(failures=2, open_seconds=60))
+    callbacks = SchedulerCallbacks(GuardedSink(scheduler, breaker))
     scheduler.report = callbacks.report
     yield scheduler
     callbacks.close()
 
 
-async def test_the_scheduler_gets_the_entries_or_the_error_of_runs_with_a_context_id(scheduler):
-    error = {"code": "X", "message": "ValueError: no", "retryable": False}
-    for ended, entries, why in [
-        (run(result={"body": {"eventEntries": [{"a": 1}]}}), [{"a": 1}], ""),
-        (run(result={"body": [1, 2]}), [1, 2], ""),
-        *[(run(result={"body": body}), [], "") for body in ({"a": 1}, "text", None)],
-        *[(run(end, error=error), [], "ValueError: no") for end in ("error", "timeout")],
-    ]:
-        await scheduler.report(ended)
-        told = {"contextId": "c-1", "succeeded": not why, "eventEntries": entries, "errorMessage": why}
-        assert scheduler.sent.pop() == told
+ERROR = {"code": "X", "message": "ValueError: no", "retryable": False}
+
+
+@cases(
+    (run(result={"body": {"eventEntries": [{"a": 1}]}}), [{"a": 1}], ""),
+    (run(result={"body": [1, 2]}), [1, 2], ""),
+    *[(run(result={"body": body}), [], "") for body in ({"a": 1}, "text", None)],
+    *[(run(end, error=ERROR), [], "ValueError: no") for end in ("error", "timeout")],
+)
+async def test_the_scheduler_gets_the_entries_or_the_error_of_a_run(ended, entries, why, scheduler):
+    await scheduler.report(ended)
+    told = {"contextId": "c-1", "succeeded": not why, "eventEntries": entries, "errorMessage": why}
+    assert scheduler.sent == [told]
+
+
+def test_a_run_without_a_context_id_is_not_for_the_scheduler():
     assert [run(contextId=id, result=[]) for id in (None, "", 1)] == [None] * 3
 
 

@@ -25,7 +25,7 @@ from runtimes.python.wrapper.events import decode
 from runtimes.python.wrapper.settings import Settings
 from service.cloudevents import decode as read
 from tests.automation.fakes import Broker
-from tests.automation.tables import cases
+from tests.automation.tables import cases, refused
 
 MAIL, BILLING = FunctionId("acme", "mail"), FunctionId("acme", "billing")
 TRACE = Trace(correlation_id="c-1", traceparent=f"00-{'a' * 32}-{'b' * 16}-01", tracestate="")
@@ -34,9 +34,8 @@ START, AWAY = "network.notifi.lambda.parser.start", DependencyUnavailable("it is
 
 
 def binary(body=b"", kind="application/json", usual=ORDER, **attributes):
-    return {f"ce-{name}": quote(text) for name, text in (usual | attributes).items()} | {
-        "content-type": kind
-    }, body
+    headers = {f"ce-{name}": quote(text) for name, text in (usual | attributes).items()}
+    return headers | {"content-type": kind}, body
 
 
 async def take(message, refusal=None, unknown=None, trigger=None, letters=None):
@@ -44,9 +43,8 @@ async def take(message, refusal=None, unknown=None, trigger=None, letters=None):
     subscribers, broker, watcher = Subscribers(), Broker(), Mock(**{"require.side_effect": unknown})
     subscribers.replace(dict.fromkeys([MAIL, BILLING], Said('[{"type": "order.paid"}]')))
     broker.error = refusal
-    with contextlib.closing(
-        ForeignEvents(subscribers, broker, watcher, FunctionTriggers(trigger), letters)
-    ) as events:
+    events = ForeignEvents(subscribers, broker, watcher, FunctionTriggers(trigger), letters)
+    with contextlib.closing(events):
         try:
             return await events.take(receive(message[0].items(), message[1]), TRACE), broker.sent
         except DependencyUnavailable:
@@ -101,14 +99,11 @@ READY, NEW, BROKEN = condition("True"), condition(None), condition("False", 11)
     (BROKEN, NEW, True, []),
     (BROKEN, BROKEN, True, []),
 )
-async def test_an_event_waits_for_triggers_but_one_that_is_cut_off_holds_up_no_other(
-    mail, billing, has_letters, sent
-):
+async def test_an_event_waits_for_triggers_unless_one_is_cut_off_for_long(mail, billing, has_letters, sent):
     letters, triggers = Mock(), {"lambda-acme-mail": mail, "lambda-acme-billing": billing}
-    with contextlib.nullcontext() if sent else pytest.raises(DependencyUnavailable, match="the Trigger"):
-        _, events = await take(
-            binary(), trigger=lambda name: triggers[name](), letters=letters if has_letters else None
-        )
+    kept_by = letters if has_letters else None
+    with refused("" if sent else "the Trigger", DependencyUnavailable):
+        _, events = await take(binary(), trigger=lambda name: triggers[name](), letters=kept_by)
         assert [event["subject"] for event in events] == sent
     dead = [json.loads(call.args[1]) for call in letters.keep.call_args_list]
     assert [letter["subject"] for letter in dead] == ["mail"] * (sent == ["billing"])
@@ -151,8 +146,7 @@ async def test_an_event_that_cannot_be_passed_on_is_an_error(message, trouble, e
 
 
 OWN = {"specversion": "1.0", "id": "e 1", "type": START, "source": "network.notifi.shop"}
-OWN["subject"] = "refunds"
-OWN["correlationid"] = "c"
+OWN |= {"subject": "refunds", "correlationid": "c"}
 META = EventMeta(id="e 1", source="x", type=START, correlation_id="c")
 FORGED = {"DurableExecutionArn": "arn:x", "CheckpointToken": "t", "InitialExecutionState": {"Operations": []}}
 
@@ -169,9 +163,8 @@ def structured(**members):
 def foreign(**content):
     """Return the event that starts that function because of another one."""
     order = {"specversion": "1.0", "id": "17", "source": "shop/näh", "type": "order.paid", "subject": "17"}
-    message = start(
-        FunctionId("shop", "refunds"), order, content, replace(TRACE, correlation_id="c", traceparent=None)
-    )
+    trace = replace(TRACE, correlation_id="c", traceparent=None)
+    message = start(FunctionId("shop", "refunds"), order, content, trace)
     return {"content-type": message.content_type}, message.body
 
 
@@ -203,12 +196,9 @@ def by_the_wrapper(headers, body):
     foreign(),
 )
 def test_an_event_begins_the_same_run_directly_and_by_its_functions_wrapper(headers, body):
-    fields = attrgetter(
-        "function", "waits", "payload", "is_bytes", "invocation_id", "correlation_id", "metadata"
-    )
-    origin = attrgetter("meta.id", "meta.source", "meta.type")
-    one, other = call_of(receive(headers.items(), body), META), by_the_wrapper(headers, body)
-    assert (fields(one), origin(one)) == (fields(other), origin(other))
+    names = ("function", "waits", "payload", "is_bytes", "invocation_id", "correlation_id", "metadata")
+    fields = attrgetter(*names, "meta.id", "meta.source", "meta.type")
+    assert fields(call_of(receive(headers.items(), body), META)) == fields(by_the_wrapper(headers, body))
 
 
 @cases(

@@ -1,7 +1,5 @@
 """Runs as Jobs: started once and within limits, begun in turn, tried again where that may help, recorded."""
 
-import contextlib
-import datetime
 import json
 from dataclasses import replace
 from unittest.mock import Mock, patch
@@ -19,10 +17,11 @@ from components.manifests import job_run
 from components.settings.approval_rules import GateSettings
 from components.settings.functions import FunctionSettings
 from tests.automation import worlds
+from tests.automation.conftest import Clock
 from tests.automation.environments import settings
 from tests.automation.fakes import JobCluster
 from tests.automation.memory import MemoryObjects, MemoryScanCursor
-from tests.automation.tables import cases
+from tests.automation.tables import cases, refused
 
 RUN = run_id(worlds.FUNCTION, "shop", "e1")
 FIRST, SECOND = f"run-{RUN}-1", f"run-{RUN}-2"
@@ -34,14 +33,11 @@ class World:
     """A function that allows Jobs, in a cluster with room for four, whose Jobs end as a test says."""
 
     def __init__(self):
-        self.cluster, self.now, self.cursor = JobCluster(), worlds.NOW, MemoryScanCursor()
+        self.cluster, self.clock, self.cursor = JobCluster(), Clock(), MemoryScanCursor()
         self.store = RunStore(MemoryObjects(), self.clock)
         self.state = replace(worlds.running(), jobs=JobLimits())
         self.runs = self.runs_with()
         self.watcher = self.replica()
-
-    def clock(self):
-        return self.now
 
     def find(self, function):
         return replace(self.state, function=function)
@@ -59,7 +55,7 @@ class World:
         return self.runs.start(parse(envelope, data, correlation_id="c", traceparent=None))
 
     def round(self):
-        self.now += datetime.timedelta(seconds=30)
+        self.clock.forward(seconds=30)
         return self.watcher.round()
 
     def run_until(self, job=FIRST, **how):
@@ -76,9 +72,6 @@ class World:
         """Return the function's container in a Job, and the one that calls it."""
         pod = self.cluster.all[job]["spec"]["template"]["spec"]
         return *pod["initContainers"], *pod["containers"]
-
-    def begun(self):
-        return [job for job in self.cluster.all.values() if not job["spec"]["suspend"]]
 
 
 @pytest.fixture
@@ -147,34 +140,38 @@ def test_a_run_whose_node_is_silent_is_tried_again_when_its_pod_has_had_time_to_
     assert world.run.state == "running"
 
 
-def test_a_run_has_the_reason_why_its_pod_has_no_node(world):
-    scheduled = {"type": "PodScheduled", "reason": "Unschedulable", "message": "1 Insufficient cpu. Sorry"}
+UNSCHEDULED = {"type": "PodScheduled", "reason": "Unschedulable", "message": "1 Insufficient cpu. Sorry"}
+
+
+@cases(
+    ({FIRST: {"status": {"conditions": [UNSCHEDULED]}}}, {}, "it waits for a node: 1 Insufficient cpu"),
+    ({}, {FIRST: "the cluster refuses its pod"}, "the cluster refuses its pod"),
+    ({}, {}, ""),
+)
+def test_a_run_has_the_reason_why_its_pod_has_no_node(pods, refusals, why, world):
     world.round()
-    for world.cluster.pods, world.cluster.refusals, why in [
-        ({FIRST: {"status": {"conditions": [scheduled]}}}, {}, "it waits for a node: 1 Insufficient cpu"),
-        ({}, {}, ""),
-        ({}, {FIRST: "the cluster refuses its pod"}, "the cluster refuses its pod"),
-    ]:
-        assert world.runs.obstacle(FIRST) == why
+    world.cluster.pods, world.cluster.refusals = pods, refusals
+    assert world.runs.obstacle(FIRST) == why
 
 
 def test_runs_of_third_parties_take_turns_each_in_the_order_of_their_requests(idle):
     idle.cluster.jobs = listing = Mock(wraps=idle.cluster.jobs)
     for number, third_party in enumerate(["tp1"] * 6 + ["tp2"] * 3):
         idle.start(str(number), third_party)
-        idle.now += datetime.timedelta(milliseconds=1)
+        idle.clock.forward(milliseconds=1)
     assert listing.call_count == 1, "Jobs are listed once for many events"
     names = list(idle.cluster.all)
     idle.cluster.all = dict(reversed(idle.cluster.all.items()))
     idle.cluster.end(names[0], 200)
     idle.round()
-    assert {job["metadata"]["name"] for job in idle.begun()} == {names[number] for number in (1, 2, 6, 7)}
+    begun = [at for at, name in enumerate(names) if not idle.cluster.all[name]["spec"]["suspend"]]
+    assert begun == [1, 2, 6, 7]
 
 
 def test_a_run_is_refused_while_too_many_of_its_third_party_wait(world, monkeypatch):
     monkeypatch.setattr(jobs, "MAX_WAITING", 4)
     world.start("e2")
-    world.now = worlds.at(60)
+    world.clock.now = worlds.at(60)
     with pytest.raises(Saturated):
         world.start("one more")
     assert world.start("of another", "tp2")
@@ -192,7 +189,7 @@ def test_a_run_that_was_cancelled_is_gone_and_can_be_repeated(world):
     world.round()
     assert [bool(world.runs.cancel(world.run, "ann")) for _ in range(2)] == [True, False]
     assert (world.run.state, world.cluster.all) == ("cancelled", {})
-    world.now = worlds.at(60)
+    world.clock.now = worlds.at(60)
     world.runs.retry(world.run, "ben")
     world.round()
     assert (world.run.state, list(world.cluster.all)) == ("running", [SECOND])
@@ -208,7 +205,7 @@ def test_a_run_that_is_cancelled_during_a_round_does_not_go_on(moment, world):
     def cancelled_first(*given):
         delattr(world.cluster, moment)
         assert world.runs.cancel(world.run, "ada")
-        world.now += datetime.timedelta(seconds=1)
+        world.clock.forward(seconds=1)
         return getattr(world.cluster, moment)(*given)
 
     setattr(world.cluster, moment, cancelled_first)
@@ -249,6 +246,6 @@ def test_limits_of_a_run_come_from_its_event_within_those_of_the_environment(idl
 )
 def test_an_event_takes_no_more_than_gates_have_let_pass(job, said, idle):
     idle.runs = idle.runs_with(gates=GateSettings(rules='[{"name": "big", "when": {"cores_above": 5}}]'))
-    with pytest.raises(InvalidEvent, match=said) if said else contextlib.nullcontext():
+    with refused(said):
         idle.start(**job)
     assert len(idle.cluster.all) == (not said)

@@ -55,8 +55,8 @@ def test_calls_of_all_instances_are_counted_once_with_their_first_and_by_functio
     assert (0.1 < history.median[-1] < 0.25, math.isnan(history.median[-2])) == (True, True)
 
 
-@pytest.mark.parametrize("begins_again", [True, False], ids=["it begins again", "it did not answer once"])
-def test_an_instance_that_was_away_loses_no_calls_and_counts_none_twice(cluster, begins_again):
+@cases(it_begins_again=True, it_did_not_answer_once=False)
+def test_an_instance_that_was_away_loses_no_calls_and_counts_none_twice(begins_again, cluster):
     cluster.call("aa").later()
     pods, cluster.pods = cluster.pods, {}
     if not begins_again:

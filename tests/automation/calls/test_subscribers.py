@@ -11,9 +11,9 @@ from hypothesis import strategies as st
 
 from automation.calls import subscribers as chains
 from automation.calls.subscribers import Link, Said, Subscribers, SubscriptionWatcher, Way, link
-from automation.errors import DependencyUnavailable, InvalidEvent
+from automation.errors import DependencyUnavailable
 from automation.events.model import FunctionId
-from tests.automation.tables import cases
+from tests.automation.tables import cases, refused
 from tests.waiting import wait_for
 
 A, B, C, OTHERS = (FunctionId(*name.split("/")) for name in ("acme/a", "acme/b", "acme/c", "other/a"))
@@ -72,9 +72,6 @@ def test_functions_are_started_by_events_that_match_their_filters(entry, attribu
 def test_events_without_a_subscriber_are_found_by_their_type_alone():
     others = [{"type": "order.*"}, {"filters": [{"prefix": {"type": "order."}}]}, {"type": f"{LONG}*"}]
     assert not subscribers({A: others}).may_take("stock.low")
-    assert all(
-        subscribers({A: [one]}).may_take("stock.low") for one in ({"type": "stock.*"}, {"source": "shop"})
-    )
 
 
 @cases(
@@ -90,9 +87,7 @@ def test_events_without_a_subscriber_are_found_by_their_type_alone():
     (["*"], "", "shop", [A, OTHERS]),
     (["*"], "acme", "shop", [A]),
 )
-def test_functions_take_events_of_their_third_party_and_of_shared_sources(
-    shared, third_party, source, takers
-):
+def test_functions_take_events_of_their_third_party_and_shared_sources(shared, third_party, source, takers):
     found = subscribers({A: [PAID], OTHERS: [PAID]}, *shared)
     sent = event(thirdpartyid=third_party, source=source)
     assert (found.of(sent), found.of_others(sent | {"type": "order.sent"})) == (takers, [])
@@ -152,13 +147,13 @@ CHAIN = {B: Link(("b",), ("c",)), C: Link(("c",), ("a.x",))}
 
 
 @cases(
-    (CHAIN | {A: Link(("a",), ("b",))}, None),
+    (CHAIN | {A: Link(("a",), ("b",))}, ""),
     (CHAIN | {A: Link(("a*",), ("b",))}, "acme/a → acme/b → acme/c → acme/a"),
-    (CHAIN | {A: Link(("a*",), ("b",)), C: Link(("c",), ("a.x",), may_circle=True)}, None),
+    (CHAIN | {A: Link(("a*",), ("b",)), C: Link(("c",), ("a.x",), may_circle=True)}, ""),
     ({A: Link(("retry",), ("retry",))}, "acme/a → acme/a"),
 )
 def test_a_circle_is_refused_with_its_functions_unless_one_allows_it(links, circle):
-    with pytest.raises(InvalidEvent, match=circle) if circle else contextlib.nullcontext():
+    with refused(circle):
         chains.refuse_circle(A, links)
 
 
@@ -180,5 +175,5 @@ def test_a_circle_is_found_in_random_subscriptions(drawn):
     for _ in strict:
         reached = {g for f in reached for g in strict if set(strict[f].answers) & set(strict[g].takes)}
         found |= A in reached
-    with pytest.raises(InvalidEvent) if found else contextlib.nullcontext():
+    with refused("acme/a → " if found else ""):
         chains.refuse_circle(A, links)

@@ -9,19 +9,7 @@ import pytest
 
 from automation import consumer
 from automation.calls.messages import start
-from automation.consumer import (
-    DEAD,
-    DELIVERED,
-    SERVICE,
-    Dispatcher,
-    DispatcherConfig,
-    Ingress,
-    Routes,
-    attributes,
-    published,
-    reply,
-    request,
-)
+from automation.consumer import Dispatcher, DispatcherConfig, Ingress, Routes, attributes, reply, request
 from automation.dead_letters.letters import Message, receive
 from automation.errors import DependencyUnavailable
 from automation.events.http_binding import STRUCTURED
@@ -96,17 +84,15 @@ def test_events_go_to_the_paths_of_the_service(event, places):
 
 def test_a_call_goes_to_the_function_of_the_matching_trigger_whose_name_cannot_change_the_host():
     ids = {"function_name": "lambda-acme-greeter", "third_party_id": "acme", "parser_id": "greeter"}
-    trigger = start_trigger(
-        FunctionArgs(namespace="ns", image="i", broker="b", broker_url="http://b", **ids)
-    )["spec"]
+    function = FunctionArgs(namespace="ns", image="i", broker="b", broker_url="http://b", **ids)
+    trigger = start_trigger(function)["spec"]
     sent = {"id": "1", "source": "ci", "type": "io.knative.lambda.invoke.async", "subject": "acme/greeter"}
     call = start(parse(sent, {"payload": 1}, correlation_id="c", traceparent=None))
-    event = attributes(published(receive([("content-type", call.content_type)], call.body), NOW))
+    event = attributes(consumer.published(receive([("content-type", call.content_type)], call.body), NOW))
     assert event.items() >= trigger["filter"]["attributes"].items() == START.items()
     assert urls(event) == [OWN, f"http://{trigger['subscriber']['ref']['name']}.ns.test"]
-    assert re.fullmatch(
-        r"http://lambda-acme-evil-example-\w+\.ns\.test", urls(START | {"subject": "evil.example/#"})[1]
-    )
+    _, hostile = urls(START | {"subject": "evil.example/#"})
+    assert re.fullmatch(r"http://lambda-acme-evil-example-\w+\.ns\.test", hostile)
 
 
 @cases(
@@ -116,16 +102,11 @@ def test_a_call_goes_to_the_function_of_the_matching_trigger_whose_name_cannot_c
     # HTTP cannot carry these. Without a letter ten of them would stop the queue.
     *[([], name, 0, "rejected") for name in ("ce-größe", "cloudEvents:shop:order", "ce-a\nb")],
 )
-async def test_an_event_is_delivered_again_or_becomes_a_dead_letter(
-    statuses, header, retries, reason, monkeypatch
-):
+async def test_an_event_is_delivered_again_or_is_a_letter(statuses, header, retries, reason, monkeypatch):
     letters, counts, acknowledged = AsyncMock(), Mock(), asyncio.Event()
-    event = Mock(
-        **vars(message("application/json", {header: "4"})), ack=AsyncMock(side_effect=acknowledged.set)
-    )
-    rabbit = AsyncMock(
-        close_callbacks=set(), on_consumer_cancel_callbacks=set()
-    )  # connection, channel and queue
+    event = Mock(**vars(message("a/json", {header: "4"})), ack=AsyncMock(side_effect=acknowledged.set))
+    # It is connection, channel and queue.
+    rabbit = AsyncMock(close_callbacks=set(), on_consumer_cancel_callbacks=set())
     for step in (rabbit.__aenter__, rabbit.get_underlay_channel, rabbit.get_queue, rabbit):
         step.return_value = rabbit
     rabbit.consume.side_effect = lambda take: asyncio.create_task(take(event))
@@ -135,15 +116,13 @@ async def test_an_event_is_delivered_again_or_becomes_a_dead_letter(
         receiver.answers = [Answer(status) for status in statuses]
         routes = Routes(service_url=receiver.url)
         config = DispatcherConfig(queue="events", routes=routes, retries=2, first_wait_seconds=0.001)
-        running = asyncio.create_task(
-            (taking := Dispatcher(None, letters, config, counts)).run(grace_seconds=5)
-        )
+        taking = Dispatcher(None, letters, config, counts)
+        running = asyncio.create_task(taking.run(grace_seconds=5))
         await asyncio.wait_for(acknowledged.wait(), 20)
         taking.end()
         await running
-    assert [call.args[:2] for call in counts.count_delivery.call_args_list] == [
-        (SERVICE, DEAD if reason else DELIVERED)
-    ]
+    (counted,) = counts.count_delivery.call_args_list
+    assert counted.args[:2] == (consumer.SERVICE, consumer.DEAD if reason else consumer.DELIVERED)
     assert (counts.count_retry.call_count, letters.put.await_count) == (retries, bool(reason))
     for kept in (call.args[0].headers for call in letters.put.await_args_list):
         assert kept["x-death-reason"] == reason

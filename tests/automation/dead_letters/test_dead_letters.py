@@ -9,11 +9,9 @@ from functools import partial
 from unittest.mock import AsyncMock, Mock
 
 import pytest
-from hypothesis import given
-from hypothesis import strategies as st
 
 from automation.dead_letters import letters, views
-from automation.dead_letters.letters import Visit, receive
+from automation.dead_letters.letters import MAX_ATTRIBUTES_BYTES, Visit, receive
 from automation.dead_letters.local_folder import FolderLetters, FolderSessions, FolderSettings, refused_event
 from automation.dead_letters.replays import DeadLetterManager, Rules
 from automation.dead_letters.views import CAUSES
@@ -31,9 +29,8 @@ def binary(body=b"", headers=None, **attributes):
 
 
 def structured(body=None, **attributes):
-    return receive(
-        [("content-type", STRUCTURED)], json.dumps(EVENT | attributes).encode() if body is None else body
-    )
+    body = json.dumps(EVENT | attributes).encode() if body is None else body
+    return receive([("content-type", STRUCTURED)], body)
 
 
 def kept(letter, now=NOW):
@@ -48,30 +45,28 @@ def replayed(letter):
     return views.replay(kept(letter), described(letter))
 
 
-@given(
-    st.binary(max_size=300),
-    st.text(st.characters(codec="latin-1"), max_size=300),
-    st.text(min_size=1, max_size=400),
+@cases(
+    (b"", "", "t"),
+    (b"\x00\xff", 'a/b; c="\xff\n"', "a b\n"),
+    (b"{", "a/" + "\xe4" * 200, "\u20ac" * 400),
+    (b"{}", "a/" + "b" * 254, "t" * 252),
 )
 def test_letters_keep_any_body_and_content_type_under_a_valid_routing_key(body, content_type, type):
     found = kept(binary(body, {"content-type": content_type}, type=type))
     assert (found.body, found.headers.get("content-type", "")) == (body, content_type)
-    assert found.content_type in {content_type, None}
+    assert found.content_type == (content_type if 0 < len(content_type) < 200 else None)
     assert (found.routing_key[:4], len(found.routing_key.encode()) <= 255) == ("dlq.", True)
 
 
-def test_what_is_no_event_or_too_long_for_rabbitmq_is_refused_with_the_reason():
-    for make, said in [
-        *[(partial(binary, **{name: text}), name) for name in EVENT for text in (None, "")],
-        *[(partial(structured, body), "") for body in (b"", b"[]", b"{", b"\xff", b"17")],
-        (
-            partial(binary, subject="s" * letters.MAX_ATTRIBUTES_BYTES),
-            f"{letters.MAX_ATTRIBUTES_BYTES} are allowed",
-        ),
-    ]:
-        with pytest.raises(InvalidEvent, match="not a dead letter") as refused:
-            make()
-        assert said in refused.value.details[0]
+@cases(
+    *[(partial(binary, **{name: text}), name) for name in EVENT for text in (None, "")],
+    *[(partial(structured, body), "") for body in (b"", b"[]", b"{", b"\xff", b"17")],
+    (partial(binary, subject="s" * MAX_ATTRIBUTES_BYTES), f"{MAX_ATTRIBUTES_BYTES} are allowed"),
+)
+def test_what_is_no_event_or_too_long_for_rabbitmq_is_refused_with_the_reason(make, said):
+    with pytest.raises(InvalidEvent, match="not a dead letter") as refused:
+        make()
+    assert said in refused.value.details[0]
 
 
 @cases(
@@ -141,10 +136,9 @@ def test_a_letter_without_a_stored_reason_has_that_of_rabbitmqs_last_death(heade
     (504, "late", "timeout"),
 )
 def test_a_cause_follows_from_the_error_in_the_answer(status, answer, cause):
+    why = letters.explanations(status, "http://f", answer.encode())
     for letter in (binary(), structured()):
-        found = described(
-            letters.with_failure(letter, letters.explanations(status, "http://f", answer.encode()))
-        )
+        found = described(letters.with_failure(letter, why))
         assert (found.cause, found.attributes["knativeerrordest"]) == (cause, "http://f")
 
 
@@ -190,10 +184,9 @@ def test_a_filter_takes_any_known_cause_and_all_mistakes_of_a_request_are_told_a
         assert views.read({"filter": f"cause={cause}"}, count=1).wanted == {"cause": cause}
     with pytest.raises(InvalidEvent) as unknown:
         views.read({"filter": "cause=timout"}, count=1)
+    wrong = {"filter": "colour=red", "maxAge": "soon", "count": views.MAX_COUNT + 1, "limit": 5}
     with pytest.raises(InvalidEvent) as many:
-        views.read(
-            {"filter": "colour=red", "maxAge": "soon", "count": views.MAX_COUNT + 1, "limit": 5}, count=1
-        )
+        views.read(wrong, count=1)
     assert "allowed: subscriber_down" in unknown.value.details[0]
     assert [text.partition(":")[0] for text in many.value.details] == ["limit", "filter", "maxAge", "count"]
 
@@ -211,10 +204,8 @@ def test_a_replayed_event_has_its_content_type_and_its_time_or_that_of_its_death
 
 async def test_scheduled_replays_of_events_that_failed_together_are_spread_over_time():
     failures = {"a": ("502", "f"), "b": ("502", "f"), "c": ("502", "g"), "d": ("503", "f"), "e": ("503", "f")}
-    waiting = [
-        kept(binary(id=id, knativeerrorcode=code, knativeerrordest=to)) for id, (code, to) in failures.items()
-    ]
-    manager = manager_of(waiting)
+    dead = (binary(id=id, knativeerrorcode=code, knativeerrordest=to) for id, (code, to) in failures.items())
+    manager = manager_of(waiting := [*map(kept, dead)])
     for left in (["b"], []):
         await manager.pass_schedule()
         assert [one.message_id for one in waiting] == left
@@ -243,14 +234,9 @@ REFUSAL = SAID | {"deadLetter": {"status": 422, "event": REFUSED | DATA}}
 
 def answer(data=REFUSAL, **more):
     """Return a function's answer to an event that it refuses for good."""
-    more |= {
-        "source": "io.knative.lambda/f",
-        "type": "io.knative.lambda.response.error",
-        "deadletter": "true",
-    }
-    return binary(
-        json.dumps(data).encode(), {"content-type": "application/json"}, traceparent="00-1-2-01", **more
-    )
+    more |= {"source": "io.knative.lambda/f", "type": "io.knative.lambda.response.error"}
+    body, headers = json.dumps(data).encode(), {"content-type": "application/json"}
+    return binary(body, headers, traceparent="00-1-2-01", deadletter="true", **more)
 
 
 @cases({}, {"knativeerrordest": f"http://{SINK}", "knativeerrorcode": "503"})

@@ -44,9 +44,8 @@ def test_findings_count_from_the_policys_severity_on():
 def test_a_refusal_has_counts_the_allowed_severity_and_the_worst_finding_with_its_remedy():
     told = "1 CRITICAL, 2 HIGH: HIGH findings are not rolled out here, such as CVE-1 in openssl 3.0"
     assert refusal(HIGH, BAD).message == f"{told} (not fixed yet)"
-    assert (
-        refusal(HIGH, replace(BAD, findings=(replace(CVE, fixed="3.1"),))).message == f"{told} (fixed in 3.1)"
-    )
+    fixed = replace(BAD, findings=(replace(CVE, fixed="3.1"),))
+    assert refusal(HIGH, fixed).message == f"{told} (fixed in 3.1)"
     assert "no database" in refusal(HIGH, BROKEN).message
 
 

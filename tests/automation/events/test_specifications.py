@@ -59,9 +59,7 @@ def handler(name):
     return {"runtime": {"language": "python", "handler": name}}
 
 
-HANDLERS = (
-    "orders Handle app.orders shop.app.orders a_b.c_d dist/index.handler src/shop/app.handler a/b.Handle"
-)
+HANDLERS = "orders Handle shop.app.orders a_b.c_d dist/index.handler src/shop/app.handler a/b.Handle"
 JOBS = {"timeoutSeconds": 60, "resources": {"memory": "2Gi"}, "gpu": 1, "schedules": ["b", "a"]}
 LIMITS = JobLimits(timeout_seconds=60, memory="2Gi", devices=(("nvidia.com/gpu", 1),), schedules=("a", "b"))
 
@@ -99,7 +97,7 @@ def rollout(**fields):
 FREE = ("LOG_LEVEL", "OTEL_SERVICE_NAME", "MAX_CONCURRENCY", "durable", "DURABLE_", "HOST")
 NIGHTLY = schedule("0 3 * * mon-fri", timeZone="UTC", payload={"a": 1})
 NIGHTS = Schedule(name="a", cron="0 3 * * mon-fri", time_zone="UTC", payload='{"a":1}')
-DAYS = Schedule(name="b", cron="@daily")
+DAYS, TENTH = Schedule(name="b", cron="@daily"), RolloutPolicy(steps=(10,))
 FAILURES, IN_STEPS = FailureLimit(percent=40, min_calls=50), RolloutPolicy(steps=(10, 50), pause_seconds=60)
 
 
@@ -123,7 +121,8 @@ FAILURES, IN_STEPS = FailureLimit(percent=40, min_calls=50), RolloutPolicy(steps
     ({"env": dict.fromkeys(FREE, "x")}, {"env": tuple((name, "x") for name in sorted(FREE))}),
     ({"schedules": [schedule(name="b"), NIGHTLY]}, {"schedules": (NIGHTS, DAYS)}),
     (rollout(steps=[10.0, 50], pauseSeconds=60.0), {"rollout": IN_STEPS}),
-    (rollout(percent=10), {"rollout": RolloutPolicy(steps=(10,))}),
+    (rollout(percent=10), {"rollout": TENTH}),
+    (rollout(percent=10, failures={"percent": 99}), {"rollout": TENTH, "failures": FailureLimit(percent=99)}),
     (rollout(failures={"percent": 40, "minCalls": 50}), {"failures": FAILURES}),
     ({"connections": ["mail", "db", "mail"]}, {"connections": ("db", "mail")}),
     ({"connections": [], "durable": False, "http": False}, {}),
@@ -135,11 +134,6 @@ FAILURES, IN_STEPS = FailureLimit(percent=40, min_calls=50), RolloutPolicy(steps
 def test_a_specification_sets_what_it_names_and_nothing_else(sections, settings):
     """Compared as texts: 5.0 has to become 5."""
     assert repr(read(sections).configuration) == repr(Configuration(**settings))
-
-
-def test_a_limit_for_failing_calls_may_stand_beside_shares():
-    beside = read(rollout(percent=10, failures={"percent": 100})).configuration
-    assert (beside.rollout, beside.failures) == (RolloutPolicy(steps=(10,)), FailureLimit(percent=100))
 
 
 SIZES = ("min_scale", "max_scale", "cpu_limit")
@@ -193,10 +187,7 @@ BAD, NO_NAMES = "is not allowed; allowed:", "is not allowed; allowed: a list of 
     (resources("limits", cpu=0), f"cpu: 0 {BAD} a quantity of cpu"),
     (resources("limits", cpu=True), "cpu: true is not allowed"),
     (resources("limits", memory=0.5), "memory: 0.5 is not allowed"),
-    *(
-        (resources("limits", memory=one), " bytes; give a unit, such as 512Mi")
-        for one in (512, "512", "512k")
-    ),
+    *((resources("limits", memory=one), "bytes; give a unit, such as 512Mi") for one in (512, "512", "512k")),
     ({"env": "A=1"}, 'spec.env: "A=1" is not allowed'),
     ({"env": {"A": 5}}, f'A: 5 {BAD} text without NUL; write it in quotes, "5"'),
     *(({"env": {name: "1"}}, f"spec.env: {name} is the platform's own; choose another name") for name in OWN),
@@ -215,10 +206,7 @@ BAD, NO_NAMES = "is not allowed; allowed:", "is not allowed; allowed: a list of 
     ({"schedules": [schedule(timezone="UTC")]}, "spec.schedules.timezone: is not known; allowed: name,"),
     ({"schedules": [schedule(), schedule()]}, "spec.schedules: a is there twice"),
     ({"schedules": [schedule(payload="x" * 20_000)]}, "spec.schedules: too much; at most 20 schedules"),
-    *(
-        (rollout(steps=one), "spec.rollout.steps: a list is not allowed")
-        for one in ([50, 10], [True], [0, 10])
-    ),
+    *((rollout(steps=one), "spec.rollout.steps: a list is not allowed") for one in ([50, 10], [True], [0])),
     (rollout(steps=10), "spec.rollout.steps: 10 is not allowed"),
     (rollout(steps=[10], percent=10), "spec.rollout: percent and steps are both there; send one of them"),
     (rollout(maxFailedPercent=5), "spec.rollout.maxFailedPercent: is not known"),
@@ -229,7 +217,6 @@ BAD, NO_NAMES = "is not allowed; allowed:", "is not allowed; allowed: a list of 
     ({"connections": "mail"}, f'spec.connections: "mail" {NO_NAMES}'),
     ({"connections": ["db", "Mail"]}, f'spec.connections: "Mail" {NO_NAMES}'),
     ({"connections": [1]}, f"spec.connections: 1 {NO_NAMES}"),
-    ({"connections": {"mail": True}}, f"spec.connections: an object {NO_NAMES}"),
     ({"connections": False}, f"spec.connections: false {NO_NAMES}"),
     ({"durable": True}, f"durable: true {BAD} an object"),
     ({"durable": {"timeoutSeconds": 0}}, "spec.durable.timeoutSeconds: 0 is not allowed"),

@@ -73,7 +73,7 @@ def unpacked(*archive):
 
 ODD = ("texts/Grüße.txt", "Q&A #1 - don't delete!.txt", "prices~2024.csv", "vendor/modules.txt")
 HIDDEN = (".env", ".npmrc", ".python-version", ".yarn/releases/yarn.cjs")
-PARSER = {"parser.py": CODE, "bin/hello": SCRIPT, "lib/data.bin": bytes(range(256)) * 9000}
+PARSER = {"parser.py": CODE, "bin/hello": SCRIPT, "lib/data.bin": bytes(range(256)) * 4200}
 PARSER |= dict.fromkeys((*ODD, *HIDDEN), b"1")
 LEFTOVERS = """.DS_Store lib/.DS_Store Thumbs.db lib/Desktop.ini .parser.py.swp parser.py~ ~$prices.xlsx
     .git/config .idea/workspace.xml .vscode/settings.json lib/__pycache__/prices.cpython-312.pyc
@@ -196,9 +196,8 @@ def test_an_archive_that_is_more_than_a_small_folder_of_files_is_refused(data, p
 @given(st.sampled_from([pack(ONE | {"b": bytes(range(256)) * 99}) for pack in (tar, zipped)]), st.data())
 def test_a_damaged_archive_is_read_or_refused(data, draws):
     damaged, places = bytearray(data), st.integers(4, len(data) - 1)
-    for place, value in draws.draw(
-        st.dictionaries(places, st.integers(0, 255), min_size=1, max_size=4)
-    ).items():
+    changes = draws.draw(st.dictionaries(places, st.integers(0, 255), min_size=1, max_size=4))
+    for place, value in changes.items():
         damaged[place] = value
     with contextlib.suppress(InvalidEvent):
         unpacked(bytes(damaged[: draws.draw(st.none() | places)]))

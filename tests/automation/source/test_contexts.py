@@ -9,6 +9,7 @@ import shlex
 import tarfile
 import tempfile
 from dataclasses import replace
+from unittest.mock import Mock
 
 from hypothesis import example, given
 from hypothesis import strategies as st
@@ -53,9 +54,7 @@ ENTRYPOINT ["/app/venv/bin/python", "/app/wrapper"]
 
 def pack(files, piece=2**30, **options):
     """Return hash and archive of files that come in pieces of this size."""
-    pieces = {
-        path: [data[at : at + piece] for at in range(0, len(data), piece)] for path, data in files.items()
-    }
+    pieces = {at: [data[n : n + piece] for n in range(0, len(data), piece)] for at, data in files.items()}
     digest, archive = build_context.pack(((at, len(files[at]), pieces[at]) for at in files), **options)
     with archive:
         return digest, archive.read()
@@ -68,9 +67,7 @@ def members(archive):
 
 def test_a_context_holds_the_code_as_it_is_the_wrapper_and_a_dockerfile():
     long = ("/".join(["d" * 95, "e" * 95, "f.py"]), "/".join(["d" * 255, "ü" * 127, "e" * 255, "f" * 255]))
-    files = code(
-        {**CODE, "requirements.txt": 'six >= 1 ; python_version < "4"\n', **dict.fromkeys(long, "x")}
-    )
+    files = code(CODE | {"requirements.txt": 'six >= 1 ; python_version < "4"\n'} | dict.fromkeys(long, "x"))
     assert context(files, wrapper=WRAPPER).files == {
         "Dockerfile": DOCKERFILE.encode(),
         **{f"wrapper/{path}": data for path, data in WRAPPER.items()},
@@ -109,9 +106,8 @@ def test_the_archive_depends_neither_on_the_order_of_files_nor_on_their_pieces()
 
 
 def test_the_hash_is_that_of_released_versions_and_changes_with_every_input_of_the_image():
-    assert (
-        pack({"a/ü.txt": b"1", "b": b"23"})[0] == hashlib.sha256("7:a/ü.txt:1:11:b:2:23".encode()).hexdigest()
-    )
+    released = hashlib.sha256("7:a/ü.txt:1:11:b:2:23".encode()).hexdigest()
+    assert pack({"a/ü.txt": b"1", "b": b"23"})[0] == released
     changes = {}, {"parser.py": PY + "#"}, {"requirements.txt": "six"}, {"ab": "c"}, {"a": "bc"}
     made = [context(CODE | change) for change in changes]
     made += [context(CODE, replace(TOOLS, base_image="b:2")), context(CODE, wrapper=WRAPPER)]
@@ -124,9 +120,7 @@ def test_programs_can_be_executed_without_an_archive_that_says_so(content, mode)
 
 
 def test_a_big_archive_is_on_the_disk_and_a_full_disk_is_a_retryable_error(monkeypatch):
-    def full(*_, **__):
-        raise OSError(errno.ENOSPC, "No space left on device")
-
+    full = Mock(side_effect=OSError(errno.ENOSPC, "No space left on device"))
     noise = random.Random(7).randbytes(2 * build_context.SPOOL_BYTES)
     monkeypatch.setattr(tempfile, "TemporaryFile", full)
     assert pack({"small": noise[:500_000]})
@@ -168,9 +162,8 @@ class Store:
 
     def assemble(self, *limits):
         runtime = build_context.Runtime(wrapper={"w.py": b""}, tools=TOOLS)
-        return build_context.assemble(
-            self.code, runtime, Detected(language=PYTHON, entry="parser.py"), *limits
-        )
+        found = Detected(language=PYTHON, entry="parser.py")
+        return build_context.assemble(self.code, runtime, found, *limits)
 
 
 def test_manifests_are_read_before_the_other_files_are_streamed_once_and_whole():

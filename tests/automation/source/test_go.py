@@ -156,12 +156,7 @@ def test_an_event_cannot_name_an_older_compiler_than_go_mod():
 )
 def test_go_is_moved_out_of_the_way_of_kaniko_after_the_build(parent, status, moved, tmp_path):
     compiler = f'case $1 in env) echo "/go /cache /modules";; *) exit {status};; esac'
-    commands = {
-        "readlink": f"echo {parent}",
-        "go": compiler,
-        "mkdir": "",
-        "mv": 'echo "$@" >../moved; exit 1',
-    }
+    commands = {"readlink": f"echo {parent}", "go": compiler, "mkdir": "", "mv": 'echo "$@" >../moved; false'}
     for name, text in commands.items():
         (tmp_path / name).write_text(f"#!/bin/sh\n{text}\n")
         (tmp_path / name).chmod(0o755)

@@ -4,7 +4,6 @@ import contextlib
 import json
 from pathlib import Path
 
-import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -72,11 +71,10 @@ def test_a_folder_without_a_clear_language_is_refused_with_the_remedy(paths, lan
 
 
 NAMES = [name for one in LANGUAGES.values() for name in (*one.entries, one.manifest)]
+FOLDERS = st.lists(st.sampled_from(NAMES) | st.text(max_size=8), max_size=6)
 
 
-@given(
-    st.lists(st.sampled_from(NAMES) | st.text(max_size=8), max_size=6), st.sampled_from([None, *LANGUAGES])
-)
+@given(FOLDERS, st.sampled_from([None, *LANGUAGES]))
 def test_random_folders_have_a_language_or_are_refused(paths, language):
     with contextlib.suppress(UnknownLanguage):
         found = detect(paths, language)
@@ -177,13 +175,14 @@ def test_handlers_in_go_are_in_a_file_or_a_package(named, entry):
 
 
 @cases(
-    ("main.py shop/orders.py test_main.py", "app.orders is named … there is main.py, shop/orders.py; set"),
-    ({"app.py": PY}, "app.orders is named as the handler, and app.py has no orders"),
-    ({"app.py": "from shop import *\n"}, ""),
+    ("main.py s/b.py test_main.py", "app.orders", "app.orders is named … there is main.py, s/b.py; set"),
+    ({"app.py": PY}, "app.orders", "app.orders is named as the handler, and app.py has no orders"),
+    ({"app.py": "from shop import *\n"}, "app.orders", ""),
+    ({"app.py": PY}, "Procfile", "add a Procfile with a line `web: COMMAND`"),
 )
-def test_a_named_handler_is_refused_if_it_cannot_be_there(files, problem):
+def test_a_named_handler_is_refused_if_it_cannot_be_there(files, named, problem):
     with refused(problem):
-        context(files, named="app.orders")
+        context(files, named=named)
 
 
 @cases(
@@ -365,11 +364,6 @@ OWN = "import http.server\ndef main(): ...\n"
 def test_a_command_is_run_only_where_nothing_else_is_found_or_it_is_named(files, named, wanted):
     found = detect(code(files), None, named)
     assert (found.language.name, found.marked(found.called(files))) == wanted
-
-
-def test_a_command_that_is_named_has_to_be_there():
-    with pytest.raises(UnknownLanguage, match="add a Procfile with a line `web: COMMAND`"):
-        detect(code({"app.py": FLASK}), None, "Procfile")
 
 
 @cases((NEXT, True), ('{"scripts": {"start": "serve"}}', False))

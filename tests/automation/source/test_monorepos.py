@@ -14,11 +14,8 @@ UV = '[project]\nname = "a"\ndependencies = ["Tea-Prices>=1"]\n[tool.uv.sources]
 MEMBER = {"main.py": PY, "pyproject.toml": f"{UV}tea-prices = {{ workspace = true }}"}
 UVS = {"/libs/prices/main.py": PY, "/pyproject.toml": "[tool.uv.workspace]", "/uv.lock": ""}
 NPMS = {"/apps/web/package.json": MS, "/package.json": '{"workspaces": ["apps/*"]}', **LOCK}
-LINKS = {
-    "index.js": "require('prices')",
-    "package.json": '{"dependencies": {"prices": "file:../../prices"}}',
-    "/prices/package.json": MS,
-}
+LINKED = '{"dependencies": {"prices": "file:../../prices"}}'
+LINKS = {"index.js": "require('prices')", "package.json": LINKED, "/prices/package.json": MS}
 JS, HERE, PIP = {"index.js": ""}, "WORKDIR /app/code/apps/orders", "wrapper/install_packages.py"
 
 

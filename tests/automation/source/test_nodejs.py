@@ -98,9 +98,8 @@ def test_uploaded_packages_are_replaced_and_nothing_is_installed_without_depende
 
 def test_prepare_runs_after_the_installation_and_may_fail():
     made = context(project(SCRIPTED, scripts={"prepare": "husky", "postinstall": "node a.js"}), SLIM)
-    assert json.loads(made.files["manifests/unprepared/package.json"])["scripts"] == {
-        "postinstall": "node a.js"
-    }
+    unprepared = json.loads(made.files["manifests/unprepared/package.json"])
+    assert unprepared["scripts"] == {"postinstall": "node a.js"}
     assert made.files["manifests/own/package.json"] == made.files["code/package.json"]
     steps = [line.split()[1] for line in made.dockerfile.splitlines() if line.startswith(("COPY m", "RUN"))]
     assert steps == ["manifests/unprepared", "npm", "manifests/own", "cp"]
@@ -314,6 +313,5 @@ def test_typescript_is_always_compiled_for_older_versions_of_node(image, plain):
 @cases(True, False)
 def test_typescripts_own_compiler_is_installed_for_decorator_metadata(wanted):
     settings = {"tsconfig.json": json.dumps({"compilerOptions": {"emitDecoratorMetadata": wanted}})}
-    assert (
-        " typescript@" in dockerfile(with_handler("@Injectable()\nclass A {}", settings), "src/index.ts")
-    ) is wanted
+    files = with_handler("@Injectable()\nclass A {}", settings)
+    assert (" typescript@" in dockerfile(files, "src/index.ts")) is wanted

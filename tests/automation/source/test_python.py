@@ -20,6 +20,7 @@ group.extra = { optional = true, dependencies = { b = "*" } }
 """
 UVS_GROUPS = '[dependency-groups]\nweb = ["a"]\ndev = ["b"]\n[tool.uv]\ndefault-groups = "all"\n'
 PROJECT, LIST, GIT = "pyproject.toml", "requirements.txt", "a @ git+https://x.test/a"
+HASHED = "one==1.0 \\\n    --hash=sha256:0\n"
 
 
 def installs(files, image="python:3.11-slim"):
@@ -38,9 +39,7 @@ def installs(files, image="python:3.11-slim"):
     "--only-binary :all:\nidna",
     "idna @ https://packages.test/idna-3.10-py3-none-any.whl",
     *("idna==3.10\n".encode(encoding) for encoding in ("utf-8-sig", "utf-16", "utf-32")),
-    long_enough_to_stop_a_search_across_lines="one==1.0 \\\n    --hash=sha256:0\n" * 4000
-    + "\n" * 20_000
-    + "a",
+    long_enough_to_stop_a_search_across_lines=HASHED * 4000 + "\n" * 20_000 + "a",
 )
 def test_requirements_from_an_index_alone_are_a_layer_before_the_code(text):
     assert installs({LIST: text}) == "requirements.txt |"
