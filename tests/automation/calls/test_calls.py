@@ -364,13 +364,13 @@ ERROR = {"code": "X", "message": "ValueError: no", "retryable": False}
 
 
 @cases(
-    (run(result={"body": {"eventEntries": [{"a": 1}]}}), [{"a": 1}], ""),
-    (run(result={"body": [1, 2]}), [1, 2], ""),
-    *[(run(result={"body": body}), [], "") for body in ({"a": 1}, "text", None)],
-    *[(run(end, error=ERROR), [], "ValueError: no") for end in ("error", "timeout")],
+    ("success", {"result": {"body": {"eventEntries": [{"a": 1}]}}}, [{"a": 1}], ""),
+    ("success", {"result": {"body": [1, 2]}}, [1, 2], ""),
+    *[("success", {"result": {"body": body}}, [], "") for body in ({"a": 1}, "text", None)],
+    *[(end, {"error": ERROR}, [], "ValueError: no") for end in ("error", "timeout")],
 )
-async def test_the_scheduler_gets_the_entries_or_the_error_of_a_run(ended, entries, why, scheduler):
-    await scheduler.report(ended)
+async def test_the_scheduler_gets_the_entries_or_the_error_of_a_run(end, data, entries, why, scheduler):
+    await scheduler.report(run(end, **data))
     told = {"contextId": "c-1", "succeeded": not why, "eventEntries": entries, "errorMessage": why}
     assert scheduler.sent == [told]
 

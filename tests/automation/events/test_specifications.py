@@ -240,6 +240,7 @@ BAD, NO_NAMES = "is not allowed; allowed:", "is not allowed; allowed: a list of 
     ({"on": [{"filters": 5}]}, f"spec.on[0].filters: 5 {BAD} a list of filters"),
     ({"calls": {"mask": 5}}, f"spec.calls.mask: 5 {BAD} a list of"),
     (source("inline", code=5), f"spec.source.inline.code: 5 {BAD} the handler's source"),
+    (source("inline", code="1") | {"runtime": {}}, "spec.runtime.language: missing"),
     ({"answers": {"mayCircle": True}}, "spec.answers.types: missing"),
 )
 def test_a_mistake_is_reported_with_what_is_allowed(sections, told):

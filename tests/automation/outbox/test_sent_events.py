@@ -82,6 +82,7 @@ class Told:
     (updating(), worlds.delete(), "build.cancelled function.deleted service.deleted"),
     (absent(), worlds.delete(), ""),
     (worlds.grown(), worlds.rollback(), "function.updated service.updated"),
+    (worlds.grown(), worlds.rollback(revision="2"), "function.updated service.updated"),
 )
 def test_events_follow_from_the_changes_of_a_decision(state, event, types):
     assert Told(state, event).types() == types
