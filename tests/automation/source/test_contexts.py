@@ -9,7 +9,6 @@ import shlex
 import tarfile
 import tempfile
 from dataclasses import replace
-from unittest.mock import Mock
 
 from hypothesis import example, given
 from hypothesis import strategies as st
@@ -120,7 +119,9 @@ def test_programs_can_be_executed_without_an_archive_that_says_so(content, mode)
 
 
 def test_a_big_archive_is_on_the_disk_and_a_full_disk_is_a_retryable_error(monkeypatch):
-    full = Mock(side_effect=OSError(errno.ENOSPC, "No space left on device"))
+    def full(*_, **__):
+        raise OSError(errno.ENOSPC, "No space left on device")
+
     noise = random.Random(7).randbytes(2 * build_context.SPOOL_BYTES)
     monkeypatch.setattr(tempfile, "TemporaryFile", full)
     assert pack({"small": noise[:500_000]})
