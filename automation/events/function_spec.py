@@ -547,7 +547,7 @@ def _layers(fields: Fields) -> Layers:
     )
     value = layers.value("unset") or []
     unset = value if isinstance(value, list) else [value]
-    if wrong := [name for name in unset if name not in _UNSET and not str(name).startswith(VARIABLE)]:
+    if wrong := [name for name in unset if str(name) not in _UNSET and not str(name).startswith(VARIABLE)]:
         layers.refuse("layers.unset", wrong[0], ", ".join((*_UNSET, f"{VARIABLE}NAME")))
     return Layers(
         file=found[0],

@@ -247,6 +247,12 @@ def test_a_mistake_is_reported_with_what_is_allowed(sections, told):
     assert told in "\n".join(problems(sections))
 
 
+@cases("memory", ["env.A"], {"env.A": 1})
+def test_flags_take_back_only_settings_that_they_can_name(wrong):
+    found = reading.problem(UPDATE, data({}) | {"layers": {"unset": ["env.A", wrong]}})
+    assert found.endswith("allowed: scaling.minReplicas, scaling.maxReplicas, runtime.handler, env.NAME")
+
+
 def test_mistakes_are_reported_together_and_each_once():
     wrong = {"scaling": {"minReplicas": -1}, "timeoutSeconds": 0, "env": {"1A": ""}}
     assert len(reading.problems(DEPLOY, data(wrong))) == 4
