@@ -25,14 +25,14 @@ READ = [(name, one) for name in SERVED if name not in {*NOTICES, CREATE} for one
 
 NOT_READ = {"startedAt", "completedAt", "started_at", "completed_at", "duration", "phase", "logsUrl", "type"}
 NOT_READ |= {"correlationId", "correlation_id", "code", "retryable", "labels", "annotations", "region"}
-NOT_READ |= {"pullPolicy", "eventing", "file", "flags", "unset"}
+NOT_READ |= {"pullPolicy", "eventing", "file", "flags"}
 """Fields that a schema describes and the service does not read, or only in part: more is accepted."""
 NOT_READ_OF_FAILURES = NOT_READ | {"imageUri", "imageDigest", "digest"}
 
 BESIDE = {
     "job": {"payload": 1},
     "source": {"runtime": {"language": "python"}},
-    "version": {"language": "python"},
+    **{name: {"language": "python"} for name in ("runtime", "version")},
     "tag": {"repository": "r.test/a"},
     "parserId": {"thirdPartyId": "a"},
     **{name: {"parserId": "a"} for name in ("thirdPartyId", "organizationId")},
@@ -90,9 +90,10 @@ def least(schema):
         return least(choices(schema)[0])
     if schema.get("type") == "object" or properties(schema):
         return {name: least(properties(schema)[name]) for name in sorted(required(schema))}
-    texts = [text for text in ("a", "a/b", "0" * 8) if ecma(schema.get("pattern", "")).search(text)]
+    texts = [text for text in ("a", "a/b", "env.A", "0" * 8) if ecma(schema.get("pattern", "")).search(text)]
     by_type = {"integer": [schema.get("minimum", 1)], "boolean": [True], "array": [[]]}
     values = schema.get("examples") or schema.get("enum") or by_type.get(str(schema.get("type")), texts)
+    assert values, f"give this schema an example: {schema}"
     return schema.get("const", values[0])
 
 
@@ -175,15 +176,13 @@ def test_fields_mean_the_same_in_any_spelling_and_null_is_no_value(event_type, v
             assert len({bool(problems(event_type, version, form)) for form in forms}) == 1, data
 
 
-TEXTS = [(*kind, *place) for kind in READ for place in places_of(*kind) if "pattern" in place[0]]
-CHARACTERS = st.characters(max_codepoint=0x2FFF)
-
-
-@given(st.integers(0, len(TEXTS) - 1), st.data())
-def test_schema_and_parser_accept_the_same_random_texts(number, draws):
-    event_type, version, schema, put = TEXTS[number]
-    text = draws.draw(st.from_regex(ecma(schema["pattern"]), alphabet=CHARACTERS) | st.text(CHARACTERS))
-    assert disagreement(event_type, version, put(text)) is None
+@given(st.sampled_from(READ), st.data())
+def test_schema_and_parser_accept_the_same_random_texts(kind, draws):
+    texts = [(schema["pattern"], put) for schema, put in places_of(*kind) if "pattern" in schema]
+    pattern, put = draws.draw(st.sampled_from(texts))
+    characters = st.characters(max_codepoint=0x2FFF)  # no halves of pairs, for which a schema has no words
+    text = draws.draw(st.from_regex(ecma(pattern), alphabet=characters) | st.text(characters))
+    assert disagreement(*kind, put(text)) is None
 
 
 @cases(({"job": ""}, True), ({"job": "", "payload": 1}, False), ({"job": {"tries": 2}, "payload": 1}, True))
