@@ -247,6 +247,12 @@ def test_a_mistake_is_reported_with_what_is_allowed(sections, told):
     assert told in "\n".join(problems(sections))
 
 
+def test_flags_win_over_the_file():
+    file, flags = {"env": [secret("A"), secret("B")]}, {"env": {"A": "1"}, "scaling": {"maxReplicas": 3}}
+    found = reading.read(UPDATE, data({}) | {"layers": {"file": file, "flags": flags}}).configuration
+    assert (found.env, [one.name for one in found.secrets], found.max_scale) == ((("A", "1"),), ["B"], 3)
+
+
 @cases("memory", ["env.A"], {"env.A": 1})
 def test_flags_take_back_only_settings_that_they_can_name(wrong):
     found = reading.problem(UPDATE, data({}) | {"layers": {"unset": ["env.A", wrong]}})

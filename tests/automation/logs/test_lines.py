@@ -67,9 +67,7 @@ def calls():
 
 
 def failed(second, call="1", error="KeyError: 'vat'", **fields):
-    return logged(
-        second, "the event was not handled", call, error_code="RUNTIME_ERROR", error=error, **fields
-    )
+    return logged(second, FAILED["message"], call, error_code="RUNTIME_ERROR", error=error, **fields)
 
 
 HANDLED = "the event was handled"

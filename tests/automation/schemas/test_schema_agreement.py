@@ -24,10 +24,10 @@ JOB = LEGACY + "job.start"
 READ = [(name, one) for name in SERVED if name not in {*NOTICES, CREATE} for one in TYPES[name].versions]
 
 NOT_READ = {"startedAt", "completedAt", "started_at", "completed_at", "duration", "phase", "logsUrl", "type"}
-NOT_READ |= {"correlationId", "correlation_id", "code", "retryable", "labels", "annotations", "region"}
+NOT_READ |= {"correlationId", "correlation_id", "retryable", "labels", "annotations", "region"}
 NOT_READ |= {"pullPolicy", "eventing", "file", "flags"}
 """Fields that a schema describes and the service does not read, or only in part: more is accepted."""
-NOT_READ_OF_FAILURES = NOT_READ | {"imageUri", "imageDigest", "digest"}
+NOT_READ_OF_FAILURES = NOT_READ | {"imageUri", "imageDigest", "digest", "code"}
 
 BESIDE = {
     "job": {"payload": 1},
@@ -127,7 +127,8 @@ def probes(schema):
         yield right | {"unknown": 1}
         yield from ({name: right[name] for name in right if name != absent} for absent in right)
         rules = json.dumps([schema.get(word) for word in ("not", "if", "then", "dependentRequired")])
-        related = [{name: least(field)} for name, field in properties(schema).items() if f'"{name}"' in rules]
+        fields = properties(schema)  # in pairs: all of a small object, else those that a rule names
+        related = [{name: least(fields[name])} for name in fields if len(fields) <= 5 or f'"{name}"' in rules]
         yield from (right | one | other for one, other in itertools.combinations(related, 2))
 
 
