@@ -38,13 +38,15 @@ class Builder:
 
     def __init__(self, root):
         self.root, self.images, self.cache = root, ImageStore(root / "images"), root / "cache"
+        make_wheel(root, "greeting", "1.0.0", "WORD = 'hello'\n")
         self.cache.mkdir()
         (self.cache / "python").symlink_to(pythons())
         places = {"repo_root": REPO, "cache_dir": self.cache}
         register_builder_images(self.images, kaniko_image=EXECUTOR, base_images=[BASE], **places)
         self.executor = self.images.resolve(EXECUTOR).config
         wheels = {"PIP_NO_INDEX": "1", "PIP_FIND_LINKS": str(root)}
-        self.environ = {**self.executor.env, **wheels, "GOCACHE": GO_SETTINGS["GOCACHE"]}
+        caches = {"NPM_CONFIG_CACHE": f"{root}/npm", "GOMODCACHE": f"{root}/modules"}
+        self.environ = {**self.executor.env, **wheels, **caches, "GOCACHE": GO_SETTINGS["GOCACHE"]}
 
     def context(self, steps, files=None):
         """Return a folder with these files and a Dockerfile, which begins in `/app` unless it has a FROM."""
@@ -54,9 +56,6 @@ class Builder:
             (folder / path).parent.mkdir(parents=True, exist_ok=True)
             (folder / path).write_text(text)
         return folder
-
-    def command(self, context, *flags):
-        return [*self.executor.entrypoint, f"--context={context}", *flags]
 
     def run(self, context, *flags, to=DESTINATION, **variables):
         """Run the executor and return its exit status. A process takes longer than most of the builds."""
@@ -86,8 +85,13 @@ class Builder:
 
 @pytest.fixture
 def builder(tmp_path):
-    make_wheel(tmp_path, "greeting", "1.0.0", "WORD = 'hello'\n")
     return Builder(tmp_path)
+
+
+@pytest.fixture(scope="session")
+def shared_builder(tmp_path_factory):
+    """One for tests that need no empty cache: as on a platform, only its first build compiles a wrapper."""
+    return Builder(tmp_path_factory.mktemp("builder"))
 
 
 def make_wheel(folder, name, version, source):

@@ -1,5 +1,6 @@
 """A project's way as on the platform: its context as the service makes it, and the call of its image."""
 
+import functools
 from contextlib import closing
 
 import pytest
@@ -20,6 +21,7 @@ GREETING = {
 }
 
 
+@functools.cache
 def base_image(builder, language):
     """Register the language's base images and return the one for builds."""
     if language == "python":
@@ -29,8 +31,9 @@ def base_image(builder, language):
     if language == "go":
         fill_go_cache()
     found = installed_languages.found()[language]
-    for reference in found.images:
-        builder.images.register_builtin(reference, programs_image(found.folder, found.env))
+    digest = builder.images.register_builtin(found.images[0], programs_image(found.folder, found.env))
+    for reference in found.images[1:]:
+        builder.images.tag(reference, digest)
     return found.images[0]
 
 

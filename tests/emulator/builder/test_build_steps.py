@@ -119,8 +119,8 @@ def test_an_image_has_files_of_its_base_and_of_earlier_stages_and_leaves_them_al
         ("RUN mkfifo pipe", "failed to take snapshot: 'app/pipe' is a device, socket or pipe"),
     ],
 )
-def test_a_failed_build_says_why_on_its_last_line(builder, steps, told):
-    line = builder.failure(builder.context(steps, FILES))
+def test_a_failed_build_says_why_on_its_last_line(shared_builder, steps, told):
+    line = shared_builder.failure(shared_builder.context(steps, FILES))
     assert (line.startswith("error building image: "), told in line) == (True, True), line
 
 
@@ -146,21 +146,18 @@ def test_quoted_words_come_back_whatever_is_in_them_and_any_text_is_parsed_or_re
 
 
 @pytest.mark.parametrize("steps", [INSTALL, STAGES], ids=["one stage", "two stages"])
-@pytest.mark.parametrize(
-    ("changes", "flags", "runs", "is_same"),
-    [
-        ({}, ["--cache"], False, True),
-        ({}, [], True, True),
-        ({"own": "2"}, ["--cache"], False, False),
-        ({"source": "other"}, ["--cache"], True, False),
-    ],
-)
-def test_a_command_runs_again_only_after_a_change_before_it(builder, steps, changes, flags, runs, is_same):
-    first = builder.built(builder.context(steps, FILES), "--cache")
-    assert "Running:" in builder.log
-    second = builder.built(builder.context(steps, FILES | changes), *flags)
-    assert ("Running:" in builder.log, second.digest == first.digest) == (runs, is_same)
-    assert files(second) == files(builder.built(builder.context(steps, FILES | changes)))
+def test_a_command_runs_again_only_after_a_change_before_it_or_without_the_cache(builder, steps):
+    def build(*flags, **changes):
+        image = builder.built(builder.context(steps, FILES | changes), *flags)
+        return image.digest, "Running:" in builder.log
+
+    (usual, _), (own, _), (source, _) = build(), build(own="2"), build(source="other")
+    assert len({usual, own, source}) == 3
+    assert build("--cache") == (usual, True)
+    assert build("--cache") == (usual, False)
+    assert build("--cache", own="2") == (own, False)
+    assert build("--cache", source="other") == (source, True)
+    assert build() == (usual, True)
 
 
 def test_a_layer_outlives_its_image_but_not_its_time_to_live_or_a_changed_instruction(builder, monkeypatch):

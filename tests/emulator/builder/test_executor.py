@@ -52,8 +52,8 @@ def test_the_flags_of_a_builds_job_work_and_the_log_reads_like_kanikos(builder, 
         ("--dockerfile=nosuch", "error resolving dockerfile path"),
     ],
 )
-def test_wrong_flags_are_named(builder, flag, told):
-    assert told in builder.failure(builder.context(""), flag)
+def test_wrong_flags_are_named(shared_builder, flag, told):
+    assert told in shared_builder.failure(shared_builder.context(""), flag)
 
 
 def test_a_failed_command_ends_as_with_kaniko_and_leaves_no_layer(builder):
@@ -101,7 +101,7 @@ def test_commands_get_the_package_settings_of_pod_and_user_and_nothing_else(tmp_
 
 
 def spawn(builder, context, tag):
-    command = builder.command(context, "--cache", f"--destination={tag}")
+    command = [*builder.executor.entrypoint, f"--context={context}", "--cache", f"--destination={tag}"]
     with (builder.root / "log").open("a") as log:
         return subprocess.Popen(command, env=builder.environ, stderr=log)
 

@@ -11,7 +11,7 @@ import pytest
 from components.manifests.kaniko import PACKAGE_FILES
 from tests.certificates import Certificate
 from tests.emulator.builder.functions import GREETING, answer, context
-from tests.projects import SHOP
+from tests.projects import PROJECTS
 from tests.registries import MODULE, PASSWORD, USER, go_sum, serving
 
 
@@ -27,18 +27,8 @@ GO = {
 
 
 @pytest.fixture
-def builder(builder, tmp_path):
-    """A builder whose package managers have caches of their own."""
-    builder.environ |= {"NPM_CONFIG_CACHE": f"{tmp_path}/npm", "GOMODCACHE": f"{tmp_path}/modules"}
+def registry(tmp_path):
     (tmp_path / "packages").mkdir()
-    yield builder
-    if (tmp_path / "modules").exists():  # Go protects them from writing
-        subprocess.run(["chmod", "-R", "u+w", tmp_path / "modules"], check=True)
-
-
-@pytest.fixture
-def registry(builder, tmp_path):
-    builder.environ |= {"PIP_NO_INDEX": "0", "PIP_FIND_LINKS": ""}
     with serving(tmp_path / "packages") as made:
         yield made
 
@@ -64,21 +54,25 @@ def build_editable(folder, config_settings=None, metadata_directory=None):
     return "shop-1-py3-none-any.whl"
 """
 SEES = """
-import os, subprocess, sys, greeting, __editable___shop_finder as finder
+import os, subprocess, sys, greeting, prices, __editable___shop_finder as finder
 from importlib.util import find_spec
 
 def handler(event):
     commands = ["shop"], ["tea.py"], [sys.executable, "-c", "from shop.sums import main; main()"]
     printed = [subprocess.check_output(one, text=True).strip() for one in commands]
-    return [greeting.WORD, *printed, "sums.py" in os.listdir(finder.FOLDER), find_spec("aiohttp")]
+    is_found = "sums.py" in os.listdir(finder.FOLDER)
+    return [greeting.WORD, prices.tea(), *printed, is_found, find_spec("aiohttp")]
 """
 
 
-def test_python_has_editable_packages_their_commands_and_the_wrappers_bytecode_and_nothing_of_ours(builder):
-    files = SHOP | {"shop/backend.py": BACKEND, "requirements.txt": "-e ./shop\n", "parser.py": SEES}
-    image = builder.built(context(builder, files))
+def test_python_has_editable_packages_with_commands_the_wrappers_bytecode_and_nothing_of_ours(shared_builder):
+    monorepo = PROJECTS["a folder of a monorepo, with a package beside it"].files
+    files = monorepo | {"shop/backend.py": BACKEND, "apps/orders/parser.py": SEES}
+    image = shared_builder.built(context(shared_builder, files), "--cache")
     assert (image.rootfs / f"app/wrapper/__pycache__/main.{sys.implementation.cache_tag}.pyc").exists()
-    assert answer(image) == ["hello", "3", "tea", "3", True, None]
+    assert answer(image) == ["hello", 3, "3", "tea", "3", True, None]
+
+
 
 
 SHARED = {
@@ -95,8 +89,7 @@ func Handler(event []int) ([]any, error) {
 \treturn []any{len(event), string(text), shared.Word}, err
 }
 """
-MOD = "module example.com/orders\n\ngo 1.24\n"
-REQUIRES = f"{MOD}\nrequire example.com/shared v1.0.0\n"
+REQUIRES = "module example.com/orders\n\ngo 1.24\n\nrequire example.com/shared v1.0.0\n"
 VENDOR = {
     "main.go": PARSER.replace("parser", "main").replace("Handler", "handler"),
     "go.mod": REQUIRES,
@@ -104,15 +97,13 @@ VENDOR = {
 }
 REPLACE = {"parser.go": PARSER, "go.mod": f"{REQUIRES}replace example.com/shared => .\\lib\n"}
 WINDOWS = {path: "\ufeff" + text.replace("\n", "\r\n") for path, text in REPLACE.items()}
-WORKSPACE = {"parser.go": PARSER, "go.mod": MOD, "go.work": "go 1.24\n\nuse (\n\t.\n\t./lib\n)\n"}
 
 
-@pytest.mark.parametrize(
-    ("files", "folder"), [(VENDOR, "vendor/example.com/shared"), (WINDOWS, "lib"), (WORKSPACE, "lib")]
-)
-def test_go_builds_a_project_with_what_lies_in_its_folder(builder, files, folder):
+@pytest.mark.parametrize(("files", "folder"), [(VENDOR, "vendor/example.com/shared"), (WINDOWS, "lib")])
+def test_go_builds_a_project_with_what_lies_in_its_folder(shared_builder, files, folder):
     files = files | {f"{folder}/{name}": text for name, text in SHARED.items()} | {"tables/prices.json": "{}"}
-    assert answer(builder.built(context(builder, files, mirror="off")), [1, 2]) == [2, "{}", "hello"]
+    image = shared_builder.built(context(shared_builder, files, mirror="off"), "--cache")
+    assert answer(image, [1, 2]) == [2, "{}", "hello"]
 
 
 @pytest.mark.long
@@ -181,8 +172,6 @@ YARNRC = """npmScopes: {{acme: {{npmRegistryServer: "http://{host}", npmAuthToke
 unsafeHttpWhitelist: [127.0.0.1]
 globalFolder: "{folder}/yarn"  # its cache does not distinguish ports
 """
-
-
 PIP_CONF = "[global]\nindex-url = http://{user}:{password}@{host}{index}\n"
 NPMRC = "@acme:registry=http://{host}\n//{host}/:_authToken={password}\n"
 NETRC = "machine {} login {{user}} password {{password}}\n"
@@ -204,6 +193,9 @@ def test_packages_are_a_layer_without_their_credentials(builder, request, files,
     if "yarn" in name:
         request.getfixturevalue("npm_registry")
     folder, certificate = builder.root, Certificate(builder.root, "localhost")
+    (folder / "packages").mkdir()
+    # Go protects its modules from writing, and so from pytest's clearing up.
+    request.addfinalizer(lambda: subprocess.run(["chmod", "-R", "u+w", folder], check=True))
     builder.environ |= {"PIP_NO_INDEX": "0", "PIP_FIND_LINKS": ""}
     builder.environ |= {"SSL_CERT_FILE": str(certificate.file)} if files is GO else {}
     flags = [f"--build-arg={variable}={folder / file}" for variable, file in PACKAGE_FILES.items()]

@@ -6,6 +6,7 @@ tests/node builds and calls the same projects in pods.
 import gzip
 import io
 import subprocess
+import tarfile
 
 import pytest
 import urllib3
@@ -14,23 +15,21 @@ from automation.adapters import code_layer
 from automation.adapters.compiler_cache import compiled
 from automation.adapters.registry_client import Repository
 from automation.source import go, image_layers
-from emulator.builder.context import tarfile
 from tests import image_registry
 from tests.emulator.builder.functions import GREETING, answer, assemble
 from tests.projects import PROJECTS, Project
 
 ALL = {**PROJECTS, "a package from an index": Project(GREETING, "hello")}
-ALWAYS_BUILT = {"an editable package with a command", "a folder of a monorepo, with a package beside it"}
-"""Projects in which something else than the code comes last."""
+EDITABLE = ("an editable package with a command", "a folder of a monorepo, with a package beside it")
+"""Projects in which something else than the code comes last. test_projects.py builds such a one."""
+UNUSUAL = {"new/folder/ä file.txt": "new", "run.sh": "#!/bin/sh\n", "long/" * 30 + "name.txt": "long"}
 
 
-def changed(files):
-    """Return a project with a changed file, a new one in a new folder, a program, and one that is gone."""
+def earlier(files):
+    """Return a project as it was before: with another text in one file, and with a file that is gone now."""
     source = min((path for path in files if path.endswith((".py", ".js", ".go"))), key=len)
-    kept = {path: text for path, text in files.items() if not path.endswith((".csv", "tea.txt"))}
-    new = {"new/folder/ä file.txt": "new", "run.sh": "#!/bin/sh\n", "long/" * 30 + "name.txt": "long"}
-    comment = "# changed\n" if source.endswith(".py") else "// changed\n"
-    return kept | new | {source: files[source] + comment}
+    comment = "# earlier\n" if source.endswith(".py") else "// earlier\n"
+    return files | {source: files[source] + comment, "gone.csv": ""}
 
 
 def unpacked(archive, folder):
@@ -64,44 +63,54 @@ def configuration(image, dockerfile):
     return {"config": settings, "rootfs": rootfs, "history": [{"created_by": "the base"}, *history]}
 
 
-def program_of(archive, builder):
+def program_of(archive, builder, folder):
     """Return the program that a context's code is compiled to, with this machine's Go for the kept one."""
     archive.seek(0)
-    (file := builder.root / "context.tar.gz").write_bytes(archive.read())
+    (file := folder / "context.tar.gz").write_bytes(archive.read())
     root = subprocess.check_output(["go", "env", "GOROOT"], text=True).strip()
-    tools = {"GOROOT": root, "GOCACHE": builder.environ["GOCACHE"], "GOMODCACHE": f"{builder.root}/modules"}
-    return compiled(file, builder.root, tools)
+    caches = {name: builder.environ[name] for name in ("GOCACHE", "GOMODCACHE")}
+    return compiled(file, folder, {"GOROOT": root, **caches})
 
 
-@pytest.mark.parametrize("name", ALL)
-def test_a_project_answers_and_changed_code_gives_the_image_of_a_build(builder, tmp_path, name):
-    project = ALL[name]
-    first, second = assemble(builder, project.files), assemble(builder, changed(project.files))
-    with first.archive, second.archive, image_registry.serving() as registry:
-        folder = unpacked(first.archive, tmp_path / "first")
-        dockerfile, image = (folder / "Dockerfile").read_text(), builder.built(folder, "--cache")
-        assert (answer(image, project.data), not first.below_code) == (project.answer, name in ALWAYS_BUILT)
-        if name in ALWAYS_BUILT:
-            return
-        assert first.below_code == second.below_code
+def layers_of(archive, builder, folder):
+    """Return the layers of a context's image up to that of the code, without compiling a program."""
+    dockerfile = (unpacked(archive, folder) / "Dockerfile").read_text()
+    stage = dockerfile[dockerfile.rfind("\nFROM") + 1 :]
+    place = next(line for line in reversed(stage.splitlines()) if line in image_layers.PLACES)
+    (folder / "Dockerfile").write_text(stage.rpartition(place)[0])
+    image_layers.code_layer(archive, image_layers.PLACES[place], 0, code := io.BytesIO())
+    return [packed(builder.built(folder, "--cache").rootfs), code.getvalue()]
 
-        place = next(line for line in reversed(dockerfile.splitlines()) if line in image_layers.PLACES)
-        (folder / "Dockerfile").write_text(dockerfile.rpartition(place)[0])
-        image_layers.code_layer(first.archive, image_layers.PLACES[place], 0, code := io.BytesIO())
-        program = program_of(second.archive, builder) if go.compilation_of(dockerfile) else None
-        below = packed(builder.built(folder, "--cache").rootfs)
-        layers = [below, code.getvalue(), *[b"program"] * bool(program)]
-        digest = registry.add(layers, configuration(image, dockerfile), "old")
+
+@pytest.mark.parametrize("name", [name for name in ALL if name not in EDITABLE])
+def test_a_project_answers_and_changed_code_gives_the_image_of_a_build(shared_builder, tmp_path, name):
+    builder, project = shared_builder, ALL[name]
+    old, new = assemble(builder, earlier(project.files)), assemble(builder, project.files | UNUSUAL)
+    with old.archive, new.archive, image_registry.serving() as registry:
+        folder = unpacked(new.archive, tmp_path / "new")
+        dockerfile, built = (folder / "Dockerfile").read_text(), builder.built(folder, "--cache")
+        assert answer(built, project.data) == project.answer
+        assert old.below_code == new.below_code != ""
+
+        program = program_of(new.archive, builder, tmp_path) if go.compilation_of(dockerfile) else None
+        layers = layers_of(old.archive, builder, tmp_path / "old") + [b"program"] * bool(program)
+        digest = registry.add(layers, configuration(built, dockerfile), "old")
         repository = Repository(urllib3.PoolManager(), registry.address, "functions", dict, insecure=True)
         at = f"{registry.address}/functions"
-        pushed = code_layer.push(repository, f"{at}@{digest}", f"{at}:new", second.archive, program)
-        wanted = builder.built(unpacked(second.archive, tmp_path / "second"), "--cache")
+        pushed = code_layer.push(repository, f"{at}@{digest}", f"{at}:new", new.archive, program)
 
     layers, config = registry.image(pushed.digest)
     for layer in layers:
-        unpacked(io.BytesIO(layer), tmp_path / "new")
-    assert contents(tmp_path / "new") == contents(wanted.rootfs)
-    assert config["config"] == configuration(wanted, dockerfile)["config"]
+        unpacked(io.BytesIO(layer), tmp_path / "pushed")
+    assert contents(tmp_path / "pushed") == contents(built.rootfs)
+    assert config["config"] == configuration(built, dockerfile)["config"]
     unpacked_code = image_registry.digest_of(gzip.decompress(layers[1]))
     assert config["rootfs"]["diff_ids"][:2] == ["sha256:below", unpacked_code]
     assert pushed.digest == image_registry.digest_of(registry.manifests["new"])
+
+
+@pytest.mark.parametrize("name", EDITABLE)
+def test_a_project_with_an_editable_package_is_always_built(shared_builder, name):
+    made = assemble(shared_builder, ALL[name].files)
+    made.archive.close()
+    assert made.below_code == ""
