@@ -17,6 +17,7 @@ import pulumi
 from google.protobuf import json_format
 from pulumi.runtime import settings
 from pulumi.runtime.mocks import MockMonitor
+from pulumi.runtime.proto import ReadResourceResponse, RegisterResourceResponse
 
 from components.settings import KEYS, PlatformSettings
 from engine.program import sdk_shortcuts
@@ -25,37 +26,35 @@ from tests.components.examples import ACCOUNT, SHARED
 ROOT = Path(__file__).parents[2]
 
 
-class Cluster(pulumi.runtime.Mocks):
-    """Gives ids as the Kubernetes provider does, and ARNs as AWS does."""
-
-    def new_resource(self, args):
-        if args.resource_id:  # of a Service that another stack made
-            ports = [{"port": 5432, "targetPort": 15432}]
-            return args.resource_id, {"spec": {"selector": {"app": args.resource_id}, "ports": ports}}
-        if args.typ.startswith("aws:"):
-            name = args.inputs.get("name") or args.inputs.get("bucket") or args.name
-            service = args.typ.split(":")[1].split("/")[0]
-            return name, {**args.inputs, "arn": f"arn:aws:{service}:::{name}"}
-        meta = args.inputs.get("metadata", {})
-        return f"{meta.get('namespace', '')}/{meta.get('name', args.name)}", args.inputs
-
-    def call(self, args):
-        raise AssertionError(f"no component calls provider functions, but one called {args.token}")
-
-
 class Declared(MockMonitor):
-    """The SDK's mock monitor, which keeps what it was asked."""
+    """Keeps what it was asked, and gives ids as the Kubernetes provider does, and ARNs as AWS does.
+
+    The SDK's own answers would decode and encode all inputs once more, in a third of the time.
+    """
 
     def __init__(self):
-        super().__init__(Cluster())
-        self.requests = {}
-        self.outputs = {}
-        self.exports = {}
-        self.warnings = []
+        super().__init__(mocks=None)  # no component calls a provider's functions
+        self.requests, self.outputs, self.exports, self.warnings = {}, {}, {}, []
 
     def RegisterResource(self, request):
         self.requests[request.name] = request
-        return super().RegisterResource(request)
+        inputs = request.object
+        urn = self.make_urn(request.parent, request.type, request.name)
+        answer = RegisterResourceResponse(urn=urn, object=inputs)
+        if request.type.startswith("aws:"):
+            answer.id = next((inputs[key] for key in ("name", "bucket") if key in inputs), request.name)
+            answer.object["arn"] = f"arn:aws:{request.type.split(':')[1].split('/')[0]}:::{answer.id}"
+        elif request.custom:
+            metadata = dict(inputs["metadata"].items())
+            answer.id = f"{metadata.get('namespace', '')}/{metadata['name']}"
+        return answer
+
+    def ReadResource(self, request):
+        """Answer for a Service that another stack made."""
+        answer = ReadResourceResponse(urn=self.make_urn(request.parent, request.type, request.name))
+        ports = [{"port": 5432, "targetPort": 15432}]
+        answer.properties["spec"] = {"selector": {"app": request.id}, "ports": ports}
+        return answer
 
     def RegisterResourceOutputs(self, request):
         self.outputs[name_of(request.urn)] = json_format.MessageToDict(request.outputs)
@@ -76,9 +75,9 @@ class Declared(MockMonitor):
         """Return the pod of one of an environment's Deployments."""
         return self[f"{name}-deployment"]["spec"]["template"]["spec"]
 
-    def is_secret(self, name, field="stringData"):
-        """Say whether a field of a resource's inputs travels as a secret."""
-        return is_secret(self.raw_inputs(name)[field])
+    def is_secret(self, name):
+        """Say whether the content of a Secret travels as a secret."""
+        return is_secret(self.raw_inputs(name)["stringData"])
 
     def inputs(self, name):
         """Return the inputs of a resource, secrets opened, whole numbers as int."""
@@ -104,24 +103,11 @@ HOOKS = SimpleNamespace(register_resource_hook=lambda hook: None)
 
 
 def declare(program, config=None, secrets=()):
-    """Run the program in loops and a context of its own, and return what it declared."""
-    loops = [asyncio.new_event_loop()]
-
-    def give_a_loop():
-        # The mock monitor makes one in every thread that has none, and never closes it.
-        loops.append(asyncio.new_event_loop())
-        asyncio.set_event_loop(loops[-1])
-
-    asyncio.set_event_loop(loops[0])
-    try:
+    """Run the program in a loop and a context of its own, and return what it declared."""
+    with asyncio.Runner() as runner:
         # Threads that compute only get into each other's way: one answers as fast as many, for less.
-        with ThreadPoolExecutor(1, initializer=give_a_loop) as threads:
-            loops[0].set_default_executor(threads)
-            return contextvars.copy_context().run(_declare, program, config or {}, secrets)
-    finally:
-        asyncio.set_event_loop(None)
-        for loop in loops:
-            loop.close()
+        runner.get_loop().set_default_executor(ThreadPoolExecutor(1))
+        return contextvars.copy_context().run(_declare, program, config or {}, secrets)
 
 
 def configured(program, keys):
@@ -157,9 +143,7 @@ def _declare(program, config, secrets):
     monitor = Declared()
     logger = logging.Logger("declared", logging.WARNING)
     logger.warning = monitor.warnings.append
-    pulumi.runtime.set_mocks(
-        monitor.mocks, project="knative-lambda", stack="test", monitor=monitor, logger=logger
-    )
+    pulumi.runtime.set_mocks(None, project="knative-lambda", stack="test", monitor=monitor, logger=logger)
     pulumi.runtime.set_all_config(config, list(secrets))
     settings.SETTINGS.callbacks = HOOKS
 

@@ -40,6 +40,9 @@ FUNCTION = FunctionArgs(
     broker="knative-lambda-broker-dev",
     broker_url="http://broker.test",
 )
+IDS = {"third-party-id": "tp1", "parser-id": "p1"}
+IDS |= {f"build.notifi.network/{name}": value for name, value in IDS.items()}
+"""The labels that say whose build and function these are."""
 SCOPE = Scope(
     environment="dev",
     namespace="knative-lambda-dev",
@@ -50,6 +53,8 @@ SCOPE = Scope(
 
 ELSEWHERE = {"storageEndpoint": "http://minio.storage.svc:9000", "registryAddress": "registry.test"}
 """Nothing is in AWS."""
+UNWATCHED = {**ELSEWHERE, "observabilityEnabled": "false"}
+"""Nor are there dashboards and alerts, which take a quarter of the time to declare an environment."""
 
 SHARED = [
     {
@@ -76,6 +81,7 @@ SHARED = [
         "observabilityRunbookUrl": "https://wiki.test/runbook",
         "observabilityTraceRatio": "0.1",
         "quotaBuilds": "40",
+        "rabbitmqStorageClass": "fast",
         "registryKmsKeyArn": KEY,
         "registryRetentionDays": "90",
         "registryUpstream": "registry-1.docker.io",
@@ -98,18 +104,17 @@ SHARED = [
         "storageStateBucket": "states",
     },
     {
-        **ELSEWHERE,
+        **UNWATCHED,
         "mesh": "linkerd",
         "secretsStore": "vault",
         "secretsStored": "storage,state,registry,rabbitmq",
     },
     {**ELSEWHERE, "eventingDelivery": "amqp", "mesh": "istio", "tlsIssuer": "company"},
     {
-        **ELSEWHERE,
+        **UNWATCHED,
         "environment": "prd",
         "eventingDelivery": "amqp",
         "knativeManaged": "false",
-        "observabilityEnabled": "false",
         "subscriberUri": "http://elsewhere.test/",
         "tlsClientCertificates": "true",
         "tlsIssuer": "company",
@@ -137,8 +142,8 @@ SHARED = [
         "storageSecretAccessKey": "very-secret",
         "tlsEnabled": "false",
     },
-    {**ELSEWHERE, "rabbitmqCluster": "shared", "rabbitmqManaged": "false", "rabbitmqNamespace": "queues"},
-    {**ELSEWHERE, "deadLetterUri": "http://letters.test/", "subscriberUri": "http://service.test/"},
+    {**UNWATCHED, "rabbitmqCluster": "shared", "rabbitmqManaged": "false", "rabbitmqNamespace": "queues"},
+    {**UNWATCHED, "deadLetterUri": "http://letters.test/", "subscriberUri": "http://service.test/"},
     {
         "environment": "local",
         "observabilityEnabled": "true",

@@ -12,6 +12,7 @@ from dataclasses import dataclass, field
 from components.network import NetworkArgs
 
 OURS = "knative-lambda-dev"
+NAME = "kubernetes.io/metadata.name"
 
 
 @dataclass(frozen=True)
@@ -27,48 +28,30 @@ class Address:
 
 def allows(policies, source, target, port, protocol="TCP"):
     """Say whether `source` (a Pod) may open a connection to `target` (a Pod or an Address)."""
-    leaves = _passes(policies, source, target, "Egress", "egress", "to", (port, protocol))
-    if isinstance(target, Address):
-        return leaves
-    return leaves and _passes(policies, target, source, "Ingress", "ingress", "from", (port, protocol))
+    leaves = _passes(policies, source, "egress", target, (port, protocol))
+    is_outside = isinstance(target, Address)
+    return leaves and (is_outside or _passes(policies, target, "ingress", source, (port, protocol)))
 
 
-def _passes(policies, pod, peer, direction, rules, side, connection):
-    selecting = [
-        policy["spec"]
-        for policy in policies
-        if policy["metadata"]["namespace"] == pod.namespace
-        and direction in policy["spec"]["policyTypes"]
-        and _selects(policy["spec"]["podSelector"], pod.labels)
-    ]
-    return not selecting or any(
-        _rule_allows(rule, side, pod.namespace, peer, connection)
-        for spec in selecting
-        for rule in spec.get(rules, [])
-    )
+def _passes(policies, pod, direction, peer, connection):
+    def is_allowed_by(rule):
+        ports = [(item["port"], item.get("protocol", "TCP")) for item in rule.get("ports", ())]
+        peers = rule.get("to" if direction == "egress" else "from")
+        is_open = "ports" not in rule or connection in ports
+        return is_open and (not peers or any(_is_peer(item, pod.namespace, peer) for item in peers))
 
-
-def _rule_allows(rule, side, own_namespace, peer, connection):
-    ports = rule.get("ports")
-    if ports is not None and connection not in [
-        (item["port"], item.get("protocol", "TCP")) for item in ports
-    ]:
-        return False
-    peers = rule.get(side)
-    return not peers or any(_is_peer(item, own_namespace, peer) for item in peers)
+    specs = [policy["spec"] for policy in policies if policy["metadata"]["namespace"] == pod.namespace]
+    specs = [spec for spec in specs if direction.title() in spec["policyTypes"]]
+    specs = [spec for spec in specs if _selects(spec["podSelector"], pod.labels)]
+    return not specs or any(is_allowed_by(rule) for spec in specs for rule in spec.get(direction, ()))
 
 
 def _is_peer(item, own_namespace, peer):
-    if "ipBlock" in item:
-        return isinstance(peer, Address) and _in_block(item["ipBlock"], peer.ip)
     if isinstance(peer, Address):
-        return False
-    if "namespaceSelector" in item:
-        if not _selects(item["namespaceSelector"], {"kubernetes.io/metadata.name": peer.namespace}):
-            return False
-    elif peer.namespace != own_namespace:
-        return False
-    return _selects(item.get("podSelector", {}), peer.labels)
+        return "ipBlock" in item and _in_block(item["ipBlock"], peer.ip)
+    spaces = item.get("namespaceSelector", {"matchLabels": {NAME: own_namespace}})
+    is_there = "ipBlock" not in item and _selects(spaces, {NAME: peer.namespace})
+    return is_there and _selects(item.get("podSelector", {}), peer.labels)
 
 
 def _in_block(block, ip):
@@ -90,10 +73,5 @@ def _selects(selector, labels):
 
 
 def network_args(**values):
-    defaults = {
-        "namespace": OURS,
-        "broker_name": "knative-lambda-broker-dev",
-        "rabbitmq_namespace": "rabbitmq-dev",
-        "ingress_namespace": "kourier-system",
-    }
-    return NetworkArgs(**{**defaults, **values})
+    others = {"rabbitmq_namespace": "rabbitmq-dev", "ingress_namespace": "kourier-system"}
+    return NetworkArgs(namespace=OURS, broker_name="knative-lambda-broker-dev", **others | values)

@@ -29,9 +29,7 @@ LOG_IN = {("ecr:GetAuthorizationToken", "*")}
 
 
 def s3(actions, places):
-    return {
-        (f"s3:{action}", f"arn:aws:s3:::{place}") for action in actions.split() for place in places.split()
-    }
+    return {(f"s3:{one}", f"arn:aws:s3:::{place}") for one in actions.split() for place in places.split()}
 
 
 def ecr(actions, places):
@@ -157,10 +155,7 @@ def test_static_keys_are_in_a_secret_and_a_registrys_login_is_on_the_accounts():
 @pytest.mark.parametrize("name", ENVIRONMENTS)
 def test_a_build_reads_pods_the_service_changes_what_functions_are_made_of_and_nobody_has_more(name):
     made, apply = environment(name), "get, create, patch, delete, watch"
-    assert at([*made.of_kind("Role").values()], "*", "metadata", "name") == [
-        "kaniko-builder",
-        "knative-lambda-builder",
-    ]
+    that([*made.of_kind("Role").values()]).has("'* metadata name': [kaniko-builder, knative-lambda-builder]")
     assert made.of_kind("ClusterRole") == made.of_kind("ClusterRoleBinding") == {}
     that(made).has(f"""
         access-build-identity automountServiceAccountToken: false
@@ -202,9 +197,7 @@ def test_pulumis_own_engine_may_also_list_what_it_applies():
         ("labels", ["batch", "serving.knative.dev"], ["jobs", "services"], '-stg:knative-lambda-builder"'),
     ],
 )
-def test_a_policy_of_admission_is_in_force_in_its_environment_for_our_objects(
-    key, groups, resources, condition
-):
+def test_a_policy_of_admission_is_in_force_for_objects_of_its_environment(key, groups, resources, condition):
     made, name = environment("stg"), f"knative-lambda-stg-{key}"
     spec = made[f"admission-{key}-policy"]["spec"]
     each = {"apiVersions": ["v1"], "operations": ["CREATE", "UPDATE"]}
@@ -224,9 +217,8 @@ def test_a_policy_of_admission_is_in_force_in_its_environment_for_our_objects(
         {"apiGroups": [group], "resources": [kind], **each}
         for group, kind in zip(groups, resources, strict=True)
     ]
-    for rule, validation in zip(
-        dict.fromkeys(at(spec, "variables", "*", "name")), spec["validations"], strict=True
-    ):
+    rules = dict.fromkeys(at(spec, "variables", "*", "name"))
+    for rule, validation in zip(rules, spec["validations"], strict=True):
         assert validation["expression"] == f"size(variables.{rule}) == 0"
         assert f'variables.{rule}.join(", ")' in validation["messageExpression"], "names the offenders"
         assert "; " in validation["message"], "and the remedy"

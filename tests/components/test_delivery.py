@@ -1,5 +1,7 @@
 """How events are delivered: by Broker and Triggers or by the consumer, and to the dead letter sink."""
 
+import re
+
 import pytest
 
 from components.broker import Broker, BrokerArgs
@@ -102,13 +104,10 @@ def test_the_consumer_takes_the_place_of_knative_eventing():
     made, url = having(**AMQP), "http://knative-lambda-consumer.knative-lambda-dev.svc.cluster.local"
     service, kinds = told(made, "service"), " ".join(kind for kind, *_ in made.identities())
     automation = read_service(service).automation
-    assert [
-        word for word in ("eventing.knative", "sources.knative", "KnativeEventing") if word in kinds
-    ] == []
+    assert not re.search(r"eventing\.knative|sources\.knative|KnativeEventing", kinds)
     assert "KnativeServing" in kinds
-    assert (
-        made.outputs["platform-consumer"]["url"] == made.exports["broker_url"] == service["BROKER_URL"] == url
-    )
+    assert made.outputs["platform-consumer"]["url"] == url
+    assert made.exports["broker_url"] == service["BROKER_URL"] == url
     assert made.exports["broker_name"] == ""
     assert automation.triggers is False
     assert automation.refused_events_url == ""
@@ -116,7 +115,7 @@ def test_the_consumer_takes_the_place_of_knative_eventing():
 
 
 def test_variables_of_the_consumer_are_those_that_its_program_reads():
-    settings = read_consumer(told(having(**AMQP), "consumer"))
+    pod, settings = having(**AMQP).pod("consumer"), read_consumer(told(having(**AMQP), "consumer"))
     route, routes = settings.route, settings.route.routes
     start = {"type": "network.notifi.lambda.parser.start", "source": "network.notifi.a", "subject": "b"}
     assert (settings.letters.server.url, settings.letters.exchange) == (RABBITMQ, "knative-lambda-dlq")
@@ -124,9 +123,7 @@ def test_variables_of_the_consumer_are_those_that_its_program_reads():
     assert (routes.service_url, routes.service_types) == (SERVICE, set(EVENT_TYPES))
     assert routes.of(start)[1].url == "http://lambda-a-b.knative-lambda-dev.svc.cluster.local"
     assert [each.url for each in routes.of({"type": "order.paid"})] == [f"{SERVICE}:8082/foreign-events"]
-    assert (
-        settings.http.shutdown_grace_seconds < having(**AMQP).pod("consumer")["terminationGracePeriodSeconds"]
-    )
+    assert settings.http.shutdown_grace_seconds < pod["terminationGracePeriodSeconds"]
     that(told(having("subscriberUri", **AMQP), "consumer")).has(f"""
         SUBSCRIBER_URL: http://elsewhere.test/
         FOREIGN_EVENTS_URL: {SERVICE.replace("-dev", "-prd")}:8082/foreign-events

@@ -10,6 +10,7 @@ from tests.components.declaring import environment, having
 from tests.components.facts import at, labels, that, variables
 
 HOST = "rabbitmq-cluster-dev.rabbitmq-dev.svc"
+USERS = ["knative-lambda-dead-letters", "notifi-publisher", "knative-lambda-source"]
 REFERENCE = {"name": "rabbitmq-cluster-dev", "namespace": "rabbitmq-dev"}
 
 
@@ -27,19 +28,16 @@ def test_outputs_have_what_clients_of_rabbitmq_need():
         amqp_consumer_secret: ""
         tls_secret: rabbitmq-cluster-dev-tls
     """)
-    that(having("secretsStore").outputs).has(
-        "platform-backing amqp_handler_secret: knative-lambda-dead-letters-rabbitmq"
-    )
-    that(having(tlsEnabled="false").outputs).has("platform-backing amqp_port: 5672")
+    stored, plain = (having(key).outputs["platform-backing"] for key in ("secretsStore", "tlsEnabled"))
+    assert stored["amqp_handler_secret"] == "knative-lambda-dead-letters-rabbitmq"
+    assert plain["amqp_port"] == 5672
 
 
 @pytest.mark.parametrize(("name", "replicas"), [("dev", 1), ("stg", 2), ("prd", 3)])
 def test_knative_serves_inside_the_cluster_only_and_scales_to_zero(name, replicas):
     """The cluster's default class of Brokers is left alone: eventing-rabbitmq refuses its configuration."""
-    spec = environment(name)["backing-knative-serving"]["spec"]
-    assert environment(name)["backing-knative-eventing"]["spec"] == {
-        "high-availability": {"replicas": replicas}
-    }
+    spec, eventing = (environment(name)[f"backing-knative-{one}"]["spec"] for one in ("serving", "eventing"))
+    assert eventing == {"high-availability": {"replicas": replicas}}
     that(spec).has(f"""
         high-availability replicas: {replicas}
         ingress kourier: {{enabled: true, service-type: ClusterIP}}
@@ -113,9 +111,8 @@ def test_rabbitmq_has_tls_and_asks_for_certificates_only_where_the_stack_says_so
         spec tls disableNonTLSListeners: true
         metadata annotations rabbitmq.com/operator-connection-uri: null
     """)
-    that(configuration(environment())).has(
-        '{ssl_options.fail_if_no_peer_cert: "false", ssl_options.versions.2: tlsv1.2}'
-    )
+    that(configuration(environment())).has("ssl_options.versions.2: tlsv1.2")
+    that(configuration(environment())).has('ssl_options.fail_if_no_peer_cert: "false"')
     that(configuration(having(tlsClientCertificates="true"))).has('ssl_options.fail_if_no_peer_cert: "true"')
     that(plain).has("{backing-rabbitmq-cluster spec tls: null, backing-certificates: null}")
     assert "ssl" not in str(configuration(plain))
@@ -154,9 +151,8 @@ def test_certificates_are_renewed_thirty_days_before_they_end(role, namespace, s
 
 def test_an_environment_is_its_own_authority_unless_one_is_named():
     names = environment()["backing-certificates-rabbitmq"]["spec"]["dnsNames"]
-    assert {f"{HOST}.cluster.local", "*.rabbitmq-cluster-dev-nodes.rabbitmq-dev.svc.cluster.local"} <= set(
-        names
-    )
+    assert f"{HOST}.cluster.local" in names
+    assert "*.rabbitmq-cluster-dev-nodes.rabbitmq-dev.svc.cluster.local" in names
     that(environment()).has("""
         backing-certificates-authority metadata namespace: cert-manager
         backing-certificates-authority spec isCA: true
@@ -178,21 +174,16 @@ def test_an_environment_is_its_own_authority_unless_one_is_named():
         ("fallback", "knative-lambda-dlx", "direct", "dlq", "lambda-dlq-queue-dev"),
     ],
 )
-def test_bindings_lead_from_durable_exchanges_to_replicated_queues_whose_limits_are_policies(
-    role, exchange, kind, key, queue
-):
+def test_bindings_lead_from_durable_exchanges_to_replicated_queues(role, exchange, kind, key, queue):
     def named(kind, name):
-        return at(at([*environment().of_kind(kind).values()], "*", "spec"), name)
+        return that(at(at([*environment().of_kind(kind).values()], "*", "spec"), name))
 
-    binding = environment()[f"backing-topology-{role}-binding"]["spec"]
-    that(binding).has(
-        f"{{source: {exchange}, routingKey: '{key}', destination: {queue}, destinationType: queue}}"
-    )
-    that(named("Exchange", exchange)).has(f"{{type: {kind}, durable: true}}")
-    that(named("Queue", queue)).has("{type: quorum, durable: true, vhost: /, arguments: null}")
-    that(named("Policy", queue)).has(
-        f"{{pattern: ^{queue}$, applyTo: queues, definition overflow: reject-publish}}"
-    )
+    binding = that(environment()[f"backing-topology-{role}-binding"]["spec"])
+    binding.has(f"{{source: {exchange}, routingKey: '{key}', destination: {queue}, destinationType: queue}}")
+    named("Exchange", exchange).has(f"{{type: {kind}, durable: true}}")
+    named("Queue", queue).has("{type: quorum, durable: true, vhost: /, arguments: null}")
+    limits = named("Policy", queue)
+    limits.has(f"{{pattern: ^{queue}$, applyTo: queues, definition overflow: reject-publish}}")
 
 
 @pytest.mark.parametrize("name", ["dev", "prd"])
@@ -204,9 +195,7 @@ def test_queues_fit_into_rabbitmqs_memory_and_on_its_volume_and_keep_dead_letter
     assert 3 * size.log_bytes <= 0.8 * 0.6 * memory
     assert len(lengths) == 5
     assert sum(lengths) <= volume - 2e9
-    that(made).has(
-        f"backing-topology-dead-letters-policy spec definition message-ttl: {7 * 24 * 3600 * 1000}"
-    )
+    that(made["backing-topology-dead-letters-policy"]).has(f"spec definition message-ttl: {7 * 86_400_000}")
 
 
 BOTH, LETTERS = "^(knative-lambda-dlq|cloud-events)$", "^(lambda-dlq-queue-dev|lambda-dlq-queue-dev-poison)$"
@@ -264,25 +253,19 @@ def test_the_service_takes_what_the_store_holds_and_no_secret_passes_through_the
     told = variables(made.pod("service")["containers"][0], lambda source: at(source, "secretKeyRef"))
     named = [told["AWS_ACCESS_KEY_ID"]["name"], told["PULUMI_CONFIG_PASSPHRASE"]["name"]]
     named += [told["REGISTRY_PULL_SECRET"], told["REGISTRY_PUSH_SECRET"]]
-    users = [
-        "knative-lambda-dead-letters-rabbitmq",
-        "notifi-publisher-rabbitmq",
-        "knative-lambda-source-rabbitmq",
-    ]
-    assert named == [
-        f"knative-lambda-{use}" for use in ("storage", "state", "registry-pull", "registry-push")
-    ]
+    users = [f"{user}-rabbitmq" for user in USERS]
+    uses = ("storage", "state", "registry-pull", "registry-push")
+    assert named == [f"knative-lambda-{use}" for use in uses]
     assert made.outputs["platform-backing-secrets"]["names"] == named + users
     assert made.of_kind("Secret") == {}
 
 
-@pytest.mark.parametrize("user", ["knative-lambda-dead-letters", "knative-lambda-source", "notifi-publisher"])
+@pytest.mark.parametrize("user", USERS)
 def test_rabbitmqs_operator_finds_the_stored_secrets_of_users_and_may_read_them(user):
     """Its webhook refuses a User whose Secret is not there, or lacks the label."""
-    that(having("secretsStore")).has(
-        f"backing-topology-{user}-user spec importCredentialsSecret name: {user}-rabbitmq"
-    )
-    that(having("secretsStore")[f"backing-secrets-{user}-rabbitmq"]).has("""
+    made, secret = having("secretsStore"), f"{user}-rabbitmq"
+    that(made[f"backing-topology-{user}-user"]).has(f"spec importCredentialsSecret name: {secret}")
+    that(made[f"backing-secrets-{secret}"]).has("""
         spec target template metadata labels rabbitmq.com/topology-operator: "true"
         metadata annotations pulumi.com/waitFor: condition=Ready
     """)

@@ -56,9 +56,8 @@ def test_the_token_and_all_that_tells_it_stay_secret():
     assert (made.is_secret("g-token"), made["g-token"]["stringData"]) == (True, {"token": "very-secret"})
     assert is_secret(made.raw_inputs(trigger)["spec"]["subscriber"]["uri"])
     assert is_secret(paths)
-    assert paths["value"] == {
-        each: path_of(each) for each in ("lambda-lifecycle", "build-complete", "security-alert")
-    }
+    receivers = ("lambda-lifecycle", "build-complete", "security-alert")
+    assert paths["value"] == {each: path_of(each) for each in receivers}
 
 
 def test_a_token_that_only_fluxs_namespace_has_tells_the_stack_no_address():
@@ -70,11 +69,8 @@ def test_a_token_that_only_fluxs_namespace_has_tells_the_stack_no_address():
 def test_environments_of_one_cluster_do_not_meet_in_fluxs_namespace():
     def names(made):
         objects = [made[name] for name, sent in made.requests.items() if sent.custom]
-        return {
-            (one["kind"], one["metadata"]["name"])
-            for one in objects
-            if one["metadata"]["namespace"] == "flux-system"
-        }
+        of_flux = [one for one in objects if one["metadata"]["namespace"] == "flux-system"]
+        return {(one["kind"], one["metadata"]["name"]) for one in of_flux}
 
     dev, prd = names(gitops(**ALERTS)), names(gitops(**ALERTS, environment="prd"))
     assert (len(dev), len(prd), dev & prd) == (10, 10, set())

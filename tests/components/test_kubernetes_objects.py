@@ -30,12 +30,8 @@ TRIGGER = functools.partial(CustomResource, api_version="eventing.knative.dev/v1
     ],
 )
 def test_an_object_is_registered_as_by_its_own_class(own, version, kind, fields):
-    manifest = {
-        "apiVersion": version,
-        "kind": kind,
-        "metadata": META,
-        **{camel(key): fields[key] for key in fields},
-    }
+    manifest = {"apiVersion": version, "kind": kind, "metadata": META}
+    manifest |= {camel(key): value for key, value in fields.items()}
 
     def program():
         made = kubernetes_object("ours", manifest, pulumi.ResourceOptions(protect=True))

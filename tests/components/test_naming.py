@@ -64,11 +64,7 @@ def test_a_digest_tells_the_borders_of_its_parts(one, other):
         (naming.source_prefix, "p1", "global/parser/p1/"),
         (naming.context_folder, "t1 p1", "build-context/p1/t1/"),
         (naming.context_key, "t1 p1 hash", "build-context/p1/t1/hash/context.tar.gz"),
-        (
-            naming.event_trigger_name,
-            "network.notifi.lambda.build.start",
-            "knative-lambda-builder-build-start",
-        ),
+        (naming.event_trigger_name, "network.notifi.lambda.job.start", "knative-lambda-builder-job-start"),
         (naming.event_trigger_name, "io.knative.lambda.invoke.async", "knative-lambda-builder-invoke-async"),
     ],
 )

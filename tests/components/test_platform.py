@@ -1,6 +1,7 @@
 """An environment as a whole: its resources, outputs and order, and what importing its program costs."""
 
 import importlib.util
+import inspect
 import json
 import subprocess
 import sys
@@ -18,9 +19,8 @@ from tests.components.facts import that
 def test_types_names_and_parents_are_a_contract(name):
     """Each line is a resource: changed on purpose only, with aliases where a resource must survive it."""
     lines = [f"{resource}  {kind}  in {parent}" for kind, resource, parent in environment(name).identities()]
-    assert (
-        lines == (ROOT / f"tests/components/golden/{name.replace('stg', 'prd')}.txt").read_text().splitlines()
-    )
+    golden = ROOT / f"tests/components/golden/{name.replace('stg', 'prd')}.txt"
+    assert lines == golden.read_text().splitlines()
 
 
 @pytest.mark.parametrize("name", ["dev", "stg", "prd"])
@@ -62,9 +62,7 @@ def test_the_local_environment_has_a_broker_and_no_rabbitmq():
 def test_each_component_has_the_outputs_that_its_class_declares(key):
     made = having(key)
     modules = [module for name, module in sys.modules.items() if name.startswith("components.")]
-    classes = {
-        name: each for module in modules for name, each in vars(module).items() if isinstance(each, type)
-    }
+    classes = {name: each for module in modules for name, each in inspect.getmembers(module, inspect.isclass)}
     for kind, name, _ in made.identities():
         if kind.startswith("knative-lambda:") and not kind.endswith(":Repository"):
             component = classes[kind.rpartition(":")[2].replace("Backing", "Dependencies")]

@@ -11,7 +11,7 @@ from components.settings import EVENT_TYPES
 from components.settings.environment_defaults import CAPACITIES
 from tests.components.declaring import environment, having
 from tests.components.examples import BUILD, FUNCTION
-from tests.components.facts import that
+from tests.components.facts import at, that
 
 USES = ("requests.cpu", "requests.memory", "limits.cpu", "limits.memory")
 BIG = Compute(cpu_requests=1000, memory_requests=4096, cpu_limits=8000, memory_limits=16384)
@@ -32,9 +32,7 @@ def asked(job_or_service):
     """Return what the containers of its pod ask for together, as USES."""
     pod = job_or_service["spec"]["template"]["spec"]
     resources = [each["resources"] for each in (*pod.get("initContainers", ()), *pod["containers"])]
-    return [
-        sum(number(each[kind][what]) for each in resources) for kind, what in (use.split(".") for use in USES)
-    ]
+    return [sum(number(at(each, *use.split("."))) for each in resources) for use in USES]
 
 
 @pytest.mark.parametrize(
@@ -56,10 +54,8 @@ def test_functions_have_the_contracts_share_however_busy_everything_else_is(name
     """Beside it there is what queue-proxy may use for a quick start, 300m for each pod."""
     capacity, build = CAPACITIES[name], asked(kaniko.job(replace(BUILD, compiler="compiled-1")))
     platform = astuple(quota.platform_compute(capacity, len(EVENT_TYPES)))
-    room = [
-        hard(name)[use] - own - one * capacity.builds
-        for use, own, one in zip(USES, platform, build, strict=True)
-    ]
+    taken = [own + one * capacity.builds for own, one in zip(platform, build, strict=True)]
+    room = [hard(name)[use] - part for use, part in zip(USES, taken, strict=True)]
     assert room == [cores * 1000, gib * 1024, 2 * cores * 1000 + 300 * capacity.pods, 2 * gib * 1024]
     # Ten is a function's default max-scale; a pod is its container and Knative's queue-proxy.
     pod = map(sum, zip(asked(function.knative_service(FUNCTION)), (25, 64, 500, 128), strict=True))
@@ -74,13 +70,10 @@ def test_functions_have_the_contracts_share_however_busy_everything_else_is(name
         ({"rescanned": True}, {"scan": TRIVY}, 1, 1),
     ],
 )
-def test_the_quota_grows_by_what_five_builds_and_the_scan_of_running_images_ask_for(
-    options, of_build, times, pods
-):
-    more = zip(asked(kaniko.job(replace(BUILD, **of_build))), asked(kaniko.job(BUILD)), strict=True)
-    assert [hard(**options)[use] - hard()[use] for use in USES] == [
-        times * (big - usual) for big, usual in more
-    ]
+def test_the_quota_grows_by_what_five_builds_and_a_scan_of_images_ask_for(options, of_build, times, pods):
+    bigger, usual = asked(kaniko.job(replace(BUILD, **of_build))), asked(kaniko.job(BUILD))
+    for use, more, less in zip(USES, bigger, usual, strict=True):
+        assert hard(**options)[use] - hard()[use] == times * (more - less)
     assert hard(**options)["pods"] - hard()["pods"] == pods
 
 
@@ -99,9 +92,8 @@ def test_the_quota_counts_the_pods_that_an_environment_has(keys, pods):
 
 
 def test_a_mesh_with_sidecars_has_room_for_one_in_each_pod():
-    plain, linkerd = (
-        made["quotas-quota"]["spec"]["hard"] for made in (environment(), having(mesh="linkerd"))
-    )
+    plain = environment()["quotas-quota"]["spec"]["hard"]
+    linkerd = having(mesh="linkerd")["quotas-quota"]["spec"]["hard"]
     assert number(linkerd["limits.memory"]) == number(plain["limits.memory"]) + int(plain["pods"]) * 128
     istio = having(mesh="istio", eventingDelivery="amqp")["quotas-quota"]["spec"]["hard"]
     assert number(istio["limits.memory"]) == hard(consumer=True, rescanned=True)["limits.memory"]

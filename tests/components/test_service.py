@@ -1,5 +1,7 @@
 """The automation service as it is declared, and what its program reads of that."""
 
+from operator import attrgetter
+
 import pytest
 
 from automation.events.configuration import RolloutPolicy
@@ -37,18 +39,15 @@ def test_a_pod_is_restricted_probed_and_has_but_a_folder_for_files_that_pass():
         volumes * name: [tmp, tls]
         volumes tmp emptyDir: {{sizeLimit: 3Gi}}
     """)
-    assert (
-        made.pod("service")["terminationGracePeriodSeconds"] > read(given(made)).http.shutdown_grace_seconds
-    )
+    grace = made.pod("service")["terminationGracePeriodSeconds"]
+    assert grace > read(given(made)).http.shutdown_grace_seconds
     assert "service-state" not in made
     assert "secretKeyRef" not in str(made.pod("service"))
 
 
 def test_versions_are_spread_over_zones_and_nodes_and_replaced_without_a_gap():
-    assert environment("prd")["service-deployment"]["spec"]["strategy"]["rollingUpdate"] == {
-        "maxSurge": 1,
-        "maxUnavailable": 0,
-    }
+    spec = environment("prd")["service-deployment"]["spec"]
+    assert spec["strategy"]["rollingUpdate"] == {"maxSurge": 1, "maxUnavailable": 0}
     that(environment("prd").pod("service")).has("""
         topologySpreadConstraints * topologyKey: [topology.kubernetes.io/zone, kubernetes.io/hostname]
         topologySpreadConstraints * whenUnsatisfiable: [ScheduleAnyway, ScheduleAnyway]
@@ -111,21 +110,17 @@ def test_the_service_is_what_triggers_deliver_to_and_tls_adds_a_port_and_a_certi
 
 
 @pytest.mark.parametrize(
-    ("role", "secret", "file_of"),
+    ("role", "secret", "setting"),
     [
-        ("tokens", "knative-lambda-api-tokens", lambda told: told.http.api_tokens_file),
-        ("signature-keys", "knative-lambda-signature-keys", lambda told: told.http.signatures.keys_file),
-        (
-            "attestation-key",
-            "knative-lambda-attestation-key",
-            lambda told: told.automation.attestation_key_file,
-        ),
-        ("loki-login", "knative-lambda-loki", lambda told: told.automation.loki_login_file),
+        ("tokens", "knative-lambda-api-tokens", "http.api_tokens_file"),
+        ("signature-keys", "knative-lambda-signature-keys", "http.signatures.keys_file"),
+        ("attestation-key", "knative-lambda-attestation-key", "automation.attestation_key_file"),
+        ("loki-login", "knative-lambda-loki", "automation.loki_login_file"),
     ],
 )
-def test_a_secret_is_a_file_where_the_service_looks_for_it_that_only_its_group_reads(role, secret, file_of):
+def test_a_secret_is_a_file_where_the_service_looks_for_it_that_only_its_group_reads(role, secret, setting):
     made = having("serviceApiTokens", "serviceSignatureKeys", "serviceAttestationKey", "functionLokiLogin")
-    file, declared = file_of(read(given(made))), made[f"service-{role}"]
+    file, declared = attrgetter(setting)(read(given(made))), made[f"service-{role}"]
     assert made.is_secret(f"platform-service-{role}")
     assert secret_at(made.pod("service"), file) == {"secretName": secret, "defaultMode": 0o440}
     assert (declared["metadata"]["name"], [*declared["stringData"]]) == (secret, [file.name])
@@ -211,15 +206,13 @@ def test_the_service_understands_each_argument_of_its_component():
     assert told.http.signatures.paths == ("/", "/events")
     assert (delivery.broker_uri, delivery.emits) == (args.broker_url, args.emits)
     assert (delivery.sink_uri, delivery.scheduler_uri) == (args.sink_uri, args.scheduler_uri)
-    assert storage.region == "us-west-2"
-    assert storage.endpoint == "http://minio.test"
+    assert (storage.region, storage.endpoint) == (args.region, args.storage_endpoint)
     assert automation.backend_url == "s3://states"
     assert (automation.build.executor_image, automation.build.python_image) == ("kaniko:1", "python:3")
     assert (automation.monitor_image, automation.registry_options.insecure) == ("service:1", True)
     assert automation.passphrase == "knative-lambda-state/passphrase"
     # The state's client reads the keys under the names of AWS.
-    assert (
-        automation.access_key_id == given(made)["AWS_ACCESS_KEY_ID"] == "knative-lambda-storage/access-key-id"
-    )
+    assert automation.access_key_id == given(made)["AWS_ACCESS_KEY_ID"]
+    assert automation.access_key_id == "knative-lambda-storage/access-key-id"
     assert automation.secret_access_key == given(made)["AWS_SECRET_ACCESS_KEY"] != automation.access_key_id
     assert at(made.pod("service"), "containers", "0", "env", "OWN", "value") == "$$$$word $$(LOG_LEVEL)"

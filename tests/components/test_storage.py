@@ -129,10 +129,9 @@ def test_names_are_those_of_the_region_and_its_partition():
     regional = [name for kind, name, _ in made.identities() if kind.startswith(("aws:s3", "aws:ecr"))]
     assert {made[name]["region"] for name in regional} == {"cn-north-1"}
     assert '"arn:aws-cn:s3:::states/*"' in made["storage-state-policy"]["policy"]
-    assert '"arn:aws-cn:s3:::states/*"' in made["roles-service-policy"]["policy"]
-    assert (
-        f':ecr:cn-north-1:{ACCOUNT}:repository/knative-lambdas-dev"' in made["roles-service-policy"]["policy"]
-    )
+    rights = made["roles-service-policy"]["policy"]
+    assert '"arn:aws-cn:s3:::states/*"' in rights
+    assert f':ecr:cn-north-1:{ACCOUNT}:repository/knative-lambdas-dev"' in rights
 
 
 def test_storage_and_registries_elsewhere_are_named_and_not_made():

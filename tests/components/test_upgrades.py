@@ -17,20 +17,19 @@ from pulumi.output import UNKNOWN
 from components import kubernetes_objects
 from components.access import Access, AccessArgs
 from components.build import BuildComponent
-from components.immutable_fields import IMMUTABLE, changes
+from components.immutable_fields import IMMUTABLE, changes, kind_of
 from components.manifests import kaniko
 from components.manifests.rabbitmq_topology import CREDENTIALS
 from components.platform import Platform
 from components.service import Service, ServiceArgs
 from components.settings.environment_defaults import CAPACITIES
-from emulator.apiserver.server import ApiServer
-from emulator.apiserver.store import Store
-from emulator.apiserver.tokens import Tokens
 from engine import Engine, FileBackend, StackRef, UpdateFailed
 from engine.kubernetes import KubernetesProviders
-from tests.components.declaring import ROOT, environment, name_of, parse
+from tests import salts
+from tests.components.declaring import ROOT, environment, having, name_of, parse
 from tests.components.every_key import EVERY_KEY
-from tests.components.examples import BUILD, ELSEWHERE
+from tests.components.examples import BUILD, ELSEWHERE, UNWATCHED
+from tests.emulator.apiserver.running import local_server
 
 STACK = StackRef("knative-lambda", "test")
 LOSE_EVENTS = ["deadLetterUri", "rabbitmqCluster", "rabbitmqNamespace", "rabbitmqStorageClass"]
@@ -57,7 +56,7 @@ class Stack:
 
 def platform(**keys):
     """Nothing that watches an environment has fields that cannot change."""
-    settings = parse(**ELSEWHERE | {"observabilityEnabled": "false"} | keys)
+    settings = parse(**UNWATCHED | keys)
     return lambda: Platform("platform", settings)
 
 
@@ -74,8 +73,10 @@ def earlier(folder, name="dev", commit="45d6c23"):
 
 
 @pytest.fixture(scope="module", autouse=True)
-def no_cluster():
-    with mock.patch.dict("os.environ", KUBECONFIG="/nowhere"):
+def no_cluster_and_quick_keys():
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setenv("KUBECONFIG", "/nowhere")
+        salts.be_quick(patch)
         yield
 
 
@@ -98,11 +99,14 @@ def existing(made_once):
 def waits(monkeypatch):
     """The seconds that hooks wait for, which pass at once."""
     asked, sleep = [], asyncio.sleep
-    monkeypatch.setattr(
-        asyncio,
-        "sleep",
-        lambda seconds: asked.append(seconds) or sleep(0) if seconds >= 5 else sleep(seconds),
-    )
+
+    def shortened(seconds):
+        if seconds < 5:
+            return sleep(seconds)
+        asked.append(seconds)
+        return sleep(0)
+
+    monkeypatch.setattr(asyncio, "sleep", shortened)
     return asked
 
 
@@ -120,12 +124,8 @@ def test_an_upgrade_changes_only_what_can_change(tmp_path, waits, request, name,
     before = stack.objects()
     assert (stack.run("up", platform(environment=name)).keys(), waits) == ({"update"}, [])
     after = stack.objects()
-    kinds = {name: f"{one.get('apiVersion')}:{one.get('kind')}" for name, one in before.items()}
-    changed = {
-        name: [*changes(before[name], after[name], IMMUTABLE[kind])]
-        for name, kind in kinds.items()
-        if kind in IMMUTABLE
-    }
+    rules = {name: IMMUTABLE.get(kind_of(one)) for name, one in before.items() if "kind" in one}
+    changed = {name: [*changes(before[name], after[name], rule)] for name, rule in rules.items() if rule}
     assert len(changed) > 40
     assert {name: fields for name, fields in changed.items() if fields} == {}
 
@@ -141,19 +141,29 @@ def test_a_list_has_changed_unless_a_preview_does_not_know_its_items(new, change
     assert [*changes({"spec": [1, 2]}, {"spec": new}, IMMUTABLE["rabbitmq.com/v1beta1:Binding"])] == changed
 
 
-WHAT_WHO_AND_WHY = re.escape(
-    "spec.delivery.deadLetterSink.ref, spec.delivery.deadLetterSink.uri of Broker knative-lambda-dev/"
-    "knative-lambda-broker-dev cannot change in place (knative-extensions/eventing-rabbitmq, "
-    "pkg/apis/eventing/v1alpha1/broker_validation.go), and a new one has new queues, without the events "
-    "that wait in the old ones: undo the change"
-)
-
-
-@pytest.mark.parametrize("key", LOSE_EVENTS)
-def test_a_preview_refuses_what_would_lose_events(existing, key):
-    told = WHAT_WHO_AND_WHY if key == "deadLetterUri" else "cannot change in place"
+def test_a_preview_refuses_what_would_lose_events_and_says_what_who_and_why(existing):
+    told = re.escape(
+        "spec.delivery.deadLetterSink.ref, spec.delivery.deadLetterSink.uri of Broker knative-lambda-dev/"
+        "knative-lambda-broker-dev cannot change in place (knative-extensions/eventing-rabbitmq, "
+        "pkg/apis/eventing/v1alpha1/broker_validation.go), and a new one has new queues, without the events "
+        "that wait in the old ones: undo the change"
+    )
     with pytest.raises(UpdateFailed, match=rf"{told}.* docs/install\.md"):
-        existing.run("preview", platform(**{key: EVERY_KEY[key]}))
+        existing.run("preview", platform(deadLetterUri="https://dead.test/letters"))
+
+
+@pytest.mark.parametrize(
+    ("key", "name", "field"),
+    [
+        ("rabbitmqCluster", "topology-events-queue", "spec.rabbitmqClusterReference.name"),
+        ("rabbitmqNamespace", "topology-events-queue", "spec.rabbitmqClusterReference.namespace"),
+        ("rabbitmqStorageClass", "rabbitmq-cluster", "spec.persistence.storageClassName"),
+    ],
+)
+def test_keys_of_rabbitmq_change_a_field_that_is_guarded_by_such_a_refusal(key, name, field):
+    old, new, name = environment(), having(key), f"platform-backing-{name}"
+    assert field in changes(old[name], new[name], IMMUTABLE[kind_of(new[name])])
+    assert new.requests[name].hooks.before_update == [f"{name} cannot change"]
 
 
 def test_other_keys_replace_no_queue(existing):
@@ -188,14 +198,12 @@ def test_a_build_that_has_begun_stays_as_an_earlier_version_made_it(tmp_path):
 
 
 @pytest.fixture
-async def on_a_cluster(tmp_path):
+def on_a_cluster(tmp_path):
     """A stack on the local platform's API server, which gives Secrets versions."""
-    server = ApiServer(Store(), Tokens())
-    await server.start()
-    stack = Stack(tmp_path, kubeconfig=json.dumps(server.kubeconfig()))
-    yield stack
-    stack.providers.close()
-    await server.stop()
+    with local_server() as running:
+        stack = Stack(tmp_path, kubeconfig=json.dumps(running.server.kubeconfig()))
+        yield stack
+        stack.providers.close()
 
 
 NAMES = "image broker_name registry repository cache_repository source_bucket context_bucket state_url region"
@@ -204,30 +212,25 @@ NAMES = "image broker_name registry repository cache_repository source_bucket co
 def service(passphrase, key, tokens):
     def program():
         secret = pulumi.Output.secret
-        access = Access(
-            "a", AccessArgs(namespace="default", access_key_id="id", secret_access_key=secret(key))
-        )
-        given = {
-            "passphrase": secret(passphrase),
-            "api_tokens": secret(tokens),
-            **dict.fromkeys(NAMES.split(), "x"),
-        }
+        keys = AccessArgs(namespace="default", access_key_id="id", secret_access_key=secret(key))
+        given = dict.fromkeys(NAMES.split(), "x")
+        given |= {"passphrase": secret(passphrase), "api_tokens": secret(tokens)}
         given |= {"namespace": "default", "environment": "dev", "capacity": CAPACITIES["dev"]}
-        Service("s", ServiceArgs(**given, secret_versions=access.secret_versions))
+        Service("s", ServiceArgs(**given, secret_versions=Access("a", keys).secret_versions))
 
     return program
 
 
-async def test_pods_of_the_service_are_replaced_for_what_they_read_at_their_start_alone(on_a_cluster, waits):
-    async def changed(command, *secrets):
-        return set().union(*(await asyncio.to_thread(on_a_cluster.run, command, service(*secrets))).values())
+def test_pods_of_the_service_are_replaced_for_what_they_read_at_their_start_alone(on_a_cluster, waits):
+    def changed(command, *secrets):
+        return set().union(*on_a_cluster.run(command, service(*secrets)).values())
 
-    await changed("up", "p1", "k1", "t1")
-    assert await changed("up", "p1", "k1", "t1") == set()
-    assert await changed("preview", "p2", "k1", "t1") == {"s-state", "s-deployment"}
-    assert await changed("up", "p2", "k1", "t1") == {"s-state", "s-deployment"}
-    assert await changed("up", "p2", "k2", "t1") == {"a-storage", "s-deployment"}
+    changed("up", "p1", "k1", "t1")
+    assert changed("up", "p1", "k1", "t1") == set()
+    assert changed("preview", "p2", "k1", "t1") == {"s-state", "s-deployment"}
+    assert changed("up", "p2", "k1", "t1") == {"s-state", "s-deployment"}
+    assert changed("up", "p2", "k2", "t1") == {"a-storage", "s-deployment"}
     # The service reads the file of tokens again by itself, once its node has brought the new one.
     pods, waited = on_a_cluster.objects()["s-deployment"]["spec"]["template"], [*waits]
-    assert await changed("up", "p2", "k2", "t2") == {"s-tokens", "s-deployment"}
+    assert changed("up", "p2", "k2", "t2") == {"s-tokens", "s-deployment"}
     assert (on_a_cluster.objects()["s-deployment"]["spec"]["template"], waited, waits) == (pods, [], [90])

@@ -10,7 +10,7 @@ from components.manifests import kaniko, rescan
 from components.manifests.scan import ScanArgs
 from monitor.settings import settings_from
 from tests.components.declaring import declare
-from tests.components.examples import BUILD, HASH
+from tests.components.examples import BUILD, HASH, IDS
 from tests.components.facts import RESTRICTED, at, labels, that, variables
 
 MINIO = {"s3_endpoint": "http://minio.test", "static_keys": True, "insecure_registry": True}
@@ -41,21 +41,14 @@ def test_a_job_is_deleted_before_the_next_is_created_and_kept_once_it_has_finish
     ]
     assert (made["build-job"], made.outputs["build"]) == (kaniko.job(BUILD), {"job_name": BUILD.job_name})
     assert BuildComponent.__annotations__.keys() == {"job_name"}
-    assert sent.deleteBeforeReplace is True
-    assert sent.deleteBeforeReplaceDefined is True
+    assert sent.deleteBeforeReplace is sent.deleteBeforeReplaceDefined is True
     assert sent.ignoreChanges == ignored
 
 
 def test_the_job_says_what_it_builds_ends_in_time_and_is_begun_again_only_if_its_node_is_lost():
     """EKS's webhook puts credentials into every container of a pod but the named ones."""
-    own = labels("build") | {
-        "build.notifi.network/third-party-id": "tp1",
-        "build.notifi.network/parser-id": "p1",
-        "third-party-id": "tp1",
-        "parser-id": "p1",
-        "build.notifi.network/build-id": "b1",
-        "build.notifi.network/content-hash": HASH[:63],
-    }
+    own = labels("build") | IDS
+    own |= {"build.notifi.network/build-id": "b1", "build.notifi.network/content-hash": HASH[:63]}
     that(kaniko.job(BUILD)).has(f"""
         metadata name: {BUILD.job_name}
         metadata namespace: knative-lambda-dev

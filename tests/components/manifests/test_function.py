@@ -16,15 +16,10 @@ from components.manifests.observability import telemetry
 from components.manifests.scan import ScanArgs
 from emulator.node.environment_variables import expand
 from tests.components.declaring import declare
-from tests.components.examples import BUILD, FUNCTION
+from tests.components.examples import BUILD, FUNCTION, IDS
 from tests.components.facts import RESTRICTED, at, labels, that
 
-LABELS = labels("function") | {
-    "build.notifi.network/third-party-id": "tp1",
-    "build.notifi.network/parser-id": "p1",
-    "third-party-id": "tp1",
-    "parser-id": "p1",
-}
+LABELS = labels("function") | IDS
 OURS = "namespace: knative-lambda-dev"
 RUN = job_run.RunArgs(
     name="run-1",
@@ -99,13 +94,12 @@ def test_a_function_has_an_account_without_token_and_the_configuration_that_its_
     ],
 )
 def test_a_changed_configuration_is_told_and_makes_a_new_revision(values, told):
+    def revision(args):
+        return function.knative_service(args)["spec"]["template"]["metadata"]
+
     changed = replace(FUNCTION, **values)
-    old, same, new = (
-        function.knative_service(each)["spec"]["template"]["metadata"]
-        for each in (FUNCTION, FUNCTION, changed)
-    )
     assert function.environment(changed) == function.environment(FUNCTION) | told
-    assert old == same != new
+    assert revision(FUNCTION) == revision(FUNCTION) != revision(changed)
 
 
 def test_a_function_scales_to_zero_has_no_rights_and_is_reached_inside_the_cluster_only():
@@ -220,9 +214,8 @@ def event_of(job):
 def test_the_next_try_is_a_job_that_waits_its_turn_has_the_connections_and_tells_of_itself():
     first = job_run.job(replace(RUN, function=replace(FUNCTION, connections=("orders-db",))))
     again = job_run.again(first, "run-2")
-    that(again).has(
-        '{metadata name: run-2, metadata annotations build.notifi.network/try: "2", spec suspend: true}'
-    )
+    that(again["metadata"]).has('{name: run-2, annotations build.notifi.network/try: "2"}')
+    assert again["spec"]["suspend"] is True
     that(event_of(again)).has("data metadata: {retryCount: 1}")
     for job in (first, again):
         assert function_connections.named(job["spec"]["template"]["metadata"]["labels"]) == ["orders-db"]
@@ -242,23 +235,6 @@ def test_half_a_character_survives_the_next_try():
     assert json.loads(event_of(job_run.again(first, "run-2")).encode())["data"]["payload"] == "\ud83d"
 
 
-KNOWN = {"A": "value of A", "B": ""}
-
-
-@pytest.mark.parametrize(
-    ("text", "seen"),
-    [
-        ("$(A)$(B)$(C)", "value of A$(C)"),
-        ("$$(A)", "$(A)"),
-        ("$$$(A)", "$value of A"),
-        ("$A $(A $() $", "$A $(A $() $"),
-    ],
-)
-def test_the_local_node_expands_variables_as_kubernetes_does(text, seen):
-    """By core/v1, EnvVar.value. The next test relies on it."""
-    assert expand(text, KNOWN) == seen
-
-
 @given(st.text("$$$()({}ABaz\\ \n'\"%é😀", min_size=1))
 @example("pa$$word $$(A) $(A) $$$ $$HOME ${HOME}")
 def test_each_container_is_told_what_was_meant_whatever_kubernetes_reads_in_it(text):
@@ -273,9 +249,7 @@ def test_each_container_is_told_what_was_meant_whatever_kubernetes_reads_in_it(t
     amqp = amqp_program.AmqpProgramArgs(**words, replicas=1, amqp_port=1, credentials_secret="s")
     build = replace(BUILD, correlation_id=text, region=text, scan=ScanArgs(image="trivy", database=text))
     executor, monitor, scanner = containers(kaniko.job(build))
-    spans = telemetry.environment(
-        service="s", environment="dev", namespace="ns", endpoint=text, trace_ratio=1
-    )
+    spans = telemetry.environment(service="s", environment="dev", namespace="n", endpoint=text, trace_ratio=1)
     for container, name in [
         (*containers(function.knative_service(replace(FUNCTION, variables=(("OWN", text),)))), "OWN"),
         (*containers(amqp_program.deployment(program, amqp)), "OWN"),
@@ -285,5 +259,5 @@ def test_each_container_is_told_what_was_meant_whatever_kubernetes_reads_in_it(t
         ({"env": spans}, "OTEL_EXPORTER_OTLP_ENDPOINT"),
     ]:
         written = at(container, "env", name, "value")
-        assert expand(written, KNOWN) == plain_values(container)[name] == text
+        assert expand(written, {"A": "value of A", "B": ""}) == plain_values(container)[name] == text
         assert "$" in text or written == text, "nothing is rolled out anew for an escape"

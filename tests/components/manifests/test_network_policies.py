@@ -110,9 +110,7 @@ def connected(*names, third_party="tp", component="function"):
 
 FURTHER = {
     "consumer": Pod(OURS, platform_labels("consumer")),
-    "node": Pod(
-        "rabbitmq-dev", {**PODS["rabbitmq"].labels, "app.kubernetes.io/name": "rabbitmq-cluster-dev"}
-    ),
+    "node": Pod("rabbitmq-dev", PODS["rabbitmq"].labels | {"app.kubernetes.io/name": "rabbitmq-cluster-dev"}),
     "neighbour": Pod("rabbitmq-dev", {"app": "other"}),
     "operator": Pod("rabbitmq-system"),
     "database": Pod("data", {"app": "postgres"}),
@@ -167,9 +165,8 @@ def test_a_trial_reaches_nothing(values):
 def test_each_policy_is_declared_and_seen_in_the_table():
     """So tests/node, which tries the table in a cluster, fails without it. `dns` selects all pods as well."""
     keys = "default-deny dns functions builds service dead-letters broker-ingress dispatchers source"
-    assert environment().outputs["platform-network"]["policies"] == [
-        f"knative-lambda-{key}" for key in keys.split()
-    ]
+    names = environment().outputs["platform-network"]["policies"]
+    assert names == [f"knative-lambda-{key}" for key in keys.split()]
     that(environment()).has("network-default-deny spec: {podSelector: {}, policyTypes: [Ingress, Egress]}")
     for policy in (made := policies())[1:]:
         assert let_through([each for each in made if each is not policy], ALLOWED + DENIED) != ALLOWED
@@ -271,14 +268,10 @@ def test_a_range_that_holds_no_metadata_address_has_no_exceptions():
 @pytest.mark.parametrize("mesh", MESHES.values(), ids=MESHES)
 def test_pods_of_a_mesh_reach_those_that_they_may_by_its_port(mesh):
     """Pods without a mesh, such as Prometheus, come as before."""
-    pods = [
-        (one, other, mesh.port)
-        for one, other, _ in ALLOWED
-        if isinstance(PODS[other], Pod) and other != "dns"
-    ]
-    strangers = [
-        (*ends, mesh.port) for ends in (("tenant", "service"), ("function", "rabbitmq"), ("build", "service"))
-    ]
+    inside = {name for name, end in PODS.items() if isinstance(end, Pod)} - {"dns"}
+    pods = [(source, target, mesh.port) for source, target, _ in ALLOWED if target in inside]
+    pairs = [("tenant", "service"), ("function", "rabbitmq"), ("build", "service")]
+    strangers = [(source, target, mesh.port) for source, target in pairs]
     assert let_through(policies(mesh=mesh), ALLOWED + pods + strangers) == ALLOWED + pods
     assert let_through(policies(), pods) == []
 
@@ -392,7 +385,6 @@ def test_policies_get_the_port_of_the_pods(ports, port):
     ],
 )
 def test_a_service_that_no_policy_can_open_is_refused(spec, told):
-    with pytest.raises(
-        NoPods, match=f"orders-db leads to the Service postgres in the namespace data.*{told}"
-    ):
+    what = "orders-db leads to the Service postgres in the namespace data"
+    with pytest.raises(NoPods, match=f"{what}.*{told}"):
         behind(DATABASE, spec)

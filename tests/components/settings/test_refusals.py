@@ -1,6 +1,5 @@
 """Wrong settings, and what the refusal says of them."""
 
-import json
 from string import Template
 
 import pulumi
@@ -42,6 +41,18 @@ eventingDelivery=amqp + environment=local -> local has no RabbitMQ
 eventingDelivery=amqp + gitopsEnabled=true -> Receivers
 functionConnections={"functions": "10.0.0.5/32:80"} -> stands for functions of the same third party
 functionConnections={"Orders": "10.0.0.5/32:80"} -> lower-case letters
+functionConnections={"db": "db.example.com:5432"} -> functionConnections is .*: db: .*no names of hosts: give
+functionConnections={"db": "10.0.0.5:5432"} -> db: .*as in 203.0.113.7/32:5432
+functionConnections={"db": "postgres.data.svc"} -> db: .*does not end with a port
+functionConnections={"db": "postgres.data.svc:70000"} -> db: .*does not end with a port
+functionConnections={"db": "10.0.0.5/8:80"} -> db: .*give a network such as 10.0.0.0/16
+functionConnections={"db": "169.254.169.254/32:80"} -> db: .*no pod reaches it
+functionConnections={"db": 5432} -> db: .*give a place such as
+functionConnections={"db": {"thirdParties": ["acme"]}} -> db: .*give a place such as
+functionConnections={"db": {"to": "10.0.0.5/32:80", "thirdparties": ["acme"]}} -> db: .*give a place such as
+functionConnections={"db": {"to": "10.0.0.5/32:80", "thirdParties": "acme"}} -> db: .*give a list such as
+functionConnections={"db": {"to": "10.0.0.5/32:80", "thirdParties": []}} -> db: .*leave it out for all
+functionConnections={"db": {"to": "10.0.0.5/32:80", "allFunctions": "yes"}} -> db: .*set it to true or false
 functionConnections=postgres.data.svc:5432 -> give a JSON object of names
 functionDomain=*.example.com -> such as fn.example.com, without `\*.`
 functionDomain=https://example.com -> give a domain of the internet
@@ -158,34 +169,9 @@ def test_a_wrong_value_is_refused_with_what_is_allowed(row):
 
 
 @pytest.mark.parametrize(
-    ("said", "told"),
-    [
-        ("db.example.com:5432", "Network policies know no names of hosts: give the network"),
-        ("10.0.0.5:5432", "as in 203.0.113.7/32:5432"),
-        ("postgres.data.svc", "does not end with a port"),
-        ("postgres.data.svc:70000", "does not end with a port"),
-        ("10.0.0.5/8:80", "give a network such as 10.0.0.0/16"),
-        ("169.254.169.254/32:80", "no pod reaches it"),
-        (5432, "give a place such as"),
-        ({"thirdParties": ["acme"]}, "give a place such as"),
-        ({"to": "10.0.0.5/32:80", "thirdparties": ["acme"]}, "give a place such as"),
-        ({"to": "10.0.0.5/32:80", "thirdParties": "acme"}, "give a list such as"),
-        ({"to": "10.0.0.5/32:80", "thirdParties": []}, "leave it out for all"),
-        ({"to": "10.0.0.5/32:80", "allFunctions": "yes"}, "set it to true or false"),
-    ],
-)
-def test_a_connection_to_no_place_is_refused_with_the_remedy(said, told):
-    with pytest.raises(SettingsError, match=f"functionConnections is .*: one: .*{told}"):
-        parse(functionConnections=json.dumps({"one": said}))
-
-
-@pytest.mark.parametrize(
     ("said", "named"),
     [
-        (
-            "environment=x subscriberUri=y quotaPods=z colour=red",
-            "colour environment subscriberUri quotaPods",
-        ),
+        ("environment=x subscriberUri=y quotaPods=z colour=a", "colour environment subscriberUri quotaPods"),
         (
             "awsAccountId= quotaLimitsGib=1 storageAccessKeyId=k",
             "quotaRequestsGib storageAccessKeyId awsAccountId",

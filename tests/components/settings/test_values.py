@@ -17,7 +17,7 @@ from components.settings.scan import SCANNER_IMAGE
 from tests.components.declaring import ROOT, configured, declare, parse
 from tests.components.every_key import EVERY_KEY, TABLE
 from tests.components.examples import ACCOUNT
-from tests.components.facts import at
+from tests.components.facts import at, variables
 
 STACKS = ROOT / "stacks"
 SECRETS = {name: object() for name, key in KEYS.items() if key.is_secret}
@@ -80,10 +80,7 @@ def test_every_key_reaches_its_setting():
         ({"registryAddress": "ghcr.io"}, {"storageProvider": "aws", "registryProvider": "oci"}),
         ({"registryPullConfig": "{}"}, {"registryProvider": "ecr"}),
         ({"servingNamespace": "knative"}, {"ingressNamespace": "knative"}),
-        (
-            {"environment": "local", "allowedRegistries": '["a.io", "b"]'},
-            {"allowedRegistries": ("a.io", "b")},
-        ),
+        ({"environment": "local", "allowedRegistries": '["a", "b"]'}, {"allowedRegistries": ("a", "b")}),
     ],
 )
 def test_keys_follow_from_others(keys, following):
@@ -231,10 +228,9 @@ def test_the_stack_to_try_means_the_registry_and_the_storage_that_try_yaml_makes
     assert found["registryPushAddress"] == address("registry")
     assert found["registryAddress"] == f"localhost:{container('registry')['ports'][0]['hostPort']}"
     assert found["storageEndpoint"] == f"http://{address('storage')}"
-    assert found["storageAccessKeyId"] == at(container("storage"), "env", "ROOT_ACCESS_KEY", "value")
-    assert (found["storageRegion"] or found["awsRegion"]) == at(
-        container("storage"), "env", "VGW_REGION", "value"
-    )
+    told = variables(container("storage"))
+    assert found["storageAccessKeyId"] == told["ROOT_ACCESS_KEY"]
+    assert (found["storageRegion"] or found["awsRegion"]) == told["VGW_REGION"]
     assert f"mkdir -p {buckets}\n" in container("storage")["command"][2]
 
 

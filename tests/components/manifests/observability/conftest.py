@@ -22,7 +22,7 @@ from automation.outbox.outbox import OutboxStats
 from service.app import AppSettings, create_app
 from service.collectors import Scraped, of_drift, of_durable_runs, of_gates, of_outbox, of_troubles
 from service.rate_limits import Rate
-from tests.components.manifests.observability.exposed import Series, series
+from tests.components.manifests.observability.exposed import series
 from tests.runtimes.python.wrapper_process import Function
 from tests.service.conftest import Recorder
 
@@ -45,17 +45,13 @@ def promtool(tmp_path):
 
 
 @pytest.fixture(scope="session")
-def service_series() -> Series:
+def service_series():
     """What the service exposes after events of all kinds, good and bad."""
-    return asyncio.run(_served())
-
-
-async def _served() -> Series:
     automation = Recorder()
-    transport = httpx.ASGITransport(application(automation))
-    async with httpx.AsyncClient(transport=transport, base_url="http://service") as client:
-        await send_everything(client, automation)
-        return series((await client.get("/metrics")).text)
+    client = httpx.AsyncClient(transport=httpx.ASGITransport(application(automation)), base_url="http://s")
+    with asyncio.Runner() as runner:
+        runner.run(send_everything(client, automation))
+        return series(runner.run(client.get("/metrics")).text)
 
 
 def application(automation: Recorder) -> Starlette:
@@ -72,17 +68,15 @@ def application(automation: Recorder) -> Starlette:
         read_rate=Rate(0, 1),
     )
     app = create_app(automation, settings)
-    app.state.metrics.registry.register(Scraped(of_outbox, lambda: OutboxStats({}, 0, None)))
-    app.state.metrics.registry.register(
-        Scraped(of_gates, lambda: dict.fromkeys(("parked", "approved", "expired"), 0))
-    )
-    app.state.metrics.registry.register(Scraped(of_durable_runs, lambda: Numbers({"begun": 0}, 0)))
-    app.state.metrics.watch_state(lambda: False)
-    app.state.metrics.registry.register(Scraped(of_drift, lambda: dict.fromkeys(OUTCOMES, 0)))
-    one = FunctionId("a", "b")
+    metrics, one = app.state.metrics, FunctionId("a", "b")
     troubles = SimpleNamespace(failed_calls={one: 1}, broken={one}, unknown={one})
-    app.state.metrics.named.register(Scraped(of_troubles, lambda: troubles))
-    app.state.metrics.count_withheld("order.paid", has_third_party=False)
+    metrics.registry.register(Scraped(of_outbox, lambda: OutboxStats({}, 0, None)))
+    metrics.registry.register(Scraped(of_gates, lambda: dict.fromkeys(("parked", "approved", "expired"), 0)))
+    metrics.registry.register(Scraped(of_durable_runs, lambda: Numbers({"begun": 0}, 0)))
+    metrics.registry.register(Scraped(of_drift, lambda: dict.fromkeys(OUTCOMES, 0)))
+    metrics.named.register(Scraped(of_troubles, lambda: troubles))
+    metrics.watch_state(lambda: False)
+    metrics.count_withheld("order.paid", has_third_party=False)
     return app
 
 
@@ -107,14 +101,8 @@ async def send_everything(client: httpx.AsyncClient, automation: Recorder) -> No
 async def _post(client: httpx.AsyncClient, event_type: str, **data: str) -> None:
     done = {"status": "success", "image_uri": "registry.test/i:1", "duration_ms": 1000}
     body = {"third_party_id": "a", "parser_id": "b", "name": "lambda-a-b", **done, **data}
-    headers = {
-        "ce-specversion": "1.0",
-        "ce-id": str(uuid.uuid4()),
-        "ce-source": "network.notifi.a",
-        "ce-type": event_type,
-        "content-type": "application/json",
-    }
-    await client.post("/", headers=headers, content=json.dumps(body))
+    event = {"specversion": "1.0", "id": str(uuid.uuid4()), "source": "network.notifi.a", "type": event_type}
+    await client.post("/", headers={f"ce-{name}": text for name, text in event.items()}, json=body)
 
 
 @pytest.fixture(scope="session")
@@ -126,7 +114,7 @@ def function(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Function]:
 
 
 @pytest.fixture(scope="session")
-def function_series(function: Function) -> Series:
+def function_series(function: Function):
     """What a function exposes after a call that went well and one that did not."""
     for number in (1, 0):
         function.send({"by": number})

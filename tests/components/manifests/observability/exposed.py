@@ -1,27 +1,17 @@
 """What is really exposed: the service and a function are asked, what others export is listed here."""
 
-from collections.abc import Iterable, Mapping
-
 from prometheus_client.parser import text_string_to_metric_families
 
 from service.dead_letters.app import Metrics
 
-Series = Mapping[str, frozenset[tuple[tuple[str, str], ...]]]
-"""By a sample's name: the labels of each of its series."""
 
-
-def series(text: str) -> Series:
-    """Return the series in Prometheus' text format."""
-    found: dict[str, set[tuple[tuple[str, str], ...]]] = {}
+def series(text):
+    """Return the labels of each series in Prometheus' text format, by the names of samples."""
+    found = {}
     for family in text_string_to_metric_families(text):
         for sample in family.samples:
-            found.setdefault(sample.name, set()).add(tuple(sorted(sample.labels.items())))
-    return {name: frozenset(labels) for name, labels in found.items()}
-
-
-def labels(given: Series, metric: str) -> Iterable[dict[str, str]]:
-    """Return the labels of each series of a metric."""
-    return (dict(pairs) for pairs in given[metric])
+            found.setdefault(sample.name, []).append(sample.labels)
+    return found
 
 
 KUBE_STATE_METRICS = {
@@ -58,7 +48,7 @@ PROMETHEUS = {
 """Prometheus' own: prometheus.io/docs/concepts/jobs_instances and .../configuration/alerting_rules."""
 
 DEAD_LETTERS = {
-    name: {"job", "namespace", *(label for pairs in labelled for label, _ in pairs)}
+    name: {"job", "namespace", *(label for labels in labelled for label in labels)}
     for name, labelled in series(Metrics().render("")[0].decode()).items()
     if name.startswith(("dlq_replay_", "dlq_messages_by_cause"))
     and name.endswith("_total")

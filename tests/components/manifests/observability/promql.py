@@ -2,17 +2,16 @@
 
 import json
 import re
-from dataclasses import dataclass
-from typing import Any
+from typing import Any, NamedTuple
 
 import promql_parser
 
 GRAFANA = {"$__rate_interval": "5m", "$__auto": "5m", "$core_hour": "1", "$gib_hour": "1"}
 """What Grafana fills in before it asks."""
+OPERATORS = {"MatchOp.Equal": "=", "MatchOp.NotEqual": "!=", "MatchOp.Re": "=~", "MatchOp.NotRe": "!~"}
 
 
-@dataclass(frozen=True)
-class Matcher:
+class Matcher(NamedTuple):
     label: str
     operator: str
     value: str
@@ -23,8 +22,7 @@ class Matcher:
         return found is not self.operator.startswith("!")
 
 
-@dataclass(frozen=True)
-class Selector:
+class Selector(NamedTuple):
     metric: str
     matchers: tuple[Matcher, ...]
 
@@ -50,28 +48,15 @@ def filled(query: str) -> str:
 
 def selectors(query: str) -> list[Selector]:
     """Return everything that a query selects; raises ValueError for what is no PromQL."""
-    found: list[Selector] = []
-    _collect(promql_parser.parse(filled(query)), found)
-    return found
+    return _below(promql_parser.parse(filled(query)))
 
 
-def _collect(node: Any, found: list[Selector]) -> None:
-    if isinstance(node, promql_parser.MatrixSelector):
-        node = node.vector_selector
+def _below(node: Any) -> list[Selector]:
     if isinstance(node, promql_parser.VectorSelector):
-        matchers = tuple(Matcher(m.name, _operator(m.op), m.value) for m in node.matchers.matchers)
-        found.append(Selector(node.name, matchers))
-        return
-    for name in ("expr", "lhs", "rhs", "param"):
-        child = getattr(node, name, None)
-        if isinstance(child, promql_parser.Expr):
-            _collect(child, found)
-    for child in getattr(node, "args", ()):
-        _collect(child, found)
-
-
-def _operator(operator: promql_parser.MatchOp) -> str:
-    return {"Equal": "=", "NotEqual": "!=", "Re": "=~", "NotRe": "!~"}[str(operator).rpartition(".")[2]]
+        matchers = tuple(Matcher(m.name, OPERATORS[str(m.op)], m.value) for m in node.matchers.matchers)
+        return [Selector(node.name, matchers)]
+    parts = [getattr(node, name, None) for name in ("vector_selector", "expr", "lhs", "rhs", "param")]
+    return [found for part in (*parts, *getattr(node, "args", ())) if part for found in _below(part)]
 
 
 def evaluated(series: dict[str, str], *asked: tuple[str, int, dict[str, float]], interval: str = "1m") -> Any:

@@ -10,12 +10,11 @@ import yaml
 from components.manifests.observability.prometheus_rules import groups
 from tests.components.declaring import environment, having
 from tests.components.examples import SCOPE
-from tests.components.facts import at, that
+from tests.components.facts import that
 from tests.components.manifests.observability.promql import evaluated
 
-CASES = yaml.load(
-    Path(__file__).with_name("alerts.yaml").read_text(), yaml.CBaseLoader
-)  # `0x10` is no number
+# By this loader `0x10` is no number.
+CASES = yaml.load(Path(__file__).with_name("alerts.yaml").read_text(), yaml.CBaseLoader)
 RECORDED, WATCHED = (group["rules"] for group in groups(SCOPE))
 ALERTS = {(rule["alert"], rule["labels"]["severity"]): rule for rule in WATCHED}
 PLACES = {
@@ -30,9 +29,8 @@ PLACES = {
 
 def cases_of(name, severity):
     """Yield an alert's cases, each for every one of its alternative values: only with the last it fires."""
-    for case in (
-        each for each in CASES if (each["alert"], each.get("severity", severity)) == (name, severity)
-    ):
+    own = [case for case in CASES if (case["alert"], case.get("severity", severity)) == (name, severity)]
+    for case in own:
         last = max((values.count("|") for values in case["series"].values()), default=0)
         for number in range(last + 1):
             series = {
@@ -44,30 +42,21 @@ def cases_of(name, severity):
 
 
 def expanded(series):
-    found = re.search(r"(\d+)\.\.(\d+)", series)
-    return (
-        [series.replace(found[0], str(n)) for n in range(int(found[1]), int(found[2]) + 1)]
-        if found
-        else [series]
-    )
+    """Return a series for each number of its range, such as `1..3`, if it has one."""
+    if found := re.search(r"(\d+)\.\.(\d+)", series):
+        return [series.replace(found[0], str(n)) for n in range(int(found[1]), int(found[2]) + 1)]
+    return [series]
 
 
 def for_promtool(case, severity):
     step, begins, ends = (int(case.get(key, "1m").removesuffix("m")) for key in ("interval", "at", "ends"))
-    labels = {
-        "severity": severity,
-        "platform": "knative-lambda",
-        "environment": "dev",
-        **case.get("labels", {}),
-    }
+    labels = {"severity": severity, "platform": "knative-lambda", "environment": "dev"}
+    labels |= case.get("labels", {})
     texts = [text + (f" Next: {case['next']}" if "next" in case else "") for text in case["fires"]]
     firing = [{"exp_labels": labels, "exp_annotations": {"summary": text}} for text in texts]
     looks = {begins - step: [], begins: firing} if firing else {begins: [], 2 * begins: []}
     looks |= {ends - step: firing, ends: []} if firing and "ends" in case else {}
-    asked = [
-        {"alertname": case["alert"], "eval_time": f"{at}m", "exp_alerts": found}
-        for at, found in looks.items()
-    ]
+    asked = [{"alertname": case["alert"], "eval_time": f"{at}m", "exp_alerts": looks[at]} for at in looks]
     return evaluated(case["series"], interval=f"{step}m") | {"name": case["case"], "alert_rule_test": asked}
 
 
@@ -76,11 +65,8 @@ def test_an_alert_fires_beyond_its_limit_and_is_silent_within_it(promtool, name,
     """Each has only its own rules: promtool cannot tell alerts of one name apart, and few rules are fast."""
     alert, cases = ALERTS[name, severity], [*cases_of(name, severity)]
     slo = [rule for rule in RECORDED if f'slo="{rule.get("labels", {}).get("slo")}"' in alert["expr"]]
-    used = [
-        rule
-        for rule in RECORDED
-        if rule not in slo and any(rule["record"] in one["expr"] for one in [alert, *slo])
-    ]
+    asked = " ".join(rule["expr"] for rule in [alert, *slo])
+    used = [rule for rule in RECORDED if rule not in slo and rule["record"] in asked]
     whole = alert["annotations"]["summary"]
     for has_next, summary in ((True, whole), (False, whole.partition(" Next: ")[0])):
         if tests := [for_promtool(case, severity) for case in cases if ("next" in case) == has_next]:
@@ -90,9 +76,8 @@ def test_an_alert_fires_beyond_its_limit_and_is_silent_within_it(promtool, name,
 def test_every_alert_has_a_case_in_which_it_fires_and_one_in_which_it_is_silent():
     assert len(ALERTS) == len(WATCHED), "alerts of one name differ in their severity"
     assert {case["alert"] for case in CASES} == {name for name, _ in ALERTS}
-    assert [
-        alert for alert in ALERTS if {bool(case["fires"]) for case in cases_of(*alert)} != {True, False}
-    ] == []
+    for alert in ALERTS:
+        assert {bool(case["fires"]) for case in cases_of(*alert)} == {True, False}, alert
 
 
 @pytest.mark.parametrize(
@@ -107,11 +92,8 @@ def test_every_alert_has_a_case_in_which_it_fires_and_one_in_which_it_is_silent(
     ],
 )
 def test_budgets_may_be_used_up_at_the_speeds_of_googles_sre_workbook(slo, budget, severity, speeds):
-    (asked,) = (
-        rule["expr"]
-        for (_, level), rule in ALERTS.items()
-        if level == severity and f'slo="{slo}"' in rule["expr"]
-    )
+    queries = [rule["expr"] for rule in WATCHED if rule["labels"]["severity"] == severity]
+    (asked,) = (query for query in queries if f'slo="{slo}"' in query)
     limits = re.findall(r"slo_errors:ratio_(\w+)\{[^}]*\} > ([\d.e-]+)", asked)
     assert {window: float(limit) / budget for window, limit in limits} == pytest.approx(speeds)
     assert asked.endswith(">= 10"), "of fewer requests one failure would be enough"
@@ -139,9 +121,7 @@ def test_series_are_recorded_each_minute_and_alerts_are_checked_twice_as_often_a
     ],
 )
 def test_keys_of_a_stack_reach_its_alerts(keys, name, pattern):
-    rules = at(
-        having("observabilityRunbookUrl", **keys)["observability-rules"], "spec", "groups", "1", "rules"
-    )
-    rule = next(rule for rule in rules if rule["alert"] == name)
+    _, alerts = having("observabilityRunbookUrl", **keys)["observability-rules"]["spec"]["groups"]
+    rule = next(rule for rule in alerts["rules"] if rule["alert"] == name)
     assert re.search(pattern, rule["expr"])
     assert rule["annotations"]["runbook_url"] == f"https://wiki.test/runbook#{name.lower()}"

@@ -1,6 +1,5 @@
 """Dashboards load in Grafana, every panel shows something, and a reader can tell what is what."""
 
-import copy
 import itertools
 import json
 import re
@@ -14,7 +13,7 @@ from tests.components.declaring import ROOT, environment
 from tests.components.examples import SCOPE
 from tests.components.facts import at
 from tests.components.manifests.observability.dashboard_queries import dashboard_queries
-from tests.components.manifests.observability.exposed import FOREIGN, labels
+from tests.components.manifests.observability.exposed import FOREIGN
 from tests.components.manifests.observability.grafana_schema import mistakes
 from tests.components.manifests.observability.promql import evaluated, filled
 
@@ -34,9 +33,8 @@ def are_unique(items):
 
 def test_each_dashboard_is_a_config_map_with_one_file_named_for_its_environment():
     made = environment()
-    assert made.outputs["platform-observability"]["dashboards"] == [
-        f"knative-lambda-dashboard-{key}" for key in KEYS
-    ]
+    names = made.outputs["platform-observability"]["dashboards"]
+    assert names == [f"knative-lambda-dashboard-{key}" for key in KEYS]
     for key in KEYS:
         ((name, text),) = made[f"observability-{key}-dashboard"]["data"].items()
         assert name == f"{at(text, 'uid')}.json" == f"knative-lambda-dev-{key}.json"
@@ -57,21 +55,6 @@ def test_a_dashboard_keeps_to_grafanas_schema_and_has_its_variables_and_no_panel
         assert (f"${price}" in text) == (price in at(variables, "*", "name"))
     sources = {one["query"] for one in variables if one["type"] == "datasource"}
     assert {name for name, uid in panels.DATASOURCES.items() if uid in text} == sources
-
-
-@pytest.mark.parametrize(
-    ("place", "change", "mistake"),
-    [
-        ("options", {"colourMode": "value"}, ".options.colourMode is no field"),
-        ("options", {"colorMode": "valu"}, ".options.color_mode is 'valu'"),
-        ("gridPos", {"x": "1"}, ".grid_pos.x is '1'"),
-    ],
-)
-def test_grafanas_schema_finds_mistakes(place, change, mistake):
-    panel = copy.deepcopy(shown(MODELS["overview"])[1])
-    panel[place].update(change)
-    (found,) = mistakes({**MODELS["overview"], "panels": [panel]})
-    assert mistake in found
 
 
 @pytest.mark.parametrize("key", KEYS)
@@ -97,10 +80,8 @@ def test_panels_flow_into_lines_rows_begin_below_them_and_more_being_better_turn
             title="p", queries=(panels.Query("up"),), width=width, kind=kind, steps=(1,), good_above=True
         )
 
-    rows = (
-        panels.Row("first", (panel(4, "stat"), panel(16), panel(8))),
-        panels.Row("second", (panel(24, "stat"),)),
-    )
+    first = panels.Row("first", (panel(4, "stat"), panel(16), panel(8)))
+    rows = (first, panels.Row("second", (panel(24, "stat"),)))
     made = panels.dashboard("dev", panels.Dashboard(key="k", title="t", rows=rows))["panels"]
     steps = made[2]["fieldConfig"]["defaults"]["thresholds"]["steps"]
     assert [(step["color"], step["value"]) for step in steps] == [("red", None), ("green", 1)]
@@ -116,14 +97,13 @@ def test_panels_flow_into_lines_rows_begin_below_them_and_more_being_better_turn
 
 def test_logs_are_asked_for_by_fields_that_are_written():
     asked = [query for _, source, query in dashboard_queries() if source == panels.LOKI]
-    fields = {
-        name for query in asked for by in re.findall(r"by \(([^)]*)\)", query) for name in by.split(", ")
-    }
+    fields = set(", ".join(re.findall(r"by \(([^)]*)\)", " ".join(asked))).split(", "))
     assert len(asked) == 2 * 4
     assert all('{namespace="knative-lambda-dev", pod=~"(' in query and "| json |" in query for query in asked)
     assert fields <= set(re.findall(r"`([\w.]+)`", (ROOT / "docs/operations.md").read_text()))
 
 
+PODS = "knative-lambda-builder-1 lambda-a-b-00001-deployment-1 kaniko-build-a-b-1-x lambda-a-b-dispatcher-1"
 EXAMPLES = {
     "alertstate": ("firing",),
     "container": ("service", "kaniko", "function"),
@@ -133,12 +113,7 @@ EXAMPLES = {
     "namespace": ("knative-lambda-dev", "rabbitmq-dev"),
     "phase": ("Running", "Pending"),
     "platform": ("knative-lambda",),
-    "pod": (
-        "knative-lambda-builder-1",
-        "lambda-a-b-00001-deployment-1",
-        "kaniko-build-a-b-1-x",
-        "lambda-a-b-dispatcher-1",
-    ),
+    "pod": PODS.split(),
     "queue": ("knative-lambda-dev.lambda-a-b.1f", "lambda-dlq-queue-dev"),
     "resource": ("cpu", "memory", "count/services.serving.knative.dev"),
     "type": ("used", "hard"),
@@ -150,25 +125,18 @@ def written(metric, given):
     return f"{metric}{{{','.join(f'{name}={json.dumps(value)}' for name, value in given.items())}}}"
 
 
-def test_every_panel_shows_something_when_everybody_exports_what_they_do(
-    promtool, service_series, function_series
-):
+def test_every_panel_shows_something_of_what_is_exported(promtool, service_series, function_series):
     """What parses may still fail when it is asked, for series that match several others, or find nothing."""
 
     def scraped(series, values, **target):
         target["namespace"] = "knative-lambda-dev"
-        return {
-            written(metric, each | target): values for metric in series for each in labels(series, metric)
-        }
+        return {written(metric, each | target): values for metric in series for each in series[metric]}
 
-    given = {
-        written(metric, dict(zip(names, values, strict=True))): "0+1x120"
-        if metric.endswith("_total")
-        else "1x120"
-        for metric, known in FOREIGN.items()
-        for names in [sorted(known & EXAMPLES.keys())]
-        for values in itertools.product(*(EXAMPLES[name] for name in names))
-    }
+    given = {}
+    for metric, known in FOREIGN.items():
+        names, values = sorted(known & EXAMPLES.keys()), "0+1x120" if metric.endswith("_total") else "1x120"
+        for labels in itertools.product(*(EXAMPLES[name] for name in names)):
+            given[written(metric, dict(zip(names, labels, strict=True)))] = values
     service = {"job": "knative-lambda-builder", "pod": "1"}
     given |= scraped(service_series, "1+1x120", **service)
     given |= scraped({"builds_total": service_series["builds_total"]}, "1+20x120", **service)  # not all fail

@@ -52,9 +52,8 @@ def test_a_function_is_scraped_on_its_own_port_and_cannot_pass_its_series_off_as
     (endpoint,) = spec["podMetricsEndpoints"]
     own_path = ["__meta_kubernetes_pod_annotation_build_notifi_network_metrics_path"]
     assert (spec["selector"]["matchLabels"], spec["sampleLimit"]) == (labels("function"), 100)
-    assert {"sourceLabels": own_path, "regex": "(.+)", "targetLabel": "__metrics_path__"} in endpoint[
-        "relabelings"
-    ]
+    moved = {"sourceLabels": own_path, "regex": "(.+)", "targetLabel": "__metrics_path__"}
+    assert moved in endpoint["relabelings"]
     that(endpoint).has("""
         port: user-port
         path: /metrics
@@ -70,13 +69,12 @@ def test_a_function_is_scraped_on_its_own_port_and_cannot_pass_its_series_off_as
 def test_rabbitmq_is_asked_for_its_nodes_and_queues_and_with_tls_has_to_prove_its_name():
     """Its operator gives its Service one of two ports."""
     secure = environment()["observability-rabbitmq-monitor"]
+    plain = having(tlsEnabled="false")["observability-rabbitmq-monitor"]
     trusted = {"ca": {"secret": {"name": "rabbitmq-cluster-dev-tls", "key": "ca.crt"}}}
     trusted["serverName"] = "rabbitmq-cluster-dev.rabbitmq-dev.svc"
     assert at(secure, "spec", "endpoints", "*", "tlsConfig") == [trusted, trusted]
     assert having(tlsOnly="true")["observability-rabbitmq-monitor"]["spec"] == secure["spec"]
-    that(having(tlsEnabled="false")).has(
-        "observability-rabbitmq-monitor spec endpoints * port: [prometheus, prometheus]"
-    )
+    that(plain).has("spec endpoints * port: [prometheus, prometheus]")
     that(secure).has("""
         spec namespaceSelector: {matchNames: [rabbitmq-dev]}
         spec selector matchLabels app.kubernetes.io/name: rabbitmq-cluster-dev
@@ -88,9 +86,7 @@ def test_rabbitmq_is_asked_for_its_nodes_and_queues_and_with_tls_has_to_prove_it
 
 
 def test_the_service_and_functions_are_told_where_traces_go():
-    made = having(
-        observabilityOtlpEndpoint="http://alloy.observability.svc:4317", observabilityTraceRatio="0.1"
-    )
+    made = having("observabilityOtlpEndpoint", observabilityTraceRatio="0.1")
     told = variables(made.pod("service")["containers"][0])
     assert [*told].index("OTEL_POD_NAME") < [*told].index("OTEL_RESOURCE_ATTRIBUTES"), "which refers to it"
     assert "OTLP" not in str(environment().pod("service"))
@@ -116,9 +112,7 @@ def test_the_service_and_functions_are_told_where_traces_go():
 
 def test_the_collectors_port_tells_its_protocol():
     url = "https://otlp.test:4318"
-    told = telemetry.environment(
-        service="s", environment="dev", namespace="ns", endpoint=url, trace_ratio=1.0
-    )
+    told = telemetry.environment(service="s", environment="dev", namespace="n", endpoint=url, trace_ratio=1.0)
     that(told).has('{OTEL_EXPORTER_OTLP_PROTOCOL value: http/protobuf, OTEL_TRACES_SAMPLER_ARG value: "1"}')
     assert telemetry.of_functions(url, 1)["FUNCTION_OTLP_ENDPOINT"] == url
 
@@ -152,9 +146,8 @@ def prometheus(service, function, tmp_path):
     """A Prometheus that watches both, and evaluates all rules each second."""
     watched = monitors(SCOPE, SCOPE.namespace, {})
     scraped = [*scrapes(watched["service"], 30), *scrapes(watched["functions"], 15)]
-    with running(
-        tmp_path / "prometheus", scraped, [{**each, "interval": "1s"} for each in groups(SCOPE)]
-    ) as made:
+    rules = [{**each, "interval": "1s"} for each in groups(SCOPE)]
+    with running(tmp_path / "prometheus", scraped, rules) as made:
         made.discover(watched["service"], {service[0].base_url.netloc.decode(): POD})
         made.discover(watched["functions"], {f"127.0.0.1:{function.port}": POD | OF_A_FUNCTION})
         yield made

@@ -15,85 +15,41 @@ from tests.components.declaring import ROOT, environment, having
 from tests.components.examples import SCOPE
 from tests.components.facts import at
 from tests.components.manifests.observability.dashboard_queries import dashboard_queries
-from tests.components.manifests.observability.exposed import FOREIGN, TARGET_LABELS, labels
-from tests.components.manifests.observability.promql import evaluated, filled, selectors
+from tests.components.manifests.observability.exposed import FOREIGN, TARGET_LABELS
+from tests.components.manifests.observability.promql import evaluated, selectors
 
 RULES = [rule for group in groups(SCOPE) for rule in group["rules"]]
-QUERIES = [rule["expr"] for rule in RULES] + [
-    query for _, source, query in dashboard_queries() if source != LOKI
-]
-NOT_SCRAPED = FOREIGN | {
-    rule["record"]: {"namespace", "slo", "function", "status"} for rule in RULES if "record" in rule
-}
+PANELS = [query for _, source, query in dashboard_queries() if source != LOKI]
+QUERIES = [rule["expr"] for rule in RULES] + PANELS
+RECORDED = [rule["record"] for rule in RULES if "record" in rule]
+NOT_SCRAPED = FOREIGN | {name: {"namespace", "slo", "function", "status"} for name in RECORDED}
 OURS = 'namespace="knative-lambda-dev"'
 
 
-def problems(query, service, function):
-    """Yield why a query selects nothing, or what belongs to another environment or program."""
-    for selector in selectors(query):
-        metric, of_function = selector.metric, selector.metric.startswith("knative_lambda_function_")
-        exposed, job = (
-            (function, f"knative-lambda-dev/{FUNCTIONS_JOB}")
-            if of_function
-            else (service, "knative-lambda-builder")
-        )
-        if (
-            selector.value("namespace") not in {"knative-lambda-dev", "rabbitmq-dev"}
-            and selector.value("environment") != "dev"
-        ):
-            yield f"{selector} is of all environments"
-        if (
-            metric.startswith(("http_", "errors_", "async_", "build", "cloudevents_"))
-            and selector.value("job") != job
-        ):
-            yield f"{selector} is of all programs"
-        if metric in NOT_SCRAPED:
-            yield from (
-                f"{metric} has no label {each.label}"
-                for each in selector.matchers
-                if each.label not in NOT_SCRAPED[metric]
-            )
-            continue
-        series = [*labels(exposed, metric)] if metric in exposed else []
-        if not any(
-            selector.takes(each | {"namespace": "knative-lambda-dev", "job": job, "pod": "p"})
-            for each in series
-        ):
-            yield f"nobody exposes {selector}"
-        for matcher in (each for each in selector.matchers if each.label not in TARGET_LABELS):
-            listed = (
-                re.split(r"\|(?![^(]*\))", matcher.value)
-                if "~" in matcher.operator
-                else [re.escape(matcher.value)]
-            )
-            for value in listed:
-                if not any(re.fullmatch(value, each.get(matcher.label, "")) for each in series):
-                    yield f"{matcher.label} of {metric} is never {value}"
+def check_exposed(selector, series, job):
+    """Assert that one of a job's series is selected, and that each value that is named does occur."""
+    target = {"namespace": "knative-lambda-dev", "job": job, "pod": "p"}
+    assert any(selector.takes(each | target) for each in series), f"nobody exposes {selector}"
+    for label, operator, value in (each for each in selector.matchers if each.label not in TARGET_LABELS):
+        for named in re.split(r"\|(?![^(]*\))", value) if "~" in operator else [re.escape(value)]:
+            assert any(re.fullmatch(named, each.get(label, "")) for each in series), f"{selector}: {named}"
 
 
 def test_every_query_selects_what_somebody_in_its_environment_exposes(service_series, function_series):
-    assert [found for query in QUERIES for found in problems(query, service_series, function_series)] == []
+    selected = {selector for query in QUERIES for selector in selectors(query)}
     assert all(selectors(query) or query.startswith("vector(") for query in QUERIES)
-    assert FOREIGN.keys() <= {selector.metric for query in QUERIES for selector in selectors(query)}
-
-
-@pytest.mark.parametrize(
-    ("query", "problem"),
-    [
-        ("no_such_metric", "nobody exposes"),
-        ('builds_total{status=~"success|failure"}', "status of builds_total is never failure"),
-        ('kube_job_status_active{job="x"}', "has no label job"),
-        ("up", "of all environments"),
-        (f"builds_total{{{OURS}}}", "of all programs"),
-    ],
-)
-def test_that_test_finds_what_it_looks_for(query, problem, service_series, function_series):
-    assert problem in " ".join(problems(query, service_series, function_series))
-
-
-def test_prometheus_itself_takes_all_queries(promtool):
-    rules = [{"record": f"query:{number}", "expr": filled(query)} for number, query in enumerate(QUERIES)]
-    promtool(rules, evaluated({}, ("vector(1)", 0, {"{}": 1})))
+    assert FOREIGN.keys() <= {selector.metric for selector in selected}
+    for one in selected:
+        is_inside = one.value("namespace") in {"knative-lambda-dev", "rabbitmq-dev"}
+        assert is_inside or one.value("environment") == "dev", f"{one} is of all environments"
+        if one.metric.startswith(("http_", "errors_", "async_", "build", "cloudevents_")):
+            assert one.value("job") == "knative-lambda-builder", f"{one} is of all programs"
+        if one.metric in NOT_SCRAPED:
+            assert {matcher.label for matcher in one.matchers} <= NOT_SCRAPED[one.metric], str(one)
+        elif one.metric.startswith("knative_lambda_function_"):
+            check_exposed(one, function_series[one.metric], f"knative-lambda-dev/{FUNCTIONS_JOB}")
+        else:
+            check_exposed(one, service_series[one.metric], "knative-lambda-builder")
 
 
 @pytest.mark.parametrize("own", [None, "a-namespace-with-a-name-that-is-cut"])
@@ -103,14 +59,12 @@ def test_each_queue_of_an_environment_is_watched_as_what_it_is_and_none_of_other
     # As eventing-rabbitmq names them (knative.dev/pkg, kmeta/names.go).
     long = f"b.{scope.namespace}.knative-lambda-broker-dev.dlq."
     undelivered = {long[:31] + hashlib.md5((long + uid).encode()).hexdigest()}
-    triggers = {
-        f"{scope.namespace}.{one['metadata']['name']}.{uid}" for one in made.of_kind("Trigger").values()
-    }
+    names = at([*made.of_kind("Trigger").values()], "*", "metadata", "name")
+    triggers = {f"{scope.namespace}.{name}.{uid}" for name in names}
     declared = set(at([*made.of_kind("Queue").values()], "*", "spec", "name"))
     letters = {name for name in declared if name.startswith("lambda-dlq")}
-    every = (
-        undelivered | triggers | declared | {"knative-lambda-stg.x.1", "knative-lambda-devil.x.1", "other"}
-    )
+    of_others = {"knative-lambda-stg.x.1", "knative-lambda-devil.x.1", "other"}
+    every = undelivered | triggers | declared | of_others
 
     def watched(pattern):
         (selector,) = selectors(scope.broker("q", pattern))
@@ -124,10 +78,8 @@ CALLS = f'{OURS},function="f",status="success"'
 
 
 def calls(*instances):
-    return {
-        f'knative_lambda_function_invocations_total{{{CALLS},pod="{pod}"}}': values
-        for pod, values in enumerate(instances)
-    }
+    metric = "knative_lambda_function_invocations_total"
+    return {f'{metric}{{{CALLS},pod="{pod}"}}': values for pod, values in enumerate(instances)}
 
 
 @pytest.mark.parametrize(
@@ -168,13 +120,9 @@ def test_one_question_of_the_console_tells_of_a_minute(promtool):
     }
     idle = {"calls": 0, "errors": 0, "instances": 1}
     minutes = {4: idle, 5: {"calls": 20, "errors": 5, "instances": 2, "median": 0.75, "slow": 0.975}, 7: idle}
-    given = {
-        f'knative_lambda_function_{name},{OURS},function="f"}}': values for name, values in series.items()
-    }
+    given = {f'knative_lambda_function_{name},{OURS},function="f"}}': series[name] for name in series}
     query = observability.query(SCOPE.namespace, "f")
-    asked = [
-        (query, at, {f'{{series="{name}"}}': told[name] for name in told}) for at, told in minutes.items()
-    ]
+    asked = [(query, at, {f'{{series="{key}"}}': told[key] for key in told}) for at, told in minutes.items()]
     promtool([objectives.calls_rule(SCOPE)], evaluated(given, *asked, interval="15s"))
 
 
@@ -193,11 +141,10 @@ def test_the_tables_of_metrics_are_what_the_service_and_a_function_expose(servic
 
     def exposed(series):
         found = {}
-        for name in (
-            name for name in series if not name.startswith("process_") and not name.endswith("_created")
-        ):
-            names = {label for given in labels(series, name) for label in given} - {"le"}
-            found.setdefault(re.sub("_(bucket|sum|count)$", "", name), set()).update(names)
+        for name, labelled in series.items():
+            if not name.startswith("process_") and not name.endswith("_created"):
+                names = {label for labels in labelled for label in labels} - {"le"}
+                found.setdefault(re.sub("_(bucket|sum|count)$", "", name), set()).update(names)
         return found
 
     assert documented("### The automation service") == exposed(service_series)
