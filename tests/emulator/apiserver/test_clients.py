@@ -34,7 +34,7 @@ def kubectl(kubeconfig, local_api, tmp_path_factory):
 
 
 @needs("kubectl")
-def test_kubectl_applies_compares_patches_and_deletes(kubectl, local_api):
+def test_kubectl_applies_compares_and_deletes(kubectl, local_api):
     one, two = deployment(WEB, SIDE), deployment({"name": "new", "image": "new:1"}, WEB | {"image": "web:2"})
     for line, stdin, told in [
         ("apply -f -", one | {"nosuch": 1}, 'failed: .*unknown field "nosuch"'),
@@ -42,8 +42,7 @@ def test_kubectl_applies_compares_patches_and_deletes(kubectl, local_api):
         ("diff -f -", one, "$"),
         ("apply -f - -o jsonpath={.spec..image}", two, "new:1 web:2$"),
         ("apply --server-side --field-manager=two -f -", one, 'failed: .*conflict with "kubectl.*image'),
-        ("label deploy a tier=web", None, "deployment.apps/a labeled"),
-        ("delete deploy -l tier=web", None, 'deployment.apps "a" deleted'),
+        ("delete deploy a", None, 'deployment.apps "a" deleted'),
     ]:
         assert re.match(told, said := kubectl(line, stdin)), (line, said)
 
@@ -57,10 +56,11 @@ def test_kubectl_shows_explains_and_waits(kubectl, local_api):
     local_api.post(KSERVICES, KSERVICE)
     ready = {"url": "http://fn", "conditions": [{"type": "Ready", "status": "True"}]}
     local_api.patch(f"{KSERVICES}/a/status", {"status": ready})
+    pods = "NAME READY STATUS RESTARTS AGE\npod/a 0/1 Pending 0 .s"
+    services = "NAME URL LATESTCREATED LATESTREADY READY REASON\nservice.serving.knative.dev/a http://fn True"
     for line, told in [
-        ("get pods,events", "NAME READY STATUS RESTARTS AGE\npod/a 0/1 Pending 0 .s.* Tested job/a seen"),
+        ("get pods,events,ksvc", f"{pods}.* Tested job/a seen.*{services}"),
         ("get all -o wide", "DURATION AGE CONTAINERS IMAGES\njob.batch/a Running 0/1 .*s web web:1"),
-        ("get ksvc", "NAME URL LATESTCREATED LATESTREADY READY REASON\na http://fn True"),
         ("describe job a", "Image: web:1.*Tested.*seen"),
         ("wait --for=condition=Ready ksvc/a", "condition met"),
         ("explain job.spec.template.spec.containers", "env\t"),

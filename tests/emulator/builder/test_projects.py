@@ -73,8 +73,6 @@ def test_python_has_editable_packages_with_commands_the_wrappers_bytecode_and_no
     assert answer(image) == ["hello", 3, "3", "tea", "3", True, None]
 
 
-
-
 SHARED = {
     "go.mod": "module example.com/shared\n\ngo 1.24\n",
     "shared.go": 'package shared\n\nimport _ "embed"\n\n//go:embed word.txt\nvar Word string\n',

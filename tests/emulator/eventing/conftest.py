@@ -11,6 +11,7 @@ from aiohttp import web
 from emulator.apiserver.kinds import BROKER, KSERVICE, NAMESPACE, TRIGGER
 from emulator.apiserver.store import Store
 from emulator.eventing import Eventing
+from tests.emulator.node.world import until
 
 NS = "knative-lambda-local"
 FUNCTION = {"ref": {"apiVersion": "serving.knative.dev/v1", "kind": "Service", "name": "fn"}}
@@ -133,14 +134,6 @@ class World:
 def binary(**attributes):
     given = {"specversion": "1.0", "id": "e1", "source": "network.notifi.acme", "type": "test", **attributes}
     return {"content-type": "application/json"} | {f"ce-{name}": value for name, value in given.items()}
-
-
-async def until(condition):
-    """Wait until the condition is true, and return its value."""
-    async with asyncio.timeout(10):
-        while not (value := condition()):
-            await asyncio.sleep(0.002)
-    return value
 
 
 @pytest.fixture

@@ -47,11 +47,8 @@ async def test_structured_events_are_taken_alone_and_in_batches(world):
 )
 def test_a_time_is_passed_on_as_it_was_written(time):
     structured = {"content-type": "application/cloudevents+json"}, json.dumps(EVENT | {"time": time}).encode()
-    for (event,) in (
-        decode(*structured),
-        decode(binary(time=time), b""),
-        decode(binary(time=f'"{time}"'), b""),
-    ):
+    for message in (structured, (binary(time=time), b""), (binary(time=f'"{time}"'), b"")):
+        (event,) = decode(*message)
         assert event.to_http().headers["ce-time"] == event.to_document()["time"] == time
 
 

@@ -40,6 +40,9 @@ async def test_variables_come_from_the_spec_fields_and_objects_and_none_from_the
         "LEVEL": ({"configMapKeyRef": {"name": "settings", "key": "level"}}, "debug"),
         "ACCESS": ({"secretKeyRef": {"name": "keys", "key": "access"}}, "s3cret"),
         "GREETING": ("$(NAME) $(SPACE) $(UNKNOWN) $$(NAME) $(", "informed lambda $(UNKNOWN) $(NAME) $("),
+        "DOLLARS": ("$$$(TP) $TP $() $", "$acme $TP $() $"),
+        "EMPTY": ("", ""),
+        "OF_EMPTY": ("a$(EMPTY)", "a"),
         "color": ("red", "red"),
     }
     variables = {name: source for name, (source, _) in given.items()}

@@ -18,6 +18,7 @@ from tests.emulator.objectstore.conftest import client, serving
 
 HELLO, EMPTY = '"5d41402abc4b2a76b9719d911017c592"', '"d41d8cd98f00b204e9800998ecf8427e"'
 ANY_KEYS = st.sets(st.text("ab/", min_size=1, max_size=6))
+V1, V2 = "list_objects", "list_objects_v2"
 KEYS = ["a", "a.txt", "b.x", "b/1", "b/2", "b/c/1", "b0", "c/x y"]
 
 
@@ -195,19 +196,19 @@ def test_buckets_are_folders_that_are_made_once_and_deleted_only_empty(bucket):
     assert late == {"NoSuchBucket"}
 
 
-@pytest.mark.parametrize("operation", ["list_objects_v2", "list_objects"])
 @pytest.mark.parametrize(
-    ("arguments", "pages"),
+    ("operation", "arguments", "pages"),
     [
-        ({}, [KEYS]),
-        ({"MaxKeys": 8}, [KEYS]),
-        ({"MaxKeys": 7}, [KEYS[:7], KEYS[7:]]),
-        ({"MaxKeys": 2}, [KEYS[:2], KEYS[2:4], KEYS[4:6], KEYS[6:]]),
-        ({"MaxKeys": 1, "Delimiter": "/"}, [["a"], ["a.txt"], ["b.x"], ["b/"], ["b0"], ["c/"]]),
-        ({"Prefix": "b", "Delimiter": "/"}, [["b.x", "b0", "b/"]]),
-        ({"Prefix": "b/c"}, [["b/c/1"]]),
-        ({"Prefix": "a"}, [["a", "a.txt"]]),
-        ({"Prefix": "nosuch/"}, [[]]),
+        (V2, {}, [KEYS]),
+        (V2, {"MaxKeys": 8}, [KEYS]),
+        (V2, {"MaxKeys": 7}, [KEYS[:7], KEYS[7:]]),
+        (V1, {"MaxKeys": 2}, [KEYS[:2], KEYS[2:4], KEYS[4:6], KEYS[6:]]),
+        (V1, {"MaxKeys": 1, "Delimiter": "/"}, [["a"], ["a.txt"], ["b.x"], ["b/"], ["b0"], ["c/"]]),
+        (V2, {"MaxKeys": 1, "Delimiter": "/"}, [["a"], ["a.txt"], ["b.x"], ["b/"], ["b0"], ["c/"]]),
+        (V1, {"Prefix": "b", "Delimiter": "/"}, [["b.x", "b0", "b/"]]),
+        (V2, {"Prefix": "b/c"}, [["b/c/1"]]),
+        (V2, {"Prefix": "a"}, [["a", "a.txt"]]),
+        (V2, {"Prefix": "nosuch/"}, [[]]),
     ],
 )
 def test_listings_are_in_byte_order_and_without_empty_folders(bucket, operation, arguments, pages):

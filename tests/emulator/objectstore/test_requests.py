@@ -16,6 +16,7 @@ from tests.emulator.objectstore.conftest import client, serving
 
 STREAM = {"x-amz-content-sha256": "STREAMING-UNSIGNED-PAYLOAD-TRAILER"}
 BODY, CHUNKS = b"123456789", b"5%s\r\n12345\r\n4\r\n6789\r\n0\r\nx-amz-checksum-crc32:y/Q5Jg==\r\n\r\n"
+BROKEN_CHUNKS = [b"fffffff\r\n", b"z\r\n", b"1\r\nab\r\n0\r\n", b"5\r\na"]
 
 
 @pytest.fixture(scope="module")
@@ -61,10 +62,7 @@ def test_bodies_without_a_signature_are_taken(ask, body, headers, encoding):
 @pytest.mark.parametrize(
     ("body", "headers", "told"),
     [
-        *(
-            (one, STREAM, "IncompleteBody")
-            for one in (b"fffffff\r\n", b"z\r\n", b"1\r\nab\r\n0\r\n", b"5\r\na")
-        ),
+        *((one, STREAM, "IncompleteBody") for one in BROKEN_CHUNKS),
         pytest.param(b"1" * (1 << 20), STREAM, "IncompleteBody", id="a line without an end"),
         (CHUNKS % b"", STREAM | {"x-amz-decoded-content-length": "10"}, "10 bytes were announced, 9 arrived"),
         (BODY, {"x-amz-content-sha256": "0" * 64}, "XAmzContentSHA256Mismatch"),

@@ -18,7 +18,7 @@ from tests.components.examples import FUNCTION
 from tests.emulator.node.world import alive, until
 
 
-async def test_requests_and_answers_are_passed_on_as_they_are(fn):
+async def test_requests_and_answers_are_passed_on_as_they_are_and_to_the_pod_whatever_the_target_says(fn):
     async def pieces():
         for _ in range(10):
             yield bytes(10_000)
@@ -40,9 +40,6 @@ async def test_requests_and_answers_are_passed_on_as_they_are(fn):
         assert await answer.content.readexactly(5) == b"first"
     assert await answer.read() == b"last"
 
-
-async def test_a_request_goes_to_the_pod_whatever_its_target_says(fn):
-    await fn.deploy()
     other = f"127.0.0.1:{fn.serving.gateway.port}"
     for line, seen in [
         (f"GET //{other}/x", {"target": f"//{other}/x"}),
