@@ -143,7 +143,7 @@ SHARED = [
         "tlsEnabled": "false",
     },
     {**UNWATCHED, "rabbitmqCluster": "shared", "rabbitmqManaged": "false", "rabbitmqNamespace": "queues"},
-    {**UNWATCHED, "deadLetterUri": "http://letters.test/", "subscriberUri": "http://service.test/"},
+    {**ELSEWHERE, "deadLetterUri": "http://letters.test/", "subscriberUri": "http://service.test/"},
     {
         "environment": "local",
         "observabilityEnabled": "true",

@@ -98,6 +98,7 @@ def test_addresses_of_subscriber_and_dead_letter_sink_replace_services():
         dead-letters: null
     """)
     assert "FUNCTION_REPORT_REFUSED" not in told(made, "service")
+    assert "DeliveryPartDown" not in str(made["observability-rules"]), "no pod of ours can be missed"
 
 
 def test_the_consumer_takes_the_place_of_knative_eventing():
