@@ -1,22 +1,14 @@
-"""Events as senders write them, and a client that hands them to an application without a socket."""
+"""A client that hands requests to an application without a socket, and what it makes of the answers."""
 
 import asyncio
-import json
 from urllib.parse import quote
 
 import httpx
 
 from service.app import AppSettings
 from service.rate_limits import Rate
+from tests.service.messages import headed
 
-OLDER, NEWER = "network.notifi.lambda.", "io.knative.lambda."
-START, COMPLETE, FAILED = (f"{OLDER}build.{name}" for name in ("start", "complete", "failed"))
-DATA = {"third_party_id": "acme", "parser_id": "greeter"}
-BUILT = {**DATA, "status": "success", "image_uri": "f:1", "duration_ms": 42_000}
-NOT_BUILT = {**DATA, "status": "failed", "reason": "oom", "duration_ms": 1000}
-TRACE_ID, SPAN_ID = "4bf92f3577b34da6a3ce929d0e0e4736", "00f067aa0ba902b7"
-TRACE = f"00-{TRACE_ID}-{SPAN_ID}-01"
-STRUCTURED, BATCH = "application/cloudevents+json", "application/cloudevents-batch+json"
 ERROR = {"error", "error_type", "details", "correlation_id", "trace_id", "timestamp", "retry_after"}
 
 
@@ -36,46 +28,6 @@ def settings_of_app(**changes):
     return AppSettings(**usual | changes)
 
 
-def event(type=START, data=DATA, **attributes):
-    """Return an event as a document; None takes an attribute away."""
-    usual = {"specversion": "1.0", "id": "event-1", "source": "network.notifi.acme", "type": type}
-    return {name: value for name, value in {**usual, "data": data, **attributes}.items() if value is not None}
-
-
-def binary(type=START, data=DATA, body=None, **attributes):
-    """Return headers and body of an event in binary mode."""
-    headers = {f"ce-{name}": value for name, value in event(type, None, **attributes).items()}
-    content = json.dumps(data).encode() if body is None else body
-    return {"headers": {"content-type": "application/json", **headers}, "content": content}
-
-
-def structured(type=START, data=DATA, **attributes):
-    return raw(STRUCTURED, json.dumps(event(type, data, **attributes)).encode())
-
-
-def batch(*events):
-    return raw(BATCH, json.dumps(events).encode())
-
-
-def alone_in_a_batch(type=START, data=DATA, **attributes):
-    return batch(event(type, data, **attributes))
-
-
-def raw(content_type, body):
-    return {"headers": {"content-type": content_type}, "content": body}
-
-
-def headed(message, **headers):
-    """Return a message with other headers, such as `content_type`; None takes one away."""
-    merged = message["headers"] | {name.replace("_", "-"): value for name, value in headers.items()}
-    return {**message, "headers": {name: value for name, value in merged.items() if value is not None}}
-
-
-def twice(message, name, value):
-    """Return a message with a header once more."""
-    return {**message, "headers": [*message["headers"].items(), (name, value)]}
-
-
 class Client(httpx.AsyncClient):
     """A client of an application; it holds nothing that has to be closed."""
 
@@ -93,6 +45,10 @@ class Client(httpx.AsyncClient):
     async def status(self, path, **headers):
         return (await self.get(path, headers=headers)).status_code
 
+    async def scrape(self):
+        """Return the lines of the metrics."""
+        return set((await self.get("/metrics")).text.splitlines())
+
     def metric(self, name, **labels):
         return self.app.state.metrics.registry.get_sample_value(name, labels)
 
@@ -109,13 +65,9 @@ async def ask(app, headers, chunks, method="POST", path="/", query=b"", port=80)
     async def send(message):
         sent.append(message)
 
-    scope = {"type": "http", "method": method, "path": path, "headers": headers, "query_string": query}
-    scope |= {
-        "raw_path": quote(path).encode(),
-        "http_version": "1.1",
-        "scheme": "https" if port == 8443 else "http",
-    }
-    scope |= {"server": ("service", port), "client": ("127.0.0.1", 1)}
+    scope = {"type": "http", "http_version": "1.1", "scheme": "https" if port == 8443 else "http"}
+    scope |= {"method": method, "path": path, "raw_path": quote(path).encode(), "query_string": query}
+    scope |= {"headers": headers, "server": ("service", port), "client": ("127.0.0.1", 1)}
     await app(scope, waiting.get, send)
     answered = {name.decode("ascii"): value.decode("ascii") for name, value in sent[0]["headers"]}
     return sent[0]["status"], answered, b"".join(each.get("body", b"") for each in sent[1:])

@@ -11,7 +11,6 @@ import pytest
 
 from automation.calls.calls import ProcessEnds
 from automation.events.model import Reply
-from automation.functions.status import Status
 from kn_lambda.main import main
 from service import logs
 from service.app import create_app
@@ -29,15 +28,11 @@ class Recorder:
 
     def __init__(self):
         self.events = []
-        self.reply = Reply(
-            status="started", message="the build was started", fields={"job_name": "kaniko-build-x"}
-        )
+        self.reply = Reply(status="started", message="the build was started")
         self.dependencies = {"storage": "ok", "cluster": "ok", "state": "ok"}
         self.stats = SimpleNamespace(queue_depth=3, active=2, workers=8, limit=100)
         self.gate = asyncio.Event()
         self.gate.set()
-        self.functions = {}
-        self.drift = None
         self.ends = ProcessEnds(lambda function: ())
         self.finished = 0
         self.closed_with = []
@@ -51,14 +46,9 @@ class Recorder:
         return self.reply
 
     async def describe(self, function):
-        return self.functions.get((function.third_party_id, function.parser_id))
+        """Know no function."""
 
-    async def status(self, found):
-        return Status(found.get("phase", "ready"), ())
-
-    async def check_drift(self, function):
-        found = await self.describe(function)
-        return found and {**found, "drift": self.drift}
+    check_drift = describe
 
     async def ready(self):
         return self.dependencies

@@ -3,13 +3,12 @@
 import asyncio
 import contextlib
 import json
-from dataclasses import replace
 
 from automation.calls.messages import FunctionResponse
 from automation.durable.operations import Refused
 from automation.events.configuration import Configuration, Durable
-from automation.events.model import FunctionDeploy, FunctionId
-from tests.service.clients import NEWER, structured
+from automation.events.model import FunctionId
+from tests.service.messages import NEWER, structured
 
 REFUNDS = FunctionId("shop", "refunds")
 CODE = """def handler(event, context):
@@ -41,7 +40,7 @@ class Refunds:
         known = {each["Id"]: each for each in given["InitialExecutionState"]["Operations"]}
         updates, returned = self._go_on(known)
         with contextlib.suppress(Refused):  # it was cancelled meanwhile
-            self._world.durable.executions.checkpoint(run, token, updates)
+            self._world.automation.durable_functions.executions.checkpoint(run, token, updates)
         return FunctionResponse(status=200, headers={}, body=json.dumps({"result": returned}).encode())
 
     def _go_on(self, known):
@@ -61,9 +60,8 @@ class Refunds:
         if error := answer.get("Error"):
             wait = step("2wait", "FAIL", "finance", "CONTEXT", Error=error)
             return [wait], {"Status": "FAILED", "Error": error}
-        return self._pay(
-            [step("2wait", "SUCCEED", "finance", "CONTEXT", Payload=answer["Result"])], answer["Result"]
-        )
+        wait = step("2wait", "SUCCEED", "finance", "CONTEXT", Payload=answer["Result"])
+        return self._pay([wait], answer["Result"])
 
     def _pay(self, before, answer):
         begun = [*before, step("3pay", "START", "pay")]
@@ -77,22 +75,16 @@ class Refunds:
 async def deploy_refunds(world):
     """Deploy the function, with a handler in this process; return that."""
     world.function = REFUNDS
-    event = FunctionDeploy(
-        meta=replace(world.meta(""), type="io.knative.lambda.command.service.update"),
-        function=REFUNDS,
-        code={"parser.py": CODE.encode()},
-        language="python",
-        configuration=Configuration(durable=Durable()),
-    )
+    code, durable = {"parser.py": CODE.encode()}, Configuration(durable=Durable())
+    event = world.function_deploy(code=code, language="python", configuration=durable)
     await world.send(world.build_complete(await world.send(event)))
     world.functions.call = (handler := Refunds(world)).call
     return handler
 
 
 async def begin(client, id="order-7", order=7):
-    call = structured(
-        f"{NEWER}invoke.async", {"payload": {"order": order}}, id=id, source="shop", subject=str(REFUNDS)
-    )
+    data = {"payload": {"order": order}}
+    call = structured(f"{NEWER}invoke.async", data, id=id, source="shop", subject=str(REFUNDS))
     return (await client.tell(call, "/events")).json()["run_id"]
 
 

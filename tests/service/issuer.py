@@ -15,11 +15,8 @@ RIGHTS = {
     "Ann@example.com": frozenset({"deploy"}),
     "readers": frozenset({"read"}),
 }
-RSA, EC, OTHER = (
-    RSAKey.generate_key(2048, {"kid": "rsa"}),
-    ECKey.generate_key("P-256", {"kid": "ec"}),
-    ECKey.generate_key("P-256", {"kid": "other"}),
-)
+RSA = RSAKey.generate_key(2048, {"kid": "rsa"})
+EC, OTHER = (ECKey.generate_key("P-256", {"kid": name}) for name in ("ec", "other"))
 
 
 class Issuer:
@@ -38,25 +35,18 @@ class Issuer:
         self.asked.append(request.path)
         self.gate.wait(30)
         keys = KeySet(self.keys).as_dict(private=False)
-        return Answer(
-            self.status, {"/.well-known/openid-configuration": self.about, "/keys": keys}[request.path]
-        )
+        documents = {"/.well-known/openid-configuration": self.about, "/keys": keys}
+        return Answer(self.status, documents[request.path])
 
     def settings(self, **changes):
         values = {"issuer": self.url, "audience": AUDIENCE, "rights": RIGHTS}
         return IdentitySettings(**{**values, **changes})
 
-    def token(self, key=RSA, algorithm=None, header=None, **claims):
+    def token(self, key=RSA, header=None, **claims):
         """Return a token of Ann's; a claim that is None is left out."""
-        algorithm = algorithm or {"RSA": "RS256", "EC": "ES256"}[key.key_type]
-        usual = {
-            "iss": self.url,
-            "aud": AUDIENCE,
-            "sub": "user-1",
-            "exp": int(time.time()) + 300,
-            "email": "ann@example.com",
-            "email_verified": True,
-        }
+        algorithm = {"RSA": "RS256", "EC": "ES256"}[key.key_type]
+        usual = {"iss": self.url, "aud": AUDIENCE, "sub": "user-1", "exp": int(time.time()) + 300}
+        usual |= {"email": "ann@example.com", "email_verified": True}
         claims = {name: claim for name, claim in {**usual, **claims}.items() if claim is not None}
         head = {"alg": algorithm, "kid": key.kid, **(header or {})}
         return jwt.encode(head, claims, key, algorithms=[algorithm])

@@ -9,6 +9,7 @@ from starlette.responses import Response
 
 from service.dead_letters.app import create_app
 from service.dead_letters.settings import read
+from tests.service.messages import event
 from tests.service.rest_world import serving
 
 TYPE = "io.knative.lambda.invoke.async"
@@ -32,24 +33,16 @@ class Program:
         if scope["path"] != "/broker":
             self.asked.append(f"{scope['method']} {scope['path']}")
             return await self.app(scope, receive, send)
-        event = json.loads(await Request(scope, receive).body())
+        replayed = await Request(scope, receive).json()
         if not self.refusing:
-            self.sent.append(event)
+            self.sent.append(replayed)
         return await Response(status_code=503 if self.refusing else 202)(scope, receive, send)
 
     def keep(self, event_id, *, code="503", at="2026-01-31T12:00:00+00:00", **attributes):
         """Have a letter there, as the local broker writes it."""
-        event = {
-            "specversion": "1.0",
-            "id": event_id,
-            "source": "network.notifi.acme",
-            "type": TYPE,
-            "subject": "acme/hello",
-            "knativeerrorcode": code,
-            "data": {"name": event_id},
-            **attributes,
-        }
-        (self.folder / f"{event_id}.json").write_text(json.dumps({"received": at, "event": event}))
+        usual = event(TYPE, {"name": event_id}, id=event_id, subject="acme/hello", knativeerrorcode=code)
+        letter = {"received": at, "event": usual | attributes}
+        (self.folder / f"{event_id}.json").write_text(json.dumps(letter))
 
 
 @contextlib.asynccontextmanager
@@ -58,10 +51,6 @@ async def keeping(folder, tokens, **variables):
     program = Program(folder)
     async with serving(SimpleNamespace(app=program.take)) as server:
         program.url = server.address
-        places = {
-            "DLQ_FOLDER": str(folder),
-            "TARGET_URL": f"{program.url}/broker",
-            "API_TOKENS_FILE": str(tokens),
-        }
-        program.app = create_app(read(QUICK | places | variables))
+        files = {"DLQ_FOLDER": str(folder), "API_TOKENS_FILE": str(tokens)}
+        program.app = create_app(read({**QUICK, **files, "TARGET_URL": f"{program.url}/broker", **variables}))
         yield program

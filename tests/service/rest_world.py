@@ -5,13 +5,10 @@ import contextlib
 
 import uvicorn
 
-from automation.adapters.observability import PrometheusHistory
-from automation.builds.history import Builds
-from automation.runs.list import RunStore
+from automation.events.model import FunctionId
 from components.settings.approval_rules import GateSettings
-from components.settings.functions import FunctionSettings
 from service.app import create_app
-from tests.automation.conftest import World
+from tests.automation.conftest import CODE, World
 from tests.service.clients import Client, eventually, settings_of_app
 
 TOKEN, OTHER = "0123456789abcdef", "fedcba9876543210"
@@ -24,55 +21,37 @@ LINES = {
 }
 """Lines of a file of tokens, by whom they are for."""
 NO_GATES = GateSettings()
+GATES = GateSettings(rules='[{"name": "no-deleting", "when": {"steps": ["delete"], "kinds": ["Service"]}}]')
+OTHER_CODE, OTHER_DIGEST = b"def handler(event):\n    return 2\n", "sha256:" + "e" * 64
 BEARER = {"Authorization": f"Bearer {TOKEN}"}
 
 
 class RestWorld(World):
-    """A world with its application, and TOKEN for a `holder`."""
+    """A world with its application, and TOKEN for a `holder`.
 
-    def __init__(
-        self,
-        folder,
-        *,
-        max_followers=16,
-        gates=NO_GATES,
-        source_limits=None,
-        build_limit=0,
-        metrics_url="",
-        holder="",
-        **changes,
-    ):
-        self._max_followers = max_followers
-        functions = FunctionSettings(prometheus_uri=metrics_url)
-        limits = {**(source_limits or {}), "build_limit": build_limit, "functions": functions}
-        super().__init__(folder / "state", gates=gates, **limits)
+    Its automation gets `gates`, `settings` and `parts`; all further keywords are settings of the application.
+    """
+
+    def __init__(self, folder, *, holder="", gates=NO_GATES, settings=None, parts=None, **changes):
+        self._other_parts = parts or {}
+        super().__init__(folder / "state", gates=gates, **{"build_limit": 0, **(settings or {})})
         self.put()
         self.tokens = folder / "tokens"
         self.give(holder)
         usual = {"max_body_bytes": 65536, "request_timeout_seconds": 30, "api_tokens_file": self.tokens}
         self.app = create_app(self.automation, settings_of_app(**usual | changes))
 
+    def connect(self, **others):
+        return super().connect(**self._other_parts | others)
+
     def give(self, holder, *others):
         """Say whose TOKEN is, such as `name=ann rights=deploy`, and which other lines its file has."""
         self.tokens.write_text("\n".join([f"{TOKEN} {holder}", *others, ""]))
 
-    def restart(self):
-        super().restart()
-        parts, automation = self.parts, self.automation
-        followers = self._max_followers
-        automation.builds = Builds(parts.archive, self.logs, automation.state, max_followers=followers)
-        self.builds, self.durable = automation.builds, automation.durable_functions
-        self.broker, self.subscribers = self.starts, automation.subscribers
-
-    def connect(self, **others):
-        url, name = self.settings.functions.prometheus_uri, self.settings.namespace
-        calls = PrometheusHistory(url, name, seconds=2) if url else None
-        return super().connect(**{"calls": calls, **others})
-
-    def record(self, *entries):
-        """Add entries to runs, as functions' logs tell of them."""
-        with contextlib.closing(RunStore(self.archive.objects, self.clock)) as store:
-            store.add(entries)
+    def turn_to(self, name, code=CODE):
+        """Have further events be about this function, such as `acme/hello`, and put its code in place."""
+        self.function = FunctionId(*name.split("/"))
+        self.put(code, parser=self.function.parser_id)
 
     def stacks_read(self):
         """Return the list of the stacks that are read from now on."""

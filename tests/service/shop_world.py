@@ -12,16 +12,21 @@ from dataclasses import replace
 from automation.calls.messages import FunctionResponse
 from automation.calls.statistics import Day, History, Hours
 from automation.calls.subscribers import Said
-from automation.events.model import Commit, FunctionDeploy, FunctionId, Sender
+from automation.events.model import Commit, FunctionId, Sender
 from automation.events.types import NEWER
 from automation.functions.state import RolloutObserved
-from automation.runs.list import RunStore
 from automation.runs.record import FAILED, Cause, Entry
 from tests.automation.fakes import BEGAN, KNATIVE
 from tests.service.rest_world import RestWorld
 
 PAGE = "/console/functions/shop/prices"
 PRICES = FunctionId("shop", "prices")
+OTHERS = ("billing/invoices", "Ben"), ("crm/greeting", "Ada"), ("media/captions", "Mia")
+SUBSCRIBERS = {
+    FunctionId("shop", "checkout"): Said(answers='{"types": ["order.created"]}'),
+    PRICES: Said('[{"type": ["order.created", "rate.changed"]}]', '{"types": ["price.set", "audit"]}'),
+    FunctionId("shop", "labels"): Said('[{"type": "price.*"}]'),
+}
 WORKS = """def handler(event):
     return {"total": total(event)}
 
@@ -56,7 +61,6 @@ class Counted:
         for place, name in enumerate(("billing-invoices", "crm-greeting", "media-captions", "shop-prices")):
             wave = [round((50 + 45 * math.sin((hour - 4) / 3.8)) * 10**place) for hour in range(24)]
             functions[f"lambda-{name}"] = Hours(calls=wave)
-        functions["lambda-ops-clean-up"] = Hours(calls=[0.0] * 12 + [1.0] + [0.0] * 11)
         functions["lambda-shop-prices"].errors[-1] = 3
         return Day(functions=functions)
 
@@ -65,21 +69,15 @@ class Counted:
 
 
 class ShopWorld(RestWorld):
-    """A world with people, commits, calls and failures."""
-
-    def connect(self, **others):
-        return super().connect(**{"calls": Counted(), **others})
+    """A world with people, commits and failed calls."""
 
     async def roll_out(self, function, code, by="", commit=None, reason="", **ago):
         """Deploy code as somebody did it some time ago, until it is ready."""
         self.function = function
         self.clock.now = datetime.datetime.now(datetime.UTC) - datetime.timedelta(**ago)
-        meta = replace(self.meta(""), type="io.knative.lambda.command.service.update", sender=Sender(name=by))
         files = {"parser.py": code.encode()}
-        event = FunctionDeploy(
-            meta=meta, function=function, code=files, language="python", commit=commit, reason=reason
-        )
-        started = await self.send(event)
+        event = self.function_deploy(code=files, language="python", commit=commit, reason=reason)
+        started = await self.send(replace(event, meta=replace(event.meta, sender=Sender(name=by))))
         digest = f"sha256:{started.fields['content_hash']}"
         await self.send(self.build_complete(started, image_digest=digest))
         number = self.describe(function)["revision"]
@@ -106,14 +104,12 @@ class ShopWorld(RestWorld):
             message=message,
             **{"stack": STACK, "lines": (printed,), **fields},
         )
-        store = RunStore(self.archive.objects, self.clock)
         call = {"specversion": "1.0", "id": cause.id, "source": "shop", "type": f"{NEWER}invoke.sync"}
         data = {"payload": {"order": order, "country": "CH", "items": [{"price": 12.5, "count": 2}]}}
         call |= {"subject": str(function), "datacontenttype": "application/json", "data": data}
         if kept:
-            store.keep_event(entry.run_id, json.dumps(call).encode())
-        store.add([entry])
-        store.close()
+            self.parts.runs.keep_event(entry.run_id, json.dumps(call).encode())
+        self.parts.runs.add([entry])
         return entry.run_id
 
     def log(self, function, text, seconds_ago, revision=1):
@@ -121,33 +117,17 @@ class ShopWorld(RestWorld):
         self.pods.write(f"pod-{revision}", time.time() - BEGAN - seconds_ago, text, revision, function)
 
 
-def commit(id, author, subject, files=1):
-    return Commit(id=id * 8, author=author, subject=subject, files=files)
-
-
-async def shop(folder, others=9, **changes):
+async def shop(folder, others, **changes):
     """Return a world with `shop/prices`, whose second revision fails, and other functions."""
-    world = ShopWorld(folder, console=True, **changes)
-    people = ("Ben", "Ada", "Mia")
-    for number in range(others):
-        name = ("invoices", "greeting", "captions", "clean-up", "alerts", "stock", "vouchers")[number % 7]
-        function = FunctionId(
-            ("billing", "crm", "media", "ops")[number % 4], f"{name}-{number}" if number > 6 else name
-        )
-        await world.roll_out(
-            function, f"{WORKS}# {number}\n", people[number % 3], reason=f"change {number}", hours=5 * number
-        )
-    await world.roll_out(PRICES, WORKS, "Ben", commit("9f3e2100", "Ben", "prices with many items"), hours=26)
-    await world.roll_out(PRICES, FAILS, "Ada", commit("a1b2c3d0", "Ada", "fix rounding", 2), minutes=26)
-    world.subscribers.replace(
-        {
-            FunctionId("shop", "checkout"): Said(answers='{"types": ["order.created"]}'),
-            PRICES: Said(
-                '[{"type": ["order.created", "rate.changed"]}]', '{"types": ["price.set", "audit"]}'
-            ),
-            FunctionId("shop", "labels"): Said('[{"type": "price.*"}]'),
-        }
-    )
+    world = ShopWorld(folder, console=True, parts={"calls": Counted()}, **changes)
+    for number, (name, by) in enumerate(OTHERS[:others]):
+        code, reason = f"{WORKS}# {number}\n", f"change {number}"
+        await world.roll_out(FunctionId(*name.split("/")), code, by, reason=reason, hours=5 * number)
+    first = Commit(id="9f3e2100" * 8, author="Ben", subject="prices with many items", files=1)
+    second = Commit(id="a1b2c3d0" * 8, author="Ada", subject="fix rounding", files=2)
+    await world.roll_out(PRICES, WORKS, "Ben", first, hours=26)
+    await world.roll_out(PRICES, FAILS, "Ada", second, minutes=26)
+    world.automation.subscribers.replace(SUBSCRIBERS)
     for order, ago in ((10489, 1), (10467, 8), (10451, 19)):
         world.failed = world.fail_call(PRICES, order, revision=2, minutes_ago=ago)
     for number, ago in enumerate((4, 5, 5, 7, 9, 15, 40, 61)):

@@ -13,8 +13,9 @@ from automation.events.model import EventMeta, Reply
 from automation.events.parser import NOT_SERVED, SERVED
 from service.app import create_app
 from service.cloudevents import decode, encode_reply
-from tests.service.clients import STRUCTURED, ask, binary, event, settings_of_app
+from tests.service.clients import ask, settings_of_app
 from tests.service.conftest import Recorder
+from tests.service.messages import STRUCTURED, binary, event
 
 NOW = datetime.datetime(2026, 1, 31, 12, tzinfo=datetime.UTC)
 FIELDS = ["third_party_id", "parserId", "name", "s3_prefix", "status", "image_uri", "error"]
@@ -40,9 +41,8 @@ objects = st.dictionaries(text, documents(numbers | text, text), max_size=3)
 optional = dict.fromkeys(("subject", "dataschema", "correlationid"), text)
 optional["time"] = st.datetimes(timezones=st.just(datetime.UTC))
 names = st.text() | st.sampled_from([*FIELDS, *ATTRIBUTES, "data", "data_base64"])
-anything = documents(
-    st.integers() | st.floats() | st.text() | st.sampled_from(["acme", "1.0", *SERVED]), names
-)
+leaves = st.integers() | st.floats() | st.text() | st.sampled_from(["acme", "1.0", *SERVED])
+anything = documents(leaves, names)
 types = st.sampled_from([*SERVED, *sorted(NOT_SERVED)]).map(str.encode)
 values = st.sampled_from(VALUES) | types | st.binary(max_size=40)
 headers = st.tuples(st.sampled_from(HEADERS).map(str.encode), values)
@@ -51,13 +51,10 @@ bodies = st.binary(max_size=200) | anything.map(lambda value: json.dumps(value).
 
 @given(st.fixed_dictionaries(dict.fromkeys(("id", "source", "type"), text), optional=optional), objects)
 def test_messages_of_the_package_are_read_as_they_were_made(attributes, data):
-    made = CloudEvent(
-        {"time": NOW, "specversion": "1.0", "datacontenttype": "application/json", **attributes}, data
-    )
-    for mode, message in {
-        "binary": http.to_binary_event(made),
-        "structured": http.to_structured_event(made),
-    }.items():
+    usual = {"time": NOW, "specversion": "1.0", "datacontenttype": "application/json"}
+    made = CloudEvent(usual | attributes, data)
+    for mode, write in {"binary": http.to_binary_event, "structured": http.to_structured_event}.items():
+        message = write(made)
         read = decode(message.headers.items(), message.body)
 
         assert (read.mode, dict(read.attributes)) == (mode, dict(made.get_attributes()))

@@ -15,36 +15,38 @@ from automation.events.model import FunctionId
 from automation.outbox.outbox import EventRefused
 from components.manifests.function_connections import labels
 from components.manifests.metadata import function_labels
-from tests.service.clients import NEWER, OLDER, TRACE, Client, binary, eventually, raw, refusal, structured
+from tests.automation.tables import cases
+from tests.service.clients import Client, eventually, refusal
 from tests.service.durable_world import until
+from tests.service.messages import CALL, NEWER, TRACE, binary, raw, structured
 from tests.service.rest_world import LINES, bearer, client_of
 from tests.tinyserver import Answer
 
-FOREIGN, CALL, ANSWER = "/foreign-events", f"{OLDER}parser.start", f"{NEWER}response.success"
+FOREIGN, ANSWER = "/foreign-events", f"{NEWER}response.success"
 MADE = {"specversion": "1.0", "type": "invoice.made", "data": {"total": 12}}
 INVOICE = {"type": "invoice.made", "data": {"total": 12}, "thirdpartyid": "tp1"}
 RUN = "/2025-12-01/durable-executions/x"
 
 
 @pytest.fixture
-def world(make, tmp_path):
+def world(make):
     """A world where tp1/mail takes invoices."""
     world = make()
-    world.subscribers.replace({FunctionId("tp1", "mail"): Said('[{"type": "invoice.made"}]')})
-    (tmp_path / "tokens").write_text("\n".join(LINES.values()))
+    world.automation.subscribers.replace({FunctionId("tp1", "mail"): Said('[{"type": "invoice.made"}]')})
+    world.give("", *LINES.values())
     return world
 
 
 def started(world):
     """Return the functions that were started since the last look, and the types of other events."""
-    sent, world.broker.sent = world.broker.sent, []
+    sent, world.starts.sent = world.starts.sent, []
     return [one["subject"] if one["type"] == CALL else one["type"] for one in sent]
 
 
 async def test_events_of_the_broker_start_their_subscribers(world, logged):
     broker, answer = client_of(world, {}), {"result": {"body": MADE}}
     await broker.tell(binary(**INVOICE, correlationid="order-17", traceparent=TRACE), FOREIGN)
-    (start,) = world.broker.sent
+    (start,) = world.starts.sent
     assert (start["correlationid"], start["traceparent"], started(world)) == ("order-17", TRACE, ["mail"])
 
     for message, starts in [
@@ -58,7 +60,7 @@ async def test_events_of_the_broker_start_their_subscribers(world, logged):
         assert "connection" not in response.headers
     assert [line["level"] for line in logged("request answered")] == ["info", "info", "info", "debug"]
 
-    world.broker.error = EventRefused("400")
+    world.starts.error = EventRefused("400")
     assert (await broker.tell(binary(**INVOICE), FOREIGN)).status_code >= 400
 
 
@@ -75,7 +77,7 @@ async def test_an_event_for_functions_of_another_third_party_is_counted_and_logg
     (line,) = [line for line in logged() if "third party" in line["msg"]]
     assert (line["source"], line["third_party"], line["function"]) == ("shop", "none", "tp1/mail")
     counted = 'knative_lambda_withheld_events_total{event_type="invoice.made",third_party="none"} 3.0'
-    assert counted in (await broker.get("/metrics")).text
+    assert counted in await broker.scrape()
 
 
 async def test_a_body_for_nobody_is_read_for_a_limited_time(world, monkeypatch):
@@ -106,7 +108,7 @@ async def call(world, body, **attributes):
 async def test_events_of_an_answer_start_their_subscribers(world):
     await world.deploy()
     await call(world, {"result": {"body": [MADE, {**MADE, "type": "paper.out"}]}})
-    (start,) = world.broker.sent
+    (start,) = world.starts.sent
     assert (json.loads(start["invocation"])["type"], started(world)) == ("invoice.made", ["mail"])
     assert (start["data"], start["correlationid"], start["traceparent"]) == ({"total": 12}, "order-17", TRACE)
 
@@ -118,7 +120,7 @@ async def test_events_of_an_answer_start_their_subscribers(world):
         await call(world, body, **attributes)
         assert started(world) == starts
 
-    world.broker.error = DependencyUnavailable("the broker is away")
+    world.starts.error = DependencyUnavailable("the broker is away")
     await call(world, {"result": {"body": MADE}})
     (run,) = (await client_of(world).json("/runs"))["runs"]
     assert run["error"]["message"] == "the events of its answer started nobody: the broker is away"
@@ -126,29 +128,25 @@ async def test_events_of_an_answer_start_their_subscribers(world):
 
 async def test_a_slow_broker_holds_up_no_answer(world, monkeypatch):
     monkeypatch.setattr(app, "LONGEST_START_SECONDS", 0.01)
-    answered, send = threading.Event(), world.broker.send
-    world.broker.send = lambda event: (answered.wait(10), send(event))
+    answered, send = threading.Event(), world.starts.send
+    world.starts.send = lambda event: (answered.wait(10), send(event))
     await world.deploy()
 
     await call(world, {"result": {"body": MADE}})
 
-    assert world.broker.sent == []
+    assert world.starts.sent == []
     answered.set()
     await eventually(lambda: started(world) == ["mail"])
 
 
 async def test_functions_call_those_of_their_third_party(make):
-    world = make(durable_port=8081, source_limits={"environment": "dev"})
+    world = make(durable_port=8081, settings={"environment": "dev"})
     await world.deploy()
-    pods = {
-        "10.0.0.1": ("tp1", "functions"),
-        "10.0.0.2": ("tp1", "orders-db"),
-        "10.0.0.3": ("tp2", "functions"),
-    }
+    pods = [("tp1", "functions"), ("tp1", "orders-db"), ("tp2", "functions")]
     world.pods.pods = lambda function, asked: [
         {"metadata": {"labels": function_labels(team, "orders", "function") | labels([connection])}}
-        for address, (team, connection) in pods.items()
-        if address == asked
+        for number, (team, connection) in enumerate(pods, start=1)
+        if asked == f"10.0.0.{number}"
     ]
     for address, port, path, body, status in [
         ("10.0.0.1", 8081, "tp1/p1", b'{"item": 1}', 200),
@@ -169,14 +167,13 @@ async def test_functions_call_those_of_their_third_party(make):
         assert called == [("lambda-tp1-p1", json.loads(body or b"null")) for _ in range(status == 200)]
 
 
-@pytest.mark.parametrize("length", [1, 20_000])
-async def test_an_event_that_names_a_durable_function_begins_one_run_however_often_it_comes(caller, length):
+@cases(1, 20_000)
+async def test_an_event_that_names_a_durable_function_begins_one_run_however_often_it_comes(length, caller):
     forged = {"DurableExecutionArn": "arn:x", "CheckpointToken": "t"}
     data = forged | {"InitialExecutionState": {"Operations": []}, "more": "x" * length}
+    start = binary(CALL, data, source="network.notifi.shop", subject="refunds")
     for _ in range(2):
-        answer = await caller.tell(
-            binary(CALL, data, source="network.notifi.shop", subject="refunds"), "/start-events"
-        )
+        answer = await caller.tell(start, "/start-events")
         assert (answer.status_code, answer.content) == (202, b"")
 
     (run,) = (await caller.json("/runs"))["runs"]
@@ -197,13 +194,12 @@ async def test_aws_api_pages_a_history_by_numbers_and_wants_a_token(caller, run)
         assert answer.json()["message"] == "no token; send the header Authorization: Bearer <token>"
 
 
-async def test_a_call_by_aws_api_needs_the_right_of_an_event_and_its_run_names_the_caller(caller, tmp_path):
-    (tmp_path / "tokens").write_text("\n".join(LINES.values()))
+async def test_a_call_by_aws_api_needs_the_right_of_an_event_and_its_run_names_the_caller(caller, refunds):
+    refunds.give("name=ann rights=deploy", LINES["named"])
     path, later = "/2015-03-31/functions/lambda-shop-refunds/invocations", {"x-amz-invocation-type": "Event"}
 
-    refused, taken = [
-        await caller.post(path, json={}, headers=later | bearer(who)) for who in ("named", "deployer")
-    ]
+    refused = await caller.post(path, json={}, headers=later | bearer("named"))
+    taken = await caller.post(path, json={}, headers=later)
 
     assert (refused.status_code, "no right to deploy" in refused.text, taken.status_code) == (403, True, 202)
     run = taken.headers["x-amz-durable-execution-arn"].rpartition("/")[2]
@@ -230,9 +226,8 @@ async def test_events_of_the_broker_that_are_refused_for_good_become_dead_letter
         assert (await sink.broker.tell(message, path)).status_code == status
 
         letter = sink.requests.pop()
-        said = {
-            name.lower().removeprefix("ce-"): value for name, value in letter.headers.items()
-        } | letter.body
+        said = {name.lower().removeprefix("ce-"): value for name, value in letter.headers.items()}
+        said |= letter.body
         assert (said["id"], said["knativeerrorcode"]) == ("event-1", str(status))
         assert why in base64.b64decode(said["knativeerrordata"])
         assert letter.body.items() >= json.loads(message["content"]).items()

@@ -12,6 +12,7 @@ from starlette.responses import PlainTextResponse
 from uvicorn.server import ServerState
 
 from service import connections
+from tests.automation.tables import cases
 from tests.service.clients import eventually
 
 pytestmark = pytest.mark.timeout(60)
@@ -76,24 +77,21 @@ async def answer(reader):
     return int(head.split()[1]), (await reader.readexactly(length)).decode()
 
 
-@pytest.mark.parametrize(
-    ("parts", "status", "text"),
-    [
-        pytest.param([GET + b"cookie: " + b"c" * 16_000 + b"\r\n\r\n"], 200, "cookie 0", id="long cookie"),
-        pytest.param([GET, b"a: 1\r\n", b"b: 2\r", b"\n\r\n"], 200, "a,b 0", id="in packets"),
-        pytest.param([GET + b"x: y\r\n" * 255 + b"\r\n"], 200, "x,x", id="many headers"),
-        pytest.param([GET + b"x: y\r\n" * 256 + b"\r\n"], 431, "256 headers", id="too many"),
-        pytest.param([GET + b"x: y\r\n" * 257], 431, "256 headers", id="too many, not ended"),
-        pytest.param([GET + b"x: " + b"y" * 65536 + b"\r\n\r\n"], 431, "65536 bytes", id="too long"),
-        pytest.param([GET + b"x: ", *[b"y" * 9000] * 8], 431, "65536 bytes", id="a header without an end"),
-        pytest.param([b"GET /", *[b"y" * 9000] * 8], 431, "65536 bytes", id="a path without an end"),
-        pytest.param([GET, *[b"x: " + b"y" * 2**20 + b"\r\n"] * 20], 431, "large", id="all sent, then read"),
-        pytest.param([CHUNKED + b"\r\n"], 200, "transfer-encoding 1", id="no trailers"),
-        pytest.param([CHUNKED + b"ce-type: t\r\n\r\n"], 200, "transfer-encoding 1", id="trailers"),
-        pytest.param([b"\x16\x03\x01\r\n\r\n"], 400, "Invalid HTTP request", id="no HTTP"),
-    ],
+@cases(
+    long_cookie=([GET + b"cookie: " + b"c" * 16_000 + b"\r\n\r\n"], 200, "cookie 0"),
+    in_packets=([GET, b"a: 1\r\n", b"b: 2\r", b"\n\r\n"], 200, "a,b 0"),
+    many_headers=([GET + b"x: y\r\n" * 255 + b"\r\n"], 200, "x,x"),
+    too_many=([GET + b"x: y\r\n" * 256 + b"\r\n"], 431, "256 headers"),
+    too_many_not_ended=([GET + b"x: y\r\n" * 257], 431, "256 headers"),
+    too_long=([GET + b"x: " + b"y" * 65536 + b"\r\n\r\n"], 431, "65536 bytes"),
+    a_header_without_an_end=([GET + b"x: ", *[b"y" * 9000] * 8], 431, "65536 bytes"),
+    a_path_without_an_end=([b"GET /", *[b"y" * 9000] * 8], 431, "65536 bytes"),
+    all_sent_then_read=([GET, *[b"x: " + b"y" * 2**20 + b"\r\n"] * 20], 431, "large"),
+    no_trailers=([CHUNKED + b"\r\n"], 200, "transfer-encoding 1"),
+    trailers=([CHUNKED + b"ce-type: t\r\n\r\n"], 200, "transfer-encoding 1"),
+    no_HTTP=([b"\x16\x03\x01\r\n\r\n"], 400, "Invalid HTTP request"),
 )
-async def test_a_head_has_a_limit(server, parts, status, text):
+async def test_a_head_has_a_limit(parts, status, text, server):
     found, body = await answer((await server.client(*parts))[0])
 
     assert (found, text in body) == (status, True), body
@@ -108,8 +106,8 @@ async def test_trailers_without_an_end_end_the_connection(server):
     await eventually(lambda: not server.open)
 
 
-@pytest.mark.parametrize("before", [b"", GET + b"\r\n"], ids=["first request", "second request"])
-async def test_a_head_that_comes_slowly_has_a_time_limit(server, monkeypatch, before):
+@cases(first_request=b"", second_request=GET + b"\r\n")
+async def test_a_head_that_comes_slowly_has_a_time_limit(before, server, monkeypatch):
     monkeypatch.setattr(connections, "HEAD_SECONDS", 0.1)
     reader, writer = await server.client(before)
     if before:

@@ -9,7 +9,8 @@ from automation.errors import DependencyUnavailable
 from service.consumer import __main__ as consumer
 from service.consumer.settings import read
 from service.variables import SettingsError
-from tests.service.clients import Client, binary
+from tests.service.clients import Client
+from tests.service.messages import binary
 from tests.service.served import RABBITMQ
 
 LEAST = RABBITMQ | {"EVENTS_QUEUE": "events", "SUBSCRIBER_URL": "http://service.test"}

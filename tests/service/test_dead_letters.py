@@ -15,9 +15,10 @@ from service.dead_letters import app
 from service.dead_letters.app import PASSES, Metrics
 from service.dead_letters.settings import read
 from service.variables import SettingsError
-from tests.service.clients import BATCH, NEWER, STRUCTURED, Client, binary, refusal
-from tests.service.console_world import DELETE
+from tests.automation.tables import cases
+from tests.service.clients import Client, refusal
 from tests.service.letters_world import keeping
+from tests.service.messages import BATCH, DELETE, NEWER, PLAN, STRUCTURED, binary
 from tests.service.rest_world import BEARER, bearer
 from tests.service.served import RABBITMQ
 
@@ -39,12 +40,8 @@ async def test_a_letter_is_kept_counted_listed_and_purged(client, program):
 
     (kept,) = program.folder.glob("*.json")
     assert (response.status_code, response.content, "event-1" in kept.read_text()) == (202, b"", True)
-    lines = {
-        "dlq_depth_gauge 1.0",
-        "dlq_poison_depth 0.0",
-        'dlq_messages_by_cause_total{cause="timeout"} 1.0',
-    }
-    assert lines <= set((await client.get("/metrics")).text.splitlines())
+    depths = {"dlq_depth_gauge 1.0", "dlq_poison_depth 0.0"}
+    assert {*depths, 'dlq_messages_by_cause_total{cause="timeout"} 1.0'} <= await client.scrape()
     assert ((await client.json(PATH))["waiting"], await letters(client, filter="type=other")) == (1, [])
     (one,) = await letters(client, filter="type=order.created")
     found = await client.json(f"{PATH}/letters/{one['id']}")
@@ -80,7 +77,7 @@ async def test_a_letter_is_sent_again_with_the_right_that_its_event_needs(client
         (f"{NEWER}command.function.deploy", {"data": {"spec": "unreadable"}}, "deploy"),
         ("order.paid", {"datacontenttype": BATCH}, "deploy"),
         ("order.paid", {"datacontenttype": STRUCTURED}, "deploy"),
-        (DELETE, {"data": {}, "planid": "plan-" + "0" * 32}, "approve"),
+        (DELETE, {"data": {}, "planid": PLAN}, "approve"),
     ]:
         program.sent = []
         program.keep("e-1", type=type, **more)
@@ -93,37 +90,33 @@ async def test_a_letter_is_sent_again_with_the_right_that_its_event_needs(client
         assert right == "operate" or f"no right to {right}" in answers[1].text
 
 
-@pytest.mark.parametrize(
-    ("path", "fields", "headers"),
-    [
-        (f"{PATH}/replay", {"filter": "id=e*"}, {}),
-        ("/dlq/process", {}, {}),
-        (f"{PATH}/replay", {}, bearer("deployer") | {"x-sender-rights": "read,operate"}),  # a forwarded one
-    ],
+@cases(
+    (f"{PATH}/replay", {"filter": "id=e*"}, {}),
+    ("/dlq/process", {}, {}),
+    (f"{PATH}/replay", {}, bearer("deployer") | {"x-sender-rights": "read,operate"}),  # a forwarded one
 )
-async def test_letters_that_one_may_not_send_stay_and_are_named(client, program, path, fields, headers):
+async def test_letters_that_one_may_not_send_stay_and_are_named(path, fields, headers, client, program):
     program.keep("e-1", type=DELETE)
     program.keep("e-2")
     replays = 'dlq_replay_success_total{category="transient"}'
-    assert f"{replays} 0.0" in (await client.get("/metrics")).text
+    assert f"{replays} 0.0" in await client.scrape()
 
     report = (await client.post(path, json=fields, headers=headers)).json()
 
     assert (report["replayed"], report["failed"], [event["id"] for event in program.sent]) == (1, 1, ["e-2"])
     assert "no right to deploy" in report["failures"][0]["error"]
     assert [one["event_id"] for one in await letters(client)] == ["e-1"]
-    assert f"{replays} 1.0" in (await client.get("/metrics")).text
+    assert f"{replays} 1.0" in await client.scrape()
 
 
-@pytest.mark.parametrize(("seconds", "status", "tries"), [("10", 202, 4), ("0", 503, 1)])
-async def test_a_letter_waits_for_room_for_some_seconds(tmp_path, monkeypatch, seconds, status, tries):
+@cases(("10", 202, 4), ("0", 503, 1))
+async def test_a_letter_waits_for_room_for_some_seconds(seconds, status, tries, tmp_path, monkeypatch):
     monkeypatch.setattr(app, "FIRST_WAIT_SECONDS", 0.001)
-    monkeypatch.setattr(
-        FolderLetters, "put", put := AsyncMock(side_effect=[LettersFull("full")] * 3 + [None])
-    )
+    put = AsyncMock(side_effect=[LettersFull("full")] * 3 + [None])
+    monkeypatch.setattr(FolderLetters, "put", put)
     async with keeping(tmp_path / "letters", tmp_path, PATIENCE_SECONDS=seconds) as program:
         answer = await Client(program.app).tell(LETTER, ce_time="2026-01-01T00:00:00Z")
-        metrics = (await Client(program.app).get("/metrics")).text
+        metrics = await Client(program.app).scrape()
 
     assert (answer.status_code, put.await_count) == (status, tries)
     assert ("dlq_message_age_seconds_sum 0.0" in metrics) == (status == 503)
@@ -137,9 +130,8 @@ async def test_scheduled_replays_go_on_after_errors_and_are_counted_by_outcome()
     with pytest.raises(asyncio.CancelledError):
         await app.replay_regularly(AsyncMock(**{"pass_schedule.side_effect": passes}), metrics, 0.001)
 
-    counts = {
-        one: metrics.registry.get_sample_value("dlq_replay_passes_total", {"outcome": one}) for one in PASSES
-    }
+    value = metrics.registry.get_sample_value
+    counts = {one: value("dlq_replay_passes_total", {"outcome": one}) for one in PASSES}
     assert counts == {"done": 1, "held_back": 1, "taken": 1, "failed": 2}
 
 
@@ -160,6 +152,4 @@ async def test_depths_are_unknown_while_the_queue_does_not_answer(client, monkey
     monkeypatch.setattr(app, "DEPTH_SECONDS", 0)
     monkeypatch.setattr(FolderLetters, "depth", lambda self: asyncio.Event().wait())
 
-    assert {"dlq_depth_gauge NaN", "dlq_poison_depth NaN"} <= set(
-        (await client.get("/metrics")).text.splitlines()
-    )
+    assert {"dlq_depth_gauge NaN", "dlq_poison_depth NaN"} <= await client.scrape()

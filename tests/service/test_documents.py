@@ -17,7 +17,8 @@ from automation.events.types import TYPES
 from automation.function_stacks import function_list
 from automation.functions.state import Phase
 from service import VERSION, asyncapi
-from tests.service.clients import START, refusal
+from tests.service.clients import refusal
+from tests.service.messages import START
 
 FILE = Path(__file__).parents[2] / "docs" / "asyncapi.yaml"
 SPECIFICATION = "@asyncapi/specs@6.11.1"
@@ -28,9 +29,7 @@ async def test_openapi_has_exactly_the_routes_and_the_values_of_the_code(client)
     document = await client.json("/openapi.json")
 
     paths = document["paths"]
-    operations = {
-        (path, name): item[name] for path, item in paths.items() for name in item if name != "parameters"
-    }
+    operations = {(path, name): it[name] for path, it in paths.items() for name in it if name != "parameters"}
     routes = [route for route in client.app.routes if not route.path.startswith(AWS)]
     served = {(one.path, name.lower()) for one in routes for name in one.methods - {"HEAD"} or {"HEAD"}}
     assert operations.keys() == served
@@ -56,9 +55,8 @@ def test_asyncapi_is_what_make_asyncapi_writes_with_every_type_and_its_schema(wr
     assert asyncapi.document(lambda name, version: f"../automation/schemas/{name}/{version}.json") == written
     assert {message["name"] for message in messages.values()} == set(TYPES)
     assert all((FILE.parent / each["payload"]["schema"]["$ref"]).is_file() for each in messages.values())
-    assert {each["$ref"].rpartition("/")[2] for one in operations for each in one["messages"]} == set(
-        messages
-    )
+    used = {each["$ref"].rpartition("/")[2] for one in operations for each in one["messages"]}
+    assert used == set(messages)
 
 
 @pytest.fixture(scope="session")
@@ -98,9 +96,8 @@ async def test_schemas_are_served_at_their_listed_paths(client):
 
 
 async def test_data_is_converted_between_known_versions_only(client):
-    answer = await client.post(
-        f"/schemas/{START}/v2.0?from=v1.0", json={"thirdPartyId": "acme", "parserId": "p"}
-    )
+    data = {"thirdPartyId": "acme", "parserId": "p"}
+    answer = await client.post(f"/schemas/{START}/v2.0?from=v1.0", json=data)
 
     assert answer.json() == {"organizationId": "acme", "parserId": "p", "priority": "normal"}
     for method, path, body, status, said in [

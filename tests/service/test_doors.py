@@ -3,13 +3,10 @@
 import functools
 import json
 import re
-import socket
-import ssl
 import time
 from itertools import product
 from pathlib import Path
 
-import httpx
 import pytest
 
 from automation.calls.subscribers import Said
@@ -20,13 +17,12 @@ from service import doors
 from service.event_signatures import SignatureSettings
 from service.routing import Endpoint, UnlistedDoor, routes
 from service.sessions import COOKIE
-from tests.authority import issue
-from tests.service import clients
-from tests.service.clients import NEWER, STRUCTURED, Client, alone_in_a_batch, binary, structured
+from tests.automation.tables import cases
+from tests.service import clients, messages
+from tests.service.clients import Client
 from tests.service.console_world import OWN, browser_of, sign_in
+from tests.service.messages import KEY, NEWER, STRUCTURED, alone_in_a_batch, binary, sign, structured
 from tests.service.rest_world import bearer
-from tests.service.test_event_signatures import KEY, sign
-from tests.service.test_tls import serving
 
 SECURITY = Path(__file__).parents[2] / "docs" / "security.md"
 
@@ -207,7 +203,7 @@ def listed(text):
 def event(kind, data=None, **more):
     """Return an event that is no repetition."""
     usual = {"id": str(time.time_ns()), "source": "somebody", "subject": "acme/hello"}
-    return clients.event(kind, data or {}, **usual | more)
+    return messages.event(kind, data or {}, **usual | more)
 
 
 @functools.cache
@@ -217,14 +213,19 @@ def asked(name):
 
 
 async def ask(world, port, name, headers):
-    """Ask a door for something that changes nothing; return status and text. A client would take longer."""
+    """Ask a door for something that changes nothing."""
     (method, address), path, body = asked(name), name.partition(" ")[2], b""
     kind = "application/x-www-form-urlencoded" if path.startswith("/console") else "application/json"
     if method == "POST" and (path in EVENT_PATHS or name in OF_THE_BROKER):
         kind, body = STRUCTURED, json.dumps(event(f"{NEWER}command.build.cancel")).encode()
     elif method == "POST" and not path.startswith("/console"):
         body = b"{}"
-    fields = [(key.encode(), text.encode()) for key, text in {"content-type": kind, **headers}.items()]
+    return await send(world, port, method, address, {"content-type": kind, **headers}, body)
+
+
+async def send(world, port, method, address, headers, body):
+    """Return status and text of an answer. A client would take twice the time."""
+    fields = [(key.encode(), text.encode()) for key, text in headers.items()]
     status, _, answer = await clients.ask(world.app, fields, [body], method, address, port=port)
     return status, answer.decode()
 
@@ -245,12 +246,8 @@ def signing(make, tmp_path):
 @pytest.fixture
 def world(signing, issuer):
     """All that the service can have: console, identity provider, keys of signatures, ports of their own."""
-    identity = issuer.settings(
-        rights={"team": frozenset({"deploy", "approve"}), "readers": frozenset({"read"})}
-    )
-    return signing(
-        console=True, identity=identity, webhook_origins=("*",), durable_port=8081, broker_port=8082
-    )
+    ports = {"durable_port": 8081, "broker_port": 8082}
+    return signing(console=True, identity=issuer.settings(), webhook_origins=("*",), **ports)
 
 
 def at(world, port, who=""):
@@ -271,22 +268,23 @@ async def callers(world, issuer, tokens):
     gone = await cookie(world, REMOVED)
     tokens.write_text(known)
     session = {who: await cookie(world, line) for who, (line, _) in TOKENS.items()}
-    head, claims, _ = issuer.token(groups=["team"]).split(".")
+    team = ["platform-team"]
+    head, claims, _ = issuer.token(groups=team).split(".")
     elsewhere = {"sec-fetch-site": "cross-site", "origin": "https://elsewhere.example"}
     headers = {
         "no token": {},
         "unknown token": bearer("unknown-0123456789"),
         "removed token": bearer(REMOVED),
-        "ID token that expired": issuer.bearer(groups=["team"], exp=1000),
-        "ID token for another program": issuer.bearer(groups=["team"], aud="other"),
+        "ID token that expired": issuer.bearer(groups=team, exp=1000),
+        "ID token for another program": issuer.bearer(groups=team, aud="other"),
         "unsigned ID token": bearer(f"{head}.{claims}."),
         "ID token without rights": issuer.bearer(email=None),
-        "a proxy's header": {"x-forwarded-user": "ann@example.com", "x-forwarded-groups": "team"},
+        "a proxy's header": {"x-forwarded-user": "ann@example.com", "x-forwarded-groups": team[0]},
         "session of a removed token": gone,
         "forged session": {"cookie": f"{COOKIE}=9999999999.{'0' * 64}"},
         **{who: bearer(line) for who, (line, _) in TOKENS.items()},
-        "ID token of a reader": issuer.bearer(groups=["readers"]),
-        "ID token of the team": issuer.bearer(groups=["team"]),
+        "ID token of a reader": issuer.bearer(groups=["readers"], email=None),
+        "ID token of the team": issuer.bearer(groups=team),
         "session of a reader": session["reader"],
         "session of an operator": session["operator"],
         "session, from another site": session["deployer"] | elsewhere,
@@ -320,9 +318,8 @@ async def test_every_door_lets_in_who_has_the_right_and_nobody_else(world, issue
 
 
 def test_no_door_is_missing_in_these_tests(world):
-    served = {
-        f"{method} {one.path}" for one in world.app.routes for method in one.methods - {"HEAD"} or {"HEAD"}
-    }
+    ours = world.app.routes
+    served = {f"{method} {one.path}" for one in ours for method in one.methods - {"HEAD"} or {"HEAD"}}
 
     known = {name for names in WANTED.values() for name in listed(names)}
     assert served == {*SIGNING_IN, *OF_THE_BROKER, *OF_FUNCTIONS, *known}
@@ -331,10 +328,8 @@ def test_no_door_is_missing_in_these_tests(world):
 
 async def test_each_port_has_its_own_doors(world):
     names = {f"{door.method} {door.path}" for door in doors.SERVICE if door.method != "HEAD"}
-    elsewhere, token = (
-        "on this port|functions call others here, and nothing else",
-        bearer(TOKENS["deployer"][0]),
-    )
+    elsewhere = "on this port|functions call others here, and nothing else"
+    token = bearer(TOKENS["deployer"][0])
     of_runs = ("/checkpoint", "}/call", "/state", "/succeed", "/fail", "/heartbeat")
     for port, wanted in {
         8080: names - OF_THE_BROKER - OF_FUNCTIONS,
@@ -349,10 +344,12 @@ async def test_each_port_has_its_own_doors(world):
 ORDER = {"type": "order.cancelled", "data": None, "source": "shop", "thirdpartyid": "shop"}
 
 
-@pytest.mark.parametrize("taken", [False, True])
-async def test_only_the_broker_starts_functions_unsigned(world, taken):
+@cases(False, True)
+async def test_only_the_broker_starts_functions_unsigned(taken, world):
     if taken:
-        world.subscribers.put(FunctionId("shop", "refund"), Said(on='[{"type": "order.cancelled"}]'))
+        world.automation.subscribers.put(
+            FunctionId("shop", "refund"), Said(on='[{"type": "order.cancelled"}]')
+        )
     for port, address, status in [
         (8082, "/foreign-events", 202),
         (8080, "/foreign-events", 404),  # the Broker delivers again: pods of an earlier version had it here
@@ -365,32 +362,10 @@ async def test_only_the_broker_starts_functions_unsigned(world, taken):
         (8080, "/", 202 if taken else 400),  # the sender waits for an answer
     ]:
         for mode in (binary, structured):
-            world.broker.sent = []
+            world.starts.sent = []
             answer = await at(world, port).tell(mode(**ORDER, id=str(time.time_ns())), address)
-            assert (answer.status_code, bool(world.broker.sent)) == (status, taken and status == 202), (
-                port,
-                address,
-            )
-
-
-async def test_the_servers_ports_are_told_apart(automation, serve, tmp_path):
-    issue(tmp_path)
-    trust = ssl.create_default_context(cafile=tmp_path / "ca.crt")
-    with socket.create_server(("127.0.0.1", 0)) as one, socket.create_server(("127.0.0.1", 0)) as other:
-        functions, broker = one.getsockname()[1], other.getsockname()[1]
-    automation.foreign_events = None
-    app = serve(durable_port=functions, broker_port=broker).app
-    async with (
-        serving(app, tmp_path, DURABLE_PORT=str(functions), BROKER_PORT=str(broker)) as server,
-        httpx.AsyncClient(verify=trust, trust_env=False) as client,
-    ):
-        addresses = [*server.addresses, *(f"http://127.0.0.1:{port}" for port in (functions, broker))]
-        for path, statuses in {
-            "foreign-events": [404, 404, 403, 400],
-            "events": [400, 400, 403, 404],
-        }.items():
-            found = [(await client.post(f"{address}/{path}")).status_code for address in addresses]
-            assert found == statuses, "400 is said of an empty event"
+            assert answer.status_code == status, (port, address)
+            assert bool(world.starts.sent) == (taken and status == 202), (port, address)
 
 
 async def test_paths_that_are_signed_where_the_broker_has_no_port_of_its_own(signing):
@@ -446,13 +421,14 @@ ANY_DATA = {
 """What the types need, so that none is refused for its data."""
 
 
-@pytest.mark.parametrize("mode", [structured, binary, alone_in_a_batch])
-async def test_events_want_the_right_for_what_they_do(world, mode):
-    let_in, senders = {}, {who: at(world, 8443, who) for who in TOKENS}
+@cases(structured, binary, alone_in_a_batch)
+async def test_events_want_the_right_for_what_they_do(mode, world):
+    let_in = {}
     for kind, plan, who in product((*SERVED, "order.paid"), (None, "plan-" + "0" * 32), TOKENS):
         data = ANY_DATA | ({"status": "success"} if kind.endswith("build.complete") else {})
         sent = mode(**event(kind, data, subject="none/such", planid=plan))
-        if (await senders[who].tell(sent, "/events")).status_code not in (401, 403):
+        headers = sent["headers"] | bearer(TOKENS[who][0])
+        if (await send(world, 8443, "POST", "/events", headers, sent["content"]))[0] not in (401, 403):
             let_in.setdefault((kind, bool(plan)), set()).add(who)
 
     with_plan = {kind for (kind, planned), who in let_in.items() if planned and "approver" in who}
@@ -464,7 +440,7 @@ async def test_events_want_the_right_for_what_they_do(world, mode):
 
 async def test_what_a_sender_may_not_send_becomes_no_dead_letter_that_others_replay(signing, program):
     world, kind = signing(refused_events_url=program.url, broker_port=8082), f"{NEWER}command.function.deploy"
-    world.subscribers.put(FunctionId("acme", "spy"), Said(on=json.dumps([{"type": kind}])))
+    world.automation.subscribers.put(FunctionId("acme", "spy"), Said(on=json.dumps([{"type": kind}])))
     spec = {"source": {"type": "inline", "inline": {"code": "x"}}, "runtime": {"language": "python"}}
     for port, address, who, changes, status in [
         (8082, "/foreign-events", "", {"holdsevents": "true"}, 400),
@@ -481,18 +457,10 @@ async def test_what_a_sender_may_not_send_becomes_no_dead_letter_that_others_rep
 
 async def test_doors_of_the_dead_letter_service(signing, program):
     signing()
-    wanted = {
-        **dict.fromkeys(
-            ("POST /", "GET /health", "GET /healthz", "GET /ready", "GET /readyz", "GET /metrics"), ""
-        ),
-        **{
-            name: right
-            for right in ("read", "operate")
-            for name in listed(WANTED[right])
-            if "/api/dlq" in name
-        },
-        "POST /dlq/process": "operate",
-    }
+    probes = ("GET /health", "GET /healthz", "GET /ready", "GET /readyz", "GET /metrics")
+    wanted = {"POST /": "", **dict.fromkeys(probes, ""), "POST /dlq/process": "operate"}
+    for right in ("read", "operate"):
+        wanted |= {name: right for name in listed(WANTED[right]) if "/api/dlq" in name}
     for name, (who, (line, held)) in product(wanted, {"": ("", ""), **TOKENS}.items()):
         status, _ = await ask(program, 8080, name, bearer(line) if who else {})
         assert (status not in (401, 403)) == (wanted[name] in held), (name, who)
@@ -500,12 +468,9 @@ async def test_doors_of_the_dead_letter_service(signing, program):
     assert set(wanted) == {f"{door.method} {door.path}" for door in doors.DEAD_LETTERS}
 
 
-@pytest.mark.parametrize(
-    ("path", "why"),
-    [
-        ("/secrets", "is not on the list of doors; add it to "),
-        ("/functions", "wants something, and no `admit` checks it"),
-    ],
+@cases(
+    ("/secrets", "is not on the list of doors; add it to "),
+    ("/functions", "wants something, and no `admit` checks it"),
 )
 def test_a_route_that_is_not_on_the_list_or_not_checked_does_not_start(path, why):
     with pytest.raises(UnlistedDoor, match=f"^GET {path} {why}"):

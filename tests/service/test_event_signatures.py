@@ -2,7 +2,6 @@
 
 import asyncio
 import base64
-import hmac
 import os
 import re
 import subprocess
@@ -13,31 +12,24 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from components.settings.event_signature_keys import signature_key
 from service.event_signatures import SignatureSettings, signed_content
-from tests.service.clients import (
+from tests.service.clients import refusal
+from tests.service.messages import (
+    KEY,
     NEWER,
     OLDER,
     STRUCTURED,
     alone_in_a_batch,
     binary,
     headed,
-    refusal,
+    sign,
     structured,
     twice,
 )
 from tests.service.rest_world import client_of
 
-KEY, OTHER, NEW = ("whsec_" + base64.b64encode(key).decode() for key in (b"k" * 32, b"o" * 24, b"n" * 64))
+OTHER, NEW = ("whsec_" + base64.b64encode(key).decode() for key in (b"o" * 24, b"n" * 64))
 MODES = binary(), structured(), alone_in_a_batch()
-
-
-def sign(message, key=KEY, age=0, message_id="m-1"):
-    """Return a message with the headers of a signature."""
-    at = str(int(time.time() - age))
-    content = f"{message_id}.{at}.".encode() + signed_content(message["headers"].items(), message["content"])
-    digest = base64.b64encode(hmac.digest(signature_key(key), content, "sha256")).decode()
-    return headed(message, webhook_id=message_id, webhook_timestamp=at, webhook_signature=f"v1,{digest}")
 
 
 def replace(file, text):
@@ -59,9 +51,8 @@ def client(serve, signatures):
 
 async def test_a_signed_event_is_taken_in_every_mode_with_every_key(client, automation):
     among_others = sign(binary())
-    among_others["headers"]["webhook-signature"] = (
-        "v1a,abc v1,AAAA " + among_others["headers"]["webhook-signature"]
-    )
+    own = among_others["headers"]["webhook-signature"]
+    among_others = headed(among_others, webhook_signature=f"v1a,abc v1,AAAA {own}")
     for message in (*(sign(mode, key) for mode in MODES for key in (KEY, OTHER)), among_others):
         assert (await client.tell(message, "/events")).status_code == 200
 
@@ -79,12 +70,11 @@ async def test_no_signature_is_needed_at_other_paths_or_without_keys(serve, clie
 
 async def test_an_event_that_does_not_fit_its_signature_is_refused_with_the_reason(client, automation):
     signed, unfit = sign(binary()), "webhook-signature: matches no known key"
+    changed = [sign(mode) | {"content": mode["content"].replace(b"greeter", b"another")} for mode in MODES]
+    no_times = ("now", "-1", "1" * 40, b"\xb2")
     for message, reason in [
         (binary(), "webhook-id, webhook-timestamp, webhook-signature: missing"),
-        *[
-            (sign(mode) | {"content": mode["content"].replace(b"greeter", b"another")}, unfit)
-            for mode in MODES
-        ],
+        *[(each, unfit) for each in changed],
         (headed(signed, ce_type=f"{OLDER}service.delete"), unfit),
         (headed(signed, ce_dryrun="false"), unfit),
         (headed(signed, content_type=STRUCTURED), unfit),
@@ -93,10 +83,7 @@ async def test_an_event_that_does_not_fit_its_signature_is_refused_with_the_reas
         *[(headed(signed, webhook_signature=each), unfit) for each in ("v1,AAAA", "v2,AAAA", b"\xff")],
         (twice(signed, "webhook-id", "m-1"), "one is there twice"),
         *[(sign(binary(), age=age), "at most 300 from now") for age in (301, -310, 1e9)],
-        *[
-            (headed(signed, webhook_timestamp=at), "seconds since 1970")
-            for at in ("now", "-1", "1" * 40, b"\xb2")
-        ],
+        *[(headed(signed, webhook_timestamp=at), "seconds since 1970") for at in no_times],
     ]:
         answer = await client.tell(message, "/events")
         assert reason in refusal(answer, 401)
@@ -124,9 +111,8 @@ async def test_keys_are_replaced_without_a_restart_and_unreadable_ones_let_nobod
 def test_signed_content_differs_for_different_binary_messages(fields):
     lines = signed_content(fields.items(), b"body").decode().removesuffix("\nbody").splitlines()
 
-    assert dict(line.split(":", 1) for line in lines) == {
-        name: fields[name] for name in fields if "ce-" in name
-    }
+    attributes = {name: fields[name] for name in fields if "ce-" in name}
+    assert dict(line.split(":", 1) for line in lines) == attributes
 
 
 async def test_the_shell_example_of_the_manual_signs(client, tmp_path):
@@ -134,16 +120,10 @@ async def test_the_shell_example_of_the_manual_signs(client, tmp_path):
     (example,) = [text for text in re.findall(r"(?ms)^```bash\n(.*?)^```", manual) if "webhook-id" in text]
     (tmp_path / "curl").write_text('#!/bin/sh\nprintf "%s\\n" "$@"\n')
     (tmp_path / "curl").chmod(0o755)
-    environ = {
-        "PATH": f"{tmp_path}:{os.environ['PATH']}",
-        "KEY": KEY,
-        "BODY": message["content"],
-        "SERVICE": "x",
-    }
+    path = f"{tmp_path}:{os.environ['PATH']}"
+    given = {"PATH": path, "KEY": KEY, "BODY": message["content"], "SERVICE": "x"}
 
-    printed = await asyncio.to_thread(
-        subprocess.check_output, ["bash", "-ec", example], env=environ, text=True
-    )
+    printed = await asyncio.to_thread(subprocess.check_output, ["bash", "-ec", example], env=given, text=True)
 
     headers = dict(re.findall(r"(?m)^(webhook-[a-z]+): (.*)$", printed))
     assert (await client.tell(message, "/events", **headers)).status_code == 200

@@ -4,18 +4,22 @@ import asyncio
 import datetime
 import json
 import uuid
+from operator import itemgetter
+from unittest.mock import AsyncMock
 
-import pytest
 from cloudevents.core.bindings.http import HTTPMessage, from_binary_event
 
 from automation import errors
 from automation.events.model import BuildStart, Reply
 from service.rate_limits import Rate
-from tests.service.clients import (
+from tests.automation.tables import cases
+from tests.service.clients import eventually, refusal
+from tests.service.messages import (
     BATCH,
+    CALL,
     DATA,
     NEWER,
-    OLDER,
+    PLAN,
     START,
     STRUCTURED,
     TRACE,
@@ -23,16 +27,12 @@ from tests.service.clients import (
     batch,
     binary,
     event,
-    eventually,
     headed,
     raw,
-    refusal,
     structured,
     twice,
 )
 
-PLAN = "plan-" + "0f" * 16
-CALL = f"{OLDER}parser.start"
 ENCODED = "eyJ0aGlyZF9wYXJ0eV9pZCI6ImFjbWUiLCJwYXJzZXJfaWQiOiJncmVldGVyIn0="
 MARK = "\ufeff".encode()  # as Notepad and PowerShell save a file, and curl sends it
 WRONG_IN_ALL = headed(raw("text/plain", b"{"), ce_subject="", ce_time="x")
@@ -108,10 +108,7 @@ REFUSED = [
     (structured(**{"Bad-Name": "x"}), "'Bad-Name': not valid"),
     *[(structured(datacontenttype=each), "datacontenttype is not JSON") for each in ("text/plain", 5)],
     (structured(data_base64="e30="), "exclude each other"),
-    *[
-        (structured(data=None, data_base64=each), "data_base64 holds no JSON")
-        for each in ("!", 5, "e2E=", "ä")
-    ],
+    *[(structured(data=None, data_base64=it), "data_base64 holds no JSON") for it in ("!", 5, "e2E=", "ä")],
     *[(raw(STRUCTURED, body), "body: malformed JSON") for body in (b"", b"{")],
     *[(raw(STRUCTURED, body), "a structured event is a JSON object") for body in (b"[]", b"null")],
     (raw(BATCH, b"{}"), "a batch is a JSON list of at most 100"),
@@ -141,15 +138,17 @@ async def test_a_malformed_message_is_refused_with_the_reason(serve, automation)
     assert automation.events == []
 
 
-async def test_both_modes_give_equal_events(client, automation):
+async def test_both_modes_give_equal_events_with_their_extensions(client, automation):
     data = {"thirdPartyId": "a", "parserId": "b", "eventSequence": 2}
-    for mode in (binary, structured):
-        await client.tell(
-            mode(data=data, subject="b", time="2026-01-31T12:00:00.123456789Z", correlationid="c")
-        )
+    attributes = {"subject": "b", "time": "2026-01-31T12:00:00.123456789Z", "correlationid": "c"}
+    await client.tell(binary(data=data, dryrun="true", **attributes))
+    await client.tell(structured(data=data, dryrun=True, **attributes))
+    await client.tell(binary(dryrun="false", planid=PLAN))
+    await client.tell(structured(dryrun=False))
 
-    first, second = automation.events
-    assert (first, first.meta.time.microsecond) == (second, 123456)
+    first, second, approval, plain = automation.events
+    assert (first, first.meta.time.microsecond, first.meta.dry_run) == (second, 123456, True)
+    assert (approval.meta.plan_id, approval.meta.dry_run, plain.meta.dry_run) == (PLAN, False, False)
 
 
 async def test_calls_that_go_by_may_have_any_data(client, automation):
@@ -160,23 +159,10 @@ async def test_calls_that_go_by_may_have_any_data(client, automation):
     assert [each.kind for each in automation.events] == ["parser.start"] * 2
 
 
-async def test_extensions_are_handed_on(client, automation):
-    for message, field, value in [
-        (binary(dryrun="true"), "dry_run", True),
-        (binary(dryrun="false"), "dry_run", False),
-        (structured(dryrun=True), "dry_run", True),
-        (structured(dryrun=False), "dry_run", False),
-        (binary(planid=PLAN), "plan_id", PLAN),
-    ]:
-        await client.tell(message)
-        assert getattr(automation.events.pop().meta, field) == value, message
-
-
-@pytest.mark.parametrize("mode", [binary, structured])
-async def test_the_reply_is_a_cloudevent_whose_envelope_no_field_replaces(client, automation, mode):
-    automation.reply = Reply(
-        status="deleted", message="gone", fields={"status": "x", "event_id": "y", "url": "u"}
-    )
+@cases(binary, structured)
+async def test_the_reply_is_a_cloudevent_whose_envelope_no_field_replaces(mode, client, automation):
+    fields = {"status": "x", "event_id": "y", "url": "u"}
+    automation.reply = Reply(status="deleted", message="gone", fields=fields)
 
     response = await client.tell(mode(subject="greeter", traceparent=TRACE), x_correlation_id="c")
 
@@ -209,41 +195,30 @@ async def test_odd_ids_survive_the_reply(client):
         assert as_event(response).get_extension("causationid") == response.json()["event_id"] == 'ä "x'
 
 
-@pytest.mark.parametrize(
-    ("events", "status", "statuses", "carried_out"),
-    [
-        ([], 200, [], ""),
-        ([event(id=id, correlationid=f"c-{id}") for id in "abcde"], 200, [200] * 5, "abcde"),
-        ([event(id="a"), event(None), "no event", event(id="c")], 400, [200, 400, 400, 200], "ac"),
-    ],
-)
-async def test_events_of_a_batch_are_carried_out_in_order(
-    client, automation, events, status, statuses, carried_out
-):
-    response = await client.tell(batch(*events), content_type=f"{BATCH}; charset=utf-8")
+@cases(0, 100)
+async def test_events_of_a_batch_are_carried_out_in_order(count, serve, automation):
+    ids = [str(number) for number in range(count)]
+    events = batch(*[event(id=id, correlationid=f"c-{id}") for id in ids])
+
+    response = await serve(max_body_bytes=10**6).tell(events, content_type=f"{BATCH}; charset=utf-8")
+
+    told = map(itemgetter("http_status", "status", "event_id", "correlation_id"), response.json()["results"])
+    assert (response.status_code, list(told)) == (200, [(200, "started", id, f"c-{id}") for id in ids])
+    assert [each.meta.id for each in automation.events] == ids
+
+
+async def test_malformed_events_of_a_batch_hold_up_no_others(client, automation):
+    response = await client.tell(batch(event(id="a"), event(None), "no event", event(id="c")))
 
     results = response.json()["results"]
-    assert (response.status_code, [one["http_status"] for one in results]) == (status, statuses)
-    assert "".join(each.meta.id for each in automation.events) == carried_out
-    if status == 200:
-        told = [(one["status"], one["event_id"], one["correlation_id"]) for one in results]
-        assert told == [("started", id, f"c-{id}") for id in carried_out]
-    else:
-        assert "type: missing" in str(results[1])
+    assert (response.status_code, [one["http_status"] for one in results]) == (400, [200, 400, 400, 200])
+    assert "type: missing" in str(results[1])
+    assert [each.meta.id for each in automation.events] == ["a", "c"]
 
 
 async def test_a_batch_is_answered_503_if_one_event_has_to_be_sent_again(client, automation, logged):
-    failures = {
-        "missing": errors.SourceNotFound("no code"),
-        "away": errors.DependencyUnavailable("no storage"),
-    }
-
-    async def handle(event):
-        if event.meta.id in failures:
-            raise failures[event.meta.id]
-        return automation.reply
-
-    automation.handle = handle
+    failures = errors.SourceNotFound("no code"), errors.DependencyUnavailable("no storage")
+    automation.handle = AsyncMock(side_effect=[automation.reply, *failures])
 
     response = await client.tell(batch(event(), event(id="missing"), event(id="away")))
 
@@ -274,9 +249,7 @@ async def test_an_error_has_its_status_and_says_when_to_send_again(client, autom
         assert response.headers["x-trace-id"] == TRACE_ID
 
 
-async def test_an_unexpected_error_is_detailed_in_the_log_only_and_the_service_goes_on(
-    client, automation, logged
-):
+async def test_an_unexpected_error_is_detailed_in_the_log_only_and_ends_nothing(client, automation, logged):
     good, automation.reply = automation.reply, KeyError("inner-detail")
     response = await client.tell(binary())
     automation.reply = good
@@ -318,8 +291,8 @@ async def test_requests_are_handled_at_the_same_time(client, automation):
     assert {response.status_code for response in await asyncio.gather(*waiting)} == {200}
 
 
-@pytest.mark.parametrize("error", [None, RuntimeError("broke late")])
-async def test_work_beyond_the_request_timeout_is_answered_503_and_goes_on(serve, automation, logged, error):
+@cases(None, RuntimeError("broke late"))
+async def test_work_beyond_the_request_timeout_is_answered_503_and_goes_on(error, serve, automation, logged):
     client, automation.reply = serve(request_timeout_seconds=0.01), error or automation.reply
     automation.gate.clear()
 
@@ -336,15 +309,12 @@ async def test_work_beyond_the_request_timeout_is_answered_503_and_goes_on(serve
 
 
 async def test_a_correlation_id_is_that_of_the_header_or_of_the_event_or_a_new_one(client, automation):
-    made = set()
+    made, unfit = set(), (None, "", "a b", "a" * 129, "a\tb", b"\xe4")
     for message, wanted in [
         (headed(binary(correlationid="event"), x_correlation_id="header"), "header"),
         (binary(correlationid="event"), "event"),
         (structured(correlationid="event"), "event"),
-        *[
-            (headed(binary(), x_correlation_id=unfit), None)
-            for unfit in (None, "", "a b", "a" * 129, "a\tb", b"\xe4")
-        ],
+        *[(headed(binary(), x_correlation_id=each), None) for each in unfit],
     ]:
         response = await client.tell(message)
         found = response.headers["x-correlation-id"]
@@ -352,7 +322,7 @@ async def test_a_correlation_id_is_that_of_the_header_or_of_the_event_or_a_new_o
         assert found == (wanted or str(uuid.UUID(found)))
         made.add(found)
 
-    assert len(made) == 2 + 6
+    assert len(made) == 2 + len(unfit)
 
 
 async def test_a_valid_trace_is_passed_on_with_its_state(client, automation):
@@ -376,17 +346,14 @@ async def test_a_valid_trace_is_passed_on_with_its_state(client, automation):
         assert response.headers.get("ce-tracestate", "") == state.replace(" ", "%20")
 
 
-@pytest.mark.parametrize(
-    ("origin", "known", "path", "source_rate", "allowed"),
-    [
-        ("grid.test", ("other.test", "Grid.test"), "/", 0, "*"),
-        ("grid.test", ("other.test", "*"), "/events", 2, "120"),
-        ("grid.test", (), "/events", 0, None),
-        ("grid.test.other", ("grid.test",), "/events", 0, None),
-        (None, ("*",), "/events", 0, None),
-    ],
+@cases(
+    ("grid.test", ("other.test", "Grid.test"), "/", 0, "*"),
+    ("grid.test", ("other.test", "*"), "/events", 2, "120"),
+    ("grid.test", (), "/events", 0, None),
+    ("grid.test.other", ("grid.test",), "/events", 0, None),
+    (None, ("*",), "/events", 0, None),
 )
-async def test_webhooks_of_known_origins_may_send(serve, origin, known, path, source_rate, allowed):
+async def test_webhooks_of_known_origins_may_send(origin, known, path, source_rate, allowed, serve):
     client = serve(webhook_origins=known, source_rate=Rate(source_rate, 10))
 
     answer = await client.options(path, headers=origin and {"WebHook-Request-Origin": origin})

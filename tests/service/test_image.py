@@ -8,18 +8,8 @@ from importlib.metadata import packages_distributions
 
 from tests.service.served import LEAST, ROOT
 
-ROOMS = {
-    "automation",
-    "components",
-    "console",
-    "engine",
-    "kubernetes_client",
-    "monitor",
-    "runtimes",
-    "service",
-    "state_storage",
-    "textfiles",
-}
+ROOMS = set(re.findall(r"(?m)^COPY (\w+) /app/\1$", (ROOT / "Dockerfile").read_text()))
+"""Our folders that the image has."""
 STARTED = (
     "service.__main__, monitor.__main__, automation.adapters.function_stacks, automation.adapters.s3, "
     "state_storage.s3, engine.kubernetes"
@@ -47,18 +37,10 @@ def pinned(name):
     return {line.partition("==")[0]: " ".join(line.split()) for line in text.splitlines() if "==" in line}
 
 
-def normalized(name):
-    return re.sub(r"[-_.]+", "-", name).lower()
-
-
 def test_imported_packages_are_in_the_image():
     known = packages_distributions()
-    packages = {
-        normalized(known[module][0])
-        for room in ROOMS
-        for module in imported(room)
-        if module in known and module not in LEFT_OUT
-    }
+    modules = {module for room in ROOMS for module in imported(room)} - LEFT_OUT.keys()
+    packages = {re.sub(r"[-_.]+", "-", known[module][0]).lower() for module in modules & known.keys()}
 
     assert packages >= {"pulumi", "boto3", "starlette"}
     assert packages - pinned("service").keys() == set()
@@ -90,11 +72,12 @@ def test_packages_of_the_image_have_the_tested_versions():
     assert {name: line for name, line in pinned("service").items() if tested.get(name) != line} == {}
 
 
-def test_folders_that_service_and_monitor_import_are_in_the_image():
-    dockerfile = (ROOT / "Dockerfile").read_text()
-    ignored = (ROOT / ".dockerignore").read_text().splitlines()
+def test_the_image_has_the_folders_that_service_and_monitor_need_and_no_others():
     ours = {path.name for path in ROOT.iterdir() if (path / "__init__.py").exists()}
+    needed = {"service", "monitor", "runtimes"}
+    while more := {module for room in needed for module in imported(room)} & ours - needed:
+        needed |= more
 
-    needed = {module for room in ROOMS for module in imported(room)} & ours | ROOMS
-    assert set(re.findall(r"^COPY (\w+) /app/\1$", dockerfile, re.MULTILINE)) == needed == ROOMS
+    assert needed == ROOMS
+    ignored = (ROOT / ".dockerignore").read_text().splitlines()
     assert {f"!{room}" for room in ROOMS} | {"engine/tests"} <= set(ignored)

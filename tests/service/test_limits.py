@@ -15,26 +15,26 @@ from hypothesis import strategies as st
 from service import strict_json
 from service.rate_limits import MAX_KEYS, Rate, RateLimited, RateLimits
 from service.request_body import SMALL_BODY_BYTES, ByteBudget
-from tests.service.clients import (
+from tests.automation.tables import cases
+from tests.service.clients import Clock, refusal
+from tests.service.messages import (
     BUILT,
     COMPLETE,
     DATA,
     FAILED,
     NEWER,
     NOT_BUILT,
-    OLDER,
+    NOTICE,
     STRUCTURED,
-    Clock,
     binary,
     raw,
-    refusal,
     structured,
 )
 
 PLAIN = json.dumps(DATA).encode()
 PACKED = gzip.compress(PLAIN)
 NONE, ONE = Rate(0, 1), Rate(0.1, 1)
-NOTICE, DRY_RUN = f"{OLDER}job.start", binary(dryrun="true")
+DRY_RUN = binary(dryrun="true")
 
 
 async def pieces(*chunks, then=None):
@@ -46,6 +46,7 @@ async def pieces(*chunks, then=None):
 
 
 async def test_a_body_is_taken_up_to_its_limit_and_may_be_packed(client, automation):
+    lies = (None, "10", "x", "-1", "9" * 30)
     for body, headers, status in [
         (PLAIN.ljust(4096), {}, 200),
         (PACKED, {"content_encoding": "gzip"}, 200),
@@ -56,10 +57,7 @@ async def test_a_body_is_taken_up_to_its_limit_and_may_be_packed(client, automat
         (gzip.compress(bytes(5000)), {"content_encoding": "gzip"}, 413),
         (zlib.compress(PLAIN), {"content_encoding": "deflate"}, 415),
         (gzip.compress(PACKED), {"content_encoding": "gzip, gzip"}, 415),
-        *[
-            (pieces(*[b" " * 1000] * 5), {"content_length": lie}, 413)
-            for lie in (None, "10", "x", "-1", "9" * 30)
-        ],
+        *[(pieces(*[b" " * 1000] * 5), {"content_length": lie}, 413) for lie in lies],
     ]:
         assert (await client.tell(binary(body=body), **headers)).status_code == status, headers
 
@@ -96,14 +94,11 @@ async def test_long_bodies_under_way_keep_out_long_bodies_of_their_port_only(ser
     assert ((await slow).status_code, (await client.tell(binary(body=long))).status_code) == (200, 200)
 
 
-@pytest.mark.parametrize(
-    ("sizes", "cancelled", "at_once", "in_the_end"),
-    [
-        pytest.param((4, 6, 1), None, [4, 6], [4, 6, 1], id="within the budget"),
-        pytest.param((5, 8, 1), None, [5], [5, 8, 1], id="small ones do not overtake"),
-        pytest.param((1000,), None, [1000], [1000], id="one above it gets all"),
-        pytest.param((10, 7, 10), 1, [10], [10, 10], id="a cancelled wait"),
-    ],
+@cases(
+    within_the_budget=((4, 6, 1), None, [4, 6], [4, 6, 1]),
+    small_ones_do_not_overtake=((5, 8, 1), None, [5], [5, 8, 1]),
+    one_above_it_gets_all=((1000,), None, [1000], [1000]),
+    a_cancelled_wait=((10, 7, 10), 1, [10], [10, 10]),
 )
 async def test_letters_are_held_within_a_budget_of_bytes(sizes, cancelled, at_once, in_the_end):
     budget, release, held = ByteBudget(10), asyncio.Event(), []
@@ -163,13 +158,10 @@ def admitted(limits, whose, tries=1):
     return count
 
 
-@pytest.mark.parametrize(
-    ("total", "each", "turns"),
-    [
-        (NONE, Rate(10, 20), [(0, "a", 20), (0.5, "a", 5), (0, "b", 20)]),
-        (Rate(5, 10), Rate(10, 8), [(0, "a", 8), (0, "b", 2), (0, "c", 0), (10, "c", 8)]),
-        (NONE, NONE, [(0, "a", 30)]),
-    ],
+@cases(
+    (NONE, Rate(10, 20), [(0, "a", 20), (0.5, "a", 5), (0, "b", 20)]),
+    (Rate(5, 10), Rate(10, 8), [(0, "a", 8), (0, "b", 2), (0, "c", 0), (10, "c", 8)]),
+    (NONE, NONE, [(0, "a", 30)]),
 )
 def test_of_30_builds_a_burst_is_taken_and_then_the_rate(total, each, turns):
     limits = RateLimits(total, each, clock := Clock())
@@ -178,13 +170,10 @@ def test_of_30_builds_a_burst_is_taken_and_then_the_rate(total, each, turns):
         assert admitted(limits, whose, 30) == taken
 
 
-@pytest.mark.parametrize(
-    ("rates", "count", "limit", "words"),
-    [
-        ((Rate(2, 3), NONE, NONE), RateLimits.admit, "total", "together may ask for 2 builds"),
-        ((NONE, Rate(2, 3), NONE), RateLimits.admit, "third_party", "a may ask for 2 builds or changes"),
-        ((NONE, NONE, Rate(2, 3)), RateLimits.receive, "source", 'source "a" may send 2 events'),
-    ],
+@cases(
+    ((Rate(2, 3), NONE, NONE), RateLimits.admit, "total", "together may ask for 2 builds"),
+    ((NONE, Rate(2, 3), NONE), RateLimits.admit, "third_party", "a may ask for 2 builds or changes"),
+    ((NONE, NONE, Rate(2, 3)), RateLimits.receive, "source", 'source "a" may send 2 events'),
 )
 def test_a_repetition_costs_nothing_and_a_refusal_says_how_long_to_wait(rates, count, limit, words):
     limits = RateLimits(*rates[:2], clock := Clock(), rates[2])
@@ -222,17 +211,14 @@ def test_admitted_events_stay_within_burst_and_rate(pauses, rate, burst):
     assert count <= burst + rate * sum(pauses) + 1e-6
 
 
-@pytest.mark.parametrize(
-    ("setting", "limit", "first", "second", "free"),
-    [
-        ("build_rate", "total", binary(), binary(id="2"), binary(NOTICE)),
-        ("third_party_build_rate", "third_party", binary(), binary(id="2"), binary(NOTICE)),
-        ("third_party_build_rate", "third_party", DRY_RUN, DRY_RUN, binary(NOTICE)),
-        ("source_rate", "source", binary(NOTICE), binary(NOTICE, id="2"), binary(COMPLETE, BUILT, id="3")),
-        ("source_rate", "source", binary(NOTICE), binary(NOTICE, id="2"), binary(FAILED, NOT_BUILT, id="3")),
-    ],
+@cases(
+    ("build_rate", "total", binary(), binary(id="2"), binary(NOTICE)),
+    ("third_party_build_rate", "third_party", binary(), binary(id="2"), binary(NOTICE)),
+    ("third_party_build_rate", "third_party", DRY_RUN, DRY_RUN, binary(NOTICE)),
+    ("source_rate", "source", binary(NOTICE), binary(NOTICE, id="2"), binary(COMPLETE, BUILT, id="3")),
+    ("source_rate", "source", binary(NOTICE), binary(NOTICE, id="2"), binary(FAILED, NOT_BUILT, id="3")),
 )
-async def test_an_event_beyond_a_rate_is_answered_429(serve, automation, setting, limit, first, second, free):
+async def test_an_event_beyond_a_rate_is_answered_429(setting, limit, first, second, free, serve, automation):
     client = serve(**{setting: ONE})
 
     taken, refused, other = [await client.tell(message) for message in (first, second, free)]

@@ -2,15 +2,19 @@
 
 import logging
 
-import pytest
-
 from automation.errors import DependencyUnavailable
-from tests.service.clients import DATA, OLDER, START, alone_in_a_batch, binary, structured
+from tests.automation.tables import cases
+from tests.service.messages import DATA, OLDER, START, alone_in_a_batch, binary, structured
 
 SECRET = "swordfish-in-data"
 
 
-async def test_an_event_has_one_line_with_its_ids(client, logged):
+async def test_an_event_has_one_line_with_its_ids_which_lines_of_all_modules_have(client, automation, logged):
+    async def handle(event):
+        logging.getLogger("automation").info("working", extra={"kl_step": "one", "ignored": SECRET})
+        return automation.reply
+
+    automation.handle = handle
     await client.tell(binary(id="e-7"), x_correlation_id="abc")
 
     (line,) = logged("request answered")
@@ -19,18 +23,17 @@ async def test_an_event_has_one_line_with_its_ids(client, logged):
     assert line.items() >= (ids | request).items()
     assert 0 < line["duration_ms"] < 5000
     assert (line["caller"].partition(":")[0], line["ts"][-6:]) == ("service.middleware", "+00:00")
+    (line,) = logged("working")
+    assert (line["correlation_id"], line["step"], "ignored" in line) == ("abc", "one", False)
 
 
-@pytest.mark.parametrize(
-    ("message", "line"),
-    [
-        (binary(id="e-7", data={}), "request answered"),
-        (binary(id="e%2D7", body=b"{"), "request answered"),
-        (structured(id="e-7", data={}), "request answered"),
-        (alone_in_a_batch(id="e-7", data={}), "event of a batch answered"),
-    ],
+@cases(
+    (binary(id="e-7", data={}), "request answered"),
+    (binary(id="e%2D7", body=b"{"), "request answered"),
+    (structured(id="e-7", data={}), "request answered"),
+    (alone_in_a_batch(id="e-7", data={}), "event of a batch answered"),
 )
-async def test_an_event_that_is_refused_for_its_data_is_named(client, logged, message, line):
+async def test_an_event_that_is_refused_for_its_data_is_named(message, line, client, logged):
     await client.tell(message)
 
     (told,) = logged(line)
@@ -58,26 +61,12 @@ async def test_lines_hold_no_event_data(client, logged):
     data = {**DATA, "reason": SECRET, "extra": {"key": SECRET}}
     await client.tell(binary(f"{OLDER}service.delete", data))
     await client.tell(structured(data=data))
-    await client.tell(
-        binary(data={"third_party_id": f"{SECRET}!", "parser_id": [SECRET], "s3_bucket": SECRET.upper()})
-    )
+    wrong = {"third_party_id": f"{SECRET}!", "parser_id": [SECRET], "s3_bucket": SECRET.upper()}
+    await client.tell(binary(data=wrong))
     await client.tell(binary(body=b'{"x": "' + SECRET.encode()))
     await client.tell(structured(myext={"a": SECRET}))
 
     assert (len(logged("request answered")), SECRET in str(logged())) == (5, False)
-
-
-async def test_lines_of_all_modules_have_the_requests_ids(client, automation, logged):
-    async def handle(event):
-        logging.getLogger("automation").info("working", extra={"kl_parser_id": "greeter", "ignored": SECRET})
-        return automation.reply
-
-    automation.handle = handle
-
-    await client.tell(binary(), x_correlation_id="abc")
-
-    (line,) = logged("working")
-    assert (line["correlation_id"], line["parser_id"], "ignored" in line) == ("abc", "greeter", False)
 
 
 def test_a_message_stays_within_one_line_of_limited_length(logged):

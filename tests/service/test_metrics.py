@@ -1,6 +1,7 @@
 """What the service tells of itself: probes and metrics."""
 
 import datetime
+from itertools import product
 from types import SimpleNamespace
 
 import pytest
@@ -11,29 +12,11 @@ from automation.errors import Saturated
 from automation.events.model import FunctionId, Reply
 from automation.events.parser import FAILURE_REASONS, SERVED
 from automation.outbox.outbox import OutboxStats
-from service import VERSION
-from service.collectors import (
-    FailingEvents,
-    Kind,
-    Scraped,
-    of_drift,
-    of_durable_runs,
-    of_gates,
-    of_outbox,
-    of_troubles,
-)
-from tests.service.clients import (
-    BUILT,
-    COMPLETE,
-    DATA,
-    FAILED,
-    NEWER,
-    NOT_BUILT,
-    START,
-    Clock,
-    binary,
-    structured,
-)
+from service import VERSION, collectors
+from service.collectors import FailingEvents, Kind, Scraped
+from tests.automation.tables import cases
+from tests.service.clients import Clock
+from tests.service.messages import BUILT, COMPLETE, DATA, FAILED, NEWER, NOT_BUILT, START, binary, structured
 
 NOW = datetime.datetime(2026, 1, 31, 12, tzinfo=datetime.UTC)
 MINE, OTHER = FunctionId("acme", "mail"), FunctionId("acme", "shop")
@@ -46,9 +29,7 @@ IMAGE = {"type": "image", "image": {"repository": "registry.test/a"}}
 
 def specified(command, source=None):
     spec = {"source": source, "runtime": {"language": "python", "version": "3.12"}} if source else {}
-    return binary(
-        f"{NEWER}command.{command}", {"spec": {"timeoutSeconds": 9, **spec}}, subject="acme/greeter"
-    )
+    return binary(f"{NEWER}command.{command}", {"spec": {"timeoutSeconds": 9, **spec}}, subject="acme/mail")
 
 
 def missing(lines, text):
@@ -68,9 +49,8 @@ async def test_probes_name_every_dependency_and_only_readiness_needs_them(client
             ready, alive = await client.get(f"/ready{z}"), await client.get(f"/health{z}")
             assert (ready.status_code, ready.json()) == (status, body | {"version": VERSION})
             assert (alive.status_code, alive.json()) == (200, healthy)
-        assert [
-            client.metric("knative_lambda_dependency_up", dependency=one) for one in ("storage", "state")
-        ] == up
+        told = [client.metric("knative_lambda_dependency_up", dependency=one) for one in ("storage", "state")]
+        assert told == up
 
 
 COUNTED = {
@@ -133,17 +113,13 @@ async def test_events_are_counted(client, automation, events, lines):
     assert not missing(lines, (await client.get("/metrics")).text)
 
 
-def test_series_that_alerts_need_exist_before_the_first_event(client):
-    for reason in (*FAILURE_REASONS, "other"):
-        assert client.metric("build_failures_total", reason=reason) == 0
-    assert client.metric("errors_total", error_type="rate_limit_exceeded") == 0
-    (events,) = [
-        one for one in client.app.state.metrics.registry.collect() if one.name == "knative_lambda_events"
-    ]
-    found = {(one.labels["event_type"], one.labels["outcome"]) for one in events.samples if one.value == 0}
-    assert found >= {
-        (type, outcome) for type in SERVED for outcome in ("success", "refused", "limited", "failed")
-    }
+async def test_series_that_alerts_need_exist_before_the_first_event(client):
+    series = ['errors_total{error_type="rate_limit_exceeded"}']
+    series += [f'build_failures_total{{reason="{reason}"}}' for reason in (*FAILURE_REASONS, "other")]
+    for type, outcome in product(SERVED, ("success", "refused", "limited", "failed")):
+        series.append(f'knative_lambda_events_total{{event_type="{type}",outcome="{outcome}"}}')
+
+    assert {f"{one} 0.0" for one in series} <= await client.scrape()
 
 
 async def test_requests_are_counted_by_labels_that_never_come_from_senders(serve, client):
@@ -170,8 +146,8 @@ async def test_requests_are_counted_by_labels_that_never_come_from_senders(serve
     assert serve().metric("http_requests_total", method="POST", path="/events", status="200") is None
 
 
-@pytest.mark.parametrize("accept", ["", "application/openmetrics-text"])
-async def test_metrics_are_served_in_the_format_asked_for(client, accept):
+@cases("", "application/openmetrics-text")
+async def test_metrics_are_served_in_the_format_asked_for(accept, client):
     response = await client.get("/metrics", headers={"accept": accept})
 
     lines = "async_job_queue_depth 3.0\nasync_jobs_active 2.0\nknative_lambda_queue_limit 100.0\n"
@@ -202,7 +178,8 @@ def test_senders_and_functions_in_trouble_cannot_make_series_without_end(client)
 
     others = {"event_type": "other", "third_party": "none"}
     assert metrics.named.get_sample_value("knative_lambda_withheld_events_total", others) == 100
-    calls, broken, unknown = of_troubles(SimpleNamespace(failed_calls={MINE: 7}, broken=(), unknown=many))
+    troubles = SimpleNamespace(failed_calls={MINE: 7}, broken=(), unknown=many)
+    calls, broken, unknown = collectors.of_troubles(troubles)
     assert [one[1:3] for one in calls.samples] == [({"function": "lambda-acme-mail", "name": "acme/mail"}, 7)]
     assert (len(broken.samples), len(unknown.samples)) == (0, 200)
 
@@ -212,37 +189,31 @@ WAITING = OutboxStats({}, 2, NOW - datetime.timedelta(seconds=90))
 RUNS = Numbers({"begun": 3, "failed": 1}, 2, is_storage_unsafe=True)
 
 
-@pytest.mark.parametrize(
-    ("metrics", "numbers", "line"),
-    [
-        (of_gates, {"parked": 2, "expired": 0}, 'gated_plans_total{outcome="parked"} 2.0'),
-        (of_gates, {"parked": 2, "expired": 0}, 'gated_plans_total{outcome="expired"} 0.0'),
-        (of_drift, {"drifted": 2, "healed": 0}, 'drift_checks_total{outcome="drifted"} 2.0'),
-        (of_durable_runs, RUNS, 'durable_runs_total{outcome="begun"} 3.0'),
-        (of_durable_runs, RUNS, "durable_overdue_runs 2.0"),
-        (of_durable_runs, RUNS, "durable_storage_unsafe 1.0"),
-        (of_outbox, SENT, 'outbox_events_total{kind="lifecycle",outcome="sent"} 3.0'),
-        (of_outbox, SENT, 'outbox_events_total{kind="audit",outcome="refused"} 0.0'),
-        (of_outbox, SENT, "outbox_age_seconds 0.0"),
-        (of_outbox, WAITING, "outbox_functions 2.0"),
-        (of_outbox, WAITING, "outbox_age_seconds 90.0"),
-    ],
+@cases(
+    (collectors.of_gates, {"parked": 2, "expired": 0}, 'gated_plans_total{outcome="parked"} 2.0'),
+    (collectors.of_gates, {"parked": 2, "expired": 0}, 'gated_plans_total{outcome="expired"} 0.0'),
+    (collectors.of_drift, {"drifted": 2, "healed": 0}, 'drift_checks_total{outcome="drifted"} 2.0'),
+    (collectors.of_durable_runs, RUNS, 'durable_runs_total{outcome="begun"} 3.0'),
+    (collectors.of_durable_runs, RUNS, "durable_overdue_runs 2.0"),
+    (collectors.of_durable_runs, RUNS, "durable_storage_unsafe 1.0"),
+    (collectors.of_outbox, SENT, 'outbox_events_total{kind="lifecycle",outcome="sent"} 3.0'),
+    (collectors.of_outbox, SENT, 'outbox_events_total{kind="audit",outcome="refused"} 0.0'),
+    (collectors.of_outbox, SENT, "outbox_age_seconds 0.0"),
+    (collectors.of_outbox, WAITING, "outbox_functions 2.0"),
+    (collectors.of_outbox, WAITING, "outbox_age_seconds 90.0"),
 )
-def test_numbers_of_the_automation_are_read_at_each_scrape(monkeypatch, metrics, numbers, line):
+def test_numbers_of_the_automation_are_read_at_each_scrape(metrics, numbers, line, monkeypatch):
     monkeypatch.setattr("service.collectors.time", SimpleNamespace(time=NOW.timestamp))
 
     assert f"knative_lambda_{line}\n" in generate_latest(Scraped(metrics, lambda: numbers)).decode()
 
 
-@pytest.mark.parametrize(
-    ("failed", "succeeded", "seconds", "told"),
-    [
-        pytest.param("aaa", None, 0, [1], id="one event, three times"),
-        pytest.param("aba", None, 299, [2], id="two events"),
-        pytest.param("ab", MINE, 0, [], id="mended"),
-        pytest.param("ab", OTHER, 0, [2], id="another function's succeed"),
-        pytest.param("ab", None, 300, [], id="not tried any more"),
-    ],
+@cases(
+    one_event_three_times=("aaa", None, 0, [1]),
+    two_events=("aba", None, 299, [2]),
+    mended=("ab", MINE, 0, []),
+    another_function_s_succeed=("ab", OTHER, 0, [2]),
+    not_tried_any_more=("ab", None, 300, []),
 )
 def test_events_are_failing_until_their_kind_succeeds_or_rests(failed, succeeded, seconds, told):
     events = FailingEvents(clock := Clock())

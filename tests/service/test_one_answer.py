@@ -14,18 +14,14 @@ from automation.runs import list as run_list
 from automation.runs.record import ASKED, BEGUN, Cause, Entry
 from service.console_pages import responses
 from service.rest import environment
-from tests.service.console_world import GATES, deletion, signed_in, words
+from tests.automation.tables import cases
+from tests.service.console_world import deletion, signed_in, words
 from tests.service.durable_world import REFUNDS, begin, deploy_refunds, until, waiting
-from tests.service.rest_world import client_of
+from tests.service.rest_world import GATES, client_of
 from tests.service.shop_world import PRICES, WORKS, ShopWorld
 
 NO_NODE = {"type": "PodScheduled", "reason": "Unschedulable", "message": "1 Insufficient cpu"}
-NO_TRIGGER = {
-    "type": "Ready",
-    "status": "False",
-    "message": "no queue",
-    "lastTransitionTime": "2026-01-01T00:00:00Z",
-}
+NOT_READY = {"type": "Ready", "status": "False", "lastTransitionTime": "2026-01-01T00:00:00Z"}
 
 
 class Places:
@@ -103,7 +99,7 @@ async def plan_waits(places):
 
 
 async def trigger_fails(places):
-    places.world.parts.triggers._find = lambda name: {"status": {"conditions": [NO_TRIGGER]}}
+    places.world.parts.triggers._find = lambda name: {"status": {"conditions": [NOT_READY]}}
 
 
 async def run_asks(places):
@@ -114,21 +110,18 @@ async def run_asks(places):
     return run
 
 
-@pytest.mark.parametrize(
-    ("happens", "state", "line"),
-    [
-        (calls_fail, "failing", "2 calls failed since revision 1: KeyError: 'vat' in parser.py, line 8"),
-        (build_fails, "ready", "the last build failed: no PIL"),
-        (build_has_no_node, "updating", "a build is under way: it waits for a node: 1 Insufficient cpu"),
-        (revision_has_no_node, "updating", "revision 2 is not ready yet: no node"),
-        (revision_fails, "updating", "revision 2 was given up, revision 1 runs again: exit code 1"),
-        (canary_waits, "ready", "revision 2 has 10 % of the traffic and waits to be promoted"),
-        (plan_waits, "ready", "a change by Vera waits for approval: "),
-        (trigger_fails, "failing", "it runs, but no events reach it: the Trigger lambda-shop-prices is not"),
-        (run_asks, "ready", "a run waits for an answer: Pay 240.00 back?"),
-    ],
+@cases(
+    (calls_fail, "failing", "2 calls failed since revision 1: KeyError: 'vat' in parser.py, line 8"),
+    (build_fails, "ready", "the last build failed: no PIL"),
+    (build_has_no_node, "updating", "a build is under way: it waits for a node: 1 Insufficient cpu"),
+    (revision_has_no_node, "updating", "revision 2 is not ready yet: no node"),
+    (revision_fails, "updating", "revision 2 was given up, revision 1 runs again: exit code 1"),
+    (canary_waits, "ready", "revision 2 has 10 % of the traffic and waits to be promoted"),
+    (plan_waits, "ready", "a change by Vera waits for approval: "),
+    (trigger_fails, "failing", "it runs, but no events reach it: the Trigger lambda-shop-prices is not"),
+    (run_asks, "ready", "a run waits for an answer: Pay 240.00 back?"),
 )
-async def test_a_function_is_the_same_wherever_one_looks(places, happens, state, line):
+async def test_a_function_is_the_same_wherever_one_looks(happens, state, line, places):
     await happens(places)
     function = places.world.function
 

@@ -14,16 +14,16 @@ from hypothesis import HealthCheck, settings
 from requests.adapters import BaseAdapter, HTTPAdapter
 
 from automation import schemas
-from automation.events.model import Sender
 from automation.events.parser import _RULES, SERVED
 from automation.events.types import TYPES
 from service import openapi
 from service.app import create_app
 from tests.searching import SEARCHING, examples
-from tests.service.clients import STRUCTURED, ask, settings_of_app
+from tests.service.clients import ask, settings_of_app
 from tests.service.conftest import Recorder
-from tests.service.durable_world import deploy_refunds
-from tests.service.rest_world import BEARER, RestWorld
+from tests.service.durable_world import begin, deploy_refunds
+from tests.service.messages import PLAN, START, STRUCTURED
+from tests.service.rest_world import BEARER, RestWorld, client_of
 
 pytest_plugins = ["schemathesis.pytest.plugin"]
 FAILED, DONE = "known-failed", "known-done"
@@ -32,14 +32,15 @@ FEW = settings(max_examples=examples(2), suppress_health_check=list(HealthCheck)
 
 async def populated(folder):
     """Return a world with two builds, a function and its durable run, and the id of that run."""
-    world = RestWorld(folder)
+    world = RestWorld(folder, holder="rights=deploy")
     started = await world.send(world.build_start(build_id=FAILED))
     world.logs.logs[started.fields["job_name"]] = b"one\ntwo\n"
     await world.send(world.build_failed(started))
     await world.send(world.build_complete(await world.send(world.build_start(build_id=DONE))))
     await deploy_refunds(world)
-    run = await asyncio.to_thread(world.durable.start, "lambda-shop-refunds", "{}", "order", Sender())
-    return world, run.id
+    run = await begin(client_of(world))
+    world.give("")
+    return world, run
 
 
 class Direct(BaseAdapter):
@@ -94,14 +95,8 @@ def document_with_known_ids(session):
     """The document, with ids of what there is among those that are tried."""
     document = json.loads(openapi.text())
     known = {"build_id": [FAILED, DONE], "third_party_id": ["tp1"], "parser_id": ["p1"]}
-    known |= {
-        "revision": [1],
-        "sha256": ["0" * 64],
-        "plan_id": ["plan-" + "0" * 32],
-        "letter": ["x"],
-        "run_id": ["0" * 16, session.run_id],
-    }
-    known |= {"event_type": ["network.notifi.lambda.build.start"], "version": ["v1.0"]}
+    known |= {"revision": [1], "sha256": ["0" * 64], "plan_id": [PLAN], "letter": ["x"]}
+    known |= {"run_id": ["0" * 16, session.run_id], "event_type": [START], "version": ["v1.0"]}
     for path in document["paths"].values():
         for parameter in path.get("parameters", ()):
             values = {"enum": known[parameter["name"]]}

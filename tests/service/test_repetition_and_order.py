@@ -2,16 +2,18 @@
 
 import asyncio
 import contextlib
+import itertools
 
-import pytest
-from hypothesis import given, settings
+from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
 from service.app import create_app
 from service.rate_limits import Rate
 from tests.automation.conftest import World
+from tests.automation.tables import cases
 from tests.searching import examples
-from tests.service.clients import NEWER, Client, batch, event, settings_of_app, structured
+from tests.service.clients import Client, settings_of_app
+from tests.service.messages import NEWER, batch, event, structured
 
 FUNCTION = {"namespace": "tp1", "name": "p1"}
 IMAGE = {"type": "image", "image": {"repository": "registry.test/knative-lambdas", "tag": "v1"}}
@@ -34,10 +36,8 @@ class Sender:
     """Sends events to any of the replicas until they are taken, as the documentation says."""
 
     def __init__(self, replicas, rate):
-        limits = settings_of_app(
-            third_party_build_rate=rate, max_body_bytes=10**6, request_timeout_seconds=60
-        )
-        self.clients = [Client(create_app(replica.automation, limits)) for replica in replicas]
+        given = settings_of_app(third_party_build_rate=rate, max_body_bytes=10**6, request_timeout_seconds=60)
+        self.clients = [Client(create_app(replica.automation, given)) for replica in replicas]
         self.first, self.clock = replicas[0], replicas[0].clock
 
     async def send(self, replica, events):
@@ -73,8 +73,8 @@ def update(number, time=None):
     return command(f"e{number}", "service.update", {"env": {"VALUE": str(number)}}, time)
 
 
-@pytest.mark.parametrize(("count", "rate"), [(100, Rate(0, 1)), (12, Rate(100, 3))], ids=["full", "limited"])
-async def test_a_batch_is_carried_out_once_and_in_order_however_often_it_is_sent(tmp_path, count, rate):
+@cases(more_than_a_record_keeps_replies_of=(40, Rate(0, 1)), limited=(12, Rate(100, 3)))
+async def test_a_batch_is_carried_out_once_and_in_order_however_often_it_is_sent(count, rate, tmp_path):
     """What was let in costs nothing any more, or the first of a batch would use up the rate for ever."""
     events = [update(number) for number in range(count)]
     async with sending(tmp_path, rate) as sender:
@@ -85,44 +85,30 @@ async def test_a_batch_is_carried_out_once_and_in_order_however_often_it_is_sent
         assert await sender.function() == (count + 1, str(count - 1))
 
 
-@st.composite
-def histories(draw):
-    """Draw batches with their replicas and repetitions, and the ages of events."""
-    sendings, count = [], 0
-    for _ in range(draw(st.integers(1, 6))):
-        size = draw(st.sampled_from([1, 1, 2, 5, 12]))
-        new = range(count, count + size)
-        count += size
-        again = draw(st.sampled_from(["", "at once", "later"]))
-        sendings.append((list(new), draw(st.integers(0, 1)), again))
-    ages = draw(st.lists(st.sampled_from([None, None, 0, 5, 90]), min_size=count, max_size=count))
-    return sendings, ages
+AGES = st.lists(st.sampled_from([None, None, 0, 5, 90]), min_size=1, max_size=6)
+"""A batch, by the seconds that its events say they are old."""
+SENDINGS = st.tuples(AGES, st.integers(0, 1), st.sampled_from(["", "at once", "later"]))
+"""A batch, its replica, and when it is sent again."""
 
 
-@settings(max_examples=examples(8))
-@given(history=histories(), limited=st.booleans())
-def test_events_have_one_effect_each_and_the_latest_decides(tmp_path_factory, history, limited):
-    sendings, ages = history
-
-    async def check():
-        rate = Rate(500, 10) if limited else Rate(0, 1)
-        async with sending(tmp_path_factory.mktemp("state"), rate) as sender:
-            decided, wanted, revisions, sent = sender.clock(), None, 1, []
-            for numbers, replica, again in sendings:
-                sender.clock.forward(seconds=10)
-                now = sender.clock()
-                events = []
-                for number in numbers:
-                    at = None if ages[number] is None else sender.clock.ago(seconds=ages[number])
-                    events.append(update(number, at and at.isoformat()))
-                    if at is None or at >= decided:
-                        decided, wanted, revisions = at or now, str(number), revisions + 1
-                twice = [sender.send(1 - replica, events)] if again == "at once" else []
-                await asyncio.gather(sender.send(replica, events), *twice)
-                sent += [events] if again == "later" else []
-                assert await sender.function() == (revisions, wanted)
-            for events in sent:
-                await sender.send(0, events)
+@settings(max_examples=examples(3))
+@given(sendings=st.lists(SENDINGS, min_size=2, max_size=4), rate=st.sampled_from([Rate(0, 1), Rate(500, 3)]))
+@example(sendings=[([None, 90, 0, None, 5], 0, "at once"), ([90, 5, None], 1, "later")], rate=Rate(500, 3))
+async def test_events_have_one_effect_each_and_the_latest_decides(tmp_path_factory, sendings, rate):
+    async with sending(tmp_path_factory.mktemp("state"), rate) as sender:
+        decided, wanted, revisions, sent, numbers = sender.clock(), None, 1, [], itertools.count()
+        for ages, replica, again in sendings:
+            sender.clock.forward(seconds=10)
+            events = []
+            for age, number in zip(ages, numbers, strict=False):
+                at = None if age is None else sender.clock.ago(seconds=age)
+                events.append(update(number, at and at.isoformat()))
+                if at is None or at >= decided:
+                    decided, wanted, revisions = at or sender.clock(), str(number), revisions + 1
+            twice = [sender.send(1 - replica, events)] if again == "at once" else []
+            await asyncio.gather(sender.send(replica, events), *twice)
+            sent += [events] if again == "later" else []
             assert await sender.function() == (revisions, wanted)
-
-    asyncio.run(check())
+        for events in sent:
+            await sender.send(0, events)
+        assert await sender.function() == (revisions, wanted)

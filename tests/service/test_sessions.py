@@ -1,4 +1,4 @@
-"""Who is at the console: sessions of browsers, and users of an identity provider."""
+"""Who is at the console: signing in and out, sessions of browsers, and users of an identity provider."""
 
 import asyncio
 import base64
@@ -17,19 +17,84 @@ from service import identity
 from service.errors import NotIdentified, Unauthorized
 from service.identity import Identities, IssuerKeys, holder_of
 from service.sessions import COOKIE, Sessions
+from service.sign_in_links import link
 from service.tokens import Tokens
-from tests.service.clients import Clock, binary, eventually
-from tests.service.console_world import DELETE, browser_of, shows
+from tests.automation.tables import cases
+from tests.service.clients import Client, Clock, eventually
+from tests.service.console_world import PAGES, browser_of, shows, sign_in
 from tests.service.issuer import EC, OTHER, RSA
+from tests.service.messages import DELETE, binary
 from tests.service.rest_world import TOKEN, bearer
 
 
-async def test_a_session_ends_with_its_token_and_cannot_be_made_longer(reader, stranger, tmp_path):
+async def test_pages_without_a_session_are_the_form_to_sign_in_where_the_address_alone_leads(stranger):
+    for path in PAGES:
+        shows(page := await stranger.get(path), f'name="next" value="{path}"', status=401)
+        assert "Sign out" not in page.text
+
+    assert (await stranger.get("/")).headers["location"] == "/console"
+    plain = await Client(stranger.app).get("/console")
+    assert ("<form" in plain.text, "Open this page over HTTPS" in plain.text) == (False, True)
+
+
+async def test_signing_in_leads_to_the_page_that_was_asked_for(stranger):
+    response = await sign_in(stranger, next="/console/functions/acme/hello?x=1")
+    cookie = response.headers["set-cookie"].lower()
+
+    assert response.status_code == 303
+    assert all(word in cookie for word in ("httponly", "secure", "samesite=lax", "path=/", "max-age=43200"))
+    assert TOKEN not in cookie
+    response = await stranger.get(response.headers["location"])
+    assert response.headers["location"] == "/console/functions/acme/hello?x=1"
+
+
+async def test_signing_in_leads_to_pages_of_the_console_only(reader):
+    lookalikes = ("/console/\nx", "/console.evil", "/console\\x")
+    for address in ("https://evil.test/", "//evil.test", "/builds", *lookalikes):
+        response = await reader.get("/console/sign-in", params={"next": address}, follow_redirects=False)
+        assert response.headers["location"] == "/console", address
+
+
+async def test_a_wrong_token_and_a_browser_without_cookies_are_told_why_they_have_no_session(stranger):
+    shows(wrong := await sign_in(stranger, "wrong-0123456789abcdef"), "this token is not known", status=401)
+    assert "set-cookie" not in wrong.headers
+
+    response = await sign_in(stranger)
+    stranger.cookies.clear()
+    shows(await stranger.get(response.headers["location"]), "has not kept the session")
+
+
+def ticket(token=TOKEN, age=0):
+    return link("", token, time.time() - age).removeprefix("#ticket=")
+
+
+async def test_a_link_signs_in_while_it_is_good_and_signing_out_takes_the_cookie_away(stranger):
+    wrong = ticket(age=601), ticket("wrong-0123456789abcdef"), f"9{ticket()}", ticket()[:-1], TOKEN
+    for made, status in {**dict.fromkeys(wrong, 401), ticket(): 303}.items():
+        assert (await stranger.post("/console/sign-in", data={"ticket": made})).status_code == status
+        assert (await stranger.get("/console")).is_success == (status == 303)
+
+    await stranger.post("/console/sign-out")
+    assert await stranger.status("/console") == 401
+
+
+async def test_a_link_signs_in_once_and_then_leads_on_who_is_signed_in(stranger):
+    form = {"ticket": ticket(), "next": "/console/plans"}
+    await stranger.post("/console/sign-in", data=form)
+
+    again = await stranger.post("/console/sign-in", data=form)
+    stranger.cookies.clear()
+
+    assert (again.headers["location"], "set-cookie" in again.headers) == ("/console/plans", False)
+    assert "it works once" in (await stranger.post("/console/sign-in", data=form)).text
+
+
+async def test_a_session_ends_with_its_token_and_cannot_be_made_longer(reader, stranger, empty):
     end, _, signature = reader.cookies[COOKIE].partition(".")
     assert await stranger.status("/console", cookie=f"{COOKIE}={end}.{signature}") == 200
     assert await stranger.status("/console", cookie=f"{COOKIE}={int(end) + 1}.{signature}") == 401
 
-    (tmp_path / "tokens").write_text("another-0123456789abcdef\n")
+    empty.tokens.write_text("another-0123456789abcdef\n")
     assert await reader.status("/console") == 401
 
 
@@ -56,9 +121,8 @@ async def test_forms_are_taken_from_the_consoles_own_pages_only(reader, stranger
         answer = await stranger.post("/console/sign-in", data={"token": TOKEN}, headers=headers)
         assert answer.status_code == status
 
-    forms = [
-        one.path for one in reader.app.routes if one.path.startswith("/console") and "POST" in one.methods
-    ]
+    pages = [one for one in reader.app.routes if one.path.startswith("/console")]
+    forms = [one.path for one in pages if "POST" in one.methods]
     assert len(forms) > 10
     for path in forms:
         response = await reader.post(re.sub("{.+?}", "x", path), headers={"sec-fetch-site": "cross-site"})
@@ -131,8 +195,8 @@ async def test_the_providers_token_opens_the_console_only_and_nothing_takes_its_
 
 
 async def test_an_asterisk_gives_rights_to_all_and_signing_out_needs_its_setting(make, issuer):
-    browser = browser_of(make(console=True, identity=issuer.settings(rights={"*": frozenset({"read"})})))
-    browser.headers.update(issuer.bearer(email=None))
+    readers = issuer.settings(rights={"*": frozenset({"read"})})
+    browser = browser_of(make(console=True, identity=readers), **issuer.bearer(email=None))
 
     read, decided = await browser.get("/console"), await browser.post("/console/plans/plan-1/approve")
 
@@ -151,14 +215,12 @@ async def test_a_session_by_an_api_token_replaces_the_providers_user(browser, is
     assert "Signed in as ann@example.com" in (await browser.get("/console", headers=issuer.bearer())).text
 
 
-async def test_a_user_reaches_dead_letters_by_an_api_token_with_no_rights_but_their_own(
-    make, issuer, program
-):
+async def test_a_user_reaches_dead_letters_by_an_api_token_with_their_own_rights(make, issuer, program):
     path, chosen = "/console/dead-letters", {"cause": "timeout", "count": "9", "looked": int(time.time())}
     program.keep("e-1", code="504", type=DELETE)
     operators = issuer.settings(rights={"*": frozenset({"operate"})})
     world = make(console=True, dead_letters_url=program.url, identity=operators, holder="rights=deploy")
-    (browser := browser_of(world)).headers.update(issuer.bearer())
+    browser = browser_of(world, **issuer.bearer())
 
     shows(await browser.get(path), "acme/")
     shows(await browser.post(f"{path}/replay", data=chosen), "no right to deploy")
@@ -168,14 +230,11 @@ async def test_a_user_reaches_dead_letters_by_an_api_token_with_no_rights_but_th
     shows(await browser.get(path), "no token in API_TOKENS_FILE has this right", status=403)
 
 
-@pytest.mark.parametrize(
-    ("claims", "name", "also"),
-    [
-        ({"email": "Ann@example.com", "email_verified": True}, "ann@example.com", ("Ann@example.com", "u1")),
-        ({"email": "ann@example.com"}, "u1", ("ann@example.com",)),
-        ({"preferred_username": "ann", "email": None}, "u1", ("ann",)),
-        ({}, "u1", ()),
-    ],
+@cases(
+    ({"email": "Ann@example.com", "email_verified": True}, "ann@example.com", ("Ann@example.com", "u1")),
+    ({"email": "ann@example.com"}, "u1", ("ann@example.com",)),
+    ({"preferred_username": "ann", "email": None}, "u1", ("ann",)),
+    ({}, "u1", ()),
 )
 def test_a_user_is_known_by_all_names_that_the_provider_has(claims, name, also):
     holder = holder_of({"sub": "u1", **claims}, {"*": frozenset({"approve"})})
@@ -190,16 +249,13 @@ async def test_keys_are_fetched_once_for_many_requests(browser, issuer):
     assert (statuses, issuer.asked) == ([200] * 5 + [401] * 3, ["/.well-known/openid-configuration", "/keys"])
 
 
-@pytest.mark.parametrize(
-    ("about", "status", "keys", "said"),
-    [
-        ({"issuer": "https://other.test"}, 200, [RSA], "it calls itself https://other.test"),
-        ({"jwks_uri": "http://keys.test/"}, 200, [RSA], "http://keys.test/ is no https URL"),
-        ({}, 500, [RSA], "answers with status 500"),
-        ({}, 200, [], "cannot be read"),
-    ],
+@cases(
+    ({"issuer": "https://other.test"}, 200, [RSA], "it calls itself https://other.test"),
+    ({"jwks_uri": "http://keys.test/"}, 200, [RSA], "http://keys.test/ is no https URL"),
+    ({}, 500, [RSA], "answers with status 500"),
+    ({}, 200, [], "cannot be read"),
 )
-async def test_a_provider_without_readable_keys_is_a_503(browser, issuer, about, status, keys, said):
+async def test_a_provider_without_readable_keys_is_a_503(about, status, keys, said, browser, issuer):
     issuer.about, issuer.status, issuer.keys = issuer.about | about, status, keys
 
     page = await browser.get("/console", headers=issuer.bearer())

@@ -13,6 +13,7 @@ from service import tokens, variables
 from service.http_settings import IdentitySettings
 from service.settings import read
 from service.variables import SettingsError
+from tests.automation.tables import cases
 from tests.service.served import LEAST, ROOT
 
 BROKER = "http://knative-lambda-broker-dev-broker-ingress.knative-lambda-dev.svc.cluster.local"
@@ -159,6 +160,10 @@ def setting(settings, name):
     return attrgetter(name)(settings if hasattr(settings, name.partition(".")[0]) else settings.automation)
 
 
+def written(value):
+    return ",".join(map(str, value)) if type(value) is tuple else str(value)
+
+
 def problems(environ):
     with pytest.raises(SettingsError) as refused:
         read(environ)
@@ -177,9 +182,7 @@ def test_every_setting_has_its_promised_default():
 
 
 def test_every_variable_reaches_its_setting_and_secrets_are_not_shown():
-    given = {
-        row[0]: ",".join(map(str, row[3])) if type(row[3]) is tuple else str(row[3]) for row in VARIABLES
-    }
+    given = {name: written(value) for name, _, _, value, _ in VARIABLES}
 
     found = read({**given, **IDENTITY, "STORAGE_USE_IAM": "false", "PATH": "ignored"})
 
@@ -195,11 +198,7 @@ def test_every_variable_reaches_its_setting_and_secrets_are_not_shown():
 
 def test_wrong_values_are_reported_together_with_the_allowed_ones_and_remedies():
     wrong = {row[0]: row[4] for row in VARIABLES if row[4]}
-    wrong |= {
-        "STORAGE_USE_IAM": "perhaps",
-        "IDENTITY_ISSUER": "http://dex.test",
-        "IDENTITY_SIGN_OUT": "//a.test",
-    }
+    wrong |= {"STORAGE_USE_IAM": "maybe", "IDENTITY_ISSUER": "http://a.test", "IDENTITY_SIGN_OUT": "//a.test"}
     remedy = r"\w+: .+ is not allowed; (allowed: .+; correct or unset it|.*give .+|set it to .+)"
 
     found = problems(wrong)
@@ -212,14 +211,11 @@ def test_variables_without_a_default_are_required():
     assert sorted(problem.partition(": not set; ")[0] for problem in problems({})) == sorted(LEAST)
 
 
-@pytest.mark.parametrize(
-    ("said", "meant", "builds", "host", "drain_delay"),
-    [
-        ("local", "local", (5, 5), "127.0.0.1", 0),
-        ("", "dev", (5, 3), "0.0.0.0", 3),
-        ("staging", "stg", (10, 5), "0.0.0.0", 3),
-        ("PRD", "prd", (20, 10), "0.0.0.0", 3),
-    ],
+@cases(
+    ("local", "local", (5, 5), "127.0.0.1", 0),
+    ("", "dev", (5, 3), "0.0.0.0", 3),
+    ("staging", "stg", (10, 5), "0.0.0.0", 3),
+    ("PRD", "prd", (20, 10), "0.0.0.0", 3),
 )
 def test_an_environment_has_its_namespace_and_limits(said, meant, builds, host, drain_delay):
     found = read({**LEAST, "ENVIRONMENT": said})
@@ -231,23 +227,20 @@ def test_an_environment_has_its_namespace_and_limits(said, meant, builds, host, 
     assert (found.http.host, found.http.drain_delay_seconds) == (host, drain_delay)
 
 
-@pytest.mark.parametrize(
-    ("variable", "text", "name", "value"),
-    [
-        ("LOG_LEVEL", "WARNING", "log_level", "warn"),
-        ("REGISTRY_INSECURE", "YES", "registry_options.insecure", True),
-        ("S3_FORCE_PATH_STYLE", "0", "storage.path_style", False),
-        ("PULUMI_ENGINE", "Embedded", "engine", "embedded"),
-        ("FUNCTION_ARCHITECTURE", "ARM64", "functions.architecture", "arm64"),
-        ("FUNCTION_IMAGE_SOURCES", "mirror.test/team/", "functions.image_sources", ("mirror.test/team",)),
-        ("DRIFT_HEAL", "Trigger, ConfigMap,", "drift.heal", ("Trigger", "ConfigMap")),
-        ("SIGNED_PATHS", "/, /events", "http.signatures.paths", ("/", "/events")),
-        ("ECR_KMS_KEY_ARN", f"{KMS}:alias/images", "registry_kms_key_arn", f"{KMS}:alias/images"),
-        ("EMIT_EVENTS", "none", "outbox_kinds", frozenset()),
-        ("PYTHON_BASE_IMAGE", "", "build.python_image", ""),
-        ("SOURCE_PLACE", "", "build.source_place", ""),
-        ("SOURCE_MAX_FILES", "", "build.max_files", None),
-    ],
+@cases(
+    ("LOG_LEVEL", "WARNING", "log_level", "warn"),
+    ("REGISTRY_INSECURE", "YES", "registry_options.insecure", True),
+    ("S3_FORCE_PATH_STYLE", "0", "storage.path_style", False),
+    ("PULUMI_ENGINE", "Embedded", "engine", "embedded"),
+    ("FUNCTION_ARCHITECTURE", "ARM64", "functions.architecture", "arm64"),
+    ("FUNCTION_IMAGE_SOURCES", "mirror.test/team/", "functions.image_sources", ("mirror.test/team",)),
+    ("DRIFT_HEAL", "Trigger, ConfigMap,", "drift.heal", ("Trigger", "ConfigMap")),
+    ("SIGNED_PATHS", "/, /events", "http.signatures.paths", ("/", "/events")),
+    ("ECR_KMS_KEY_ARN", f"{KMS}:alias/images", "registry_kms_key_arn", f"{KMS}:alias/images"),
+    ("EMIT_EVENTS", "none", "outbox_kinds", frozenset()),
+    ("PYTHON_BASE_IMAGE", "", "build.python_image", ""),
+    ("SOURCE_PLACE", "", "build.source_place", ""),
+    ("SOURCE_MAX_FILES", "", "build.max_files", None),
 )
 def test_values_are_accepted_in_other_spellings(variable, text, name, value):
     assert setting(read({**LEAST, variable: text}), name) == value
@@ -260,23 +253,20 @@ CONDITIONS = (
 )
 
 
-@pytest.mark.parametrize(
-    ("changes", "said"),
-    [
-        ({"STORAGE_ACCESS_KEY_ID": "key"}, "set both or none"),
-        ({"STORAGE_SECRET_ACCESS_KEY": "hush-hush"}, "set both or none"),
-        ({"STORAGE_USE_IAM": "false"}, "false needs them"),
-        ({"STORAGE_USE_IAM": "true", **STORAGE_KEYS}, "true excludes storage keys"),
-        ({"TLS_CERT_FILE": "/tls.crt"}, "TLS_CERT_FILE and TLS_KEY_FILE: one is set; set both or none"),
-        ({"SIGNED_PATHS": "/healthz"}, 'SIGNED_PATHS: "/healthz" is not allowed; give one or several of /, '),
-        (IDENTITY | {"IDENTITY_AUDIENCE": ""}, "set all of them or none"),
-        (IDENTITY | {"IDENTITY_RIGHTS": "admins"}, '"admins" is not allowed; give a JSON object'),
-        (IDENTITY | {"IDENTITY_RIGHTS": "{}"}, 'IDENTITY_RIGHTS: "{}" is not allowed; give'),
-        (IDENTITY | {"IDENTITY_RIGHTS": '{"a": "reed"}'}, "'a' has 'reed': give a JSON object such as"),
-        (IDENTITY | {"IDENTITY_RIGHTS": '{"a": ["read"]}'}, "'a' has ['read']: give"),
-        (WRONG_GATE, "; rule 1: name is 'Big': give"),
-        (WRONG_GATE, f"; rule 1: 'kind' means nothing; allowed: {CONDITIONS}"),
-    ],
+@cases(
+    ({"STORAGE_ACCESS_KEY_ID": "key"}, "set both or none"),
+    ({"STORAGE_SECRET_ACCESS_KEY": "hush-hush"}, "set both or none"),
+    ({"STORAGE_USE_IAM": "false"}, "false needs them"),
+    ({"STORAGE_USE_IAM": "true", **STORAGE_KEYS}, "true excludes storage keys"),
+    ({"TLS_CERT_FILE": "/tls.crt"}, "TLS_CERT_FILE and TLS_KEY_FILE: one is set; set both or none"),
+    ({"SIGNED_PATHS": "/healthz"}, 'SIGNED_PATHS: "/healthz" is not allowed; give one or several of /, '),
+    (IDENTITY | {"IDENTITY_AUDIENCE": ""}, "set all of them or none"),
+    (IDENTITY | {"IDENTITY_RIGHTS": "admins"}, '"admins" is not allowed; give a JSON object'),
+    (IDENTITY | {"IDENTITY_RIGHTS": "{}"}, 'IDENTITY_RIGHTS: "{}" is not allowed; give'),
+    (IDENTITY | {"IDENTITY_RIGHTS": '{"a": "reed"}'}, "'a' has 'reed': give a JSON object such as"),
+    (IDENTITY | {"IDENTITY_RIGHTS": '{"a": ["read"]}'}, "'a' has ['read']: give"),
+    (WRONG_GATE, "; rule 1: name is 'Big': give"),
+    (WRONG_GATE, f"; rule 1: 'kind' means nothing; allowed: {CONDITIONS}"),
 )
 def test_a_mistake_is_one_problem_without_secrets(changes, said):
     (problem,) = problems(LEAST | changes)
@@ -284,14 +274,11 @@ def test_a_mistake_is_one_problem_without_secrets(changes, said):
     assert (said in problem, "hush-hush" in problem) == (True, False), problem
 
 
-@pytest.mark.parametrize(
-    ("syntax", "good", "bad"),
-    [
-        (variables.AMQP_URL, "amqps://rabbitmq.test:5671/vhost", "amqps://user:secret@rabbitmq.test"),
-        (variables.BACKEND_URL, "s3://bucket/prefix", "https://api.example"),
-        (variables.EVENT_TYPES, "order.created,price.set", "order.created, price.set"),
-        (variables.WEB_URL, "http://collector:4318/v1", "collector:4318"),
-    ],
+@cases(
+    (variables.AMQP_URL, "amqps://rabbitmq.test:5671/vhost", "amqps://user:secret@rabbitmq.test"),
+    (variables.BACKEND_URL, "s3://bucket/prefix", "https://api.example"),
+    (variables.EVENT_TYPES, "order.created,price.set", "order.created, price.set"),
+    (variables.WEB_URL, "http://collector:4318/v1", "collector:4318"),
 )
 def test_values_are_accepted_by_their_syntax(syntax, good, bad):
     assert syntax.accepts(good)

@@ -1,33 +1,44 @@
 """Tokens: their file, which events their holders may send, and what only they are told."""
 
 import base64
+import contextlib
 import json
 import re
 import time
+from unittest.mock import Mock
 
 import pytest
+from starlette.requests import Request
+from starlette.responses import Response, StreamingResponse
 
 from automation.durable.run_state import hidden
-from automation.errors import DeployFailed
+from automation.errors import DeployFailed, PlatformError
 from automation.events.model import Sender
-from components.settings.approval_rules import GateSettings
-from service import openapi
+from service import VERSION, openapi, request_context, routing
+from service.authorization import Guard
 from service.cloudevents import pack
+from service.doors import Door
 from service.event_signatures import SignatureSettings
+from service.rate_limits import Rate, ReadRate
+from service.sessions import COOKIE, Sessions
+from service.tokens import Tokens
 from tests.automation.fakes import BEGAN
-from tests.service.clients import (
+from tests.automation.tables import cases
+from tests.service.clients import Clock, refusal
+from tests.service.durable_world import REFUNDS, begin, waiting
+from tests.service.messages import (
+    DELETE,
+    KEY,
     NEWER,
+    PLAN,
     alone_in_a_batch,
     batch,
     binary,
     event,
-    eventually,
     headed,
-    refusal,
     structured,
 )
-from tests.service.durable_world import REFUNDS, begin
-from tests.service.rest_world import LINES, OTHER, TOKEN, bearer, client_of
+from tests.service.rest_world import GATES, OTHER, TOKEN, bearer, client_of
 
 AWS = "/2025-12-01"
 
@@ -35,7 +46,7 @@ AWS = "/2025-12-01"
 @pytest.fixture
 def client(serve, tokens, tmp_path):
     """A client of a service that knows the tokens of LINES, and has events signed."""
-    (tmp_path / "keys").write_text("whsec_" + "a2tr" * 8)
+    (tmp_path / "keys").write_text(KEY)
     signatures = SignatureSettings(keys_file=tmp_path / "keys", paths=("/events",))
     return serve(api_tokens_file=tokens, signatures=signatures)
 
@@ -43,6 +54,31 @@ def client(serve, tokens, tmp_path):
 async def test_without_a_file_of_tokens_rest_is_closed_and_events_are_open(serve):
     assert "set API_TOKENS_FILE" in refusal(await serve().get("/whoami", headers=bearer(TOKEN)), 403)
     assert (await serve().tell(binary(), **bearer("deployer"))).status_code == 200
+
+
+async def test_a_request_without_a_known_token_is_refused(client, tokens):
+    tokens.write_text(f"{TOKEN}\nshort\n\n")
+    for said in (None, TOKEN, f"Basic {TOKEN}", f"Bearer {OTHER}", "Bearer ", "Bearer short"):
+        response = await client.get("/async-jobs/stats", headers=said and {"authorization": said})
+
+        assert refusal(response, 401).startswith("unauthorized: ")
+        assert response.headers["www-authenticate"] == "Bearer"
+
+
+@cases(
+    ("bare", None, ["read", "operate"]),
+    ("named", "nan", ["read", "operate"]),
+    ("reader", "rea", ["read"]),
+    ("deployer", "ann", ["read", "operate", "deploy"]),
+    ("approver", "bob@example.com", ["read", "approve"]),
+)
+async def test_a_token_has_name_and_rights_and_is_told_the_one_that_it_lacks(who, name, rights, client):
+    told = (await client.get("/whoami", headers=bearer(who))).json()
+    answer = await client.post("/functions/acme/nobody/drift", headers=bearer(who))
+
+    assert told == {"name": name, "rights": rights, "environment": "dev", "namespace": "", "version": VERSION}
+    status, said = (404, "not_found: ") if "operate" in rights else (403, "forbidden: .*no right to operate")
+    assert re.match(said, refusal(answer, status))
 
 
 async def test_the_file_is_read_again_after_a_change_whatever_editor_saved_it(client, tokens, logged):
@@ -89,18 +125,12 @@ async def test_requests_need_a_token_where_the_openapi_document_says_so(client):
             assert refused == ("security" in operations[method]), (method, path)
 
 
-async def test_a_token_without_a_right_is_refused_by_the_name_of_the_right(client):
-    for who, status in {"bare": 404, "named": 404, "deployer": 404, "reader": 403, "approver": 403}.items():
-        said = refusal(await client.post("/functions/acme/nobody/drift", headers=bearer(who)), status)
-        assert bool(re.match("forbidden: .*no right to operate", said)) == (status == 403)
-
-
 async def test_an_event_with_a_token_needs_no_signature_but_the_right(client, automation):
     approver = Sender(name="bob@example.com", deploys=False, operates=False, approves=True)
     for who, path, message, sender in [
         ("deployer", "/", binary(), Sender(name="ann")),
         ("deployer", "/events", binary(), Sender(name="ann")),
-        ("approver", "/", binary(planid="plan-" + "0f" * 16), approver),
+        ("approver", "/", binary(planid=PLAN), approver),
         ("bare", "/", binary(), None),  # a token from before there were rights says nothing of senders
     ]:
         await client.tell(message, path, **bearer(who))
@@ -115,13 +145,13 @@ async def test_an_event_with_a_token_needs_no_signature_but_the_right(client, au
 
 
 @pytest.mark.parametrize("who", ["named", "bare"])
-@pytest.mark.parametrize("mode", [binary, structured, alone_in_a_batch])
-async def test_with_the_right_to_operate_one_repeats_and_cancels_builds(client, automation, mode, who):
+@cases(binary, structured, alone_in_a_batch)
+async def test_with_the_right_to_operate_one_repeats_and_cancels_builds(mode, client, automation, who):
     for type, data, status in [
         (f"{NEWER}command.build.retry", {"reason": "the index was down", "force": True}, 200),
         (f"{NEWER}command.build.retry", {"s3_prefix": "global/parser/draft/"}, 403),
         (f"{NEWER}command.build.cancel", {}, 200),
-        (f"{NEWER}command.service.delete", {}, 403),
+        (DELETE, {}, 403),
         (f"{NEWER}invoke.async", {}, 403),
         ("order.paid", {}, 403),
     ]:
@@ -142,13 +172,10 @@ async def test_details_of_an_error_are_for_tokens_only(client, automation):
         assert refusal(await client.tell(binary(), **headers), 500) == f"system_error: {said}"
 
 
-async def test_senders_without_a_token_learn_nothing_that_they_did_not_send(make, tmp_path):
+async def test_senders_without_a_token_learn_nothing_that_they_did_not_send(make):
     value, code, failure = "its-price-list", "its_own_code", "its last words"
-    world = make(
-        gates=GateSettings(rules='[{"name": "gone", "when": {"steps": ["delete"], "more_than": 0}}]')
-    )
-    (tmp_path / "tokens").write_text(LINES["deployer"])
-    stranger, deployer = client_of(world, {}), client_of(world, bearer("deployer"))
+    world = make(gates=GATES, holder="name=ann rights=deploy")
+    stranger, deployer = client_of(world, {}), client_of(world)
 
     def command(name, data, **attributes):
         return event(f"{NEWER}command.{name}", data, id=f"{name} {data}", subject="tp1/p1", **attributes)
@@ -179,9 +206,8 @@ async def test_senders_without_a_token_learn_nothing_that_they_did_not_send(make
 
 async def test_readers_and_the_log_see_placeholders_for_callbacks(caller, refunds, run, logged):
     events = (await caller.json(f"{AWS}/durable-executions/x/{run}/history"))["Events"]
-    (callback,) = [
-        one["CallbackStartedDetails"]["CallbackId"] for one in events if "CallbackStartedDetails" in one
-    ]
+    (started,) = [one["CallbackStartedDetails"] for one in events if "CallbackStartedDetails" in one]
+    callback = started["CallbackId"]
     other = await begin(caller, "order-8", f"ask at\n{callback}")  # it was handed on
     refunds.pods.write("pod-a", time.time() - BEGAN, f"asked {callback}", function=REFUNDS)
     answer = f"{AWS}/durable-execution-callbacks/{{}}/succeed".format
@@ -208,13 +234,50 @@ async def test_readers_and_the_log_see_placeholders_for_callbacks(caller, refund
 
 async def test_functions_learn_of_a_call_nothing_but_its_token(caller, refunds):
     """Their log lines, spans and answers have whatever else they are told."""
-    told, call = [], refunds.functions.call
-    refunds.functions.call = lambda name, message, *more: (
-        told.append(message.body) or call(name, message, *more)
-    )
+    refunds.functions.call = call = Mock(wraps=refunds.functions.call)
 
-    await begin(caller)
-    await eventually(lambda: told)
+    await waiting(caller)
 
-    _, secret, _ = base64.b64decode(json.loads(told[0])["data"]["CheckpointToken"]).split(b".")
-    assert secret not in told[0]
+    told = call.call_args.args[1].body
+    _, secret, _ = base64.b64decode(json.loads(told)["data"]["CheckpointToken"]).split(b".")
+    assert secret not in told
+
+
+@pytest.mark.parametrize("streams", [True, False], ids=["stream", "wait"])
+@cases(
+    token_removed=(False, "", 0, True),
+    token_of_a_session_removed=(True, "", 0, True),
+    right_taken_away=(False, f"{TOKEN} rights=read", 0, True),
+    right_of_a_session_taken_away=(True, f"{TOKEN} rights=read", 0, True),
+    session_over=(True, f"{TOKEN} rights=deploy", 13, True),
+    tokens_have_no_end=(False, f"{TOKEN} rights=deploy", 13, False),
+)
+async def test_a_long_answer_is_for_who_may_still_read(
+    by_session, line, hours, ends, tokens, monkeypatch, streams
+):
+    monkeypatch.setattr(routing, "LONG_SECONDS", -1)
+    tokens.write_text(f"{TOKEN} rights=deploy ")
+    sessions = Sessions(known := Tokens(tokens), clock := Clock())
+    name, value = ("cookie", f"{COOKIE}={sessions.begin(TOKEN)}") if by_session else bearer(TOKEN).popitem()
+
+    async def pieces():
+        yield "before"
+        tokens.write_text(line)
+        clock.now += hours * 3600
+        yield "after"
+
+    async def handle(request):
+        return StreamingResponse(pieces()) if streams else Response("".join([one async for one in pieces()]))
+
+    guard = Guard(known, ReadRate(Rate(0, 1), clock), sessions)
+    door = Door(method="GET", path="/x", wants="deploy", in_browsers=True)
+    (route,) = routing.routes([door], [routing.Endpoint("GET", "/x", handle)], guard.admit)
+    scope = {"type": "http", "method": "GET", "headers": [(name.encode(), value.encode())]}
+    got = []
+
+    with pytest.raises(PlatformError) if ends else contextlib.nullcontext():
+        response = await route.endpoint(Request({**scope, "state": {"context": request_context.begin({})}}))
+        for _ in range(2 * streams):
+            got += [await anext(response.body_iterator)]
+
+    assert got == (["before", "after"][: 2 - ends] if streams else [])

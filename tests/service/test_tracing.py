@@ -18,23 +18,14 @@ from service.__main__ import tracer_of
 from service.rate_limits import Rate
 from service.settings import read
 from tests.automation.conftest import DIGEST, World
-from tests.service.clients import (
-    COMPLETE,
-    OLDER,
-    SPAN_ID,
-    START,
-    TRACE,
-    TRACE_ID,
-    Client,
-    binary,
-    settings_of_app,
-)
+from tests.automation.tables import cases
+from tests.service.clients import Client, settings_of_app
+from tests.service.messages import COMPLETE, NOTICE, SPAN_ID, START, TRACE, TRACE_ID, binary
 from tests.service.otlp import Collector, values
 from tests.service.served import LEAST
 
 IDS = {"third_party_id": "tp1", "parser_id": "p1"}
 UNSAMPLED = TRACE.removesuffix("01") + "00"
-NOTICE = f"{OLDER}job.start"
 
 
 @pytest.fixture
@@ -45,8 +36,7 @@ def collector():
 
 @pytest.fixture
 def world(tmp_path):
-    world = World(tmp_path)
-    world.put()
+    (world := World(tmp_path)).put()
     return world
 
 
@@ -55,9 +45,8 @@ async def traced(world, endpoint, protocol="http/protobuf"):
     """Yield a client of the whole service; at the end all spans are sent."""
     variables = {"OTEL_EXPORTER_OTLP_ENDPOINT": endpoint, "OTEL_EXPORTER_OTLP_PROTOCOL": protocol}
     tracer = tracer_of(read(LEAST | variables).tracing)
-    client = Client(
-        app.create_app(assemble(world.connect(clock=utc_now, tracer=tracer)), settings_of_app(), tracer)
-    )
+    automation = assemble(world.connect(clock=utc_now, tracer=tracer))
+    client = Client(app.create_app(automation, settings_of_app(), tracer))
     async with client.lifespan():
         yield client
 
@@ -65,9 +54,8 @@ async def traced(world, endpoint, protocol="http/protobuf"):
 def handed_on(world):
     """Return the trace context that the build's Job has."""
     containers = world.observer.jobs()[0]["spec"]["template"]["spec"]["containers"]
-    return next(
-        one["value"] for each in containers for one in each.get("env", []) if one["name"] == "TRACEPARENT"
-    )
+    variables = [one for each in containers for one in each.get("env", [])]
+    return next(one["value"] for one in variables if one["name"] == "TRACEPARENT")
 
 
 async def test_the_life_of_an_event_is_one_trace_from_its_sender_to_the_rollout(world, collector):
@@ -75,9 +63,8 @@ async def test_the_life_of_an_event_is_one_trace_from_its_sender_to_the_rollout(
         started = (await client.tell(binary(START, IDS), traceparent=TRACE)).json()
         data = {name: started[name] for name in ("job_name", "image_uri", "content_hash")}
         data |= {**IDS, "image_digest": DIGEST, "status": "success", "duration_ms": 1}
-        await client.tell(
-            binary(COMPLETE, data, id="2", time=utc_now().isoformat(), traceparent=handed_on(world))
-        )
+        result = binary(COMPLETE, data, id="2", time=utc_now().isoformat(), traceparent=handed_on(world))
+        await client.tell(result)
 
     def steps(*names):
         return [(name, []) for name in names]
@@ -85,10 +72,8 @@ async def test_the_life_of_an_event_is_one_trace_from_its_sender_to_the_rollout(
     start, queued = collector.named(f"CloudEvents Process {START}"), ("wait in queue", [])
     work = ("carry out", steps("read stack", "prepare context", "store context", "update stack"))
     build = ("build", steps("wait for pod", "run kaniko", "report"))
-    rollout = (
-        f"CloudEvents Process {COMPLETE}",
-        [queued, ("carry out", steps("read stack", "update stack"))],
-    )
+    update = ("carry out", steps("read stack", "update stack"))
+    rollout = (f"CloudEvents Process {COMPLETE}", [queued, update])
     assert collector.tree(SPAN_ID) == [(start.name, [queued, work, build, rollout])]
     assert {span.trace_id.hex() for span in collector.spans.values()} == {TRACE_ID}
     assert handed_on(world) == f"00-{TRACE_ID}-{start.span_id.hex()}-01"
@@ -120,10 +105,8 @@ async def test_a_trace_that_the_sender_does_not_sample_is_passed_on_and_not_sent
     assert handed_on(world).split("-")[1::2] == [TRACE_ID, "00"]
 
 
-@pytest.mark.parametrize(
-    ("data", "status", "code"), [({}, 400, Status.STATUS_CODE_UNSET), (IDS, 503, Status.STATUS_CODE_ERROR)]
-)
-async def test_spans_fail_by_our_own_failures_only(world, collector, data, status, code):
+@cases(({}, 400, Status.STATUS_CODE_UNSET), (IDS, 503, Status.STATUS_CODE_ERROR))
+async def test_spans_fail_by_our_own_failures_only(data, status, code, world, collector):
     def unreachable(stack):
         raise DependencyUnavailable("the state cannot be reached")
 
@@ -138,16 +121,13 @@ async def test_spans_fail_by_our_own_failures_only(world, collector, data, statu
 
 async def test_a_plan_has_the_same_id_with_tracing_and_can_be_approved(world, collector):
     async with traced(world, collector.endpoint) as client:
-        (plan_id,) = {
-            (await client.tell(binary(START, IDS, dryrun="true"))).json()["plan_id"] for _ in range(2)
-        }
+        plans = [(await client.tell(binary(START, IDS, dryrun="true"))).json() for _ in range(2)]
+        (plan_id,) = {plan["plan_id"] for plan in plans}
 
         assert (await client.tell(binary(START, IDS, planid=plan_id))).status_code == 200
 
 
-async def test_a_collector_that_is_away_costs_no_event_and_little_time_at_the_end(
-    world, unused_tcp_port, monkeypatch
-):
+async def test_a_collector_that_is_away_costs_no_event_and_little_time(world, unused_tcp_port, monkeypatch):
     assert app.MAX_FLUSH_SECONDS < 8
     monkeypatch.setattr(app, "MAX_FLUSH_SECONDS", 0.1)
     async with traced(world, f"http://127.0.0.1:{unused_tcp_port}") as client:
@@ -157,9 +137,7 @@ async def test_a_collector_that_is_away_costs_no_event_and_little_time_at_the_en
     assert time.monotonic() - began < 3
 
 
-async def test_notices_have_spans_in_their_senders_traces_only_and_up_to_a_rate(
-    world, collector, monkeypatch
-):
+async def test_notices_have_spans_in_sampled_traces_only_and_up_to_a_rate(world, collector, monkeypatch):
     monkeypatch.setattr(tracing, "MINOR_SPANS", Rate(per_second=0.001, burst=3))
     async with traced(world, collector.endpoint) as client:
         for number, trace in enumerate([None, UNSAMPLED, TRACE] * 5):
@@ -167,12 +145,8 @@ async def test_notices_have_spans_in_their_senders_traces_only_and_up_to_a_rate(
         await client.tell(binary(START, IDS), traceparent=TRACE)
 
     spans = [span for span in collector.spans.values() if span.name.startswith("CloudEvents")]
-    assert sorted(values(span.attributes)["cloudevents.event_id"] for span in spans) == [
-        "2",
-        "5",
-        "8",
-        "event-1",
-    ]
+    ids = sorted(values(span.attributes)["cloudevents.event_id"] for span in spans)
+    assert ids == ["2", "5", "8", "event-1"]
 
 
 async def test_spans_go_over_grpc_as_well(world, collector):

@@ -2,7 +2,6 @@
 
 import pytest
 
-from automation.events.model import FunctionId
 from tests.service.console_world import populated, signed_in
 from tests.service.shop_world import shop
 
@@ -21,8 +20,7 @@ async def ann(world):
 @pytest.fixture
 async def hello(empty):
     """A world where only acme/hello is, which runs: it is there in a fifth of the time."""
-    empty.put(parser="hello")
-    empty.function = FunctionId("acme", "hello")
+    empty.turn_to("acme/hello")
     await empty.deploy()
     return empty
 

@@ -4,45 +4,43 @@ import html
 import json
 import re
 
-import pytest
-
 from automation.events.model import FunctionId
 from automation.events.parser import SERVED
 from console.starter_code import starter
-from tests.service.clients import NEWER
-from tests.service.console_world import DELETE, HOSTILE, confirm, form_of, phase, shows, words
-from tests.service.shop_world import answering
+from tests.automation.tables import cases
+from tests.service.console_world import HOSTILE, form_of, shows, words
+from tests.service.messages import DELETE, NEWER
+from tests.service.rest_world import OTHER_CODE, OTHER_DIGEST
+from tests.service.shop_world import SUBSCRIBERS, answering
 
 DEPLOY, PROMOTE, ROLLBACK = (f"{NEWER}command.function.{name}" for name in ("deploy", "promote", "rollback"))
 HELLO, EVENTS, NEW = "/console/functions/acme/hello", "/console/events", "/console/new"
-EDITOR, OTHER_CODE = f"{HELLO}/code", b"def handler(event):\n    return 2\n"
+EDITOR = f"{HELLO}/code"
 
 
 async def plan(client, type, data="{}", subject="acme/hello"):
     return await client.post("/console/changes", data={"type": type, "subject": subject, "data": data})
 
 
-async def test_a_change_is_planned_then_done_and_only_once(author, hello):
+async def confirm(client, page):
+    """Send the first form of a page that changes something."""
+    return await client.post("/console/changes", data=form_of(page, "/console/changes"))
+
+
+async def test_a_change_is_planned_then_done_once_and_outdates_other_plans(author, hello):
     hello.put(OTHER_CODE, parser="hello")
-    await hello.deploy()
-    await plan(author, DELETE)
+    await hello.deploy(OTHER_DIGEST)
+    outdated = await plan(author, DELETE)
     planned = await plan(author, ROLLBACK, '{"revision": 1}')
     shows(planned, "kn-lambda rollback acme/hello 1")
-    assert await phase(hello, "acme/hello") == "updating"
+    assert hello.describe()["phase"] == "updating"
 
     first, again = await confirm(author, planned), await confirm(author, planned)
 
     shows(first, "command.function.rollback rolled_back", "You went back to revision 1, as revision 3")
     shows(again, "command.function.rollback: skipped")
     assert (first.url.path, words(await author.get(HELLO)).count("Go back")) == (HELLO, 1)
-
-
-async def test_a_change_by_an_outdated_plan_is_refused(author):
-    outdated = await plan(author, DELETE)
-    await confirm(author, await plan(author, DELETE))
-
     page = await confirm(author, outdated)
-
     assert "The function has changed since you looked: nothing was done" in words(page)
 
 
@@ -72,14 +70,18 @@ async def test_with_the_right_to_operate_one_builds_the_same_code_again_and_no_m
     assert done.url.path.startswith("/console/builds/")
 
 
-async def test_a_failed_build_is_retried_and_the_new_build_is_cancelled(ann, world):
-    retry = await confirm(ann, await ann.get(f"/console/builds/{world.failed_build}"))
-    cancel = await confirm(ann, build := await confirm(ann, retry))
-    await confirm(ann, cancel)
+async def test_a_failed_build_is_retried_and_the_new_build_is_cancelled(author, hello):
+    hello.put(OTHER_CODE, parser="hello")
+    started = await hello.send(hello.build_start())
+    await hello.send(hello.build_failed(started))
 
-    shows(retry, "kn-lambda build retry acme/resize")
+    retry = await confirm(author, await author.get(f"/console/builds/{started.fields['build_id']}"))
+    cancel = await confirm(author, build := await confirm(author, retry))
+    await confirm(author, cancel)
+
+    shows(retry, "kn-lambda build retry acme/hello")
     shows(cancel, "kn-lambda build cancel")
-    assert "cancelled" in words(await ann.get(build.url.path))
+    assert "cancelled" in words(await author.get(build.url.path))
 
 
 async def test_a_waiting_plan_is_shown_with_its_steps_and_rejected_with_a_reason(ann, world):
@@ -108,9 +110,8 @@ async def test_a_waiting_plan_is_shown_with_its_steps_and_rejected_with_a_reason
 
 
 async def test_a_plan_is_approved_by_another_person_and_by_six_digits_of_its_id(ann, world):
-    world.function = FunctionId("acme", "hello")
-    world.put(OTHER_CODE, parser="hello")
-    await world.deploy("sha256:" + "e" * 64)
+    world.turn_to("acme/hello", OTHER_CODE)
+    await world.deploy(OTHER_DIGEST)
     parked = await confirm(ann, await plan(ann, DELETE))
     shows(parked, "Somebody else has to approve it")
     assert "Approve" not in words(parked)
@@ -119,28 +120,27 @@ async def test_a_plan_is_approved_by_another_person_and_by_six_digits_of_its_id(
     world.give("name=bob rights=approve")
 
     assert "Approve" in words(await ann.get(parked.url.path))
-    for id, name, phase_then in [
+    for id, name, phase in [
         (parked.url.path.removeprefix("/console/plans/")[:13], "acme/hello", "deleted"),
         (world.plan_id[5:10], "globex/reports", "updating"),
         (world.plan_id[5:11], "globex/reports", "deleted"),
     ]:
         await ann.post(f"/console/plans/{id}/approve")
-        assert await phase(world, name) == phase_then
+        assert world.describe(FunctionId(*name.split("/")))["phase"] == phase
 
 
 def typed(page):
     """Return the editor's fields, as a browser would send them."""
     areas = re.findall(r'<textarea name="([^"]+)"[^>]*>\n(.*?)</textarea>', page.text, re.DOTALL)
-    return {**form_of(page.text, EDITOR), **{name: html.unescape(text) for name, text in areas}}
+    return {**form_of(page, EDITOR), **{name: html.unescape(text) for name, text in areas}}
 
 
-async def test_edited_code_is_shown_as_a_difference_also_to_what_others_deployed_meanwhile(author, hello):
+async def test_edited_code_and_earlier_revisions_are_compared_with_what_runs_by_now(author, hello):
     mine = typed(await author.get(EDITOR))
     mine["file:parser.py"] = f"# {HOSTILE}\ndef handler(event): return 3\n"
-    shows(
-        await author.post(EDITOR, data=mine), "\N{MINUS SIGN} return event", "+ def handler(event): return 3"
-    )
-    hello.put(OTHER_CODE, parser="hello")
+    page = await author.post(EDITOR, data=mine)
+    shows(page, "\N{MINUS SIGN} return event", "+ def handler(event): return 3")
+    hello.put(OTHER_CODE + f"# {HOSTILE}\n".encode(), parser="hello")
     await hello.deploy()
 
     late = await author.post(EDITOR, data=mine)
@@ -150,14 +150,9 @@ async def test_edited_code_is_shown_as_a_difference_also_to_what_others_deployed
     shows(planned := await author.post(EDITOR, data=typed(late)), "This is what would happen")
     assert (await confirm(author, planned)).url.path.startswith("/console/builds/")
 
-
-async def test_an_earlier_revision_is_compared_with_what_runs_and_cannot_be_edited(author, hello):
-    hello.put(OTHER_CODE + f"# {HOSTILE}\n".encode(), parser="hello")
-    await hello.deploy()
-
     shows(await author.get(EDITOR), HOSTILE)
-    shows(page := await author.get(f"{EDITOR}?revision=1"), "- return 2", "readonly")
-    assert "Show what it would change" not in page.text
+    shows(earlier := await author.get(f"{EDITOR}?revision=1"), "- return 2", "readonly")
+    assert "Show what it would change" not in earlier.text
     assert [await author.status(f"{EDITOR}?revision={number}") for number in "9x"] == [404, 400]
 
 
@@ -183,20 +178,17 @@ async def test_a_new_function_begins_with_code_that_answers_and_is_deployed_at_o
     assert (wanted["timeout_seconds"], wanted["schedules"][0]["schedule"]) == (20, "0 2 * * *")
 
 
-@pytest.mark.parametrize(
-    ("template", "setting", "on"), [("event", "on", "order.paid"), ("steps", "durable", "")]
-)
-async def test_a_function_gets_the_settings_of_its_template(author, hello, template, setting, on):
+@cases(("event", "on", "order.paid"), ("steps", "durable", ""))
+async def test_a_function_gets_the_settings_of_its_template(template, setting, on, reader, empty):
+    empty.give("rights=deploy")
     code = starter(template, "python").code
 
-    await author.post(NEW, data={"name": "acme/new", "template": template, "code": code, "on": on})
+    await reader.post(NEW, data={"name": "acme/new", "template": template, "code": code, "on": on})
 
-    assert (await hello.automation.describe(FunctionId("acme", "new")))["configuration"][setting]
+    assert empty.describe(FunctionId("acme", "new"))["configuration"][setting]
 
 
-async def test_a_refused_function_keeps_the_values_of_its_form_and_a_deleted_one_frees_its_name(
-    author, hello
-):
+async def test_a_refused_function_keeps_its_form_and_a_deleted_one_frees_its_name(author, hello):
     for changed, why in [
         ({"name": "acme/hello"}, "acme/hello exists already"),
         ({"name": "vat"}, "write TEAM/NAME"),
@@ -211,10 +203,8 @@ async def test_a_refused_function_keeps_the_values_of_its_form_and_a_deleted_one
         shows(await author.post(NEW, data=given), why, f"# {HOSTILE}", f'value="{given["name"]}"', status=400)
 
     await hello.send(hello.delete())
-    page = await author.post(
-        NEW, data={"name": "acme/hello", "language": "go", "code": starter("call", "go").code}
-    )
-    assert page.url.path == HELLO
+    given = {"name": "acme/hello", "language": "go", "code": starter("call", "go").code}
+    assert (await author.post(NEW, data=given)).url.path == HELLO
 
 
 async def test_a_function_is_called_with_a_payload_that_stays_in_the_form(author, hello):
@@ -259,13 +249,12 @@ INLINE[".spec.source.inline.code"] = f"def handler(event):\n    return 2 < 3  # 
 
 async def test_fields_of_a_form_are_planned_as_data_of_their_types(author):
     fields = {".spec.timeoutSeconds": "30", ".spec.env": '{"MODE": "fast"}', ".spec.build.force": "true"}
+    fields |= {"subject": "acme/hello", ".spec.runtime.handler": ""}
 
-    page = await author.post(
-        EVENTS, data={"subject": "acme/hello", ".spec.runtime.handler": "", **INLINE, **fields}
-    )
+    page = await author.post(EVENTS, data=INLINE | fields)
 
     shows(page, "nothing has happened yet")
-    spec = json.loads(html.unescape(re.search(r'name="data" value="([^"]+)"', page.text)[1]))["spec"]
+    spec = json.loads(form_of(page, "/console/changes")["data"])["spec"]
     assert (spec["timeoutSeconds"], spec["env"], spec["build"]) == (30, {"MODE": "fast"}, {"force": True})
     assert spec["runtime"] == {"language": "python"}
 
@@ -289,7 +278,9 @@ async def test_a_form_keeps_its_values_beside_their_errors_as_fields_or_as_json(
         shows(page, f"{data}</textarea>", why, status=page.status_code)
 
 
-async def test_an_event_of_ones_own_is_sent_and_its_takers_are_named(mia):
+async def test_an_event_of_ones_own_is_sent_and_its_takers_are_named(reader, empty):
+    empty.give("rights=deploy")
+    empty.automation.subscribers.replace(SUBSCRIBERS)
     for typed, status, told in [
         ({}, 200, "It was sent It starts shop/prices . To follow it: kn-lambda logs --correlation "),
         ({"own": "order.craeted"}, 400, "(did you mean order.created?)"),
@@ -298,6 +289,6 @@ async def test_an_event_of_ones_own_is_sent_and_its_takers_are_named(mia):
         ({"team": "crm"}, 400, "order.created"),
         ({"data": "{"}, 400, "data: malformed JSON"),
     ]:
-        page = await mia.post(EVENTS, data={"own": "order.created", "team": "shop", "data": "{}", **typed})
+        page = await reader.post(EVENTS, data={"own": "order.created", "team": "shop", "data": "{}", **typed})
         shows(page, told, "price.* starts shop/labels", status=status)
         assert ("It was sent" in page.text) == (status == 200)

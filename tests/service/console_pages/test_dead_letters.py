@@ -19,7 +19,6 @@ from tests.service.rest_world import client_of
 from tests.service.shop_world import PRICES, ShopWorld
 
 PATH = "/console/dead-letters"
-POISON = {"place": "poison"}
 
 
 def encoded(text):
@@ -60,9 +59,7 @@ def keep_call(program, order, **attributes):
     return event_id
 
 
-async def test_a_call_and_its_letter_are_one_row_among_all_that_failed_the_latest_first(
-    client, world, program
-):
+async def test_a_call_and_its_letter_are_one_row_and_the_latest_come_first(client, world, program):
     shows(await client.get("/console"), "3 events could not be delivered")
     assert not [one for one in program.asked if "/api/dlq" in one], "the list counts them without reading"
     world.fail_call(PRICES, 1, 2, 3)
@@ -81,14 +78,12 @@ async def test_a_call_and_its_letter_are_one_row_among_all_that_failed_the_lates
 
 
 async def test_the_page_of_a_letter_is_that_of_its_call(client, world, program):
-    for order, (place, action) in enumerate(product(({}, POISON), ("retry", "purge")), 4):
+    for order, (place, action) in enumerate(product(({}, {"place": "poison"}), ("retry", "purge")), 4):
         run = f"/console/runs/{world.fail_call(PRICES, order, 2, 0, kept=False)}"
         event_id, program.sent = keep_call(program, order, replaycount="3" if place else "0"), []
-        (letter,) = (await client_of(world).json("/api/dlq/letters", filter=f"id={event_id}", **place))[
-            "letters"
-        ]
+        found = await client_of(world).json("/api/dlq/letters", filter=f"id={event_id}", **place)
 
-        page = await client.get(f"{PATH}/{letter['id']}", params=place)
+        page = await client.get(f"{PATH}/{found['letters'][0]['id']}", params=place)
 
         assert (page.url.path, f"&#34;e-{order}&#34;" in page.text) == (run, True)
         if action == "retry":
@@ -107,10 +102,8 @@ async def test_a_cause_lists_its_letters_oldest_first_and_each_shows_its_event_a
     program.keep("e-6", code="422", knativeerrordata=encoded(answer))
 
     cause = await follow(client, PATH, "The receiver took too long")
-    letter, failed = (
-        await follow(client, cause, "call"),
-        await follow(client, PATH, "The function's code failed", "call"),
-    )
+    letter = await follow(client, cause, "call")
+    failed = await follow(client, PATH, "The function's code failed", "call")
 
     assert re.findall(r"acme/ (\w+)", words(cause)) == ["hello", "resize", "newest"]
     assert ('href="/console/functions/acme/resize"' in cause.text, "order 17" in cause.text) == (True, False)

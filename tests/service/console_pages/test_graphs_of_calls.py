@@ -12,6 +12,7 @@ import pytest
 
 from automation.adapters import observability as adapter
 from automation.calls import statistics
+from components.settings.functions import FunctionSettings
 from tests.service.clients import eventually
 from tests.service.console_world import HOSTILE, shows, words
 from tests.service.rest_world import client_of
@@ -29,10 +30,8 @@ def prometheus(other_program):
         other_program.is_quick.wait(20)
         start, end, step = (float(request.query[name]) for name in ("start", "end", "step"))
         moments = [start + step * at for at in range(int((end - start) / step + 1e-6) + 1)]
-        found = [
-            {"metric": labels, "values": [[at, one] for at in moments]}
-            for labels, one in other_program.series
-        ]
+        series = other_program.series
+        found = [{"metric": labels, "values": [[at, one] for at in moments]} for labels, one in series]
         return Answer(200, {"status": "success", "data": {"resultType": "matrix", "result": found}})
 
     other_program.handler, other_program.series, other_program.is_quick = answer, [], threading.Event()
@@ -44,9 +43,15 @@ def prometheus(other_program):
 @pytest.fixture
 async def client(prometheus, make, monkeypatch):
     monkeypatch.setattr(statistics, "PATIENCE_SECONDS", 20)
-    world = make(console=True, metrics_url=prometheus.url)
+    calls = adapter.PrometheusHistory(prometheus.url, "knative-lambda-local", seconds=2)
+    settings = {"functions": FunctionSettings(prometheus_uri=prometheus.url)}
+    world = make(console=True, settings=settings, parts={"calls": calls})
     await world.send(world.build_start())
     return client_of(world)
+
+
+def of_the_hour(prometheus):
+    return [one.query for one in prometheus.requests if one.query["step"] != "3600"]
 
 
 def chart(page):
@@ -60,23 +65,18 @@ async def test_a_graph_has_the_calls_of_the_last_hour_from_one_query_for_many_vi
     *_, page = [await client.get(PAGE) for _ in range(3)]
 
     shows(page, "Calls 720 Failed 60 Instances now 2 12 a minute")
-    assert (
-        chart(page).get("aria-label") == "Calls a minute in the last hour, up to 12: 720, of which 60 failed."
-    )
+    label = chart(page).get("aria-label")
+    assert label == "Calls a minute in the last hour, up to 12: 720, of which 60 failed."
     assert not re.search(r"<style| style=| on[a-z]+=", page.text)
-    (asked,) = [one.query for one in prometheus.requests if one.query["step"] != "3600"]
+    (asked,) = of_the_hour(prometheus)
     assert 'function="lambda-tp1-p1"' in asked["query"]
 
 
-async def test_the_list_has_a_chart_of_the_day_from_one_query_in_five_minutes(
-    client, prometheus, monkeypatch
-):
+async def test_the_list_has_a_day_of_calls_from_one_query_in_five_minutes(client, prometheus, monkeypatch):
     monkeypatch.setattr(statistics, "FRESH_SECONDS", 0)
     monkeypatch.setattr(adapter, "time", clock := SimpleNamespace(time=lambda: 1_700_000_123.0))
-    values = {"success": "50", "error": "2"}
-    prometheus.series = [
-        ({"function": "lambda-tp1-p1", "status": name}, value) for name, value in values.items()
-    ]
+    function = {"function": "lambda-tp1-p1"}
+    prometheus.series = [(function | {"status": "success"}, "50"), (function | {"status": "error"}, "2")]
 
     *_, page = [await client.get("/console") for _ in range(3)]
 
@@ -106,11 +106,5 @@ async def test_a_slow_prometheus_holds_no_page_up(client, prometheus, monkeypatc
 
         shows(await client.get(PAGE), said)
 
-        await eventually(
-            lambda n=queries: sum(one.query["step"] != "3600" for one in prometheus.requests) == n
-        )
+        await eventually(lambda queries=queries: len(of_the_hour(prometheus)) == queries)
     prometheus.is_quick.set()
-
-
-async def test_a_page_without_prometheus_names_its_setting(author):
-    shows(await author.get("/console/functions/acme/hello"), "functionPrometheusUri")

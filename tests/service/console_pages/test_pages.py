@@ -3,12 +3,11 @@
 import asyncio
 import html
 import re
-from types import SimpleNamespace
+from unittest.mock import AsyncMock, Mock
 
 import pytest
 
 from automation.errors import DependencyUnavailable
-from automation.events.model import FunctionId
 from automation.function_stacks import function_list
 from automation.functions.state import RolloutObserved
 from automation.functions.status import Condition, Reason
@@ -19,9 +18,10 @@ from service.console_pages.functions import Listed
 from service.console_pages.responses import Shared
 from service.rest import environment
 from tests.automation.fakes import BEGAN, KNATIVE
-from tests.service.clients import binary
-from tests.service.console_world import HOSTILE, PAGES, browser_of, shows, words
-from tests.service.rest_world import BEARER, RestWorld
+from tests.automation.tables import cases
+from tests.service.console_world import HOSTILE, PAGES, shows, words
+from tests.service.messages import binary
+from tests.service.rest_world import OTHER_CODE, OTHER_DIGEST, client_of
 from tests.service.shop_world import PAGE, PRICES, WORKS
 
 CSP = (
@@ -39,9 +39,8 @@ async def test_pages_have_a_strict_content_policy_and_texts_of_users_are_never_m
         assert HEADERS.items() <= dict(page.headers).items(), path
         assert not re.search(r'<style|<script(?! type="module" src=)| style=| on[a-z]+=', page.text), path
 
-    shows(
-        await ann.get("/console/functions/acme/resize"), HOSTILE, f"kn-lambda build logs {world.failed_build}"
-    )
+    failed = await ann.get("/console/functions/acme/resize")
+    shows(failed, HOSTILE, f"kn-lambda build logs {world.failed_build}")
     shows(await ann.get(f"/console/builds/{world.failed_build}"), HOSTILE)
     assert "&#34;&gt;&lt;b id=injected&gt;" in (await ann.get("/console", params={"q": f'">{HOSTILE}'})).text
 
@@ -111,9 +110,7 @@ async def summaries(hello):
     return found
 
 
-async def test_a_long_list_begins_with_what_needs_a_person_and_folds_the_others(
-    summaries, author, monkeypatch
-):
+async def test_a_long_list_begins_with_what_is_wrong_and_folds_the_rest(summaries, author, monkeypatch):
     first, second = (Listed.of(summaries, limit=10, after=after) for after in ("", "acme/p10"))
 
     assert [(row.name, row.why["title"]) for row in first.wrong] == [("acme/p03", "2 calls failed")]
@@ -129,23 +126,20 @@ async def test_a_long_list_begins_with_what_needs_a_person_and_folds_the_others(
 
 
 async def test_a_query_is_made_once_for_many_tabs():
-    asked = []
+    shared = Shared(read := AsyncMock(side_effect=lambda query: [query]))
 
-    async def read(query):
-        return asked.append(query) or [query]
-
-    shared = Shared(read)
     found = await asyncio.gather(*map(shared.get, "a" * 100 + "b"))
 
-    assert (asked, found[0] is found[99]) == (["a", "b"], True)
+    assert (read.await_count, found[0] is found[99], found[100]) == (2, True, ["b"])
 
 
 async def test_a_function_has_its_deployments_also_one_that_was_rolled_back(author, hello):
     shows(page := await author.get(HELLO), "Deployments Revision 1 was deployed 31 January")
+    shows(page, "functionPrometheusUri")  # the setting without which it has no graph of calls
     assert words(page).index("build.complete") < words(page).index("build.start")
     hello.ready()
-    hello.put(b"def handler(event):\n    return 2\n", parser="hello")
-    await hello.deploy("sha256:" + "e" * 64)
+    hello.put(OTHER_CODE, parser="hello")
+    await hello.deploy(OTHER_DIGEST)
 
     hello.fail("exit code 3")
     hello.ready()
@@ -198,7 +192,7 @@ async def test_a_function_in_use_shows_failures_authors_neighbours_and_its_log(m
 async def test_a_canary_shows_its_share_and_the_button_to_promote_it(mia, shopping):
     code = {"parser.py": f"{WORKS}# 3\n".encode()}
     started = await shopping.send(shopping.function_deploy(code=code, language="python", canary=(10,)))
-    await shopping.send(shopping.build_complete(started, image_digest=f"sha256:{'3' * 64}"))
+    await shopping.send(shopping.build_complete(started, image_digest=OTHER_DIGEST))
     shopping.automation.apply(PRICES, RolloutObserved(number=3, ready=True, revision=f"{KNATIVE}3"))
 
     page = await mia.get(PAGE)
@@ -208,44 +202,34 @@ async def test_a_canary_shows_its_share_and_the_button_to_promote_it(mia, shoppi
 
 
 async def test_present_lines_are_shown_while_earlier_ones_cannot_be_read(make):
-    class Away(RestWorld):
-        def connect(self):
-            return super().connect(collected_logs=SimpleNamespace(lines=lines, close=lambda: None))
-
     def lines(function, since, tail):
         yield PodLine((BEGAN + 1) * 10**9, "gone", 1, "kept")
         raise DependencyUnavailable("Loki is away")
 
-    world = make(Away, console=True)
+    world = make(console=True, parts={"collected_logs": Mock(lines=lines)})
     await world.deploy()
     world.pods.write("a", 2, '{"level": "info", "message": "charged", "order": 17}')
 
-    page = await browser_of(world).get("/console/functions/tp1/p1?log=order=17", headers=BEARER)
+    page = await client_of(world).get("/console/functions/tp1/p1?log=order=17")
 
     shows(page, "charged order=17", "earlier ones: Loki is away")
 
 
-@pytest.mark.parametrize(
-    ("line", "shown"),
-    [
-        (5, [(4, "b", False), (5, "c", True), (6, "", False), (7, "d", False)]),
-        (1, [(1, "a", True), (2, "", False), (3, "", False), (4, "b", False)]),
-        (8, ()),
-        (0, ()),
-    ],
+@cases(
+    (5, [(4, "b", False), (5, "c", True), (6, "", False), (7, "d", False)]),
+    (1, [(1, "a", True), (2, "", False), (3, "", False), (4, "b", False)]),
+    (8, ()),
+    (0, ()),
 )
 def test_code_is_shown_around_its_line_without_empty_ones_at_the_ends(line, shown):
     assert (around("a\n\n\nb\nc\n\nd\n", line), around("", line)) == (shown, ())
 
 
-@pytest.mark.parametrize(
-    ("texts", "place"),
-    [
-        ({"a.py": "x\ncontext.step(pay, name='pay')"}, {"file": "a.py", "line": 2}),
-        ({"a.js": "step(`pay`)", "b.js": "pay()"}, {"file": "a.js", "line": 1}),
-        ({"a.py": "'pay'\n'pay'"}, None),
-        ({"a.py": "pay()"}, None),
-    ],
+@cases(
+    ({"a.py": "x\ncontext.step(pay, name='pay')"}, {"file": "a.py", "line": 2}),
+    ({"a.js": "step(`pay`)", "b.js": "pay()"}, {"file": "a.js", "line": 1}),
+    ({"a.py": "'pay'\n'pay'"}, None),
+    ({"a.py": "pay()"}, None),
 )
 def test_a_step_is_found_in_the_code_by_its_name(texts, place):
     assert place_named(texts, "pay") == place
@@ -253,34 +237,28 @@ def test_a_step_is_found_in_the_code_by_its_name(texts, place):
 
 async def test_the_platform_names_a_command_only_for_a_dependency_that_fails(reader, empty, monkeypatch):
     await reader.tell(binary(data={}), "/events")
-    page, checks = await reader.get(PLATFORM), []
+    page = await reader.get(PLATFORM)
     shows(page, "This replica ready", "storage answers", "Carried out 0 Refused 1 Beyond a rate 0 Failed 0")
     assert "kn-lambda" not in words(page)
 
-    async def ready():
-        return checks.append(1) or {"storage": f"no bucket {HOSTILE}", "state": "ok"}
-
-    empty.automation.ready = ready
+    check = AsyncMock(return_value={"storage": f"no bucket {HOSTILE}", "state": "ok"})
+    empty.automation.ready = check
     for path in ("/ready", PLATFORM, "/ready", PLATFORM, PLATFORM):
         await reader.get(path)
-    assert len(checks) == 2, "pages take the probes' checks"
+    assert check.await_count == 2, "pages take the probes' checks"
 
     monkeypatch.setattr(health, "REUSE_SECONDS", 0)
     monkeypatch.setattr(environment, "FRESH_SECONDS", 0)
     page = await reader.get(PLATFORM)
     shows(page, "This replica not ready", f"storage does not answer no bucket {HOSTILE}", "kn-lambda doctor")
-    assert len(checks) > 2
+    assert check.await_count > 2
 
 
 async def test_the_platform_has_builds_that_run_and_wait_unless_the_cluster_is_away(make):
-    def away():
-        raise DependencyUnavailable("the API server does not answer")
-
-    world = make(console=True, build_limit=1)
-    (browser := browser_of(world)).headers.update(BEARER)
+    browser = client_of(world := make(console=True, settings={"build_limit": 1}))
     for name in ("first", "second", "third"):
-        world.put(parser=name)
-        await world.send(world.build_start(function=FunctionId("acme", name)))
+        world.turn_to(f"acme/{name}")
+        await world.send(world.build_start())
         world.clock.forward(seconds=10)
     await asyncio.to_thread(world.build_starter.round)
     world.clock.forward(seconds=10)
@@ -291,6 +269,6 @@ async def test_the_platform_has_builds_that_run_and_wait_unless_the_cluster_is_a
     assert builds == [("running", "first"), ("waits, place 1", "second"), ("waits, place 2", "third")]
     links = re.findall(r'href="(/console/builds/[^"]+)"', page.text)
     assert [await browser.status(link) for link in links] == [200] * 3
-    world.observer.jobs = away
+    world.observer.jobs = Mock(side_effect=DependencyUnavailable("the API server does not answer"))
     world.clock.forward(seconds=60)
     shows(await browser.get(PLATFORM), "Not known: the API server does not answer", "kn-lambda doctor")

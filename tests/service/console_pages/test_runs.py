@@ -31,11 +31,8 @@ async def test_a_failed_run_shows_its_code_data_and_log_and_the_outcome_of_its_r
     answering(shopping, 200, result={"statusCode": 200, "body": {"total": 6.49}})
     shows(page := await mia.post(f"{path}/retry"), "It succeeded when it was sent again")
 
-    assert (page.url.path, "Send again to revision" in words(page), orders(shopping)) == (
-        path,
-        False,
-        [10451] * 2,
-    )
+    assert (page.url.path, orders(shopping)) == (path, [10451] * 2)
+    assert "Send again to revision" not in words(page)
 
 
 async def test_a_run_without_its_event_is_not_retried_and_its_texts_are_never_markup(mia, shopping):
@@ -85,9 +82,7 @@ async def test_retried_calls_that_fail_again_are_listed_with_their_errors(mia, s
     shows(done, f'/console/runs/{gone}">order 7</a>: the event of this call is not kept')
 
 
-async def test_retries_stop_at_a_function_that_is_not_reached_and_at_the_time_limit(
-    mia, shopping, monkeypatch
-):
+async def test_retries_stop_at_an_unreached_function_and_at_the_time_limit(mia, shopping, monkeypatch):
     shopping.functions.call = call = Mock(side_effect=DependencyUnavailable("the function was not reached"))
     monkeypatch.setattr(runs, "AT_ONCE", 1)
     for seconds, said, tried in [
@@ -103,7 +98,7 @@ async def test_a_job_shows_its_progress_and_result(mia, shopping, monkeypatch):
     cause = Cause(id="e-9", source="shop", type="network.notifi.lambda.job.start", subject="all prices")
     begun = datetime.datetime.now(datetime.UTC) - datetime.timedelta(minutes=5)
     entries = [Entry(kind=kind, function=PRICES, event=cause, at=begun) for kind in (ASKED, BEGUN)]
-    shopping.record(*entries)
+    shopping.parts.runs.add(entries)
     far = AsyncMock(return_value={"value": 0.3, "message": "page 3", "at": begun.isoformat()})
     monkeypatch.setattr("service.rest.runs.progress_of", far)
     page = await mia.get(f"/console/runs/{entries[0].run_id}")
@@ -114,7 +109,7 @@ async def test_a_job_shows_its_progress_and_result(mia, shopping, monkeypatch):
     shows(await mia.get(PAGE), "Jobs All runs all prices began 5 min ago")
 
     ended = begun + datetime.timedelta(minutes=4)
-    shopping.record(replace(entries[0], kind=SUCCEEDED, at=ended, result='{"prices": 7}'))
+    shopping.parts.runs.add([replace(entries[0], kind=SUCCEEDED, at=ended, result='{"prices": 7}')])
     shows(await mia.get(page.url.path), "A Job of shop/prices succeeded 1 min ago", '"prices": 7')
 
 
@@ -132,9 +127,7 @@ async def test_a_run_links_to_the_log_of_its_event_in_all_functions(mia, shoppin
     page = await mia.get(f"/console/runs/{run}/way")
 
     text = words(page)
-    assert re.search(
-        r"shop/checkout new order .* shop/checkout call e-1 was handled .* shop/prices .* &lt;b id=injected",
-        text,
-    )
+    way = "shop/checkout new order .* shop/checkout call e-1 was handled .* shop/prices .* &lt;b id=injected"
+    assert re.search(way, text)
     assert "kn-lambda logs --correlation &#39;o;x&#39; --since 1h" in text
     assert (await mia.get(f"/console/runs/{shopping.failed}/way")).status_code == 404

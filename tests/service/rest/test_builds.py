@@ -2,13 +2,18 @@
 
 import asyncio
 import json
+from unittest.mock import Mock
 
+import pytest
+
+from automation.builds.history import Builds
 from automation.events.scan_policy import Scan
 from automation.ports import LiveLog
 from service.rate_limits import Rate
 from tests.automation.conftest import DIGEST
 from tests.automation.memory import MemoryStream
-from tests.service.clients import NEWER, eventually, refusal, sent_events
+from tests.service.clients import eventually, refusal, sent_events
+from tests.service.messages import NEWER
 from tests.service.rest_world import TOKEN, client_of
 
 LOG = b"INFO[0000] one\nINFO[0001] two\nERROR three\n"
@@ -28,7 +33,13 @@ async def failed(world):
     return path
 
 
-async def test_builds_are_listed_in_the_contracts_words_and_filtered(world, client):
+@pytest.fixture
+def one_follower(world):
+    """Logs have room for one reader at a time."""
+    world.automation.builds = Builds(world.archive, world.logs, world.automation.state, max_followers=1)
+
+
+async def test_builds_are_listed_filtered_and_read_in_the_contracts_words(world, client):
     paths = {"failed": await failed(world), "running": (await begun(world))[1]}
 
     body = await client.json("/builds")
@@ -36,7 +47,6 @@ async def test_builds_are_listed_in_the_contracts_words_and_filtered(world, clie
     assert body.keys() == {"builds", "count", "limit", "success", "timestamp", "duration"}
     assert (body["success"], body["count"], body["limit"]) == (True, 2, 30)
     assert {one["status"]: f"/builds/{one['build_id']}" for one in body["builds"]} == paths
-    assert "scan" not in body["builds"][0]
     first, second = sorted(one["correlation_id"] for one in body["builds"])
     for query, statuses in {
         "status=failed": ["failed"],
@@ -50,10 +60,7 @@ async def test_builds_are_listed_in_the_contracts_words_and_filtered(world, clie
         assert [one["status"] for one in (await client.json(f"/builds?{query}"))["builds"]] == statuses, query
     assert (await client.json("/builds", limit=1))["count"] == 1
 
-
-async def test_a_build_has_image_duration_reason_and_the_end_of_its_log(world, client):
-    build = await client.json(await failed(world))
-
+    build = await client.json(paths["failed"])
     assert build["image_uri"].startswith("registry.test/knative-lambdas:tp1-p1-")
     assert (build["status"], build["reason"], build["exit_code"]) == ("failed", "oom", 137)
     assert (build["duration"] >= 0, build["logs_preview"]) == (True, LOG.decode())
@@ -88,13 +95,15 @@ async def test_the_latest_failed_build_is_retried_within_the_rate_of_builds(make
     assert refusal(await client.post(f"{await failed(world)}/retry"), 429)
 
 
-async def test_a_revision_has_its_provenance_and_its_build_an_attestation(world, client):
+async def test_a_revision_has_its_provenance_and_its_build_attestation_scan_and_sbom(world, client):
     started, path = await begun(world)
     assert "has no attestation" in refusal(await client.get(f"{path}/attestation"), 404)
-    await world.send(world.build_complete(started))
+    assert ((await client.json(path))["scan"], await client.status(f"{path}/sbom")) == (None, 404)
+    world.logs.scans[started.fields["job_name"]] = b'{"bomFormat": "CycloneDX"}'
+    await world.send(world.build_complete(started, scan=Scan(status="complete", counts={"LOW": 3})))
 
     chain = await client.json("/functions/tp1/p1/revisions/1/provenance")
-    attestation = await client.get(f"{path}/attestation")
+    attestation, sbom = await client.get(f"{path}/attestation"), await client.get(f"{path}/sbom")
 
     for query in ({"digest": DIGEST}, {"digest": chain["source"]["digest"]}, {"event": "e1"}):
         assert await client.json("/provenance", **query) == {"revisions": [chain], "count": 1}
@@ -103,21 +112,11 @@ async def test_a_revision_has_its_provenance_and_its_build_an_attestation(world,
         assert await client.status(f"/functions/tp1/p1/revisions/{revision}/provenance") == 404
     assert attestation.headers["content-type"] == "application/vnd.in-toto+json"
     assert attestation.json()["subject"][0]["digest"] == {"sha256": DIGEST.removeprefix("sha256:")}
-    assert ((await client.json(path))["scan"], await client.status(f"{path}/sbom")) == (None, 404)
-    assert [event[0] for event in sent_events(await client.get(f"{path}/logs"))] == ["end"], "it left no log"
-
-
-async def test_a_scan_and_its_sbom_are_read_with_their_build(world, client):
-    started, path = await begun(world)
-    world.logs.scans[started.fields["job_name"]] = b'{"bomFormat": "CycloneDX"}'
-    await world.send(world.build_complete(started, scan=Scan(status="complete", counts={"LOW": 3})))
-
-    sbom = await client.get(f"{path}/sbom")
-
     assert (await client.json(path))["scan"]["counts"] == {"LOW": 3}
+    assert "scan" not in (await client.json("/builds"))["builds"][0]
     assert sbom.headers["content-type"] == "application/vnd.cyclonedx+json"
     assert sbom.json()["bomFormat"] == "CycloneDX"
-    assert "scan" not in (await client.json("/builds"))["builds"][0]
+    assert [event[0] for event in sent_events(await client.get(f"{path}/logs"))] == ["end"], "it left no log"
 
 
 async def test_a_kept_log_is_events_that_end_with_the_outcome_or_plain_text(world, client):
@@ -132,12 +131,8 @@ async def test_a_kept_log_is_events_that_end_with_the_outcome_or_plain_text(worl
     assert path == f"/builds/{outcome['build_id']}/logs"
     assert (text.headers["content-type"].partition(";")[0], text.content) == ("text/plain", LOG)
     assert sent_events(await client.get(path, headers={"last-event-id": "2"})) == [lines[2], end]
-    for header, value, status in [
-        ("last-event-id", "end", 204),
-        ("last-event-id", "x", 400),
-        ("accept", "a/b", 406),
-    ]:
-        assert await client.status(path, **{header: value}) == status
+    assert [await client.status(path, **{"last-event-id": last}) for last in ("end", "x")] == [204, 400]
+    assert await client.status(path, accept="a/b") == 406
 
 
 async def test_a_log_begins_with_the_reason_why_its_build_has_no_node(world, client, monkeypatch):
@@ -158,16 +153,14 @@ async def test_a_log_begins_with_the_reason_why_its_build_has_no_node(world, cli
 
 async def following(world, client, path):
     """Return the task of a reader, once it follows a log."""
-    opened, open_log = [], world.logs.open
-    world.logs.open = lambda job, **how: opened.append(job) or open_log(job, **how)
+    world.logs.open = Mock(wraps=world.logs.open)
     reading = asyncio.create_task(client.get(f"{path}/logs"))
-    await eventually(lambda: opened)
+    await eventually(lambda: world.logs.open.called)
     return reading
 
 
-async def test_a_log_is_streamed_to_a_limited_number_until_its_build_ends(make, monkeypatch):
+async def test_a_log_is_streamed_to_few_until_its_build_ends(world, client, one_follower, monkeypatch):
     monkeypatch.setattr("automation.builds.logs.PAUSE_SECONDS", 0.01)
-    client = client_of(world := make(max_followers=1))
     started, path = await begun(world, LOG)
     reading = await following(world, client, path)
 
@@ -190,9 +183,8 @@ async def test_logs_end_with_the_process_and_readers_go_elsewhere(world, client,
     assert sent_events(await reading) == []
 
 
-async def test_a_reader_that_stalls_is_disconnected_and_no_log_is_read_ahead(make, monkeypatch):
+async def test_a_stalled_reader_is_let_go_and_nothing_is_read_ahead(world, client, one_follower, monkeypatch):
     monkeypatch.setattr("service.rest.logs.STALLED_SECONDS", 0.2)
-    client = client_of(world := make(max_followers=1))
     started, path = await begun(world)
     endless, read, sent = MemoryStream([]), [], []
     endless.read = lambda: read.append(1) or (b"" if endless.closed else b"x" * 1023 + b"\n")

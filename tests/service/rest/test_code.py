@@ -9,7 +9,9 @@ from types import SimpleNamespace
 import pytest
 
 from components.settings.builds import BuildSettings
-from tests.service.clients import NEWER, binary, refusal
+from tests.automation.tables import cases
+from tests.service.clients import refusal
+from tests.service.messages import NEWER, binary
 
 CODE = b"def handler(event):\n    return {'answer': 42}\n"
 PATH = "/functions/tp1/p1/code/"
@@ -39,7 +41,7 @@ def path_of(archive):
 def world(make):
     build = BuildSettings(executor_image="registry.test/kaniko:1", max_files=2)
     limits = {"source_max_file_bytes": 100_000, "source_max_total_bytes": 180_000}
-    return make(source_limits={"build": build, **limits}, holder="name=ann rights=deploy")
+    return make(settings={"build": build, **limits}, holder="name=ann rights=deploy")
 
 
 async def deploy(client, place):
@@ -47,17 +49,12 @@ async def deploy(client, place):
     return await client.tell(binary(f"{NEWER}command.function.deploy", data, subject="tp1/p1"))
 
 
-@pytest.mark.parametrize(
-    ("archive", "more"),
-    [
-        pytest.param(packed(), {}, id="tar.gz"),
-        pytest.param(zipped(), {}, id="zip"),
-        pytest.param(packed("w", model=b"#" * 99_000), {"model.py": b"#" * 99_000}, id="longer than a file"),
-    ],
+@cases(
+    tar_gz=(packed(), {}),
+    zip=(zipped(), {}),
+    longer_than_a_file=(packed("w", model=b"#" * 99_000), {"model.py": b"#" * 99_000}),
 )
-async def test_uploaded_code_is_deployed_read_again_and_deleted_with_its_function(
-    client, world, archive, more
-):
+async def test_uploaded_code_is_deployed_read_and_deleted_with_its_function(archive, more, client, world):
     path = path_of(archive)
 
     before, first, second = await client.head(path), *[await client.put(path, content=archive) for _ in "12"]

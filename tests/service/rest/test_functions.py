@@ -4,6 +4,7 @@ import asyncio
 import datetime
 import json
 import time
+from unittest.mock import AsyncMock, MagicMock
 
 import pytest
 
@@ -13,11 +14,14 @@ from automation.functions.state import RolloutObserved
 from components import naming
 from service.rest import functions
 from tests.automation.calls.ended_pods import a_pod
-from tests.automation.conftest import CODE
 from tests.automation.fakes import BEGAN
-from tests.service.clients import DATA, eventually, listed, pages_of, sent_events
+from tests.automation.tables import cases
+from tests.service.clients import eventually, listed, pages_of, sent_events
+from tests.service.messages import DATA
+from tests.service.rest_world import OTHER_CODE, OTHER_DIGEST
 
-NAMES = ["acme/a", "acme/b", "acme-two/c", "Acme/d", "zed/e"]
+LONG = "0307ea43639b4616b044d190310a26bd"  # the names of its stacks are cut
+NAMES = ["acme/a", "acme-two/c", "Acme/d", f"{LONG}/{'y' * 60}", "acme/b"]
 PATH, TEMPLATE = "/functions/tp1/p1", "/functions/{third_party_id}/{parser_id}"
 LOGS, RESTORE = f"{PATH}/logs", f"{PATH}/restore"
 
@@ -26,8 +30,7 @@ LOGS, RESTORE = f"{PATH}/logs", f"{PATH}/restore"
 async def several(world):
     """Functions of all NAMES are being built; the list of stacks that are read from now on."""
     for name in NAMES:
-        world.function = FunctionId(*name.split("/"))
-        world.put(parser=world.function.parser_id)
+        world.turn_to(name)
         await world.send(world.build_start())
     return world.stacks_read()
 
@@ -50,6 +53,8 @@ async def test_pages_of_any_length_hold_every_function_once_that_is_asked_for(cl
         *[({"limit": limit}, NAMES) for limit in (1, 2, 4, 100)],
         ({"third_party_id": "acme"}, ["acme/a", "acme/b"]),
         ({"third_party_id": "Acme"}, ["Acme/d"]),
+        ({"third_party_id": "acme-two"}, ["acme-two/c"]),
+        ({"third_party_id": LONG}, [NAMES[3]]),
         ({"third_party_id": "nobody"}, []),
         ({"q": "acme-"}, ["acme-two/c"]),
         ({"q": "ACME/"}, ["acme/a", "acme/b", "Acme/d"]),
@@ -59,22 +64,19 @@ async def test_pages_of_any_length_hold_every_function_once_that_is_asked_for(cl
     assert len(await pages_of(client, "/functions", limit=5)) == 1
 
 
-async def test_pages_without_a_match_are_followed_to_the_end_of_the_list(client, several, monkeypatch):
-    monkeypatch.setattr(function_list, "MAX_READ", 2)
+async def test_empty_pages_go_on_and_only_changed_stacks_are_read_again(client, world, several, monkeypatch):
+    with monkeypatch.context() as patch:
+        patch.setattr(function_list, "MAX_READ", 2)
+        assert await pages_of(client, "/functions", phase="ready") == [[], [], []]
+    world.cleanup.round()
+    await world.send(world.delete())
+    several.clear()
 
-    assert await pages_of(client, "/functions", phase="ready") == [[], [], []]
+    assert (await listed(client, "/functions", phase="deleted"), several) == (["acme/b"], ["fn-acme-b"])
+    assert sorted(await listed(client, "/functions", phase="building")) == sorted(NAMES[:-1])
 
 
-@pytest.mark.parametrize(
-    "ids", [("Acme", "d"), ("acme-two", "c"), ("0307ea43639b4616b044d190310a26bd", "x" * 60)]
-)
-def test_the_stacks_of_a_third_party_begin_with_its_prefix(ids):
-    assert naming.stack_name(*ids).startswith(naming.stack_prefix(ids[0]))
-
-
-async def test_a_page_reads_its_own_stacks_and_a_removed_function_moves_no_other(
-    client, world, several, monkeypatch
-):
+async def test_a_page_reads_its_own_stacks_and_a_removal_moves_no_other(client, world, several, monkeypatch):
     monkeypatch.setattr(function_list, "_READERS", 1)
     page = await client.json("/functions", limit=2)
     first = [(one["third_party_id"], one["parser_id"]) for one in page["functions"]]
@@ -86,26 +88,9 @@ async def test_a_page_reads_its_own_stacks_and_a_removed_function_moves_no_other
     assert sorted([*map("/".join, first), *rest]) == sorted(NAMES)
 
 
-async def test_a_list_reads_only_stacks_that_have_changed(client, world, several):
-    world.cleanup.round()  # it reads them all
-    await world.send(world.delete())
-    several.clear()
-
-    assert await listed(client, "/functions", phase="deleted") == ["zed/e"]
-    assert several == [naming.stack_name("zed", "e")]
-    assert sorted(await listed(client, "/functions", phase="building")) == sorted(NAMES[:-1])
-
-
-async def test_a_function_is_checked_for_drift_on_request(client, world, running):
-    assert (await client.json(PATH))["status"] == {"state": "ready", "conditions": []}
-    del world.cluster.objects[next(key for key in world.cluster.objects if key[0] == "ConfigMap")]
-
-    found = (await client.post(f"{PATH}/drift")).json()
-
-    assert [(one["kind"], one["change"]) for one in found["drift"]["resources"]] == [("ConfigMap", "gone")]
-
-
-async def test_a_function_is_answered_304_until_its_next_change(client, world, monkeypatch):
+async def test_a_wait_for_a_function_ends_with_its_next_change_or_with_the_process(
+    client, world, monkeypatch
+):
     monkeypatch.setattr(functions, "PAUSE_SECONDS", 0.01)
     await world.deploy()
     tag = (await client.get(PATH, params={"wait": 30})).headers["etag"]
@@ -122,36 +107,25 @@ async def test_a_function_is_answered_304_until_its_next_change(client, world, m
     assert client.metric("http_requests_total", status="200", **asked) == 2
     assert client.metric("http_request_duration_seconds_count", **asked) == 1, "waiting is no latency"
 
-
-async def test_a_wait_is_answered_304_when_the_process_drains(client, world, running):
     client.headers["if-none-match"] = (await client.get(PATH)).headers["etag"]
     waiting = asyncio.create_task(client.status(f"{PATH}?wait=30"))
-
     world.app.state.health.drain()
-
     assert await asyncio.wait_for(waiting, 10) == 304
 
 
 async def test_many_wait_for_their_time_and_share_the_looks_at_their_records():
-    looks = []
-
-    async def describe(function):
-        return looks.append(function) or {}
-
-    class Known:
-        __contains__ = staticmethod(lambda tag: True)
-
+    describe, known = AsyncMock(return_value={}), MagicMock(**{"__contains__.return_value": True})
     waiting, began = functions.Waiting(describe, lambda: False), time.monotonic()
-    await asyncio.gather(*(waiting.changed("f", Known(), 0.3) for _ in range(200)))
 
+    await asyncio.gather(*(waiting.changed("f", known, 0.3) for _ in range(200)))
+
+    assert time.monotonic() - began >= 0.3
     # One when each comes and one when each goes; the time is not enough for another.
-    assert (len(looks) <= 2 * 200 + functions.MAX_READS, time.monotonic() - began >= 0.3) == (True, True)
+    assert describe.await_count <= 2 * 200 + functions.MAX_READS
 
 
-@pytest.mark.parametrize(("revision", "is_told"), [("p1-00002", True), ("p1-00001", False)])
-async def test_the_end_of_a_process_is_told_unless_its_revision_was_replaced(
-    client, world, revision, is_told
-):
+@cases(("p1-00002", True), ("p1-00001", False))
+async def test_the_end_of_a_process_is_told_unless_it_was_replaced(revision, is_told, client, world):
     """Knative goes on for minutes with a revision that never started."""
     await world.deploy()
     world.automation.apply(world.function, RolloutObserved(number=1, ready=True, revision="p1-00002"))
@@ -230,39 +204,30 @@ async def test_lines_of_all_functions_are_found_by_correlation_id(client, pods):
     assert (found["count"], found["complete"]) == (1, True)
 
 
-async def restored(client, world):
-    """Restore the function; return what was done, which a request that changes nothing has foretold."""
-    kinds = world.cluster.kinds()
-    planned = await client.json(RESTORE)
-    assert world.cluster.kinds() == kinds
-    assert (await client.post(RESTORE)).json() == planned
-    return planned
-
-
-async def test_a_function_that_runs_is_not_changed_and_a_deleted_one_not_restored(client, world, running):
+async def test_objects_that_are_gone_are_seen_and_put_back_without_a_build(client, world, running):
+    assert (await client.json(PATH))["status"] == {"state": "ready", "conditions": []}
     before = world.engine.outputs("fn-tp1-p1").version
-
-    assert (await restored(client, world))["action"] == "none"
+    assert (await client.json(RESTORE))["action"] == (await client.post(RESTORE)).json()["action"] == "none"
     assert world.engine.outputs("fn-tp1-p1").version == before
+    world.cluster.objects.clear()
+    kinds = {"ServiceAccount", "ConfigMap", "Service", "Trigger"}
+
+    drift, planned = (await client.post(f"{PATH}/drift")).json()["drift"], await client.json(RESTORE)
+
+    assert {one["kind"]: one["change"] for one in drift["resources"]} == dict.fromkeys(kinds, "gone")
+    assert (planned["action"], {one.split()[0] for one in planned["objects"]}) == ("heal", kinds)
+    assert world.cluster.kinds() == []
+    assert (await client.post(RESTORE)).json() == planned
+    assert (set(world.cluster.kinds()), (await client.json(RESTORE))["action"]) == (kinds, "wait")
+    world.ready()
+    assert (await client.json(RESTORE))["action"] == "none"
     await world.send(world.delete())
     assert (await client.post(RESTORE)).status_code == 404
 
 
-async def test_objects_are_put_back_without_a_build(client, world, running):
-    world.cluster.objects.clear()
-
-    done = await restored(client, world)
-
-    kinds = {"ServiceAccount", "ConfigMap", "Service", "Trigger"}
-    assert (done["action"], {one.split()[0] for one in done["objects"]}) == ("heal", kinds)
-    assert (set(world.cluster.kinds()), (await client.json(RESTORE))["action"]) == (kinds, "wait")
-    world.ready()
-    assert (await client.json(RESTORE))["action"] == "none"
-
-
 async def test_an_image_that_is_gone_is_built_of_the_code_that_ran(client, world, running):
-    world.put(CODE + b"# changed since, and never deployed\n")
-    before = world.automation.state(world.function).deployment
+    world.put(OTHER_CODE)  # and never deployed
+    before = world.recorded.deployment
     world.destination.gone.add(before.image)
 
     done = (await client.post(RESTORE)).json()
@@ -271,15 +236,15 @@ async def test_an_image_that_is_gone_is_built_of_the_code_that_ran(client, world
     build = world.latest_build()
     fields = {"image_uri": build.image, "job_name": build.job_name, "content_hash": build.content_hash}
     started = Reply(status="started", message="", fields=fields)
-    await world.send(world.build_complete(started, image_digest="sha256:" + "e" * 64))
+    await world.send(world.build_complete(started, image_digest=OTHER_DIGEST))
     world.ready()
-    after = world.automation.state(world.function).deployment
+    after = world.recorded.deployment
     assert (after.number, (await client.json(RESTORE))["action"]) == (2, "none")
     assert (after.content_hash, after.configuration) == (before.content_hash, before.configuration)
 
 
 async def test_a_build_that_was_cut_off_begins_again(client, world, running):
-    world.put(CODE + b"# newer\n")
+    world.put(OTHER_CODE)
     cut_off = (await world.send(world.build_start())).fields
     world.cluster.objects.clear()
 

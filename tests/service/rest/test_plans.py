@@ -2,36 +2,40 @@
 
 import asyncio
 from dataclasses import replace
+from unittest.mock import Mock
 
 import pytest
 
 from automation.errors import DependencyUnavailable
-from automation.events.model import FunctionId
 from automation.function_stacks import function_list
 from automation.functions import approvals
-from tests.service.clients import OLDER, binary, listed, refusal, structured
-from tests.service.console_world import DELETE, GATES
-from tests.service.rest_world import TOKEN, bearer
+from tests.automation.tables import cases
+from tests.service.clients import listed, refusal
+from tests.service.messages import DELETE, OLDER, binary, structured
+from tests.service.rest_world import GATES, OTHER_CODE, OTHER_DIGEST, bearer
 
 NAMES = ["zed/a", "acme/b", "acme/c", "acme-two/d"]
 ANN, BOB = bearer("ann-0123456789abcdef"), bearer("bob-0123456789abcdef")
-NEWER_CODE = b"def handler(event):\n    return 2\n"
 
 
 @pytest.fixture
-def world(make, tmp_path):
+def world(make):
     world = make(gates=GATES)
     people = [f"{name}-0123456789abcdef name={name} rights=deploy,approve" for name in ("ann", "bob")]
-    (tmp_path / "tokens").write_text("\n".join([TOKEN, *people]))
+    world.give("", *people)
     return world
+
+
+async def deploy(world, name):
+    """Deploy an image: that takes half the time of a build."""
+    world.turn_to(name)
+    await world.send(world.function_deploy(image="registry.test/a:1"))
 
 
 async def park(world, *names):
     """Deploy functions, and have their deletions wait, a minute apart."""
     for name in names:
-        world.function = FunctionId(*name.split("/"))
-        world.put(parser=world.function.parser_id)
-        await world.deploy()
+        await deploy(world, name)
         world.clock.forward(minutes=1)
         assert (await world.send(world.delete(f"delete {name}"))).status == "parked"
 
@@ -50,10 +54,8 @@ async def test_plans_are_listed_until_they_are_approved_or_expire_the_next_first
     plan, _ = (await client.json("/plans", limit=2))["plans"]
 
     assert len(read) == 2, "a page reads no stacks but its own"
-    assert (
-        plan.items()
-        >= {"event_id": "delete zed/a", "gates": ["no-deleting"], "changes": {"delete": 5}}.items()
-    )
+    assert (plan["event_id"], plan["gates"]) == ("delete zed/a", ["no-deleting"])
+    assert plan["changes"] == {"delete": 4}
     assert plan["expires_at"] > plan["parked_at"]
     advice = f"send event delete zed/a of network.notifi.tp1 again, with planid {plan['plan_id']}"
     assert plan["approve"] == advice
@@ -68,42 +70,32 @@ async def test_plans_are_listed_until_they_are_approved_or_expire_the_next_first
     assert await listed(client, "/plans") == NAMES[2:-1]
 
 
-@pytest.mark.parametrize(
-    ("by_0_1_0", "names", "status", "waiting"),
-    [
-        (False, ["a/b", "c/d"], 200, ["c/d"]),
-        (True, ["a/b"], 200, []),
-        (True, ["a/b", "c/d"], 404, ["a/b", "c/d"]),
-    ],
+@cases(
+    (False, ["a/b", "c/d"], 200, ["c/d"]),
+    (True, ["a/b"], 200, []),
+    (True, ["a/b", "c/d"], 404, ["a/b", "c/d"]),
 )
 async def test_an_approval_never_changes_another_function_that_is_alike(
-    client, world, monkeypatch, by_0_1_0, names, status, waiting
+    by_0_1_0, names, status, waiting, client, world, monkeypatch
 ):
     ids = approvals.plan_ids
     with monkeypatch.context() as earlier:
         earlier.setattr(approvals, "plan_ids", lambda *given: ids(*given)[by_0_1_0:])
         for name in names:
-            await world.send(
-                world.function_deploy(function=FunctionId(*name.split("/")), image="registry.test/a:1")
-            )
+            await deploy(world, name)
         paths = [await ask_to_delete(client, subject=name) for name in names]
 
     assert (await client.post(f"{paths[0]}/approve", headers=BOB)).status_code == status
     assert await listed(client, "/plans") == waiting
 
 
-async def test_a_plan_missing_from_the_list_returns_by_a_sweep_or_its_repeated_event(
-    client, world, monkeypatch
-):
-    def down(*_):
-        raise DependencyUnavailable("503 from the storage")
-
+async def test_an_unlisted_plan_returns_by_a_sweep_or_its_repeated_event(client, world, monkeypatch):
     await park(world, "zed/a")
     noted, deletion = set(world.objects.objects), world.delete("delete zed/a")
     for repair in (lambda: asyncio.to_thread(world.cleanup.round), lambda: world.send(deletion)):
         world.objects.objects.clear()
         with monkeypatch.context() as patch:
-            patch.setattr(world.objects, "put", down)
+            patch.setattr(world.objects, "put", Mock(side_effect=DependencyUnavailable("away")))
             assert (await world.send(deletion)).status == "parked"
         assert await listed(client, "/plans") == []
 
@@ -133,9 +125,9 @@ async def test_a_rejection_needs_a_reason_and_the_right_to_approve(client, world
     assert (again.status, again.fields["rejected_by"]) == ("skipped", "bob")
 
 
-@pytest.mark.parametrize("mode", [binary, structured])
-async def test_a_plan_is_approved_by_its_id_and_not_by_its_own_sender(client, world, mode):
-    await world.deploy()
+@cases(binary, structured)
+async def test_a_plan_is_approved_by_its_id_and_not_by_its_own_sender(mode, client, world):
+    await deploy(world, "tp1/p1")
     path = f"{await ask_to_delete(client, mode)}/approve"
 
     answers = [await client.post(path, headers=who) for who in (None, ANN, BOB, BOB)]
@@ -148,10 +140,10 @@ async def test_a_plan_is_approved_by_its_id_and_not_by_its_own_sender(client, wo
 async def test_an_outdated_plan_is_marked_and_its_approval_returns_the_present_plan(client, world):
     """Its sender need not send the event again, and may still not approve it."""
     await world.deploy()
-    world.put(NEWER_CODE)
+    world.put(OTHER_CODE)
     started = await world.send(world.build_start())
     path = await ask_to_delete(client)
-    await world.send(world.build_complete(started, image_digest=f"sha256:{'e' * 64}"))
+    await world.send(world.build_complete(started, image_digest=OTHER_DIGEST))
     (outdated,) = (await client.json("/plans"))["plans"]
 
     refused = await client.post(f"{path}/approve", headers=BOB)
@@ -165,11 +157,10 @@ async def test_an_outdated_plan_is_marked_and_its_approval_returns_the_present_p
 
 
 async def test_a_later_event_takes_the_place_of_a_parked_one_whose_message_is_deleted(client, world):
-    await world.deploy()
+    await deploy(world, "tp1/p1")
     plan_id = (await ask_to_delete(client)).removeprefix("/plans/")
     assert await world.automation.event_of_plan(plan_id)
 
-    world.put(NEWER_CODE)
     world.clock.forward(minutes=1)
     await world.send(world.build_start())
 

@@ -8,7 +8,9 @@ import pytest
 from automation.logs import queries
 from automation.runs.record import ASKED, BEGUN, FAILED, Cause, Entry
 from service import dead_letter_client
-from tests.service.clients import NEWER, refusal, structured
+from tests.automation.tables import cases
+from tests.service.clients import refusal
+from tests.service.messages import NEWER, structured
 from tests.service.shop_world import answering, orders
 
 
@@ -28,9 +30,8 @@ async def call(client, world, status, **said):
 def fail(world, event, **fields):
     """Record a call as failed; return the path of its run."""
     cause = Cause(id=event, source="network.notifi.acme", type="order.created")
-    world.record(
-        entry := Entry(kind=FAILED, function=world.function, event=cause, **{"at": world.clock()} | fields)
-    )
+    entry = Entry(kind=FAILED, function=world.function, event=cause, **{"at": world.clock()} | fields)
+    world.parts.runs.add([entry])
     return f"/runs/{entry.run_id}"
 
 
@@ -51,11 +52,8 @@ async def test_only_a_failed_call_is_a_run_and_is_tried_again_with_the_same_data
     again = (await client.post(f"{path}/retry")).json()
     assert (again["status"], again["result"]["result"]["body"], orders(world)) == ("succeeded", 7, [1] * 4)
     found = await client.json(path)
-    assert (found["state"], found["history"][-1]["what"], found["history"][1]["by"]) == (
-        "succeeded",
-        "succeeded",
-        "ann",
-    )
+    assert found["state"] == found["history"][-1]["what"] == "succeeded"
+    assert found["history"][1]["by"] == "ann"
 
 
 async def test_a_run_has_the_data_of_its_dead_letter_which_a_retry_replays(client, world, program):
@@ -65,10 +63,8 @@ async def test_a_run_has_the_data_of_its_dead_letter_which_a_retry_replays(clien
 
     assert (await client.post(f"{path}/retry")).json()["status"] == "accepted"
 
-    assert ([event["id"] for event in program.sent], (await client.json(path))["state"]) == (
-        ["e-9"],
-        "sent-again",
-    )
+    assert [event["id"] for event in program.sent] == ["e-9"]
+    assert (await client.json(path))["state"] == "sent-again"
 
 
 async def test_a_call_that_fails_again_at_once_has_failed(client, world, program, monkeypatch):
@@ -86,35 +82,27 @@ async def test_a_call_that_fails_again_at_once_has_failed(client, world, program
     assert (found["state"], found["attempts"]) == ("failed", 2)
 
 
-async def test_an_event_that_is_still_tried_or_is_not_kept_is_not_sent_again(client, world):
-    tried, gone = fail(world, "e-8", code="TRANSIENT_ERROR"), fail(world, "e-9")
+async def test_calls_that_are_still_tried_or_not_kept_count_as_failed_and_are_not_sent_again(client, world):
+    tried = fail(world, "e-8", code="TRANSIENT_ERROR")
+    gone = fail(world, "e-9", at=world.clock() + datetime.timedelta(seconds=1))
 
-    assert "the platform still tries this event, next at " in refusal(
-        await client.post(f"{tried}/retry"), 409
-    )
-    assert "let its sender send it again" in refusal(await client.post(f"{gone}/retry"), 409)
+    for path, why in [(tried, "still tries this event, next at "), (gone, "let its sender send it again")]:
+        assert why in refusal(await client.post(f"{path}/retry"), 409)
     assert (await client.json(tried))["next_try_at"]
+    (listed,) = (await client.json("/functions"))["functions"]
+    assert (listed["failed_calls"], f"/runs/{listed['last_failure']}") == (2, gone)
 
 
-@pytest.mark.parametrize(("lost", "progress"), [(False, 0.5), (True, None)])
-async def test_a_run_is_shown_also_while_nobody_can_read_its_log(client, world, monkeypatch, lost, progress):
+@cases((False, 0.5), (True, None))
+async def test_a_run_is_shown_also_while_nobody_can_read_its_log(lost, progress, client, world, monkeypatch):
     monkeypatch.setattr(queries, "MAX_FAILURES", 1)
     event = Cause(id="e-9", source="shop", type="job.start")
     asked = Entry(kind=ASKED, function=world.function, event=event, at=world.clock())
     job = f"run-{asked.run_id}-1"
-    world.record(asked, replace(asked, kind=BEGUN, pod=job))
+    world.parts.runs.add([asked, replace(asked, kind=BEGUN, pod=job)])
     world.pods.write(f"{job}-x", 1, '{"progress": 0.5, "message": "half"}', function=world.function)
     world.pods.lost |= {f"{job}-x"} if lost else set()
 
     found = await client.json(f"/runs/{asked.run_id}")
 
     assert (found["state"], found["progress"] and found["progress"]["value"]) == ("running", progress)
-
-
-async def test_a_listed_function_has_the_number_of_its_failed_calls(client, world):
-    fail(world, "e-1")
-    last = fail(world, "e-2", at=world.clock() + datetime.timedelta(seconds=1))
-
-    (listed,) = (await client.json("/functions"))["functions"]
-
-    assert (listed["failed_calls"], f"/runs/{listed['last_failure']}") == (2, last)

@@ -16,6 +16,7 @@ from kn_lambda.commands.runs_check import suggest_check, tell_waiting
 from kn_lambda.output import Output
 from kn_lambda.settings import find
 from tests.automation.durable.shop import Shop, newer, renamed
+from tests.automation.tables import cases
 
 FAILS = "fails later 1 1 a2 KeyError: 'price'"
 CODE = """
@@ -92,13 +93,10 @@ async def test_code_is_checked_before_it_is_deployed(shop, runs, tmp_path):
     assert "the function in f cannot replay runs: its handler itself has to have" in said
 
 
-@pytest.mark.parametrize(
-    ("about", "image", "said"),
-    [
-        ("runs", "", "go on with this code: kn-lambda runs check acme/f --code 'my f'\n"),
-        ("runs", "registry.test/f:1", ""),
-        ("code", "", ""),
-    ],
+@cases(
+    ("runs", "", "go on with this code: kn-lambda runs check acme/f --code 'my f'\n"),
+    ("runs", "registry.test/f:1", ""),
+    ("code", "", ""),
 )
 def test_a_plan_with_runs_that_wait_suggests_a_check(about, image, said, capsys):
     given = SimpleNamespace(image=image, folder="my f")
