@@ -41,10 +41,9 @@ class Server:
         """Return a new port."""
         options = {"config": self.config, "server_state": self.state, "app_state": {}}
         loop = asyncio.get_running_loop()
-        self.closing.append(
-            await loop.create_server(lambda: connections.Connection(**options), "127.0.0.1", 0)
-        )
-        return self.closing[-1].sockets[0].getsockname()[1]
+        listener = await loop.create_server(lambda: connections.Connection(**options), "127.0.0.1", 0)
+        self.closing.append(listener)
+        return listener.sockets[0].getsockname()[1]
 
     async def client(self, *parts, port=None):
         """Return reader and writer of a client that has sent these parts, each in a packet of its own."""

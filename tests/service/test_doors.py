@@ -224,7 +224,7 @@ async def ask(world, port, name, headers):
 
 
 async def send(world, port, method, address, headers, body):
-    """Return status and text of an answer. A client would take twice the time."""
+    """Return status and text of an answer. A client would take longer."""
     fields = [(key.encode(), text.encode()) for key, text in headers.items()]
     status, _, answer = await clients.ask(world.app, fields, [body], method, address, port=port)
     return status, answer.decode()
@@ -284,7 +284,7 @@ async def callers(world, issuer, tokens):
         "forged session": {"cookie": f"{COOKIE}=9999999999.{'0' * 64}"},
         **{who: bearer(line) for who, (line, _) in TOKENS.items()},
         "ID token of a reader": issuer.bearer(groups=["readers"], email=None),
-        "ID token of the team": issuer.bearer(groups=team),
+        "ID token of the team": issuer.bearer(groups=team, email=None),
         "session of a reader": session["reader"],
         "session of an operator": session["operator"],
         "session, from another site": session["deployer"] | elsewhere,
@@ -318,8 +318,7 @@ async def test_every_door_lets_in_who_has_the_right_and_nobody_else(world, issue
 
 
 def test_no_door_is_missing_in_these_tests(world):
-    ours = world.app.routes
-    served = {f"{method} {one.path}" for one in ours for method in one.methods - {"HEAD"} or {"HEAD"}}
+    served = {f"{verb} {one.path}" for one in world.app.routes for verb in one.methods - {"HEAD"} or {"HEAD"}}
 
     known = {name for names in WANTED.values() for name in listed(names)}
     assert served == {*SIGNING_IN, *OF_THE_BROKER, *OF_FUNCTIONS, *known}
@@ -347,9 +346,7 @@ ORDER = {"type": "order.cancelled", "data": None, "source": "shop", "thirdpartyi
 @cases(False, True)
 async def test_only_the_broker_starts_functions_unsigned(taken, world):
     if taken:
-        world.automation.subscribers.put(
-            FunctionId("shop", "refund"), Said(on='[{"type": "order.cancelled"}]')
-        )
+        world.automation.subscribers.put(FunctionId("shop", "refund"), Said('[{"type": "order.cancelled"}]'))
     for port, address, status in [
         (8082, "/foreign-events", 202),
         (8080, "/foreign-events", 404),  # the Broker delivers again: pods of an earlier version had it here

@@ -88,9 +88,7 @@ async def test_a_page_reads_its_own_stacks_and_a_removal_moves_no_other(client, 
     assert sorted([*map("/".join, first), *rest]) == sorted(NAMES)
 
 
-async def test_a_wait_for_a_function_ends_with_its_next_change_or_with_the_process(
-    client, world, monkeypatch
-):
+async def test_a_wait_for_a_function_ends_with_its_next_change_or_the_process(client, world, monkeypatch):
     monkeypatch.setattr(functions, "PAUSE_SECONDS", 0.01)
     await world.deploy()
     tag = (await client.get(PATH, params={"wait": 30})).headers["etag"]
