@@ -70,7 +70,9 @@ function interrupt() {
   const session = new Session();
   session.connectToMainThread();
   session.post('Runtime.evaluate', { expression: `process._fatalException?.('${INTERRUPTION}')` });
-  session.post('Runtime.terminateExecution', () => session.disconnect());
+  session.post('Runtime.terminateExecution');
+  // Before the main thread hears of it: a process that ends with a session prints that it waits for a debugger.
+  session.disconnect();
   parentPort.postMessage('interrupted');
 }
 

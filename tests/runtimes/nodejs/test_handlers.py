@@ -113,6 +113,27 @@ def test_a_call_beside_an_endless_loop_is_answered_after_its_end(functions):
     assert function.exit_status() == 1
 
 
+STARVING = """
+const threads = require('worker_threads');
+if (threads.isMainThread) {
+  threads.Worker = class extends threads.Worker {
+    constructor(file, options) { super(file, { ...options, execArgv: ['--require', __filename] }); }
+  };
+} else {
+  const tell = threads.parentPort.postMessage.bind(threads.parentPort);
+  threads.parentPort.postMessage = (it) => (tell(it), Atomics.wait(new Int32Array(new SharedArrayBuffer(4))));
+}
+"""
+"""A busy machine: the thread that ends a loop gets no further once it has told of that."""
+
+
+def test_the_end_after_an_endless_loop_tells_of_no_debugger(functions):
+    files, starved = {"parser.js": BUSY, "starving.js": STARVING}, "--require ./code/starving.js"
+    function = functions.run("nodejs", files, TIMEOUT_SECONDS="0.1", NODE_OPTIONS=starved)
+    assert (function.send({"id": "loop", "busy": 1e9}).status, function.exit_status()) == (504, 1)
+    assert function.printed() == ["begun loop"]
+
+
 @side_by_side(
     ("async () => { await require('timers/promises').setTimeout(300); console.log('flushed'); }", ""),
     ("() => setTimeout(() => { console.log('flushed'); process.exit(); }, 300)", ""),
