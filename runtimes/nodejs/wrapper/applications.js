@@ -110,12 +110,11 @@ function serve(listener, { incoming, outgoing, body }, context) {
   const isStream = body && !listener.takesBody;
   if (isStream) Object.setPrototypeOf(incoming, http.IncomingMessage.prototype); // as frameworks expect it
   const returned = listener(incoming, outgoing, context, body);
-  const isSent = !returned?.then && outgoing.writableFinished;
-  if (isStream && (!isSent || incoming.eventNames().length)) { // it takes several ticks to end a stream, even unread
+  if (isStream) { // also after the answer: code may begin to read it later
     if (body.length) incoming.push(body);
     incoming.push(null);
   }
-  if (isSent) return undefined;
+  if (!returned?.then && outgoing.writableFinished) return undefined;
   return new Promise((resolve, reject) => {
     outgoing.on('close', resolve).on('error', reject);
     returned?.then?.(undefined, reject);

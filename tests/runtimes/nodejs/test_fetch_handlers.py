@@ -110,6 +110,23 @@ def test_the_signal_of_a_request_fires_when_its_caller_goes(shared):
     function.wait_for_line("gone")
 
 
+ANSWERS_FIRST = """
+const read = (req) => require('stream/consumers').text(req).then((it) => console.log(`${req.url} ${it}`));
+exports.handler = (req, res) => {
+  res.end();
+  (req.url === '/soon' ? process.nextTick : setImmediate)(read, req);
+};
+"""
+
+
+@pytest.mark.parametrize(("path", "read"), [("/soon", "tea"), ("/later", "")])
+def test_a_body_that_is_read_after_the_answer_ends_as_in_a_server_of_node(shared, path, read):
+    """That throws away what nobody has begun to read when the answer has gone."""
+    function = shared("nodejs", {"parser.js": ANSWERS_FIRST}, **WEB)
+    assert function.request("POST", path, b"tea").status == 200
+    function.wait_for_line(f"{path} {read}")
+
+
 HONO = """
 const { getCookie, setCookie } = require('hono/cookie');
 const app = new (require('hono').Hono)().use(require('hono/cors').cors());
