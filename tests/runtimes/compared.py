@@ -17,8 +17,9 @@ AS_STRUCTURED = "application/cloudevents+json"
 STRUCTURED = {"specversion": "1.0", "id": "e-1", "source": "s", "type": "t"}
 CALL = {"ce-type": "io.knative.lambda.invoke.sync"}
 TRACE = "0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331"
+BOM = "\ufeff".encode()
 SHIFT_JIS = "text/plain; charset=shift_jis", "茶".encode("shift_jis")
-TOO_LONG = gzip.compress(bytes(11 * 2**20))
+GZIP, TOO_LONG = {"content-encoding": "gzip"}, gzip.compress(bytes(11 * 2**20))
 
 # What runtimes/README.md explains, by its first words.
 WHOLE = "Whole numbers beyond 2^53"
@@ -110,6 +111,12 @@ def request(headers: dict[str, str], body: bytes, start: str = "POST / HTTP/1.1"
     return "\r\n".join((*lines, f"Content-Length: {len(body)}", "", "")).encode() + body
 
 
+def chunked(*chunks: bytes) -> bytes:
+    """Return the end of a head, and a body in these chunks."""
+    framed = b"".join(b"%x\r\n%b\r\n" % (len(one), one) for one in (*chunks, b""))
+    return b"Transfer-Encoding: chunked\r\n\r\n" + framed
+
+
 def structured(members: str, **headers: str) -> bytes:
     """Return an event in structured mode; `members` are more of them, as JSON."""
     document = f"{json.dumps(STRUCTURED)[:-1]}, {members}}}".encode("utf-8", "surrogateescape")
@@ -147,7 +154,7 @@ VALUES: list[Any] = [
 ]
 
 BODIES: list[tuple[str, bytes, Any]] = [
-    (JSON, '\ufeff{"a": 1}\r\n'.encode(), {"a": 1}),
+    (JSON, BOM + b'{"a": 1}\r\n', {"a": 1}),
     (JSON, b'{"a": 1, "a": 2}', {"a": 2}),
     ("application/vnd.x+json", b'{"a": 1}', {"a": 1}),
     ("text/json", b'{"a": 1}', {"a": 1}),
@@ -166,11 +173,8 @@ BODIES: list[tuple[str, bytes, Any]] = [
 """Content types, bodies, and what the handler gets."""
 
 NO_DATA: list[tuple[str, bytes, str]] = [
-    *(
-        (JSON, body, "not JSON")
-        for body in (b"{", b"NaN", b"[Infinity]", b'{"a": 1} x', b'"\xff"', b"01", b"  ")
-    ),
-    *((JSON, body, "not JSON") for body in (b"[1] // x", b'"a\tb"', b"\x0c1", "\ufeff\ufeff1".encode())),
+    *((JSON, body, "not JSON") for body in (b"{", b"NaN", b"[Infinity]", b'{"a": 1} x', b'"\xff"', b"01")),
+    *((JSON, body, "not JSON") for body in (b"  ", b"[1] // x", b'"a\tb"', b"\x0c1", BOM + BOM + b"1")),
     (JSON, "[1]".encode("utf-16"), "not JSON"),
     (JSON, b"[" * 100_000, ""),
     ("application/json; charset=iso-8859-1", '"ü"'.encode("latin-1"), "not JSON"),
@@ -201,7 +205,6 @@ ENCODINGS: list[tuple[str, Callable[[bytes], bytes], Refused | None]] = [
     ("X-GZIP", gzip.compress, None),
     ("gzip", bytes, Refused(400, "the body is not")),
     ("gzip", lambda body: gzip.compress(body)[:-4], Refused(400, "the end of the body")),
-    ("gzip", lambda _: TOO_LONG, Refused(400, "when it is unpacked")),
     ("deflate", zlib.compress, Refused(415, "packed by gzip")),
     ("br", lambda body: b"\x0b\x02\x80" + body + b"\x03", Refused(415, "packed by gzip")),
     ("gzip, gzip", lambda body: gzip.compress(gzip.compress(body)), Refused(415, "packed by gzip")),
@@ -211,18 +214,8 @@ ENCODINGS: list[tuple[str, Callable[[bytes], bytes], Refused | None]] = [
 
 TEXTS = [
     *("", "a", "a b", "a+b", "ü", "€", "%", "100%", "%2", "%zz%41", "%2541", "%C3%A4", "a%FFb", "%ED%A0%80"),
-    *(
-        '"a',
-        '"a b"',
-        r'"a\"b\\c"',
-        "%22a%22",
-        '""',
-        "\\",
-        "a%00%0Ab",
-        "a\tb",
-        "x" * 300,
-        "2026-01-31T12:00:00Z",
-    ),
+    *('"a', '"a b"', r'"a\"b\\c"', "%22a%22", '""', "\\"),
+    *("a%00%0Ab", "a\tb", "x" * 300, "2026-01-31T12:00:00Z"),
 ]
 """Attributes of events, as headers or JSON have them."""
 
@@ -237,11 +230,7 @@ MEMBERS: list[tuple[str, Wanted, str]] = [
 NAMES = ("x" * 64, "x" * 65, "x_y", "X", "data", "__proto__", "constructor", "toString", "id", "time")
 
 ODD: list[tuple[str, bytes, Wanted]] = [
-    (
-        "some attributes are missing",
-        _direct(JSON, b"{}", **{"ce-id": "1"}),
-        Refused(400, "ce-source is missing"),
-    ),
+    ("an id alone", _direct(JSON, b"{}", **{"ce-id": "1"}), Refused(400, "ce-source is missing")),
     ("an empty id", _event(JSON, b"{}", **{"ce-id": ""}), Refused(400, "ce-id is missing or empty")),
     ("an old version", _event(JSON, b"{}", **{"ce-specversion": "0.3"}), Refused(400, "1.0 is understood")),
     ("an odd name", _event(JSON, b"{}", **{"ce-not-a-name": "x"}), Refused(400, "no attribute name")),
@@ -251,17 +240,13 @@ ODD: list[tuple[str, bytes, Wanted]] = [
     ("an event with an empty one", _event("", b'{"a": 1}'), Data({"a": 1})),
     ("a text without one", request(EVENT, b"tea"), Refused(400, "not JSON")),
     ("a call without one", request({}, b"{}"), Refused(400, "content type")),
-    (
-        "a call from a browser",
-        _direct("text/plain;charset=UTF-8", b" {}"),
-        Refused(400, "as application/json"),
-    ),
+    ("a browser's call", _direct("text/plain;charset=UTF-8", b" {}"), Refused(400, "as application/json")),
     ("a text like that", _event("text/plain", b"{}"), Data("{}")),
+    ("a bomb", _event(JSON, TOO_LONG, **GZIP), Refused(400, "when it is unpacked")),
+    ("a structured bomb", _direct(AS_STRUCTURED, TOO_LONG, **GZIP), Refused(400, "when it is unpacked")),
     ("a batch", _direct("application/cloudevents-batch+json", b"[]"), Refused(400, "one event")),
-    *(
-        (f"structured: {body!r}", _direct(AS_STRUCTURED, body), Refused(400, "JSON object"))
-        for body in (b"", b"[]")
-    ),
+    ("structured, empty", _direct(AS_STRUCTURED, b""), Refused(400, "JSON object")),
+    ("structured, a list", _direct(AS_STRUCTURED, b"[]"), Refused(400, "JSON object")),
     ("structured, null", _direct(AS_STRUCTURED, b"null"), Refused(400, "JSON object")),
     ("with a byte order mark", _direct(AS_STRUCTURED, json.dumps(STRUCTURED).encode("utf-8-sig")), Data({})),
     ("with headers as well", structured('"data": 1', **{"ce-id": "e-2"}), Data(1)),
@@ -286,26 +271,21 @@ INVOCATIONS: list[tuple[str, Wanted]] = [
 ]
 """Data of events that wrap it."""
 
+NO_TIME = Refused(400, "RFC 3339")
 DEADLINES: list[tuple[Any, Wanted]] = [
     *((f"2099-12-31{time}", Data(1)) for time in ("T12:00:00.123456789Z", "t12:00:00z", "T12:00:00.1+01:00")),
-    *(
-        (f"2099-12-31{time}", Refused(400, "RFC 3339"))
-        for time in (" 12:00:00Z", "T24:00:00Z", "T12:00:00+24:00")
-    ),
-    *((text, Refused(400, "RFC 3339")) for text in ("2099-02-30T12:00:00Z", "2099-13-31T12:00:00Z")),
-    *((text, Refused(400, "RFC 3339")) for text in ("2099-01-31T12:00:00", "soon", "", 1700000000)),
+    *((f"2099-12-31{time}", NO_TIME) for time in (" 12:00:00Z", "T24:00:00Z", "T12:00:00+24:00")),
+    *((text, NO_TIME) for text in ("2099-02-30T12:00:00Z", "2099-13-31T12:00:00Z", "2099-01-31T12:00:00")),
+    *((text, NO_TIME) for text in ("soon", "", 1700000000)),
     ("2020-01-01T00:00:00Z", Refused(504, "deadlineAt")),
 ]
 
 IDS: list[tuple[str, str, str | None]] = [
     *(("traceparent", text, text) for text in (f"00-{TRACE}-01", f"cc-{TRACE}-01", f"cc-{TRACE}-01-more")),
     *(("traceparent", f"00-{TRACE}-01{end}", None) for end in ("-", "-more", "-€", "x")),
-    *(
-        ("traceparent", text, None)
-        for text in ("x", f"ff-{TRACE}-01", f"cc-{TRACE}-01more", f"cc-{TRACE}-01-€")
-    ),
-    *(("traceparent", text, None) for text in (f"00-{TRACE}-01".upper(), f"00-{'0' * 32}-{'1' * 16}-01")),
-    *(("traceparent", text, None) for text in (f"00-{'1' * 32}-{'0' * 16}-01",)),
+    *(("traceparent", f"cc-{TRACE}-01{end}", None) for end in ("more", "-€")),
+    *(("traceparent", text, None) for text in ("x", f"ff-{TRACE}-01", f"00-{TRACE}-01".upper())),
+    *(("traceparent", f"00-{trace * 32}-{span * 16}-01", None) for trace, span in ("01", "10")),
     ("tracestate", "a=1,\tb=2", "a=1,%09b=2"),
     ("tracestate", "a=" + "x" * 510, "a=" + "x" * 510),
     *(("tracestate", text, None) for text in ("a=" + "x" * 511, "ü")),
@@ -314,21 +294,16 @@ IDS: list[tuple[str, str, str | None]] = [
 ]
 """What an answer repeats, and how."""
 
+GATEWAY = {"statusCode": 404, "headers": {}, "body": "none", "isBase64Encoded": False}
+BODIES_OF_RESULTS = [
+    *(None, "", 0.1, 1e21, [], True, {"ü": ["<&>\u2028", None]}, {"a": 1}, {"statusCode": 202, "more": 1}),
+    *({"statusCode": odd, "body": 1} for odd in ("ok", True, None)),
+]
 RESULTS: list[tuple[Any, Wanted, str]] = [
-    *((value, Result({"statusCode": 200, "body": value}), "") for value in (None, "", 0.1, 1e21, [], True)),
-    *(
-        (value, Result({"statusCode": 200, "body": value}), "")
-        for value in ({"ü": ["<&>\u2028", None]}, {"a": 1})
-    ),
+    *((value, Result({"statusCode": 200, "body": value}), "") for value in BODIES_OF_RESULTS),
     *((value, Result(value), "") for value in ({"statusCode": 202, "body": {"a": 1}}, {"statusCode": 204})),
+    (GATEWAY, Result(GATEWAY), ""),
     ({"statusCode": 202, "headers": None, "body": None}, Result({"statusCode": 202, "body": None}), ""),
-    *(
-        (value, Result({"statusCode": 200, "body": value}), "")
-        for value in (
-            {"statusCode": 202, "more": 1},
-            *({"statusCode": odd, "body": 1} for odd in ("ok", True, None)),
-        )
-    ),
     ({"statusCode": 202.0, "body": 1}, Same(), POINT),
     (2**53 + 1, Same(), WHOLE),
 ]
@@ -356,10 +331,7 @@ HTTP: list[tuple[str, bytes, int]] = [
     ("trailers", _framed("Transfer-Encoding: chunked", b"3\r\n[1]\r\n0\r\nX-A: 1\r\n\r\n"), 200),
     ("another coding", _framed("Transfer-Encoding: gzip, chunked", _CHUNKS), 501),
     ("a length beside chunks", _framed("Transfer-Encoding: chunked\r\nContent-Length: 3", _CHUNKS), 400),
-    *(
-        (f"the length {text}", _framed(f"Content-Length: {text}"), 400)
-        for text in ("3, 3", "+3", "-1", "x", "0x3")
-    ),
+    *((f"length {n}", _framed(f"Content-Length: {n}"), 400) for n in ("3, 3", "+3", "-1", "x", "0x3")),
     ("two lengths", _framed("Content-Length: 3\r\nContent-Length: 4"), 400),
     ("an empty line before it", b"\r\n" + _posted(), 200),
     ("a target as for a proxy", _posted("POST http://f/ HTTP/1.1"), 200),
@@ -371,24 +343,15 @@ HTTP: list[tuple[str, bytes, int]] = [
     ("no host in HTTP/1.0", _posted("POST / HTTP/1.0").replace(b"Host: f\r\n", b""), 200),
     ("an empty host", _posted().replace(b"Host: f", b"Host:"), 200),
     ("a host with a blank", _posted().replace(b"Host: f", b"Host: f g"), 400),
-    *(
-        (f"{name} twice", _beside(f"{name}: a\r\n{name}: b"), 400)
-        for name in ("Host", "Ce-Ext", "X-Correlation-ID")
-    ),
-    *(
-        (f"the line {line!r}", _beside(line), 400)
-        for line in ("X-A : 1", "X-A", "X(a): 1", "X-A: a\0b", "X-A: a\rb")
-    ),
+    *((name, _beside(f"{name}: a\r\n{name}: b"), 400) for name in ("Host", "Ce-Ext", "X-Correlation-ID")),
+    *((repr(line), _beside(line), 400) for line in ("X-A : 1", "X-A", "X(a): 1", "X-A: a\0b", "X-A: a\rb")),
     ("blanks around a value", _beside("X-Correlation-ID: \t c-1 \t "), 200),
     ("an upgrade, as Java asks for it", _posted(Connection="HTTP2-Settings, Upgrade", Upgrade="h2c"), 200),
     ("3,000 headers", _posted(**{f"a{number}": "1" for number in range(3000)}, **{"ce-ext": "1"}), 200),
     ("a large head", _posted(**{"X-A": "x" * 60_000}), 431),
     ("TLS", b"\x16\x03\x01\x02\x00\x01\x00\x01\xfc\x03\x03\r\n\r\n", 400),
     *((line, _posted(f"{line} HTTP/1.1"), 405) for line in ("POST /health", "PUT /metrics")),
-    *(
-        (line, _posted(f"{line} HTTP/1.1"), 404)
-        for line in ("GET /favicon.ico", "GET /_knative-lambda/health")
-    ),
+    *((path, _posted(f"GET {path} HTTP/1.1"), 404) for path in ("/favicon.ico", "/_knative-lambda/health")),
 ]
 """Requests, and the status of their answers."""
 
@@ -428,17 +391,13 @@ def _packed() -> Iterator[Compared]:
     for encoding, pack, refused in ENCODINGS:
         head = {"content-encoding": encoding}
         for kind, body, data in ((JSON, b'{"a": 1}', {"a": 1}), ("text/csv", b"tea;2", "tea;2")):
-            document = json.dumps(STRUCTURED | {"datacontenttype": kind, "data": data}).encode()
+            document = pack(json.dumps(STRUCTURED | {"datacontenttype": kind, "data": data}).encode())
             wanted = refused or Data(data)
             yield Compared(_named(encoding, kind), _event(kind, pack(body), **head), wanted)
             yield Compared(_named(encoding, "call", kind), _direct(kind, pack(body), **head), wanted)
-            yield Compared(
-                _named(encoding, "document", kind), _direct(AS_STRUCTURED, pack(document), **head), wanted
-            )
-        as_sent = pack(b"tea")
-        yield Compared(
-            _named(encoding, "bytes"), _event("x/y", as_sent, **head), Data({"bytes": as_sent.hex()})
-        )
+            yield Compared(_named(encoding, "whole", kind), _direct(AS_STRUCTURED, document, **head), wanted)
+        tea = pack(b"tea")
+        yield Compared(_named(encoding, "bytes"), _event("x/y", tea, **head), Data({"bytes": tea.hex()}))
 
 
 def _attributes() -> Iterator[Compared]:
@@ -466,9 +425,7 @@ def _invocations() -> Iterator[Compared]:
 def _ids() -> Iterator[Compared]:
     for name, text, repeated in IDS:
         said = ({"traceparent": f"00-{TRACE}-01"} if name == "tracestate" else {}) | {name: text}
-        headers = {
-            "X-Correlation-ID" if each == "correlationid" else each: value for each, value in said.items()
-        }
+        headers = {"X-Correlation-ID": text} if name == "correlationid" else said
         attributes = {f"ce-{each}": value for each, value in said.items()}
         for place in (headers, attributes):
             yield Compared(_named(*place, text), _event(JSON, b"1", **place), Attribute(name, repeated))

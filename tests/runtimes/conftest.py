@@ -11,6 +11,7 @@ import functools
 import os
 import threading
 from pathlib import Path
+from urllib.parse import quote
 
 import pytest
 
@@ -152,6 +153,16 @@ def actions(common):
 
 
 @pytest.fixture
-def plain(common):
-    """The parser that gives an event's data back."""
-    return common("plain")
+def do(project):
+    """Have a file's `project` evaluate an expression, which is also the call's correlation id."""
+    return lambda text, **env: project(**env).send({"do": text}, x_correlation_id=quote(text)[:256])
+
+
+@pytest.fixture
+def logged(do, project):
+    """Have an expression evaluated, and return its call's first record with these fields."""
+
+    def record(text, **fields):
+        return project().wait_for_record(correlation_id=do(text).data["correlationId"], **fields)
+
+    return record

@@ -3,6 +3,7 @@
 import contextlib
 import json
 import os
+import re
 import signal
 import socket
 import subprocess
@@ -23,10 +24,11 @@ EVENT = {
     "ce-source": "network.notifi.acme",
     "ce-type": "t.parser.start",
 }
-TRACEPARENT = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01"
+TRACE, SPAN = "0af7651916cd43dd8448eb211c80319c", "b7ad6b7169203331"
+TRACEPARENT, UNSAMPLED = f"00-{TRACE}-{SPAN}-01", f"00-{TRACE}-{SPAN}-00"
 JSON = {"content-type": "application/json"}
-LABELS = 'function="lambda-acme-p1",namespace="knative-lambda-local"'
-"""Of all metrics."""
+_LABELS = 'function="lambda-acme-p1",namespace="knative-lambda-local"'
+_SAMPLE = re.compile(rf"knative_lambda_function_(\w+)\{{{_LABELS},?(.*)}} (\S+)")
 
 INVALID, FOR_GOOD = (422, "VALIDATION_ERROR", False), (422, "RUNTIME_ERROR", False)
 TRANSIENT, EXHAUSTED = (500, "TRANSIENT_ERROR", True), (500, "SYSTEM_ERROR", True)
@@ -166,6 +168,12 @@ class FunctionProcess:
         connection = HTTPConnection("127.0.0.1", self.port, timeout=PATIENCE_SECONDS)
         connection.request("POST", "/", json.dumps(data).encode(), _head(headers))
         return connection
+
+    def samples(self, path: str = "/metrics") -> dict[str, float]:
+        """Return the values by series, without what all names begin with and the labels that all have."""
+        lines = self.request("GET", path).body.decode().splitlines()
+        found = [_SAMPLE.fullmatch(line) for line in lines if line[0] != "#"]
+        return {f"{each[1]} {each[2]}".replace('"', "").strip(): float(each[3]) for each in found}
 
     def raw(self, data: bytes, *, ends: bool = True) -> bytes:
         """Send bytes, end this side of the connection if `ends`, and return all that comes until its end."""

@@ -32,23 +32,6 @@ def answered(raw: bytes) -> Answer:
     return Answer(status, {name: headers[name] for name in headers.keys() - PASSING}, data, message)
 
 
-def differing(answers: dict[str, Answer]) -> str:
-    """Return what answers do not have in common."""
-    lines = []
-    for language, answer in answers.items():
-        others = [each.headers for each in answers.values()]
-        own = {
-            name: text
-            for name, text in answer.headers.items()
-            if any(each.get(name) != text for each in others)
-        }
-        shown = json.dumps(
-            {name: answer.data[name] for name in answer.data or () if name in ("result", "error")}
-        )
-        lines.append(f"    {language}: {answer.status} {own} {shown[:400]} {answer.message[:100]}")
-    return "\n".join(lines)
-
-
 @pytest.mark.parametrize("table", TABLES)
 def test_the_same_request_gets_the_same_answer(shared, table) -> None:
     # Refusals hold the event, so that this is compared, too.
@@ -61,7 +44,7 @@ def test_the_same_request_gets_the_same_answer(shared, table) -> None:
         if others != [first, first] and differs:
             met.add(differs)
         elif others != [first, first] or not all(map(wanted.fits, answers.values())):
-            wrong.append(f"{name}: {wanted}\n{differing(answers)}")
+            wrong += [f"{name}: {wanted}", *(f"    {each}: {answers[each]!s:.1200}" for each in answers)]
 
     assert not wrong, "\n".join(wrong)
     assert met == explained, "languages agree on what the page says that they differ in"

@@ -1,7 +1,6 @@
 """What a handler learns of its event and its call. compared.py has the forms of data and attributes."""
 
 import datetime
-import json
 
 import pytest
 
@@ -12,12 +11,11 @@ from automation.events.model import FunctionId
 from automation.events.parser import parse
 from tests.runtimes.broker import deliver
 from tests.runtimes.conftest import side_by_side
-from tests.runtimes.process import EVENT, JSON, TRACEPARENT
+from tests.runtimes.process import EVENT, JSON, SPAN, TRACE, TRACEPARENT
 
-_, TRACE, SPAN, _ = TRACEPARENT.split("-")
 ATTRIBUTES = {"id": "e-1", "type": "t.parser.start", "source": "network.notifi.acme"}
-NAMED = {"subject": "pärser one"}
 INVOKE = "io.knative.lambda.invoke."
+ECHO = {"do": "echo", "value": 1}
 TIMEOUT = "io.knative.lambda.response.timeout"
 
 
@@ -27,14 +25,13 @@ def after(seconds):
 
 def invoke(function, payload, kind="sync", **metadata):
     data = {"functionName": "f", "namespace": "n", "invocationId": "i-1", "correlationId": "c-1"}
-    return function.send(
-        {**data, "payload": payload, "metadata": metadata}, ce_type=INVOKE + kind, ce_id="not fit"
-    )
+    data |= {"payload": payload, "metadata": metadata}
+    return function.send(data, ce_type=INVOKE + kind, ce_id="not fit")
 
 
 @pytest.mark.parametrize("subject", ["p%C3%A4rser%20one", "pÃ¤rser one", r'"p\%C3%A4rser one"'])
 def test_attributes_are_encoded_as_the_binding_says_as_knative_sends_them_or_in_quotes(actions, subject):
-    assert actions.send({"do": "attributes"}, ce_subject=subject).result == ATTRIBUTES | NAMED
+    assert actions.send({"do": "attributes"}, ce_subject=subject).result["subject"] == "pärser one"
 
 
 def test_a_structured_event_is_like_a_binary_one_and_plain_json_is_a_direct_call(actions):
@@ -83,22 +80,18 @@ def test_the_context_and_the_log_tell_about_the_call(run):
 
 
 @pytest.mark.parametrize(
-    ("name", "sent", "headers"),
+    ("name", "send"),
     [
-        ("no-json", b"{", JSON),
-        ("form", b"a=1", {"content-type": "application/x-www-form-urlencoded"}),
-        ("odd-name", b"{}", JSON | {"ce-not-a-name": "x"}),
-        ("odd-value", None, None),
+        ("no-json", lambda to, id: to.request("POST", "/", b"{", EVENT | JSON | {"ce-id": id})),
+        ("form", lambda to, id: to.send("a=1", ce_id=id, content_type="application/x-www-form-urlencoded")),
+        ("odd-name", lambda to, id: to.send({}, ce_id=id, ce_not_a_name="x")),
+        ("odd-value", lambda to, id: to.send_structured(id=id, ext=[1])),
     ],
 )
-def test_a_refused_event_is_in_the_log_by_its_attributes(plain, name, sent, headers):
-    reply = (
-        plain.request("POST", "/", sent, EVENT | headers | {"ce-id": name})
-        if sent
-        else plain.send_structured(id=name, ext=[1])
-    )
+def test_a_refused_event_is_in_the_log_by_its_attributes(actions, name, send):
+    reply = send(actions, name)
     assert (reply.status, reply.headers["ce-causationid"]) == (400, name)
-    plain.wait_for_record(message="the event was not handled", cloudevent=ATTRIBUTES | {"id": name})
+    actions.wait_for_record(message="the event was not handled", cloudevent=ATTRIBUTES | {"id": name})
 
 
 def test_fields_that_the_data_lacks_are_missing_whatever_the_event_has(shared):
@@ -109,9 +102,8 @@ def test_fields_that_the_data_lacks_are_missing_whatever_the_event_has(shared):
             assert function.send(data, ce_subject="p1").result == nothing | data
 
 
-@pytest.mark.parametrize("said", ["", "mixed"])
-def test_older_functions_get_the_events_fields_where_the_data_lacks_them(run, runtime, said):
-    function, own = run("optional", HANDLER_EVENT=said), {"source": "shop", "type": "order"}
+def test_older_functions_get_the_events_fields_where_the_data_lacks_them(run, runtime):
+    function, own = run("optional", HANDLER_EVENT=""), {"source": "shop", "type": "order"}
     event = {"source": EVENT["ce-source"], "type": EVENT["ce-type"], "subject": "p1"}
     for data, first in (({"a": 1}, {}), (None, {}), (own, {} if runtime.language == "go" else own)):
         assert function.send(data, ce_subject="p1").result == event | first | {"data": data}
@@ -123,9 +115,9 @@ def test_a_handler_can_give_its_mixed_event_back(common, data):
 
 
 @pytest.mark.parametrize("kind", ["sync", "async", "scheduled", "retry"])
-def test_every_kind_of_invocation_has_its_payload_as_data_and_is_answered_with_its_ids(plain, kind):
-    reply = invoke(plain, {"a": 1}, kind, retryCount=2, deadlineAt=after(60))
-    assert reply.result == {"data": {"a": 1}}
+def test_every_kind_of_invocation_has_its_payload_as_data_and_is_answered_with_its_ids(actions, kind):
+    reply = invoke(actions, ECHO, kind, retryCount=2, deadlineAt=after(60))
+    assert reply.result == {"data": 1}
     assert reply.headers["ce-type"] == "io.knative.lambda.response.success"
     assert (reply.data["invocationId"], reply.data["correlationId"]) == ("i-1", "c-1")
 
@@ -144,31 +136,35 @@ def test_an_event_past_its_deadline_makes_no_call_and_a_loop_is_answered_for_at_
     late = invoke(function := run(), {"do": "log", "n": 1}, deadlineAt=after(-1))
     assert (late.failure, late.headers["ce-type"]) == ((504, "TIMEOUT_ERROR", False), TIMEOUT)
     assert "deadlineAt" in late.message
-    assert invoke(function, {"do": "nothing"}).data["metrics"]["coldStart"], "nothing was called before"
-    assert invoke(function, {"do": "hang"}, deadlineAt=after(0.5)).status == 504
+    first = invoke(function, {"do": "late", "seconds": 0.3})  # meanwhile what watches deadlines falls asleep
+    assert first.data["metrics"]["coldStart"], "nothing was called before"
+    assert invoke(function, {"do": "hang", "resting": True}, deadlineAt=after(0.5)).status == 504
     assert function.exit_status() == 1
     assert "printed" not in function.lines
 
 
 @side_by_side()
-def test_a_handler_is_stopped_at_the_events_deadline(run):
-    invoke(function := run("later"), {"seconds": 0})
-    reply = invoke(function, {"seconds": 3600}, deadlineAt=after(0.5))
-    assert (reply.failure, reply.headers["ce-type"]) == ((504, "TIMEOUT_ERROR", True), TIMEOUT)
-    assert "deadlineAt" in reply.message
-    function.wait_for_line("stopped")
-    assert invoke(function, {"seconds": 0}).status == 200
+def test_a_handler_that_heeds_its_time_or_the_events_deadline_costs_no_instance(run):
+    by_time = (function := run("later", TIMEOUT_SECONDS="1")).send({"seconds": 3600})
+    by_deadline = invoke(function, {"seconds": 3600}, deadlineAt=after(0.5))
+    for reply in (by_time, by_deadline):
+        assert (reply.failure, reply.headers["ce-type"]) == ((504, "TIMEOUT_ERROR", True), TIMEOUT)
+    assert by_time.message == "the handler did not return within 1 s (spec.timeoutSeconds)"
+    assert "deadlineAt" in by_deadline.message
+    function.wait_for_line("stopped", 2)
+    assert function.send({"seconds": 0}).result == {"waited": 0}
+    assert function.request("GET", "/readyz").status == 200
 
 
 @pytest.mark.parametrize("said", ["", "{", "[1]", "null"])
-def test_an_attribute_that_describes_no_invocation_is_refused(plain, said):
-    reply = plain.send({}, ce_type="network.notifi.lambda.parser.start", ce_invocation=said)
+def test_an_attribute_that_describes_no_invocation_is_refused(actions, said):
+    reply = actions.send(ECHO, ce_type="network.notifi.lambda.parser.start", ce_invocation=said)
     assert reply.failure == (400, "VALIDATION_ERROR", False)
 
 
-def test_what_describes_an_invocation_means_nothing_in_events_of_other_types(plain):
-    data = {"payload": 1, "metadata": {"deadlineAt": after(-1)}}
-    assert plain.send(data, ce_invocation=json.dumps({"type": "x"})).result == {"data": data}
+def test_what_describes_an_invocation_means_nothing_in_events_of_other_types(actions):
+    data = ECHO | {"payload": 2, "metadata": {"deadlineAt": after(-1)}}
+    assert actions.send(data, ce_invocation='{"type": "x"}').result == {"data": 1}
 
 
 def test_a_call_by_way_of_service_and_broker_arrives_as_it_was_sent(actions):
@@ -192,9 +188,8 @@ def test_a_call_by_way_of_service_and_broker_arrives_as_it_was_sent(actions):
 def test_an_event_that_the_function_asked_for_arrives_as_it_was_sent(actions, subject):
     sent = {"id": "17", "source": "shop", "type": "order.paid", "subject": subject}
     whole = {**sent, "thirdpartyid": "acme", "specversion": "1.0"}
-    letter = receive(
-        [(f"ce-{name}", value) for name, value in whole.items() if value], b'{"do": "attributes"}'
-    )
+    headers = [(f"ce-{name}", value) for name, value in whole.items() if value]
+    letter = receive(headers, b'{"do": "attributes"}')
     trace = Trace(correlation_id="c-1", traceparent=None, tracestate="")
     reply = deliver(actions, *following(letter, [FunctionId("acme", "p1")], trace))
     assert (reply.result, reply.headers["ce-causationid"], reply.headers["ce-hops"]) == (sent, "17", "1")

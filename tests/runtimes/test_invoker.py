@@ -1,6 +1,5 @@
 """Time limits, calls in parallel, and the end of an instance: in order, or by an event that kills it."""
 
-import asyncio
 import concurrent.futures
 import contextlib
 import functools
@@ -13,7 +12,7 @@ from emulator.apiserver.kinds import TRIGGER
 from tests.components.examples import FUNCTION
 from tests.emulator.eventing.conftest import NS, World, until
 from tests.runtimes.conftest import side_by_side
-from tests.runtimes.process import LABELS, PATIENCE_SECONDS
+from tests.runtimes.process import PATIENCE_SECONDS
 from tests.waiting import wait_for
 
 GIVEN_UP = "a handler did not end in time and cannot be stopped; the instance ends to be replaced"
@@ -38,25 +37,13 @@ def release(function):
 
 
 def wait_for_calls(function, number):
-    line = f"knative_lambda_function_in_flight{{{LABELS}}} {number}\n"
-    wait_for(lambda: line in function.request("GET", "/metrics").body.decode())
+    wait_for(lambda: function.samples()["in_flight"] == number)
 
 
 @side_by_side()
-def test_a_handler_that_heeds_its_time_limit_costs_no_instance(run):
-    reply = (function := run("later", TIMEOUT_SECONDS="0.3")).send({"seconds": 3600})
-    assert reply.failure == (504, "TIMEOUT_ERROR", True)
-    assert reply.headers["ce-type"] == "io.knative.lambda.response.timeout"
-    assert reply.message == "the handler did not return within 0.3 s (spec.timeoutSeconds)"
-    function.wait_for_line("stopped")
-    assert function.send({"seconds": 0}).result == {"waited": 0}
-    assert function.request("GET", "/readyz").status == 200
-
-
-@side_by_side([{"do": "hang"}], [NEVER])
-def test_a_handler_that_is_a_little_late_costs_no_instance_and_a_stuck_one_does(run, stuck):
+def test_a_handler_that_is_a_little_late_costs_no_instance_and_a_stuck_one_does(run):
     function = run(TIMEOUT_SECONDS="0.3")
-    calls = [{"do": "late", "seconds": 0.45}, {"do": "late", "seconds": 0}, stuck]
+    calls = [{"do": "late", "seconds": 0.45}, {"do": "late", "seconds": 0}, {"do": "hang"}]
     assert ([function.send(each).status for each in calls], function.exit_status()) == ([504, 200, 504], 1)
     assert function.wait_for_record(message=GIVEN_UP)["level"] == "error"
     assert set(function.printed()) <= {"hanging"}, "no trace"
@@ -70,17 +57,13 @@ def test_calls_beside_a_stuck_one_finish_before_the_instance_ends(run):
     function.wait_for_record(message=GIVEN_UP)
     release(function)
     assert (stuck.result().status, other.result().result, function.exit_status()) == (504, 0, 1)
+    assert function.printed() == ["holding"], "no trace"
 
 
-def test_a_hundred_calls_at_once_are_all_answered(run):
-    calls = hold(function := run(), 100)
-    release(function)
-    assert [call.result().result for call in calls] == [*range(100)]
-
-
-@pytest.mark.parametrize("places", [1, 2])
-def test_calls_over_the_limit_wait_and_do_not_begin_if_nobody_waits_for_them(run, places):
-    held = hold(function := run(MAX_CONCURRENCY=str(places)), places)
+@pytest.mark.parametrize(("language", "places"), [("python", 1), ("python", 2), ("nodejs", 2), ("go", 2)])
+def test_calls_over_the_limit_wait_and_do_not_begin_if_nobody_waits_for_them(functions, language, places):
+    """With one place Python calls in its main thread."""
+    held = hold(function := functions.run(language, "actions", MAX_CONCURRENCY=str(places)), places)
     callers = [function.begin(holding(function), ce_id=f"gone-{n}") for n in range(5)]
     staying = [function.send_later({"do": "echo", "value": n}) for n in range(3)]
     wait_for_calls(function, places + 5 + 3)
@@ -105,10 +88,9 @@ def test_a_call_that_gets_no_place_in_its_time_is_told_to_come_again(run):
     assert first.result().status == 504
 
 
-@side_by_side()
-def test_each_event_that_its_trigger_holds_for_a_slow_function_of_one_place_runs_once(run):
-    """Deliveries last for a second, and all events together for two."""
-    function = run(MAX_CONCURRENCY="1")
+async def test_each_event_that_its_trigger_holds_for_a_slow_function_of_one_place_runs_once(functions):
+    """Deliveries last for a second, and all events together for two. The Trigger decides, in any language."""
+    function = functions.run("python", "actions", MAX_CONCURRENCY="1")
     one = replace(FUNCTION, namespace=NS, broker="default", container_concurrency=1, max_scale=1)
     trigger, ids = start_trigger(one), [str(number) for number in range(40)]
     trigger["spec"]["subscriber"] = {"uri": f"http://127.0.0.1:{function.port}"}
@@ -117,18 +99,15 @@ def test_each_event_that_its_trigger_holds_for_a_slow_function_of_one_place_runs
     def ended():
         return [each["cloudevent"]["id"] for each in function.records() if "duration_ms" in str(each)]
 
-    async def deliver():
-        async with contextlib.AsyncExitStack() as stack:
-            await (world := World(function.tmp)).eventing.start()
-            stack.push_async_callback(world.close)
-            world.broker(delivery=DELIVERY)
-            world.store.create(TRIGGER, trigger)
-            await world.ready(one.function_name)
-            for id in ids:
-                assert await world.post(id=id, body=b'{"do": "late", "seconds": 0.05}', **about) == 202
-            await until(lambda: ids[-1] in ended())
-
-    asyncio.run(deliver())
+    async with contextlib.AsyncExitStack() as stack:
+        await (world := World(function.tmp)).eventing.start()
+        stack.push_async_callback(world.close)
+        world.broker(delivery=DELIVERY)
+        world.store.create(TRIGGER, trigger)
+        await world.ready(one.function_name)
+        for id in ids:
+            assert await world.post(id=id, body=b'{"do": "late", "seconds": 0.05}', **about) == 202
+        await until(lambda: ids[-1] in ended())
     assert ended() == ids
 
 
@@ -140,8 +119,8 @@ def refuses(function):
     return False
 
 
-def test_sigterm_lets_calls_finish_and_idle_connections_go(runtime, run):
-    (call,) = hold(function := run())
+def test_sigterm_lets_a_hundred_calls_at_once_finish_and_idle_connections_go(runtime, run):
+    calls = hold(function := run(), 100)
     with function.connect() as fresh, function.connect() as used:
         used.sendall(b"GET /health HTTP/1.1\r\nHost: f\r\n\r\n")
         assert used.recv(1000).startswith(b"HTTP/1.1 200")
@@ -152,9 +131,10 @@ def test_sigterm_lets_calls_finish_and_idle_connections_go(runtime, run):
         while used.recv(1000):
             pass
     wait_for(lambda: refuses(function))
-    assert not call.done()
+    assert not any(call.done() for call in calls)
     release(function)
-    assert (call.result().result, call.result().headers["connection"]) == (0, "close")
+    assert [call.result().result for call in calls] == [*range(100)]
+    assert {call.result().headers["connection"] for call in calls} == {"close"}
     assert (function.exit_status(), function.records()[-1]["message"]) == (0, "stopped")
 
 

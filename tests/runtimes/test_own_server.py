@@ -28,11 +28,9 @@ def test_requests_and_events_reach_it_and_are_counted_and_logged_and_the_functio
     assert function.send({"a": 1}).data["result"]["body"][:3] == ["POST", "/", '{"a":1}']
     assert function.request("GET", "/fail").status == 502
 
-    assert (
-        function.wait_for_record(http={"method": "GET", "path": "/fail", "status": 502})["level"] == "error"
-    )
-    metrics = function.request("GET", f"{OWN_PATHS}/metrics").body.decode().splitlines()
-    assert [line.split()[-1] for line in metrics if "invocations_total{" in line] == ["2", "1"]
+    function.wait_for_record(http={"method": "GET", "path": "/fail", "status": 502}, level="error")
+    found = function.samples(f"{OWN_PATHS}/metrics")
+    assert (found["invocations_total status=success"], found["invocations_total status=error"]) == (2, 1)
 
     with contextlib.suppress(OSError):
         function.request("GET", "/exit")

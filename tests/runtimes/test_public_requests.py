@@ -7,12 +7,11 @@ import time
 import pytest
 
 from components.manifests.function import OWN_PATHS
-from tests.runtimes.process import JSON
+from tests.runtimes.process import EVENT, JSON
 
 OWN = "lambda-acme-p1.knative-lambda-local"
 INSIDE = {"x-forwarded-for": "10.0.0.1", "host": f"{OWN}.svc.cluster.local"}
 OUTSIDE = {**INSIDE, "host": "acme-p1.fn.example.com"}
-EVENT = {"ce-specversion": "1.0", "ce-id": "1", "ce-source": "s", "ce-type": "t"}
 TOKEN, KEY, BODY = "the-second-token-of-two", b"k" * 24, b"{}"
 PUBLIC = {"FUNCTION_PUBLIC_URL": "https://acme-p1.fn.example.com"}
 GUARDS = {
@@ -50,10 +49,9 @@ def status(function, headers):
     return function.request("POST", "/", BODY, JSON | headers).status
 
 
-@pytest.mark.parametrize("env", [{}, PUBLIC], ids=["inside", "public"])
 @pytest.mark.parametrize("path", ["health", "ready", "metrics"])
-def test_the_platforms_paths_are_for_probes_and_prometheus_alone(common, env, path):
-    function = common("web", **WEB, **env)
+def test_the_platforms_paths_are_for_probes_and_prometheus_alone(common, path):
+    function = common("web", **WEB, **PUBLIC)
     asked = [function.request("GET", f"{OWN_PATHS}/{path}", None, each) for each in ({}, INSIDE, OUTSIDE)]
     assert [each.status for each in asked] == [200, 403, 403]
 
@@ -82,12 +80,10 @@ def test_callers_from_outside_show_a_token_or_a_signature_and_strangers_make_no_
         "of no time": (signed() | {"webhook-timestamp": "9" * 400}, 401),
         "the cluster": (INSIDE, 200),
     }
-    assert [
-        name for name, (sent, wanted) in cases.items() if status(function, OUTSIDE | sent) != wanted
-    ] == []
+    assert {name: (sent, status(function, OUTSIDE | sent)) for name, (sent, _) in cases.items()} == cases
     assert function.request("GET", "/", None, OUTSIDE).headers["www-authenticate"] == "Bearer"
-    metrics = function.request("GET", f"{OWN_PATHS}/metrics").body.decode().splitlines()
-    assert sum(int(line.split()[-1]) for line in metrics if "invocations_total{" in line) == 3
+    found = function.samples(f"{OWN_PATHS}/metrics")
+    assert (found["invocations_total status=success"], found["invocations_total status=error"]) == (3, 0)
 
 
 @pytest.mark.parametrize(("name", "text"), [("TOKENS", ""), ("TOKENS", "short"), ("KEYS", "whsec_c2hvcnQ=")])

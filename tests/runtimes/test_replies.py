@@ -4,7 +4,6 @@ import base64
 import contextlib
 import http.server
 import json
-import os
 import re
 import socket
 
@@ -15,20 +14,21 @@ from automation import schemas
 from automation.dead_letters.letters import receive
 from automation.dead_letters.local_folder import refused_event
 from components.manifests.dead_letters import refused_trigger
-from tests.rabbitmq.sinks import TOKEN, Sink
-from tests.runtimes.broker import running
+from emulator.eventing.messages import decode
+from emulator.eventing.statuses import compile_filter
 from tests.runtimes.conftest import side_by_side
-from tests.runtimes.process import EVENT, EXHAUSTED, FOR_GOOD, INVALID, JSON, TRACEPARENT, TRANSIENT
+from tests.runtimes.process import EVENT, EXHAUSTED, FOR_GOOD, INVALID, JSON, TRACE, TRACEPARENT, TRANSIENT
 from tests.servers import answering
 
 UUID = re.compile(r"[0-9a-f]{8}-[0-9a-f]{4}-4[0-9a-f]{3}-[89ab][0-9a-f]{3}-[0-9a-f]{12}")
 ERROR = "io.knative.lambda.response.error"
 SYNC = "io.knative.lambda.invoke.sync"
 ABOUT = {"functionName", "namespace", "invocationId", "correlationId", "metrics"}
+NOTHING = {"do": "nothing"}
 
 
-def test_a_reply_is_an_event_of_the_function_that_says_whose_it_is_and_what_it_took(plain):
-    reply = plain.send({})
+def test_a_reply_is_an_event_of_the_function_that_says_whose_it_is_and_what_it_took(actions):
+    reply = actions.send(NOTHING)
     data, took = reply.data, reply.data["metrics"]
     attributes = {
         "content-type": "application/json",
@@ -47,9 +47,9 @@ def test_a_reply_is_an_event_of_the_function_that_says_whose_it_is_and_what_it_t
     assert 1 < took["memoryUsedMb"] < 200
 
 
-@pytest.mark.parametrize("body", [b"{}", b"{"])
-def test_a_reply_names_the_schema_of_its_data_and_keeps_to_it(plain, body):
-    reply = plain.request("POST", "/", body, JSON | EVENT)
+@pytest.mark.parametrize("body", [b'{"do": "nothing"}', b"{"])
+def test_a_reply_names_the_schema_of_its_data_and_keeps_to_it(actions, body):
+    reply = actions.request("POST", "/", body, JSON | EVENT)
     assert reply.headers["ce-dataschema"] == schemas.uri(reply.headers["ce-type"])
     jsonschema.Draft202012Validator(schemas.document(reply.headers["ce-type"], "v1.0")).validate(reply.data)
 
@@ -62,15 +62,15 @@ def test_a_reply_names_the_schema_of_its_data_and_keeps_to_it(plain, body):
         ({}, "e-1"),
     ],
 )
-def test_the_correlation_id_and_the_trace_go_on(plain, headers, taken):
-    reply = plain.send({}, ce_traceparent=TRACEPARENT, **headers)
+def test_the_correlation_id_and_the_trace_go_on(actions, headers, taken):
+    reply = actions.send(NOTHING, ce_traceparent=TRACEPARENT, **headers)
     ids = (reply.headers["x-correlation-id"], reply.headers["ce-correlationid"], reply.data["correlationId"])
     assert set(ids) == {taken}
-    assert reply.headers["x-trace-id"] == TRACEPARENT.split("-")[1]
+    assert reply.headers["x-trace-id"] == TRACE
 
 
-def test_an_id_that_is_unfit_for_a_header_is_replaced(plain):
-    headers = plain.send_structured(id="a\r\nSet-Cookie: x").headers
+def test_an_id_that_is_unfit_for_a_header_is_replaced(actions):
+    headers = actions.send_structured(id="a\r\nSet-Cookie: x", data=NOTHING).headers
     assert UUID.fullmatch(headers["x-correlation-id"])
     assert (headers["ce-causationid"], headers.get("set-cookie")) == ("a%0D%0ASet-Cookie:%20x", None)
 
@@ -122,9 +122,7 @@ def test_a_result_that_the_broker_would_refuse_reaches_direct_callers_only(actio
         ("exhausted", EXHAUSTED, "."),
     ],
 )
-def test_an_error_is_classified_told_without_its_stack_and_logged_and_the_function_goes_on(
-    actions, do, failure, told
-):
+def test_an_error_is_classified_logged_and_told_without_its_stack(actions, do, failure, told):
     reply = actions.send({"do": do}, x_correlation_id=do)
     record = actions.wait_for_record(message="the event was not handled", correlation_id=do)
     assert (reply.failure, reply.headers["ce-type"]) == (failure, ERROR)
@@ -132,12 +130,18 @@ def test_an_error_is_classified_told_without_its_stack_and_logged_and_the_functi
     assert reply.data["error"].keys() == {"code", "message", "retryable"}
     assert re.search(told, reply.message)
     assert (record["level"], record["error_code"], bool(record["error"])) == ("error", failure[1], True)
-    assert actions.send({"do": "echo", "value": 2}).result == {"data": 2}
+    assert actions.send({"do": "echo", "value": 2}).result == {"data": 2}, "the function goes on"
 
 
-def test_the_stack_is_told_when_the_log_level_is_debug(run, runtime):
+@pytest.fixture
+def telling(common):
+    """A function that tells all that it can: stacks, contexts and refused events."""
+    return common("actions", LOG_LEVEL="debug", REPORT_CONTEXT="true", REPORT_REFUSED="true")
+
+
+def test_the_stack_is_told_when_the_log_level_is_debug(telling, runtime):
     """Errors of Go have no stack, panics have."""
-    reply = run(LOG_LEVEL="debug").send({"do": "panic" if runtime.language == "go" else "runtime"})
+    reply = telling.send({"do": "panic" if runtime.language == "go" else "runtime"}, ce_type=SYNC)
     assert reply.status == 422
     assert "parser" in reply.data["error"]["stack"]
 
@@ -171,8 +175,8 @@ def test_what_failed_decides_about_another_try(common, places):
     assert {do: common("failures").send({"do": do, **places}).failure[::2] for do in wanted} == wanted
 
 
-@side_by_side(["call"], ["client"])
-def test_a_connection_that_nobody_answers_is_named_whether_the_call_or_the_client_gives_up(run, who):
+@side_by_side()
+def test_a_connection_that_nobody_answers_is_named_whether_the_client_or_the_call_gives_up(run):
     with contextlib.ExitStack() as stack:
         silent = stack.enter_context(socket.create_server(("127.0.0.1", 0), backlog=0))
         for each in (stack.enter_context(socket.socket()) for _ in range(3)):  # more than it lets wait
@@ -180,15 +184,14 @@ def test_a_connection_that_nobody_answers_is_named_whether_the_call_or_the_clien
             each.connect_ex(silent.getsockname())
         port = silent.getsockname()[1]
         for seconds in (0.9, 3, 9):  # it is looked for now and then, which takes long on a busy machine
-            env, more = (
-                ({"TIMEOUT_SECONDS": str(seconds)}, {}) if who == "call" else ({}, {"seconds": seconds})
-            )
-            reply = run("failures", **env).send({"do": "silent", "silent": port, **more})
-            if "it waits" in reply.message:
+            function = run("failures", TIMEOUT_SECONDS=str(1.5 * seconds))
+            replies = [function.send({"do": "silent", "silent": port, "seconds": n}) for n in (seconds, 3600)]
+            if all("it waits" in reply.message for reply in replies):
                 break
     named = f"it waits for a connection to 127.0.0.1:{port}, which does not answer; "
-    assert reply.failure == TRANSIENT
-    assert reply.message.endswith(named + "functions reach port 443 and their `connections`")
+    for reply in replies:
+        assert reply.failure == TRANSIENT
+        assert reply.message.endswith(named + "functions reach port 443 and their `connections`")
 
 
 @pytest.mark.parametrize(
@@ -200,13 +203,12 @@ def test_a_connection_that_nobody_answers_is_named_whether_the_call_or_the_clien
         ("network", {}, 500, "error"),
     ],
 )
-def test_a_scheduler_gets_answers_with_their_context_and_no_dead_letters(common, do, headers, status, end):
-    function = common("actions", REPORT_CONTEXT="true", REPORT_REFUSED="true")
-    reply = function.send({"do": do, "contextId": "c 1"}, **headers)
+def test_a_scheduler_gets_answers_with_their_context_and_no_dead_letters(telling, do, headers, status, end):
+    reply = telling.send({"do": do, "contextId": "c 1"}, **headers)
     assert (reply.status, reply.headers["ce-type"]) == (status, f"io.knative.lambda.response.{end}")
     assert "deadLetter" not in reply.data
     assert status != 200 or reply.data["contextId"] == "c 1"
-    assert "contextId" not in function.send({"do": "nothing"}).data
+    assert "contextId" not in telling.send(NOTHING).data
 
 
 def test_answers_have_no_context_and_no_dead_letter_unless_somebody_waits_for_them(actions):
@@ -230,11 +232,14 @@ def test_a_refusal_holds_the_event_byte_by_byte_as_the_dead_letter_sink_reads_it
     reply = refusing.request("POST", "/", body, HEAD)
     event = SENT | {"datacontenttype": "application/json", "data_base64": base64.b64encode(body).decode()}
     letter = refused_event(receive(reply.headers.items(), reply.body), host="sink")
-    assert (reply.status, reply.headers["ce-deadletter"]) == (status, "true")
+    (answer,) = decode(reply.headers, reply.body)
+    assert (reply.status, answer.attributes["type"]) == (status, ERROR), "others hear of it as ever"
+    assert compile_filter(refused_trigger("b", "n")["spec"])(answer.attributes), "it reaches the sink"
     assert reply.data["deadLetter"] == {"status": status, "event": event}
     assert (letter.body, letter.content_type) == (body, "application/json")
     told = [letter.attributes[name] for name in ("id", "type", "knativeerrorcode")]
     assert told == ["é-1", START, str(status)]
+    assert b'"code":"VALIDATION_ERROR"' in base64.b64decode(letter.attributes["knativeerrordata"])
     assert status == 400 or reply.data.keys() == {*ABOUT, "error", "deadLetter"}
 
 
@@ -250,27 +255,3 @@ def test_a_refusal_holds_the_event_byte_by_byte_as_the_dead_letter_sink_reads_it
 def test_an_answer_holds_no_event_unless_it_was_refused_for_good(refusing, body, headers):
     reply = refusing.request("POST", "/", body, HEAD | headers)
     assert not {"ce-deadletter", "deadLetter"} & {*reply.headers, *reply.data}
-
-
-def test_a_refused_event_is_listed_with_its_cause_and_replayed_to_the_function(shared, tmp_path):
-    """In one language: all refuse alike."""
-    function = shared("python", "actions", REPORT_REFUSED="true")
-    (tmp_path / "tokens").write_text(TOKEN)
-    (tmp_path / "letters").mkdir()
-    told = {"PATH": os.environ["PATH"], "ENVIRONMENT": "local", "HOST": "127.0.0.1", "PORT": "0"}
-    told |= {"DLQ_FOLDER": str(tmp_path / "letters"), "API_TOKENS_FILE": str(tmp_path / "tokens")}
-    with running() as broker, contextlib.closing(Sink(told | {"TARGET_URL": broker.url})) as sink:
-        broker.subscribe(
-            {"spec": {"filter": {"attributes": {"type": START}}}}, f"http://127.0.0.1:{function.port}"
-        )
-        broker.subscribe(refused_trigger("b", "n"), str(sink.client.base_url))
-        broker.publish(HEAD | {"ce-id": "e-1"}, BODY)
-        (letter,) = sink.ask("GET", "/api/dlq/letters").json()["letters"]
-        shown = sink.ask("GET", f"/api/dlq/letters/{letter['id']}").json()
-        replayed = sink.ask("POST", f"/api/dlq/letters/{letter['id']}/replay").json()
-        (again,) = sink.ask("GET", "/api/dlq/letters").json()["letters"]
-    names = ("event_id", "type", "error_code", "cause", "category", "replays")
-    assert [letter[name] for name in names] == ["e-1", START, "422", "validation_error", "permanent", 0]
-    assert json.loads(shown["error_data"])["error"]["code"] == "VALIDATION_ERROR"
-    assert (replayed["replayed"], again["id"], again["replays"]) == (1, letter["id"], 1)
-    assert broker.seen == [START, ERROR, START, ERROR], "others hear of it as ever"

@@ -7,23 +7,25 @@ import resource
 from pathlib import Path
 
 import pytest
-from hypothesis import given, settings
+from hypothesis import given
 from hypothesis import strategies as st
 from prometheus_client.openmetrics.parser import text_string_to_metric_families
 
-from tests.runtimes.compared import FORMS, STRUCTURED
+from tests.runtimes.compared import FORMS, STRUCTURED, chunked
 from tests.runtimes.conftest import LANGUAGES, side_by_side
-from tests.runtimes.process import EVENT, JSON, LABELS, TRACEPARENT
-from tests.searching import examples
+from tests.runtimes.process import EVENT, JSON, TRACE, TRACEPARENT, UNSAMPLED
 
 HEAD = b"POST / HTTP/1.1\r\nHost: f\r\nContent-Type: application/json\r\n"
 HEAD += b"Ce-Id: 1\r\nCe-Source: s\r\nCe-Type: t\r\nCe-Specversion: 1.0\r\n"
 BODY, CLOSE = b"Content-Length: 2\r\n\r\n{}", b"Connection: close\r\n"
+WEB = {"HANDLER": "web:parser.handler"}
+LIMITED = {"MAX_BODY_BYTES": "500000", "FUNCTION_NAME": "", "K_SERVICE": "by-knative"}
 
 
-def chunked(*chunks):
-    framed = b"".join(b"%x\r\n%b\r\n" % (len(one), one) for one in (*chunks, b""))
-    return b"Transfer-Encoding: chunked\r\n\r\n" + framed
+@pytest.fixture
+def plain(common):
+    """The parser that gives an event's data back."""
+    return common("plain", **LIMITED)
 
 
 def test_settings_that_are_wrong_are_reported_all_at_once(launch):
@@ -39,13 +41,12 @@ def test_a_port_that_is_taken_is_reported(plain, launch):
     assert (status, why.partition(":")[0]) == (1, "the port cannot be served")
 
 
-def test_a_function_is_named_by_knative_too_and_refuses_bodies_over_its_limit(run):
-    function = run("plain", FUNCTION_NAME="", K_SERVICE="by-knative", MAX_BODY_BYTES="1000")
-    assert function.send("x" * 900).data["functionName"] == "by-knative"
-    assert function.send("x" * 2000).status == 413
+def test_a_function_is_named_by_knative_too_and_refuses_bodies_over_its_limit(plain):
+    assert plain.send("x" * 499_998).data["functionName"] == "by-knative"
+    assert plain.send("x" * 499_999).status == 413
     # More than the system's buffers hold: who writes all before it reads gets its answer all the same.
-    assert function.send("x" * 20_000_000, connection="close").status == 413
-    assert function.raw(HEAD + CLOSE + chunked(*[b"x" * 500] * 3)).startswith(b"HTTP/1.1 413 ")
+    assert plain.send("x" * 20_000_000, connection="close").status == 413
+    assert plain.raw(HEAD + CLOSE + chunked(b"x" * 250_000, b"x" * 250_001)).startswith(b"HTTP/1.1 413 ")
 
 
 @pytest.mark.parametrize("path", ["/health", "/healthz", "/ready", "/readyz"])
@@ -74,7 +75,7 @@ def test_a_traces_state_may_come_in_pieces_and_its_parent_may_not(plain):
     doubled = plain.raw(head + 2 * parent + BODY)
     assert b"ce-tracestate: a=1,%20b=2" in plain.raw(head + parent + BODY).lower()
     assert doubled[:15] == b"HTTP/1.1 200 OK"
-    assert TRACEPARENT[3:35].encode() not in doubled
+    assert TRACE.encode() not in doubled
 
 
 @pytest.mark.long
@@ -85,12 +86,14 @@ def test_a_head_that_does_not_end_is_refused_in_time(run):
         assert any(b"HTTP/1.1 408 " in line for line in answers)
 
 
-def test_a_body_in_many_small_chunks_costs_little_memory(run):
+def test_a_body_in_many_small_chunks_costs_little_memory(shared):
+    """Node.js hands over each as an object of its own."""
+
     def mebibytes():
         pages = int(Path(f"/proc/{function.process.pid}/statm").read_text().split()[1])
         return pages * resource.getpagesize() / 2**20
 
-    function, text = run("plain"), b'"%b"' % (b"ab" * 200_000)
+    function, text = shared("nodejs", "plain", **LIMITED), b'"%b"' % (b"ab" * 200_000)
     before = mebibytes()
     body = chunked(b'"', b"ab", b'"').replace(b"2\r\nab\r\n", b"1\r\na\r\n1\r\nb\r\n" * 200_000)
     assert b'"data":' + text in function.raw(HEAD + CLOSE + body)
@@ -113,12 +116,11 @@ HEADERS = st.dictionaries(st.sampled_from(["ce-id", "ce-type", "ce-x", "ce-X_y",
 @pytest.fixture(scope="module")
 def everyone(shared, runtimes):
     """`plain` in each language that is here, with one connection: a function that answers keeps it."""
-    found = [shared(language, "plain") for language in LANGUAGES if not runtimes[language].missing()]
+    found = [shared(name, "plain", **LIMITED) for name in LANGUAGES if not runtimes[name].missing()]
     with contextlib.ExitStack() as stack:
         yield {one: stack.enter_context(one.http()) for one in found}
 
 
-@settings(max_examples=examples(100))
 @given(body=BODIES, kind=st.sampled_from(TYPES), headers=HEADERS, event=st.sampled_from([{}, EVENT]))
 def test_any_request_gets_a_documented_answer(everyone, body, kind, headers, event):
     for connection in everyone.values():
@@ -127,22 +129,12 @@ def test_any_request_gets_a_documented_answer(everyone, body, kind, headers, eve
         assert (response.status, "result" in answer) in {(200, True), (400, False), (422, False)}, answer
 
 
-@settings(max_examples=examples(50))
 @given(st.binary(min_size=1, max_size=200))
 def test_any_bytes_are_refused_and_the_function_goes_on(everyone, sent):
     for function in everyone:
         answer = function.raw(sent + b"\r\n\r\n")
         assert not answer or answer.split(b" ")[1] in (b"400", b"404", b"405", b"501", b"505"), answer
         assert function.process.poll() is None
-
-
-def samples(function):
-    """Return the values by series, without what all names begin with and the labels that all have."""
-    reply = function.request("GET", "/metrics")
-    assert reply.headers["content-type"].startswith("text/plain; version=0.0.4")
-    ours = rf"knative_lambda_function_(\w+)\{{{LABELS},?(.*)}} (\S+)"
-    found = [re.fullmatch(ours, line) for line in reply.body.decode().splitlines() if line[0] != "#"]
-    return {f"{each[1]} {each[2]}".replace('"', "").strip(): float(each[3]) for each in found}
 
 
 def histogram(name, label, bounds):
@@ -152,8 +144,12 @@ def histogram(name, label, bounds):
 
 def test_metrics_are_the_same_in_every_language_and_only_the_first_call_is_a_cold_start(run):
     function, usual = run(), "0.01 0.025 0.05 0.1 0.25 0.5 1 2.5 5 10 30"
-    function.send({"do": "nothing"})
-    found = samples(function)
+    function.request("POST", "/", b"{", JSON)  # a refusal is no call
+    replies = [function.send({"do": do}) for do in ("network", "nothing", "nothing")]
+    found = function.samples()
+    errors = {name: found.pop(name) for name in [*found] if name.startswith("errors_total")}
+    assert errors == {"errors_total error_type=network": 1, "errors_total error_type=request": 1}
+    assert [reply.data["metrics"]["coldStart"] for reply in replies] == [True, False, False]
     assert [*found] == [
         "invocations_total status=success",
         "invocations_total status=error",
@@ -167,49 +163,33 @@ def test_metrics_are_the_same_in_every_language_and_only_the_first_call_is_a_col
     ]
     assert len(found) + 9 <= 100, "with all types of errors there is a limit for an instance"
     counts = [found[name] for name in found if re.search("_total|_count|in_flight", name)]
-    assert counts == [1, 0, 1, 1, 0, 0, 1, 1]
+    assert counts == [2, 1, 1, 2, 1, 0, 1, 1]
     ready, called = (found[f"start_duration_seconds_sum until={what}"] for what in ("ready", "first_call"))
     assert ready == pytest.approx(found["cold_start_seconds"], abs=0.001)
     assert 0 <= ready <= called < 40
 
 
-def test_failures_are_counted_by_type_and_a_refusal_is_no_cold_start(run):
-    function = run()
-    function.request("POST", "/", b"{", JSON)
-    cold = [function.send({"do": do}).data["metrics"]["coldStart"] for do in ("network", "nothing")]
-    found = samples(function)
-    assert (cold, found["invocations_total status=error"]) == ([True, False], 1)
-    assert found["errors_total error_type=network"] == found["errors_total error_type=request"] == 1
+def test_open_metrics_show_the_trace_of_a_sampled_call_that_took_so_long(plain):
+    sampled, other = "1" * 32, "2" * 32
+    plain.send({}, traceparent=TRACEPARENT.replace(TRACE, sampled))
+    plain.send({}, traceparent=UNSAMPLED.replace(TRACE, other))
+    accepted = "application/openmetrics-text;version=1.0.0,text/plain;version=0.0.4;q=0.5"
+    reply, usual = (plain.request("GET", "/metrics", None, each) for each in ({"accept": accepted}, {}))
+    families = [*text_string_to_metric_families(reply.body.decode())]
+    samples = [sample for family in families for sample in family.samples]
+    calls = [one.value for one in samples if one.name.endswith("invocations_total")]
+    traces = [one.exemplar.labels["trace_id"] for one in samples if one.exemplar]
+    assert reply.headers["content-type"] == "application/openmetrics-text; version=1.0.0; charset=utf-8"
+    assert re.findall(r"# TYPE (\S+)", reply.body.decode()) == [family.name for family in families]
+    assert calls == [*map(float, re.findall(r"invocations_total{.*} (.+)", usual.body.decode()))] != []
+    assert [each for each in traces if each != TRACE] == [sampled], "other tests' calls have that trace"
+    assert usual.headers["content-type"].startswith("text/plain; version=0.0.4")
+    assert b"trace_id" not in usual.body
 
 
-def test_open_metrics_show_the_trace_of_a_sampled_call_that_took_so_long(run):
-    def scraped():
-        accepted = "application/openmetrics-text;version=1.0.0,text/plain;version=0.0.4;q=0.5"
-        reply = function.request("GET", "/metrics", headers={"accept": accepted})
-        families = [*text_string_to_metric_families(reply.body.decode())]
-        assert reply.headers["content-type"] == "application/openmetrics-text; version=1.0.0; charset=utf-8"
-        assert re.findall(r"# TYPE (\S+)", reply.body.decode()) == [family.name for family in families]
-        return [sample for family in families for sample in family.samples]
-
-    function = run()
-    function.send({"do": "runtime"})
-    function.send({"do": "nothing"}, traceparent=TRACEPARENT.removesuffix("01") + "00")
-    assert [one.value for one in scraped() if one.name.endswith("invocations_total")] == [1, 1]
-    assert [one for one in scraped() if one.exemplar] == []
-    function.send({"do": "nothing"}, traceparent=TRACEPARENT)
-    assert [one.exemplar.labels for one in scraped() if one.exemplar] == [{"trace_id": TRACEPARENT[3:35]}]
-    assert b"trace_id" not in function.request("GET", "/metrics").body
-
-
-@pytest.fixture
-def url(common):
-    """A handler for AWS's function URLs."""
-    return common("url", HANDLER="web:parser.handler")
-
-
-@pytest.fixture(params=[{"HANDLER": "web:parser.handler"}, {}], ids=["http", "plain"])
+@pytest.fixture(params=[WEB, {}], ids=["http", "plain"])
 def any_url(common, request):
-    """That handler, with `http:` and without."""
+    """A handler for AWS's function URLs, with `http:` and without."""
     return common("url", **request.param)
 
 
@@ -235,7 +215,7 @@ def test_a_visit_to_a_plain_handler_is_one_call(run):
 
     assert [function.request("GET", path).status for path in ("/?a=1", "/favicon.ico")] == [200, 404]
     function.wait_for_record(http={"method": "GET", "path": "/", "status": 200})
-    assert samples(function)["invocations_total status=success"] == 1
+    assert function.samples()["invocations_total status=success"] == 1
 
 
 @pytest.mark.parametrize(
@@ -284,8 +264,8 @@ def test_a_request_to_a_url_is_an_event_of_version_2_and_an_event_stays_as_it_is
         ("application/x-www-form-urlencoded", b"a=1", ("YT0x", True)),
     ],
 )
-def test_the_body_of_a_request_to_a_url_is_a_text_or_base64(url, kind, body, wanted):
-    event = url.request("POST", "/", body, {"content-type": kind}).data
+def test_the_body_of_a_request_to_a_url_is_a_text_or_base64(common, kind, body, wanted):
+    event = common("url", **WEB).request("POST", "/", body, {"content-type": kind}).data
 
     assert (event["body"], event["isBase64Encoded"]) == wanted
 

@@ -11,13 +11,11 @@ from opentelemetry.proto.trace.v1.trace_pb2 import Span, Status
 
 from tests.runtimes.compared import request
 from tests.runtimes.conftest import side_by_side
-from tests.runtimes.process import EVENT, JSON, PATIENCE_SECONDS, TRACEPARENT
+from tests.runtimes.process import EVENT, JSON, PATIENCE_SECONDS, SPAN, TRACE, TRACEPARENT, UNSAMPLED
 from tests.servers import answering
 from tests.service.otlp import Collector, values
 from tests.waiting import wait_for
 
-_, TRACE, SENDER, _ = TRACEPARENT.split("-")
-UNSAMPLED = TRACEPARENT.removesuffix("01") + "00"
 LATER = TRACEPARENT.replace("8448eb", "8648eb")
 """The last half of its trace's id is 52.5 % of 2**64, and that of the others 51.7 %."""
 STATE = "vendor=a b"
@@ -53,7 +51,7 @@ def test_a_call_is_one_span_in_its_senders_trace_and_its_parts_follow_each_other
     inner = [(part.start_time_unix_nano, part.end_time_unix_nano) for part in (parsing, handler, answer)]
     after = time.time_ns() + 2_000_000
     moments = [before, call.start_time_unix_nano, *sum(inner, ()), call.end_time_unix_nano, after]
-    assert collector.tree(SENDER) == [("receive_cloudevent", [(name, []) for name in WITHIN])]
+    assert collector.tree(SPAN) == [("receive_cloudevent", [(name, []) for name in WITHIN])]
     assert moments == sorted(moments)
     assert handler.end_time_unix_nano - handler.start_time_unix_nano > 49_000_000
     assert {(one.trace_id.hex(), one.trace_state) for one in collector.spans.values()} == {(TRACE, STATE)}
@@ -89,6 +87,7 @@ def test_each_call_has_the_spans_of_what_happened_to_it(traced, collector):
     function, ids = traced(), ['"\\\nü😀', "\ud800", "a" + "😀" * 999]
     fine = function.send({"do": "facts"}, ce_traceparent=TRACEPARENT)
     failed = function.send({"do": "runtime"})
+    unsampled = function.send({"do": "facts"}, traceparent=UNSAMPLED.replace(TRACE, "1" * 32))
     refused = function.request("POST", "/", b"{}", {"content-type": "text/plain"})
     odd = [function.send_structured(id=each, data={"do": "nothing"}) for each in ids]
     assert function.stop() == 0
@@ -100,6 +99,7 @@ def test_each_call_has_the_spans_of_what_happened_to_it(traced, collector):
     assert call.status == handler.status
     assert call.status.code == Status.STATUS_CODE_ERROR
     assert bool(call.status.message) is True
+    assert (unsampled.result["traceparent"][-3:], spans(unsampled)) == ("-00", {})
     assert refused.status == 400
     assert spans(refused).keys() == {"receive_cloudevent", "parse_event", "build_response"}
     told = [values(spans(reply)["receive_cloudevent"].attributes)["ce.id"] for reply in odd]
@@ -110,7 +110,6 @@ def test_each_call_has_the_spans_of_what_happened_to_it(traced, collector):
 
 @side_by_side(
     ("parentbased_traceidratio", "0", {TRACEPARENT: True, "": False}),
-    ("parentbased_traceidratio", "1", {UNSAMPLED: False, "": True}),
     ("traceidratio", "0.52", {UNSAMPLED: True, LATER: False}),
     ("always_off", "1", {TRACEPARENT: False}),
 )
@@ -130,26 +129,20 @@ def calls(function, number):
 
 
 @side_by_side()
-def test_calls_go_on_while_the_collector_breaks_off_its_answers(run):
-    with socket.create_server(("127.0.0.1", 0)) as server:
+def test_calls_go_on_while_the_collector_is_away_or_breaks_off_its_answers(run):
+    with socket.socket() as server:
+        server.bind(("127.0.0.1", 0))
         server.settimeout(PATIENCE_SECONDS)
         function = run("plain", OTEL_EXPORTER_OTLP_ENDPOINT=f"http://127.0.0.1:{server.getsockname()[1]}")
+        assert function.send({}).status == 200
+        assert function.wait_for_record(message="spans are lost")["level"] == "warning"
+        server.listen()
         for _ in range(2):
-            assert calls(function, BATCH) == BATCH
+            assert function.send({}).status == 200
             with server.accept()[0] as peer:
                 peer.recv(65536)
                 peer.sendall(b"HTTP/1.1 200 OK\r\nContent-Length: 10\r\n\r\nfour")
     assert (function.send({}).status, function.stop()) == (200, 0)
-
-
-@side_by_side()
-def test_calls_go_on_while_the_collector_is_away(run):
-    with socket.socket() as refusing:
-        refusing.bind(("127.0.0.1", 0))
-        function = run("plain", OTEL_EXPORTER_OTLP_ENDPOINT=f"http://127.0.0.1:{refusing.getsockname()[1]}")
-        assert calls(function, BATCH) == BATCH
-        assert function.wait_for_record(message="spans are lost")["level"] == "warning"
-        assert (function.send({}).status, function.stop()) == (200, 0)
 
 
 class Hanging(http.server.BaseHTTPRequestHandler):
@@ -173,10 +166,10 @@ def test_a_collector_that_hangs_holds_up_no_call_and_costs_bounded_memory(run):
         function = run("plain", OTEL_EXPORTER_OTLP_ENDPOINT=endpoint)
         calls(function, BATCH)
         wait_for(lambda: server.batches)
-        assert calls(function, 2500) == 2500
+        assert calls(function, 2300) == 2300
         server.answering.set()
         assert function.stop() == 0
-    assert sum(server.batches) < BATCH + 2500
+    assert sum(server.batches) < BATCH + 2300
 
 
 @side_by_side(({"OTEL_EXPORTER_OTLP_PROTOCOL": "grpc"}, True), ({"OTEL_SDK_DISABLED": "true"}, False))

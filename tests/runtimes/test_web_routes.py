@@ -2,7 +2,6 @@
 
 import http.client
 import json
-import re
 
 import pytest
 
@@ -39,14 +38,10 @@ REQUESTS = [
 
 
 @pytest.fixture(params=INTERFACES)
-def interface(request):
-    return INTERFACES[request.param]
-
-
-@pytest.fixture
-def web(shared, interface):
+def web(shared, request):
     """The application by one interface after the other."""
-    return shared(interface[0], "web", HANDLER=f"web:parser.{interface[1]}")
+    language, name = INTERFACES[request.param]
+    return shared(language, "web", HANDLER=f"web:parser.{name}")
 
 
 def logged(function, path, status, method="GET"):
@@ -63,6 +58,12 @@ def test_requests_are_answered_over_one_connection(web):
             assert (answer.status, found, answer.will_close) == (status, wanted, False), target
 
 
+@pytest.mark.parametrize("path", ["health", "ready", "metrics"])
+def test_the_platforms_paths_are_not_for_what_comes_by_the_gateway(web, path):
+    assert web.request("GET", f"{OWN_PATHS}/{path}").status == 200
+    assert web.request("GET", f"{OWN_PATHS}/{path}", None, {"x-forwarded-for": "10.0.0.1"}).status == 403
+
+
 def test_headers_arrive_as_the_application_has_set_them(web):
     with web.http() as connection:
         connection.request("GET", "/cookies")
@@ -72,22 +73,23 @@ def test_headers_arrive_as_the_application_has_set_them(web):
     assert answer.headers.get_all("set-cookie") == ["a=1", "b=2"]
 
 
-def test_requests_are_counted_and_logged_and_only_errors_of_the_server_are_failures(functions, interface):
-    web = functions.run(interface[0], "web", HANDLER=f"web:parser.{interface[1]}")
+@side_by_side(["app"], ["other"])
+def test_requests_are_counted_and_logged_and_errors_of_the_server_and_late_streams_are_failures(run, name):
+    web = run("web", HANDLER=f"web:parser.{name}", TIMEOUT_SECONDS="1.5")
 
     raised = [web.request("GET", target) for target in ("/status?404", "/status?502", "/raise")][-1]
+    with pytest.raises(http.client.IncompleteRead):
+        web.request("GET", "/endless")
 
     lines = [logged(web, *each) for each in (("/status", 404), ("/status", 502), ("/raise", 500))]
+    told = f"RUNTIME_ERROR; the function's log has the reason under {lines[2]['correlation_id']}"
     assert [line["level"] for line in lines] == ["info", "error", "error"]
     assert "a secret" in lines[2]["error"]
-    assert raised.data == {
-        "error": f"RUNTIME_ERROR; the function's log has the reason under {lines[2]['correlation_id']}"
-    }
-    metrics = web.request("GET", f"{OWN_PATHS}/metrics").body.decode()
-    assert re.findall(r'invocations_total{.*status="(.+)"} (.+)', metrics) == [
-        ("success", "1"),
-        ("error", "2"),
-    ]
+    assert raised.data == {"error": told}
+    assert logged(web, "/endless", 200)["error_code"] == "TIMEOUT_ERROR"
+    found = web.samples(f"{OWN_PATHS}/metrics")
+    assert (found["invocations_total status=success"], found["invocations_total status=error"]) == (1, 3)
+    assert web.stop() == 0
 
 
 def test_a_stream_arrives_as_it_is_made_and_ends_with_its_caller(web):
@@ -104,16 +106,6 @@ def test_a_stream_that_fails_is_broken_off(web):
 
     assert logged(web, "/broken", 200)["error_code"] == "RUNTIME_ERROR"
     assert web.request("GET", "/").status == 200
-
-
-@side_by_side(["app"], ["other"])
-def test_a_stream_is_broken_off_when_its_time_is_over_and_the_function_goes_on(run, name):
-    web = run("web", HANDLER=f"web:parser.{name}", TIMEOUT_SECONDS="0.5")
-
-    with pytest.raises(http.client.IncompleteRead):
-        web.request("GET", "/endless")
-
-    assert (logged(web, "/endless", 200)["error_code"], web.stop()) == ("TIMEOUT_ERROR", 0)
 
 
 @pytest.mark.parametrize(

@@ -27,7 +27,7 @@ GO_SETTINGS = {
     "GOCACHE": str(Path(tempfile.gettempdir()) / "knative-lambda-go-cache"),
 }
 """What Go is told in our images, and a cache of the tests' own, kept between runs."""
-GO_PROGRAMS = ("cleanup/parser.go", "optional/main.go", "plain/parser.go", "several/parser.go", "web/main.go")
+GO_PROGRAMS = ("optional/main.go", "plain/parser.go", "several/parser.go", "web/main.go")
 """The suite's parsers that are programs; `several` stands for all others. Benchmarks measure `plain`."""
 
 

@@ -111,7 +111,6 @@ def test_garbage_is_collected_before_the_containers_memory_runs_out(taking):
 
 @side_by_side(["exits"], ["returns"], ["no"], ["for ever"], languages=["go"])
 def test_the_end_waits_for_the_functions_clean_up_alone_and_not_for_ever(run, waits):
-    (function := run("cleanup", WAITS=waits, DRAIN_SECONDS="0.3" if waits == "for ever" else "")).send(
-        {"a": 1}
-    )
+    function = run("cleanup", WAITS=waits, DRAIN_SECONDS="0.3" if waits == "for ever" else "")
+    function.send({"a": 1})
     assert (function.stop(), "flushed" in function.lines) == (0, waits in ("exits", "returns"))

@@ -1,7 +1,6 @@
 """What only JavaScript can be given, return, throw and log. The handler evaluates what an event says."""
 
 import fcntl
-from urllib.parse import quote
 
 import pytest
 
@@ -22,12 +21,13 @@ const typed = (type, more) => ({ headers: { 'Content-Type': type }, ...more });
 class Money { #cents = 5; get cents() { return this.#cents; } }
 class Options { constructor(more) { Object.assign(this, more); } check() {} }
 
-exports.handler = (event, { logger }) => eval(`(${event.do})`);
-exports.kind = (event) => {
-  const kind = Array.isArray(event) ? 'list' : Buffer.isBuffer(event) ? 'bytes' : typeof event;
-  return [kind, kind === 'bytes' ? event.toString('latin1') : event];
-};
-exports.behind = (event) => [event.length, event.data.length, event.type];
+function kind(event) {
+  if (event?.[0] === 'behind') return [event.length, event.data.length, event.type];
+  if (Buffer.isBuffer(event)) return ['bytes', event.toString('latin1')];
+  return [Array.isArray(event) ? 'list' : typeof event, event];
+}
+
+exports.handler = (event, { logger }) => (event?.do ? eval(`(${event.do})`) : kind(event));
 """
 FILES = {
     "parser.js": PARSER,
@@ -36,18 +36,13 @@ FILES = {
     "server.js": "module.exports = 'too'",
     "node_modules/.bin/tool": "#!/bin/sh\necho found\n",
 }
+LOST = "Error: no answer; cause: Error: refused"
 BUFFER = {"type": "Buffer", "data": [137, 80, 78, 71]}
 
 
 @pytest.fixture
 def project(shared):
     return lambda **env: shared("nodejs", FILES, **env)
-
-
-@pytest.fixture
-def do(project):
-    """Have an expression evaluated; it is also the call's correlation id."""
-    return lambda text, **env: project(**env).send({"do": text}, x_correlation_id=quote(text)[:256])
 
 
 @pytest.mark.parametrize(
@@ -123,12 +118,9 @@ def test_a_failure_says_why_and_whether_to_try_again(do, text, failure, told):
     assert told in reply.message
 
 
-def test_an_error_tells_its_causes(do, project):
-    assert do("raise(lost)").message == "Error: no answer; cause: Error: refused"
-    assert (
-        "[cause]: Error: refused\n    at"
-        in project().wait_for_record(correlation_id=quote("raise(lost)"))["stack"]
-    )
+def test_an_error_tells_its_causes(do, logged):
+    assert do("raise(lost)").message == LOST
+    assert "[cause]: Error: refused\n    at" in logged("raise(lost)")["stack"]
 
 
 @pytest.mark.parametrize(
@@ -139,12 +131,11 @@ def test_an_error_tells_its_causes(do, project):
         "void setImmediate(() => new EventEmitter().emit('error', like('Error', 'astray')))",
     ],
 )
-def test_a_late_error_is_logged_with_its_call_and_costs_no_other(do, project, text):
-    assert do(text).status == 200
-    record = project().wait_for_record(correlation_id=quote(text), level="error")
+def test_a_late_error_is_logged_with_its_call_and_costs_no_other(do, logged, text):
+    record = logged(text, level="error")
     assert "astray" in record["error"]
     assert "parser.js" in record["stack"]
-    assert do("1").result == 1
+    assert do(text).status == 200
 
 
 def answer(status, kind, body, **more):
@@ -152,13 +143,10 @@ def answer(status, kind, body, **more):
 
 
 TEXT, FORM = "text/plain;charset=UTF-8", "application/x-www-form-urlencoded;charset=UTF-8"
+OWN_JSON = "application/x+json"
 IMAGE = answer(200, "image/png", "iVBORw==", isBase64Encoded=True)
-SHOP = {
-    "statusCode": 201,
-    "headers": {"content-type": "application/json", "x-shop": "tea"},
-    "body": {"id": 7},
-}
-GATEWAY = answer(404, "", "none", isBase64Encoded=False)
+SHOP = answer(201, "", {"id": 7}, headers={"content-type": "application/json", "x-shop": "tea"})
+COOKIES = "{ headers: ['a=1', 'b=2'].map((it) => ['Set-Cookie', it]) }"
 
 
 @pytest.mark.parametrize(
@@ -170,15 +158,8 @@ GATEWAY = answer(404, "", "none", isBase64Encoded=False)
         ("new Response(Readable.toWeb(Readable.from([PNG])), typed('image/png'))", IMAGE),
         ("new Response(null, { status: 204 })", answer(204, "", None)),
         ("new Response(new URLSearchParams({ a: 'b c' }))", answer(200, FORM, "a=b+c")),
-        (
-            "new Response('[1]', typed('application/x+json', { status: 404 }))",
-            answer(404, "application/x+json", [1]),
-        ),
-        (
-            "new Response('', { headers: ['a=1', 'b=2'].map((it) => ['Set-Cookie', it]) })",
-            answer(200, TEXT, None, cookies=["a=1", "b=2"]),
-        ),
-        ("{ statusCode: 404, headers: {}, isBase64Encoded: false, body: 'none' }", GATEWAY),
+        (f"new Response('[1]', typed('{OWN_JSON}', {{ status: 404 }}))", answer(404, OWN_JSON, [1])),
+        (f"new Response('', {COOKIES})", answer(200, TEXT, None, cookies=["a=1", "b=2"])),
     ],
 )
 def test_a_response_is_served_with_its_status_headers_and_body(do, text, result):
@@ -190,15 +171,14 @@ def test_a_response_has_to_end_within_the_calls_time(functions):
     assert function.send({"do": "new Response(new ReadableStream())"}).failure == (504, "TIMEOUT_ERROR", True)
 
 
-def test_older_functions_keep_what_their_callers_read(do, project):
+def test_older_functions_keep_what_their_callers_read(do):
     values = "[PNG, new Uint8Array(2), new Date(NaN), new Money()]"
-    assert do(values, HANDLER_EVENT="").result == [BUFFER, {"0": 0, "1": 0}, None, {}]
-    assert do("Response.json({ id: 7 })", HANDLER_EVENT="").result == {"id": 7}
-    assert project(HANDLER="parser.kind", HANDLER_EVENT="").send(None).result == ["object", None]
+    assert do(values, HANDLER_EVENT="mixed").result == [BUFFER, {"0": 0, "1": 0}, None, {}]
+    assert do("Response.json({ id: 7 })", HANDLER_EVENT="mixed").result == {"id": 7}
 
 
 def test_data_of_any_kind_is_the_event_itself(project):
-    function, mixed = project(HANDLER="parser.kind"), project(HANDLER="parser.kind", HANDLER_EVENT="mixed")
+    function, mixed = project(), project(HANDLER_EVENT="mixed")
     for data, kind in (([1, 2], "list"), ("a", "string"), (0, "number"), (False, "boolean")):
         assert function.send(data).result == mixed.send(data).result == [kind, data]
     assert [each.send(None).result for each in (function, mixed)] == [["object", {}], ["object", None]]
@@ -212,11 +192,7 @@ def test_mixed_data_keeps_its_own_values_and_the_envelope_stays_behind(project):
     own = {"do": text, "type": "own", "id": "mine"}
     found = project(HANDLER_EVENT="mixed").send({"do": text, "type": "own"}).result
     assert (found, [*found[2]]) == (["own", "network.notifi.acme", own, own], [*own])
-    behind = project(HANDLER="parser.behind", HANDLER_EVENT="mixed")
-    assert behind.send([1, 2]).result == [2, 2, EVENT["ce-type"]]
-
-
-LOST = "Error: no answer; cause: Error: refused"
+    assert project(HANDLER_EVENT="mixed").send(["behind", 2]).result == [2, 2, EVENT["ce-type"]]
 
 
 @pytest.mark.parametrize(
@@ -232,15 +208,13 @@ LOST = "Error: no answer; cause: Error: refused"
         ("'failed', lost", {"message": "failed", "error": LOST}),
         ("'failed', { error: lost }", {"message": "failed", "error": LOST}),
         ("new AggregateError([lost], 'all')", {"message": f"AggregateError: all; cause: {LOST}"}),
-        ("'x', { level: 'gold', name: 'Ada' }", {"level": "info", "level_": "gold", "name": "Ada"}),
-        ("'x', { duration_ms: 5 }", {"duration_ms": 5}),
+        ("'x', { name: 'Ada' }", {"level": "info", "name": "Ada"}),
         ("'x', { odd: [NaN, 1n, new Map([['a', new Set([1])]])] }", {"odd": ["NaN", "1", {"a": [1]}]}),
         ("'x', { circle, order: 17 }", {"circle": "<ref *1> { self: [Circular *1] }", "order": 17}),
     ],
 )
-def test_all_that_is_logged_arrives(do, project, said, expected):
-    do(text := f"void logger.info({said})")
-    record = project().wait_for_record(logger="function", correlation_id=quote(text))
+def test_all_that_is_logged_arrives(logged, said, expected):
+    record = logged(f"void logger.info({said})", logger="function")
     assert expected.items() <= record.items()
     assert "lost" not in said or record["stack"].count("parser.js") > 1
 

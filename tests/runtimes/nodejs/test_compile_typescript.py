@@ -8,6 +8,7 @@ import pytest
 
 from automation.source.nodejs_project import COMPILER, TYPESCRIPT_COMPILER
 from tests.runtimes.conftest import npm, write
+from tests.runtimes.process import environment
 from tests.runtimes.toolchains import add_wrapper
 
 PRICES = """export enum Kind { Green = 1, Black }
@@ -78,7 +79,8 @@ def compile_(functions, tmp_path):
         add_wrapper("nodejs", tmp_path)
         (tmp_path / "compiler").symlink_to(npm(COMPILER, *tools))
         command = [node, "../wrapper/compile_typescript.js", "src/index.ts"]
-        done = subprocess.run(command, cwd=write(tmp_path / "code", files), capture_output=True, text=True)
+        code = write(tmp_path / "code", files)
+        done = subprocess.run(command, cwd=code, env=environment(), capture_output=True, text=True)
         assert bool(done.returncode) == bool(done.stderr), done.stderr
         return done.stderr
 
@@ -124,12 +126,10 @@ def test_packages_of_its_workspace_are_compiled_with_it(build, tmp_path):
         files = {"package.json": json.dumps({"name": f"@shop/{name}", **manifest}), **sources}
         return {f"libs/{name}/{path}": text for path, text in files.items()}
 
-    names = ("Exported", "Main", "Built")
+    names, exported = ("Exported", "Main", "Built"), {"types": "./src/all.ts", "default": "./src/all.ts"}
     source = "".join(f"import {{ {name} }} from '@shop/{name}';\n" for name in names)
     files = {
-        **package(
-            "Exported", "src/all.ts", exports={".": {"types": "./src/all.ts", "default": "./src/all.ts"}}
-        ),
+        **package("Exported", "src/all.ts", exports={".": exported}),
         **package("Main", "src/all.ts", main="./src/all.ts"),
         **package("Built", "src/index.ts", main="./dist/index.js"),
         "package.json": '{"workspaces": ["libs/*"]}',
@@ -146,12 +146,7 @@ def test_packages_of_its_workspace_are_compiled_with_it(build, tmp_path):
     ("source", "package", "status", "told"),
     [
         ("enum Tea { Green }\n\nthrow new Error('no key');", "{}", 1, "Error: no key (index.ts, line 3)"),
-        (
-            "export { Tea } from './lib/prices';",
-            '\ufeff{"type": "module"}',
-            78,
-            "`import type` or `export type`",
-        ),
+        ("export { Tea } from './lib/prices';", '\ufeff{"type": "module"}', 78, "write `import type` or"),
     ],
 )
 def test_an_error_at_the_start_is_explained(build, source, package, status, told):
@@ -164,16 +159,12 @@ def test_an_error_at_the_start_is_explained(build, source, package, status, told
     [
         ("export const a = (;", 'src/index.ts:1:19: error: Unexpected ";"'),
         ("export * from './a';", 'src/a.ts:2:15: error: Could not resolve "./b.js"'),
-        (
-            "import { a } from '@/none';\nexport { a };",
-            'src/index.ts:1:19: error: Could not resolve "@/none"',
-        ),
+        ("export { a } from '@/none';", 'src/index.ts:1:19: error: Could not resolve "@/none"'),
     ],
 )
 def test_compile_errors_have_their_place(compile_, source, message):
-    assert (
-        compile_({**FILES, "src/index.ts": source, "src/a.ts": "\nexport * from './b.js';"}) == f"{message}\n"
-    )
+    files = {**FILES, "src/index.ts": source, "src/a.ts": "\nexport * from './b.js';"}
+    assert compile_(files) == f"{message}\n"
 
 
 def test_decorators_read_types(build):

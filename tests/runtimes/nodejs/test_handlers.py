@@ -3,18 +3,36 @@
 What Go calls is decided before it is compiled, in tests/automation/source.
 """
 
+import re
 import subprocess
 
 import pytest
 
-from tests.runtimes.conftest import side_by_side
+from tests.runtimes.conftest import side_by_side, write
 
 RUN, HANDLER = "exports.run = () => 'called'", "exports.handler = () => 'called'"
 MODULE = {"package.json": '{"type": "module"}'}
-OWN = {
-    "parser.js": "exports.handler = () => require('mine') + require('./own')",
-    "own.js": "module.exports = 'ed'",
-}
+OWN = {"own.js": "module.exports = 'ed'", "node_modules/mine/index.js": "module.exports = 'call'"}
+LOADER = """
+const { load } = require('../wrapper/handlers');
+exports.handler = ({ wanted, folder }) =>
+  load(wanted || 'parser.handler', folder).then(({ call }) => call(), String);
+"""
+
+
+def files_of(code):
+    return code if isinstance(code, dict) else {"parser.js": code}
+
+
+@pytest.fixture
+def load(shared, tmp_path):
+    """Load files as a start does, in one process for all; return the handler's result, or why it is none."""
+
+    def loaded(code, wanted):
+        folder = write(tmp_path / "code", files_of(code))
+        return shared("nodejs", {"parser.js": LOADER}).send({"wanted": wanted, "folder": str(folder)}).result
+
+    return loaded
 
 
 @pytest.mark.parametrize(
@@ -33,42 +51,49 @@ OWN = {
         ({"parser.mjs": "export const handler = () => 'called'"}, ""),
         ({"parser.js": "await 0; export const handler = () => 'called'", **MODULE}, ""),
         ({"parser.js": "exports.__esModule = true; exports.default = () => 'called'"}, ""),
-        ({**OWN, "node_modules/mine/index.js": "module.exports = 'call'"}, ""),
+        ({"parser.js": "exports.handler = () => require('mine') + require('./own')", **OWN}, ""),
     ],
 )
-def test_the_handler_is_found(functions, files, wanted):
-    assert functions.run("nodejs", files, HANDLER=wanted).send({}).result == "called"
+def test_the_handler_is_found(load, files, wanted):
+    assert load(files, wanted) == "called"
 
 
 OTHERS = "none of the functions handler, main, parse, default, lambdaHandler; it exports work:"
 
 
 @pytest.mark.parametrize(
-    ("code", "wanted", "status", "told"),
+    ("code", "wanted", "told"),
     [
-        ("console.log(1)", "", 78, ["parser exports no function; it seems"]),
-        ("process.exit(3)", "", 78, ["ended itself with process.exit(3)"]),
-        ("exports.Tea = class {}; exports.work = () => 1", "", 78, [OTHERS, "with --handler parser.work,"]),
-        ("\nrequire('nope')", "", 78, ["is it in package.json?", "(parser.js, line 2)"]),
-        ("require('./nope')", "", 78, ["is the file there"]),
-        ({"parser.mjs": "import './own'", "own.js": ""}, "", 78, ["name its extension?"]),
-        ("exports.handler = (", "", 78, ["SyntaxError"]),
-        ("throw new Error('bad')", "", 1, ["Error: bad (parser.js, line 1)"]),
-        ("throw 'bad'", "", 1, ["thrown: bad"]),
-        ("JSON.parse('<p>')", "", 1, ["is not valid JSON"]),
-        ({"other.js": ""}, "", 78, ["there is other.js: name the file parser.js, or deploy with"]),
-        ("", "jobs.run", 78, ["no module jobs in the code folder"]),
-        ("", "../wrapper/main.x", 78, ["no module ../wrapper/main"]),
-        ("exports.handler = (e, c, done) => 1", "", 78, ["takes 3 arguments"]),
-        ("exports.handler = function* () {}", "", 78, ["is a generator"]),
-        ("exports.handler = class {}", "", 78, ["exports no function"]),
+        ("exports.Tea = class {}; exports.work = () => 1", "", f"{OTHERS} .*with --handler parser.work,"),
+        ("require('./nope')", "", "is the file there"),
+        ({"other.js": ""}, "", "there is other.js: name the file parser.js, or deploy with"),
+        ("", "jobs.run", "no module jobs in the code folde"),
+        ({"parser.js": "", "../outside.js": RUN}, "../outside.run", "no module ../outside"),
+        ("exports.handler = (e, c, done) => 1", "", "takes 3 arguments"),
+        ("exports.handler = function* () {}", "", "is a generato"),
+        ("exports.handler = class {}", "", "parser exports no function; it seems"),
     ],
 )
-def test_a_handler_that_cannot_be_called_ends_the_start_with_a_reason(functions, code, wanted, status, told):
+def test_a_handler_that_cannot_be_called_is_refused_with_a_reason(load, code, wanted, told):
+    assert re.search(told, load(code, wanted))
+
+
+@pytest.mark.parametrize(
+    ("code", "status", "told"),
+    [
+        ("process.exit(3)", 78, "ended itself with process.exit(3)"),
+        ("\nrequire('nope')", 78, "(parser.js, line 2); is it in package.json?"),
+        ({"parser.mjs": "import './own'", "own.js": ""}, 78, "name its extension?"),
+        ("exports.handler = (", 78, "SyntaxErro"),
+        ("throw new Error('bad')", 1, "Error: bad (parser.js, line 1)"),
+        ("throw 'bad'", 1, "thrown: bad"),
+        ("JSON.parse('<p>')", 1, "is not valid JSON"),
+    ],
+)
+def test_a_refusal_ends_the_start_and_its_status_says_whether_it_may_pass(functions, code, status, told):
     """With 78 the platform waits for no restart; what ends with 1 may pass."""
-    files = code if isinstance(code, dict) else {"parser.js": code}
-    ended, why = functions.launch("nodejs", files, HANDLER=wanted).last_words()
-    assert (ended, [words for words in told if words not in why]) == (status, [])
+    ended, why = functions.launch("nodejs", files_of(code)).last_words()
+    assert (ended, told in why) == (status, True), why
 
 
 def test_typescript_runs_where_node_runs_it(functions):
@@ -79,38 +104,30 @@ def test_typescript_runs_where_node_runs_it(functions):
         assert function.started().send(1).result == 2
     else:
         status, why = function.last_words()
-        assert (status, "app.ts is TypeScript, which Node.js runs by itself from 22.18 on" in why) == (
-            78,
-            True,
-        )
+        assert status == 78
+        assert "app.ts is TypeScript, which Node.js runs by itself from 22.18 on" in why
 
 
 BUSY = """
-exports.handler = async ({ id, busy, idle }) => {
+exports.handler = ({ id, busy, idle }) => {
   console.log(`begun ${id}`);
-  for (const end = Date.now() + busy; Date.now() < end;);
-  if (idle) await require('timers/promises').setTimeout(idle);
+  const never = new Int32Array(new SharedArrayBuffer(4));
+  for (const end = Date.now() + busy; Date.now() < end;) Atomics.wait(never, 0, 0, 50);
+  if (idle) return require('timers/promises').setTimeout(idle);
 };
+exports.later = async (event) => exports.handler(event);
 """
 
 
-def test_a_call_whose_caller_went_while_the_loop_was_held_up_does_not_begin(functions):
-    function = functions.run("nodejs", {"parser.js": BUSY})
+@side_by_side(["handler"], ["later"], languages=["nodejs"])
+def test_a_call_whose_caller_went_while_the_loop_was_held_up_does_not_begin(run, name):
+    function = run({"parser.js": BUSY}, HANDLER=f"parser.{name}")
     first = function.send_later({"id": "first", "busy": 1000})
     function.wait_for_line("begun first")
     for number in range(5):
         function.begin({"id": f"gone-{number}", "busy": 200}).close()
     assert (function.send({"id": "last"}).status, first.result().status, function.stop()) == (200, 200, 0)
     assert [line for line in function.lines if line.startswith("begun")] == ["begun first", "begun last"]
-
-
-def test_a_call_beside_an_endless_loop_is_answered_after_its_end(functions):
-    function = functions.run("nodejs", {"parser.js": BUSY}, TIMEOUT_SECONDS="0.8")
-    other = function.send_later({"id": "other", "idle": 200})
-    function.wait_for_line("begun other")
-    assert function.send({"busy": 1e9}).status == 504
-    assert other.result().status in (200, 504), "its own time may be over, too"
-    assert function.exit_status() == 1
 
 
 STARVING = """
@@ -127,11 +144,14 @@ if (threads.isMainThread) {
 """A busy machine: the thread that ends a loop gets no further once it has told of that."""
 
 
-def test_the_end_after_an_endless_loop_tells_of_no_debugger(functions):
+def test_a_call_beside_an_endless_loop_is_answered_after_its_end_and_no_debugger_is_told_of(functions):
     files, starved = {"parser.js": BUSY, "starving.js": STARVING}, "--require ./code/starving.js"
-    function = functions.run("nodejs", files, TIMEOUT_SECONDS="0.1", NODE_OPTIONS=starved)
-    assert (function.send({"id": "loop", "busy": 1e9}).status, function.exit_status()) == (504, 1)
-    assert function.printed() == ["begun loop"]
+    function = functions.run("nodejs", files, TIMEOUT_SECONDS="0.8", NODE_OPTIONS=starved)
+    other = function.send_later({"id": "other", "idle": 200})
+    function.wait_for_line("begun other")
+    assert function.send({"id": "loop", "busy": 1e9}).status == 504
+    assert other.result().status in (200, 504), "its own time may be over, too"
+    assert (function.exit_status(), function.printed()) == (1, ["begun other", "begun loop"])
 
 
 @side_by_side(

@@ -1,7 +1,5 @@
 """What only Python can be given, return, raise and log. The handler evaluates what an event says."""
 
-from urllib.parse import quote
-
 import pytest
 
 from tests.runtimes.process import EVENT, EXHAUSTED, FOR_GOOD, INVALID, JSON, TRANSIENT
@@ -38,6 +36,7 @@ def answered(status):
 def throw(error): raise error
 def run(*command): return subprocess.check_output(command, text=True).strip()
 def soon(*call): asyncio.get_running_loop().call_soon(*call)
+def pooled(work): return pool.submit(work).result()
 
 def threads(work, number=1):
     started = [threading.Thread(target=work) for _ in range(number)]
@@ -48,13 +47,10 @@ async def later(work):
     return work()
 
 def handler(event, context):
-    return eval(event["do"], globals() | {"event": event, "log": context.logger.info})
-
-def tells(event):
+    if isinstance(event, dict) and "do" in event:
+        return eval(event["do"], globals() | {"event": event, "log": context.logger.info})
     print(type(event).__mro__[-2].__name__, "of", event.source, event.data, flush=True)
-    return event
-
-async def echoes(event): return event
+    return later(lambda: event) if event.subject == "async" else event
 """
 NUMPY = """
 import threading
@@ -85,33 +81,12 @@ def project(shared):
     return lambda **env: shared("python", FILES, **env)
 
 
-@pytest.fixture
-def do(project):
-    """Have an expression evaluated; it is also the call's correlation id."""
-    return lambda text, **env: project(**env).send({"do": text}, x_correlation_id=quote(text)[:256])
-
-
-@pytest.fixture
-def logged(do, project):
-    """Have an expression evaluated, and return its call's first record with these fields."""
-
-    def record(text, **fields):
-        do(text)
-        return project().wait_for_record(correlation_id=quote(text)[:256], **fields)
-
-    return record
-
-
 @pytest.mark.parametrize(
     ("text", "result"),
     [
         ("json.load(open('prices.json'))", {"tea": 3}),
         ("[wrapper.NAME, events.NAME, installed.NAME, total([1, 2])]", ["mine", "mine too", "found", 3]),
-        (
-            "run('python', '-c', 'import installed, wrapper; print(installed.NAME, wrapper.NAME)')",
-            "found mine",
-        ),
-        ("run('python', '-c', 'import editable')", "also found"),
+        ("run('python', '-c', 'import editable, wrapper; print(wrapper.NAME)')", "also found\nmine"),
         ("run('greet')", "hello"),
         ("{'a': [datetime.date(2026, 1, 31), datetime.time(7, 32)]}", {"a": ["2026-01-31", "07:32:00"]}),
         ("[datetime.datetime(2026, 1, 31, 7, 32)]", ["2026-01-31T07:32:00"]),
@@ -123,11 +98,6 @@ def logged(do, project):
 )
 def test_a_function_runs_as_at_home_and_returns_what_json_can_hold(do, text, result):
     assert do(text).result == result
-
-
-def test_an_answer_for_a_gateway_is_taken_as_it_is(do):
-    whole = {"statusCode": 404, "headers": {}, "body": "none", "isBase64Encoded": False}
-    assert do(repr(whole)).data["result"] == whole
 
 
 @pytest.mark.parametrize(
@@ -214,28 +184,28 @@ def test_a_mixed_event_is_its_data_with_the_attributes_behind_it(project, text, 
     assert project(HANDLER_EVENT="mixed").send(data).result == result
 
 
-def test_any_data_is_a_mixed_event_and_is_given_back_as_it_came(project):
-    tells, echoes = (
-        project(HANDLER=name, HANDLER_EVENT="mixed") for name in ("parser.tells", "parser.echoes")
-    )
-    kinds = [([1, 2], "list"), ("tea", "str"), (7, "int"), (1.5, "float"), (True, "int"), (None, "dict")]
-    for data, kind in kinds:
-        assert tells.send(data).result == echoes.send(data).result == data
-        tells.wait_for_line(f"{kind} of network.notifi.acme {data}")
-    assert (
-        "holds a _Bytes" in tells.request("POST", "/", b"\xff\x00", EVENT | {"content-type": "x/y"}).message
-    )
-    tells.wait_for_line("bytes of network.notifi.acme b'\\xff\\x00'")
+@pytest.mark.parametrize(
+    ("data", "kind"),
+    [([1, 2], "list"), ("tea", "str"), (7, "int"), (1.5, "float"), (True, "int"), (None, "dict")],
+)
+def test_any_data_is_a_mixed_event_and_is_given_back_as_it_came(project, data, kind):
+    function = project(HANDLER_EVENT="mixed")
+    assert function.send(data).result == function.send(data, ce_subject="async").result == data
+    function.wait_for_line(f"{kind} of network.notifi.acme {data}")
+
+
+def test_bytes_are_a_mixed_event_too(project):
+    function = project(HANDLER_EVENT="mixed")
+    assert "holds a _Bytes" in function.request("POST", "/", b"\xff", EVENT | {"content-type": "x/y"}).message
+    function.wait_for_line("bytes of network.notifi.acme b'\\xff'")
 
 
 @pytest.mark.parametrize("env", [{}, {"MAX_CONCURRENCY": "1"}], ids=["threads", "main thread"])
 @pytest.mark.parametrize("way", ["{}", "later(lambda: {})"], ids=["sync", "async"])
 def test_what_a_module_sets_holds_in_each_call_whatever_the_one_before_has_set(do, env, way):
     numbers = "str(round(decimal.Decimal('2.665'), 2)), str(decimal.Decimal(1) / 3)"
-    assert (
-        do(way.format("[shop.set('coffee'), setattr(decimal.getcontext(), 'prec', 4)][1]"), **env).status
-        == 200
-    )
+    changing = "[shop.set('coffee'), setattr(decimal.getcontext(), 'prec', 4)][1]"
+    assert do(way.format(changing), **env).status == 200
     found = do(way.format(f"[shop.get(), numpy.geterrobj()[1], {numbers}]"), **env).result
     assert found == ["tea", 3, "2.67", "0." + "3" * 28]
 
@@ -251,13 +221,12 @@ def test_what_a_module_sets_for_all_threads_holds_as_well(functions):
     [
         ("'x', extra={'thing': object}", {"thing": "<class 'object'>"}),
         ("'odd \\ud800'", {"message": "odd \ud800"}),
-        ("'x', extra={'level': 'gold', 'name': 'Ada'}", {"level": "info", "level_": "gold", "name": "Ada"}),
+        ("'x', extra={'name': 'Ada'}", {"level": "info", "name": "Ada"}),
         ("'x', extra={'places': {(1, 2): 'tea'}}", {"places": {"(1, 2)": "tea"}}),
         ("'x', extra={'circle': circle, 'order': 17}", {"circle": ["…"], "order": 17}),
         ("'x', extra={'share': [float('nan'), 1]}", {"share": ["nan", 1]}),
         ("'x', extra={'rude': Rude(), 'order': 17}", {"rude": "<Rude>", "order": 17}),
         ("'x', extra={'error': KeyError()}", {"error": "KeyError()"}),
-        ("'x', extra={'duration_ms': 5}", {"duration_ms": 5}),
         ("'%d orders', 'no'", {"message": "%d orders ('no',)"}),
     ],
 )
@@ -265,24 +234,14 @@ def test_all_that_is_logged_arrives(logged, said, expected):
     assert expected.items() <= logged(f"log({said})", logger="function").items()
 
 
-@pytest.mark.parametrize(
-    "way",
-    [
-        "{}",
-        "later(lambda: {})",
-        "threads(lambda: {})",
-        "pool.submit(lambda: {}).result()",
-        "pool.submit(lambda: {}).result(9)",
-    ],
-)
+@pytest.mark.parametrize("way", ["{}", "later(lambda: {})", "threads(lambda: {})", "pooled(lambda: {})"])
 def test_records_of_own_loggers_tasks_threads_and_pools_carry_the_ids_of_the_call(logged, way):
-    record = logged(
-        way.format("logging.getLogger('mine').info('logged %s', 1, extra=dict(n=1))"), logger="mine"
-    )
-    assert (record["message"], record["level"], record["n"]) == ("logged 1", "info", 1)
-    assert record["cloudevent"]["id"] == "e-1"
-    assert record["parser_id"] == "p1"
-    assert record["service"]["name"] == "lambda-acme-p1"
+    for n in (1, 2):  # a pool's thread outlives the call that has started it
+        said = f"logging.getLogger('mine').info('logged %s', {n}, extra=dict(n={n}))"
+        record = logged(way.format(said), logger="mine")
+        assert (record["message"], record["level"], record["n"]) == (f"logged {n}", "info", n)
+        assert record["cloudevent"]["id"] == "e-1"
+        assert (record["service"]["name"], record["parser_id"]) == ("lambda-acme-p1", "p1")
 
 
 def test_records_outside_of_calls_have_no_ids_of_calls(project):
@@ -292,10 +251,7 @@ def test_records_outside_of_calls_have_no_ids_of_calls(project):
 @pytest.mark.parametrize(
     ("text", "error"),
     [
-        (
-            "later(lambda: soon(asyncio.create_task, later(lambda: throw(OSError('a task')))))",
-            "OSError: a task",
-        ),
+        ("later(lambda: soon(asyncio.create_task, later(lambda: throw(OSError('task')))))", "OSError: task"),
         ("threading.Thread(target=lambda: 1 / 0).start()", "ZeroDivisionError: division by zero"),
     ],
 )
@@ -334,16 +290,12 @@ keys = root
 [handlers]
 keys = console
 [formatters]
-keys = generic
+keys =
 [logger_root]
 level = WARNING
 handlers = console
 [handler_console]
 class = StreamHandler
-args = (sys.stderr,)
-formatter = generic
-[formatter_generic]
-format = %(levelname)-5.5s [%(name)s] %(message)s
 """
 
 
@@ -359,9 +311,7 @@ format = %(levelname)-5.5s [%(name)s] %(message)s
         ("logging.getLogger().handlers.clear()", ""),
     ],
 )
-def test_lines_of_the_context_and_of_the_platform_come_whatever_configures_logging(
-    functions, at_import, in_call
-):
+def test_lines_of_context_and_platform_come_whatever_configures_logging(functions, at_import, in_call):
     code = f"import logging.config, sys\n{at_import}\ndef handler(by, context):\n  {in_call}\n"
     code += "  context.logger.info('seen', extra={'order': 17})\n  return 1 / by"
     function = functions.run("python", {"parser.py": code, "alembic.ini": ALEMBIC})

@@ -4,16 +4,52 @@ import contextlib
 
 import pytest
 
-from tests.runtimes.conftest import side_by_side
+from tests.runtimes.conftest import side_by_side, write
 from tests.runtimes.process import FOR_GOOD
+
+LOADER = """
+import concurrent.futures, sys
+
+def handler(asked, context):
+    handlers, affinity = (sys.modules[f"knative-lambda.{name}"] for name in ("handlers", "thread_affinity"))
+    before, sys.path[:1] = set(sys.modules), [asked["folder"], asked["installed"]]
+    try:
+        found = handlers.load(asked["wanted"] or "parser.handler", asked["folder"])
+        if asked["question"] == "result":
+            return found(1, context)
+        with concurrent.futures.ThreadPoolExecutor() as other:
+            return other.submit(affinity.needs_main_thread, found.function).result()
+    except handlers.HandlerError as error:
+        return str(error)
+    finally:
+        del sys.path[0]
+        for name in sys.modules.keys() - before:
+            if name.partition(".")[0] not in sys.stdlib_module_names:
+                del sys.modules[name]
+"""
+
+
+def files_of(code):
+    return code if isinstance(code, dict) else {"parser.py": code}
+
+
+@pytest.fixture
+def load(shared, tmp_path):
+    """Load files as a start does, in one process for all; return the handler's result, or why it is none."""
+
+    def loaded(code, wanted="", question="result"):
+        loader = shared("python", {"loader.py": LOADER}, HANDLER="loader.handler")
+        folder = write(loader.folder / "code" / tmp_path.name, files_of(code))
+        places = {"folder": str(folder), "installed": str(write(tmp_path, {"alarms.py": ALARM}))}
+        return loader.send(places | {"wanted": wanted, "question": question}).result
+
+    return loaded
 
 
 @pytest.fixture
 def launch(functions):
     """Start files, or the text of parser.py, and do not wait for them."""
-    return lambda code, **env: functions.launch(
-        "python", code if isinstance(code, dict) else {"parser.py": code}, **env
-    )
+    return lambda code, **env: functions.launch("python", files_of(code), **env)
 
 
 @pytest.fixture
@@ -21,15 +57,13 @@ def run(launch):
     return lambda code, **env: launch(code, **env).started()
 
 
-RUN, HANDLER, MAIN, PARSE = (
-    f"def {name}(event): return __name__" for name in ("run", "handler", "main", "parse")
-)
+RUN, HANDLER, MAIN = (f"def {name}(event): return __name__" for name in ("run", "handler", "main"))
 PRICES = {"prices.py": "def tea(event): return 'prices'"}
 SHOP = {"src/shop/__init__.py": "", "src/shop/prices.py": RUN}
 
 
 @pytest.mark.parametrize(
-    ("code", "wanted", "module"),
+    ("code", "wanted", "result"),
     [
         (HANDLER, "", "parser"),
         (RUN, "parser.run", "parser"),
@@ -40,54 +74,44 @@ SHOP = {"src/shop/__init__.py": "", "src/shop/prices.py": RUN}
         ({"pkg/__init__.py": "", "pkg/jobs.py": RUN}, "pkg.jobs.run", "pkg.jobs"),
         ({"pkg/__init__.py": RUN}, "pkg.run", "pkg"),
         ({"lib/jobs/go.py": RUN}, "lib.jobs.go.run", "lib.jobs.go"),
+        ({"lambda_function.py": "def lambda_handler(e, c): return 'aws'"}, "lambda_function.handler", "aws"),
+        (PRICES | {"parser.py": "from .prices import tea as handler"}, "parser.handler", "prices"),
+        (PRICES | {"shop/app.py": "from ..prices import tea"}, "shop.app.tea", "prices"),
+        ("def handler(event, context=None): return context.parser_id", "", "p1"),
+        ("def handler(event, ctx=None): return ctx.parser_id", "", "p1"),
+        ("def handler(event, retries=3): return retries", "", 3),
+        ("def handler(*args): return len(args)", "", 2),
+        ("def handler(event, **options): return len(options)", "", 0),
+        ("async def handler(event): return event", "", 1),
+        ("async def handler(event, context): return context.parser_id", "", "p1"),
+        ("class H:\n  def __call__(self, event): return event\nhandler = H()", "", 1),
+    ],
+)
+def test_the_handler_is_found_and_its_arguments_follow_its_signature(load, code, wanted, result):
+    assert load(code, wanted) == result
+
+
+@pytest.mark.parametrize(
+    ("code", "wanted", "module"),
+    [
         ({"json.py": RUN}, "json.run", "json"),
         ({"wrapper.py": RUN}, "wrapper.run", "wrapper"),
         ({"src/queue.py": "def go(event): return 'queue'"}, "queue.go", "queue"),
         ({**SHOP, "src/shop/app.py": "from .prices import run"}, "shop.app.run", "shop.prices"),
         ({"site-packages/shop/app.py": RUN}, "shop.app.run", "shop.app"),
-        ({"lambda_function.py": "def lambda_handler(e, c): return 'aws'"}, "lambda_function.handler", "aws"),
     ],
 )
-def test_the_handler_is_found(run, code, wanted, module):
+def test_a_start_finds_modules_in_src_among_what_is_installed_and_by_any_name(run, code, wanted, module):
     assert run(code, HANDLER=wanted).send({}).result == module
 
 
-@pytest.mark.parametrize(
-    ("files", "wanted"),
-    [
-        ({"parser.py": "from .prices import tea as handler"}, "parser.handler"),
-        ({"parser.py": "from . import tea", "__init__.py": "from .prices import tea"}, "parser.tea"),
-        ({"shop/app.py": "from ..prices import tea"}, "shop.app.tea"),
-    ],
-)
-def test_a_folder_whose_modules_import_each_other_by_dots_is_a_package(run, files, wanted):
-    function = run(PRICES | files, HANDLER=wanted)
-    assert (function.send({}).result, function.records()[0]["handler"]) == ("prices", wanted)
-
-
-def test_another_function_than_the_one_named_is_taken_with_a_warning(run):
-    function = run(PARSE, HANDLER="parser.nope")
+def test_another_function_than_the_one_named_is_taken_with_a_warning_also_from_a_package(run):
+    files = {"parser.py": "from . import tea as parse", "__init__.py": "from .prices import tea"}
+    function = run(PRICES | files, HANDLER="parser.nope")
     record = function.wait_for_record(level="warning", logger="wrapper.handlers")
     assert (record["wanted"], record["found"]) == ("parser.nope", "parser.parse")
-    assert function.send({}).result == "parser"
-
-
-@pytest.mark.parametrize(
-    ("code", "result"),
-    [
-        ("def handler(event, context=None): return context.parser_id", "p1"),
-        ("def handler(event, ctx=None): return ctx.parser_id", "p1"),
-        ("def handler(event, retries=3): return retries", 3),
-        ("def handler(*args): return len(args)", 2),
-        ("def handler(event, **options): return len(options)", 0),
-        ("async def handler(event): return event", 1),
-        ("async def handler(event, context): return context.parser_id", "p1"),
-        ("async def later(event): return event\nhandler = lambda event: later(event)", 1),
-        ("class H:\n  def __call__(self, event): return event\nhandler = H()", 1),
-    ],
-)
-def test_arguments_follow_the_signature(run, code, result):
-    assert run(code).send(1).result == result
+    function.wait_for_record(message="ready", handler="parser.parse")
+    assert function.send({}).result == "prices"
 
 
 def importing(line):
@@ -95,30 +119,39 @@ def importing(line):
 
 
 @pytest.mark.parametrize(
-    ("code", "wanted", "status", "told"),
+    ("code", "wanted", "told"),
     [
-        ("print('done')", "", 78, "parser defines no function; it seems to be a plain script"),
-        ("import sys; sys.exit(3)", "", 78, "ended itself with sys.exit(3)"),
-        ("def work(e): pass", "", 78, "it has work"),
-        ("import nope", "", 78, "No module named 'nope' (parser.py, line 1); is it in requirements.txt?"),
-        ("def handler(:", "", 78, "SyntaxError"),
-        ("1/0", "", 1, "ZeroDivisionError: division by zero (parser.py, line 1)"),
-        ("eval('1 +')", "", 1, "SyntaxError: invalid syntax"),
-        ({"other.py": ""}, "", 78, "there is other"),
-        ("", "jobs.run", 78, "no module jobs in the code folder; there is parser"),
-        ("def handler(): pass", "", 78, "takes 0 arguments"),
-        ("def handler(a, b, c): pass", "", 78, "takes 3 arguments"),
-        ("def handler(a, *, b): pass", "", 78, "needs the keyword argument b"),
-        ("def handler(event): yield 1", "", 78, "is a generator"),
-        ("async def handler(event): yield 1", "", 78, "is a generator"),
-        ("class handler:\n  def __init__(self, e): pass", "", 78, "defines no function"),
-        (importing("from .teas import TEA"), "", 78, "line 1); leave the dots out: `from teas import TEA`"),
-        (importing("from . import teas"), "", 78, "(prices.py, line 1); leave the dots out: `import teas`"),
+        ("def work(e): pass", "", "it has work"),
+        ({"other.py": ""}, "", "there is other"),
+        ("", "jobs.run", "no module jobs in the code folder; there is parser"),
+        ("def handler(): pass", "", "takes 0 arguments"),
+        ("def handler(a, b, c): pass", "", "takes 3 arguments"),
+        ("def handler(a, *, b): pass", "", "needs the keyword argument b"),
+        ("def handler(event): yield 1", "", "is a generator"),
+        ("async def handler(event): yield 1", "", "is a generator"),
+        ("class handler:\n  def __init__(self, e): pass", "", "defines no function"),
+        (importing("from .teas import TEA"), "", "line 1); leave the dots out: `from teas import TEA`"),
+        (importing("from . import teas"), "", "(prices.py, line 1); leave the dots out: `import teas`"),
     ],
 )
-def test_a_handler_that_cannot_be_called_ends_the_start_with_a_reason(launch, code, wanted, status, told):
+def test_a_handler_that_cannot_be_called_is_refused_with_a_reason(load, code, wanted, told):
+    assert told in load(code, wanted)
+
+
+@pytest.mark.parametrize(
+    ("code", "status", "told"),
+    [
+        ("print('done')", 78, "parser defines no function; it seems to be a plain script"),
+        ("import sys; sys.exit(3)", 78, "ended itself with sys.exit(3)"),
+        ("import nope", 78, "No module named 'nope' (parser.py, line 1); is it in requirements.txt?"),
+        ("def handler(:", 78, "SyntaxError"),
+        ("1/0", 1, "ZeroDivisionError: division by zero (parser.py, line 1)"),
+        ("eval('1 +')", 1, "SyntaxError: invalid syntax"),
+    ],
+)
+def test_a_refusal_ends_the_start_and_its_status_says_whether_it_may_pass(launch, code, status, told):
     """With 78 the platform waits for no restart; what ends with 1 may pass."""
-    ended, why = (function := launch(code, HANDLER=wanted)).last_words()
+    ended, why = (function := launch(code)).last_words()
     assert (ended, told in why) == (status, True), why
     assert "Traceback" not in "".join(function.lines)
 
@@ -137,58 +170,51 @@ def limited(function):
     return call
 """
 STORE = """
-import sqlite3
-
 db = sqlite3.connect(":memory:")
 
 class Store:
     def __init__(self): self.db = db
     def mail(self): self.db.execute("select 1")
 """
-LOOP = (
-    "import asyncio, functools\ndef send(): asyncio.get_event_loop().run_until_complete(asyncio.sleep(0))\n"
-)
+LOOP = "def send(): asyncio.get_event_loop().run_until_complete(asyncio.sleep(0))\n"
+TOP = "import asyncio, functools, os, signal, sqlite3\n"
 CHARGE = "\ncharged = []\ndef handler(order):\n  charged.append(order)\n  mail()\n  return charged"
+CAREFUL = "def mail():\n try: asyncio.get_event_loop()\n except RuntimeError: asyncio.new_event_loop()"
 
 
 @pytest.mark.parametrize(
-    ("code", "files", "limit"),
+    ("code", "needs"),
     [
-        (ALARM + "@limited\ndef mail(): pass", {}, "10"),
-        (ALARM + "@limited\ndef mail(): pass", {}, "1"),
-        ("import limits\n@limits.limited\ndef mail(): pass", {"site-packages/limits.py": ALARM}, "10"),
-        ("from app import limits\nmail = limits.limited(lambda: None)", {"app/limits.py": ALARM}, "10"),
-        (LOOP + "mail = send", {}, "10"),
-        (LOOP + "mail = functools.partial(send)", {}, "10"),
-        (LOOP + "mail = functools.cache(send)", {}, "10"),
-        (LOOP + "def mail(): {'mail': send}['mail']()", {}, "10"),
-        (STORE + "def mail(): db.execute('select 1')", {}, "10"),
-        (STORE + "cursor = db.cursor()\ndef mail(): cursor.execute('select 1')", {}, "10"),
-        (STORE + "store = Store()\ndef mail(): store.mail()", {}, "10"),
-        (STORE + "mail = Store().mail", {}, "10"),
+        (ALARM + "@limited\ndef mail(): pass", True),
+        ("import alarms\n@alarms.limited\ndef mail(): pass", True),  # which is installed
+        ("import alarms\ndef mail(): alarms.limited(print)()", True),
+        ("from app import limits\nmail = limits.limited(lambda: None)", True),
+        (LOOP + "mail = send", True),
+        (LOOP + "mail = functools.partial(send)", True),
+        (LOOP + "mail = functools.cache(send)", True),
+        (LOOP + "def mail(): {'mail': send}['mail']()", True),
+        (STORE + "def mail(): db.execute('select 1')", True),
+        (STORE + "cursor = db.cursor()\ndef mail(): cursor.execute('select 1')", True),
+        (STORE + "store = Store()\ndef mail(): store.mail()", True),
+        (STORE + "mail = Store().mail", True),
+        (CAREFUL, False),
+        ("async def send(): asyncio.get_event_loop()\ndef mail(): asyncio.run(send())", False),
+        ("def main(): asyncio.get_event_loop()\ndef mail(): pass", False),
+        ("def mail(): os.kill(os.getpid(), signal.SIGCONT)", False),
+        ("db = sqlite3.connect(':memory:', check_same_thread=False)\ndef mail(): db.commit()", False),
+        ("def mail(): sqlite3.connect(':memory:').execute('select 1')", False),
     ],
-    ids=lambda value: value.rpartition("\n")[2] if isinstance(value, str) else "",
+    ids=lambda value: str(value).rpartition("\n")[2],
 )
-def test_a_handler_that_needs_the_main_thread_begins_there(run, code, files, limit):
-    function = run(files | {"parser.py": code + CHARGE}, MAX_CONCURRENCY=limit)
+def test_the_code_of_a_handler_tells_whether_it_needs_the_main_thread(load, code, needs):
+    assert load({"parser.py": TOP + code + CHARGE, "app/limits.py": ALARM}, question="main thread") is needs
+
+
+@pytest.mark.parametrize("limit", ["10", "1"])
+def test_a_handler_that_needs_the_main_thread_begins_there(run, limit):
+    code = TOP + ALARM + STORE + LOOP + "@limited\ndef mail(): send(), Store().mail()" + CHARGE
+    function = run(code, MAX_CONCURRENCY=limit)
     assert (function.send(17).result, function.send(18).result) == ([17], [17, 18])
-
-
-@pytest.mark.parametrize(
-    "code",
-    [
-        "def mail():\n try: asyncio.get_event_loop()\n except RuntimeError: asyncio.new_event_loop().close()",
-        "async def send(): asyncio.get_event_loop()\ndef mail(): asyncio.run(send())",
-        "def main(): asyncio.get_event_loop()\ndef mail(): pass",
-        "def mail(): os.kill(os.getpid(), signal.SIGCONT)",
-        "db = sqlite3.connect(':memory:', check_same_thread=False)\ndef mail(): db.execute('select 1')",
-        "def mail(): sqlite3.connect(':memory:').execute('select 1')",
-    ],
-)
-def test_other_handlers_run_side_by_side(run, code):
-    top = "import asyncio, os, signal, sqlite3, threading\nboth = threading.Barrier(2, timeout=10)\n"
-    function = run(f"{top}{code}\ndef handler(event): mail(), both.wait()")
-    assert [call.result().status for call in [*map(function.send_later, [{}, {}])]] == [200, 200]
 
 
 @pytest.mark.parametrize(

@@ -10,6 +10,8 @@ from runtimes.python.wrapper.install_packages import accepts, for_this_python
 from tests.runtimes.toolchains import add_wrapper
 
 WHEEL = "tea-1.0-py3-none-any.whl"
+PIP = ["pip", "install", "--no-index", "--disable-pip-version-check", "--no-warn-conflicts"]
+"""To look for conflicts among all packages of the tests would take longer than all else."""
 ABOUT = {
     "METADATA": "Metadata-Version: 2.1\nName: {name}\nVersion: 1.0\n",
     "WHEEL": "Wheel-Version: 1.0\nRoot-Is-Purelib: true\nTag: py3-none-any\n",
@@ -38,10 +40,9 @@ def install(tmp_path):
         for name, text in ABOUT.items():
             wheel.writestr(f"tea-1.0.dist-info/{name}", text.format(name="tea"))
 
-    def installed(named: str, **files: str) -> str:
+    def installed(named: str, pip=PIP, **files: str) -> str:
         for name, text in files.items():
             (code / name.replace("_", ".")).write_text(text.format(wheel=code / WHEEL))
-        pip = ["pip", "install", "--no-index", "--disable-pip-version-check"]
         command = [sys.executable, tmp_path / "wrapper/install_packages.py", named, *pip]
         return subprocess.run(command, cwd=code, capture_output=True, text=True, check=True).stdout
 
@@ -61,10 +62,14 @@ def test_the_first_file_counts_and_the_log_says_so(install, tmp_path) -> None:
     assert imported(tmp_path, "import tea; print(tea.PRICE)") == "3"
 
 
-def test_dependencies_of_a_project_are_installed_without_itself(install, tmp_path) -> None:
-    install("pyproject.toml", pyproject_toml='[project]\nname = "a"\ndependencies = ["tea @ file://{wheel}"]')
+@pytest.mark.parametrize(
+    ("said", "installed"),
+    [('dependencies = ["tea>=1", "cup"]', "tea>=1 cup"), ('dynamic = ["dependencies"]', "--editable .")],
+)
+def test_dependencies_of_a_project_are_installed_without_itself_if_it_lists_them(install, said, installed):
+    telling = ["python", "-c", "import sys; print(*sys.argv[1:])"]
 
-    assert imported(tmp_path, "import tea; print(tea.PRICE)") == "3"
+    assert install("pyproject.toml", telling, pyproject_toml=f"[project]\n{said}") == f"{installed}\n"
 
 
 def test_a_project_that_is_a_package_is_used_where_it_lies(install, tmp_path) -> None:
@@ -89,23 +94,17 @@ def test_rules_for_the_version_of_python_are_understood() -> None:
 
 
 @pytest.mark.parametrize(
-    ("said", "meanwhile"),
+    ("text", "said", "meanwhile"),
     [
-        ('[project]\nrequires-python = "<3.11"\n', f'[project]\nrequires-python = "=={HERE}.*"\n'),
-        (
-            "[tool.poetry.dependencies]\npython = '~3.10'\n",
-            f"[tool.poetry.dependencies]\npython = '=={HERE}.*'\n",
-        ),
-        ('[project]\nrequires-python = ">=3.9"\n', '[project]\nrequires-python = ">=3.9"\n'),
+        ('[project]\nrequires-python = "{}"\n', "<3.11", f"=={HERE}.*"),
+        ("[tool.poetry.dependencies]\npython = '{}'\n", "~3.10", f"=={HERE}.*"),
+        ('[project]\nrequires-python = "{}"\n', ">=3.9", ">=3.9"),
     ],
 )
-def test_tools_find_a_project_for_the_python_that_is_there(
-    tmp_path, monkeypatch, said: str, meanwhile: str
-) -> None:
+def test_tools_find_a_project_for_the_python_that_is_there(tmp_path, monkeypatch, text, said, meanwhile):
     monkeypatch.chdir(tmp_path)
-    path = tmp_path / "pyproject.toml"
-    path.write_text(said)
+    (path := tmp_path / "pyproject.toml").write_text(text.format(said))
 
     with for_this_python() as changed:
-        assert (path.read_text(), changed) == (meanwhile, said != meanwhile)
-    assert path.read_text() == said
+        assert (path.read_text(), changed) == (text.format(meanwhile), said != meanwhile)
+    assert path.read_text() == text.format(said)

@@ -13,6 +13,7 @@ from hypothesis import strategies as st
 
 from runtimes.python.wrapper.http11 import BadRequest, Request, RequestReader, Response, encode
 from runtimes.python.wrapper.server import Limits, Server
+from tests.runtimes.compared import chunked
 from tests.runtimes.process import PATIENCE_SECONDS
 from tests.waiting import wait_for
 
@@ -35,10 +36,10 @@ def read(*pieces):
 def test_a_request_is_method_path_headers_and_body_without_trailers():
     sent = b"PUT /a/b?c=d HTTP/1.1\r\nHost: f\r\nX-A:  b c \t\r\nX-A: d\r\nContent-Length: 2\r\n\r\nhi"
     headers = {"host": "f", "x-a": "b c, d", "content-length": "2"}
-    (chunked,) = read(CHUNKED + b"3\r\nabc\r\nA\r\n0123456789\r\n0\r\nX-T: 1\r\n\r\n")
+    (in_chunks,) = read(CHUNKED + b"3\r\nabc\r\nA\r\n0123456789\r\n0\r\nX-T: 1\r\n\r\n")
     assert read(sent) == [Request("PUT", "/a/b", headers, b"hi", keep_alive=True, query="c=d")]
-    assert chunked.body == b"abc0123456789"
-    assert "x-t" not in chunked.headers
+    assert in_chunks.body == b"abc0123456789"
+    assert "x-t" not in in_chunks.headers
 
 
 @pytest.mark.parametrize(
@@ -109,28 +110,17 @@ REQUESTS = st.tuples(VALUES, st.lists(st.binary(min_size=1, max_size=60), max_si
 
 @given(st.lists(REQUESTS, min_size=1, max_size=4), st.integers(1, 2000))
 def test_any_requests_in_any_pieces_come_out_as_they_went_in(requests, size):
-    stream = b""
+    stream, sent = b"", []
     for value, parts, in_chunks in requests:
         whole = b"Content-Length: %d\r\n\r\n%b" % (sum(map(len, parts)), b"".join(parts))
-        chunks = b"".join(b"%x\r\n%b\r\n" % (len(one), one) for one in (*parts, b""))
-        stream += (
-            HEAD
-            + f"X-A: {value}\r\n".encode()
-            + (CHUNKED.removeprefix(HEAD) + chunks if in_chunks else whole)
-        )
+        stream += HEAD + f"X-A: {value}\r\n".encode() + (chunked(*parts) if in_chunks else whole)
+        sent.append((value, b"".join(parts)))
     found = read(*(stream[at : at + size] for at in range(0, len(stream), size)))
-    assert [(one.headers["x-a"], one.body) for one in found] == [
-        (value, b"".join(parts)) for value, parts, _ in requests
-    ]
+    assert [(one.headers["x-a"], one.body) for one in found] == sent
 
 
-WORDS = [
-    *CHUNKED.splitlines(keepends=True),
-    b"Content-Length: 3\r\n",
-    b"Expect: 100-continue\r\n",
-    b"3\r\nabc\r\n",
-]
-WORDS += [b"0\r\n\r\n", b"0", b"abc", b"\n", b"\r", b": ", b"\x00", b"\xff"]
+WORDS = [*CHUNKED.splitlines(keepends=True), b"Content-Length: 3\r\n", b"Expect: 100-continue\r\n"]
+WORDS += [b"3\r\nabc\r\n", b"0\r\n\r\n", b"0", b"abc", b"\n", b"\r", b": ", b"\x00", b"\xff"]
 
 
 @given(st.lists(st.sampled_from(WORDS) | st.binary(max_size=5), max_size=30).map(b"".join))
@@ -142,14 +132,11 @@ def test_any_bytes_are_requests_or_refused_for_a_known_reason_however_they_are_c
 
 def test_a_response_is_framed_by_its_length_also_without_its_body_and_has_no_line_break_in_a_header():
     response = Response(200, ("A: b",), b"hi")
-    date, rest = (
-        encode(response, keep_alive=True).removeprefix(b"HTTP/1.1 200 OK\r\nDate: ").split(b"\r\n", 1)
-    )
+    whole, head = encode(response, keep_alive=True), encode(response, keep_alive=False, head_only=True)
+    date, rest = whole.removeprefix(b"HTTP/1.1 200 OK\r\nDate: ").split(b"\r\n", 1)
     assert abs(parsedate_to_datetime(date.decode()).timestamp() - time.time()) < 60
     assert rest == b"A: b\r\nContent-Length: 2\r\n\r\nhi"
-    assert encode(response, keep_alive=False, head_only=True).endswith(
-        b"Length: 2\r\nConnection: close\r\n\r\n"
-    )
+    assert head.endswith(b"Length: 2\r\nConnection: close\r\n\r\n")
     with pytest.raises(ValueError, match="line break"):
         encode(Response(200, ("A: b\r\nC: d",)), keep_alive=True)
 
@@ -227,13 +214,3 @@ def test_a_peer_that_leaves_disturbs_nobody():
             assert served.entered.wait(PATIENCE_SECONDS)
         served.go_on.set()
         assert served.send(GET).recv(1000).endswith(b"ok")
-
-
-def test_a_connection_made_before_the_stop_is_served():
-    with Served() as served:
-        peer = served.send(GET)
-        assert served.entered.wait(PATIENCE_SECONDS)
-        served.server.stop()
-        assert not served.server.drain(0.05)
-        served.go_on.set()
-        assert peer.recv(1000).endswith(b"ok")

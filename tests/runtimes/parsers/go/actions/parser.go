@@ -76,7 +76,7 @@ func Handler(ctx context.Context, event map[string]any) (any, error) {
 	case "hold":
 		fmt.Println("holding")
 		for !exists(event["until"].(string)) {
-			time.Sleep(5 * time.Millisecond)
+			time.Sleep(25 * time.Millisecond)
 		}
 		if value, given := event["value"]; given {
 			return value, nil
@@ -90,7 +90,9 @@ func Handler(ctx context.Context, event map[string]any) (any, error) {
 	case "hang":
 		fmt.Println("hanging")
 		for {
-			_ = strconv.Itoa(1)
+			if event["resting"] == true {
+				time.Sleep(50 * time.Millisecond)
+			}
 		}
 	case "die":
 		return nil, syscall.Kill(os.Getpid(), syscall.SIGKILL)

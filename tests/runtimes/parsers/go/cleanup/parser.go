@@ -11,6 +11,9 @@ import (
 )
 
 func init() {
+	if os.Getenv("WAITS") == "" { // another parser of this program runs
+		return
+	}
 	go func() {
 		for range time.Tick(time.Hour) { // has nothing to do with the end
 			fmt.Println("an hour has passed")

@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 
 	actions "example.com/conformance/actions"
+	cleanup "example.com/conformance/cleanup"
 	failures "example.com/conformance/failures"
 	kinds "example.com/conformance/kinds"
 	later "example.com/conformance/later"
@@ -16,5 +17,5 @@ import (
 // Handler is one of theirs.
 var Handler = map[string]any{
 	"actions": actions.Handler, "failures": failures.Handler, "kinds": kinds.Handler, "later": later.Parse,
-	"url": url.Handler, "whole": whole.Handler,
+	"cleanup": cleanup.Handler, "url": url.Handler, "whole": whole.Handler,
 }[filepath.Base(os.Args[0])]

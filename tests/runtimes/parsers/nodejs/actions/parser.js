@@ -42,13 +42,13 @@ const actions = {
   },
   async hold(event) {
     console.log('holding');
-    while (!fs.existsSync(event.until)) await sleep(5);
+    while (!fs.existsSync(event.until)) await sleep(25);
     return event.value ?? 'finished';
   },
   late: (event) => sleep(event.seconds * 1000),
-  hang() {
+  hang({ resting }) {
     console.log('hanging');
-    for (;;) JSON.stringify('busy');
+    for (;;) if (resting) Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 50);
   },
   die: () => process.kill(process.pid, 'SIGKILL'),
 };

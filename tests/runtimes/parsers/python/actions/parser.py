@@ -1,7 +1,6 @@
-"""Does what the event asks for: the Python half of the conformance suite's parser."""
+"""Does what the event asks for: the Python third of the conformance suite's parser."""
 
 import errno
-import json
 import os
 import pathlib
 import signal
@@ -10,17 +9,9 @@ import sys
 import time
 
 
-class Chosen(Exception):
-    def __init__(self, retryable):
-        self.retryable = retryable
-
-
-def handler(event, context):
-    return globals()[event["do"]](event, context)
-
-
-def echo(event, context):
-    return {"data": event["value"]}
+def throw(error, **attributes):
+    vars(error).update(attributes)
+    raise error
 
 
 def facts(event, context):
@@ -37,71 +28,6 @@ def facts(event, context):
     }
 
 
-def attributes(event, context):
-    return {name: getattr(context.event, name) for name in ("id", "source", "type", "subject")}
-
-
-def metadata(event, context):
-    return dict(context.metadata)
-
-
-def validation(event, context):
-    return int("not a number")
-
-
-def runtime(event, context):
-    return {}["missing"]
-
-
-def network(event, context):
-    raise ConnectionRefusedError(errno.ECONNREFUSED, "nobody listens")
-
-
-def exhausted(event, context):
-    raise OSError(errno.ENOSPC, "disk full")
-
-
-def permission(event, context):
-    raise PermissionError(errno.EACCES, "not yours")
-
-
-def read_only(event, context):
-    raise OSError(errno.EROFS, "Read-only file system", "seen.txt")
-
-
-def read_only_database(event, context):
-    raise sqlite3.OperationalError("attempt to write a readonly database")
-
-
-def retryable(event, context):
-    raise Chosen(True)
-
-
-def permanent(event, context):
-    error = ConnectionResetError("gone for good")
-    error.retryable = False
-    raise error
-
-
-def exit_(event, context):
-    sys.exit(3)
-
-
-globals()["exit"] = exit_
-
-
-def not_json(event, context):
-    return {"value": {1, 2}}
-
-
-def nothing(event, context):
-    return None
-
-
-def repeat(event, context):
-    return event["text"] * event["times"]
-
-
 def log(event, context):
     print("printed", flush=True)
     context.logger.warning("logged", extra={"n": event["n"], "level": "gold", "duration_ms": 5})
@@ -110,19 +36,43 @@ def log(event, context):
 def hold(event, context):
     print("holding", flush=True)
     while not pathlib.Path(event["until"]).exists():
-        time.sleep(0.005)
+        time.sleep(0.025)
     return event.get("value", "finished")
-
-
-def late(event, context):
-    time.sleep(event["seconds"])
 
 
 def hang(event, context):
     print("hanging", flush=True)
     while True:
-        json.dumps("busy")
+        if "resting" in event:
+            time.sleep(0.05)
 
 
-def die(event, context):
-    os.kill(os.getpid(), signal.SIGKILL)
+NAMES = ("id", "source", "type", "subject")
+ACTIONS = {
+    "echo": lambda event, _: {"data": event["value"]},
+    "facts": facts,
+    "attributes": lambda _, context: {name: getattr(context.event, name) for name in NAMES},
+    "metadata": lambda _, context: dict(context.metadata),
+    "validation": lambda *_: int("not a number"),
+    "runtime": lambda *_: {}["missing"],
+    "network": lambda *_: throw(OSError(errno.ECONNREFUSED, "nobody listens")),
+    "exhausted": lambda *_: throw(OSError(errno.ENOSPC, "disk full")),
+    "permission": lambda *_: throw(OSError(errno.EACCES, "not yours")),
+    "read_only": lambda *_: throw(OSError(errno.EROFS, "Read-only file system", "seen.txt")),
+    "read_only_database": lambda *_: throw(sqlite3.OperationalError("attempt to write a readonly database")),
+    "retryable": lambda *_: throw(Exception("chosen"), retryable=True),
+    "permanent": lambda *_: throw(ConnectionResetError("gone for good"), retryable=False),
+    "exit": lambda *_: sys.exit(3),
+    "not_json": lambda *_: {"value": {1, 2}},
+    "nothing": lambda *_: None,
+    "repeat": lambda event, _: event["text"] * event["times"],
+    "log": log,
+    "hold": hold,
+    "late": lambda event, _: time.sleep(event["seconds"]),
+    "hang": hang,
+    "die": lambda *_: os.kill(os.getpid(), signal.SIGKILL),
+}
+
+
+def handler(event, context):
+    return ACTIONS[event["do"]](event, context)

@@ -4,35 +4,26 @@ import gzip
 import json
 import socket
 import urllib.request
-
-
-def handler(event):
-    return globals()[event["do"]](event)
+from pathlib import Path
 
 
 def get(url):
     return urllib.request.urlopen(url, timeout=20).read()
 
 
-def refused(event):
-    return get(event["refused"])
-
-
-def wrapped(event):
+def refusal(event):
     try:
         get(event["refused"])
     except OSError as error:
-        raise RuntimeError("no prices") from error
+        return error
+
+
+def wrapped(event):
+    raise RuntimeError("no prices") from refusal(event)
 
 
 def several(event):
-    errors = []
-    for _ in range(2):
-        try:
-            get(event["refused"])
-        except OSError as error:
-            errors.append(error)
-    raise ExceptionGroup("no prices", errors)
+    raise ExceptionGroup("no prices", [refusal(event), refusal(event)])
 
 
 def unrelated(event):
@@ -42,43 +33,23 @@ def unrelated(event):
         raise RuntimeError(f"no prices: {error}")  # noqa: B904
 
 
-def hung_up(event):
-    return get(f"{event['server']}/hang-up")
+FAILURES = {
+    "refused": lambda event: get(event["refused"]),
+    "wrapped": wrapped,
+    "several": several,
+    "unrelated": unrelated,
+    "hung_up": lambda event: get(f"{event['server']}/hang-up"),
+    "not_found": lambda event: get(f"{event['server']}/404"),
+    "no_json": lambda event: json.loads(get(f"{event['server']}/text")),
+    "cut_json": lambda _: json.loads('{"price": '),
+    "cut_gzip": lambda _: gzip.decompress(gzip.compress(b"prices" * 100)[:-12]),
+    "no_gzip": lambda _: gzip.decompress(b"prices, not packed"),
+    "no_url": lambda _: get("prices"),
+    "folder": lambda _: Path("/tmp").read_text(),
+    "long_name": lambda _: Path("/tmp", "x" * 300).read_text(),
+    "silent": lambda event: socket.create_connection(("127.0.0.1", event["silent"]), event.get("seconds")),
+}
 
 
-def not_found(event):
-    return get(f"{event['server']}/404")
-
-
-def no_json(event):
-    return json.loads(get(f"{event['server']}/text"))
-
-
-def cut_json(event):
-    return json.loads('{"price": ')
-
-
-def cut_gzip(event):
-    return gzip.decompress(gzip.compress(b"prices" * 100)[:-12])
-
-
-def no_gzip(event):
-    return gzip.decompress(b"prices, not packed")
-
-
-def no_url(event):
-    return get("prices")
-
-
-def folder(event):
-    with open("/tmp") as file:
-        return file.read()
-
-
-def long_name(event):
-    with open("/tmp/" + "x" * 300) as file:
-        return file.read()
-
-
-def silent(event):
-    socket.create_connection(("127.0.0.1", event["silent"]), event.get("seconds"))
+def handler(event):
+    return FAILURES[event["do"]](event)
