@@ -58,6 +58,7 @@ def test_a_connection_is_not_kept_if_its_version_or_header_say_so(line):
         (HEAD + b"Content-Length: 2\r\n\r\nh", []),
         (CHUNKED + b"5\r\nhe", []),
         (CHUNKED + b"3E8\r\n", []),
+        (CHUNKED + b"0\r\nX-T: 1", []),
         (CHUNKED + b"3E9\r\n", 413),
         (CHUNKED + b"FFFFFFFFFFFFFFFF\r\n", 413),
         (CHUNKED + b"+5\r\nhello\r\n", 400),
