@@ -18,7 +18,7 @@ import time
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import suppress
+from contextlib import contextmanager, suppress
 from itertools import islice
 from typing import Any, Final, NamedTuple
 
@@ -382,11 +382,8 @@ class Replicas:
         known, now = self._known.get(replica), time.monotonic()
         if known and now - known.read_at < RENEW_SECONDS:
             return known.lives
-        try:
+        with self.excusing_silence():
             told = self._journal.sign(replica)
-        except DependencyUnavailable:
-            self._known.clear()  # others could not say that they live, either
-            raise
         # Clocks of hosts may differ, so what counts is for how long nothing new was said.
         since = known.since if known and known.told == told else now
         lives = bool(told) and now - since < SILENT_SECONDS
@@ -394,6 +391,15 @@ class Replicas:
         if told and not lives:
             self._journal.delete_sign(replica)
         return lives
+
+    @contextmanager
+    def excusing_silence(self) -> Iterator[None]:
+        """Count the silence of others anew if the storage is away: they could not say that they live."""
+        try:
+            yield
+        except DependencyUnavailable:
+            self._known.clear()
+            raise
 
     def close(self) -> None:
         """Let others look after what this replica did. Raises DependencyUnavailable."""

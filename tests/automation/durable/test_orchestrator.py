@@ -275,6 +275,22 @@ def test_a_call_of_which_its_function_has_told_outlasts_a_replica_that_says_noth
     first.bucket.is_away = False
 
 
+def test_no_call_is_made_again_because_the_storage_was_away_for_all(replica, held, impatient):
+    """The first who is back finds no new sign of the replica that makes it."""
+    other, first = replica(held, 60), replica(held, 60)
+    calling(first, held)
+    first.bucket.is_away = True
+    other.round()
+    until(lambda: not other._awaited)  # it has read the last sign
+    other.bucket.is_away = True
+    time.sleep(journal.SILENT_SECONDS)
+    with pytest.raises(DependencyUnavailable):
+        other.round()
+    other.bucket.is_away = False
+    other.round()
+    assert (other.wait("r1", 0.2).is_running, held.calls) == (True, ["r1"])
+
+
 class Moody(Bucket):
     """Loses requests and answers, and refuses some for no reason, as S3 does with 409."""
 
