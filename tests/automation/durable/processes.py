@@ -91,7 +91,7 @@ class Processes:
         self.log = folder / "log"
         self.log.touch()
         self.kills = []
-        """Times at which something was killed, stood still or went on."""
+        """Times before and after each kill or standstill: a step may begin while the signal is on its way."""
         self._answered = set()
         self._port = 0
         self.silent = silent
@@ -132,6 +132,7 @@ class Processes:
         self.balancer.ports.pop(name, None)
         process.send_signal(how)
         process.wait(60)
+        self.kills.append(time.time())
         process.stdout.close()
 
     @contextlib.contextmanager
