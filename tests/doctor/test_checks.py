@@ -5,15 +5,18 @@ from types import SimpleNamespace
 
 import pytest
 
-from doctor import capacity, environment, network, operators, secrets_at_rest
+from components.manifests.knative import FOR_DOMAINS, KnativeArgs, serving
+from components.manifests.network_policies import NetworkArgs, network_policies
+from doctor import capacity, environment, network, operators, public_addresses, secrets_at_rest
 from doctor.cluster import DEFAULT_CLASS, Cluster, rights, storage_class, version
 from kubernetes_client.rest import NotFound
+from tests.automation.tables import cases
 from tests.tinyserver import Answer, TinyServer
 
 DOCS = Path(__file__).parents[2] / "docs"
 QUEUE, FUNCTION = ("rabbitmq.com/v1beta1", "Queue"), ("serving.knative.dev/v1", "Service")
 BROKER, RABBITMQ = ("eventing.knative.dev/v1", "Broker"), ("rabbitmq.com/v1beta1", "RabbitmqCluster")
-TOPOLOGY = "messaging-topology-operator"
+LET_IN = {"app": "3scale-kourier-gateway"}
 SEEN = "/api/v1/namespaces/own/configmaps/knative-lambda-network-policies"
 EKS = "https://0123ABCD.gr7.eu-west-1.eks.amazonaws.com"
 
@@ -75,7 +78,7 @@ ENDED, GOING = pod("x", phase="Succeeded"), made("/events", deletionTimestamp="1
 CALLED = pod("own", labels={"serving.knative.dev/service": "hello"})
 
 
-@pytest.mark.parametrize(("minor", "state"), [("29", "missing"), ("30", "ok"), ("34+", "ok")])
+@cases(("29", "missing"), ("30", "ok"), ("34+", "ok"))
 def test_kubernetes_is_new_enough_for_admission_policies(minor, state):
     assert told(version(cluster(minor=minor), [])).startswith(f"{state}: v1.{minor}.2")
 
@@ -88,34 +91,28 @@ def test_rights_that_lack_are_named_and_an_administrator_is_asked_nothing_else()
     assert told(rights(administrator, [made("own/q", QUEUE)])) == "ok: the account may do everything"
 
 
-@pytest.mark.parametrize(
-    ("classes", "named", "finding"),
-    [
-        ([made("/fast", annotations={DEFAULT_CLASS: "true"})], "", "ok: fast, the default"),
-        ([made("/fast")], "fast", "ok: fast"),
-        ([made("/fast")], "", "missing: none is the default; there are: fast"),
-        ([made("/fast")], "gp3", "missing: there is no gp3; there are: fast"),
-        ([], "", "missing: none is the default; there is none at all"),
-    ],
+@cases(
+    ([made("/fast", annotations={DEFAULT_CLASS: "true"})], "", "ok: fast, the default"),
+    ([made("/fast")], "fast", "ok: fast"),
+    ([made("/fast")], "", "missing: none is the default; there are: fast"),
+    ([made("/fast")], "gp3", "missing: there is no gp3; there are: fast"),
+    ([], "", "missing: none is the default; there is none at all"),
 )
 def test_only_a_rabbitmq_needs_a_class_of_volumes(classes, named, finding):
     stack = [made("own/q", QUEUE), made("own/r", RABBITMQ, {"persistence": {"storageClassName": named}})]
     assert told(storage_class(cluster(storageclasses=classes), stack)).partition(" →")[0] == finding
 
 
-@pytest.mark.parametrize(
-    ("there", "pods", "cpu", "state", "found"),
-    [
-        (cluster(nodes=[node()]), 2, "500m", "ok", "2 pods request 1.0 cores and 1.0 GiB; free: 2.0 cores"),
-        (cluster(nodes=[node()]), 3, "500m", "missing", "a build, which requests"),
-        (cluster(nodes=[node()]), 5, "500m", "missing", "; 1 pods fit on no node"),
-        (cluster(nodes=[node("a", "1"), node("b", "1")]), 2, "900m", "missing", "a build, which requests"),
-        (cluster(nodes=[node("a", "1"), node("b", "1")]), 1, "1500m", "missing", "; 1 pods fit on no node"),
-        (cluster(("karpenter.sh/v1", "NodePool")), 5, "500m", "ok", "adds nodes on demand"),
-        (cluster(nodes=[node(unschedulable=True)], pods=[pod("x")]), 1, "1", "missing", "(nodes: 0)"),
-        (cluster(nodes=[node()], pods=[pod("x"), ENDED]), 1, "0", "ok", "1.5 cores and 7.0"),
-        (cluster(nodes=[node()], pods=[pod("own"), CALLED]), 1, "0", "ok", "free: 1.5 cores and 7.0 GiB"),
-    ],
+@cases(
+    (cluster(nodes=[node()]), 2, "500m", "ok", "2 pods request 1.0 cores and 1.0 GiB; free: 2.0 cores"),
+    (cluster(nodes=[node()]), 3, "500m", "missing", "a build, which requests"),
+    (cluster(nodes=[node()]), 5, "500m", "missing", "; 1 pods fit on no node"),
+    (cluster(nodes=[node("a", "1"), node("b", "1")]), 2, "900m", "missing", "a build, which requests"),
+    (cluster(nodes=[node("a", "1"), node("b", "1")]), 1, "1500m", "missing", "; 1 pods fit on no node"),
+    (cluster(("karpenter.sh/v1", "NodePool")), 5, "500m", "ok", "adds nodes on demand"),
+    (cluster(nodes=[node(unschedulable=True)], pods=[pod("x")]), 1, "1", "missing", "(nodes: 0)"),
+    (cluster(nodes=[node()], pods=[pod("x"), ENDED]), 1, "0", "ok", "1.5 cores and 7.0"),
+    (cluster(nodes=[node()], pods=[pod("own"), CALLED]), 1, "0", "ok", "free: 1.5 cores and 7.0 GiB"),
 )
 def test_each_pod_and_a_build_need_room_on_a_node(there, pods, cpu, state, found):
     workload = made("own/one", spec={"replicas": pods, "template": {"spec": asking(cpu, "512Mi")}})
@@ -128,15 +125,12 @@ def rabbitmq(available):
     return EVENTS | {"status": {"conditions": conditions}}
 
 
-@pytest.mark.parametrize(
-    ("service", "events", "state", "finding"),
-    [
-        ([], [], "ok", "not there yet"),
-        ([SERVICE], [rabbitmq("True")], "ok", "all 2 objects are there, and work"),
-        ([SERVICE], [], "missing", "RabbitmqCluster events is missing → python -m engine up --refresh"),
-        ([SERVICE], [GOING], "missing", "deleted → python -m engine up --refresh"),
-        ([SERVICE], [rabbitmq("False")], "missing", "endpoints → kubectl -n rabbitmq describe Rabbitmq"),
-    ],
+@cases(
+    ([], [], "ok", "not there yet"),
+    ([SERVICE], [rabbitmq("True")], "ok", "all 2 objects are there, and work"),
+    ([SERVICE], [], "missing", "RabbitmqCluster events is missing → python -m engine up --refresh"),
+    ([SERVICE], [GOING], "missing", "deleted → python -m engine up --refresh"),
+    ([SERVICE], [rabbitmq("False")], "missing", "endpoints → kubectl -n rabbitmq describe Rabbitmq"),
 )
 def test_objects_of_an_environment_have_to_stay_and_work(service, events, state, finding):
     there = cluster(RABBITMQ, deployments=service, rabbitmqclusters=events)
@@ -145,52 +139,92 @@ def test_objects_of_an_environment_have_to_stay_and_work(service, events, state,
     assert finding in found
 
 
-@pytest.mark.parametrize(
-    ("seen", "finding"),
-    [("", "note: not known yet"), ("enforced", "ok: enforced"), ("ignored", "note: not enforced")],
-)
+@cases(("", "note: not known yet"), ("enforced", "ok: enforced"), ("ignored", "note: not enforced"))
 def test_policies_are_enforced_if_the_service_has_seen_it(seen, finding):
     assert told(network.policies(cluster(seen=seen), [SERVICE])).startswith(finding)
 
 
-@pytest.mark.parametrize(
-    ("services", "seen", "expected", "findings"),
-    [
-        (["kourier/kourier-internal"], "enforced", "kourier", [("ok", "")]),
-        (["knative-serving/kourier-internal"], "enforced", "kourier", [("missing", "knative-serving")]),
-        (["istio/knative-local-gateway"], "", "knative-serving", [("note", "istio")]),
-        (["contour-internal/envoy", "other/envoy"], "", "contour-internal", [("ok", "")]),
-        (["own/knative-lambda-builder"], "", "knative-serving", []),
-    ],
-)
-def test_the_gateway_has_to_be_where_the_stack_says(services, seen, expected, findings):
-    def peer(namespace, **pods):
-        return {"namespaceSelector": {"matchLabels": {"kubernetes.io/metadata.name": namespace}}, **pods}
+def stack(domain="fn.example.com", ingress="knative-serving"):
+    """Return the service with this domain, and a policy for the pods of LET_IN in this namespace."""
+    pods = {"spec": {"containers": [{"env": [{"name": "FUNCTION_DOMAIN", "value": domain}]}]}}
+    gateway = {"ingress_namespace": ingress, "gateway_labels": tuple(LET_IN.items())}
+    args = NetworkArgs(namespace="own", broker_name="b", rabbitmq_namespace="r", **gateway)
+    return [SERVICE | {"spec": {"template": pods}}, network_policies(args)["functions"]]
 
-    rules = {"ingress": [{"from": [peer("knative-serving", podSelector={}), peer(expected)]}]}
-    policy = made("own/knative-lambda-functions", ("v1", "NetworkPolicy"), rules)
-    found = network.gateway(cluster(seen=seen, services=[*map(made, services)]), [SERVICE, policy])
-    advice = "python -m engine config set ingressNamespace "
-    assert [(one.state, one.remedy.removeprefix(advice)) for one in found] == findings
+
+@cases(
+    ("kourier/kourier-internal", LET_IN, "enforced", "kourier", [("ok", "")]),
+    ("istio/knative-local-gateway", LET_IN, "", "kourier", [("note", "ingressNamespace istio")]),
+    ("a/kourier-internal", LET_IN, "enforced", "kourier", [("missing", "ingressNamespace a")]),
+    ("a/knative-local-gateway", {"istio": "ingressgateway"}, "", "a", [("note", "knativeIngress istio")]),
+    ("contour-internal/envoy other/envoy", LET_IN, "", "contour-internal", [("ok", "")]),
+    ("own/knative-lambda-builder", {}, "", "knative-serving", []),
+)
+def test_the_gateway_has_to_be_where_and_what_the_stack_says(places, labels, seen, expected, findings):
+    services = [made(place, spec={"selector": labels}) for place in places.split()]
+    found = network.gateway(cluster(seen=seen, services=services), stack(ingress=expected))
+    assert [(one.state, one.remedy.removeprefix("python -m engine config set ")) for one in found] == findings
+
+
+def configs(network=FOR_DOMAINS, issuer="{kind: ClusterIssuer, name: letsencrypt}"):
+    said = {"config-network": network, "config-certmanager": {"issuerRef": issuer}}
+    return {"configmaps": [made(f"/{name}") | {"data": data} for name, data in said.items()]}
+
+
+def ready(status):
+    conditions = [{"type": "Ready", "status": status, "message": "no account"}]
+    return made("/a.fn.example.com", status={"conditions": conditions})
+
+
+def kourier(**status):
+    return {"services": [made("knative-serving/kourier", status=status)]}
+
+
+ISSUER = "/apis/cert-manager.io/v1/clusterissuers/letsencrypt"
+THERE = "ok: the gateway is at 192.0.2.1, where *.fn.example.com has to lead"
+PUBLIC = configs() | kourier(loadBalancer={"ingress": [{"ip": "192.0.2.1"}]})
+PUBLIC |= {ISSUER: ready("True"), "domainmappings": [ready("True")]}
+
+
+def lacks(changes, manifests):
+    documents = {path: found for path, found in (PUBLIC | changes).items() if found}
+    there = cluster(("serving.knative.dev/v1beta1", "DomainMapping"), **documents)
+    return [f"{one.state}: {one.found}" for one in public_addresses.lacks(there, manifests)]
+
+
+@cases(
+    ({}, [THERE]),
+    (configs({}), [f"missing: Knative's config-network lacks {', '.join(FOR_DOMAINS)}", THERE]),
+    (configs(issuer=""), ["missing: Knative has no issuer that browsers trust", THERE]),
+    ({ISSUER: None}, ["missing: there is no ClusterIssuer letsencrypt", THERE]),
+    ({ISSUER: ready("False")}, ["missing: ClusterIssuer letsencrypt is not ready: no account", THERE]),
+    (kourier(), ["note: Knative's gateway has no address outside of the cluster"]),
+    ({"domainmappings": [ready("Unknown")]}, [THERE, "note: a.fn.example.com is not ready: no account"]),
+)
+def test_each_lack_of_an_environment_with_a_domain_is_named(changes, wanted):
+    assert lacks(changes, stack()) == wanted
+
+
+def test_nothing_is_lacking_that_the_stack_sets_itself_or_without_a_domain():
+    own = serving(KnativeArgs(replicas=1, issuer="letsencrypt"))
+    assert lacks({"configmaps": None}, [*stack(), own]) == [THERE]
+    assert lacks({"configmaps": None}, stack(domain="")) == []
 
 
 def topology(tag, **more):
-    return [running(f"messaging/{TOPOLOGY}", f"mirror.example:5000/mto{tag}", **more)]
+    return [running("messaging/messaging-topology-operator", f"mirror.example:5000/mto{tag}", **more)]
 
 
-@pytest.mark.parametrize(
-    ("kinds", "deployments", "finding"),
-    [
-        ([QUEUE], topology(":v1.20.0"), "ok: v1.20.0 (rabbitmq.com/v1beta1)"),
-        ([QUEUE], topology(":2.0.0"), "ok: 2.0.0 "),
-        ([QUEUE], topology(":latest"), "ok: latest "),
-        ([QUEUE], topology("@sha256:0a", labels={"app.kubernetes.io/version": "1.23.0"}), "ok: 1.23.0 "),
-        ([QUEUE], topology(":1.19.3"), "note: 1.19.3 (rabbitmq.com/v1beta1): it leaves a RabbitMQ that was"),
-        ([QUEUE], topology(":2", ready=0), "missing: 2 (rabbitmq.com/v1beta1), and none of its pods is"),
-        ([QUEUE], [], "missing: its definitions are there, but no Deployment of it → kubectl apply"),
-        ([], topology(":1.20"), "missing: 1.20 does not serve rabbitmq.com/v1beta1 Queue → kubectl apply"),
-        ([], [], "missing: not there → kubectl apply"),
-    ],
+@cases(
+    ([QUEUE], topology(":v1.20.0"), "ok: v1.20.0 (rabbitmq.com/v1beta1)"),
+    ([QUEUE], topology(":2.0.0"), "ok: 2.0.0 "),
+    ([QUEUE], topology(":latest"), "ok: latest "),
+    ([QUEUE], topology("@sha256:0a", labels={"app.kubernetes.io/version": "1.23.0"}), "ok: 1.23.0 "),
+    ([QUEUE], topology(":1.19.3"), "note: 1.19.3 (rabbitmq.com/v1beta1): it leaves a RabbitMQ that was"),
+    ([QUEUE], topology(":2", ready=0), "missing: 2 (rabbitmq.com/v1beta1), and none of its pods is"),
+    ([QUEUE], [], "missing: its definitions are there, but no Deployment of it → kubectl apply"),
+    ([], topology(":1.20"), "missing: 1.20 does not serve rabbitmq.com/v1beta1 Queue → kubectl apply"),
+    ([], [], "missing: not there → kubectl apply"),
 )
 def test_an_operator_has_to_run_and_serve_its_kinds(kinds, deployments, finding):
     *before, last = operators.look(cluster(*kinds, deployments=deployments), frozenset([QUEUE]))
@@ -239,16 +273,13 @@ def api_server(argument):
     return cluster(pods=[made("kube-system/api", spec=spec, labels={"component": "kube-apiserver"})])
 
 
-@pytest.mark.parametrize(
-    ("there", "state", "finding"),
-    [
-        (api_server("--encryption-provider-config=/e"), "ok", "the API server has --encryption-provider"),
-        (api_server("--secure-port=6443"), "note", "not encrypted: the API server has no --encryption"),
-        (cluster(build="-gke.100"), "note", "cannot be seen from here → gcloud container clusters describe"),
-        (cluster(url="https://a.hcp.westeurope.azmk8s.io:443"), "note", "from here → az aks show"),
-        (cluster(build="+k3s1"), "note", "from here → k3s secrets-encrypt status"),
-        (cluster(), "note", "among the API server's arguments"),
-    ],
+@cases(
+    (api_server("--encryption-provider-config=/e"), "ok", "the API server has --encryption-provider"),
+    (api_server("--secure-port=6443"), "note", "not encrypted: the API server has no --encryption"),
+    (cluster(build="-gke.100"), "note", "cannot be seen from here → gcloud container clusters describe"),
+    (cluster(url="https://a.hcp.westeurope.azmk8s.io:443"), "note", "from here → az aks show"),
+    (cluster(build="+k3s1"), "note", "from here → k3s secrets-encrypt status"),
+    (cluster(), "note", "among the API server's arguments"),
 )
 def test_encryption_of_secrets_is_seen_or_the_finding_says_how_to_look(there, state, finding):
     found = told(secrets_at_rest.encryption(there, []))
@@ -256,25 +287,19 @@ def test_encryption_of_secrets_is_seen_or_the_finding_says_how_to_look(there, st
     assert finding in found
 
 
-@pytest.mark.parametrize(
-    ("status", "keys", "finding"),
-    [
-        (200, ["arn:k"], "arn:k"),
-        (200, [], "a key of AWS's own"),
-        (403, [], "which key cannot be asked from here"),
-    ],
+@cases(
+    (200, ["arn:k"], "arn:k"),
+    (200, [], "a key of AWS's own"),
+    (403, [], "which key cannot be asked from here"),
 )
-def test_eks_encrypts_and_tells_with_which_key(monkeypatch, status, keys, finding):
+def test_eks_encrypts_and_tells_with_which_key(status, keys, finding, monkeypatch):
     own = {"endpoint": EKS.lower(), "encryptionConfig": [{"provider": {"keyArn": key}} for key in keys]}
     with TinyServer() as eks:
         answers = {"clusters": ["other", "own"]}, {"cluster": {"endpoint": "https://other"}}, {"cluster": own}
         eks.answers = [Answer(status, body) for body in answers]
-        for name, value in [
-            ("ENDPOINT_URL_EKS", eks.url),
-            ("ACCESS_KEY_ID", "a"),
-            ("SECRET_ACCESS_KEY", "b"),
-        ]:
-            monkeypatch.setenv(f"AWS_{name}", value)
+        monkeypatch.setenv("AWS_ENDPOINT_URL_EKS", eks.url)
+        monkeypatch.setenv("AWS_ACCESS_KEY_ID", "a")
+        monkeypatch.setenv("AWS_SECRET_ACCESS_KEY", "b")
         found = told(secrets_at_rest.encryption(cluster(url=EKS), []))
 
     assert found.startswith(f"ok: encrypted by EKS, with {finding}")

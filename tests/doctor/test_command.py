@@ -16,6 +16,7 @@ from doctor.stack import Stack
 from emulator.objectstore import ObjectStore
 from engine.cli import terminal
 from engine.cli.session import Given, Session
+from state_storage import s3_contention
 from tests.automation.conftest import CODE, World
 from tests.automation.storage import over_s3
 from tests.emulator.objectstore.conftest import serving
@@ -47,6 +48,10 @@ def test_without_a_stack_or_a_cluster_it_says_how_to_name_one(doctor):
     (told,) = json.loads(said.out)
     assert (status, told["name"], told["state"]) == (1, "cluster", "missing")
     assert "set kubernetes:kubeconfig" in told["found"]
+
+
+def test_help_has_the_name_that_was_typed(doctor):
+    assert doctor("--help", ENGINE_COMMAND="kn-lambda env")[1].out.startswith("usage: kn-lambda env doctor")
 
 
 @pytest.mark.cluster
@@ -86,7 +91,8 @@ def storage(endpoint):
     return "".join(f"{one.state}: {one.found}" for one in object_storage.creations(None, [secret, service]))
 
 
-def test_storage_has_to_create_an_object_only_once(tmp_path):
+def test_storage_has_to_create_an_object_only_once(tmp_path, monkeypatch):
+    monkeypatch.setattr(s3_contention, "KEYS", 1)  # these storages do the same each time
     (tmp_path / "contexts").mkdir()
     with serving(ObjectStore(tmp_path)) as store, TinyServer() as careless:
         no_body = SimpleNamespace(get=lambda timeout: None)
