@@ -80,9 +80,12 @@ def serving() -> Iterator[ImageRegistry]:
                 return
             url = urlsplit(self.path)
             kind, _, name = url.path.partition("/v2/functions/")[2].partition("/")
-            getattr(self, f"{self.command.lower()}_{kind}")(name, body, parse_qs(url.query))
+            getattr(self, f"{self.command.lower()}_{kind or 'version'}")(name, body, parse_qs(url.query))
 
         do_GET = do_HEAD = do_POST = do_PATCH = do_PUT = do
+
+        def get_version(self, name: str, body: bytes, query: Any) -> None:
+            self.say(200 if self.path == "/v2/" else 404)
 
         def get_manifests(self, name: str, body: bytes, query: Any) -> None:
             found = registry.manifests.get(name)

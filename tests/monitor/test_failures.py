@@ -9,12 +9,12 @@ import re
 import time
 from pathlib import Path
 
-import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
 from monitor.build_log import clean, end, tail
 from monitor.failures import Exit, classify
+from tests.automation.tables import cases
 
 OUTPUTS = Path(__file__).with_name("outputs")
 SECTION = re.compile(r"^==== (.+)\n(.+)\n----\n((?:(?!==== ).*\n)+)", re.MULTILINE)
@@ -30,7 +30,7 @@ def told(output, command="install what is needed"):
     return f"{found.reason}: {found.message.removeprefix('the build failed with exit code 1: ')}"
 
 
-@pytest.mark.parametrize("tool", ["go", "npm", "pip", "pnpm", "uv", "yarn"])
+@cases("go", "npm", "pip", "pnpm", "uv", "yarn")
 def test_the_message_is_the_tools_own_reason(tool):
     versions = [SECTION.findall(file.read_text()) for file in OUTPUTS.glob(f"{tool}-*.txt")]
     assert min(map(len, versions)) >= 8
@@ -38,48 +38,42 @@ def test_the_message_is_the_tools_own_reason(tool):
         assert [(fault, told(output)) for fault, _, output in sections] == [one[:2] for one in sections]
 
 
-@pytest.mark.parametrize(
-    ("command", "output", "expected"),
-    [
-        ("make", "configure: no licence\ngiving up", "error: giving up"),
-        ("make", "", "error: Running: [/bin/sh -c make]"),
-        ("pip install a", "", "dependency_install: Running: [/bin/sh -c pip install a]"),
-        ("make", "npm error code E1\nnpm error no room", "dependency_install: no room"),
-        ("npm i", "npm error notarget None.\nnpm error notarget In most", "dependency_install: None."),
-        ("npm run b", "> tsc\n\na.ts(1,45): error TS2322: no\nend", "error: a.ts(1,45): error TS2322: no"),
-        ("npm run b", 'a.ts:2:63: error: Expected ")"', 'error: a.ts:2:63: error: Expected ")"'),
-        ("npm run b", "error: the script build wrote none", "error: error: the script build wrote none"),
-        ("go build", "# code\ncode/a.go:10:9: undefined: b", "error: code/a.go:10:9: undefined: b"),
-    ],
+@cases(
+    ("make", "configure: no licence\ngiving up", "error: giving up"),
+    ("make", "", "error: Running: [/bin/sh -c make]"),
+    ("pip install a", "", "dependency_install: Running: [/bin/sh -c pip install a]"),
+    ("make", "npm error code E1\nnpm error no room", "dependency_install: no room"),
+    ("npm i", "npm error notarget None.\nnpm error notarget In most", "dependency_install: None."),
+    ("npm run b", "> tsc\n\na.ts(1,45): error TS2322: no\nend", "error: a.ts(1,45): error TS2322: no"),
+    ("npm run b", 'a.ts:2:63: error: Expected ")"', 'error: a.ts:2:63: error: Expected ")"'),
+    ("npm run b", "error: the script build wrote none", "error: error: the script build wrote none"),
+    ("go build", "# code\ncode/a.go:10:9: undefined: b", "error: code/a.go:10:9: undefined: b"),
 )
 def test_mistakes_in_code_are_not_those_of_packages_and_others_have_last_words(command, output, expected):
     assert told(output, command) == expected
 
 
-@pytest.mark.parametrize(
-    ("reason", "log"),
-    [
-        ("s3_access", "error resolving source context: NoSuchKey: The specified key does not exist"),
-        ("s3_access", "Error: error resolving source context: failed to get s3 object: 403 Forbidden"),
-        ("s3_access", f"error: AccessDenied: Access Denied status code: 403, request id: X\n{USAGE}"),
-        ("s3_access", "error downloading context: bucket answered 404"),
-        ("registry_access", "error checking push permissions -- make sure you entered the correct tag"),
-        ("registry_access", "error pushing image: failed to push to destination r/x: UNAUTHORIZED: no"),
-        ("registry_access", "POST https://r.example/v2/x/blobs/uploads/: TOOMANYREQUESTS: too many requests"),
-        ("registry_access", "GET https://r.example/v2/python/manifests/3.11: unexpected status code 429"),
-        ("registry_access", 'error building image: Get "https://r.example/v2/": EOF'),
-        ("registry_access", 'Get "https://r.example/v2/": dial tcp: lookup r.example: no such host'),
-        ("registry_access", "AccessDeniedException: not authorized to perform: ecr:InitiateLayerUpload"),
-        ("registry_access", "ERROR: No matching distribution found for x\nerror pushing image: denied: no"),
-        ("dockerfile", "error building image: parsing dockerfile: dockerfile parse error on line 3"),
-        ("dockerfile", "Error: error resolving dockerfile path: please provide a valid path"),
-        ("dependency_install", "error: subprocess-exited-with-error\nexit status 1"),
-        ("dependency_install", "npm ERR! code E404"),
-        ("dependency_install", "npm error 404 Not Found - GET"),
-        ("dependency_install", "go: example.com/x@v1.2.3: unknown revision v1.2.3"),
-        ("error", "INFO[0001] something else\npanic: oh no"),
-        ("error", ""),
-    ],
+@cases(
+    ("s3_access", "error resolving source context: NoSuchKey: The specified key does not exist"),
+    ("s3_access", "Error: error resolving source context: failed to get s3 object: 403 Forbidden"),
+    ("s3_access", f"error: AccessDenied: Access Denied status code: 403, request id: X\n{USAGE}"),
+    ("s3_access", "error downloading context: bucket answered 404"),
+    ("registry_access", "error checking push permissions -- make sure you entered the correct tag"),
+    ("registry_access", "error pushing image: failed to push to destination r/x: UNAUTHORIZED: no"),
+    ("registry_access", "POST https://r.example/v2/x/blobs/uploads/: TOOMANYREQUESTS: too many requests"),
+    ("registry_access", "GET https://r.example/v2/python/manifests/3.11: unexpected status code 429"),
+    ("registry_access", 'error building image: Get "https://r.example/v2/": EOF'),
+    ("registry_access", 'Get "https://r.example/v2/": dial tcp: lookup r.example: no such host'),
+    ("registry_access", "AccessDeniedException: not authorized to perform: ecr:InitiateLayerUpload"),
+    ("registry_access", "ERROR: No matching distribution found for x\nerror pushing image: denied: no"),
+    ("dockerfile", "error building image: parsing dockerfile: dockerfile parse error on line 3"),
+    ("dockerfile", "Error: error resolving dockerfile path: please provide a valid path"),
+    ("dependency_install", "error: subprocess-exited-with-error\nexit status 1"),
+    ("dependency_install", "npm ERR! code E404"),
+    ("dependency_install", "npm error 404 Not Found - GET"),
+    ("dependency_install", "go: example.com/x@v1.2.3: unknown revision v1.2.3"),
+    ("error", "INFO[0001] something else\npanic: oh no"),
+    ("error", ""),
 )
 def test_the_last_telling_line_of_the_log_or_of_the_termination_message_gives_the_reason(reason, log):
     assert classify(log, Exit(1)).reason == classify("", Exit(1, message=log)).reason == reason
@@ -89,25 +83,22 @@ def test_a_build_that_the_kernel_killed_was_out_of_memory():
     assert classify("error", Exit(137)).message == "the build was killed with exit code 137: out of memory"
 
 
-@pytest.mark.parametrize(
-    ("text", "cleaned"),
-    [
-        (f"using key {KEY} now", "using key *** now"),
-        (f"split by colour: AKIA\x1b[0m{KEY[4:]}", "split by colour: ***"),
-        (f"AWS_SECRET_ACCESS_KEY={SECRET}", "AWS_SECRET_ACCESS_KEY=***"),
-        (f'"aws_secret_access_key": "{SECRET}"', '"aws_secret_access_key": ***'),
-        (f"aws_session_token = '{SECRET}' DB_PASSWORD=hunter2", "aws_session_token = *** DB_PASSWORD=***"),
-        ("Bearer abc.def.ghi or Basic dXNlcjpwYXNz", "Bearer *** or Basic ***"),
-        ("--index-url https://user:hunter2@pypi.example", "--index-url https://***@pypi.example"),
-        ("by ghp_0123456789abcdef0123456789abcdef0123", "by ***"),
-        ("?X-Amz-Credential=C%2F1&X-Amz-Signature=dead&x=1", "?X-Amz-Credential=***&X-Amz-Signature=***&x=1"),
-        ("eyJhbGciOiJIUzI1NiJ9.eyJzdWIiOiIxMjM0In0.c2lnbmF0dXJl", "***"),
-        ("-----BEGIN RSA PRIVATE KEY-----\nMIIE\n-----END RSA PRIVATE KEY----- end", "*** end"),
-        ("-----BEGIN PRIVATE KEY-----\nMIIE and the log ends", "***"),
-        ("\x1b[1;31mred\x1b[0m \x1b]0;title\x07bell\x07\x00\ttab\r\nnext\rover", "red bell\ttab\nnext\nover"),
-        (f"Error: no context\n{USAGE}", "Error: no context\n"),
-        ("python:3.11 step 3: ERROR: tokenise failed", "python:3.11 step 3: ERROR: tokenise failed"),
-    ],
+@cases(
+    (f"using key {KEY} now", "using key *** now"),
+    (f"split by colour: AKIA\x1b[0m{KEY[4:]}", "split by colour: ***"),
+    (f"AWS_SECRET_ACCESS_KEY={SECRET}", "AWS_SECRET_ACCESS_KEY=***"),
+    (f'"aws_secret_access_key": "{SECRET}"', '"aws_secret_access_key": ***'),
+    (f"aws_session_token = '{SECRET}' DB_PASSWORD=hunter2", "aws_session_token = *** DB_PASSWORD=***"),
+    ("Bearer abc.def.ghi or Basic dXNlcjpwYXNz", "Bearer *** or Basic ***"),
+    ("--index-url https://user:hunter2@pypi.example", "--index-url https://***@pypi.example"),
+    ("by ghp_0123456789abcdef0123456789abcdef0123", "by ***"),
+    ("?X-Amz-Credential=C%2F1&X-Amz-Signature=dead&x=1", "?X-Amz-Credential=***&X-Amz-Signature=***&x=1"),
+    ("eyJhbGciOiJIUzI1NiJ9.eyJzdWIiOiIxMjM0In0.c2lnbmF0dXJl", "***"),
+    ("-----BEGIN RSA PRIVATE KEY-----\nMIIE\n-----END RSA PRIVATE KEY----- end", "*** end"),
+    ("-----BEGIN PRIVATE KEY-----\nMIIE and the log ends", "***"),
+    ("\x1b[1;31mred\x1b[0m \x1b]0;title\x07bell\x07\x00\ttab\r\nnext\rover", "red bell\ttab\nnext\nover"),
+    (f"Error: no context\n{USAGE}", "Error: no context\n"),
+    ("python:3.11 step 3: ERROR: tokenise failed", "python:3.11 step 3: ERROR: tokenise failed"),
 )
 def test_secrets_control_characters_and_kanikos_usage_go(text, cleaned):
     assert clean(text) == cleaned

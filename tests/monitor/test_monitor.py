@@ -16,9 +16,10 @@ import pytest
 
 from components.manifests.scan import SCRIPT
 from monitor import caller
+from tests.automation.tables import cases
 from tests.certificates import Certificate
 from tests.monitor.build_pod import DIGEST, RUNNING, ApiServer, Broker, Monitor, ended, pod
-from tests.monitor.trivy_report import report, sbom, stand_in, vulnerability
+from tests.monitor.trivy_report import SBOM, report, stand_in, vulnerability
 from tests.tinyserver import Answer, TinyServer
 
 IMAGE = "registry.example/knative-lambdas:acme-p1-12345678"
@@ -125,20 +126,17 @@ def test_a_success_is_told_with_all_that_is_known_and_again_with_the_same_id(wor
     assert ids == {("info", "acme", "corr-1")}
 
 
-@pytest.mark.parametrize("message", ["", "sha256:short", f"pushed {DIGEST}", DIGEST.upper()])
-def test_a_success_without_a_whole_digest_is_told_without_one(world, message):
+@cases("", "sha256:short", f"pushed {DIGEST}", DIGEST.upper())
+def test_a_success_without_a_whole_digest_is_told_without_one(message, world):
     data = world.told(pod(terminated=ended(0, message=message)))
     assert (data["status"], "image_digest" in data) == ("success", False)
 
 
-@pytest.mark.parametrize(
-    ("line", "reason", "retryable"),
-    [
-        ("ERROR: No matching distribution found for nope==1", "dependency_install", True),
-        ("dockerfile parse error line 1: unknown instruction: X", "dockerfile", False),
-    ],
+@cases(
+    ("ERROR: No matching distribution found for nope==1", "dependency_install", True),
+    ("dockerfile parse error line 1: unknown instruction: X", "dockerfile", False),
 )
-def test_a_failure_is_told_with_reason_message_and_log(world, line, reason, retryable):
+def test_a_failure_is_told_with_reason_message_and_log(line, reason, retryable, world):
     world.api.log = f"\x1b[36mINFO\x1b[0m[0001] RUN a\n{line}\n".encode()
     data, message = world.told(FAILED), f"the build failed with exit code 2: {line}"
 
@@ -150,31 +148,25 @@ def test_a_failure_is_told_with_reason_message_and_log(world, line, reason, retr
     assert [one.query for one in world.api.requests] == [{}, {"container": "kaniko", "tailLines": "1000"}]
 
 
-@pytest.mark.parametrize(
-    ("steps", "variables", "told"),
-    [
-        ([FAILED], {}, ("error", "BUILD_FAILED", 2)),
-        ([UNPULLED], {"IMAGE_PULL_GRACE_SECONDS": SOON}, ("image_pull", "BUILD_FAILED", None)),
-        ([pod(waiting={})], {"START_GRACE_SECONDS": SOON}, ("never_scheduled", "BUILD_FAILED", None)),
-        ([pod(running=RUNNING, age=1799), SIGTERM], {}, ("deadline", "BUILD_TIMEOUT", None)),
-    ],
+@cases(
+    ([FAILED], {}, ("error", "BUILD_FAILED", 2)),
+    ([UNPULLED], {"IMAGE_PULL_GRACE_SECONDS": SOON}, ("image_pull", "BUILD_FAILED", None)),
+    ([pod(waiting={})], {"START_GRACE_SECONDS": SOON}, ("never_scheduled", "BUILD_FAILED", None)),
+    ([pod(running=RUNNING, age=1799), SIGTERM], {}, ("deadline", "BUILD_TIMEOUT", None)),
 )
-def test_failures_are_told_also_without_a_log(world, steps, variables, told):
+def test_failures_are_told_also_without_a_log(steps, variables, told, world):
     world.api.log = None
     data = world.told(*steps, **variables)
     assert (data["reason"], data["error"]["code"], data["exit_code"], data["log_tail"]) == (*told, "")
 
 
-@pytest.mark.parametrize(
-    ("steps", "status", "last_words"),
-    [
-        ([SIGTERM, pod(deleted=True, terminated=ended(143))], 0, "nothing to tell"),
-        ([None, 404], 0, "nothing to tell"),
-        ([SIGTERM], 1, "stopped while the build was running"),
-        ([503, SIGTERM, *[503] * 100], 1, "stopped while the build was running"),
-    ],
+@cases(
+    ([SIGTERM, pod(deleted=True, terminated=ended(143))], 0, "nothing to tell"),
+    ([None, 404], 0, "nothing to tell"),
+    ([SIGTERM], 1, "stopped while the build was running"),
+    ([503, SIGTERM, *[503] * 100], 1, "stopped while the build was running"),
 )
-def test_a_build_that_was_called_off_or_has_not_ended_has_no_event(world, steps, status, last_words):
+def test_a_build_that_was_called_off_or_has_not_ended_has_no_event(steps, status, last_words, world):
     assert (world.run(*steps), world.broker.requests) == (status, [])
     assert world.log[-1]["msg"].startswith(last_words)
     assert world.now < 3
@@ -225,8 +217,8 @@ def test_an_event_is_sent_until_the_broker_takes_it(world):
     assert world.log[-1]["tries"] == 5
 
 
-@pytest.mark.parametrize(("failures", "status"), [(1, 0), (2, 1)])
-def test_the_process_stays_within_40_mib_and_sigterm_ends_its_pause_for_one_last_try(world, failures, status):
+@cases((1, 0), (2, 1))
+def test_the_process_stays_within_40_mib_and_sigterm_ends_its_pause_for_one_last_try(failures, status, world):
     world.api.pod, world.api.log = FAILED, b"x" * (50 << 20) * status
     world.broker.failures = [Answer(503, headers={"Retry-After": "30"})] * failures
     with Monitor(world.variables) as monitor:
@@ -242,9 +234,9 @@ def test_all_wrong_settings_are_named_at_once(world):
     assert all(name in world.log[-1]["msg"] for name in wrong)
 
 
-def scanned(world, build, code=0, *found):
+def scanned(world, build, code=0):
     """Run the monitor beside the scanner's own script; return the event's data and the script's log."""
-    stand_in(world.folder, report(*found), code)
+    stand_in(world.folder, report(vulnerability("CVE-1")), code)
     env, said = {"PATH": f"{world.folder}:{os.environ['PATH']}", "SCAN_FOLDER": str(world.folder)}, []
     world.meanwhile = lambda: said.append(subprocess.check_output(["sh", "-c", SCRIPT], env=env, text=True))
     data = world.told(build, SCAN_FOLDER=str(world.folder))
@@ -254,14 +246,9 @@ def scanned(world, build, code=0, *found):
 
 
 def test_an_image_is_scanned_by_its_digest_and_the_scanners_log_is_the_sbom(world):
-    found = vulnerability("CVE-2", "LOW"), vulnerability("CVE-1", "CRITICAL", "3.0.2")
-    data, log = scanned(world, BUILT, 0, *found)
-
-    assert data["scan"]["counts"] == {"CRITICAL": 1, "HIGH": 0, "MEDIUM": 0, "LOW": 1, "UNKNOWN": 0}
-    assert data["scan"]["fixable"] == data["scan"]["counts"] | {"LOW": 0}
-    worst = {"id": "CVE-1", "package": "openssl", "severity": "CRITICAL"}
-    worst |= {"installed": "3.0.1", "fixed": "3.0.2"}
-    assert (data["status"], data["scan"]["findings"][0], json.loads(log)) == ("success", worst, sbom())
+    data, log = scanned(world, BUILT)
+    assert (data["status"], data["scan"]["status"], json.loads(log)) == ("success", "complete", SBOM)
+    assert [one["id"] for one in data["scan"]["findings"]] == ["CVE-1"]
     assert (world.folder / "calls").read_text().splitlines() == [
         f"image --format json --output report.json registry.example/knative-lambdas@{DIGEST}",
         f"image --format cyclonedx --output sbom.json registry.example/knative-lambdas@{DIGEST}",
@@ -280,21 +267,18 @@ def test_a_failed_build_ends_its_scanner_without_a_scan(world):
     assert ("scan" in data, (world.folder / "calls").exists()) == (False, False)
 
 
-@pytest.mark.parametrize(
-    ("step", "message"),
-    [
-        (KILLED_SCANNER, "ended with 137 (OOM)"),
-        (SIGTERM, "the build's deadline passed before the scan ended"),
-        (503, "no result within 61 s"),
-    ],
+@cases(
+    (KILLED_SCANNER, "ended with 137 (OOM)"),
+    (SIGTERM, "the build's deadline passed before the scan ended"),
+    (503, "no result within 61 s"),
 )
-def test_a_scan_without_a_result_is_told_with_the_reason(world, step, message):
+def test_a_scan_without_a_result_is_told_with_the_reason(step, message, world):
     data = world.told(BUILT, step, SCAN_FOLDER=str(world.folder), SCAN_TIMEOUT_SECONDS="1")
     assert (data["status"], data["scan"]["message"].endswith(message)) == ("success", True)
 
 
-@pytest.mark.parametrize(("status", "code"), [(200, 0), (400, 1), (500, 1)])
-def test_the_caller_of_a_run_gives_its_answer_to_the_broker_and_to_the_log(world, capsys, status, code):
+@cases((200, 0), (400, 1), (500, 1))
+def test_the_caller_of_a_run_gives_its_answer_to_the_broker_and_to_the_log(status, code, world, capsys):
     event = {"specversion": "1.0", "id": "e1", "source": "shop", "type": "t", "data": "ü"}
     with TinyServer() as function:
         function.handler = lambda _: Answer(status, [1], {"ce-type": "answer", "ce-id": str(uuid.uuid4())})

@@ -13,6 +13,7 @@ from monitor.event_sender import Answer, delay_seconds, retry_after
 from monitor.kaniko import pushed_digest
 from monitor.pod_status import CalledOff, gone, verdict, waiting
 from monitor.settings import InvalidSettings, settings_from
+from tests.automation.tables import cases
 from tests.monitor.build_pod import DIGEST, RUNNING, ended, pod
 from tests.monitor.trivy_report import report, vulnerability
 
@@ -23,6 +24,7 @@ DRAINED = {"conditions": [{"type": "DisruptionTarget", "status": "True"}]}
 NO_ROOM = {"type": "PodScheduled", "status": "False", "reason": "Unschedulable", "message": "0/3"}
 NO_CONTEXT = "getting the build context s3://b/k failed"
 NOT_PULLED = "the build's own image cannot be pulled"
+RESULTS = b'{"SchemaVersion": 2, "Results": %s}'
 PUSHED = json.dumps({"name": "image", "digest": DIGEST})
 
 
@@ -37,45 +39,39 @@ def named(result):
     return f"{result.diagnosis.reason}: {result.diagnosis.message}" if result.diagnosis else "succeeded"
 
 
-@pytest.mark.parametrize(
-    ("found", "stopping", "expected"),
-    [
-        ({"metadata": {}}, False, "goes on"),
-        (pod(), False, "goes on"),
-        (pod(running=RUNNING), True, "goes on"),
-        (pod(terminated=ended(0), deleted=True, age=5000), True, "succeeded"),
-        (pod(terminated=ended(1), age=1801), False, "error"),
-        (pod(terminated=ended(137)), False, "oom"),
-        (pod(terminated=ended(1, reason="OOMKilled")), False, "oom"),
-        (pod(terminated=ended(137, reason="OOMKilled"), age=1801), False, "oom"),
-        (pod(terminated=ended(137), deleted=True), False, "called off"),
-        (pod(terminated=ended(143), status=DRAINED), True, "called off"),
-        (pod(running=RUNNING, age=1790, deleted=True), True, "called off"),
-        (pod(running=RUNNING, age=1796, deleted=True), False, "deadline"),
-        (pod(running=RUNNING, age=1801), False, "goes on"),
-        (pod(running=RUNNING, age=1801), True, "deadline"),
-        (pod(terminated=ended(143), age=1801), False, "deadline"),
-        (pod(terminated=ended(137), age=1801), False, "deadline"),
-        (pod(running=RUNNING, status={"reason": "DeadlineExceeded"}), False, "deadline"),
-        (pod(running=RUNNING, status={"reason": "Evicted"}), False, "evicted"),
-        (prepared(0, 0), False, "goes on"),
-        (prepared(0, 1), False, "s3_access"),
-    ],
+@cases(
+    ({"metadata": {}}, False, "goes on"),
+    (pod(), False, "goes on"),
+    (pod(running=RUNNING), True, "goes on"),
+    (pod(terminated=ended(0), deleted=True, age=5000), True, "succeeded"),
+    (pod(terminated=ended(1), age=1801), False, "error"),
+    (pod(terminated=ended(137)), False, "oom"),
+    (pod(terminated=ended(1, reason="OOMKilled")), False, "oom"),
+    (pod(terminated=ended(137, reason="OOMKilled"), age=1801), False, "oom"),
+    (pod(terminated=ended(137), deleted=True), False, "called off"),
+    (pod(terminated=ended(143), status=DRAINED), True, "called off"),
+    (pod(running=RUNNING, age=1790, deleted=True), True, "called off"),
+    (pod(running=RUNNING, age=1796, deleted=True), False, "deadline"),
+    (pod(running=RUNNING, age=1801), False, "goes on"),
+    (pod(running=RUNNING, age=1801), True, "deadline"),
+    (pod(terminated=ended(143), age=1801), False, "deadline"),
+    (pod(terminated=ended(137), age=1801), False, "deadline"),
+    (pod(running=RUNNING, status={"reason": "DeadlineExceeded"}), False, "deadline"),
+    (pod(running=RUNNING, status={"reason": "Evicted"}), False, "evicted"),
+    (prepared(0, 0), False, "goes on"),
+    (prepared(0, 1), False, "s3_access"),
 )
 def test_the_verdict_is_that_of_the_first_rule_that_fits(found, stopping, expected):
     assert named(verdict(found, NOW, RULES, stopping=stopping)).startswith(expected)
 
 
-@pytest.mark.parametrize(
-    ("first", "then", "seconds", "expected"),
-    [
-        ("ErrImagePull", "ErrImagePull", 119, "goes on"),
-        ("ErrImagePull", "ImagePullBackOff", 120, f"image_pull: {NOT_PULLED}: ImagePullBackOff"),
-        ("Creating", "ErrImagePull", 300, "goes on"),
-        ("Creating", "Creating", 299, "goes on"),
-        ("Creating", "Creating", 300, "never_scheduled: the build container did not start: Creating"),
-        ("", "", 300, "never_scheduled: the build container did not start: Unschedulable: 0/3"),
-    ],
+@cases(
+    ("ErrImagePull", "ErrImagePull", 119, "goes on"),
+    ("ErrImagePull", "ImagePullBackOff", 120, f"image_pull: {NOT_PULLED}: ImagePullBackOff"),
+    ("Creating", "ErrImagePull", 300, "goes on"),
+    ("Creating", "Creating", 299, "goes on"),
+    ("Creating", "Creating", 300, "never_scheduled: the build container did not start: Creating"),
+    ("", "", 300, "never_scheduled: the build container did not start: Unschedulable: 0/3"),
 )
 def test_a_build_that_waits_for_one_thing_is_given_up_after_its_grace(first, then, seconds, expected):
     began = waiting(pod(waiting={"reason": first}), NOW - timedelta(seconds=seconds), RULES, None)
@@ -88,19 +84,16 @@ def test_a_pod_that_is_gone_has_failed_only_at_the_deadline():
     assert found == ["called off", "called off", "deadline: the build did not end within 1800 s"]
 
 
-@pytest.mark.parametrize(
-    ("variables", "url"),
-    [
-        ({}, "https://10.0.0.1:443"),
-        ({"KUBERNETES_SERVICE_HOST": "fd00::1", "KUBERNETES_SERVICE_PORT": "6443"}, "https://[fd00::1]:6443"),
-        ({"KUBERNETES_API_URL": "http://api:8001/"}, "http://api:8001"),
-    ],
+@cases(
+    ({}, "https://10.0.0.1:443"),
+    ({"KUBERNETES_SERVICE_HOST": "fd00::1", "KUBERNETES_SERVICE_PORT": "6443"}, "https://[fd00::1]:6443"),
+    ({"KUBERNETES_API_URL": "http://api:8001/"}, "http://api:8001"),
 )
 def test_the_api_server_is_the_one_named_else_the_kubelets(variables, url):
     assert settings_from(NEEDED | variables).api_url == url
 
 
-@pytest.mark.parametrize("seconds", ["0", "-1", "nan", "86401", "soon"])
+@cases("0", "-1", "nan", "86401", "soon")
 def test_durations_out_of_range_are_refused(seconds):
     with pytest.raises(InvalidSettings, match=r"BUILD_DEADLINE_SECONDS.*SCAN_TIMEOUT_SECONDS"):
         settings_from(NEEDED | {"SCAN_TIMEOUT_SECONDS": seconds, "BUILD_DEADLINE_SECONDS": seconds})
@@ -138,15 +131,16 @@ def test_a_summary_counts_each_package_once_and_has_the_20_worst_in_printable_wo
     found = trivy.summary(json.dumps(report(*many, *worst)).encode())
 
     assert [one["id"] for one in found["findings"]] == ["CVE-c", "CVE-b", *["CVE-a"] * 18]
-    assert (found["counts"]["LOW"], found["findings"][0]["package"]) == (50, "??" + "b" * 126)
+    assert found["counts"] == {"CRITICAL": 2, "HIGH": 0, "MEDIUM": 0, "LOW": 50, "UNKNOWN": 0}
+    assert found["fixable"] == found["counts"] | {"CRITICAL": 1, "LOW": 0}
+    first = {"id": "CVE-c", "severity": "CRITICAL", "installed": "3.0.1", "fixed": "9"}
+    assert found["findings"][0] == first | {"package": "??" + "b" * 126}
     assert trivy.summary(b'{"SchemaVersion": 2}')["status"] == "complete"
 
 
 def test_a_report_of_another_form_or_of_more_than_10_mib_is_refused(tmp_path):
-    results = [
-        json.dumps({"SchemaVersion": 2, "Results": one}) for one in ([1], 7, [{"Vulnerabilities": [1]}])
-    ]
-    for text in (b"", b"[]", b"{}", b'{"SchemaVersion": 3}', *map(str.encode, results)):
+    results = b"[1]", b"7", b'[{"Vulnerabilities": [1]}]'
+    for text in (b"", b"[]", b"{}", b'{"SchemaVersion": 3}', *(RESULTS % one for one in results)):
         with pytest.raises(trivy.UnreadableReport):
             trivy.summary(text)
     (tmp_path / "report").write_bytes(bytes(10 << 20))

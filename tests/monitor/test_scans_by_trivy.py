@@ -1,8 +1,8 @@
 """The scanner's scripts with Trivy itself, images of the tests' own and a database of two vulnerabilities."""
 
+import gzip
 import json
 import os
-import shutil
 import subprocess
 
 import pytest
@@ -12,10 +12,11 @@ from components.manifests import rescan, scan
 from components.manifests.containers import plain_values
 from components.settings.scan import ScanSettings
 from monitor import trivy
-from tests.monitor import trivy_database
-from tests.monitor.image_registry import serving
+from tests.image_registry import digest_of, serving
+from tests.monitor.trivy_database import MEDIA_TYPE, archive, packed
+from tests.on_the_path import needs
 
-pytestmark = pytest.mark.skipif(not shutil.which("trivy"), reason="needs `trivy` on the PATH, 0.70 or newer")
+pytestmark = needs("trivy")  # 0.70 or newer
 
 KNOWN = (("CVE-2026-0001", "greeting", "1.2.0", "CRITICAL"), ("CVE-2026-0002", "parting", "", "HIGH"))
 WORST = {"id": "CVE-2026-0001", "package": "greeting", "severity": "CRITICAL"}
@@ -25,19 +26,19 @@ WORST |= {"installed": "1.0.0", "fixed": "1.2.0"}
 @pytest.fixture(scope="module")
 def registry():
     with serving() as registry:
-        registry.artifact("trivy-db", trivy_database.archive(*KNOWN), trivy_database.MEDIA_TYPE)
+        manifest = json.loads(registry.manifests[registry.add([archive(*KNOWN)], {}, "database")])
+        file = {"org.opencontainers.image.title": "db.tar.gz"}
+        manifest["layers"][0] |= {"mediaType": MEDIA_TYPE, "annotations": file}
+        registry.keep("database", json.dumps(manifest).encode())
         yield registry
 
 
 def image(registry, **packages):
     """Serve an image with packages of PyPI; return its name."""
-    folder = "usr/lib/python3/site-packages"
-    about = "Metadata-Version: 2.1\nName: {}\nVersion: {}\n"
-    files = {
-        f"{folder}/{name}-{version}.dist-info/METADATA": about.format(name, version)
-        for name, version in packages.items()
-    }
-    return registry.image("functions", files)
+    file, about = "usr/lib/python3/site-packages/{}-{}.dist-info/METADATA", "Name: {}\nVersion: {}\n"
+    layer = packed({file.format(*one): about.format(*one).encode() for one in packages.items()})
+    config = {"os": "linux", "rootfs": {"type": "layers", "diff_ids": [digest_of(layer)]}}
+    return f"{registry.address}/functions@{registry.add([gzip.compress(layer)], config, 'latest')}"
 
 
 def run(container, folder, **variables):
@@ -48,7 +49,7 @@ def run(container, folder, **variables):
 
 
 def scanner(registry):
-    return scan.ScanArgs(image="trivy", database=f"{registry.address}/trivy-db:1")
+    return scan.ScanArgs(image="trivy", database=f"{registry.address}/functions:database")
 
 
 def test_trivys_report_of_a_built_image_is_read_and_its_sbom_is_the_log(registry, tmp_path):

@@ -6,15 +6,25 @@ leaf page, longer if need be.
 """
 
 import gzip
+import io
 import json
 import struct
-
-from tests.monitor.image_registry import packed
+import tarfile
 
 MEDIA_TYPE = "application/vnd.aquasec.trivy.db.layer.v1.tar+gzip"
 
 _PAGE = 4096
 _META, _FREELIST, _LEAF, _BUCKET = 0x04, 0x10, 0x02, 1
+
+
+def packed(files):
+    """Return a tar archive of these contents by their paths."""
+    with tarfile.open(fileobj=(whole := io.BytesIO()), mode="w") as archive:
+        for path, content in files.items():
+            member = tarfile.TarInfo(path)
+            member.size = len(content)
+            archive.addfile(member, io.BytesIO(content))
+    return whole.getvalue()
 
 
 def archive(*found):

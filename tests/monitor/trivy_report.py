@@ -10,46 +10,18 @@ from pathlib import Path
 
 
 def vulnerability(id="CVE-2024-0001", severity="HIGH", fixed="", package="openssl", installed="3.0.1"):
-    return {
-        "VulnerabilityID": id,
-        "PkgID": f"{package}@{installed}",
-        "PkgName": package,
-        "InstalledVersion": installed,
-        **({"FixedVersion": fixed, "Status": "fixed"} if fixed else {"Status": "affected"}),
-        "Severity": severity,
-        "Title": f"{package}: something",
-        "CVSS": {"nvd": {"V3Score": 7.5}},
-    }
+    fix = {"FixedVersion": fixed, "Status": "fixed"} if fixed else {"Status": "affected"}
+    found_in = {"PkgName": package, "InstalledVersion": installed}
+    return {"VulnerabilityID": id, "Severity": severity, **found_in, **fix}
 
 
-def report(*vulnerabilities, target="app (debian 12.5)"):
-    return {
-        "SchemaVersion": 2,
-        "CreatedAt": "2026-01-31T12:00:00Z",
-        "ArtifactName": "registry.example/knative-lambdas",
-        "ArtifactType": "container_image",
-        "Metadata": {"OS": {"Family": "debian", "Name": "12.5"}},
-        "Results": [
-            {
-                "Target": target,
-                "Class": "os-pkgs",
-                "Type": "debian",
-                "Vulnerabilities": list(vulnerabilities),
-            },
-            {"Target": "Python", "Class": "lang-pkgs", "Type": "python-pkg"},
-        ],
-    }
+def report(*vulnerabilities):
+    system = {"Target": "app (debian 12.5)", "Class": "os-pkgs", "Vulnerabilities": list(vulnerabilities)}
+    without_any = {"Target": "Python", "Class": "lang-pkgs", "Type": "python-pkg"}
+    return {"SchemaVersion": 2, "ArtifactType": "container_image", "Results": [system, without_any]}
 
 
-def sbom():
-    return {
-        "bomFormat": "CycloneDX",
-        "specVersion": "1.6",
-        "serialNumber": "urn:uuid:2be5773d-7cd3-4b4b-90a5-e165474ddace",
-        "version": 1,
-        "metadata": {"component": {"type": "container", "name": "registry.example/knative-lambdas"}},
-        "components": [{"type": "library", "name": "semver", "purl": "pkg:pypi/semver@3.0.4"}],
-    }
+SBOM = {"bomFormat": "CycloneDX", "components": [{"type": "library", "name": "semver"}]}
 
 
 _PROGRAM = """\
@@ -66,9 +38,8 @@ open(arguments["--output"], "w").write({reports!r}[arguments["--format"]])
 
 def stand_in(folder: Path, found: dict, code: int = 0) -> Path:
     """Put a `trivy` into a folder that writes these reports; return the file of what it was called with."""
-    reports = {"json": json.dumps(found), "cyclonedx": json.dumps(sbom())}
-    calls = folder / "calls"
-    program = folder / "trivy"
+    reports = {"json": json.dumps(found), "cyclonedx": json.dumps(SBOM)}
+    calls, program = folder / "calls", folder / "trivy"
     program.write_text(_PROGRAM.format(python=sys.executable, log=str(calls), reports=reports, code=code))
     program.chmod(0o755)
     return calls
