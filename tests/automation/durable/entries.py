@@ -2,16 +2,13 @@
 
 import json
 import time
-import types
 
 from aws_durable_execution_sdk_python import durable_execution
 
 from automation.durable import checks, run_state
-from automation.durable.operations import MILLISECONDS
+from automation.durable.orchestrator import call_of, outcome_of
 from runtimes.python.wrapper.durable_checks import CHECKS, DurableHandler
-from tests.automation.durable.handlers import begun, waiting_callbacks, with_times
-
-CONTEXT = types.SimpleNamespace(aws_request_id="r", tenant_id=None)
+from tests.automation.durable.handlers import CONTEXT, begun, waiting_callbacks, with_times
 
 
 def update(kind, action, id="1", options=None, **more):
@@ -102,9 +99,7 @@ class Life(Journal):
     def call_code(self, code):
         """Call a handler once, up to where it waits."""
         self.call()
-        state = {"Operations": [one.wire(MILLISECONDS) for one in self.run.replayed()], "NextMarker": ""}
-        event = {"DurableExecutionArn": self.run.arn, "CheckpointToken": self.run.token}
-        output = durable_execution(code, boto3_client=self)(event | {"InitialExecutionState": state}, CONTEXT)
+        output = durable_execution(code, boto3_client=self)(json.loads(call_of(self.run)), CONTEXT)
         return self.add(run_state.ANSWERED, call="c1", output=output)
 
     def end(self, code):
@@ -124,6 +119,4 @@ class Life(Journal):
 
     def checkpoint_durable_execution(self, **asked):
         self.checkpoint(*asked["Updates"], token=asked["CheckpointToken"])
-        told = json.dumps({"Operations": [one.wire() for one in self.told.values()]})
-        state = json.loads(told, object_hook=with_times)
-        return {"CheckpointToken": self.run.token, "NewExecutionState": state}
+        return with_times(outcome_of(self.run, self.told.values()))

@@ -1,23 +1,21 @@
 """Durable functions in this process: handlers of AWS's SDK, whose client calls `Executions` itself."""
 
-import contextlib
 import datetime
 import json
-import threading
 import time
 import types
 
 from aws_durable_execution_sdk_python import durable_execution, state
 from botocore.exceptions import ClientError
 
-from automation.durable.journal import Journal
 from automation.durable.operations import CALLBACK, Refused
-from automation.durable.orchestrator import Executions, Outcome
+from automation.durable.orchestrator import Outcome
 from automation.errors import PlatformError
 
 state._STOP_SIGNAL_POLL_SECONDS = 0.01  # else the end of each call takes a tenth of a second
 
 PLACE = "arn:aws:lambda:eu-west-1:000000000000:function:"
+CONTEXT = types.SimpleNamespace(aws_request_id="r", tenant_id=None)
 
 
 def begun(function="f", payload=None, **more):
@@ -33,7 +31,8 @@ class Client:
         self.executions = executions
 
     def checkpoint_durable_execution(self, **asked):
-        return _told(self.executions.checkpoint, _run(asked), asked["CheckpointToken"], asked["Updates"])
+        run = asked["DurableExecutionArn"].rpartition("/")[2]
+        return _told(self.executions.checkpoint, run, asked["CheckpointToken"], asked["Updates"])
 
     def get_durable_execution_state(self, **asked):
         page = int(asked["Marker"] or 0), asked["MaxItems"]
@@ -45,23 +44,18 @@ class Platform:
     """See Surroundings. `functions` are handlers by name; those in `plain` are not durable."""
 
     def __init__(self, plain=(), **functions):
-        self.functions = functions
-        self.plain = plain
-        self.client = None
+        self.functions, self.plain, self.client = functions, plain, None
         self.calls = []
         """Runs whose functions were called."""
         self.ended_runs = []
 
     def invoke(self, execution, payload, invocation):
         self.calls.append(execution.id)
-        name = execution.origin["function"]
-        handler = self.functions[name]
+        handler = self.functions[execution.origin["function"]]
         try:
             if execution.is_durable:
-                context = types.SimpleNamespace(aws_request_id=invocation, tenant_id=None)
-                return Outcome(
-                    durable_execution(handler, boto3_client=self.client)(json.loads(payload), context)
-                )
+                durable = durable_execution(handler, boto3_client=self.client)
+                return Outcome(durable(json.loads(payload), CONTEXT))
             return Outcome({"Status": "SUCCEEDED", "Result": json.dumps(handler(json.loads(payload)))})
         except Exception as error:
             return Outcome(error={"ErrorType": type(error).__name__, "ErrorMessage": str(error)})
@@ -74,39 +68,13 @@ class Platform:
             return None
         return {**begun(name, name=f"{execution.id}{operation}"[:40]), "durable": name not in self.plain}
 
-    def rests(self, execution):
-        pass
-
-    def begun(self, execution):
-        pass
-
     def ended(self, execution):
         self.ended_runs.append(execution.id)
 
-    def forgotten(self, execution):
-        pass
+    def begun(self, execution):
+        """There are no lists of runs here."""
 
-
-@contextlib.contextmanager
-def replica(objects, platform, every=0.5):
-    """Yield executions over these objects that look after their runs."""
-    executions = Executions(Journal(objects), platform)
-    platform.client = platform.client or Client(executions)
-    ended = threading.Event()
-
-    def rounds():
-        while not ended.wait(every):
-            with contextlib.suppress(PlatformError):
-                executions.round()
-
-    rounds_thread = threading.Thread(target=rounds)
-    rounds_thread.start()
-    try:
-        yield executions
-    finally:
-        ended.set()
-        rounds_thread.join()
-        executions.close()
+    rests = forgotten = begun
 
 
 def waiting_callbacks(run):
@@ -123,24 +91,21 @@ def until(condition, seconds=60):
     return found
 
 
-def _run(asked):
-    return asked["DurableExecutionArn"].rpartition("/")[2]
-
-
 def _told(do, *arguments):
     """Do what the client asks for, with times and errors as boto3 has them."""
     try:
-        return json.loads(json.dumps(do(*arguments)), object_hook=with_times)
+        return with_times(do(*arguments))
     except (Refused, PlatformError) as error:
         kind, status = getattr(error, "kind", "ServiceException"), getattr(error, "status", 503)
         answer = {"Error": {"Code": kind, "Message": str(error)}}
         raise ClientError({**answer, "ResponseMetadata": {"HTTPStatusCode": status}}, "Checkpoint") from error
 
 
-def with_times(found):
-    """Return an object with times as boto3 has them."""
+def with_times(answer):
+    """Return an answer with times as boto3 has them."""
 
-    def value(name, it):
-        return datetime.datetime.fromtimestamp(it, datetime.UTC) if name.endswith("Timestamp") else it
+    def converted(found):
+        times = [name for name in found if name.endswith("Timestamp")]
+        return found | {name: datetime.datetime.fromtimestamp(found[name], datetime.UTC) for name in times}
 
-    return {name: value(name, it) for name, it in found.items()}
+    return json.loads(json.dumps(answer), object_hook=converted)

@@ -18,68 +18,31 @@ def replica(running):
     return random.choice([name for name in running.pids if name.startswith("replica")])
 
 
-def kill_replica(running, seconds):
-    """Kill a replica or end it, and start it again."""
-    name = replica(running)
-    running.kill(name, random.choice([signal.SIGKILL, signal.SIGTERM]))
-    time.sleep(seconds)
-    running.start(name)
-
-
-def kill_function(running, seconds):
-    """Kill the function, and start it again."""
-    running.kill("function")
-    time.sleep(seconds)
-    running.start_function()
-
-
-def still_replica(running, seconds):
-    """Let a replica stand still."""
-    with running.still(replica(running)):
-        time.sleep(seconds)
-
-
-def still_function(running, seconds):
-    """Let the function stand still."""
-    with running.still("function"):
-        time.sleep(seconds)
-
-
-def no_storage(running, seconds):
-    """Have the storage away."""
-    with running.no_storage():
-        time.sleep(seconds)
-
-
-def slow_request(running, seconds):
-    """Hold up a single request to the storage."""
-    running.gate.delay = seconds
-    time.sleep(seconds)
-
-
-FAULTS = (
-    (slow_request, 6),
-    (kill_function, 0),
-    (no_storage, 20),
-    (kill_replica, 0),
-    (still_function, 40),
-    (still_replica, 40),
-)
-"""With seconds for how long."""
+ENDS = signal.SIGKILL, signal.SIGTERM
+FAULTS = {
+    "slow_request": (6, lambda running, seconds: running.gate.holding_up(seconds)),
+    "kill_function": (0, lambda running, _: running.killed("function")),
+    "no_storage": (20, lambda running, _: running.no_storage()),
+    "kill_replica": (0, lambda running, _: running.killed(replica(running), random.choice(ENDS))),
+    "still_function": (40, lambda running, _: running.still("function")),
+    "still_replica": (40, lambda running, _: running.still(replica(running))),
+}
+"""For how many seconds, and the block in which it lasts."""
 
 
 @contextlib.contextmanager
-def injected_faults(running, pause, faults=FAULTS, *, once=False):
+def injected_faults(running, pause, *, once=False):
     """Cause a fault after each pause, again and again or each one `once`; yield the number of each kind."""
     ended, caused, scale = threading.Event(), Counter(), running.silent / SILENT_SECONDS
 
     def cause():
         while not (once and caused):
-            for fault, seconds in faults:
+            for name, (seconds, fault) in FAULTS.items():
                 if ended.wait(pause):
                     return
-                fault(running, seconds * scale)
-                caused[fault.__name__] += 1
+                with fault(running, seconds * scale):
+                    time.sleep(seconds * scale)
+                caused[name] += 1
 
     thread = threading.Thread(target=cause)
     thread.start()

@@ -29,9 +29,7 @@ class Balancer:
     def __init__(self):
         self.ports = {}
         """Those of the processes that answer, by name."""
-        self.delay = 0.0
-        """Seconds by which the next request is held up."""
-        self._joined = set()
+        self._joined, self._delay = set(), 0.0
         self._listener = socket.create_server(("127.0.0.1", 0), backlog=128)
         self.url = f"http://127.0.0.1:{self._listener.getsockname()[1]}"
         threading.Thread(target=self._accept, daemon=True).start()
@@ -43,6 +41,12 @@ class Balancer:
         """Break off all connections."""
         for each in list(self._joined):
             _shut_down(each)
+
+    @contextlib.contextmanager
+    def holding_up(self, seconds):
+        """Hold up the next request."""
+        self._delay = seconds
+        yield
 
     def _accept(self):
         with contextlib.suppress(OSError):
@@ -62,7 +66,7 @@ class Balancer:
                 self._joined.discard(client)
 
     def _hold_up(self):
-        seconds, self.delay = self.delay, 0.0
+        seconds, self._delay = self._delay, 0.0
         time.sleep(seconds)
 
 
@@ -92,14 +96,11 @@ class Processes:
         self.log.touch()
         self.kills = []
         """Times before and after each kill or standstill: a step may begin while the signal is on its way."""
-        self._answered = set()
-        self._port = 0
         self.silent = silent
-        self._long = silent / 3
-        self._running = {}
+        self._answered, self._running, self._port = set(), {}, 0
         self._errors = (folder / "errors").open("ab")
         """Whoever is cut off from a killed process says much about it."""
-        storage = storage or self._start("store", "store", str(folder / "objects"))
+        storage = storage or self._start("store", "store", folder / "objects")
         self.gate.ports["store"] = urllib3.util.parse_url(storage).port
         self.storage = self.gate.url
         """URL of the object store."""
@@ -112,13 +113,12 @@ class Processes:
 
     def start_function(self):
         """Start the function, at the same port as before."""
-        self._port = int(self._start("function", "function", str(self._port), str(self.log), str(self._long)))
+        self._port = int(self._start("function", "function", self._port, self.log, self.silent / 3))
 
     def start(self, name):
         """Start a replica. Clocks of replicas differ, by more than others wait for a sign of life."""
         url, ahead = f"http://127.0.0.1:{self._port}", AHEAD * self.silent * (int(name[-1]) % 2)
-        arguments = self.storage, url, str(self.silent), str(ahead)
-        self.balancer.ports[name] = int(self._start(name, "replica", *arguments))
+        self.balancer.ports[name] = int(self._start(name, "replica", self.storage, url, self.silent, ahead))
 
     @property
     def pids(self):
@@ -136,49 +136,44 @@ class Processes:
         process.stdout.close()
 
     @contextlib.contextmanager
+    def killed(self, name, how=signal.SIGKILL):
+        """End a replica or the function, and start it again behind the block."""
+        self.kill(name, how)
+        yield
+        self.start_function() if name == "function" else self.start(name)
+
+    @contextlib.contextmanager
     def still(self, name):
         """Let a replica or the function stand still. No new request goes to a replica that does."""
         process, port = self._running[name], self.balancer.ports.pop(name, None)
         self.kills.append(time.time())
         process.send_signal(signal.SIGSTOP)
-        try:
-            yield
-        finally:
-            process.send_signal(signal.SIGCONT)
-            self.kills.append(time.time())
-            if port:
-                self.balancer.ports[name] = port
+        yield
+        process.send_signal(signal.SIGCONT)
+        self.kills.append(time.time())
+        if port:
+            self.balancer.ports[name] = port
 
     @contextlib.contextmanager
     def no_storage(self):
         """Let nobody reach the object store."""
         store = self.gate.ports.pop("store")
         self.gate.cut()
-        try:
-            yield
-        finally:
-            self.gate.ports["store"] = store
+        yield
+        self.gate.ports["store"] = store
 
     def begin(self, run, at="", **event):
         """Begin a run, as AWS's clients do, at any replica or at one by its name."""
         headers = {"X-Amz-Invocation-Type": "Event", "X-Amz-Durable-Execution-Name": run}
         url = f"http://127.0.0.1:{self.balancer.ports[at]}" if at else self.balancer.url
-        answer = self._post(f"{url}/2015-03-31/functions/f/invocations", {"run": run, **event}, headers)
-        assert answer.status in (202, 409), answer.data
-        return answer.status
-
-    def answer(self, callback, value):
-        """Answer a callback."""
-        answer = self._post(
-            f"{self.balancer.url}/2025-12-01/durable-execution-callbacks/{callback}/succeed", value
-        )
-        assert answer.status in (200, 400), answer.data
+        self._post(f"{url}/2015-03-31/functions/f/invocations", {"run": run, **event}, (202, 409), headers)
 
     def left(self, runs):
         """Answer some of what runs ask, and return them from the first on that has not ended."""
         for _, callback in self.told("callback"):
             if callback not in self._answered and random.random() < 0.5:
-                self.answer(callback, "answer")
+                url = f"{self.balancer.url}/2025-12-01/durable-execution-callbacks/{callback}/succeed"
+                self._post(url, "answer", (200, 400))
                 self._answered.add(callback)
         ended = itertools.takewhile(lambda run: self.describe(run)["Status"] != "RUNNING", runs)
         return runs[len(list(ended)) :]
@@ -201,11 +196,12 @@ class Processes:
         self._http.clear()
         self._errors.close()
 
-    def _post(self, url, body, headers=None):
-        return self._http.request("POST", url, body=json.dumps(body), headers=headers)
+    def _post(self, url, body, statuses, headers=None):
+        answer = self._http.request("POST", url, body=json.dumps(body), headers=headers)
+        assert answer.status in statuses, answer.data
 
     def _start(self, name, module, *arguments):
-        command = [sys.executable, "-m", f"tests.automation.durable.{module}", *arguments]
+        command = [sys.executable, "-m", f"tests.automation.durable.{module}", *map(str, arguments)]
         surroundings = {**os.environ, **KEYS, "AWS_ENDPOINT_URL_LAMBDA": self.balancer.url}
         process = subprocess.Popen(
             command, stdout=subprocess.PIPE, stderr=self._errors, text=True, env=surroundings
@@ -256,7 +252,5 @@ def anomalies(running, runs):
     for (run, number), times in steps.items():
         for (before, _), (after, _) in itertools.pairwise(times):
             if not any(before <= kill <= after for kill in running.kills):
-                found["doubled"].append(
-                    f"{run}: step {number} ran at {before} and at {after}, though nothing was killed"
-                )
+                found["doubled"].append(f"{run}: step {number} ran at {before} and {after}, without a kill")
     return found

@@ -15,11 +15,11 @@ import time
 import urllib3
 import uvicorn
 from starlette.applications import Starlette
+from starlette.requests import Request
 from starlette.responses import JSONResponse
 
 from automation.adapters.s3 import S3Objects
 from automation.durable import journal, orchestrator
-from automation.durable.journal import Journal
 from automation.durable.orchestrator import Executions, Outcome
 from automation.durable.runs import DurableRuns
 from automation.errors import PlatformError
@@ -30,13 +30,8 @@ from service.tokens import Holder
 from tests.automation.durable.handlers import Platform, begun
 from tests.automation.storage import over_s3
 
-EVENT = {
-    "content-type": "application/json",
-    "ce-specversion": "1.0",
-    "ce-id": "1",
-    "ce-source": "shop",
-    "ce-type": "order.paid",
-}
+EVENT = {"content-type": "application/json", "ce-specversion": "1.0"}
+EVENT |= {"ce-id": "1", "ce-source": "shop", "ce-type": "order.paid"}
 ROUND_SECONDS = 2.0
 LONGEST = 6
 """How long a call may take, in times of silence."""
@@ -59,8 +54,7 @@ class Functions(Platform):
 
     def __init__(self, url, seconds):
         super().__init__(f=None)
-        self.seconds = seconds
-        self.url = url
+        self.url, self.seconds = url, seconds
         self.http = urllib3.PoolManager(maxsize=64, retries=False)
 
     def longest_call(self, execution):
@@ -94,17 +88,13 @@ class Starter:
 
 async def main(storage, function, silent, ahead):
     clock = time.time
-    time.time = lambda: clock() + float(ahead)
-    journal.RENEW_SECONDS = float(silent) / 3
-    journal.SILENT_SECONDS = orchestrator.SILENT_SECONDS = float(silent)
-    orchestrator.CLOCKS_SECONDS = 2 * float(silent)
-    executions = Executions(
-        Journal(S3Objects(over_s3(storage))), Functions(function, LONGEST * float(silent)), time.time
-    )
+    time.time = lambda: clock() + ahead
+    journal.RENEW_SECONDS = silent / 3
+    journal.SILENT_SECONDS = orchestrator.SILENT_SECONDS = silent
+    orchestrator.CLOCKS_SECONDS = 2 * silent
+    functions = Functions(function, LONGEST * silent)
+    executions = Executions(journal.Journal(S3Objects(over_s3(storage))), functions, time.time)
     runs = DurableRuns(executions, Starter(executions), 30)
-
-    async def read(request):
-        return await request.body()
 
     async def rounds():
         while True:
@@ -119,14 +109,10 @@ async def main(storage, function, silent, ahead):
         watching = asyncio.create_task(rounds())
         yield
         watching.cancel()
-        await asyncio.to_thread(runs.close, GRACES * float(silent))
+        await asyncio.to_thread(runs.close, GRACES * silent)
 
-    endpoints = durable_sdk_api.endpoints(lambda: runs, read)
-    app = Starlette(
-        routes=routes(SERVICE, endpoints, admit),
-        lifespan=lifespan,
-        exception_handlers={PlatformError: unavailable},
-    )
+    served = routes(SERVICE, durable_sdk_api.endpoints(lambda: runs, Request.body), admit)
+    app = Starlette(routes=served, lifespan=lifespan, exception_handlers={PlatformError: unavailable})
     server = uvicorn.Server(uvicorn.Config(app, port=0, log_level="warning", timeout_graceful_shutdown=1))
     serving = asyncio.create_task(server.serve())
     while not server.started:
@@ -137,4 +123,4 @@ async def main(storage, function, silent, ahead):
 
 
 if __name__ == "__main__":
-    asyncio.run(main(*sys.argv[1:]))
+    asyncio.run(main(*sys.argv[1:3], *map(float, sys.argv[3:])))

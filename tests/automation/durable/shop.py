@@ -15,7 +15,8 @@ from automation.events.model import FunctionId
 from automation.functions.state import Deployment, FunctionState
 from automation.runs.list import RunStore
 from runtimes.python.wrapper.durable_checks import DurableHandler
-from tests.automation.durable.entries import CONTEXT, Life
+from tests.automation.durable.entries import Life
+from tests.automation.durable.handlers import CONTEXT
 from tests.automation.environments import settings
 from tests.automation.fakes import Broker
 from tests.automation.memory import MemoryObjects

@@ -15,7 +15,7 @@ from automation.events.configuration import PLAIN
 from automation.events.model import FunctionId
 from automation.runs.record import run_id
 from tests.automation.durable.entries import Life
-from tests.automation.durable.shop import SHIP, Shop, newer
+from tests.automation.durable.shop import DURABLE, SHIP, Shop, newer
 from tests.automation.tables import cases
 
 CONTINUES, BREAKS, SKIPS = Kind.CONTINUES, Kind.BREAKS, Kind.SKIPS
@@ -24,8 +24,8 @@ ran = []
 """Steps that were carried out."""
 
 
-def step(context, name, value=None, *, named=True):
-    return context.step(lambda _: ran.append(name) or value or {"id": 7}, name=name if named else None)
+def step(context, name, value=None):
+    return context.step(lambda _: ran.append(name) or value or {"id": 7}, name=name)
 
 
 def pause(context, name="cool", seconds=60):
@@ -108,7 +108,7 @@ VERDICTS = {
 }
 
 
-@pytest.mark.parametrize(("first", "other", "verdict"), VERDICTS.values(), ids=VERDICTS)
+@cases(**VERDICTS)
 def test_the_verdict_tells_how_the_run_ends_and_no_step_is_carried_out(first, other, verdict):
     life = Life().call_code(first)
     ran.clear()
@@ -133,10 +133,7 @@ def test_a_run_that_has_done_nothing_yet_goes_on_with_any_code_and_replays_are_s
 
 def test_steps_without_names_that_change_places_get_each_others_results_and_are_warned_of():
     def unnamed(*values):
-        return lambda event, context: [
-            *(step(context, "", one, named=False) for one in values),
-            pause(context),
-        ]
+        return lambda event, context: [*(step(context, None, one) for one in values), pause(context)]
 
     life = Life().call_code(unnamed(1, 2))
     assert (life.judged(unnamed(2, 1)).kind, checks.mixed_up(life.run)) == (CONTINUES, True)
@@ -200,21 +197,17 @@ async def test_a_run_that_changes_during_the_check_is_not_moved(shop):
     assert (await shop.checks.move(SHIP, "ada"))["moved"] == 0
 
 
-async def test_runs_that_cannot_be_checked_say_why(shop, monkeypatch):
-    for answer, why in [
-        ({"unfit": "too old"}, "too old"),
-        ({"functionName": "f"}, "its image knows no replays"),
-    ]:
-        shop.code[NEWEST] = lambda *given, answer=answer: answer
-        assert told(await shop.checks.check(SHIP)) == [("not checked", why, 1, [1])]
-    with monkeypatch.context() as patch:
-        patch.setattr(checks, "SECONDS", 0)
-        assert told(await shop.checks.check(SHIP)) == [("not checked", "there was no time left", 1, [])]
-    shop.configuration = PLAIN
-    assert told(await shop.checks.check(SHIP)) == [
-        ("not checked", "the newest revision is not durable", 1, [1])
-    ]
-    assert len(shop.calls) == 2
+@cases(
+    ({"unfit": "too old"}, DURABLE, 60, "too old", [1]),
+    ({"functionName": "f"}, DURABLE, 60, "its image knows no replays", [1]),
+    (None, DURABLE, 0, "there was no time left", []),
+    (None, PLAIN, 60, "the newest revision is not durable", [1]),
+)
+async def test_runs_that_are_not_checked_say_why(answer, newest, seconds, why, revisions, shop, monkeypatch):
+    monkeypatch.setattr(checks, "SECONDS", seconds)
+    shop.code[NEWEST], shop.configuration = lambda *given: answer, newest
+    assert told(await shop.checks.check(SHIP)) == [("not checked", why, 1, revisions)]
+    assert len(shop.calls) == bool(answer)
 
 
 async def test_requests_are_no_longer_than_functions_take(shop, monkeypatch):

@@ -21,14 +21,15 @@ from tests.automation.tables import cases
 AWAY = DependencyUnavailable("the storage is away")
 
 
+def echo(event, context):
+    """Return what is given, and wait for an answer if that is nothing."""
+    return event or context.create_callback().result()
+
+
 @pytest.fixture
 def shop():
-    """A function that returns what it is given, and waits for an answer if that is nothing."""
     with contextlib.closing(Shop()) as shop:
-        client = Client(shop.executions)
-        code = durable_execution(
-            lambda event, context: event or context.create_callback().result(), boto3_client=client
-        )
+        code = durable_execution(echo, boto3_client=Client(shop.executions))
         shop.code["r2-lambda-acme-f"] = lambda *given: {"statusCode": 200, "body": code(*given)}
         yield shop
 
@@ -57,9 +58,7 @@ def test_a_run_begins_with_its_event_and_its_result_is_emitted_and_listed_for_it
     assert (listed.id, listed.state, shop.functions.open_runs.of(SHIP)) == (run.id, "succeeded", [])
     shop.functions.forgotten(run)
     assert shop.store.page(Query()).runs == ()
-    assert not [
-        key for key in shop.objects.objects if key.startswith(("durable/latest", "durable/functions"))
-    ]
+    assert [*shop.objects.keys("durable/latest"), *shop.objects.keys("durable/functions")] == []
 
 
 @cases(("<done/>", "<done/>"), ("[]", []))
@@ -67,9 +66,8 @@ def test_a_result_without_events_is_emitted_unchanged(result, body, shop):
     """A handler may serialize it in its own way."""
     shop.code["r2-lambda-acme-f"] = lambda *given: {"Status": "SUCCEEDED", "Result": result}
     ended(shop, begin(shop))
-    assert [(told["data"]["result"]["body"], "holdsevents" in told) for told in shop.broker.sent] == [
-        (body, False)
-    ]
+    (told,) = shop.broker.sent
+    assert (told["data"]["result"]["body"], "holdsevents" in told) == (body, False)
 
 
 def test_a_run_has_ended_though_the_broker_refuses_its_result(shop):

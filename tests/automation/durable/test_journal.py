@@ -57,11 +57,6 @@ def test_a_number_belongs_to_one_entry(journal, bucket):
         journal.append("r2", 0, first)
 
 
-def test_a_journal_without_new_entries_takes_one_request(journal, bucket):
-    run, read = keep(journal, steps(5)), reads(bucket)
-    assert (journal.refresh(run) is run, run.entries, len(read)) == (True, 7, 1)
-
-
 def test_entries_are_added_once_though_the_storage_fails_while_they_are_read(journal, bucket):
     """A run with other sums than its journal would be given up, or end, while others go on with it."""
     made = steps(0).call("c2").call("c3")
@@ -72,7 +67,7 @@ def test_entries_are_added_once_though_the_storage_fails_while_they_are_read(jou
     assert Journal(Bucket(bucket)).refresh(run).snapshot() == whole.snapshot()
 
 
-def test_a_snapshot_spares_a_replica_that_was_away_most_entries(journal, bucket):
+def test_a_snapshot_spares_most_entries_and_a_journal_without_new_ones_takes_one_request(journal, bucket):
     made = steps(600)
     stale = keep(journal, made, 2)
     journal.keep_snapshot(keep(journal, made, 553))
@@ -80,6 +75,8 @@ def test_a_snapshot_spares_a_replica_that_was_away_most_entries(journal, bucket)
     for find in (lambda: journal.read("r1"), lambda: journal.refresh(stale)):
         read, found = reads(bucket), find()
         assert (len(found.operations), found.entries, len(read) < 300) == (601, 602, True)
+    read = reads(bucket)
+    assert (journal.refresh(found) is found, len(read)) == (True, 1)
 
 
 def test_a_run_that_is_being_deleted_is_ended_or_not_there(journal, bucket):
@@ -120,13 +117,9 @@ def test_dues_come_in_the_order_of_their_moments(journal):
 def test_open_runs_tell_their_revisions_and_are_limited_for_each_function(bucket, monkeypatch):
     monkeypatch.setattr(journals, "MOST", 3)
     runs, function, longer = OpenRuns(bucket), FunctionId("acme", "order"), FunctionId("acme", "orders")
-    for whose, revision, run in [
-        (function, 2, "a"),
-        (function, 2, "f"),
-        (function, 10, "b"),
-        (longer, 3, "c"),
-    ]:
-        runs.add(whose, OpenRun(revision, run))
+    for revision, run in [(2, "a"), (2, "f"), (10, "b")]:
+        runs.add(function, OpenRun(revision, run))
+    runs.add(longer, OpenRun(3, "c"))
     assert (runs.revisions(function), runs.revisions(FunctionId("acme", "new"))) == ({2, 10}, set())
     runs.require_room(longer)
     with pytest.raises(Saturated, match="acme/order has 3 runs that have not ended"):
@@ -168,9 +161,7 @@ def test_a_replica_lives_before_it_notes_anything(replica):
     assert [replica().lives(id) for id in (first, second)] == [False, True], "an id with calls keeps its sign"
 
 
-def test_a_replica_lives_while_it_is_busy_whatever_its_clock_says_and_an_id_while_it_has_calls(
-    replica, journal
-):
+def test_a_busy_replica_lives_whatever_its_clock_says_and_an_id_while_it_has_calls(replica, journal):
     """A sign that took too long has the replica go on under another id, beside its calls."""
     calls, watcher = set(), replica(is_busy=True)
     calling = replica(lambda: calls)

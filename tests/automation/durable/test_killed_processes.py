@@ -24,7 +24,7 @@ def test_runs_survive_the_end_of_their_function_and_of_all_replicas(tmp_path):
         running.start("replica-2")
         running.kill("function")
         running.start_function()
-        until(lambda: len(running.told("step")) > 12, 60)
+        until(lambda: len(running.told("step")) > 12)
         running.kill("replica-1", signal.SIGTERM)
         running.kill("replica-2")  # now all replicas are away
         running.start("replica-3")
@@ -42,7 +42,7 @@ def test_a_step_under_way_outlasts_its_replica_that_ends_or_is_killed(tmp_path):
         time.sleep(2)  # the function tells of a long call after one
         running.kill("replica-2")
         running.kill("replica-0", signal.SIGTERM)
-        until(lambda: not running.left(list(runs)), 60)
+        until(lambda: not running.left(list(runs)))
         assert [running.describe(run)["Status"] for run in runs] == ["SUCCEEDED"] * len(runs)
         assert len(running.told("step")) == len(runs)
 

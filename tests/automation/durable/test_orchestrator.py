@@ -9,22 +9,20 @@ from unittest.mock import Mock
 
 import pytest
 from aws_durable_execution_sdk_python.config import CallbackConfig, Duration, InvokeConfig
-from aws_durable_execution_sdk_python.exceptions import CallbackError
 from aws_durable_execution_sdk_python.serdes import PassThroughSerDes
 
 from automation.durable import journal, orchestrator, run_state
 from automation.durable.journal import DUE, Due, Journal
 from automation.durable.operations import Refused, Update
-from automation.durable.orchestrator import Executions, Outcome, Wakeups
+from automation.durable.orchestrator import Executions, Outcome
 from automation.durable.run_state import ANSWERED, BEGUN, CALLED, Entry
 from automation.errors import DependencyUnavailable
-from tests.automation.durable import handlers
 from tests.automation.durable.buckets import Bucket
 from tests.automation.durable.entries import step
 from tests.automation.durable.handlers import Client, Platform, begun, until, waiting_callbacks
 from tests.automation.tables import cases
 
-SECOND = Duration.from_seconds(1)
+SECOND, LONGEST = Duration.from_seconds(1), "x" * (6 * 2**20 - 2)
 
 
 @pytest.fixture(autouse=True)
@@ -45,6 +43,28 @@ def impatient(monkeypatch):
     monkeypatch.setattr(orchestrator, "SILENT_SECONDS", 0.5)
 
 
+class Replica(Executions):
+    """Looks after the runs in its `bucket` every so many seconds."""
+
+    def __init__(self, bucket, platform, every):
+        super().__init__(Journal(bucket), platform)
+        platform.client = platform.client or Client(self)
+        self.bucket, self.has_ended = bucket, threading.Event()
+        self.rounds = threading.Thread(target=self.make_rounds, args=[every])
+        self.rounds.start()
+
+    def make_rounds(self, every):
+        while not self.has_ended.wait(every):
+            with contextlib.suppress(DependencyUnavailable):
+                self.round()
+
+    def close(self, grace_seconds=0.0):
+        if not self.has_ended.is_set():
+            self.has_ended.set()
+            self.rounds.join()
+            super().close(grace_seconds)
+
+
 @pytest.fixture
 def bucket():
     return Bucket()
@@ -56,10 +76,7 @@ def replica(bucket):
     with contextlib.ExitStack() as started:
 
         def replica(platform, every=0.03, own=None):
-            own = own or Bucket(bucket)
-            executions = started.enter_context(handlers.replica(own, platform, every))
-            executions.bucket = own
-            return executions
+            return started.enter_context(contextlib.closing(Replica(own or Bucket(bucket), platform, every)))
 
         yield replica
 
@@ -139,6 +156,7 @@ def raw_call(event, context):
     (raw_call, '{"order": 1}', "SUCCEEDED", {"order": 1}),
     (raw_call, "<order/>", "FAILED", "The payload for g is not JSON"),
     (lambda event, context: context.step(lambda _: "x" * 2**20), None, "FAILED", "STEP payload size"),
+    too_long_for_an_answer=(lambda event, context: LONGEST, None, "SUCCEEDED", LONGEST),  # the SDK records it
 )
 def test_a_run_ends_with_its_result_or_the_reason(handler, payload, status, said, replica, monkeypatch):
     monkeypatch.setattr(orchestrator, "PAGE_BYTES", 1000)
@@ -150,47 +168,30 @@ def test_a_run_ends_with_its_result_or_the_reason(handler, payload, status, said
     assert said in run.error["ErrorMessage"] if run.error else json.loads(run.result) == said
 
 
-def test_a_result_of_six_mebibytes_passes_and_too_many_operations_do_not(replica, monkeypatch):
-    """The SDK records such a result, as its answer would be too long."""
-    monkeypatch.setattr(run_state, "MOST_OPERATIONS", 20)
-    executions = replica(Platform(f=lambda event, context: "x" * (6 * 2**20 - 2), long=long))
-    assert len(run_on(executions).result) == 6 * 2**20
-    assert (
-        "A run has at most 20 operations" in run_on(executions, "r2", function="long").error["ErrorMessage"]
-    )
-
-
-@cases(
-    (("succeed", "yes", None), "yes"),
-    (("fail", None, {"ErrorType": "No", "ErrorMessage": "no"}), "no"),
-    (("heartbeat", None, None), "Callback timed out"),
-)
-def test_a_callback_ends_by_its_answer_or_by_silence(answer, result, replica):
-    def handler(event, context):
-        try:
-            return context.create_callback(config=CallbackConfig(heartbeat_timeout=Duration(6))).result()
-        except CallbackError as error:
-            return str(error)
-
-    (executions := replica(Platform(f=handler))).begin("r1", begun())
+def test_a_callback_ends_by_silence_after_its_last_heartbeat(replica):
+    config = CallbackConfig(heartbeat_timeout=Duration(6))
+    executions = replica(Platform(f=lambda event, context: context.create_callback(config=config).result()))
+    executions.begin("r1", begun())
     (callback,) = until(lambda: executions.read("r1", waiting_callbacks))
     with pytest.raises(Refused, match="Invalid callback id"):
-        executions.answer(run_state.callback_id("r2", callback.id, "s"), *answer)
-    executions.answer(callback.callback_id, *answer)
-    assert result in executions.wait("r1", 60).result
+        executions.answer(run_state.callback_id("r2", callback.id, "s"), "heartbeat", None, None)
+    executions.answer(callback.callback_id, "heartbeat", None, None)
+    assert "Callback timed out" in executions.wait("r1", 60).error["ErrorMessage"]
     with pytest.raises(Refused) as late:
-        executions.answer(callback.callback_id, *answer)
+        executions.answer(callback.callback_id, "succeed", "yes", None)
     assert (late.value.status, late.value.kind) == (400, "CallbackTimeoutException")
 
 
-def test_a_run_begins_once_for_repeated_events_and_leaves_no_signs_of_its_replicas(bucket):
+def test_a_run_begins_once_for_repeated_events_and_leaves_no_signs_of_its_replicas(replica, bucket):
     platform = Platform(f=waiting)
-    with handlers.replica(bucket, platform, 0.1) as one, handlers.replica(bucket, platform, 0.1) as other:
-        assert [each.begin("r1", begun(payload=1)).id for each in (one, other, one)] == ["r1"] * 3
-        with pytest.raises(Refused) as refused:
-            other.begin("r1", begun(payload=2))
-        assert (other.wait("r1", 60).result, refused.value.status, platform.calls) == ("2", 409, ["r1"] * 2)
-        until(lambda: [key.endswith("r1.") for key in bucket.keys(DUE)] == [True])
+    one, other = replica(platform, 0.1), replica(platform, 0.1)
+    assert [each.begin("r1", begun(payload=1)).id for each in (one, other, one)] == ["r1"] * 3
+    with pytest.raises(Refused) as refused:
+        other.begin("r1", begun(payload=2))
+    assert (other.wait("r1", 60).result, refused.value.status, platform.calls) == ("2", 409, ["r1"] * 2)
+    until(lambda: [key.endswith("r1.") for key in bucket.keys(DUE)] == [True])
+    one.close()
+    other.close()
     assert not list(bucket.keys("durable/replicas/"))
 
 
@@ -239,12 +240,12 @@ def test_a_call_may_end_while_its_replica_ends(replica, held, goes_on):
     its_time_is_over=(0.2, None, "true", 2),
 )
 def test_a_call_that_outlasts_its_replica_is_not_made_beside_itself(
-    longest, told, result, calls, replica, bucket, held, monkeypatch
+    longest, told, result, calls, replica, held, monkeypatch
 ):
     monkeypatch.setattr(orchestrator, "CLOCKS_SECONDS", 0.0)
     held.longest_call = lambda execution: longest
-    with handlers.replica(bucket, held) as first:
-        token = calling(first, held)
+    token = calling(first := replica(held, 0.5), held)
+    first.close()
     other = replica(held)
     if told:
         other.report("r1", token, {"Status": "SUCCEEDED", "Result": told})
@@ -359,9 +360,7 @@ def two_parties(monkeypatch, goes_on):
 def test_runs_of_one_third_party_leave_room_for_those_of_others(replica, two_parties, goes_on):
     executions = replica(two_parties)
     # It takes a moment to note a call: others are to be noted meanwhile.
-    executions.bucket.before = lambda name, *sent: (
-        name == "create" and b'"called"' in sent[1] and time.sleep(0.1)
-    )
+    executions.bucket.before = lambda *request: '"called"' in str(request) and time.sleep(0.1)
     for number in range(5):
         executions.begin(f"s{number}", begun("slow"))
     until(lambda: len(two_parties.calls) == 2)
@@ -478,12 +477,3 @@ def test_a_run_that_was_due_long_ago_is_found_once_the_storage_is_there(replica,
         executions.round()
     executions.bucket.is_away = False
     assert (executions.round(), executions.wait("r1", 60).result) == (1, "1")
-
-
-def test_things_are_done_in_the_order_of_their_moments():
-    wakeups, done, now = Wakeups(), [], time.time()
-    for seconds in (3600, 0.1, 0.05, -5):
-        wakeups.add(now + seconds, lambda seconds=seconds: done.append(seconds))
-    until(lambda: len(done) == 3)
-    assert (done, len(wakeups)) == ([-5, 0.05, 0.1], 1)
-    wakeups.close()

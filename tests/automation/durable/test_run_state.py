@@ -72,15 +72,11 @@ def test_a_run_has_its_result_from_the_moment_in_which_it_has_ended():
     assert seen == {"1"}
 
 
-@pytest.mark.parametrize(
-    ("end", "pauses", "error"),
-    [
-        (Journal.fail_call, [1, 2, 4, 8], "Oops"),
-        (Journal.end_call, [1, 2, 4, 8], "Cannot return PENDING status with no pending operations."),
-        (lambda journal: journal.add(UNREACHED, call="c1"), [1, 2, 4, 8, 16, 32, 60, 60, 60, 60], None),
-        (lambda journal: journal.checkpoint(step(id=str(len(journal.entries)))).fail_call(), [1] * 10, None),
-    ],
-    ids=["it fails", "it waits for nothing", "the function is away", "it gets on"],
+@cases(
+    it_fails=(Journal.fail_call, [1, 2, 4, 8], "Oops"),
+    it_waits=(Journal.end_call, [1, 2, 4, 8], "Cannot return PENDING status with no pending operations."),
+    it_is_away=(lambda journal: journal.add(UNREACHED, call="c1"), [1, 2, 4, 8, 16, 32, *[60] * 4], None),
+    it_gets_on=(lambda one: one.checkpoint(step(id=str(len(one.entries)))).fail_call(), [1] * 10, None),
 )
 def test_failed_calls_have_pauses_that_grow_and_the_fifth_in_a_row_ends_the_run(end, pauses, error):
     journal = Journal()
@@ -104,9 +100,8 @@ def test_a_handler_that_goes_on_working_learns_what_has_ended():
     journal = working(wait(10), callback("2"))
     assert not journal.after(9).checkpoint().told
     assert journal.after(1).checkpoint().told["1"].status == "SUCCEEDED"
-    assert journal.answer("fail", "2", error={"ErrorType": "No"}).checkpoint().told["2"].error == {
-        "ErrorType": "No"
-    }
+    error = {"ErrorType": "No"}
+    assert journal.answer("fail", "2", error=error).checkpoint().told["2"].error == error
 
 
 def test_a_step_is_tried_again_after_its_pause():
@@ -126,8 +121,7 @@ def test_a_token_records_once_and_only_its_own_call_may_repeat_itself(then, is_r
     journal = Journal().call()
     token = journal.run.token
     answer = list(journal.checkpoint(wait(10)).told.values())
-    then(journal)
-    assert journal.run.repeated(token, [wait(10)]) == (answer if is_repeated else None)
+    assert then(journal).run.repeated(token, [wait(10)]) == (answer if is_repeated else None)
     assert journal.run.repeated(token, [wait(11)]) is None
     with pytest.raises(Refused, match="Invalid checkpoint token"):
         journal.checkpoint(wait(10, "2"), token=token)
@@ -227,28 +221,23 @@ def test_a_run_records_up_to_its_limits(limit, value, updates, message, monkeypa
         journal.checkpoint(step(id="one more", Payload="x" * 10))
 
 
-@pytest.mark.parametrize(
-    ("text", "value"),
-    [
-        ('{"t":"m","v":{"a":{"t":"l","v":[{"t":"i","v":1},{"t":"n","v":null}]}}}', {"a": [1, None]}),
-        ('{"t":"m","v":{"t":{"t":"s","v":"s"},"v":{"t":"i","v":2}}}', {"t": "s", "v": 2}),
-        ('{"t": "other", "v": 1}', {"t": "other", "v": 1}),
-        ("no JSON", "no JSON"),
-        pytest.param("[" * 5000, "[" * 5000, id="too deep"),
-        (None, None),
-    ],
+@cases(
+    ('{"t":"m","v":{"a":{"t":"l","v":[{"t":"i","v":1},{"t":"n","v":null}]}}}', {"a": [1, None]}),
+    ('{"t":"m","v":{"t":{"t":"s","v":"s"},"v":{"t":"i","v":2}}}', {"t": "s", "v": 2}),
+    ('{"t": "other", "v": 1}', {"t": "other", "v": 1}),
+    ("no JSON", "no JSON"),
+    (None, None),
+    too_deep=("[" * 5000, "[" * 5000),
 )
 def test_results_are_told_as_the_code_returned_them(text, value):
     assert plain(text) == value
 
 
 def test_operations_in_an_ended_context_are_not_replayed():
-    journal = working(
-        *(update("CONTEXT", "START", id) for id in "ab"), *(step(id=id * 2, ParentId=id) for id in "ab")
-    )
-    journal.checkpoint(
-        update("CONTEXT", "SUCCEED", "a"), update("CONTEXT", "SUCCEED", "b", {"ReplayChildren": True})
-    )
+    journal = working(*(update("CONTEXT", "START", id) for id in "ab"))
+    journal.checkpoint(step(id="aa", ParentId="a"), update("CONTEXT", "SUCCEED", "a"))
+    journal.checkpoint(step(id="bb", ParentId="b"))
+    journal.checkpoint(update("CONTEXT", "SUCCEED", "b", {"ReplayChildren": True}))
     assert [each.id for each in journal.run.replayed()] == ["r1", "a", "b", "bb"]
 
 

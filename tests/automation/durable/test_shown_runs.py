@@ -76,12 +76,10 @@ def test_a_callback_is_found_by_its_step_and_has_to_be_named_among_several():
     one, two = working(*ASKED).run, working(*ASKED, callback("d") | {"Name": "other"}).run
     assert {runs.callback_of(one, said).id for said in ("", "approval", "w", "c", ASKED[1]["Name"])} == {"c"}
     assert runs.callback_of(two, "other").id == "d"
-    for run, said in [
-        (two, "waits for 2 answers: name one of approval, other"),
-        (working().run, "for no answer"),
-    ]:
-        with pytest.raises(Refused, match=said):
-            runs.callback_of(run, "")
+    with pytest.raises(Refused, match="waits for 2 answers: name one of approval, other"):
+        runs.callback_of(two, "")
+    with pytest.raises(Refused, match="for no answer"):
+        runs.callback_of(working().run, "")
 
 
 RUN, SECRET, UUID = "3fa1b2c4d5e6f708", "0f" * 16, "8acb1619-3f53-4e09-b3d2-ec5061d88a90"
@@ -113,9 +111,7 @@ def test_no_key_is_left_in_any_text(key):
 def test_a_placeholder_says_what_it_stands_for_and_who_sees_that():
     whole, other, cut = hidden(f"{CALLBACK} {callback_id(RUN, 'other', 's')} {CALLBACK[:-40]}").split()
     assert (whole[:-8], whole == cut != other) == ("hidden-callback-id-", True)
-    assert {hidden(one)[:-8] for one in (TOKEN, checkpoint_token(RUN, UUID, 12))} == {
-        "hidden-checkpoint-token-"
-    }
+    assert hidden(TOKEN)[:-8] == hidden(checkpoint_token(RUN, UUID, 12))[:-8] == "hidden-checkpoint-token-"
     with pytest.raises(Refused, match=r"hidden-callback-id-.* tokens with the right `operate` are shown it"):
         run_of_callback(whole)
 
