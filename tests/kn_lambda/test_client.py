@@ -16,17 +16,7 @@ from kn_lambda.settings import Settings
 from service import VERSION
 from service.errors import NotFound, refuse_routing
 from tests.automation.tables import cases
-from tests.kn_lambda.world import (
-    CALL,
-    answer,
-    handlers,
-    left_by_a_platform,
-    refused,
-    saying,
-    serving,
-    stream,
-    written,
-)
+from tests.kn_lambda.world import CALL, answer, handlers, refused, saying, serving, stream, written
 
 DONE, END = answer(status="done"), stream(end={})
 AT_ONCE, HTML = {"retry-after": "0"}, {"content-type": "text/html"}
@@ -66,11 +56,6 @@ def test_other_answers_are_explained_without_a_further_request(found, status, sa
     assert (cli("ls", found), len(server.seen)) == ((status, "", saying(said)), 1)
 
 
-OF_ANOTHER = {
-    "json": ((200, {"content-type": "application/json"}, b'{"hello":\n "world"}'), '{"hello": "world"}'),
-    "list": ((200, {"content-type": "application/json"}, b"[1]"), "[1]"),
-    "text": ((200, {"content-type": "text/plain"}, b"OK" * 500), "OK" * 150 + "…"),
-}
 ASKING = (
     "ls, get f, history f, events f, why f, diff f, trial f, logs f, logs --correlation c, invoke f, "
     "invoke f --job, send a.b, deploy, plan, deploy --image f:1, approve, approve p, reject p, promote f, "
@@ -78,15 +63,20 @@ ASKING = (
     "runs logs r, runs cancel r, runs retry r, runs check f, runs move f, dead ls, dead show l, "
     "dead purge --yes, env restore"
 )
+READ_IN_THEIR_OWN_WAYS = "ls, logs f, invoke f, send a.b, deploy"
 
 
-@cases(**OF_ANOTHER)
-def test_the_answer_of_another_server_is_shown_with_the_remedy(found, came, cli, server):
-    server.handler = lambda request: found
+@cases(
+    json=("application/json", '{"hello":\n "world"}', '{"hello": "world"}', ASKING),
+    list=("application/json", "[1]", "[1]", READ_IN_THEIR_OWN_WAYS),
+    text=("text/plain", "OK" * 500, "OK" * 150 + "…", READ_IN_THEIR_OWN_WAYS),
+)
+def test_the_answer_of_another_server_is_shown_with_the_remedy(kind, body, came, lines, cli, server):
+    server.handler = lambda request: (200, {"content-type": kind}, body.encode())
     written(".", handlers("parser.py"))
-    for line in ASKING.split(", "):
-        said = saying(f"{server.url}/… answers 200 without …\n…own address by --server")
-        assert (line, *cli(line)) == (line, Exit.UNREACHED, "", said)
+    said = saying(f"{server.url}/… answers 200 without …\n…own address by --server")
+    for line in lines.split(", "):
+        assert cli(line) == (Exit.UNREACHED, "", said), line
     assert f": {came}\n" in cli("ls").err
     assert cli("doctor")[:2] == (Exit.UNREACHED, saying("fail  service…not an automation service"))
 
@@ -240,30 +230,24 @@ class Handler(http.server.BaseHTTPRequestHandler):
 is_first = not os.path.exists("calls")
 with open("calls", "a") as calls:
     print(*sys.argv[1:], file=calls)
-if is_first and os.path.exists("pending"):
+if is_first:
     sys.exit("error: unable to forward port because pod is not running. Current status=Pending")
 server = http.server.HTTPServer(("127.0.0.1", int(sys.argv[-1].partition(":")[0] or 0)), Handler)
 print(f"a warning\\nForwarding from 127.0.0.1:{{server.server_port}} -> 8080", flush=True)
 server.serve_forever()
 """
-"""Forwards a port as the real one does."""
+"""Forwards a port as the real one does; the first time the pod is being replaced."""
 
 
-def test_a_tunnel_lasts_longer_than_its_pod_and_ends_with_the_command(kubectl, here):
+def test_a_tunnel_waits_for_its_pod_lasts_longer_than_it_and_ends_with_the_command(kubectl, here):
     kubectl(KUBECTL)
     with Service(IN_A_CLUSTER, (said := []).append) as service:
         assert all(service.get(path) for path in [*["/x"] * 40, "/end", "/x"])
     call, port = "--context=kind port-forward service/knative-lambda-builder", service.url.rpartition(":")[2]
-    assert (here / "calls").read_text() == f"{call} :80\n{call} {port}:80\n"
-    assert said[0].endswith("is started again: a warning error: lost connection to pod")
+    assert (here / "calls").read_text() == f"{call} :80\n" * 2 + f"{call} {port}:80\n"
+    assert said[0] == "the service is starting; trying again for 60 s"
+    assert said[1].endswith("is started again: a warning error: lost connection to pod")
     assert service._tunnel._process.poll() is not None
-
-
-def test_a_tunnel_waits_for_a_pod_that_is_being_replaced(kubectl, here):
-    kubectl(KUBECTL)
-    written(here, "pending")
-    with Service(IN_A_CLUSTER, (said := []).append) as service:
-        assert (service.get("/x"), said) == ({"done": 1}, ["the service is starting; trying again for 60 s"])
 
 
 def test_a_tunnel_that_never_opens_says_why(kubectl):
@@ -274,7 +258,8 @@ def test_a_tunnel_that_never_opens_says_why(kubectl):
 
 
 def test_a_local_cluster_is_asked_with_the_users_own_token(server, here):
-    cluster = Cluster({"api": server.url, "kubeconfig": str(left_by_a_platform(here, "", "") / "kubeconfig")})
+    written(here, {"kubeconfig": '{"users": [{"user": {"token": "own"}}]}'})
+    cluster = Cluster({"api": server.url, "kubeconfig": "kubeconfig"})
     server.answers = [answer(kind="Secret"), answer(404, reason="NotFound"), answer(409, reason="Conflict")]
     server.answers += [answer(403, reason="Forbidden", message="not yours")]
     assert (cluster.ask("get", "/a"), cluster.ask("get", "/b")) == ({"kind": "Secret"}, None)

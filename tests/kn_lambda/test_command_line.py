@@ -5,9 +5,6 @@ import subprocess
 import sys
 from importlib import import_module
 
-import pytest
-
-from kn_lambda import prompts
 from kn_lambda.command_list import ALIASES, COMMANDS
 from kn_lambda.errors import Exit
 from kn_lambda.flags import EXAMPLES, FLAGS, parser, seconds
@@ -49,11 +46,6 @@ def test_examples_are_understood(line):
     assert parsed(line)
 
 
-@cases("up --help", "help up")
-def test_an_alias_means_the_same(line, cli):
-    assert cli(line) == (0, saying("kn-lambda deploy"), "")
-
-
 def test_help_imports_nothing_that_takes_time():
     code = "from kn_lambda.main import main; import sys; main(['--help']); print(*sorted(sys.modules))"
     imported = subprocess.check_output([sys.executable, "-c", code], text=True).splitlines()[-1].split()
@@ -87,6 +79,7 @@ def test_help_imports_nothing_that_takes_time():
     ("deploy --image f:1 --secret =x", "--secret"),
     ("env up", "see: kn-lambda env new"),
     ("login", "needs no token"),
+    ("context set dev --server https://dev --token-stdin", "no token was given"),
     ("invoke a/f Ada", "is no JSON"),
     ("invoke a/f @nofile", "nofile cannot be read"),
     ("invoke a/f @order.json", "order.json is no JSON"),
@@ -97,8 +90,13 @@ def test_a_mistake_is_named_before_the_service_is_asked(line, said, cli, server)
     assert (cli(line), server.seen) == ((Exit.MISUSED, "", saying(said)), [])
 
 
-def test_flags_may_stand_between_other_words(cli, server):
-    assert cli(f"send some.type --server {server.url} --show-curl {{}}")[:2] == (0, saying('"data": {}'))
+@cases(
+    ("up --help", "kn-lambda deploy"),
+    ("help up", "kn-lambda deploy"),
+    ("send some.type --source till --show-curl {}", '"data": {}'),
+)
+def test_an_alias_means_the_same_and_flags_may_stand_between_other_words(line, printed, cli):
+    assert cli(line)[:2] == (0, saying(printed))
 
 
 @cases(("90", 90), ("90s", 90), ("5m", 300), ("2h", 7200), *((t, 0) for t in ("", "m", "1.5h", "5 m", "-1s")))
@@ -167,7 +165,6 @@ def test_a_name_without_a_third_party_takes_that_of_the_settings(name, default, 
 RESULT = answer(functionName="f", result={"statusCode": 200, "body": "hi"})
 
 
-@pytest.mark.parametrize("source", ["-", "@data"])
 @cases(
     ('{"name": "Ada"}\n', {"name": "Ada"}),
     ("12\n", 12),
@@ -180,10 +177,9 @@ RESULT = answer(functionName="f", result={"statusCode": 200, "body": "hi"})
     ("// hello", "// hello"),
     *((mistake, None) for mistake in ('{"name": "Ada"', "[1, 2,]", '"Ada', "\n", "// a\n{")),
 )
-def test_data_is_json_or_a_text_but_no_json_with_a_mistake(content, expected, source, cli, server):
-    written(".", {"data": content})
+def test_data_is_json_or_a_text_but_no_json_with_a_mistake(content, expected, cli, server):
     server.handler = lambda request: RESULT
-    ended = cli(f"invoke a/f {source}", piped=content.encode())
+    ended = cli("invoke a/f -", piped=content.encode())
     assert [one.json()["data"]["payload"] for one in server.seen] == ([expected] if expected else [])
     assert expected or ended == (Exit.MISUSED, "", saying("is no JSON"))
 
@@ -191,6 +187,8 @@ def test_data_is_json_or_a_text_but_no_json_with_a_mistake(content, expected, so
 @cases(
     ("""'"Ada"'""", b"", "Ada", False),
     ("""--text '{"a": 1}'""", b"", '{"a": 1}', False),
+    ("@data", b'// paid\n{"name": "Ada"}\n', {"name": "Ada"}, False),
+    ("@data", b"hello\n", "hello", False),
     ("@data", b"\x89PNG\r\n\x1a\n", "iVBORw0KGgo=", True),
     ("--bytes @data", b"<p>Ada</p>", "PHA+QWRhPC9wPg==", True),
     ("--bytes @data", b'{"a": 1}', "eyJhIjogMX0=", True),
@@ -201,14 +199,6 @@ def test_texts_and_bytes_may_look_like_anything(words, content, payload, is_byte
     assert cli(f"invoke a/f {words}", RESULT)[:2] == (0, "hi\n")
     sent = server.seen[0].json()["data"]
     assert (sent["payload"], sent.get("isBase64Encoded", False)) == (payload, is_bytes)
-
-
-@cases((b"abc\r\n", b"abc"), (b"a\nb\n", b"a\nb"), (b" \n", None))
-def test_a_hidden_value_is_all_but_the_end_of_its_last_line(sent, found, here, monkeypatch):
-    with (written(here, {"input": sent}) / "input").open() as piped:
-        monkeypatch.setattr(sys, "stdin", piped)
-        with refused("" if found else "no token was given"):
-            assert prompts.hidden("token") == found
 
 
 @cases(

@@ -61,29 +61,23 @@ PROVENANCE = answer(event={"id": "e-1", "source": "ci"}, build=None)
 ORIGIN = [answer(revisions=[{"revision": 4, "by": "Ada"}]), PROVENANCE]
 CHANGED = {"change": "changed", "kind": "Service", "name": "hello"}
 DRIFT = {"resources": [CHANGED | {"properties": [{"path": "spec.replicas", "recorded": 1, "found": 5}]}]}
+OF_HELLO, FAILED = "third_party_id=shop&parser_id=hello", f"failed  12s   {AT}  no module tea"
+ORIGIN_TOLD = "by            Ada\nevent.id      e-1\nevent.source  ci\n"
 
 
 @cases(
-    ("approve", [PLANS], f"…\nplan-1  shop/hello  cost   Ben  {AT}  2 more instances\n"),
-    ("build ls hello", [BUILDS], f"…\nbuild-1  shop/hello  failed  12s   {AT}  no module tea\n"),
-    ("events hello", EVENTS, f"{AT}  failed…e-2  (KeyError: 'vat')\n{LATER}…e-1\n"),
-    ("why hello@4", ORIGIN, "by            Ada\nevent.id      e-1\nevent.source  ci\n"),
-    ("diff hello --drift", [answer(drift=DRIFT)], "changed Service hello\n    spec.replicas: 1 → 5\n"),
-    ("console hello", [(401, {}, b"<!doctype html>")], "http://…/console/functions/shop/hello\n"),
+    ("approve", [PLANS], "/plans", f"…\nplan-1  shop/hello  cost   Ben  {AT}  2 more instances\n"),
+    ("build ls hello", [BUILDS], f"/builds?{OF_HELLO}&limit=20", f"…\nbuild-1  shop/hello  {FAILED}\n"),
+    ("events hello", EVENTS, f"/runs?{OF_HELLO}", f"{AT}  failed…e-2  (KeyError: 'vat')\n{LATER}…e-1\n"),
+    ("why hello@4", ORIGIN, "/functions/shop/hello/revisions/4/provenance", ORIGIN_TOLD),
+    ("diff hello --drift", [answer(drift=DRIFT)], "…", "changed Service hello\n    spec.replicas: 1 → 5\n"),
+    ("console hello", [(401, {}, b"<!doctype html>")], "…", "http://…/console/functions/shop/hello\n"),
 )
-def test_what_the_service_knows_is_printed(line, answers, printed, cli, monkeypatch):
+def test_what_was_named_is_asked_for_and_printed(line, answers, target, printed, cli, server, monkeypatch):
     monkeypatch.setenv("KN_LAMBDA_TOKEN", "secret")
     status, out, err = cli(line, *answers)
-    assert (status, out) == (0, Like(printed))
+    assert (status, server.seen[-1].target, out) == (0, Like(target), Like(printed))
     assert "ticket" not in out + err, "a script's log gets no link that signs in"
-
-
-@cases(
-    ("build ls hello", [BUILDS], "/builds?third_party_id=shop&parser_id=hello&limit=20"),
-    ("why hello@4", ORIGIN, "/functions/shop/hello/revisions/4/provenance"),
-)
-def test_it_is_asked_for_what_was_named(line, answers, target, cli, server):
-    assert (cli(line, *answers).status, server.seen[-1].target) == (0, target)
 
 
 @cases(("", "ready ready", ""), ("--limit 2", "ready ready", ""), ("--limit 1", "ready", "the first 1 are"))
@@ -96,12 +90,8 @@ def test_functions_are_listed_without_those_that_were_deleted(flag, names, said,
 @cases(("get hello --watch", "function ", 2), ("events hello --follow", "e-1", 1))
 def test_a_function_is_followed_from_the_version_that_was_seen(line, text, count, cli, server, clock):
     found = describe(worlds.grown()) | {"events": [EVENT | {"handled_at": LATER}]}
-    versions = [
-        answer(200, {"etag": "1"}, **found),
-        (304, {}, b""),
-        answer(200, {"etag": "2"}, **found),
-        None,
-    ]
+    first, second = (answer(200, {"etag": tag}, **found) for tag in "12")
+    versions = [first, (304, {}, b""), second, None]
     server.handler = lambda request: answer(runs=[]) if "/runs" in request.target else versions.pop(0)
     clock.events[0] = ctrl_c
     assert cli(line).out.count(text) == count
@@ -157,10 +147,7 @@ def missing(name):
 
 
 @cases(
-    *(
-        (f"{line} nope", [NONE], "see: kn-lambda ls")
-        for line in ("get", "promote", "rollback", "delete --yes")
-    ),
+    *((f"{one} nope", [NONE], "see: kn-lambda ls") for one in ("get", "promote", "rollback", "delete --yes")),
     ("get helo", missing("helo"), "there is no function shop/helo (did you mean shop/hello?)\n"),
     ("get x", missing("x"), "there is no function shop/x\n"),
     ("why hello", [answer(revision=None)], "has no revision yet"),
@@ -194,6 +181,7 @@ def built(status):
 
 FULL = {"functionName": "f", "error": {"code": "SYSTEM_ERROR", "message": "full"}}
 OF_THE_FUNCTION = answer(429, {"ce-type": "io.knative.lambda.response.error", "retry-after": "0"}, **FULL)
+UNKNOWN = answer(404, error="there is no function a/f", error_type="not_found")
 NO_CHANGES = answer(**PLAN | {"summary": [], "changes": []})
 
 
@@ -204,21 +192,14 @@ NO_CHANGES = answer(**PLAN | {"summary": [], "changes": []})
     ("send order.paid {}", answer(status="acknowledged", message="2 take it"), Exit.DONE, "2 take it\n|…"),
     ("send order.paid {}", answer(status="parked", message="it waits"), Exit.WAITS, "it waits\n|…"),
     ("invoke a/f", OF_THE_FUNCTION, Exit.FAILED, "…SYSTEM_ERROR…"),
+    ("invoke a/f -o json", OF_THE_FUNCTION, Exit.FAILED, '{…"error": {…"code": "SYSTEM_ERROR"…}\n|…'),
+    ("invoke a/f -o json", UNKNOWN, Exit.UNKNOWN, '{…"error": {…"code": "not_found"…}\n|…'),
     (f"send {CALL}", OF_THE_FUNCTION, Exit.FAILED, "…SYSTEM_ERROR…"),
     (f"send {CALL}", answer(200, {"ce-type": "of.an.image"}, total=7), Exit.DONE, '{"total": 7}\n|'),
 )
 def test_the_exit_status_is_that_of_the_result(line, found, status, out_and_err, cli):
     ended = cli(line, found)
     assert (ended.status, f"{ended.out}|{ended.err}") == (status, Like(out_and_err))
-
-
-@cases(
-    (answer(422, {"ce-type": "x"}, **FULL), Exit.FAILED, "SYSTEM_ERROR"),
-    (answer(404, error="there is no function a/f", error_type="not_found"), Exit.UNKNOWN, "not_found"),
-)
-def test_a_failed_call_is_json_too(found, status, code, cli):
-    ended = cli("invoke a/f -o json", found)
-    assert (ended.status, json.loads(ended.out)["error"]["code"]) == (status, code)
 
 
 QUESTION = "delete shop/a (2 runs stopped, 1 run left to end)"
@@ -265,15 +246,18 @@ def test_a_log_line_says_what_a_person_reads_beside_what_cannot_be_read(text, pr
     assert cli("logs orders", lines) == (0, f"10:00:01 pod-a  {printed}\n", "no route to host\n")
 
 
-@cases(("never", "", False), ("always", None, True))
-def test_a_flag_decides_on_colours_whatever_the_output_is(when, typed, is_coloured, cli):
-    out = cli(f"logs orders --color {when}", stream(message=logged(entry()), end={}), typed=typed).out
-    assert ("\x1b[" in out) is is_coloured
+ORDERS = stream(message=[logged(entry(order=order)) for order in (17, 18)], end={})
+NOT_FOUND = "no function has told of c-1 in the last hour…--since 12h…not all lines could be searched"
 
 
-def test_fields_are_found_as_they_are_printed(cli):
-    lines = stream(message=[logged(entry(order=order)) for order in (17, 18)], end={})
-    assert cli("logs orders --grep order=17", lines)[:2] == (0, "10:00:01 pod-a  error: it failed order=17\n")
+@cases(
+    ("orders --grep order=17", ORDERS, None, "10:00:01 pod-a  error: it failed order=17\n", ""),
+    ("orders --grep order=17 --color never", ORDERS, "", "… pod-a  error: it failed order=17\n", ""),
+    ("orders --color always", ORDERS, None, "…\x1b[…", ""),
+    ("--correlation c-1", answer(lines=[], complete=False), None, "", NOT_FOUND),
+)
+def test_flags_decide_on_lines_and_colours_whatever_the_output_is(words, found, typed, printed, said, cli):
+    assert cli(f"logs {words}", found, typed=typed) == (0, Like(printed), saying(said))
 
 
 @cases(("--since 2h", 3, "&since=7200"), ("orders", 2, ""), ("orders --grep 17", 1, ""))
@@ -283,11 +267,6 @@ def test_an_events_way_is_printed_with_its_functions(words, count, query, cli, s
     ended = cli(f"logs --correlation c-1 {words}", answer(lines=lines, complete=True))
     assert ended == (0, "".join(f"10:00:{line}\n" for line in printed[:count]), "")
     assert [one.target for one in server.seen] == [f"/logs?correlation_id=c-1{query}"]
-
-
-def test_a_way_that_is_not_found_is_told_with_how_to_look_further(cli):
-    said = "no function has told of c-1 in the last hour…--since 12h…not all lines could be searched"
-    assert cli("logs --correlation c-1", answer(lines=[], complete=False)) == (0, "", saying(said))
 
 
 TAKEN, KEPT, LOST = answer(why=None), answer(functions=[]), answer(functions=[HELLO])

@@ -120,21 +120,19 @@ def prices(here):
     return here / "prices [new]"
 
 
-def test_a_commit_is_the_last_one_that_changed_the_folder(prices, here, monkeypatch):
+def test_a_commit_is_the_last_one_that_changed_the_folder_and_tells_of_edits(prices, here, monkeypatch):
     with monkeypatch.context() as hook:
         hook.setenv("GIT_DIR", "/nowhere")
         found = commit_of(of(prices))["commit"]
         assert commit_of(of(here))["commit"]["subject"] == "say more"
     assert len(found.pop("id")) == 40
     assert found == {"author": "Ada Ö", "subject": "prices with VAT", "files": 2, "edited": False}
-    commit(here, "", {"README": "changed"})
+    written(here, {"README": "changed"})
+    assert not commit_of(of(prices))["commit"]["edited"]
+    commit(here, "")
     assert {"subject": "", "files": 1}.items() <= commit_of(of(here))["commit"].items()
-
-
-@cases(("../README", ".", False), ("parser.py", ".", True), ("parser.py", "vat.py", False))
-def test_a_commit_says_that_the_code_was_edited_since(changed, deployed, is_edited, prices):
-    written(prices, {changed: "changed"})
-    assert commit_of(of(prices / deployed))["commit"]["edited"] is is_edited
+    written(prices, {"parser.py": "changed"})
+    assert [commit_of(of(one))["commit"]["edited"] for one in (prices, prices / "vat.py")] == [True, False]
 
 
 def test_no_commit_is_named_where_there_is_none(prices, here, home, monkeypatch):

@@ -1,6 +1,7 @@
 """`dev`: a folder's function on this machine, as its deployment would run it, again after each change."""
 
 import fcntl
+import functools
 import json
 import os
 import shutil
@@ -8,16 +9,14 @@ import signal
 import socket
 import subprocess
 import sys
-import time
 import venv
 from pathlib import Path
-from unittest import mock
 
 import pytest
 
 from automation.source.nodejs import COMPILER
 from emulator.ports import free_port
-from kn_lambda.child_processes import tied
+from kn_lambda import child_processes
 from kn_lambda.errors import Exit
 from kn_lambda.file_changes import Watched
 from kn_lambda.project_files import files_of
@@ -27,39 +26,7 @@ from tests.on_the_path import needs
 from tests.registries import serving
 from tests.runtimes.versions import Missing, packages
 
-AS_A_SHELL = """
-import os, signal, sys
-for each in (signal.SIGINT, signal.SIGHUP):
-    signal.signal(each, signal.SIG_DFL)
-os.execv(sys.executable, [sys.executable, *sys.argv[1:]])
-"""
-"""Who started the tests may ignore these signals, and programs inherit that."""
-
-
-class Dev:
-    """A `kn-lambda dev` that calls its function after each start."""
-
-    def __init__(self, folder, log, variables):
-        self.port, self.said = free_port(0), log.read_text
-        options = ["-o", "json", "--event", "{}", "--port", str(self.port)]
-        command = [sys.executable, "-c", AS_A_SHELL, "-m", "kn_lambda", "dev", folder, *options]
-        with log.open("w") as err:
-            self.process = subprocess.Popen(command, env=variables, stdout=subprocess.PIPE, stderr=err)
-
-    def answer(self):
-        line = self.process.stdout.readline()
-        assert line, self.said()
-        return json.loads(line)["result"]["body"]
-
-    def wait_for(self, text):
-        while text not in self.said():
-            assert self.process.poll() is None, self.said()
-            time.sleep(0.05)
-
-    def end(self, by=signal.SIGTERM):
-        self.process.send_signal(by)
-        self.process.stdout.close()
-        return self.process.wait()
+REAL_HOME = str(Path.home())
 
 
 @pytest.fixture(autouse=True)
@@ -69,30 +36,18 @@ def own_python(monkeypatch):
 
 
 @pytest.fixture
-def folder(tmp_path):
-    return tmp_path / "hello"
+def dev(cli, clock, monkeypatch):
+    """Run the current folder with these files, and call it; then again after each change, until Ctrl-C."""
+    monkeypatch.setattr(child_processes, "end_on_signals", lambda: None)
 
+    def run(files, *changes):
+        written(".", files)
+        steps = [*(functools.partial(written, ".", change) for change in changes), ctrl_c]
+        clock.events = {clock.now + second: step for second, step in enumerate(steps)}
+        _, out, err = cli(f"dev --event {{}} --port {free_port(0)}")
+        return [json.loads(line) for line in out.splitlines()], err
 
-@pytest.fixture
-def dev(folder, tmp_path_factory):
-    """Run the folder with these files, or a folder inside of it, until the test has ended."""
-    place, running = tmp_path_factory.mktemp("dev"), []
-
-    def run(*files, inside=".", **variables):
-        variables = os.environ | {"XDG_CACHE_HOME": str(place / "cache"), "TMPDIR": str(place)} | variables
-        running.append(Dev(written(folder, *files) / inside, place / f"{len(running)}.txt", variables))
-        return running[-1]
-
-    yield run
-    for each in running:
-        each.end()
-
-
-def once(cli, clock):
-    """Run the current folder in this process, until it waits for a change."""
-    clock.events[0] = ctrl_c
-    with mock.patch.object(signal, "signal"):
-        return cli(f"dev --event {{}} --port {free_port(0)}")
+    return run
 
 
 def returning(value, before=""):
@@ -100,38 +55,31 @@ def returning(value, before=""):
 
 
 STATE = returning('[event.get("type"), os.getenv("MODE"), round(context.remaining_seconds())]', "import os")
+OTHER = returning(1, "import os, tea\ndef other(event): return [tea.PRICE, os.getenv('MODE')]")
+OTHER |= {"lib/tea.py": "PRICE = 3"}
 
 
 @cases(
     (STATE, "", [None, None, 60]),
-    (STATE, "env: {MODE: }", [None, "", 60]),
-    (STATE, "env: {DURABLE: 'true'}", [None, None, 60]),
     (STATE, "timeoutSeconds: 7, env: {MODE: fast, HANDLER_EVENT: mixed}", [CALL, "fast", 7]),
-    (returning(1, "def other(event): return 'other'"), "runtime: {handler: parser.other}", "other"),
+    (OTHER, "runtime: {handler: parser.other}, env: {PYTHONPATH: lib, MODE: , DURABLE: 'true'}", [3, ""]),
     ({"parser.py": "def handler(event):\n    return event.type"}, "", CALL),
-    (returning("tea.PRICE", "import tea") | {"lib/tea.py": "PRICE = 3"}, "env: {PYTHONPATH: lib}", 3),
 )
-def test_a_function_runs_as_a_new_deployment_of_it_would(files, spec, expected, cli, clock):
-    written(".", files, {"function.yaml": spec and f"spec: {{{spec}}}"})
-    assert json.loads(once(cli, clock).out) == expected
+def test_a_function_runs_as_a_new_deployment_of_it_would(files, spec, expected, dev):
+    assert dev(files | {"function.yaml": spec and f"spec: {{{spec}}}"})[0] == [expected]
 
 
-def test_the_saved_code_runs_each_time_with_the_paths_of_the_project(dev, folder):
-    running = dev(returning(0, "print(__file__)"))
-    assert running.answer() == 0
-    running.wait_for("parser.py\n")
-    assert f"{folder}/parser.py\n" in running.said()
-    for number in (1, 2):
-        (written(folder.parent, returning(number)) / "parser.py").rename(folder / "parser.py")
-        assert running.answer() == number
+def test_the_saved_code_runs_each_time_with_the_paths_of_the_project_and_a_mistake_ends_nothing(dev, here):
+    mistake, mended = {"function.yaml": "["}, {"function.yaml": ""} | returning(2)
+    said = saying(f"{here}/parser.py\n…function.yaml is no YAML")
+    assert dev(returning(0, "print(__file__)"), returning(1), mistake, mended) == ([0, 1, 2], said)
 
 
 @needs("go")
-def test_go_says_what_is_wrong_line_by_line(cli, clock):
+def test_go_says_what_is_wrong_line_by_line(dev):
     code = 'package hello\n\nimport "example.com/none"\n\nfunc Handler(event any) any { return none.X }\n'
-    written(".", {"go.mod": "module example.com/hello\n\ngo 1.24\n", "parser.go": code})
     said = "compiling hello\nerror: parser.go:3:8: …to add it:\n\tgo get example.com/none\n…"
-    assert once(cli, clock).err == Like(said)
+    assert dev({"go.mod": "module example.com/hello\n\ngo 1.24\n", "parser.go": code}) == ([], Like(said))
 
 
 @cases(
@@ -148,27 +96,50 @@ def test_a_port_that_others_have_is_named(cli, server):
     assert cli(f"dev {folder} --port {port}") == (Exit.MISUSED, "", saying(f"port {port} is not available"))
 
 
+AS_A_SHELL = """
+import runpy, signal
+signal.signal(signal.SIGINT, signal.default_int_handler)
+signal.signal(signal.SIGHUP, signal.SIG_DFL)
+runpy.run_module("kn_lambda", run_name="__main__")
+"""
+"""Who started the tests may ignore these signals, and programs inherit that."""
+
+
 @cases((signal.SIGINT, 130), (signal.SIGTERM, 143), (signal.SIGHUP, 129), (signal.SIGKILL, -9))
-def test_no_process_outlives_it(by, status, dev, tmp_path):
+def test_no_process_outlives_it(by, status, tmp_path):
     if by == signal.SIGKILL and sys.platform != "linux":
         pytest.skip("only Linux tells a process that its parent was killed")
     code = f"import fcntl, subprocess\nfcntl.flock(lock := open('{tmp_path}/lock', 'w'), fcntl.LOCK_EX)\n"
     child = "" if by == signal.SIGKILL else "subprocess.Popen(['sleep', '600'], pass_fds=[lock.fileno()])"
-    running = dev(returning(1, code + child))
-    assert (running.answer(), running.end(by)) == (1, status)
+    folder, port = written(tmp_path / "hello", returning(1, code + child)), free_port(0)
+    command = [sys.executable, "-c", AS_A_SHELL, "dev", folder, "-o", "json", "--event={}", f"--port={port}"]
+    with subprocess.Popen(command, env=os.environ | {"TMPDIR": tmp_path}, stdout=subprocess.PIPE) as running:
+        try:
+            assert json.loads(running.stdout.readline())["result"]["body"] == 1
+        finally:
+            running.send_signal(by)
+    assert running.returncode == status
     with (tmp_path / "lock").open() as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)  # The kernel releases it when the last process has ended.
-    socket.create_server(("127.0.0.1", running.port)).close()
+    socket.create_server(("127.0.0.1", port)).close()
 
 
 def test_a_child_process_imports_nothing_from_the_current_folder(here):
     written(here, {"ctypes.py": "print('theirs')"})
-    assert subprocess.check_output(tied(["echo", "ours"], signal.SIGTERM)) == b"ours\n"
+    assert subprocess.check_output(child_processes.tied(["echo", "ours"], signal.SIGTERM)) == b"ours\n"
 
 
 GREETING = {"dependencies": {"greeting": "1.0.0"}}
 COMMONJS = {"parser.js": 'const it = require("greeting");\nexports.handler = () => it && "greeting";\n'}
 MODULE = {"parser.js": 'import it from "greeting";\nexport const handler = () => it && "greeting";\n'}
+
+
+@pytest.fixture
+def registries(tmp_path, monkeypatch):
+    with serving(tmp_path) as registries:
+        monkeypatch.setenv("PIP_INDEX_URL", registries.mirror("python"))
+        monkeypatch.setenv("npm_config_registry", registries.url)
+        yield registries
 
 
 @pytest.mark.long
@@ -177,68 +148,57 @@ MODULE = {"parser.js": 'import it from "greeting";\nexport const handler = () =>
     npm=COMMONJS | {"package.json": json.dumps(GREETING)},
     module=MODULE | {"package.json": json.dumps(GREETING | {"type": "module"})},
 )
-def test_packages_are_installed_once_and_outside_of_the_project(files, dev, folder, tmp_path):
-    with serving(tmp_path) as registries:
-        mirrors = {"PIP_INDEX_URL": registries.mirror("python"), "npm_config_registry": registries.url}
-        first = dev(files, **mirrors)
-        assert (first.answer(), first.said()) == ("greeting", saying("installing the packages of hello\n"))
-        asked, again = len(registries.asked), dev(**mirrors)
-        assert asked
-        assert (again.answer(), len(registries.asked)) == ("greeting", asked)
-        assert "installing" not in again.said()
-    assert {*os.listdir(folder)} == files.keys()
+def test_packages_are_installed_once_and_outside_of_the_project(files, dev, registries):
+    assert dev(files) == (["greeting"], saying("installing the packages of hello\n"))
+    assert registries.asked
+    registries.asked.clear()
+    answers, said = dev({})
+    assert (answers, registries.asked, "installing" in said) == (["greeting"], [], False)
+    assert {*os.listdir()} == files.keys()
 
 
 @pytest.mark.long
-def test_output_of_an_installation_is_shown_unchanged(dev, folder, tmp_path):
-    with serving(tmp_path) as registries:
-        files = returning(1) | {"requirements.txt": "greeting==2.0.0"}
-        running = dev(files, PIP_INDEX_URL=registries.mirror("python"))
-        running.wait_for("\nERROR: No matching distribution found")
-        written(folder, {"requirements.txt": "greeting==1.0.0"})
-        assert running.answer() == 1
+def test_output_of_an_installation_is_shown_unchanged(dev, registries):
+    wrong, right = ({"requirements.txt": f"greeting=={version}"} for version in ("2.0.0", "1.0.0"))
+    assert dev(returning(1) | wrong, right) == ([1], saying("\nERROR: No matching distribution found"))
 
 
-def test_packages_beside_the_folder_are_those_that_their_own_tool_installed(dev, folder):
-    orders = written(folder / "apps/orders", returning("prices.TEA", "import prices"))
-    written(orders, {"requirements.txt": "-e ../../libs/prices"})
-    running = dev(".git/file", {"libs/prices/prices.py": "TEA = 3"}, inside="apps/orders")
-    running.wait_for("orders needs ../../libs/prices; install its packages there first")
-    venv.create(folder / ".venv")
-    written(*folder.glob(".venv/lib/python*/site-packages"), {"prices.pth": f"{folder}/libs/prices\n"})
-    written(orders, returning("prices.TEA + 1", "import prices"))
-    assert running.answer() == 4
+def test_packages_beside_the_folder_are_those_that_their_own_tool_installed(dev, here, monkeypatch):
+    written(here, ".git/file", {"libs/prices/prices.py": "TEA = 3"})
+    monkeypatch.chdir(written("apps/orders", {"requirements.txt": "-e ../../libs/prices"}))
+    said = saying("orders needs ../../libs/prices; install its packages there first")
+    assert dev(returning("prices.TEA", "import prices")) == ([], said)
+    venv.create(here / ".venv", symlinks=True)
+    written(*here.glob(".venv/lib/python*/site-packages"), {"prices.pth": f"{here}/libs/prices\n"})
+    assert dev({})[0] == [3]
 
 
 @pytest.mark.long
-def test_a_project_is_built_beside_its_folder_after_each_change(dev, folder, tmp_path):
+def test_a_project_is_built_beside_its_folder_after_each_change(dev, registries):
     package = {"main": "dist/index.js", "scripts": {"build": "node build.js"}}
     package |= {"devDependencies": {"greeting": "1.0.0"}}
     build = """require('greeting'); const fs = require('fs'); fs.mkdirSync('dist');
     fs.writeFileSync('dist/index.js', `exports.handler = () => ${fs.readFileSync('number')}`)"""
     files = {"package.json": json.dumps(package), "build.js": build}
-    with serving(tmp_path) as registries:
-        running = dev(files, npm_config_registry=registries.url)
-        running.wait_for("no such file or directory, open 'number'")
-        for number in (1, 2):
-            written(folder, {"number": str(number)})
-            assert running.answer() == number
-    assert {*os.listdir(folder)} == {"package.json", "build.js", "number"}
-    assert running.said().count("installing") == 1
+    answers, said = dev(files, {"number": "1"}, {"number": "2"})
+    assert (answers, said.count("installing")) == ([1, 2], 1)
+    assert "no such file or directory, open 'number'" in said
+    assert {*os.listdir()} == {"package.json", "build.js", "number"}
 
 
 @pytest.mark.long
-def test_typescript_is_compiled(dev, folder):
+def test_typescript_is_compiled(dev, home, monkeypatch):
+    monkeypatch.setenv("HOME", REAL_HOME)  # where npm's registry is may be set there
     try:
         packages(COMPILER)
     except Missing as error:
         pytest.skip(f"the compiler comes from npm's registry: {error}")
+    monkeypatch.setenv("XDG_CACHE_HOME", str(home / "cache"))
     index = "import { tea } from './tea';\nexport const handler = () => tea("
     tea = "enum Tea { Green = 3 }\nexport const tea = () => Tea.Green;"
-    running = dev({"index.ts": f"{index};", "tea.ts": tea})
-    running.wait_for("index.ts:2:34: error: Unexpected")
-    written(folder, {"index.ts": f"{index});"})
-    assert (running.answer(), {*os.listdir(folder)}) == (3, {"index.ts", "tea.ts"})
+    said = saying("index.ts:2:34: error: Unexpected")
+    assert dev({"index.ts": f"{index};", "tea.ts": tea}, {"index.ts": f"{index});"}) == ([3], said)
+    assert {*os.listdir()} == {"index.ts", "tea.ts"}
 
 
 @pytest.fixture

@@ -14,7 +14,7 @@ from kn_lambda.commands import env
 from kn_lambda.errors import Exit
 from tests.automation.tables import cases
 from tests.emulator.apiserver.conftest import kubeconfig, local_api, pool, running  # noqa: F401
-from tests.kn_lambda.world import ROOT, answer, ctrl_c, left_by_a_platform, page, saying, written
+from tests.kn_lambda.world import ROOT, Like, answer, ctrl_c, left_by_a_platform, page, saying, written
 from tests.on_the_path import needs
 
 SECRET = "function-shop-hello"
@@ -36,10 +36,14 @@ def test_a_new_folder_has_the_program_of_an_environment(home):
     assert "to create" in printed("-C mine preview")
 
 
-@cases(("engine", ""), ("doctor", " doctor"))
-def test_help_has_the_name_that_was_typed_and_no_module_of_the_folder_runs(module, words, here):
-    written(here, {f"{module}.py": "print('theirs')"})
-    assert f"usage: kn-lambda env{words}" in printed(f"{words} --help")
+def test_help_has_the_name_that_was_typed_and_no_module_of_the_folder_runs(here):
+    written(here, {"engine.py": "print('theirs')"})
+    assert "usage: kn-lambda env" in printed("--help")
+
+
+def test_the_doctor_takes_the_process_over_as_the_engine_does(cli, monkeypatch):
+    monkeypatch.setattr(os, "execve", lambda program, words, variables: sys.exit(words[1:]))
+    assert cli("env doctor --help").status == ["-P", "-m", "doctor", "--help"]
 
 
 @cases("run", "demo")
@@ -117,10 +121,10 @@ def test_a_plan_says_what_comes_back_and_changes_nothing(lost, cli):
     ]
 
 
-def test_quick_functions_come_first_and_failures_are_listed(lost, cli):
-    status, out, err = cli("env restore")
-    assert (status, out.splitlines()[1:]) == (Exit.FAILED, ["acme/lost  impossible it is"])
-    assert err == saying("1 of 4  acme/late runs…4 of 4  acme/slow runs")
+@cases(("", "…\nacme/lost  impossible it is\n"), ("-o name", "acme/lost\n"))
+def test_quick_functions_come_first_and_failures_are_listed(flags, listed, lost, cli):
+    said = saying("1 of 4  acme/late runs…4 of 4  acme/slow runs")
+    assert cli(f"env restore {flags}") == (Exit.FAILED, Like(listed), said)
     assert sorted(lost.asked) == ["late", "quick", "short", "slow"]
 
 
@@ -136,10 +140,6 @@ def test_a_function_is_asked_for_as_long_as_that_may_help(actions, refusals, tim
     assert (status, lost.asked) == (Exit.FAILED if why else Exit.DONE, ["it"] * times)
     assert [one["why"] for one in json.loads(out)] == ([why] if why else [])
     assert ("all functions run" in err) == (not why)
-
-
-def test_scripts_get_the_names_of_those_that_are_not_back(lost, cli):
-    assert cli("env restore -o name")[:2] == (Exit.FAILED, "acme/lost\n")
 
 
 def test_ctrl_c_says_how_to_go_on(lost, cli, clock):
@@ -206,13 +206,18 @@ def stored(local_api):
     return {key: base64.b64decode(value) for key, value in data.items()}
 
 
-def test_values_are_stored_listed_and_deleted(secret, local_api):
-    for key, value in (("ONE", b"first\n"), ("TWO", b"-----\nkey\n-----\n\n"), ("ONE", b"changed")):
+def test_values_are_stored_listed_and_deleted_but_for_one_that_the_function_needs(secret, local_api):
+    for key, value in (("ONE", b"first\n"), ("TWO", b"-----\nkey\n-----\n\n"), ("ONE", b"changed\r\n")):
         assert secret(f"set hello {key}", value).status == 0
+    assert secret("set hello ONE", b" \n") == (Exit.MISUSED, "", saying("was given"))
+    assert secret("set hello ONE --namespace nowhere") == (Exit.UNREACHED, "", saying("nowhere"))
     assert stored(local_api) == {"ONE": b"changed", "TWO": b"-----\nkey\n-----\n"}
     assert secret("ls hello")[:2] == (0, "ONE\nTWO\n")
     assert [secret(f"rm hello {key}").status for key in ("ONE", "TWO")] == [0, 0]
     assert local_api.get(f"secrets/{SECRET}").status == 404
+    assert secret("set hello USED").status == 0
+    assert secret("rm hello USED") == (Exit.MISUSED, "", saying("--unset USED"))
+    assert stored(local_api) == {"USED": b"x"}
 
 
 @needs("kubectl")
@@ -223,13 +228,6 @@ def test_another_cluster_is_asked_by_kubectl(secret, local_api):
     assert secret("set hello A --kube-context CONTEXT --namespace nowhere") == (3, "", saying("nowhere"))
     assert secret("rm hello ONE --kube-context CONTEXT").status == 0
     assert local_api.get(f"secrets/{SECRET}").status == 404
-
-
-def test_a_value_that_the_function_needs_stays_and_another_namespace_is_refused(secret, local_api):
-    assert secret("set hello USED").status == 0
-    assert secret("rm hello USED") == (Exit.MISUSED, "", saying("--unset USED"))
-    assert secret("set hello ONE --namespace nowhere") == (Exit.UNREACHED, "", saying("nowhere"))
-    assert stored(local_api) == {"USED": b"x"}
 
 
 @cases("ONE=secret", "A-B", "''")

@@ -17,7 +17,7 @@ import pytest
 from kn_lambda import platform_code
 from kn_lambda.commands import env
 from tests.automation.tables import cases
-from tests.kn_lambda.world import ROOT, written
+from tests.kn_lambda.world import ROOT, Ended, written
 
 UV = Path(sys.executable).with_name("uv")
 
@@ -35,29 +35,17 @@ class Installed:
     """An environment with the package, and a person's home and folder."""
 
     def __init__(self, folder, requirement):
-        self.folder, self.python = folder, folder / "env" / "bin" / "python"
-        (folder / "home").mkdir()
-        (folder / "elsewhere").mkdir()
+        python = written(folder, "home/.keep elsewhere/.keep") / "env/bin/python"
         subprocess.run([UV, "venv", "--quiet", "--python", sys.executable, folder / "env"], check=True)
-        subprocess.run([UV, "pip", "install", "--quiet", "--python", self.python, requirement], check=True)
+        subprocess.run([UV, "pip", "install", "--quiet", "--python", python, requirement], check=True)
+        (self.packages,) = folder.glob("env/lib/python*/site-packages")
         # Without other languages' tools, whose examples would be built as well.
-        self.variables = {"PATH": f"{self.python.parent}:/usr/bin:/bin", "HOME": str(folder / "home")}
-
-    def start(self, *words, **options):
-        return subprocess.Popen(
-            ["kn-lambda", *words], env=self.variables, cwd=self.folder / "elsewhere", text=True, **options
-        )
+        variables = {"PATH": f"{python.parent}:/usr/bin:/bin", "HOME": str(folder / "home")}
+        self.place = {"env": variables, "cwd": folder / "elsewhere", "text": True}
 
     def run(self, *words):
-        """Return the exit status and the standard output."""
-        done = self.start(*words, stdout=subprocess.PIPE)
-        out, _ = done.communicate()
-        return done.returncode, out
-
-    @property
-    def packages(self):
-        (folder,) = (self.folder / "env" / "lib").glob("python*/site-packages")
-        return folder
+        done = subprocess.run(["kn-lambda", *words], capture_output=True, check=False, **self.place)
+        return Ended(done.returncode, done.stdout, done.stderr)
 
 
 def test_a_plain_install_is_small_and_takes_no_name_of_others(wheel, tmp_path):
@@ -68,12 +56,11 @@ def test_a_plain_install_is_small_and_takes_no_name_of_others(wheel, tmp_path):
     source = installed.packages / "kn_lambda" / "_source"
     assert (source / "engine" / "__main__.py").exists()
     assert not (source / "engine" / "tests").exists()
-    assert installed.run("--help")[0] == 0
-    assert installed.run("init", "hello") == (0, "hello\n")
-    assert installed.run("ls")[0] == 2, "no platform is known, and it says so"
-    refused = installed.start("run", stderr=subprocess.PIPE)
-    _, told = refused.communicate()
-    assert refused.returncode == 2, "neither is there one to be started"
+    assert installed.run("--help").status == 0
+    assert installed.run("init", "hello")[:2] == (0, "hello\n")
+    assert installed.run("ls").status == 2, "no platform is known, and it says so"
+    status, _, told = installed.run("run")
+    assert status == 2, "neither is there one to be started"
     command = shlex.split(told.partition("install it: ")[2])
     assert command[0] == "uv"
     subprocess.run([UV, *command[1:], "--dry-run", "--no-deps"], check=True)
@@ -85,17 +72,18 @@ def test_a_platform_that_was_installed_runs_the_main_job_from_any_folder(wheel, 
     # What the extra `platform` brings, as it is pinned here.
     (installed.packages / "platform.pth").write_text(sysconfig.get_path("purelib") + "\n")
     with (tmp_path / "log").open("w") as log:
-        platform = installed.start("run", stdout=log, stderr=log, start_new_session=True)
+        own = {"stdout": log, "stderr": log, "start_new_session": True}
+        platform = subprocess.Popen(["kn-lambda", "run"], **own, **installed.place)
     try:
         deadline = time.monotonic() + 60
-        while installed.run("ls")[0]:
+        while installed.run("ls").status:
             assert platform.poll() is None, (tmp_path / "log").read_text()
             assert time.monotonic() < deadline, (tmp_path / "log").read_text()
             time.sleep(1)
 
-        assert installed.run("init", "mine")[0] == 0
-        assert installed.run("deploy", "mine")[0] == 0
-        status, answer = installed.run("invoke", "mine", '{"name": "Ada"}')
+        assert installed.run("init", "mine").status == 0
+        assert installed.run("deploy", "mine").status == 0
+        status, answer, _ = installed.run("invoke", "mine", '{"name": "Ada"}')
     finally:
         with contextlib.suppress(ProcessLookupError):
             os.killpg(platform.pid, signal.SIGTERM)
@@ -110,8 +98,8 @@ def test_a_git_url_gives_the_same(tmp_path):
         pytest.skip("this is no Git checkout")
     installed = Installed(tmp_path, f"knative-lambda @ git+file://{ROOT}")
 
-    assert installed.run("--version")[0] == 0
-    assert installed.run("init", "hello", "--language", "go") == (0, "hello\n")
+    assert installed.run("--version").status == 0
+    assert installed.run("init", "hello", "--language", "go")[:2] == (0, "hello\n")
 
 
 PIP, WHEEL, URL = f"{sys.executable} -m pip install", {"url": "file:///a.whl"}, "https://git.test/lambda.git"

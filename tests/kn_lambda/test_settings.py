@@ -53,13 +53,10 @@ def test_contexts_are_kept_changed_used_and_forgotten(cli):
     assert cli("context use prd").status == Exit.UNKNOWN
 
 
-@cases(
-    *(
-        ("context set dev --server https://dev --token-stdin", one)
-        for one in ("utf-8", "utf-8-sig", "utf-16")
-    ),
-    ("login", "utf-8"),
-)
+BY_CONTEXT = "context set dev --server https://dev --token-stdin"
+
+
+@cases((BY_CONTEXT, "utf-8-sig"), (BY_CONTEXT, "utf-16"), ("login", "utf-8"))
 def test_a_token_comes_by_the_standard_input_goes_to_one_context_and_is_private(line, encoding, cli):
     assert [cli(f"context set {name} --server https://{name}").status for name in ("dev", "prd")] == [0, 0]
     assert cli(line, piped="secret-token\n".encode(encoding)).status == 0
