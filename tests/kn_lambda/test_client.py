@@ -63,19 +63,18 @@ ASKING = (
     "runs logs r, runs cancel r, runs retry r, runs check f, runs move f, dead ls, dead show l, "
     "dead purge --yes, env restore"
 )
-READ_IN_THEIR_OWN_WAYS = "ls, logs f, invoke f, send a.b, deploy"
 
 
 @cases(
-    json=("application/json", '{"hello":\n "world"}', '{"hello": "world"}', ASKING),
-    list=("application/json", "[1]", "[1]", READ_IN_THEIR_OWN_WAYS),
-    text=("text/plain", "OK" * 500, "OK" * 150 + "…", READ_IN_THEIR_OWN_WAYS),
+    json=("application/json", '{"hello":\n "world"}', '{"hello": "world"}'),
+    list=("application/json", "[1]", "[1]"),
+    text=("text/plain", "OK" * 500, "OK" * 150 + "…"),
 )
-def test_the_answer_of_another_server_is_shown_with_the_remedy(kind, body, came, lines, cli, server):
+def test_the_answer_of_another_server_is_shown_with_the_remedy(kind, body, came, cli, server):
     server.handler = lambda request: (200, {"content-type": kind}, body.encode())
     written(".", handlers("parser.py"))
     said = saying(f"{server.url}/… answers 200 without …\n…own address by --server")
-    for line in lines.split(", "):
+    for line in ASKING.split(", "):
         assert cli(line) == (Exit.UNREACHED, "", said), line
     assert f": {came}\n" in cli("ls").err
     assert cli("doctor")[:2] == (Exit.UNREACHED, saying("fail  service…not an automation service"))
