@@ -114,7 +114,7 @@ def test_a_service_that_never_answered_is_named_at_once_with_what_to_do(cli, nob
         raise socket.gaierror(socket.EAI_NONAME, "Name or service not known")
 
     told = (Exit.UNREACHED, "", saying(f"{nobody} does not respond…see: kn-lambda doctor"))
-    assert cli(f"ls --server {nobody}") == told
+    assert cli(f"ls --server {nobody}") == cli(f"logs f --server {nobody}") == told
     monkeypatch.setattr(socket, "create_connection", unknown)
     assert (cli(f"ls --server {nobody}"), clock.now) == (told, 0)
 

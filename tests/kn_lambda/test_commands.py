@@ -40,6 +40,12 @@ def test_a_change_is_one_request(line, before, path, fields, cli, server):
     assert (sent.target, {name: sent.json()[name] for name in fields}) == (path, fields)
 
 
+@cases(("", {}), ("[1]", [1]))
+def test_a_job_is_started_with_its_data(data, payload, cli, server):
+    assert cli(f"invoke hello {data} --job", answer(run_id="f00", message="it begins")).status == 0
+    assert server.seen[0].json()["data"] == HELLO | {"payload": payload, "job": {}}
+
+
 @cases(("", {}), ("3", {"revision": "3"}), ("--event e-1", {"revision": "e-1"}))
 def test_a_rollback_names_a_revision_by_its_number_or_its_event(words, data, cli, server):
     done = answer(status="rolled_back", message="done", revision=4)
@@ -69,6 +75,7 @@ ORIGIN_TOLD = "by            Ada\nevent.id      e-1\nevent.source  ci\n"
     ("approve", [PLANS], "/plans", f"…\nplan-1  shop/hello  cost   Ben  {AT}  2 more instances\n"),
     ("build ls hello", [BUILDS], f"/builds?{OF_HELLO}&limit=20", f"…\nbuild-1  shop/hello  {FAILED}\n"),
     ("events hello", EVENTS, f"/runs?{OF_HELLO}", f"{AT}  failed…e-2  (KeyError: 'vat')\n{LATER}…e-1\n"),
+    ("runs ls -A --grep vat", [page("runs", [])], "/runs?…text=vat…", ""),
     ("why hello@4", ORIGIN, "/functions/shop/hello/revisions/4/provenance", ORIGIN_TOLD),
     ("diff hello --drift", [answer(drift=DRIFT)], "…", "changed Service hello\n    spec.replicas: 1 → 5\n"),
     ("console hello", [(401, {}, b"<!doctype html>")], "…", "http://…/console/functions/shop/hello\n"),
@@ -78,6 +85,13 @@ def test_what_was_named_is_asked_for_and_printed(line, answers, target, printed,
     status, out, err = cli(line, *answers)
     assert (status, server.seen[-1].target, out) == (0, Like(target), Like(printed))
     assert "ticket" not in out + err, "a script's log gets no link that signs in"
+
+
+def test_a_terminal_gets_a_link_that_signs_in_and_a_browser_with_it(cli, monkeypatch):
+    monkeypatch.setenv("KN_LAMBDA_TOKEN", "secret")
+    monkeypatch.setattr("webbrowser.open", (opened := []).append)
+    err = cli("console", (401, {}, b"<!doctype html>"), typed="").err
+    assert (opened, err) == ([saying("ticket")], saying(f"to sign in, once…: {opened[0]}"))
 
 
 @cases(("", "ready ready", ""), ("--limit 2", "ready ready", ""), ("--limit 1", "ready", "the first 1 are"))

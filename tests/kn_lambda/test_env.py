@@ -208,14 +208,14 @@ def stored(local_api):
 
 def test_values_are_stored_listed_and_deleted_but_for_one_that_the_function_needs(secret, local_api):
     for key, value in (("ONE", b"first\n"), ("TWO", b"-----\nkey\n-----\n\n"), ("ONE", b"changed\r\n")):
-        assert secret(f"set hello {key}", value).status == 0
+        assert secret(f"set hello {key}", value)[::2] == (0, saying(f"next: … --secret {key}"))
     assert secret("set hello ONE", b" \n") == (Exit.MISUSED, "", saying("was given"))
     assert secret("set hello ONE --namespace nowhere") == (Exit.UNREACHED, "", saying("nowhere"))
     assert stored(local_api) == {"ONE": b"changed", "TWO": b"-----\nkey\n-----\n"}
     assert secret("ls hello")[:2] == (0, "ONE\nTWO\n")
     assert [secret(f"rm hello {key}").status for key in ("ONE", "TWO")] == [0, 0]
     assert local_api.get(f"secrets/{SECRET}").status == 404
-    assert secret("set hello USED").status == 0
+    assert secret("set hello USED")[::2] == (0, saying("instances that start from now on get it"))
     assert secret("rm hello USED") == (Exit.MISUSED, "", saying("--unset USED"))
     assert stored(local_api) == {"USED": b"x"}
 
