@@ -357,11 +357,12 @@ class Replicas:
         self._known: dict[str, _Known] = {}
         self._ended = threading.Event()
         self._thread = threading.Thread(target=self._renew, name="replicas", daemon=True)
-        self._thread.start()
 
     def sign(self) -> str:
         """Return the id of this replica, which others know to live. Raises DependencyUnavailable."""
         with self._signing:
+            if self._thread.ident is None:  # until now there was no sign to renew
+                self._thread.start()
             if self._was_silent():
                 silent, self._count = self._own, self._count + 1
                 self._own = f"{self._process}-{self._count}"
@@ -404,7 +405,8 @@ class Replicas:
     def close(self) -> None:
         """Let others look after what this replica did. Raises DependencyUnavailable."""
         self._ended.set()
-        self._thread.join(RENEW_SECONDS)  # or it may say once more that this replica lives
+        if self._thread.is_alive():
+            self._thread.join(RENEW_SECONDS)  # or it may say once more that this replica lives
         if self._own:
             self._journal.delete_sign(self._own)
 
