@@ -61,10 +61,12 @@ PING_SOURCE = Path(__file__).parent / "cluster" / "pingsources.yaml"
 def pytest_collection_finish() -> None:
     """Spare the tests garbage collections of all that was collected, and reading AWS's API for each client.
 
-    A session of botocore has a loader of its own, which reads a megabyte of JSON for its first client of S3.
+    A session of botocore has a loader of its own, which reads a megabyte of JSON for its first client of S3,
+    and works out the names of its hooks anew.
     """
     if session := sys.modules.get("botocore.session"):
         session.create_loader = functools.cache(session.create_loader)
+        session.EventAliaser._alias_event_name = staticmethod(session.EventAliaser(None)._alias_event_name)
     gc.freeze()
     gc.set_threshold(10 * _USUAL[0], *_USUAL[1:])  # short lives need it less often: a tenth of the CPU time
 

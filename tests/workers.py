@@ -17,8 +17,8 @@ from typing import Any
 import pytest
 
 _FORK = multiprocessing.get_context("fork")
-_WHOLE = ("tests/e2e",)
-"""Folders whose tests share a platform, which starts for longer than most of them take."""
+_WHOLE = ("tests/e2e/", "tests/runtimes/", "tests/service/", "tests/emulator/", "tests/components/")
+"""Folders whose tests share what is costly to make: a platform, processes, templates, images, declarations."""
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
@@ -67,8 +67,7 @@ class _Files:
         files = defaultdict(list)
         for test in session.items:
             file = test.nodeid.partition("::")[0]
-            folder = file.rpartition("/")[0]
-            files[folder if folder in _WHOLE else file].append(test)
+            files[next(filter(file.startswith, _WHOLE), file)].append(test)
         # Whole folders first: begun late, one would keep its worker long after the others have ended.
         names = sorted(files, key=lambda name: name not in _WHOLE)
         self._session, self._files = session, [files[name] for name in names]
@@ -78,7 +77,7 @@ class _Files:
         """Have workers end after the tests that run."""
         self._stopped.set()
 
-    def tests(self) -> Iterator[tuple[pytest.Item, pytest.Item | pytest.Session]]:
+    def tests(self) -> Iterator[tuple[pytest.Item, pytest.Item | pytest.Session | None]]:
         """Take one file after the other; yield each test with what needs its fixtures after it."""
         while True:
             with self._next.get_lock():
@@ -86,7 +85,9 @@ class _Files:
                 self._next.value += 1
             if number >= len(self._files):
                 return
-            for pair in pairwise([*self._files[number], self._session]):
+            tests = self._files[number]
+            # What a folder has started ends with it: an idle platform takes CPU time from those who work.
+            for pair in pairwise([*tests, None if tests[0].nodeid.startswith(_WHOLE) else self._session]):
                 if self._stopped.is_set():
                     return
                 yield pair
