@@ -236,6 +236,7 @@ class Service:
             connection = stack.enter_context(contextlib.closing(self._way.connection(seconds)))
             content = stack.enter_context(body.open("rb")) if isinstance(body, Path) else body
             length = {"Content-Length": str(body.stat().st_size)} if isinstance(body, Path) else {}
+            connection.connect()  # by itself: a connection that is reset before it is there has no answer
             try:
                 connection.request(method, target, content, self._headers({**headers, **length}))
             except _BROKEN as error:

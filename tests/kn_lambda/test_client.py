@@ -4,6 +4,7 @@ import contextlib
 import socket
 import sys
 import threading
+from unittest.mock import Mock
 
 import pytest
 
@@ -117,6 +118,11 @@ def test_a_service_that_never_answered_is_named_at_once_with_what_to_do(cli, nob
     assert cli(f"ls --server {nobody}") == cli(f"logs f --server {nobody}") == told
     monkeypatch.setattr(socket, "create_connection", unknown)
     assert (cli(f"ls --server {nobody}"), clock.now) == (told, 0)
+
+
+def test_a_connection_that_is_reset_as_it_is_made_is_an_error_as_any_other(cli, nobody, monkeypatch):
+    monkeypatch.setattr(socket, "create_connection", Mock(side_effect=ConnectionResetError(104, "reset")))
+    assert cli(f"ls --server {nobody}") == (Exit.UNREACHED, "", saying("reset"))
 
 
 def test_the_refusal_of_an_upload_is_read_though_the_connection_breaks(here):
