@@ -16,6 +16,7 @@ import pytest
 import pytest_timeout
 import yaml
 from hypothesis import HealthCheck, settings
+from hypothesis.internal import conjecture
 
 from tests.searching import SEARCHING, examples
 
@@ -32,6 +33,10 @@ settings.register_profile(
     derandomize=not SEARCHING,  # a search that differs from run to run is for who looks for something
 )
 settings.load_profile("quick")
+if not SEARCHING:
+    # Hypothesis also draws constants of whichever modules are loaded, so examples would differ with the tests
+    # that ran before; and it takes seconds to find them.
+    conjecture.providers._get_local_constants = lambda: conjecture.providers._local_constants
 
 # Shells start background jobs so that they ignore Ctrl-C, and the programs under test would inherit it.
 if signal.getsignal(signal.SIGINT) is signal.SIG_IGN:

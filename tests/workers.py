@@ -18,7 +18,7 @@ import pytest
 
 _FORK = multiprocessing.get_context("fork")
 _WHOLE = ("tests/e2e/", "tests/runtimes/", "tests/service/", "tests/emulator/", "tests/components/")
-"""Folders whose tests share what is costly to make: a platform, processes, templates, images, declarations."""
+"""Folders whose tests share what is costly: a platform, processes, templates, images, declarations."""
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
