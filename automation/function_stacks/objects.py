@@ -121,6 +121,15 @@ def merge_patch(before: Mapping[str, Any], after: Mapping[str, Any], *, whole: b
     return patch
 
 
+def with_fields_of(manifest: Mapping[str, Any], other: Mapping[str, Any]) -> Json:
+    """Return a manifest with the fields that only the other one has, at any depth that a patch merges."""
+    both = {**other, **manifest}
+    for key, value in manifest.items():
+        if isinstance(value, Mapping) and isinstance(other.get(key), Mapping):
+            both[key] = with_fields_of(value, other[key])
+    return both
+
+
 def _kept(new: Resource, old: Mapping[str, Any]) -> Json:
     """Return the declared object. Fields whose changes are ignored (`spec.template`) stay as they were."""
     manifest = dict(new.inputs)
@@ -188,7 +197,7 @@ class Objects:
             try:
                 live = self._client.patch(_path(manifest), patch, "merge", fieldManager=_MANAGER)
             except (Conflict, Invalid):
-                if not self._is_another(recorded):
+                if not self.is_another(recorded):
                     raise
             else:
                 if "deletionTimestamp" not in live["metadata"]:
@@ -204,7 +213,7 @@ class Objects:
             try:
                 self._client.delete(_path(recorded["inputs"]), options)
             except Conflict:
-                if not self._is_another(recorded):
+                if not self.is_another(recorded):
                     raise
 
     def undo(self, pending: Json, but: Json | None) -> None:
@@ -253,9 +262,9 @@ class Objects:
         """Close all connections."""
         self._client.close()
 
-    def _is_another(self, recorded: Json) -> bool:
-        """Whether there is another object under the name of the recorded one."""
-        uid, live = _precondition(recorded).get("uid"), self._live(recorded["inputs"])
+    def is_another(self, recorded: Json) -> bool:
+        """Return whether there is another object under the name of the recorded one."""
+        uid, live = _precondition(recorded).get("uid"), self.live(recorded["inputs"])
         return bool(uid and live and live["metadata"]["uid"] != uid)
 
     def _live(self, manifest: Mapping[str, Any]) -> Json | None:

@@ -9,7 +9,9 @@ written down that it works on a stack has it, until its record is there or the n
   to have ended, in the same pod.
 - A creation without an answer stays in the state as pending. The next update looks for its object by manager
   and labels, deletes it, and creates it anew. It is not adopted: a Job may have ended meanwhile, and its
-  result would have been taken for that of an unknown build. A change without an answer is made again.
+  result would have been taken for that of an unknown build.
+- A change without an answer is made again, and fields that only it has set are removed. If it has created an
+  object that was gone, that one is deleted first.
 - An object that was deleted by hand comes back with the next event that changes it, or by healing. If it is
   the Knative Service, the event is decided again without its revisions. A Job that has ended is never put
   back: that would build again. An object that somebody else has made is left alone.
@@ -44,6 +46,7 @@ from automation.function_stacks.objects import (
     name_of,
     planned,
     step_of,
+    with_fields_of,
 )
 from automation.functions.plans import Step
 from automation.ports import Listed, ResourceGone, Snapshot, StackMoved
@@ -229,6 +232,7 @@ class Update:
         is_settled = not state.pending
         try:
             self._undo_creations()
+            self._allow_for_changes()
             steps = [*planned(state.objects, program.components, unsure=state.pending, restore=restore)]
             if is_settled and not steps and state.outputs == program.outputs:
                 return state.version
@@ -254,6 +258,19 @@ class Update:
             if replaced and replaced["type"] != JOB and not self._objects.is_there(replaced):
                 del self._state.objects[name]
             del self._state.pending[name]
+
+    def _allow_for_changes(self) -> None:
+        """Allow for what unanswered changes may have left: further fields, or a new object for a lost one."""
+        objects = self._state.objects
+        for name, (kind, sent) in self._state.pending.items():
+            old = objects.get(name)
+            if kind != UPDATING or old is None or old["type"] == JOB:  # of a Job only its turn changes
+                continue
+            # A patch removes only the fields that the record has.
+            objects[name] = {**old, "inputs": with_fields_of(old["inputs"], sent["inputs"])}
+            if self._objects.is_another(old):
+                self._begin()
+                self._objects.undo(sent, but=old)
 
     def _touch(self, steps: Sequence[Planned]) -> None:
         """Create and change objects. Until a call is answered, it is recorded as pending."""

@@ -121,6 +121,35 @@ def test_a_call_without_an_answer_is_settled_by_the_next_update(verb, first, the
     assert (site.up(**then).outputs, site.live) == (then, then)
 
 
+@cases(1, 2)
+def test_fields_that_only_a_change_without_an_answer_has_set_are_removed(deaths, site):
+    site.once("patch", after=Mock(side_effect=Killed))
+    with pytest.raises(Killed):
+        site.up(program(kubernetes_resource("a", config_map("a", "1") | {"data": {"more": "1"}})))
+    for _ in range(1, deaths):
+        site.die_before("patch", maps(a="1"))
+    site.up(a="1")
+    assert (site.cluster.the("ConfigMap")["data"], site.stacks.drift(REF.name)) == ({"value": "1"}, ())
+
+
+@cases((Unreachable("it broke off"), DeployFailed), (Killed(), Killed))
+def test_a_lost_object_that_a_change_has_created_without_an_answer_is_made_anew(error, told, site):
+    del site.cluster.objects["ConfigMap", "n/a"]
+    site.once("create", after=Mock(side_effect=error))
+    with pytest.raises(told):
+        site.up(a="2")
+    assert site.up(a="3").outputs == site.live == {"a": "3"}
+
+
+def test_an_object_of_somebody_else_is_not_taken_for_what_a_change_has_created(site):
+    site.die_before("patch", maps(a="2"))
+    del site.cluster.objects["ConfigMap", "n/a"]
+    site.cluster.create("", config_map("a", "theirs"), fieldManager="kubectl")
+    with pytest.raises(DeployFailed):
+        site.up(a="2")
+    assert site.live == {"a": "theirs"}
+
+
 def test_an_object_of_somebody_else_is_left_alone_also_in_the_place_of_one_of_ours(site):
     del site.cluster.objects["ConfigMap", "n/a"]
     for name in "ab":

@@ -11,6 +11,8 @@ from automation import rollout_watcher
 from automation.errors import DependencyUnavailable
 from automation.events.configuration import Configuration, Durable, FailureLimit, RolloutPolicy
 from automation.events.model import FunctionId
+from automation.functions.drift import drifted
+from automation.functions.state import DriftHeal
 from automation.rollout_watcher import Calls, FunctionTriggers, RolloutObserver, RolloutWatcher, observed
 from state_storage.stack_files import Storage
 from tests.automation.fakes import Services, away
@@ -340,6 +342,16 @@ def test_what_was_seen_of_a_service_is_not_recorded_after_its_loss(look, knative
     assert not any(one.revision or one.ready_at for one in knative.world.recorded.deployments)
 
 
+def losing_records():
+    """Have the storage fail at the last write of each update."""
+    save = Storage.save
+
+    def fail_at_last(*arguments, forced):
+        return away() if forced else save(*arguments, forced=forced)
+
+    return patch.object(Storage, "save", fail_at_last)
+
+
 @cases(
     readiness=(["a"], False, [1, 0]),
     readiness_and_the_replica=(["a"], True, [1, 0]),
@@ -349,12 +361,8 @@ def test_what_was_seen_of_a_service_is_not_recorded_after_its_loss(look, knative
 def test_a_rollout_ends_although_the_record_of_its_last_step_is_lost(tags, dies, changes, knative):
     """The Service has the step by then: no label of a rollout, or a number that the record does not know."""
     knative.run(*tags)
-    world, save = knative.world, Storage.save
-
-    def fail_at_last(*arguments, forced):
-        return away() if forced else save(*arguments, forced=forced)
-
-    with patch.object(Storage, "save", fail_at_last):
+    world = knative.world
+    with losing_records():
         assert knative.round(after=60) == 0
     if dies:
         world.restart()
@@ -363,3 +371,24 @@ def test_a_rollout_ends_although_the_record_of_its_last_step_is_lost(tags, dies,
     assert [knative.round(after=10) for _ in changes] == changes
     assert (world.recorded.rollout, world.engine.drift(world.function.stack)) == (None, ())
     assert (knative.tag, knative.pending(), world.parts.rollouts.doubted) == ("a", [], set())
+
+
+def test_a_revision_gets_the_traffic_that_an_unrecorded_rollback_has_taken_from_it(knative):
+    knative.run("a", "broken")
+    with losing_records():
+        knative.round(after=60)
+    knative.is_mended = True
+    assert [knative.round(after=10) for _ in range(2)] == [0, 1]
+    assert (knative.tag, knative.traffic, knative.world.recorded.rollout) == ("broken", [], None)
+
+
+def test_a_healing_ends_although_its_record_is_lost(knative, world):
+    knative.deploy("a", "parser.handler")
+    knative.round()
+    lose_service(world)
+    heal = DriftHeal(resources=drifted(world.engine.drift(world.function.stack)))
+    with losing_records(), pytest.raises(DependencyUnavailable):
+        world.automation.apply(world.function, heal)
+    knative.obstacle = lambda *_: world.clock.forward(seconds=1)  # a look takes time
+    assert [knative.round(after=10) for _ in range(2)] == [0, 1]
+    assert (knative.tag, knative.pending(), world.recorded.rollout) == ("a", [], None)
