@@ -10,6 +10,7 @@ import logging
 import time
 from collections.abc import Callable, Collection, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
 from contextvars import Context, copy_context
 from dataclasses import dataclass, replace
 from typing import Any, Final, Protocol
@@ -256,8 +257,9 @@ class RolloutWatcher:
         """Return the Services of doubted functions that are not among the pending ones."""
         doubted, names = self._rollouts.doubted, {service["metadata"]["name"] for service in pending}
         found = {one: self._rollouts.services.service(one) for one in doubted.copy() if one.name not in names}
-        doubted -= {function for function, service in found.items() if service is None}
-        return [service for service in found.values() if service]
+        own = {one: service for one, service in found.items() if service and _is_of(one, service)}
+        doubted -= found.keys() - own.keys()
+        return [*own.values()]
 
     def _carry_on(self, service: Json, at: datetime.datetime) -> bool:
         function = FunctionId.labelled(service)
@@ -291,6 +293,13 @@ class RolloutWatcher:
             _LOG.warning("a revision's calls are not known", extra=extra)
             return seen
         return replace(seen, calls=calls.total, failed_calls=calls.failed)
+
+
+def _is_of(function: FunctionId, service: Json) -> bool:
+    """Whether a Service has the function's labels: somebody else may have made one of its name."""
+    with suppress(KeyError):
+        return FunctionId.labelled(service) == function
+    return False
 
 
 def _rollout(service: Json) -> tuple[str, str]:

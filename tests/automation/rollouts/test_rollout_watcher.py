@@ -392,3 +392,10 @@ def test_a_healing_ends_although_its_record_is_lost(knative, world):
     knative.obstacle = lambda *_: world.clock.forward(seconds=1)  # a look takes time
     assert [knative.round(after=10) for _ in range(2)] == [0, 1]
     assert (knative.tag, knative.pending(), world.recorded.rollout) == ("a", [], None)
+
+
+def test_a_service_of_somebody_else_in_the_place_of_a_doubted_one_ends_no_round(knative, world):
+    knative.deploy("late")
+    knative.round()
+    world.cluster.the("Service")["metadata"]["labels"] = {}
+    assert (knative.round(), world.parts.rollouts.doubted) == (0, set())
