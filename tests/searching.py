@@ -1,6 +1,6 @@
 """How many examples property tests try: few and always the same ones, or many new ones.
 
-`HYPOTHESIS_PROFILE=long make test PYTEST_ARGS=tests/automation/parsing` searches on.
+`HYPOTHESIS_PROFILE=long make test PYTEST_ARGS=tests/automation/events` searches on.
 """
 
 import os

@@ -92,7 +92,7 @@ def test_an_image_is_reused_only_if_no_more_than_the_code_may_differ(hours, fiel
 
 @cases((None, False), (DIGEST, True))
 def test_an_image_is_not_reused_without_a_known_digest_or_by_a_retry(digest, retry, deployed):
-    change(world := deployed(digest=digest), retry=retry)
+    assert change(world := deployed(digest=digest), retry=retry).status == "started"
     assert reused(world) is None
 
 

@@ -95,6 +95,7 @@ def test_no_build_starts_before_those_that_wait_for_a_node(world):
 @cases(World.cancel, World.delete)
 def test_newer_code_takes_the_place_of_a_waiting_build_and_one_that_is_given_up_leaves_nothing(end, world):
     start(world, "tp1/p1")
+    world.reconfigure(waiting_build_limit=1)  # now the queue is full
     since = world.latest_build().queued_at
     world.clock.forward(seconds=60)
     world.put(CODE + b"# newer")

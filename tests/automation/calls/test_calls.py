@@ -77,6 +77,7 @@ async def test_a_call_becomes_the_event_that_the_functions_trigger_wants_the_sam
     assert (again, event["id"] == other["id"]) == (event, False)
     id = json.loads(event["invocation"])["invocationId"]
     assert (reply.status, reply.fields) == ("accepted", {"service_name": NAME, "invocation_id": id})
+    assert (await world.take(kind, invocationId="its-own")).fields["invocation_id"] == "its-own"
 
 
 def test_the_handler_sees_the_original_event_and_a_schedule_as_such():

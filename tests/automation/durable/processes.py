@@ -140,7 +140,10 @@ class Processes:
         """End a replica or the function, and start it again behind the block."""
         self.kill(name, how)
         yield
-        self.start_function() if name == "function" else self.start(name)
+        if name == "function":
+            self.start_function()
+        else:
+            self.start(name)
 
     @contextlib.contextmanager
     def still(self, name):

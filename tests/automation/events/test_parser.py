@@ -266,6 +266,7 @@ def whole(kind, **fields):
     (CANCEL, {"buildId": "b-1", "reason": "no more"}, {"build_id": "b-1", "reason": "no more"}),
     (DELETE, {"reason": "no more"}, {"reason": "no more"}),
     *((COMPLETE, {"image_uri": one}, {"image_uri": one, "image_digest": None}) for one in IMAGES),
+    (COMPLETE, {"image_uri": None, "imageURI": "r.test/f"}, {"image_uri": "r.test/f"}),
     (COMPLETE, {"image_uri": f"r.test/f@{DIGEST}"}, {"image_digest": DIGEST}),
     (COMPLETE, {"image_uri": f"r.test/f:1@{DIGEST}"}, {"image_digest": DIGEST}),
     (COMPLETE, {"image_digest": DIGEST, "build_id": "b-1"}, {"image_digest": DIGEST, "build_id": "b-1"}),

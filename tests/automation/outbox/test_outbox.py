@@ -15,6 +15,7 @@ from automation.outbox import outbox
 from automation.outbox.cloudevents import source
 from automation.outbox.outbox import Breaker, BreakerPolicy, EventRefused, GuardedSink, retry_delay
 from tests.automation.conftest import CODE
+from tests.automation.fakes import Killed
 from tests.automation.tables import cases
 from tests.automation.telling import TellingWorld
 from tests.automation.worlds import approving, dry, with_meta
@@ -24,10 +25,6 @@ FIRST = ["build.started", "function.created", "build.completed", "service.create
 LAST = ["build.started", "build.cancelled", "function.deleted", "service.deleted"]
 LIFE = [f"lifecycle.{type}" for type in FIRST + LAST]
 """Of a function that is built, rolled out, built anew and deleted meanwhile."""
-
-
-class Killed(BaseException):
-    """The process is gone."""
 
 
 class World(TellingWorld):
