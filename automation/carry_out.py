@@ -147,8 +147,9 @@ def apply(function: FunctionId, stimulus: InternalStimulus, parts: Parts, versio
         return False
     before = approvals.with_expiry(record.state, now)
     state, commands = state_machine.decide(before, stimulus, now)
-    if record.is_unfinished and not commands and isinstance(stimulus, RolloutObserved):
+    if record.is_abandoned and not commands and isinstance(stimulus, RolloutObserved):
         # The Service may have a revision that the record does not know. No look at that would ever count.
+        # Not at once: each try makes a Knative revision, and what has cut the update off may last.
         commands = (ApplyStack(message="what an update that was cut off has left is put back"),)
     state = approvals.after(before, approvals.with_approval(state, ""), now)
     state = _with_events(before, state, None, now, parts)

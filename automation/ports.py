@@ -38,8 +38,8 @@ class Snapshot:
 
     outputs: Mapping[str, Any] = field(default_factory=dict)
     version: str = ""
-    is_unfinished: bool = False
-    """Whether an update has begun to touch resources, and has not recorded what became of them."""
+    is_abandoned: bool = False
+    """Whether an update began to touch resources minutes ago, and never recorded what became of them."""
 
     def state(self) -> FunctionState | None:
         """Return the function's recorded state; None if there is none. Raises UnreadableRecord."""
@@ -73,7 +73,8 @@ class DeploymentEngine(Protocol):
         failed update keeps its finished steps in the state, and the next update continues from there.
         `restore` refreshes the resources first, except builds' Jobs, and undoes changes that others made.
         Raises StackMoved (nothing was changed), StackBusy (another process holds the lock), ResourceGone,
-        DeployFailed, DependencyUnavailable.
+        DeployFailed, DependencyUnavailable. The Automation API tells of neither lost resources nor abandoned
+        updates.
         """
 
     def record(self, stack: str, outputs: Mapping[str, str], *, expect: str, message: str) -> Snapshot:

@@ -68,8 +68,8 @@ class Record:
     state: FunctionState
     is_known: bool = True
     """Whether anything is recorded of the function."""
-    is_unfinished: bool = False
-    """Whether its objects may be ahead of it: an update is under way, or was cut off."""
+    is_abandoned: bool = False
+    """Whether its objects may be ahead of it: an update was cut off, and none has followed for minutes."""
 
 
 def read(stacks: DeploymentEngine, function: FunctionId) -> Record:
@@ -89,7 +89,7 @@ def read(stacks: DeploymentEngine, function: FunctionId) -> Record:
         return Record(stack, snapshot.version, FunctionState(function=function), is_known=False)
     if state.function != function:
         raise DeployFailed(f"{function} and {state.function} have the same stack name; rename one of them")
-    return Record(stack, snapshot.version, state, is_unfinished=snapshot.is_unfinished)
+    return Record(stack, snapshot.version, state, is_abandoned=snapshot.is_abandoned)
 
 
 @retried

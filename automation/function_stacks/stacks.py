@@ -381,8 +381,9 @@ class FunctionStacks:
 
     def outputs(self, stack: str) -> Snapshot:
         with translated(stack):
-            state = self._read(StackRef(self._project, stack))
-        return Snapshot(outputs=state.outputs, version=state.version, is_unfinished=bool(state.pending))
+            state = self._read(ref := StackRef(self._project, stack))
+            is_abandoned = bool(state.pending) and (self._storage.age(ref) or 0) >= ABANDONED_SECONDS
+        return Snapshot(outputs=state.outputs, version=state.version, is_abandoned=is_abandoned)
 
     def up(
         self, stack: str, program: Program, *, expect: str, message: str, restore: bool = False

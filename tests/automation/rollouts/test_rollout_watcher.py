@@ -368,6 +368,7 @@ def test_a_rollout_ends_although_the_record_of_its_last_step_is_lost(tags, dies,
         world.restart()
         knative = Knative(world)
         world.cleanup.round()
+    world.age_locks()
     assert [knative.round(after=10) for _ in changes] == changes
     assert (world.recorded.rollout, world.engine.drift(world.function.stack)) == (None, ())
     assert (knative.tag, knative.pending(), world.parts.rollouts.doubted) == ("a", [], set())
@@ -378,6 +379,8 @@ def test_a_revision_gets_the_traffic_that_an_unrecorded_rollback_has_taken_from_
     with losing_records():
         knative.round(after=60)
     knative.is_mended = True
+    assert (knative.round(after=10), knative.tag) == (0, "a"), "for two minutes the update may still end"
+    knative.world.age_locks()
     assert [knative.round(after=10) for _ in range(2)] == [0, 1]
     assert (knative.tag, knative.traffic, knative.world.recorded.rollout) == ("broken", [], None)
 
@@ -390,6 +393,7 @@ def test_a_healing_ends_although_its_record_is_lost(knative, world):
     with losing_records(), pytest.raises(DependencyUnavailable):
         world.automation.apply(world.function, heal)
     knative.obstacle = lambda *_: world.clock.forward(seconds=1)  # a look takes time
+    knative.world.age_locks()
     assert [knative.round(after=10) for _ in range(2)] == [0, 1]
     assert (knative.tag, knative.pending(), world.recorded.rollout) == ("a", [], None)
 
