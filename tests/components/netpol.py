@@ -73,5 +73,5 @@ def _selects(selector, labels):
 
 
 def network_args(**values):
-    others = {"rabbitmq_namespace": "rabbitmq-dev", "ingress_namespace": "kourier-system"}
-    return NetworkArgs(namespace=OURS, broker_name="knative-lambda-broker-dev", **others | values)
+    usual = {"namespace": OURS, "rabbitmq_namespace": "rabbitmq-dev", "ingress_namespace": "kourier-system"}
+    return NetworkArgs(broker_name="knative-lambda-broker-dev", **usual | values)

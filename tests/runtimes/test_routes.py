@@ -86,14 +86,14 @@ def test_a_head_that_does_not_end_is_refused_in_time(run):
         assert any(b"HTTP/1.1 408 " in line for line in answers)
 
 
-def test_a_body_in_many_small_chunks_costs_little_memory(shared):
-    """Node.js hands over each as an object of its own."""
+def test_a_body_in_many_small_chunks_costs_little_memory(functions):
+    """Node.js hands over each as an object of its own. A process that has grown already would hide that."""
 
     def mebibytes():
         pages = int(Path(f"/proc/{function.process.pid}/statm").read_text().split()[1])
         return pages * resource.getpagesize() / 2**20
 
-    function, text = shared("nodejs", "plain", **LIMITED), b'"%b"' % (b"ab" * 200_000)
+    function, text = functions.run("nodejs", "plain"), b'"%b"' % (b"ab" * 200_000)
     before = mebibytes()
     body = chunked(b'"', b"ab", b'"').replace(b"2\r\nab\r\n", b"1\r\na\r\n1\r\nb\r\n" * 200_000)
     assert b'"data":' + text in function.raw(HEAD + CLOSE + body)

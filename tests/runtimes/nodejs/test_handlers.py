@@ -14,9 +14,10 @@ RUN, HANDLER = "exports.run = () => 'called'", "exports.handler = () => 'called'
 MODULE = {"package.json": '{"type": "module"}'}
 OWN = {"own.js": "module.exports = 'ed'", "node_modules/mine/index.js": "module.exports = 'call'"}
 LOADER = """
-const { load } = require('../wrapper/handlers');
+const { HandlerError, load } = require('../wrapper/handlers');
+const why = (error) => (error instanceof HandlerError ? error.message : 'an error that explains nothing');
 exports.handler = ({ wanted, folder }) =>
-  load(wanted || 'parser.handler', folder).then(({ call }) => call(), String);
+  load(wanted || 'parser.handler', folder).then(({ call }) => call(), why);
 """
 
 
@@ -67,10 +68,10 @@ OTHERS = "none of the functions handler, main, parse, default, lambdaHandler; it
         ("exports.Tea = class {}; exports.work = () => 1", "", f"{OTHERS} .*with --handler parser.work,"),
         ("require('./nope')", "", "is the file there"),
         ({"other.js": ""}, "", "there is other.js: name the file parser.js, or deploy with"),
-        ("", "jobs.run", "no module jobs in the code folde"),
+        ("", "jobs.run", "no module jobs in the code folder"),
         ({"parser.js": "", "../outside.js": RUN}, "../outside.run", "no module ../outside"),
         ("exports.handler = (e, c, done) => 1", "", "takes 3 arguments"),
-        ("exports.handler = function* () {}", "", "is a generato"),
+        ("exports.handler = function* () {}", "", "is a generator"),
         ("exports.handler = class {}", "", "parser exports no function; it seems"),
     ],
 )
@@ -84,7 +85,7 @@ def test_a_handler_that_cannot_be_called_is_refused_with_a_reason(load, code, wa
         ("process.exit(3)", 78, "ended itself with process.exit(3)"),
         ("\nrequire('nope')", 78, "(parser.js, line 2); is it in package.json?"),
         ({"parser.mjs": "import './own'", "own.js": ""}, 78, "name its extension?"),
-        ("exports.handler = (", 78, "SyntaxErro"),
+        ("exports.handler = (", 78, "SyntaxError"),
         ("throw new Error('bad')", 1, "Error: bad (parser.js, line 1)"),
         ("throw 'bad'", 1, "thrown: bad"),
         ("JSON.parse('<p>')", 1, "is not valid JSON"),
