@@ -148,14 +148,24 @@ def apply(function: FunctionId, stimulus: InternalStimulus, parts: Parts, versio
     before = approvals.with_expiry(record.state, now)
     state, commands = state_machine.decide(before, stimulus, now)
     if record.is_abandoned and not commands and isinstance(stimulus, RolloutObserved):
-        # The Service may have a revision that the record does not know. No look at that would ever count.
-        # Not at once: each try makes a Knative revision, and what has cut the update off may last.
-        commands = (ApplyStack(message="what an update that was cut off has left is put back"),)
+        _put_back(function, parts)
     state = approvals.after(before, approvals.with_approval(state, ""), now)
     state = _with_events(before, state, None, now, parts)
     _carried_out(commands, _Change(record, state, None, now, None), parts)
     # Removing sent events from the outbox is no change.
     return replace(state, outbox=before.outbox) != before
+
+
+@records.retried
+def _put_back(function: FunctionId, parts: Parts) -> None:
+    """Bring a function's objects back to its record, after an update that was cut off.
+
+    Else its Service may have a revision that the record does not know, and no look at that would ever count.
+    It is not done at once: each try makes a Knative revision, and what has cut the update off may last.
+    """
+    record = records.read(parts.stacks, function)
+    command = ApplyStack(message="what an update that was cut off has left is put back")
+    _update(command, _Change(record, record.state, None, parts.clock(), None), parts)
 
 
 @dataclass(frozen=True)

@@ -292,6 +292,18 @@ def test_no_call_is_made_again_because_the_storage_was_away_for_all(replica, hel
     assert (other.wait("r1", 0.2).is_running, held.calls) == (True, ["r1"])
 
 
+def test_no_call_is_made_again_because_its_replica_went_on_under_another_id(replica, held, impatient):
+    """It does so after one slow request to the storage."""
+    first = replica(held, 60)
+    calling(first, held)
+    caller, signs = first.find("r1").call.by, Journal(first.bucket)
+    first.bucket.is_away = True
+    time.sleep(journal.SILENT_SECONDS)
+    first.bucket.is_away = False
+    first.begin("r2", begun())
+    assert (first.wait("r2", 60).status, signs.sign(caller) > 0) == ("SUCCEEDED", True)
+
+
 class Moody(Bucket):
     """Loses requests and answers, and refuses some for no reason, as S3 does with 409."""
 
