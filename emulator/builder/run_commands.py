@@ -2,11 +2,12 @@
 
 import contextlib
 import ctypes
+import functools
 import os
 import signal
 import subprocess
 import sys
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 
 from emulator.builder.errors import StageError
@@ -54,6 +55,9 @@ def run(command: Sequence[str], *, cwd: Path, env: Mapping[str, str]) -> None:
 
     All processes of the command's group end with it, in every case.
     """
+    # Signals wait until there is a process to end: their handlers raise.
+    mask = signal.pthread_sigmask(signal.SIG_BLOCK, (signal.SIGTERM, signal.SIGINT))
+    unblock = functools.partial(signal.pthread_sigmask, signal.SIG_SETMASK, mask)
     try:
         # A process group of its own, so that the children of a shell end with it.
         process = subprocess.Popen(
@@ -64,13 +68,15 @@ def run(command: Sequence[str], *, cwd: Path, env: Mapping[str, str]) -> None:
             stdout=sys.stderr.fileno(),
             stderr=sys.stderr.fileno(),
             process_group=0,
-            preexec_fn=_die_with_parent if sys.platform == "linux" else None,
+            preexec_fn=functools.partial(_prepare, unblock),
         )
     except OSError as error:
+        unblock()
         raise StageError(
             f"failed to execute command: starting command: fork/exec {command[0]}: {error.strerror}"
         ) from error
     try:
+        unblock()
         status = process.wait()
     finally:
         _end_group(process)
@@ -89,7 +95,8 @@ def _end_group(process: subprocess.Popen[bytes]) -> None:
 _LIBC = ctypes.CDLL(None) if sys.platform == "linux" else None
 
 
-def _die_with_parent() -> None:
-    # A builder killed by SIGKILL cannot end its command, so the kernel does it.
-    assert _LIBC is not None
-    _LIBC.prctl(_PR_SET_PDEATHSIG, signal.SIGKILL)
+def _prepare(unblock: Callable[[], object]) -> None:
+    """Run in the command's process, before the command."""
+    unblock()
+    if _LIBC:  # a builder killed by SIGKILL cannot end its command, so the kernel does it
+        _LIBC.prctl(_PR_SET_PDEATHSIG, signal.SIGKILL)

@@ -10,6 +10,7 @@ import tarfile
 
 import pytest
 
+from emulator.builder import run_commands
 from emulator.objectstore import ObjectStore
 from tests.emulator.builder.conftest import BASE, DESTINATION, Builder
 from tests.emulator.node.world import alive
@@ -122,6 +123,20 @@ def test_a_command_ends_with_its_builder_which_may_clean_up(builder, tmp_path, n
     wait_for(lambda: not alive(int(pid.read_text())))
     is_clean = "context canceled" in (tmp_path / "log").read_text() and not os.listdir(builder.cache / "work")
     assert (process.returncode, is_clean, builder.images.list()) == (status, status > 0, images)
+
+
+def test_a_command_ends_though_the_signal_comes_as_it_starts(tmp_path, monkeypatch):
+    started, start = [], subprocess.Popen
+
+    def interrupted(*arguments, **options):
+        started.append(start(*arguments, **options))
+        signal.raise_signal(signal.SIGINT)
+        return started[0]
+
+    monkeypatch.setattr(subprocess, "Popen", interrupted)
+    with pytest.raises(KeyboardInterrupt):
+        run_commands.run(["sleep", "300"], cwd=tmp_path, env=os.environ)
+    assert started[0].returncode == -signal.SIGKILL
 
 
 def test_builders_that_need_the_same_layer_at_once_run_its_command_once(builder, tmp_path):
