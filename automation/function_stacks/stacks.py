@@ -294,7 +294,8 @@ class Update:
                     live = self._objects.change(state.objects[new.name], step.after, must_exist=must_exist)
                 else:
                     if step.op == "replace":
-                        self._objects.delete(state.objects.pop(new.name))
+                        self._objects.delete(state.objects[new.name])
+                        del state.objects[new.name]  # only now: one that stays must stay recorded
                     live = self._objects.create(step.after)
             except ObjectRefused as error:
                 unsure |= {new.name} if error.is_unanswered else set()

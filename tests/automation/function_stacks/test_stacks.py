@@ -289,6 +289,16 @@ def test_a_build_whose_replacement_is_interrupted_never_builds_again(verb, goes_
     assert list(site.live) == left
 
 
+def test_an_object_whose_deletion_is_refused_stays_recorded_until_it_is_replaced(site):
+    site.up(job("first"))
+    site.cluster.refuse("delete", "Job")
+    with pytest.raises(DeployFailed):
+        site.up(job("second"))
+    site.cluster.refusals.clear()
+    site.up(job("second"))
+    assert list(site.live) == ["second"]
+
+
 @cases(True, False)
 def test_a_storage_that_is_away_is_an_unavailable_dependency(is_ordered, tmp_path):
     (tmp_path / ".pulumi").write_text("no folder")
