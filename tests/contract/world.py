@@ -134,7 +134,7 @@ class World:
 
 def _await(path: Path, complaint: str) -> None:
     deadline = time.monotonic() + PATIENCE
-    while not path.exists():
+    while not path.exists() and path.parent.exists():  # the folder goes with its test
         if time.monotonic() > deadline:
             raise TimeoutError(complaint)
         time.sleep(0.01)

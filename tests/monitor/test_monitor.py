@@ -8,6 +8,7 @@ import runpy
 import select
 import signal
 import subprocess
+import threading
 import time
 import uuid
 from signal import SIGTERM
@@ -51,7 +52,10 @@ class World:
             "KUBERNETES_API_URL": self.api.url,
         }
 
-    def pause(self, seconds):
+    def pause(self, seconds, sleep=time.sleep):
+        if threading.current_thread() is not threading.main_thread():  # not the monitor's
+            sleep(seconds)
+            return
         self.now += max(seconds, 1e-6)
         self.meanwhile()
 
