@@ -16,6 +16,7 @@ from automation.events.configuration import Configuration, Schedule
 from automation.function_stacks import objects
 from automation.functions.program import function_program
 from automation.functions.state import BuildStatus
+from automation.ports import ResourceGone
 from components.kubernetes_objects import declare
 from engine import Engine, FileBackend, StackRef, UpdateFailed
 from engine.kubernetes import KubernetesProviders
@@ -135,6 +136,18 @@ def test_an_unanswered_update_is_repeated_and_an_object_deleted_by_hand_comes_ba
     site.server.delete(site.path("services"))
     site.up(running("C"))
     assert site.variables == ["C"]
+
+
+def test_a_lost_service_comes_back_only_without_its_revisions_also_by_a_change_without_an_answer(site):
+    site.up(running("A"))
+    site.server.delete(site.path("services"))
+    with pytest.raises(ResourceGone):
+        site.up(replace(running("B"), previous=(replace(DEPLOYMENT, revision="lambda-t1-p1-00001"),)))
+    with unanswered("create", "/services"):
+        site.up(running("B"))
+    left = site.uid("services")
+    site.up(running("C"))
+    assert (site.variables, site.uid("services") == left) == (["C"], False)
 
 
 def test_an_object_of_somebody_else_is_not_taken_over(site):
