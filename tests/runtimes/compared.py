@@ -16,6 +16,7 @@ JSON = "application/json"
 AS_STRUCTURED = "application/cloudevents+json"
 STRUCTURED = {"specversion": "1.0", "id": "e-1", "source": "s", "type": "t"}
 CALL = {"ce-type": "io.knative.lambda.invoke.sync"}
+START = {"ce-type": "network.notifi.lambda.parser.start"}
 TRACE = "0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331"
 BOM = "\ufeff".encode()
 SHIFT_JIS = "text/plain; charset=shift_jis", "茶".encode("shift_jis")
@@ -41,58 +42,45 @@ class Answer(NamedTuple):
     """What an error says, which may differ."""
 
 
-class Same(NamedTuple):
+Wanted = Callable[[Answer], bool]
+"""What has to come of a request."""
+
+
+def same(answer: Answer) -> bool:
     """The same in all languages, whatever it is."""
-
-    def fits(self, answer: Answer) -> bool:
-        return answer.status != 0
+    return answer.status != 0
 
 
-class Data(NamedTuple):
+def gets(data: Any, **attributes: str) -> Wanted:
     """What the handler gets."""
 
-    data: Any
+    def fits(answer: Answer) -> bool:
+        told = answer.status == 200 and answer.data["result"]["body"]
+        return told and told["data"] == data and attributes.items() <= told["event"].items()
 
-    def fits(self, answer: Answer) -> bool:
-        return answer.status == 200 and answer.data["result"]["body"]["data"] == self.data
-
-
-class Result(NamedTuple):
-    """What an answer has as result."""
-
-    result: Any
-
-    def fits(self, answer: Answer) -> bool:
-        return answer.status == 200 and answer.data["result"] == self.result
+    return fits
 
 
-class Attribute(NamedTuple):
+def result(value: Any) -> Wanted:
+    return lambda answer: answer.status == 200 and answer.data["result"] == value
+
+
+def attribute(name: str, value: str | None) -> Wanted:
     """An attribute of the answer, None: it has none."""
-
-    name: str
-    value: str | None
-
-    def fits(self, answer: Answer) -> bool:
-        return answer.status == 200 and answer.headers.get(f"ce-{self.name}") == self.value
+    return lambda answer: answer.status == 200 and answer.headers.get(f"ce-{name}") == value
 
 
-class Refused(NamedTuple):
+def refused(status: int, why: str = "") -> Wanted:
     """An answer without a result, and what it says."""
 
-    status: int
-    why: str = ""
-
-    def fits(self, answer: Answer) -> bool:
-        if answer.status != self.status or self.why not in answer.message:
+    def fits(answer: Answer) -> bool:
+        if answer.status != status or why not in answer.message:
             return False
-        if self.status == 405 and "allow" not in answer.headers:
-            return False
-        of_event = answer.status in (400, 415) and answer.data
-        return not of_event or answer.data["error"] == {"code": "VALIDATION_ERROR", "retryable": False}
+        if status in (400, 415) and answer.data:
+            return answer.data["error"] == {"code": "VALIDATION_ERROR", "retryable": False}
+        return status != 405 or "allow" in answer.headers
 
-
-Wanted = Same | Data | Result | Attribute | Refused
-"""What has to come of a request."""
+    return fits
 
 
 class Compared(NamedTuple):
@@ -100,7 +88,7 @@ class Compared(NamedTuple):
 
     name: str
     request: bytes
-    wanted: Wanted = Same()
+    wanted: Wanted = same
     differs: str = ""
     """What explains that languages differ."""
 
@@ -199,16 +187,16 @@ OWN_WAYS = [
 ]
 """JSON that languages read in ways of their own."""
 
-ENCODINGS: list[tuple[str, Callable[[bytes], bytes], Refused | None]] = [
+ENCODINGS: list[tuple[str, Callable[[bytes], bytes], Wanted | None]] = [
     ("identity", bytes, None),
     ("gzip", gzip.compress, None),
     ("X-GZIP", gzip.compress, None),
-    ("gzip", bytes, Refused(400, "the body is not")),
-    ("gzip", lambda body: gzip.compress(body)[:-4], Refused(400, "the end of the body")),
-    ("deflate", zlib.compress, Refused(415, "packed by gzip")),
-    ("br", lambda body: b"\x0b\x02\x80" + body + b"\x03", Refused(415, "packed by gzip")),
-    ("gzip, gzip", lambda body: gzip.compress(gzip.compress(body)), Refused(415, "packed by gzip")),
-    ("unknown", bytes, Refused(415, "packed by gzip")),
+    ("gzip", bytes, refused(400, "the body is not")),
+    ("gzip", lambda body: gzip.compress(body)[:-4], refused(400, "the end of the body")),
+    ("deflate", zlib.compress, refused(415, "packed by gzip")),
+    ("br", lambda body: b"\x0b\x02\x80" + body + b"\x03", refused(415, "packed by gzip")),
+    ("gzip, gzip", lambda body: gzip.compress(gzip.compress(body)), refused(415, "packed by gzip")),
+    ("unknown", bytes, refused(415, "packed by gzip")),
 ]
 """Content encodings, how they pack, and what comes of it if JSON or a text is packed so."""
 
@@ -220,64 +208,76 @@ TEXTS = [
 """Attributes of events, as headers or JSON have them."""
 
 MEMBERS: list[tuple[str, Wanted, str]] = [
-    *((text, Same(), "") for text in ("1", "-1", "true", "null")),
-    *((text, Refused(400, "'ext'"), "") for text in ("1.5", "[1]", "{}")),
-    ("12345678901234567890", Same(), WHOLE),
-    ("1.0", Same(), POINT),
+    *((text, same, "") for text in ("1", "-1", "true", "null")),
+    *((text, refused(400, "'ext'"), "") for text in ("1.5", "[1]", "{}")),
+    ("12345678901234567890", same, WHOLE),
+    ("1.0", same, POINT),
 ]
 """Those in JSON that are no texts."""
 
 NAMES = ("x" * 64, "x" * 65, "x_y", "X", "data", "__proto__", "constructor", "toString", "id", "time")
 
 ODD: list[tuple[str, bytes, Wanted]] = [
-    ("an id alone", _direct(JSON, b"{}", **{"ce-id": "1"}), Refused(400, "ce-source is missing")),
-    ("an empty id", _event(JSON, b"{}", **{"ce-id": ""}), Refused(400, "ce-id is missing or empty")),
-    ("an old version", _event(JSON, b"{}", **{"ce-specversion": "0.3"}), Refused(400, "1.0 is understood")),
-    ("an odd name", _event(JSON, b"{}", **{"ce-not-a-name": "x"}), Refused(400, "no attribute name")),
-    ("data as a header", _event(JSON, b"{}", **{"ce-data": "x"}), Refused(400, "data is in the body")),
+    ("an id alone", _direct(JSON, b"{}", **{"ce-id": "1"}), refused(400, "ce-source is missing")),
+    ("an empty id", _event(JSON, b"{}", **{"ce-id": ""}), refused(400, "ce-id is missing or empty")),
+    ("an old version", _event(JSON, b"{}", **{"ce-specversion": "0.3"}), refused(400, "1.0 is understood")),
+    ("an odd name", _event(JSON, b"{}", **{"ce-not-a-name": "x"}), refused(400, "no attribute name")),
+    ("data as a header", _event(JSON, b"{}", **{"ce-data": "x"}), refused(400, "data is in the body")),
     # eventing-rabbitmq drops a content type that is an AMQP property.
-    ("an event without a content type", request(EVENT, b'{"a": 1}'), Data({"a": 1})),
-    ("an event with an empty one", _event("", b'{"a": 1}'), Data({"a": 1})),
-    ("a text without one", request(EVENT, b"tea"), Refused(400, "not JSON")),
-    ("a call without one", request({}, b"{}"), Refused(400, "content type")),
-    ("a browser's call", _direct("text/plain;charset=UTF-8", b" {}"), Refused(400, "as application/json")),
-    ("a text like that", _event("text/plain", b"{}"), Data("{}")),
-    ("a bomb", _event(JSON, TOO_LONG, **GZIP), Refused(400, "when it is unpacked")),
-    ("a structured bomb", _direct(AS_STRUCTURED, TOO_LONG, **GZIP), Refused(400, "when it is unpacked")),
-    ("a batch", _direct("application/cloudevents-batch+json", b"[]"), Refused(400, "one event")),
-    ("structured, empty", _direct(AS_STRUCTURED, b""), Refused(400, "JSON object")),
-    ("structured, a list", _direct(AS_STRUCTURED, b"[]"), Refused(400, "JSON object")),
-    ("structured, null", _direct(AS_STRUCTURED, b"null"), Refused(400, "JSON object")),
-    ("with a byte order mark", _direct(AS_STRUCTURED, json.dumps(STRUCTURED).encode("utf-8-sig")), Data({})),
-    ("with headers as well", structured('"data": 1', **{"ce-id": "e-2"}), Data(1)),
-    ("with two members for data", structured('"data": 1, "data_base64": "MQ=="'), Refused(400, "both")),
+    ("an event without a content type", request(EVENT, b'{"a": 1}'), gets({"a": 1})),
+    ("an event with an empty one", _event("", b'{"a": 1}'), gets({"a": 1})),
+    ("a text without one", request(EVENT, b"tea"), refused(400, "not JSON")),
+    ("a call without one", request({}, b"{}"), refused(400, "content type")),
+    ("a browser's call", _direct("text/plain;charset=UTF-8", b" {}"), refused(400, "as application/json")),
+    ("a text like that", _event("text/plain", b"{}"), gets("{}")),
+    ("a bomb", _event(JSON, TOO_LONG, **GZIP), refused(400, "when it is unpacked")),
+    ("a structured bomb", _direct(AS_STRUCTURED, TOO_LONG, **GZIP), refused(400, "when it is unpacked")),
+    ("a batch", _direct("application/cloudevents-batch+json", b"[]"), refused(400, "one event")),
+    ("structured, empty", _direct(AS_STRUCTURED, b""), refused(400, "JSON object")),
+    ("structured, a list", _direct(AS_STRUCTURED, b"[]"), refused(400, "JSON object")),
+    ("structured, null", _direct(AS_STRUCTURED, b"null"), refused(400, "JSON object")),
+    ("with a byte order mark", _direct(AS_STRUCTURED, json.dumps(STRUCTURED).encode("utf-8-sig")), gets({})),
+    ("with headers as well", structured('"data": 1', **{"ce-id": "e-2"}), gets(1)),
+    ("with two members for data", structured('"data": 1, "data_base64": "MQ=="'), refused(400, "both")),
     *(
-        (f"data_base64: {value}", structured(f'"data_base64": {value}'), Refused(400, "not base64"))
+        (f"data_base64: {value}", structured(f'"data_base64": {value}'), refused(400, "not base64"))
         for value in ('"%"', '"MTI"', "5", r'"MQ==\n"', '"-_-_"')
     ),
-    ("a call's payload", _direct(JSON, b'{"payload": {"a": 1}}'), Data({"a": 1})),
-    ("a call's payload, and more", _direct(JSON, b'{"payload": 1, "x": 7}'), Data({"payload": 1, "x": 7})),
-    ("an event's payload", _event(JSON, b'{"payload": 1, "x": 7}'), Data({"payload": 1, "x": 7})),
+    ("a call's payload", _direct(JSON, b'{"payload": {"a": 1}}'), gets({"a": 1})),
+    ("a call's payload, and more", _direct(JSON, b'{"payload": 1, "x": 7}'), gets({"payload": 1, "x": 7})),
+    ("an event's payload", _event(JSON, b'{"payload": 1, "x": 7}'), gets({"payload": 1, "x": 7})),
+    ("a direct call", _direct(JSON, b"1"), gets(1, type=CALL["ce-type"])),
+    ("structured", structured('"data": 1, "sequence": 1, "unset": null'), gets(1, **STRUCTURED)),
+    *(  # as the binding says, as Knative sends it, and in quotes
+        (text, _event(JSON, b"1", **{"ce-subject": text}), gets(1, subject="pärser one"))
+        for text in ("p%C3%A4rser%20one", "pärser one", r'"p\%C3%A4rser one"')
+    ),
+    *(
+        (f"the invocation {text}", _event(JSON, b"1", **START, **{"ce-invocation": text}), refused(400))
+        for text in ("", "{", "[1]", "null")
+    ),
+    ("one in another type", _event(JSON, b"1", **{"ce-invocation": "{"}), gets(1)),
+    ("hops, by which circles are ended", _event(JSON, b"1", **{"ce-hops": "2"}), attribute("hops", "2")),
 ]
 
 INVOCATIONS: list[tuple[str, Wanted]] = [
-    ('{"payload": 1, "device": 7}', Data(1)),
-    ('{"payload": null}', Data({})),
-    ('{"name": "Ada"}', Data({"name": "Ada"})),
-    ('{"payload": "dGVh", "isBase64Encoded": true}', Data({"bytes": b"tea".hex()})),
-    ('{"payload": "%", "isBase64Encoded": true}', Refused(400, "not base64")),
-    ('{"payload": 1, "metadata": 5}', Refused(400, "metadata is no JSON object")),
-    ('{"payload": 1, "metadata": [1]}', Refused(400, "metadata is no JSON object")),
+    ('{"payload": 1, "device": 7}', gets(1)),
+    ('{"payload": null}', gets({})),
+    ('{"name": "Ada"}', gets({"name": "Ada"})),
+    ('{"payload": "dGVh", "isBase64Encoded": true}', gets({"bytes": b"tea".hex()})),
+    ('{"payload": "%", "isBase64Encoded": true}', refused(400, "not base64")),
+    ('{"payload": 1, "metadata": 5}', refused(400, "metadata is no JSON object")),
+    ('{"payload": 1, "metadata": [1]}', refused(400, "metadata is no JSON object")),
 ]
 """Data of events that wrap it."""
 
-NO_TIME = Refused(400, "RFC 3339")
+NO_TIME = refused(400, "RFC 3339")
 DEADLINES: list[tuple[Any, Wanted]] = [
-    *((f"2099-12-31{time}", Data(1)) for time in ("T12:00:00.123456789Z", "t12:00:00z", "T12:00:00.1+01:00")),
+    *((f"2099-12-31{time}", gets(1)) for time in ("T12:00:00.123456789Z", "t12:00:00z", "T12:00:00.1+01:00")),
     *((f"2099-12-31{time}", NO_TIME) for time in (" 12:00:00Z", "T24:00:00Z", "T12:00:00+24:00")),
     *((text, NO_TIME) for text in ("2099-02-30T12:00:00Z", "2099-13-31T12:00:00Z", "2099-01-31T12:00:00")),
     *((text, NO_TIME) for text in ("soon", "", 1700000000)),
-    ("2020-01-01T00:00:00Z", Refused(504, "deadlineAt")),
+    ("2020-01-01T00:00:00Z", refused(504, "deadlineAt")),
 ]
 
 IDS: list[tuple[str, str, str | None]] = [
@@ -299,13 +299,20 @@ BODIES_OF_RESULTS = [
     *(None, "", 0.1, 1e21, [], True, {"ü": ["<&>\u2028", None]}, {"a": 1}, {"statusCode": 202, "more": 1}),
     *({"statusCode": odd, "body": 1} for odd in ("ok", True, None)),
 ]
+MADE = {"specversion": "1.0", "type": "invoice.made", "data": {"total": 12}}
+NO_EVENTS = [
+    *([MADE, {"total": 12}], {"data": MADE}, "specversion"),
+    *({"specversion": "1.0", **more} for more in ({"total": 12}, {"type": 12}, {"Type": "invoice.made"})),
+]
 RESULTS: list[tuple[Any, Wanted, str]] = [
-    *((value, Result({"statusCode": 200, "body": value}), "") for value in BODIES_OF_RESULTS),
-    *((value, Result(value), "") for value in ({"statusCode": 202, "body": {"a": 1}}, {"statusCode": 204})),
-    (GATEWAY, Result(GATEWAY), ""),
-    ({"statusCode": 202, "headers": None, "body": None}, Result({"statusCode": 202, "body": None}), ""),
-    ({"statusCode": 202.0, "body": 1}, Same(), POINT),
-    (2**53 + 1, Same(), WHOLE),
+    *((value, result({"statusCode": 200, "body": value}), "") for value in BODIES_OF_RESULTS),
+    *((value, result(value), "") for value in ({"statusCode": 202, "body": {"a": 1}}, {"statusCode": 204})),
+    (GATEWAY, result(GATEWAY), ""),
+    ({"statusCode": 202, "headers": None, "body": None}, result({"statusCode": 202, "body": None}), ""),
+    ({"statusCode": 202.0, "body": 1}, same, POINT),
+    (2**53 + 1, same, WHOLE),
+    *((value, attribute("holdsevents", "true"), "") for value in (MADE, [MADE, MADE])),
+    *((value, attribute("holdsevents", None), "") for value in NO_EVENTS),
 ]
 """What handlers return, and what comes of it."""
 
@@ -328,7 +335,7 @@ def _beside(line: str) -> bytes:
 HTTP: list[tuple[str, bytes, int]] = [
     ("chunks", _framed("Transfer-Encoding: chunked", b"1\r\n[\r\n2\r\n1]\r\n0\r\n\r\n"), 200),
     ("chunk extensions", _framed("Transfer-Encoding: Chunked", b"3;a=b\r\n[1]\r\n0;c\r\n\r\n"), 200),
-    ("trailers", _framed("Transfer-Encoding: chunked", b"3\r\n[1]\r\n0\r\nX-A: 1\r\n\r\n"), 200),
+    ("trailers", _framed("Transfer-Encoding: chunked", b"3\r\n[1]\r\n0\r\nCe-Ext: 1\r\n\r\n"), 200),
     ("another coding", _framed("Transfer-Encoding: gzip, chunked", _CHUNKS), 501),
     ("a length beside chunks", _framed("Transfer-Encoding: chunked\r\nContent-Length: 3", _CHUNKS), 400),
     *((f"length {n}", _framed(f"Content-Length: {n}"), 400) for n in ("3, 3", "+3", "-1", "x", "0x3")),
@@ -338,6 +345,8 @@ HTTP: list[tuple[str, bytes, int]] = [
     ("one without a path", _posted("POST http://f HTTP/1.1"), 200),
     ("a query", _posted("POST /?a=1&b=%zz HTTP/1.1"), 200),
     ("HTTP/1.0, which expects nothing", _posted("POST / HTTP/1.0", Expect="100-continue"), 200),
+    ("HTTP/1.0 ends by itself", _posted("POST / HTTP/1.0").replace(b"Connection: close\r\n", b""), 200),
+    ("an end among options", _posted().replace(b": close", b": TE, Close"), 200),
     ("another expectation", _posted(Expect="x"), 417),
     ("no host", _posted().replace(b"Host: f\r\n", b""), 400),
     ("no host in HTTP/1.0", _posted("POST / HTTP/1.0").replace(b"Host: f\r\n", b""), 200),
@@ -374,30 +383,30 @@ def _data() -> Iterator[Compared]:
     for mode, make in (MODES | INSIDE).items():
         for value in VALUES:
             body = json.dumps(value).encode()
-            yield Compared(_named(mode, body), make(JSON, body), Data(value))
+            yield Compared(_named(mode, body), make(JSON, body), gets(value))
         for body, why in OWN_WAYS:
             yield Compared(_named(mode, body), make(JSON, body), differs=why)
     for mode, make in MODES.items():
         for kind, body, data in BODIES:
-            yield Compared(_named(mode, kind, body), make(kind, body), Data(data))
+            yield Compared(_named(mode, kind, body), make(kind, body), gets(data))
         for kind, body, why in NO_DATA:
-            yield Compared(_named(mode, kind, body), make(kind, body), Refused(400, why))
+            yield Compared(_named(mode, kind, body), make(kind, body), refused(400, why))
         for kind in FORMS if mode != "call" else ():
-            yield Compared(_named(mode, kind), make(kind, b"a=1"), Refused(400, "content type"))
+            yield Compared(_named(mode, kind), make(kind, b"a=1"), refused(400, "content type"))
         yield Compared(_named(mode, *SHIFT_JIS), make(*SHIFT_JIS), differs=CHARSET)
 
 
 def _packed() -> Iterator[Compared]:
-    for encoding, pack, refused in ENCODINGS:
+    for encoding, pack, refusal in ENCODINGS:
         head = {"content-encoding": encoding}
         for kind, body, data in ((JSON, b'{"a": 1}', {"a": 1}), ("text/csv", b"tea;2", "tea;2")):
             document = pack(json.dumps(STRUCTURED | {"datacontenttype": kind, "data": data}).encode())
-            wanted = refused or Data(data)
+            wanted = refusal or gets(data)
             yield Compared(_named(encoding, kind), _event(kind, pack(body), **head), wanted)
             yield Compared(_named(encoding, "call", kind), _direct(kind, pack(body), **head), wanted)
             yield Compared(_named(encoding, "whole", kind), _direct(AS_STRUCTURED, document, **head), wanted)
         tea = pack(b"tea")
-        yield Compared(_named(encoding, "bytes"), _event("x/y", tea, **head), Data({"bytes": tea.hex()}))
+        yield Compared(_named(encoding, "bytes"), _event("x/y", tea, **head), gets({"bytes": tea.hex()}))
 
 
 def _attributes() -> Iterator[Compared]:
@@ -410,8 +419,7 @@ def _attributes() -> Iterator[Compared]:
     for name in NAMES:
         yield Compared(_named("the name ce-", name), _event(JSON, b"1", **{f"ce-{name}": "1"}))
         yield Compared(_named("the name", name), structured(f'"{name}": "1"'))
-    for name, sent, wanted in ODD:
-        yield Compared(name, sent, wanted)
+    yield from (Compared(*row) for row in ODD)
 
 
 def _invocations() -> Iterator[Compared]:
@@ -428,8 +436,16 @@ def _ids() -> Iterator[Compared]:
         headers = {"X-Correlation-ID": text} if name == "correlationid" else said
         attributes = {f"ce-{each}": value for each, value in said.items()}
         for place in (headers, attributes):
-            yield Compared(_named(*place, text), _event(JSON, b"1", **place), Attribute(name, repeated))
-        yield Compared(_named(name, text), structured(json.dumps(said)[1:-1]), Attribute(name, repeated))
+            yield Compared(_named(*place, text), _event(JSON, b"1", **place), attribute(name, repeated))
+        yield Compared(_named(name, text), structured(json.dumps(said)[1:-1]), attribute(name, repeated))
+    parent, both = f"traceparent: 00-{TRACE}-01", "x-correlation-id: c-1\r\nce-correlationid: c-2"
+    pieces = f"{parent}\r\ntracestate: a=1\r\ntracestate: b=2"
+    unfit = structured(r'"id": "a\r\nSet-Cookie: x"')
+    yield Compared("a state in pieces", _beside(pieces), attribute("tracestate", "a=1,%20b=2"))
+    yield Compared("two parents", _beside(f"{parent}\r\n{parent}"), attribute("traceparent", None))
+    yield Compared("two correlation ids", _beside(both), attribute("correlationid", "c-1"))
+    yield Compared("an id unfit for a header", unfit, attribute("causationid", "a%0D%0ASet-Cookie:%20x"))
+    yield Compared("is no correlation id", unfit, attribute("correlationid", "NEW"))
 
 
 def _results() -> Iterator[Compared]:
@@ -440,17 +456,9 @@ def _results() -> Iterator[Compared]:
 
 def _http() -> Iterator[Compared]:
     for name, sent, status in HTTP:
-        yield Compared(name, sent, Data([1]) if status == 200 else Refused(status))
+        yield Compared(name, sent, gets([1]) if status == 200 else refused(status))
     for name, sent in RARE_HTTP.items():
         yield Compared(name, sent, differs=READER)
 
 
-TABLES: dict[str, Callable[[], Iterator[Compared]]] = {
-    "data": _data,
-    "packed": _packed,
-    "attributes": _attributes,
-    "invocations": _invocations,
-    "ids": _ids,
-    "results": _results,
-    "http": _http,
-}
+TABLES = (_data, _packed, _attributes, _invocations, _ids, _results, _http)

@@ -1,4 +1,4 @@
-"""One suite for every runtime: a test gets a `runtime` and drives its functions over HTTP.
+"""One suite for every runtime: a test gets a `language` and drives its functions over HTTP.
 
 Inputs: the parsers in `parsers/<language>/<name>/`, which do the same in every language, and the environment;
 outputs: HTTP answers, log lines and the exit status. Nothing is mocked: a function is a process of its own.
@@ -11,13 +11,13 @@ import functools
 import os
 import threading
 from pathlib import Path
-from urllib.parse import quote
 
 import pytest
 
+from emulator.eventing.messages import decode
 from tests.runtimes import versions
 from tests.runtimes.python.wrapper_process import Function
-from tests.runtimes.toolchains import toolchains
+from tests.runtimes.toolchains import toolchains, write
 
 LANGUAGES = ("python", "nodejs", "go")
 
@@ -35,7 +35,7 @@ class Functions(contextlib.ExitStack):
             pytest.skip(missing)
         return self._runtimes[language]
 
-    def launch(self, language, code, **env):
+    def launch(self, language, code="actions", **env):
         """Start a parser by its name, a folder, or texts by the names of their files; do not wait for it."""
         runtime = self.runtime(language)
         with self._lock:
@@ -49,7 +49,7 @@ class Functions(contextlib.ExitStack):
                 function = runtime.start_folder(write(self._folders.mktemp("code"), code), env)
             return self.enter_context(contextlib.closing(function))
 
-    def run(self, language, code, **env):
+    def run(self, language, code="actions", **env):
         """Start it, and wait until it serves."""
         return self.launch(language, code, **env).started()
 
@@ -60,7 +60,7 @@ def side_by_side(*cases, languages=LANGUAGES):
     def decorate(scenario):
         def one(functions, language, case):
             try:
-                scenario(lambda code="actions", **env: functions.run(language, code, **env), *case)
+                scenario(functools.partial(functions.run, language), *case)
             except Exception as error:
                 error.add_note(f"in {language} {case or ''}")
                 raise
@@ -77,13 +77,22 @@ def side_by_side(*cases, languages=LANGUAGES):
     return decorate
 
 
-def write(folder, files):
-    """Write texts into a folder, and return it."""
-    for name, text in files.items():
-        (folder / name).parent.mkdir(parents=True, exist_ok=True)
-        (folder / name).write_text(text)
-        (folder / name).chmod(0o755 if text.startswith("#!") else 0o644)
-    return folder
+def by_language(names, **rows):
+    """One test for several languages, each with its own rows."""
+    cases = [[language, *row] for language in rows for row in rows[language]]
+    return pytest.mark.parametrize(f"language, {names}", cases, ids=lambda value: str(value)[-50:])
+
+
+def only(*languages):
+    """Run a test, or those of a file, in these languages alone."""
+    return pytest.mark.parametrize("language", languages)
+
+
+def deliver(function, message):
+    """Hand a message of the service on to a function as Knative's Broker does: structured in, binary out."""
+    (event,) = decode({"content-type": message.content_type}, message.body)
+    sent = event.to_http()
+    return function.request("POST", "/", sent.body, sent.headers)
 
 
 def npm(*packages):
@@ -97,8 +106,7 @@ def npm(*packages):
 @pytest.fixture(scope="session")
 def runtimes(tmp_path_factory):
     """All runtimes by language, in the versions that RUNTIMES asks for."""
-    asked = os.environ.get("RUNTIMES", "").split()
-    return toolchains(tmp_path_factory.mktemp("runtimes"), asked, tmp_path_factory.getbasetemp())
+    return toolchains(tmp_path_factory.mktemp("runtimes"), os.environ.get("RUNTIMES", "").split())
 
 
 @pytest.fixture
@@ -123,46 +131,29 @@ def shared(runtimes, tmp_path_factory):
 
 
 @pytest.fixture(params=LANGUAGES)
-def runtime(request, functions):
-    """One runtime after the other."""
-    return functions.runtime(request.param)
+def language(request):
+    return request.param
 
 
 @pytest.fixture
-def launch(functions, runtime):
-    """Start a parser by its name and do not wait for it."""
-    return lambda parser="actions", **env: functions.launch(runtime.language, parser, **env)
+def launch(functions, language):
+    """Start code in one language after the other, and do not wait for it."""
+    return functools.partial(functions.launch, language)
 
 
 @pytest.fixture
-def run(launch):
-    """Start a parser by its name and wait until it serves."""
-    return lambda parser="actions", **env: launch(parser, **env).started()
+def run(functions, language):
+    """Start it, and wait until it serves."""
+    return functools.partial(functions.run, language)
 
 
 @pytest.fixture
-def common(shared, runtime):
-    """As `run`, but shared by all tests of a runtime."""
-    return functools.partial(shared, runtime.language)
+def common(shared, language):
+    """As `run`, but shared by the tests of a file."""
+    return functools.partial(shared, language)
 
 
 @pytest.fixture
 def actions(common):
     """The parser that does what an event asks for."""
     return common("actions")
-
-
-@pytest.fixture
-def do(project):
-    """Have a file's `project` evaluate an expression, which is also the call's correlation id."""
-    return lambda text, **env: project(**env).send({"do": text}, x_correlation_id=quote(text)[:256])
-
-
-@pytest.fixture
-def logged(do, project):
-    """Have an expression evaluated, and return its call's first record with these fields."""
-
-    def record(text, **fields):
-        return project().wait_for_record(correlation_id=do(text).data["correlationId"], **fields)
-
-    return record

@@ -37,14 +37,14 @@ def test_the_same_request_gets_the_same_answer(shared, table) -> None:
     # Refusals hold the event, so that this is compared, too.
     functions = {language: shared(language, "whole", REPORT_REFUSED="true") for language in LANGUAGES}
     wrong, explained, met = [], set(), set()
-    for name, request, wanted, differs in TABLES[table]():
+    for name, request, wanted, differs in table():
         answers = {each: answered(function.raw(request, ends=False)) for each, function in functions.items()}
         first, *others = (answer._replace(message="") for answer in answers.values())
         explained |= {differs} - {""}
         if others != [first, first] and differs:
             met.add(differs)
-        elif others != [first, first] or not all(map(wanted.fits, answers.values())):
-            wrong += [f"{name}: {wanted}", *(f"    {each}: {answers[each]!s:.1200}" for each in answers)]
+        elif others != [first, first] or not all(map(wanted, answers.values())):
+            wrong += [name, *(f"    {each}: {answers[each]!s:.1200}" for each in answers)]
 
     assert not wrong, "\n".join(wrong)
     assert met == explained, "languages agree on what the page says that they differ in"

@@ -21,11 +21,10 @@ from automation.events.parser import parse
 from emulator.eventing.messages import decode
 from tests.automation.durable.processes import Processes
 from tests.automation.storage import CONTEXTS
-from tests.runtimes.broker import deliver
-from tests.runtimes.conftest import npm, side_by_side
+from tests.runtimes.compared import CALL, START
+from tests.runtimes.conftest import deliver, npm, only, side_by_side
 from tests.runtimes.process import EVENT, JSON, TRACEPARENT
 from tests.servers import answering
-from tests.service.otlp import Collector
 
 BOTH = ["python", "nodejs"]
 ARN = "arn:aws:lambda:eu-west-1:000000000000:function:lambda-acme-p1:1/durable-execution/r-1/r-1"
@@ -38,9 +37,8 @@ class Confirms(BaseHTTPRequestHandler):
 
     def do_GET(self):
         place = urlsplit(self.path)
-        self.server.asked.append(
-            unquote(place.path.removeprefix("/2025-12-01/durable-executions/").removesuffix("/state"))
-        )
+        run = place.path.removeprefix("/2025-12-01/durable-executions/").removesuffix("/state")
+        self.server.asked.append(unquote(run))
         self.send_response(self.server.status if parse_qs(place.query)["CheckpointToken"] == ["t"] else 400)
         self.send_header("Content-Length", "0")
         self.end_headers()
@@ -56,15 +54,10 @@ def service():
 
 
 @pytest.fixture(params=BOTH)
-def language(request):
-    return request.param
-
-
-@pytest.fixture
-def function(language, shared, service):
+def function(request, shared, service):
     """A durable function whose service knows the token `t` of any run, and has not been asked yet."""
     service.status, service.asked = 200, []
-    return shared(language, "durable", TIMEOUT_SECONDS="20", **service.env)
+    return shared(request.param, "durable", TIMEOUT_SECONDS="20", **service.env)
 
 
 def handed_back(reply):
@@ -72,56 +65,45 @@ def handed_back(reply):
     assert reply.status == 200, reply.body
     (event,) = decode(reply.headers, reply.body)
     meta = event.attributes
-    return parse(
-        meta,
-        json.loads(event.data),
-        correlation_id=meta["correlationid"],
-        traceparent=meta.get("traceparent"),
-    )
+    ids = {"correlation_id": meta["correlationid"], "traceparent": meta.get("traceparent")}
+    return parse(meta, json.loads(event.data), **ids)
 
 
 def call_for_run(function, kind="order.paid", subject=None):
     """Call the handler for a run that an event has begun, as the service does."""
     meta = EventMeta(id="e 1", source="shop/näh", type=kind, subject=subject, correlation_id="c-1")
     ids = {"function": FunctionId("acme", "p1"), "invocation_id": "i-1", "correlation_id": "c-1"}
-    return deliver(
-        function,
-        messages.start(Invocation(meta=meta, waits=True, payload=text_of(RUN), **ids), subject=subject),
-    )
+    call = Invocation(meta=meta, waits=True, payload=text_of(RUN), **ids)
+    return deliver(function, messages.start(call, subject=subject))
 
 
-@pytest.mark.parametrize(
-    ("method", "path", "status"), [("GET", "/", 405), ("GET", "/a", 404), ("POST", "/", 400)]
-)
-def test_requests_of_the_web_are_refused(function, method, path, status):
-    reply = function.request(method, path, b"a=1", {"content-type": "application/x-www-form-urlencoded"})
-    assert (reply.status, b"http: {}" in reply.body) == (status, False)
+def test_requests_of_the_web_are_refused_and_a_direct_call_is_told_the_way(function):
+    for method, path, status in (("GET", "/", 405), ("GET", "/a", 404), ("POST", "/", 400)):
+        reply = function.request(method, path, b"a=1", {"content-type": "application/x-www-form-urlencoded"})
+        assert (reply.status, b"http: {}" in reply.body) == (status, False)
+    assert (direct := function.request("POST", "/", b"{}", JSON)).failure == (400, "VALIDATION_ERROR", False)
+    assert "call it by `kn-lambda invoke` or by an event" in direct.message
 
 
 def test_events_go_back_to_the_platform_as_calls_that_it_keeps(function):
-    paid = handed_back(function.send({"order": "grün"}, **PAID, x_correlation_id="c-1"))
+    paid = handed_back(
+        function.send({"order": "grün"}, **PAID, x_correlation_id="c-1", traceparent=TRACEPARENT)
+    )
     empty = handed_back(function.send(None, **PAID))
     image = handed_back(function.request("POST", "/", b"\x00\xff", {**EVENT, "content-type": "image/png"}))
     assert (paid.meta.type, paid.waits) == ("io.knative.lambda.invoke.async", False)
     assert (paid.meta.id, paid.meta.source) == ("e 1", "shop/näh"), "a repetition finds the run that exists"
     assert (paid.function, paid.correlation_id) == (FunctionId("acme", "p1"), "c-1")
-    assert json.loads(paid.payload) == {"order": "grün"}
+    assert (json.loads(paid.payload), paid.meta.traceparent) == ({"order": "grün"}, TRACEPARENT)
     assert paid.metadata == {"event": {"type": "order.paid", "subject": "17"}}
     assert (empty.payload, image.payload, image.is_bytes) == (None, b'"AP8="', True)
 
 
-@pytest.mark.parametrize(
-    "event",
-    [
-        ["io.knative.lambda.invoke.sync", "acme/p1"],
-        ["network.notifi.lambda.parser.start", "p1"],
-        ["a.b", None],
-    ],
-)
-def test_a_call_for_a_run_reaches_the_handler_with_what_the_sdk_asks_for_whatever_began_it(function, event):
-    told = call_for_run(function, *event).result
-    assert (told["run"], told["event"], told["request"], told["tenant"]) == (ARN, event, "i-1", None)
-    assert 10_000 < told["milliseconds"] <= 20_000
+def test_a_call_for_a_run_reaches_the_handler_with_what_the_sdk_asks_for_whatever_began_it(function):
+    for kind, subject in ((CALL["ce-type"], "acme/p1"), (START["ce-type"], "p1"), ("a.b", None)):
+        told = call_for_run(function, kind, subject).result
+        assert 10_000 < told.pop("milliseconds") <= 20_000
+        assert told == {"run": ARN, "event": [kind, subject], "request": "i-1", "tenant": None}
 
 
 @pytest.mark.parametrize(
@@ -147,26 +129,6 @@ def test_a_call_that_the_service_cannot_confirm_comes_again(function, service):
         assert call_for_run(function).failure[::2] == (503, True)
     service.status = 200
     assert call_for_run(function).status == 200
-
-
-def test_a_direct_call_is_refused_and_told_the_way(function):
-    reply = function.request("POST", "/", b"{}", JSON)
-    assert reply.failure == (400, "VALIDATION_ERROR", False)
-    assert "call it by `kn-lambda invoke` or by an event" in reply.message
-
-
-def test_an_event_that_is_handed_back_has_its_place_in_the_trace(language, functions, service):
-    with contextlib.closing(Collector()) as collector:
-        function = functions.run(
-            language, "durable", **service.env, OTEL_EXPORTER_OTLP_ENDPOINT=collector.endpoint
-        )
-        call = handed_back(function.send({}, **PAID, traceparent=TRACEPARENT))
-        assert function.stop() == 0
-    last = collector.named("build_response")
-    assert collector.tree(TRACEPARENT[36:52]) == [
-        ("receive_cloudevent", [("parse_event", []), ("build_response", [])])
-    ]
-    assert call.meta.traceparent == f"00-{last.trace_id.hex()}-{last.span_id.hex()}-01"
 
 
 WITH_SDKS = {
@@ -196,11 +158,8 @@ def history(language, first, pause):
     """Return a call for a run that other code has begun: its first step is done, and then came a pause."""
 
     def operation(place, kind, name, status, **details):
-        id = (
-            hashlib.blake2b(place).hexdigest()[:64]
-            if language == "python"
-            else hashlib.md5(place).hexdigest()[:16]
-        )
+        digest, length = (hashlib.blake2b, 64) if language == "python" else (hashlib.md5, 16)
+        id = digest(place).hexdigest()[:length]
         return {"Id": id, "Type": kind, "SubType": kind.title(), "Name": name, "Status": status, **details}
 
     operations = [
@@ -212,20 +171,18 @@ def history(language, first, pause):
     return {**RUN, "InitialExecutionState": state}
 
 
-def test_a_function_tells_what_comes_next_or_which_steps_are_others_and_does_nothing(language, functions):
+@only(*BOTH)
+def test_a_function_tells_what_comes_next_or_which_steps_are_others_and_does_nothing(language, run):
     env = {"AWS_REGION": "eu-west-1", "AWS_ACCESS_KEY_ID": "durable", "AWS_SECRET_ACCESS_KEY": "durable"}
     if language == "nodejs":
         env["NODE_PATH"] = str(npm("@aws/durable-execution-sdk-js@2.6.0") / "node_modules")
-    function = functions.run(language, WITH_SDKS, DURABLE="replays", **env)
-    runs = [
-        history(language, first, pause) for first in ("charge", "pay") for pause in ("STARTED", "SUCCEEDED")
-    ]
+    function = run(WITH_SDKS, DURABLE="replays", **env)
+    pauses = ("STARTED", "SUCCEEDED")
+    runs = [history(language, first, pause) for first in ("charge", "pay") for pause in pauses]
     waits, goes_on, *others = function.send({"DurableExecutionChecks": runs}).result["replays"]
     assert waits == {"status": "PENDING", "error": None, "next": []}
     assert goes_on == {"status": "PENDING", "error": None, "next": [{"type": "STEP", "name": "ship"}]}
-    assert [(one["status"], "charge" in one["error"]["ErrorMessage"]) for one in others] == [
-        ("FAILED", True)
-    ] * 2
+    assert [one["status"] for one in others if "charge" in one["error"]["ErrorMessage"]] == ["FAILED"] * 2
     assert function.stop() == 0
     assert "it ran" not in function.lines
     assert {one["level"] for one in function.records()} == {"info"}

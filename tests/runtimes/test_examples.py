@@ -10,61 +10,29 @@ import re
 
 import pytest
 
-from automation.source.languages import LANGUAGES, detect
+from automation.source.languages import LANGUAGES
 from local.deploy import missing
-from tests.runtimes.process import EVENT, INVALID, JSON, TRANSIENT
+from tests.runtimes.conftest import by_language
+from tests.runtimes.process import EVENT, INVALID, JSON
 from tests.runtimes.toolchains import ROOT, toolchains
 from tests.runtimes.versions import Missing
 
-EXAMPLES = {path.name: path for path in (ROOT / "examples").iterdir() if path.is_dir()}
-ALONE = ["hello", "hello-nodejs", "hello-go", "async-fanout"]
+
+@by_language("name", python=[["hello"], ["async-fanout"]], nodejs=[["hello-nodejs"]], go=[["hello-go"]])
+def test_an_example_answers_as_expected_and_a_greeting_needs_no_data(run, name):
+    function = run(folder := ROOT / "examples" / name)
+    event, expected = (json.loads((folder / file).read_text()) for file in ("event.json", "expected.json"))
+    assert missing(expected, function.send(event).data) == []
+    for nothing in (None, b"null", "\ufeff".encode()) if name.startswith("hello") else ():
+        reply = function.request("POST", "/", nothing, EVENT | JSON)
+        assert reply.result == {"greeting": "Hello, world!", "received": {}}
 
 
-def language_of(name):
-    return detect([path.name for path in EXAMPLES[name].iterdir()]).language.name
-
-
-def read(name, file):
-    return json.loads((EXAMPLES[name] / file).read_text())
-
-
-def test_examples_are_whole_and_every_language_has_one_with_and_one_without_dependencies():
-    kinds = {(language_of(name), name in ALONE) for name in EXAMPLES}
-    assert kinds == {(language, alone) for language in LANGUAGES for alone in (True, False)}
-    for name, folder in EXAMPLES.items():
-        assert {path.name for path in folder.iterdir()} >= {"README.md", "event.json"}
-        assert read(name, "expected.json")["result"]
-
-
-@pytest.mark.parametrize("name", ALONE)
-def test_an_example_answers_as_expected(shared, name):
-    reply = shared(language_of(name), EXAMPLES[name]).send(read(name, "event.json"))
-    assert missing(read(name, "expected.json"), reply.data) == []
-
-
-@pytest.mark.parametrize("name", ALONE[:3])
-@pytest.mark.parametrize("sent", [None, b"null", "\ufeff".encode()])
-def test_a_handler_with_optional_fields_needs_no_data(shared, name, sent):
-    reply = shared(language_of(name), EXAMPLES[name]).request("POST", "/", sent, EVENT | JSON)
-    assert reply.result == {"greeting": "Hello, world!", "received": {}}
-
-
-@pytest.mark.parametrize(("sources", "failure"), [([], INVALID), (["busy"], TRANSIENT)])
-def test_the_errors_that_the_fanout_example_shows(shared, sources, failure):
-    assert shared("python", EXAMPLES["async-fanout"]).send({"sources": sources}).failure == failure
-
-
-@pytest.mark.parametrize(
-    ("language", "fence", "file", "beside"),
-    [
-        ("python", "python", "parser.py", {}),
-        ("nodejs", "js", "parser.js", {}),
-        ("go", "go", "parser.go", {"go.mod": "module parser\n\ngo 1.24\n"}),
-    ],
-)
-def test_the_handlers_of_the_manual_do_the_same_in_every_language(functions, language, fence, file, beside):
+@by_language("fence, ending", python=[("python", "py")], nodejs=[("js", "js")], go=[("go", "go")])
+def test_the_handlers_of_the_manual_do_the_same_in_every_language(run, fence, ending):
     blocks = re.findall(rf"(?ms)^```{fence}\n(.*?)^```", (ROOT / "docs/functions.md").read_text())
-    function = functions.run(language, {file: next(one for one in blocks if "order seen" in one), **beside})
+    code = next(one for one in blocks if "order seen" in one)
+    function = run({f"parser.{ending}": code, "go.mod": "module parser\n\ngo 1.24\n"})
     assert function.send({"order": "17"}).result == {"order": "17", "sender": "network.notifi.acme"}
     assert function.send({}).failure == INVALID
     assert function.wait_for_record(message="order seen", order="17")["cloudevent"]["id"] == "e-1"

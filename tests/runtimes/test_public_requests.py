@@ -49,17 +49,16 @@ def status(function, headers):
     return function.request("POST", "/", BODY, JSON | headers).status
 
 
-@pytest.mark.parametrize("path", ["health", "ready", "metrics"])
-def test_the_platforms_paths_are_for_probes_and_prometheus_alone(common, path):
+def test_the_platforms_paths_are_for_probes_and_prometheus_alone(common):
     function = common("web", **WEB, **PUBLIC)
-    asked = [function.request("GET", f"{OWN_PATHS}/{path}", None, each) for each in ({}, INSIDE, OUTSIDE)]
-    assert [each.status for each in asked] == [200, 403, 403]
+    for path in ("health", "ready", "metrics"):
+        asked = [function.request("GET", f"{OWN_PATHS}/{path}", None, each) for each in ({}, INSIDE, OUTSIDE)]
+        assert [each.status for each in asked] == [200, 403, 403], path
 
 
-@pytest.mark.parametrize("name", ANYBODY)
-def test_anybody_sends_requests_to_a_public_function_and_only_the_cluster_events(common, name):
-    headers, wanted = ANYBODY[name]
-    assert status(common("web", **WEB, **PUBLIC), headers) == wanted
+def test_anybody_sends_requests_to_a_public_function_and_only_the_cluster_events(common):
+    function = common("web", **WEB, **PUBLIC)
+    assert {name: (sent, status(function, sent)) for name, (sent, _) in ANYBODY.items()} == ANYBODY
 
 
 def test_callers_from_outside_show_a_token_or_a_signature_and_strangers_make_no_call(run):

@@ -27,8 +27,13 @@ ABOUT = {"functionName", "namespace", "invocationId", "correlationId", "metrics"
 NOTHING = {"do": "nothing"}
 
 
+def check_schema(reply):
+    assert reply.headers["ce-dataschema"] == schemas.uri(reply.headers["ce-type"])
+    jsonschema.Draft202012Validator(schemas.document(reply.headers["ce-type"], "v1.0")).validate(reply.data)
+
+
 def test_a_reply_is_an_event_of_the_function_that_says_whose_it_is_and_what_it_took(actions):
-    reply = actions.send(NOTHING)
+    reply = actions.send(NOTHING, ce_correlationid="c-1", ce_traceparent=TRACEPARENT)
     data, took = reply.data, reply.data["metrics"]
     attributes = {
         "content-type": "application/json",
@@ -37,6 +42,8 @@ def test_a_reply_is_an_event_of_the_function_that_says_whose_it_is_and_what_it_t
         "ce-source": "io.knative.lambda/lambda-acme-p1",
         "ce-subject": "lambda-acme-p1",
         "ce-causationid": "e-1",
+        "x-correlation-id": "c-1",
+        "x-trace-id": TRACE,
     }
     assert reply.headers.items() >= attributes.items()
     assert all((reply.headers["date"], *map(UUID.fullmatch, (reply.headers["ce-id"], data["invocationId"]))))
@@ -45,55 +52,8 @@ def test_a_reply_is_an_event_of_the_function_that_says_whose_it_is_and_what_it_t
     assert (data["functionName"], data["namespace"]) == ("lambda-acme-p1", "knative-lambda-local")
     assert 0 <= took["durationMs"] < 10_000
     assert 1 < took["memoryUsedMb"] < 200
-
-
-@pytest.mark.parametrize("body", [b'{"do": "nothing"}', b"{"])
-def test_a_reply_names_the_schema_of_its_data_and_keeps_to_it(actions, body):
-    reply = actions.request("POST", "/", body, JSON | EVENT)
-    assert reply.headers["ce-dataschema"] == schemas.uri(reply.headers["ce-type"])
-    jsonschema.Draft202012Validator(schemas.document(reply.headers["ce-type"], "v1.0")).validate(reply.data)
-
-
-@pytest.mark.parametrize(
-    ("headers", "taken"),
-    [
-        ({"x_correlation_id": "c-1", "ce_correlationid": "c-2"}, "c-1"),
-        ({"ce_correlationid": "c-2"}, "c-2"),
-        ({}, "e-1"),
-    ],
-)
-def test_the_correlation_id_and_the_trace_go_on(actions, headers, taken):
-    reply = actions.send(NOTHING, ce_traceparent=TRACEPARENT, **headers)
-    ids = (reply.headers["x-correlation-id"], reply.headers["ce-correlationid"], reply.data["correlationId"])
-    assert set(ids) == {taken}
-    assert reply.headers["x-trace-id"] == TRACE
-
-
-def test_an_id_that_is_unfit_for_a_header_is_replaced(actions):
-    headers = actions.send_structured(id="a\r\nSet-Cookie: x", data=NOTHING).headers
-    assert UUID.fullmatch(headers["x-correlation-id"])
-    assert (headers["ce-causationid"], headers.get("set-cookie")) == ("a%0D%0ASet-Cookie:%20x", None)
-
-
-MADE = {"specversion": "1.0", "type": "invoice.made", "data": {"total": 12}}
-
-
-@pytest.mark.parametrize(
-    ("value", "holds_events"),
-    [
-        (MADE, "true"),
-        ([MADE, MADE], "true"),
-        ([MADE, {"total": 12}], None),
-        ({"specversion": "1.0", "total": 12}, None),
-        ({"specversion": "1.0", "type": 12}, None),
-        ({"specversion": "1.0", "Type": "invoice.made"}, None),
-        ({"data": MADE}, None),
-        ("specversion", None),
-    ],
-)
-def test_an_answer_says_whether_it_is_an_event(actions, value, holds_events):
-    reply = actions.send({"do": "hold", "until": "/", "value": value})
-    assert (reply.result, reply.headers.get("ce-holdsevents")) == (value, holds_events)
+    check_schema(reply)
+    check_schema(actions.request("POST", "/", b"{", JSON | EVENT))
 
 
 def test_a_result_that_the_broker_would_refuse_reaches_direct_callers_only(actions):
@@ -123,14 +83,14 @@ def test_a_result_that_the_broker_would_refuse_reaches_direct_callers_only(actio
     ],
 )
 def test_an_error_is_classified_logged_and_told_without_its_stack(actions, do, failure, told):
-    reply = actions.send({"do": do}, x_correlation_id=do)
+    reply = actions.send({"do": do, "contextId": "c-1"}, x_correlation_id=do)
     record = actions.wait_for_record(message="the event was not handled", correlation_id=do)
     assert (reply.failure, reply.headers["ce-type"]) == (failure, ERROR)
-    assert reply.data.keys() == {*ABOUT, "error"}
+    assert reply.data.keys() == {*ABOUT, "error"}, "no context and no dead letter, as nobody waits for them"
     assert reply.data["error"].keys() == {"code", "message", "retryable"}
     assert re.search(told, reply.message)
     assert (record["level"], record["error_code"], bool(record["error"])) == ("error", failure[1], True)
-    assert actions.send({"do": "echo", "value": 2}).result == {"data": 2}, "the function goes on"
+    assert actions.send(NOTHING).status == 200, "the function goes on"
 
 
 @pytest.fixture
@@ -139,9 +99,9 @@ def telling(common):
     return common("actions", LOG_LEVEL="debug", REPORT_CONTEXT="true", REPORT_REFUSED="true")
 
 
-def test_the_stack_is_told_when_the_log_level_is_debug(telling, runtime):
+def test_the_stack_is_told_when_the_log_level_is_debug(telling, language):
     """Errors of Go have no stack, panics have."""
-    reply = telling.send({"do": "panic" if runtime.language == "go" else "runtime"}, ce_type=SYNC)
+    reply = telling.send({"do": "panic" if language == "go" else "runtime"}, ce_type=SYNC)
     assert reply.status == 422
     assert "parser" in reply.data["error"]["stack"]
 
@@ -211,25 +171,15 @@ def test_a_scheduler_gets_answers_with_their_context_and_no_dead_letters(telling
     assert "contextId" not in telling.send(NOTHING).data
 
 
-def test_answers_have_no_context_and_no_dead_letter_unless_somebody_waits_for_them(actions):
-    reply = actions.send({"do": "validation", "contextId": "c-1"})
-    assert (reply.status, reply.data.keys()) == (422, {*ABOUT, "error"})
-
-
 BODY = b'{ "do": "validation", "amount": 12345678901234567890.10 }'
 START = "network.notifi.lambda.parser.start"
 SENT = {"specversion": "1.0", "id": "é-1", "source": "network.notifi.acme", "type": START, "subject": "p1"}
 HEAD = JSON | {f"ce-{name}": value for name, value in SENT.items()}
 
 
-@pytest.fixture
-def refusing(common):
-    return common("actions", REPORT_REFUSED="true")
-
-
 @pytest.mark.parametrize(("body", "status"), [(BODY, 422), (b"{", 400)])
-def test_a_refusal_holds_the_event_byte_by_byte_as_the_dead_letter_sink_reads_it(refusing, body, status):
-    reply = refusing.request("POST", "/", body, HEAD)
+def test_a_refusal_holds_the_event_byte_by_byte_as_the_dead_letter_sink_reads_it(telling, body, status):
+    reply = telling.request("POST", "/", body, HEAD)
     event = SENT | {"datacontenttype": "application/json", "data_base64": base64.b64encode(body).decode()}
     letter = refused_event(receive(reply.headers.items(), reply.body), host="sink")
     (answer,) = decode(reply.headers, reply.body)
@@ -252,6 +202,6 @@ def test_a_refusal_holds_the_event_byte_by_byte_as_the_dead_letter_sink_reads_it
         pytest.param(BODY + b" " * 1_572_864, {}, id="it is too long"),
     ],
 )
-def test_an_answer_holds_no_event_unless_it_was_refused_for_good(refusing, body, headers):
-    reply = refusing.request("POST", "/", body, HEAD | headers)
+def test_an_answer_holds_no_event_unless_it_was_refused_for_good(telling, body, headers):
+    reply = telling.request("POST", "/", body, HEAD | headers)
     assert not {"ce-deadletter", "deadLetter"} & {*reply.headers, *reply.data}

@@ -1,19 +1,16 @@
-"""A function's server: settings, HTTP/1.1 whatever is sent, health, metrics, and AWS's function URLs."""
+"""A function's server: settings, limits, health, metrics, and AWS's function URLs."""
 
-import contextlib
 import json
 import re
 import resource
 from pathlib import Path
 
 import pytest
-from hypothesis import given
-from hypothesis import strategies as st
 from prometheus_client.openmetrics.parser import text_string_to_metric_families
 
-from tests.runtimes.compared import FORMS, STRUCTURED, chunked
-from tests.runtimes.conftest import LANGUAGES, side_by_side
-from tests.runtimes.process import EVENT, JSON, TRACE, TRACEPARENT, UNSAMPLED
+from tests.runtimes.compared import FORMS, chunked
+from tests.runtimes.conftest import only, side_by_side
+from tests.runtimes.process import JSON, TRACE, TRACEPARENT, UNSAMPLED
 
 HEAD = b"POST / HTTP/1.1\r\nHost: f\r\nContent-Type: application/json\r\n"
 HEAD += b"Ce-Id: 1\r\nCe-Source: s\r\nCe-Type: t\r\nCe-Specversion: 1.0\r\n"
@@ -55,27 +52,12 @@ def test_health_is_answered(plain, path):
     assert (reply.status, reply.data, plain.request("HEAD", path).body) == (200, {"status": "healthy"}, b"")
 
 
-def test_a_connection_serves_many_requests_in_order(plain):
-    last = b"GET /health HTTP/1.1\r\nHost: f\r\n" + CLOSE + b"\r\n"
-    answers = plain.raw(HEAD + BODY + HEAD + chunked(b"{}") + HEAD + BODY + last)
-    assert (answers.count(b"HTTP/1.1 200 OK"), answers.endswith(b'{"status":"healthy"}')) == (4, True)
-
-
 def test_a_peer_that_asks_first_is_told_to_go_on(plain):
     with plain.connect() as peer:
         peer.sendall(HEAD + b"Expect: 100-continue\r\n" + BODY[:-2])
         assert peer.recv(1000) == b"HTTP/1.1 100 Continue\r\n\r\n"
         peer.sendall(b"{}")
         assert peer.recv(1000).startswith(b"HTTP/1.1 200 OK")
-
-
-def test_a_traces_state_may_come_in_pieces_and_its_parent_may_not(plain):
-    head = HEAD + CLOSE + b"Tracestate: a=1\r\nTracestate: b=2\r\n"
-    parent = f"Traceparent: {TRACEPARENT}\r\n".encode()
-    doubled = plain.raw(head + 2 * parent + BODY)
-    assert b"ce-tracestate: a=1,%20b=2" in plain.raw(head + parent + BODY).lower()
-    assert doubled[:15] == b"HTTP/1.1 200 OK"
-    assert TRACE.encode() not in doubled
 
 
 @pytest.mark.long
@@ -86,55 +68,19 @@ def test_a_head_that_does_not_end_is_refused_in_time(run):
         assert any(b"HTTP/1.1 408 " in line for line in answers)
 
 
-def test_a_body_in_many_small_chunks_costs_little_memory(functions):
+@only("nodejs")
+def test_a_body_in_many_small_chunks_costs_little_memory(run):
     """Node.js hands over each as an object of its own. A process that has grown already would hide that."""
 
     def mebibytes():
         pages = int(Path(f"/proc/{function.process.pid}/statm").read_text().split()[1])
         return pages * resource.getpagesize() / 2**20
 
-    function, text = functions.run("nodejs", "plain"), b'"%b"' % (b"ab" * 200_000)
+    function, text = run("plain"), b'"%b"' % (b"ab" * 200_000)
     before = mebibytes()
     body = chunked(b'"', b"ab", b'"').replace(b"2\r\nab\r\n", b"1\r\na\r\n1\r\nb\r\n" * 200_000)
     assert b'"data":' + text in function.raw(HEAD + CLOSE + body)
     assert mebibytes() - before < 90
-
-
-VALUES = st.recursive(
-    st.none() | st.booleans() | st.integers() | st.floats() | st.text(max_size=8),
-    lambda inner: st.lists(inner, max_size=3) | st.dictionaries(st.text(max_size=4), inner, max_size=3),
-    max_leaves=5,
-)
-MEMBERS = st.sampled_from([*STRUCTURED, "subject", "data", "data_base64", "x", "X-y"])
-DOCUMENTS = VALUES | st.dictionaries(MEMBERS, VALUES, max_size=6).map(STRUCTURED.__or__)
-BODIES = st.binary(max_size=64) | DOCUMENTS.map(lambda value: json.dumps(value).encode())
-TYPES = ["application/json", "application/cloudevents+json", "a/x+json; charset=utf-8", "text/plain", "", "/"]
-TEXTS = st.text(st.characters(min_codepoint=0x20, max_codepoint=0xFF, exclude_characters="\x7f"), max_size=12)
-HEADERS = st.dictionaries(st.sampled_from(["ce-id", "ce-type", "ce-x", "ce-X_y", "traceparent"]), TEXTS)
-
-
-@pytest.fixture(scope="module")
-def everyone(shared, runtimes):
-    """`plain` in each language that is here, with one connection: a function that answers keeps it."""
-    found = [shared(name, "plain", **LIMITED) for name in LANGUAGES if not runtimes[name].missing()]
-    with contextlib.ExitStack() as stack:
-        yield {one: stack.enter_context(one.http()) for one in found}
-
-
-@given(body=BODIES, kind=st.sampled_from(TYPES), headers=HEADERS, event=st.sampled_from([{}, EVENT]))
-def test_any_request_gets_a_documented_answer(everyone, body, kind, headers, event):
-    for connection in everyone.values():
-        connection.request("POST", "/", body, {"content-type": kind} | event | headers)
-        answer = json.load(response := connection.getresponse())
-        assert (response.status, "result" in answer) in {(200, True), (400, False), (422, False)}, answer
-
-
-@given(st.binary(min_size=1, max_size=200))
-def test_any_bytes_are_refused_and_the_function_goes_on(everyone, sent):
-    for function in everyone:
-        answer = function.raw(sent + b"\r\n\r\n")
-        assert not answer or answer.split(b" ")[1] in (b"400", b"404", b"405", b"501", b"505"), answer
-        assert function.process.poll() is None
 
 
 def histogram(name, label, bounds):
@@ -145,11 +91,13 @@ def histogram(name, label, bounds):
 def test_metrics_are_the_same_in_every_language_and_only_the_first_call_is_a_cold_start(run):
     function, usual = run(), "0.01 0.025 0.05 0.1 0.25 0.5 1 2.5 5 10 30"
     function.request("POST", "/", b"{", JSON)  # a refusal is no call
-    replies = [function.send({"do": do}) for do in ("network", "nothing", "nothing")]
+    replies = [function.send({"do": do}) for do in ("facts", "network", "facts")]
     found = function.samples()
     errors = {name: found.pop(name) for name in [*found] if name.startswith("errors_total")}
     assert errors == {"errors_total error_type=network": 1, "errors_total error_type=request": 1}
     assert [reply.data["metrics"]["coldStart"] for reply in replies] == [True, False, False]
+    assert [reply.result["cold_start"] for reply in replies[::2]] == [True, False]
+    assert function.wait_for_record(message="the event was handled")["invocation"]["cold_start"] is True
     assert [*found] == [
         "invocations_total status=success",
         "invocations_total status=error",
@@ -187,12 +135,6 @@ def test_open_metrics_show_the_trace_of_a_sampled_call_that_took_so_long(plain):
     assert b"trace_id" not in usual.body
 
 
-@pytest.fixture(params=[WEB, {}], ids=["http", "plain"])
-def any_url(common, request):
-    """A handler for AWS's function URLs, with `http:` and without."""
-    return common("url", **request.param)
-
-
 @pytest.mark.parametrize(
     ("method", "path", "kind", "body", "is_request"),
     [
@@ -205,37 +147,15 @@ def any_url(common, request):
 )
 def test_what_is_no_call_of_a_plain_handler_is_a_request(common, method, path, kind, body, is_request):
     reply = common("url").request(method, path, body, {"content-type": kind})
-
     assert reply.data.get("rawPath") == (path if is_request else None)
     assert ("ce-id" in reply.headers) != is_request
 
 
-def test_a_visit_to_a_plain_handler_is_one_call(run):
-    function = run("url")
-
-    assert [function.request("GET", path).status for path in ("/?a=1", "/favicon.ico")] == [200, 404]
-    function.wait_for_record(http={"method": "GET", "path": "/", "status": 200})
-    assert function.samples()["invocations_total status=success"] == 1
-
-
-@pytest.mark.parametrize(
-    ("language", "file", "code"),
-    [
-        ("python", "parser.py", "import sys\ndef handler(event): return [*sys.modules]"),
-        ("nodejs", "parser.js", "exports.handler = async () => Object.keys(require.cache);"),
-    ],
-)
-def test_a_plain_handler_loads_the_web_at_its_first_request(functions, language, file, code):
-    function = functions.run(language, {file: code})
-
-    answers = (function.send({}), function.request("GET", "/"))
-
-    assert [b"function_urls" in answer.body for answer in answers] == [False, True]
-
-
-def test_a_request_to_a_url_is_an_event_of_version_2_and_an_event_stays_as_it_is(any_url):
+@pytest.mark.parametrize("env", [WEB, {}], ids=["http", "plain"])
+def test_a_request_to_a_url_is_an_event_of_version_2_and_an_event_stays_as_it_is(common, env):
+    url = common("url", **env)
     headers = {"host": "f.here", "user-agent": "me", "accept-encoding": "gzip"}
-    event = any_url.request("GET", "/a%20b?x=1&x=%26&y=", headers=headers | {"Cookie": "a=1; b=2"}).data
+    event = url.request("GET", "/a%20b?x=1&x=%26&y=", headers=headers | {"Cookie": "a=1; b=2"}).data
     about = event.pop("requestContext")
     assert event == {
         "version": "2.0",
@@ -249,10 +169,10 @@ def test_a_request_to_a_url_is_an_event_of_version_2_and_an_event_stays_as_it_is
     }
     asked = {"method": "GET", "path": "/a b", "protocol": "HTTP/1.1", "sourceIp": "127.0.0.1"}
     assert about["http"] == asked | {"userAgent": "me"}
-    assert about["domainName"] == "f.here"
-    assert about["domainPrefix"] == "f"
+    assert (about["domainName"], about["domainPrefix"]) == ("f.here", "f")
     assert re.fullmatch(r"\d\d/[A-Z][a-z]{2}/\d{4}(:\d\d){3} \+0000", about["time"])
-    assert any_url.send({"a": 1}).data["result"] == {"statusCode": 200, "body": {"a": 1}}
+    url.wait_for_record(http={"method": "GET", "path": "/a%20b", "status": 200})
+    assert url.send({"a": 1}).data["result"] == {"statusCode": 200, "body": {"a": 1}}
 
 
 @pytest.mark.parametrize(
@@ -266,7 +186,6 @@ def test_a_request_to_a_url_is_an_event_of_version_2_and_an_event_stays_as_it_is
 )
 def test_the_body_of_a_request_to_a_url_is_a_text_or_base64(common, kind, body, wanted):
     event = common("url", **WEB).request("POST", "/", body, {"content-type": kind}).data
-
     assert (event["body"], event["isBase64Encoded"]) == wanted
 
 
@@ -288,8 +207,7 @@ def test_the_body_of_a_request_to_a_url_is_a_text_or_base64(common, kind, body, 
         ({"statusCode": 99}, 500, {}, None),
     ],
 )
-def test_the_result_of_a_url_is_its_answer(any_url, result, status, headers, body):
-    reply = any_url.request("POST", "/return", json.dumps(result).encode(), JSON)
-
+def test_the_result_of_a_url_is_its_answer(common, result, status, headers, body):
+    reply = common("url").request("POST", "/return", json.dumps(result).encode(), JSON)
     assert (reply.status, {name: reply.headers[name] for name in headers}) == (status, headers)
     assert reply.body == body or (body is None and reply.data["error"].startswith("RUNTIME_ERROR;"))

@@ -21,6 +21,7 @@ LATER = TRACEPARENT.replace("8448eb", "8648eb")
 STATE = "vendor=a b"
 BATCH = 128
 """The spans of so many calls are sent at once."""
+FACTS = {"do": "facts"}
 WITHIN = ["parse_event", "handler_execution", "build_response"]
 
 
@@ -41,6 +42,8 @@ def test_a_call_is_one_span_in_its_senders_trace_and_its_parts_follow_each_other
         OTEL_SERVICE_NAME="greeter",
         OTEL_RESOURCE_ATTRIBUTES="deployment.environment=dev,service.namespace=a%20b",
         OTEL_EXPORTER_OTLP_HEADERS="x-tenant=t%201",
+        OTEL_TRACES_SAMPLER="parentbased_traceidratio",
+        OTEL_TRACES_SAMPLER_ARG="0",
         K_REVISION="lambda-acme-p1-00002",
         HOSTNAME="lambda-acme-p1-00002-x1",
     )
@@ -75,6 +78,7 @@ def test_a_call_is_one_span_in_its_senders_trace_and_its_parts_follow_each_other
         "lambda.function": "acme/p1",
     }
     assert (collector.headers["x-tenant"], reply.headers["ce-tracestate"]) == ("t 1", "vendor=a%20b")
+    assert function.send(FACTS).result["traceparent"].endswith("-00"), "the share is for new traces"
 
 
 @side_by_side()
@@ -85,9 +89,9 @@ def test_each_call_has_the_spans_of_what_happened_to_it(traced, collector):
         return {one.name: one for one in collector.spans.values() if one.trace_id.hex() == trace}
 
     function, ids = traced(), ['"\\\nü😀', "\ud800", "a" + "😀" * 999]
-    fine = function.send({"do": "facts"}, ce_traceparent=TRACEPARENT)
+    fine = function.send(FACTS, ce_traceparent=TRACEPARENT)
     failed = function.send({"do": "runtime"})
-    unsampled = function.send({"do": "facts"}, traceparent=UNSAMPLED.replace(TRACE, "1" * 32))
+    unsampled = function.send(FACTS, traceparent=UNSAMPLED.replace(TRACE, "1" * 32))
     refused = function.request("POST", "/", b"{}", {"content-type": "text/plain"})
     odd = [function.send_structured(id=each, data={"do": "nothing"}) for each in ids]
     assert function.stop() == 0
@@ -96,9 +100,7 @@ def test_each_call_has_the_spans_of_what_happened_to_it(traced, collector):
     assert fine.result["traceparent"] == fine.headers["ce-traceparent"] == own
     call, handler = spans(failed)["receive_cloudevent"], spans(failed)["handler_execution"]
     assert (call.parent_span_id, values(call.attributes)["error.type"]) == (b"", "runtime")
-    assert call.status == handler.status
-    assert call.status.code == Status.STATUS_CODE_ERROR
-    assert bool(call.status.message) is True
+    assert call.status == handler.status == Status(code=Status.STATUS_CODE_ERROR, message=failed.message)
     assert (unsampled.result["traceparent"][-3:], spans(unsampled)) == ("-00", {})
     assert refused.status == 400
     assert spans(refused).keys() == {"receive_cloudevent", "parse_event", "build_response"}
@@ -109,16 +111,18 @@ def test_each_call_has_the_spans_of_what_happened_to_it(traced, collector):
 
 
 @side_by_side(
-    ("parentbased_traceidratio", "0", {TRACEPARENT: True, "": False}),
-    ("traceidratio", "0.52", {UNSAMPLED: True, LATER: False}),
-    ("always_off", "1", {TRACEPARENT: False}),
+    ({"OTEL_TRACES_SAMPLER": "traceidratio", "OTEL_TRACES_SAMPLER_ARG": "0.52"}, ["01", "00"], 4, False),
+    ({"OTEL_TRACES_SAMPLER": "always_off"}, ["00", "00"], 0, False),
+    ({"OTEL_SDK_DISABLED": "true"}, ["00", "01"], 0, False),
+    ({"OTEL_EXPORTER_OTLP_PROTOCOL": "grpc"}, ["00", "01"], 0, True),
 )
 @with_collector
-def test_sampling_is_decided_as_opentelemetry_does(traced, collector, sampler, share, sampled):
-    function = traced(OTEL_TRACES_SAMPLER=sampler, OTEL_TRACES_SAMPLER_ARG=share)
-    handed_on = [function.send({"do": "facts"}, traceparent=sent).result["traceparent"] for sent in sampled]
-    assert [each[-3:] for each in handed_on] == ["-01" if each else "-00" for each in sampled.values()]
-    assert (function.stop(), len(collector.spans)) == (0, 4 * sum(sampled.values()))
+def test_opentelemetrys_variables_decide_what_is_sent(traced, collector, env, flags, spans, warns):
+    function = traced(**env)
+    handed_on = [function.send(FACTS, traceparent=sent).result["traceparent"] for sent in (UNSAMPLED, LATER)]
+    assert [each[-2:] for each in handed_on] == flags
+    assert (function.stop(), len(collector.spans)) == (0, spans)
+    assert any(each["message"].startswith("no spans are sent") for each in function.records()) == warns
 
 
 def calls(function, number):
@@ -170,13 +174,3 @@ def test_a_collector_that_hangs_holds_up_no_call_and_costs_bounded_memory(run):
         server.answering.set()
         assert function.stop() == 0
     assert sum(server.batches) < BATCH + 2300
-
-
-@side_by_side(({"OTEL_EXPORTER_OTLP_PROTOCOL": "grpc"}, True), ({"OTEL_SDK_DISABLED": "true"}, False))
-@with_collector
-def test_no_spans_are_sent_by_grpc_or_by_a_disabled_sdk_and_the_function_runs(traced, collector, env, warned):
-    function = traced("plain", **env)
-    assert function.send({}, traceparent=TRACEPARENT).headers["ce-traceparent"] == TRACEPARENT
-    assert (function.stop(), collector.spans) == (0, {})
-    warnings = [each["message"] for each in function.records() if each["level"] == "warning"]
-    assert any(each.startswith("no spans are sent") for each in warnings) == warned

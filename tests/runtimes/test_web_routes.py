@@ -1,13 +1,16 @@
-"""Web applications answer alike by every interface: WSGI, ASGI, `fetch`, node:http and Go's http.Handler."""
+"""Web applications answer alike by every interface: WSGI, ASGI, `fetch`, node:http, Go's, own servers."""
 
+import contextlib
 import http.client
 import json
 
+import psutil
 import pytest
 
-from components.manifests.function import OWN_PATHS
-from tests.runtimes.conftest import side_by_side
-from tests.runtimes.process import JSON
+from components.manifests.function import OWN_PATHS, OWN_SERVER, WEB
+from emulator.ports import free_port
+from tests.runtimes.conftest import only, side_by_side
+from tests.runtimes.process import JSON, PATIENCE_SECONDS
 
 INTERFACES = {
     "wsgi": ("python", "app"),
@@ -18,6 +21,7 @@ INTERFACES = {
 }
 FORM = {"content-type": "application/x-www-form-urlencoded"}
 LONG = "x" * 300_000
+NOT_BY_GATEWAY = f"paths below {OWN_PATHS}/ are the platform's, and not served by the gateway"
 REQUESTS = [
     ("GET", "/", "", {}, 200, ["GET", "/", "", "", ""]),
     ("GET", "/a%20b/%C3%BC?x=1&x=%26", "", {}, 200, ["GET", "/a b/ü", "x=1&x=%26", "", ""]),
@@ -29,6 +33,7 @@ REQUESTS = [
     ("GET", "/health", "", {}, 200, ["GET", "/health", "", "", ""]),
     ("GET", "/metrics", "", {}, 200, ["GET", "/metrics", "", "", ""]),
     ("GET", f"{OWN_PATHS}/health", "", {}, 200, {"status": "healthy"}),
+    ("GET", f"{OWN_PATHS}/metrics", "", {"x-forwarded-for": "10.0.0.1"}, 403, {"error": NOT_BY_GATEWAY}),
     ("HEAD", "/", "", {}, 200, b""),
     ("GET", "/status?204", "", {}, 204, b""),
     ("GET", "/status?404", "", {}, 404, b"so"),
@@ -44,43 +49,28 @@ def web(shared, request):
     return shared(language, "web", HANDLER=f"web:parser.{name}")
 
 
-def logged(function, path, status, method="GET"):
-    return function.wait_for_record(http={"method": method, "path": path, "status": status})
+def logged(function, path, status):
+    return function.wait_for_record(http={"method": "GET", "path": path, "status": status})
 
 
-def test_requests_are_answered_over_one_connection(web):
+def test_requests_are_answered_over_one_connection_as_the_application_says(web):
     with web.http() as connection:
         for method, target, body, headers, status, wanted in REQUESTS:
             connection.request(method, target, body or None, headers)
             answer = connection.getresponse()
             found = answer.read() if isinstance(wanted, bytes) else json.load(answer)
-
             assert (answer.status, found, answer.will_close) == (status, wanted, False), target
-
-
-@pytest.mark.parametrize("path", ["health", "ready", "metrics"])
-def test_the_platforms_paths_are_not_for_what_comes_by_the_gateway(web, path):
-    assert web.request("GET", f"{OWN_PATHS}/{path}").status == 200
-    assert web.request("GET", f"{OWN_PATHS}/{path}", None, {"x-forwarded-for": "10.0.0.1"}).status == 403
-
-
-def test_headers_arrive_as_the_application_has_set_them(web):
-    with web.http() as connection:
         connection.request("GET", "/cookies")
-        answer = connection.getresponse()
-
-    assert (answer.status, answer.headers["location"]) == (302, "/there")
-    assert answer.headers.get_all("set-cookie") == ["a=1", "b=2"]
+        headers = connection.getresponse().headers
+    assert (headers["location"], headers.get_all("set-cookie")) == ("/there", ["a=1", "b=2"])
 
 
 @side_by_side(["app"], ["other"])
 def test_requests_are_counted_and_logged_and_errors_of_the_server_and_late_streams_are_failures(run, name):
     web = run("web", HANDLER=f"web:parser.{name}", TIMEOUT_SECONDS="1.5")
-
     raised = [web.request("GET", target) for target in ("/status?404", "/status?502", "/raise")][-1]
     with pytest.raises(http.client.IncompleteRead):
         web.request("GET", "/endless")
-
     lines = [logged(web, *each) for each in (("/status", 404), ("/status", 502), ("/raise", 500))]
     told = f"RUNTIME_ERROR; the function's log has the reason under {lines[2]['correlation_id']}"
     assert [line["level"] for line in lines] == ["info", "error", "error"]
@@ -96,14 +86,12 @@ def test_a_stream_arrives_as_it_is_made_and_ends_with_its_caller(web):
     with web.http() as connection:
         connection.request("GET", "/endless")
         assert connection.getresponse().readline() == b"tick\n"
-
     assert logged(web, "/endless", 200)["level"] == "info"
 
 
 def test_a_stream_that_fails_is_broken_off(web):
     with pytest.raises(http.client.IncompleteRead):
         web.request("GET", "/broken")
-
     assert logged(web, "/broken", 200)["error_code"] == "RUNTIME_ERROR"
     assert web.request("GET", "/").status == 200
 
@@ -120,7 +108,6 @@ def test_a_stream_that_fails_is_broken_off(web):
 )
 def test_an_event_is_a_post_whose_status_decides_on_another_try(web, data, status, part, wanted):
     reply = web.send(data)
-
     found = reply.data[part]
     assert part == "result" or found.pop("message").endswith(f"as POST /, which answered {data}: so")
     assert (reply.status, found) == (status, wanted)
@@ -128,8 +115,61 @@ def test_an_event_is_a_post_whose_status_decides_on_another_try(web, data, statu
 
 def test_an_application_has_its_lifespan_and_ends_its_background_tasks(functions):
     web = functions.run("python", "web", HANDLER="web:parser.other")
-
     web.request("GET", "/background")
-
     assert web.stop() == 0
     assert web.printed() == ["lifespan.startup", "the background task has ended", "lifespan.shutdown"]
+
+
+BOTH = ["python", "nodejs"]
+OWN = {"HANDLER": WEB + OWN_SERVER}
+"""A project's own server is started by its command, and its requests are calls."""
+
+
+@side_by_side(languages=BOTH)
+def test_requests_and_events_reach_an_own_server_as_calls_and_the_function_ends_with_it(run):
+    function = run("own_server", **OWN)
+    with function.http() as connection:
+        connection.request("POST", "/a%20b?x=1", iter([b"a=", b"1"]), {"host": "shop"})
+        answer = connection.getresponse()
+        assert json.load(answer) == ["POST", "/a%20b?x=1", "a=1", "shop"]
+        assert answer.headers.get_all("set-cookie") == ["a=1", "b=2"]
+    assert function.send({"a": 1}).data["result"]["body"][:3] == ["POST", "/", '{"a":1}']
+    assert function.request("GET", "/fail").status == 502
+    assert logged(function, "/fail", 502)["level"] == "error"
+    found = function.samples(f"{OWN_PATHS}/metrics")
+    assert (found["invocations_total status=success"], found["invocations_total status=error"]) == (2, 1)
+    with contextlib.suppress(OSError):
+        function.request("GET", "/exit")
+    assert function.exit_status() == 1
+    assert any("server has ended with the status 3" in line for line in function.lines)
+
+
+@side_by_side(languages=BOTH)
+def test_its_stream_ends_with_the_caller_or_the_time_and_an_own_server_after_the_function(run):
+    function = run("own_server", **OWN, TIMEOUT_SECONDS="1")
+    with function.http() as connection:
+        connection.request("GET", "/endless")
+        assert connection.getresponse().readline() == b"tick\n"
+    assert logged(function, "/endless", 200)["level"] == "info"
+    with pytest.raises(http.client.IncompleteRead):
+        function.request("GET", "/endless")
+    assert function.stop() == 0
+    assert "the server has cleaned up" in function.lines
+
+
+@side_by_side(languages=BOTH)
+def test_an_own_server_does_not_outlive_a_function_that_is_killed(run):
+    function = run("own_server", **OWN)
+    own = psutil.Process(int(next(line for line in function.lines if line.startswith("pid "))[4:]))
+    function.process.kill()
+    function.exit_status()  # the end of the output, which the server shares
+    with contextlib.suppress(psutil.NoSuchProcess):
+        assert own.status() == psutil.STATUS_ZOMBIE or not psutil.wait_procs([own], PATIENCE_SECONDS)[1]
+
+
+@only(*BOTH)
+def test_an_own_server_cannot_take_the_functions_port_and_is_told_of_its_own(launch):
+    port = str(free_port(0))
+    status, why = launch("own_server", **OWN, PORT=port, FIXED=port).last_words()
+    assert status == 1
+    assert why.endswith("status 1; it has to listen on the port in $PORT")

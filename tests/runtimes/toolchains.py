@@ -8,7 +8,7 @@ import shutil
 import subprocess
 import sys
 import tempfile
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Collection, Mapping
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -19,15 +19,14 @@ from tests.runtimes.process import FunctionProcess
 
 ROOT = Path(__file__).resolve().parents[2]
 PARSERS = Path(__file__).resolve().parent / "parsers"
-
-
+GO_WRAPPER = ROOT / "runtimes/go/wrapper"
 GO_SETTINGS = {
     "CGO_ENABLED": "0",
     "GOFLAGS": go.FLAGS,
     "GOCACHE": str(Path(tempfile.gettempdir()) / "knative-lambda-go-cache"),
 }
 """What Go is told in our images, and a cache of the tests' own, kept between runs."""
-GO_PROGRAMS = ("optional/main.go", "plain/parser.go", "several/parser.go", "web/main.go")
+GO_PROGRAMS = {"web": "web/main.go", "plain": "plain/parser.go"}
 """The suite's parsers that are programs; `several` stands for all others. Benchmarks measure `plain`."""
 
 
@@ -38,8 +37,17 @@ def fill_go_cache() -> None:
     cache.mkdir(exist_ok=True)
     with (cache / "tests.lock").open("w") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
-        wrapper, environ = ROOT / "runtimes/go/wrapper", {**os.environ, **GO_SETTINGS}
-        subprocess.run(["go", "build", "."], cwd=wrapper, env=environ, capture_output=True, check=True)
+        environ = {**os.environ, **GO_SETTINGS}
+        subprocess.run(["go", "build", "."], cwd=GO_WRAPPER, env=environ, capture_output=True, check=True)
+
+
+def write(folder: Path, files: Mapping[str, str]) -> Path:
+    """Write texts into a folder, and return it."""
+    for name, text in files.items():
+        (folder / name).parent.mkdir(parents=True, exist_ok=True)
+        (folder / name).write_text(text)
+        (folder / name).chmod(0o755 if text.startswith("#!") else 0o644)
+    return folder
 
 
 def add_wrapper(language: str, folder: Path) -> None:
@@ -81,8 +89,6 @@ class Compiled:
     """Go: wrapper and code become one program, as in the image's first stage."""
 
     work: Path
-    programs: Path
-    """Where the suite's own parsers are built, once for all processes of a run."""
     toolchain: str = "local"
     """As GOTOOLCHAIN has it."""
     language: str = "go"
@@ -92,62 +98,38 @@ class Compiled:
         return "" if shutil.which("go") else "go is not on the PATH"
 
     def start(self, parser: str, env: Mapping[str, str]) -> FunctionProcess:
-        """Start the parser of that name; all are built at once, with the first."""
-        folder = self.programs / "go-parsers"
-        with (self.programs / "go-parsers.lock").open("w") as lock:
-            fcntl.flock(lock, fcntl.LOCK_EX)
-            if not (folder / "bin").exists():
-                self._build(PARSERS / "go", GO_PROGRAMS, folder)
-            if not (folder / "bin" / parser).exists():
-                (folder / "bin" / parser).symlink_to("several")
-        return FunctionProcess([str(folder / "bin" / parser)], folder / "bin", env)
+        """Start the parser of that name."""
+        folder = self.work / f"go-parser-{parser if parser in GO_PROGRAMS else 'several'}"
+        if not folder.exists():
+            self._build(PARSERS / "go", GO_PROGRAMS.get(parser, "several/parser.go"), folder)
+        return FunctionProcess([str(folder / "bin/function")], folder / "bin", {"PARSER": parser, **env})
 
     def start_folder(self, source: Path, env: Mapping[str, str]) -> FunctionProcess:
         """Start the parser of a folder that is a module."""
         folder = self.work / f"go-{source.name}"
         if not folder.exists():
-            self._build(source, [detect([path.name for path in source.iterdir()]).entry], folder)
+            self._build(source, detect([path.name for path in source.iterdir()]).entry, folder)
         return FunctionProcess([str(folder / "bin/function")], folder / "code", env)
 
-    def _build(self, source: Path, entries: Sequence[str], folder: Path) -> None:
-        """Build a module's functions into `bin` of a folder, as the image's first stage does."""
-        shutil.copytree(source, folder / "code", dirs_exist_ok=True)
-        wrapper = folder / "code" / go.GO_FOLDER
-        code = {
-            str(path.relative_to(source)): path.read_bytes() for path in source.rglob("*") if path.is_file()
-        }
-        shutil.copytree(
-            ROOT / "runtimes/go/wrapper", wrapper, ignore=shutil.ignore_patterns("go.mod"), dirs_exist_ok=True
-        )
-        packages = []
-        for entry in entries:
-            program = go.program(code, entry)
-            package = (folder / "code" / entry).parent
-            name = "function" if package == folder / "code" else package.name
-            target = package if program.in_code else wrapper / name
-            target.mkdir(exist_ok=True)
-            for file, data in program.generated.items():
-                (target / file).write_bytes(data)
-            packages.append(f"./{target.relative_to(folder / 'code')}")
-        self._go(folder / "code", "build", "-ldflags=-s", "-o", f"{folder}/bin/", *packages)
-
-    def _go(self, folder: Path, *arguments: str) -> None:
+    def _build(self, source: Path, entry: str, folder: Path) -> None:
+        """Build a module's function into `bin` of a folder, as the image's first stage does."""
+        code = shutil.copytree(source, folder / "code")
+        files = {str(path.relative_to(code)): path.read_bytes() for path in code.rglob("*") if path.is_file()}
+        shutil.copytree(GO_WRAPPER, code / go.GO_FOLDER, ignore=shutil.ignore_patterns("go.mod"))
+        program = go.program(files, entry)
+        package = (code / entry).parent if program.in_code else code / go.GO_FOLDER / "function"
+        package.mkdir(exist_ok=True)
+        for file, data in program.generated.items():
+            (package / file).write_bytes(data)
         fill_go_cache()
-        done = subprocess.run(
-            ["go", *arguments],
-            cwd=folder,
-            env={**os.environ, **GO_SETTINGS, "GOTOOLCHAIN": self.toolchain},
-            capture_output=True,
-            text=True,
-            check=False,
-        )
+        command = ["go", "build", "-ldflags=-s", "-o", f"{folder}/bin/function", "."]
+        environ = {**os.environ, **GO_SETTINGS, "GOTOOLCHAIN": self.toolchain}
+        done = subprocess.run(command, cwd=package, env=environ, capture_output=True, text=True, check=False)
         assert done.returncode == 0, done.stderr
 
 
-def toolchains(
-    work: Path, names: Collection[str] = (), programs: Path | None = None
-) -> dict[str, Interpreted | Compiled]:
-    """Return all runtimes by language, with their folders in `work`, and shared ones in `programs`.
+def toolchains(work: Path, names: Collection[str] = ()) -> dict[str, Interpreted | Compiled]:
+    """Return all runtimes by language, with their folders in `work`.
 
     `names`, such as python3.13, ask for other versions than those on the PATH. Raises Missing.
     """
@@ -157,5 +139,5 @@ def toolchains(
     return {
         "python": Interpreted("python", (python, "-m", "wrapper"), work),
         "nodejs": Interpreted("nodejs", (node, "wrapper/main.js"), work),
-        "go": Compiled(work, programs or work, versions.go(asked["go"]) if "go" in asked else "local"),
+        "go": Compiled(work, versions.go(asked["go"]) if "go" in asked else "local"),
     }

@@ -104,8 +104,9 @@ def test_garbage_is_collected_before_the_containers_memory_runs_out(taking):
         pytest.skip("a container's limit cannot be laid out here: no mounts are allowed")
     free = taking("limit")
     limited = 'mount -t tmpfs none /sys/fs/cgroup && echo 100000000 > /sys/fs/cgroup/memory.max && exec "$0"'
-    command = ["unshare", "--mount", "sh", "-c", limited, str(free.folder / "kinds")]
-    with contextlib.closing(FunctionProcess(command, free.folder, {"TAKES": "limit"})) as function:
+    command = ["unshare", "--mount", "sh", "-c", limited, *free.process.args]
+    env = {"PARSER": "kinds", "TAKES": "limit"}
+    with contextlib.closing(FunctionProcess(command, free.folder, env)) as function:
         assert function.started().send({}).result == 90_000_000 < free.send({}).result
 
 

@@ -7,9 +7,9 @@ import subprocess
 import pytest
 
 from automation.source.nodejs_project import COMPILER, TYPESCRIPT_COMPILER
-from tests.runtimes.conftest import npm, write
+from tests.runtimes.conftest import npm
 from tests.runtimes.process import environment
-from tests.runtimes.toolchains import add_wrapper
+from tests.runtimes.toolchains import add_wrapper, write
 
 PRICES = """export enum Kind { Green = 1, Black }
 export interface Tea { kind: Kind }
@@ -117,27 +117,19 @@ def test_projects_run_as_at_home_and_errors_name_the_lines_that_were_written(bui
 
 
 def test_packages_of_its_workspace_are_compiled_with_it(build, tmp_path):
-    def package(name: str, file: str, **manifest: object) -> dict[str, str]:
-        """A package whose main file imports another as TypeScript does, without its ending."""
-        sources = {
-            file: f"export {{ {name} }} from './{name}';",
-            f"src/{name}.ts": f"export enum {name} {{ a = 1 }}",
-        }
-        files = {"package.json": json.dumps({"name": f"@shop/{name}", **manifest}), **sources}
-        return {f"libs/{name}/{path}": text for path, text in files.items()}
-
-    names, exported = ("Exported", "Main", "Built"), {"types": "./src/all.ts", "default": "./src/all.ts"}
-    source = "".join(f"import {{ {name} }} from '@shop/{name}';\n" for name in names)
-    files = {
-        **package("Exported", "src/all.ts", exports={".": exported}),
-        **package("Main", "src/all.ts", main="./src/all.ts"),
-        **package("Built", "src/index.ts", main="./dist/index.js"),
-        "package.json": '{"workspaces": ["libs/*"]}',
-        "old/package.json": '{"name": "@shop/Main"}',
-        "fixtures/broken/package.json": "{",
-        "src/index.ts": f"{source}export const handler = () => [Exported.a, Main.a, Built.a];",
+    packages = {
+        "Exported": ("all.ts", {"exports": {".": {"types": "./src/all.ts", "default": "./src/all.ts"}}}),
+        "Main": ("all.ts", {"main": "./src/all.ts"}),
+        "Built": ("index.ts", {"main": "./dist/index.js"}),
     }
-
+    files = {"package.json": '{"workspaces": ["libs/*"]}', "fixtures/broken/package.json": "{"}
+    files["old/package.json"] = '{"name": "@shop/Main"}'
+    for name, (main, manifest) in packages.items():
+        files[f"libs/{name}/package.json"] = json.dumps({"name": f"@shop/{name}", **manifest})
+        files[f"libs/{name}/src/{main}"] = f"export * from './{name}';"
+        files[f"libs/{name}/src/{name}.ts"] = f"export enum {name} {{ a = 1 }}"
+    imports = "".join(f"import {{ {name} }} from '@shop/{name}';\n" for name in packages)
+    files["src/index.ts"] = f"{imports}export const handler = () => [Exported.a, Main.a, Built.a];"
     assert build(files).started().send({}).result == [1, 1, 1]
     assert not (tmp_path / "code" / "node_modules").exists()
 
@@ -154,17 +146,14 @@ def test_an_error_at_the_start_is_explained(build, source, package, status, told
     assert (ended, told in why) == (status, True), why
 
 
-@pytest.mark.parametrize(
-    ("source", "message"),
-    [
-        ("export const a = (;", 'src/index.ts:1:19: error: Unexpected ";"'),
-        ("export * from './a';", 'src/a.ts:2:15: error: Could not resolve "./b.js"'),
-        ("export { a } from '@/none';", 'src/index.ts:1:19: error: Could not resolve "@/none"'),
-    ],
-)
-def test_compile_errors_have_their_place(compile_, source, message):
-    files = {**FILES, "src/index.ts": source, "src/a.ts": "\nexport * from './b.js';"}
-    assert compile_(files) == f"{message}\n"
+def test_compile_errors_have_their_place(compile_):
+    index = "export { a } from '@/none';\nexport * from './a';\nimport './broken.test';"
+    said = compile_(FILES | {"src/index.ts": index, "src/a.ts": "\nexport * from './b.js';"})
+    assert sorted(said.splitlines()) == [
+        'src/a.ts:2:15: error: Could not resolve "./b.js"',
+        'src/broken.test.ts:1:8: error: Unexpected "="',
+        'src/index.ts:1:19: error: Could not resolve "@/none"',
+    ]
 
 
 def test_decorators_read_types(build):

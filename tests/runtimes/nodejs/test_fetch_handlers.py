@@ -25,7 +25,7 @@ WEB = {"HANDLER": "web:parser.handler"}
 BODY = '{"tea": "grün"}'
 HEAD = {"content-type": "application/json", "x-a": "1", "x-b": "2"}
 TEXT, JSON = {"content-type": "text/plain;charset=UTF-8"}, {"content-type": "application/json"}
-NO_TYPE = {"content-type": None}
+NO_TYPE, USED = {"content-type": None}, [BODY, "TypeError"]
 COOKIES = "{ status: 201, headers: [['set-cookie', 'a=1'], ['Connection', 'close']] }"
 
 
@@ -39,21 +39,12 @@ def do(shared):
     ("text", "value"),
     [
         ("[request instanceof Request, request.constructor === Kept]", [True, True]),
-        (
-            "[request.method, pathname, request.redirect, request.signal.aborted]",
-            ["PUT", "/b", "follow", False],
-        ),
+        ("[method, pathname, request.redirect, request.signal.aborted]", ["PUT", "/b", "follow", False]),
         ("request.json()", {"tea": "grün"}),
         ("new Proxy(request, {}).text()", BODY),
-        (
-            "[await request.text(), request.bodyUsed, await thrown(() => request.text())]",
-            [BODY, True, "TypeError"],
-        ),
+        ("await request.text(), [request.bodyUsed, await thrown(() => request.text())]", [True, "TypeError"]),
         ("[await request.clone().text(), request.bodyUsed, await request.text()]", [BODY, False, BODY]),
-        (
-            "[await new Response(request.body).text(), await thrown(() => request.json())]",
-            [BODY, "TypeError"],
-        ),
+        ("[await new Response(request.body).text(), await thrown(() => request.json())]", USED),
         ("(await request.blob()).type", "application/json"),
         ("[...new Kept(changed(request)).headers].filter(([it]) => it[0] === 'x')", [["x-a", "new"]]),
         ("new (class extends Kept {})(request, { method: 'POST' }).text()", BODY),
@@ -101,9 +92,7 @@ def test_a_response_is_sent_as_it_was_made(do, text, status, headers, body):
 
 def test_the_signal_of_a_request_fires_when_its_caller_goes(shared):
     function = shared("nodejs", {"parser.js": PARSER}, **WEB)
-    text = (
-        "new Promise((end) => (request.signal.onabort = () => end([console.log('gone')]), console.log('on')))"
-    )
+    text = "new Promise(() => (request.signal.onabort = () => console.log('gone'), console.log('on')))"
     with function.connect() as caller:
         caller.sendall(f"GET /?{quote(text)} HTTP/1.1\r\nHost: f\r\n\r\n".encode())
         function.wait_for_line("on")

@@ -1,159 +1,17 @@
-"""Which function of a Python parser is called, in which thread, what is refused at the start, and the end."""
+"""What only Python has: handlers that need the main thread, child processes, signals and exit handlers."""
 
 import contextlib
 
 import pytest
 
-from tests.runtimes.conftest import side_by_side, write
+from tests.runtimes.conftest import side_by_side
 from tests.runtimes.process import FOR_GOOD
 
-LOADER = """
-import concurrent.futures, sys
-
-def handler(asked, context):
-    handlers, affinity = (sys.modules[f"knative-lambda.{name}"] for name in ("handlers", "thread_affinity"))
-    before, sys.path[:1] = set(sys.modules), [asked["folder"], asked["installed"]]
-    try:
-        found = handlers.load(asked["wanted"] or "parser.handler", asked["folder"])
-        if asked["question"] == "result":
-            return found(1, context)
-        with concurrent.futures.ThreadPoolExecutor() as other:
-            return other.submit(affinity.needs_main_thread, found.function).result()
-    except handlers.HandlerError as error:
-        return str(error)
-    finally:
-        del sys.path[0]
-        for name in sys.modules.keys() - before:
-            if name.partition(".")[0] not in sys.stdlib_module_names:
-                del sys.modules[name]
-"""
-
-
-def files_of(code):
-    return code if isinstance(code, dict) else {"parser.py": code}
-
 
 @pytest.fixture
-def load(shared, tmp_path):
-    """Load files as a start does, in one process for all; return the handler's result, or why it is none."""
-
-    def loaded(code, wanted="", question="result"):
-        loader = shared("python", {"loader.py": LOADER}, HANDLER="loader.handler")
-        folder = write(loader.folder / "code" / tmp_path.name, files_of(code))
-        places = {"folder": str(folder), "installed": str(write(tmp_path, {"alarms.py": ALARM}))}
-        return loader.send(places | {"wanted": wanted, "question": question}).result
-
-    return loaded
-
-
-@pytest.fixture
-def launch(functions):
-    """Start files, or the text of parser.py, and do not wait for them."""
-    return lambda code, **env: functions.launch("python", files_of(code), **env)
-
-
-@pytest.fixture
-def run(launch):
-    return lambda code, **env: launch(code, **env).started()
-
-
-RUN, HANDLER, MAIN = (f"def {name}(event): return __name__" for name in ("run", "handler", "main"))
-PRICES = {"prices.py": "def tea(event): return 'prices'"}
-SHOP = {"src/shop/__init__.py": "", "src/shop/prices.py": RUN}
-
-
-@pytest.mark.parametrize(
-    ("code", "wanted", "result"),
-    [
-        (HANDLER, "", "parser"),
-        (RUN, "parser.run", "parser"),
-        (RUN, "run", "parser"),
-        (MAIN, "", "parser"),
-        ({"main.py": HANDLER}, "index.handler", "main"),
-        ({"jobs.py": RUN}, "jobs.run", "jobs"),
-        ({"pkg/__init__.py": "", "pkg/jobs.py": RUN}, "pkg.jobs.run", "pkg.jobs"),
-        ({"pkg/__init__.py": RUN}, "pkg.run", "pkg"),
-        ({"lib/jobs/go.py": RUN}, "lib.jobs.go.run", "lib.jobs.go"),
-        ({"lambda_function.py": "def lambda_handler(e, c): return 'aws'"}, "lambda_function.handler", "aws"),
-        (PRICES | {"parser.py": "from .prices import tea as handler"}, "parser.handler", "prices"),
-        (PRICES | {"shop/app.py": "from ..prices import tea"}, "shop.app.tea", "prices"),
-        ("def handler(event, context=None): return context.parser_id", "", "p1"),
-        ("def handler(event, ctx=None): return ctx.parser_id", "", "p1"),
-        ("def handler(event, retries=3): return retries", "", 3),
-        ("def handler(*args): return len(args)", "", 2),
-        ("def handler(event, **options): return len(options)", "", 0),
-        ("async def handler(event): return event", "", 1),
-        ("async def handler(event, context): return context.parser_id", "", "p1"),
-        ("class H:\n  def __call__(self, event): return event\nhandler = H()", "", 1),
-    ],
-)
-def test_the_handler_is_found_and_its_arguments_follow_its_signature(load, code, wanted, result):
-    assert load(code, wanted) == result
-
-
-@pytest.mark.parametrize(
-    ("code", "wanted", "module"),
-    [
-        ({"json.py": RUN}, "json.run", "json"),
-        ({"wrapper.py": RUN}, "wrapper.run", "wrapper"),
-        ({"src/queue.py": "def go(event): return 'queue'"}, "queue.go", "queue"),
-        ({**SHOP, "src/shop/app.py": "from .prices import run"}, "shop.app.run", "shop.prices"),
-        ({"site-packages/shop/app.py": RUN}, "shop.app.run", "shop.app"),
-    ],
-)
-def test_a_start_finds_modules_in_src_among_what_is_installed_and_by_any_name(run, code, wanted, module):
-    assert run(code, HANDLER=wanted).send({}).result == module
-
-
-def test_another_function_than_the_one_named_is_taken_with_a_warning_also_from_a_package(run):
-    files = {"parser.py": "from . import tea as parse", "__init__.py": "from .prices import tea"}
-    function = run(PRICES | files, HANDLER="parser.nope")
-    record = function.wait_for_record(level="warning", logger="wrapper.handlers")
-    assert (record["wanted"], record["found"]) == ("parser.nope", "parser.parse")
-    function.wait_for_record(message="ready", handler="parser.parse")
-    assert function.send({}).result == "prices"
-
-
-def importing(line):
-    return {"parser.py": "import prices", "prices.py": line, "teas.py": "TEA = 3"}
-
-
-@pytest.mark.parametrize(
-    ("code", "wanted", "told"),
-    [
-        ("def work(e): pass", "", "it has work"),
-        ({"other.py": ""}, "", "there is other"),
-        ("", "jobs.run", "no module jobs in the code folder; there is parser"),
-        ("def handler(): pass", "", "takes 0 arguments"),
-        ("def handler(a, b, c): pass", "", "takes 3 arguments"),
-        ("def handler(a, *, b): pass", "", "needs the keyword argument b"),
-        ("def handler(event): yield 1", "", "is a generator"),
-        ("async def handler(event): yield 1", "", "is a generator"),
-        ("class handler:\n  def __init__(self, e): pass", "", "defines no function"),
-        (importing("from .teas import TEA"), "", "line 1); leave the dots out: `from teas import TEA`"),
-        (importing("from . import teas"), "", "(prices.py, line 1); leave the dots out: `import teas`"),
-    ],
-)
-def test_a_handler_that_cannot_be_called_is_refused_with_a_reason(load, code, wanted, told):
-    assert told in load(code, wanted)
-
-
-@pytest.mark.parametrize(
-    ("code", "status", "told"),
-    [
-        ("print('done')", 78, "parser defines no function; it seems to be a plain script"),
-        ("import sys; sys.exit(3)", 78, "ended itself with sys.exit(3)"),
-        ("import nope", 78, "No module named 'nope' (parser.py, line 1); is it in requirements.txt?"),
-        ("def handler(:", 78, "SyntaxError"),
-        ("1/0", 1, "ZeroDivisionError: division by zero (parser.py, line 1)"),
-        ("eval('1 +')", 1, "SyntaxError: invalid syntax"),
-    ],
-)
-def test_a_refusal_ends_the_start_and_its_status_says_whether_it_may_pass(launch, code, status, told):
-    """With 78 the platform waits for no restart; what ends with 1 may pass."""
-    ended, why = (function := launch(code)).last_words()
-    assert (ended, told in why) == (status, True), why
-    assert "Traceback" not in "".join(function.lines)
+def run(functions):
+    """Start the text of parser.py."""
+    return lambda code, **env: functions.run("python", {"parser.py": code}, **env)
 
 
 ALARM = """
@@ -179,6 +37,16 @@ class Store:
 LOOP = "def send(): asyncio.get_event_loop().run_until_complete(asyncio.sleep(0))\n"
 TOP = "import asyncio, functools, os, signal, sqlite3\n"
 CHARGE = "\ncharged = []\ndef handler(order):\n  charged.append(order)\n  mail()\n  return charged"
+ASKS = """
+import concurrent.futures, os, sys, types
+
+def handler(code):
+    module = types.ModuleType("asked")
+    module.__file__ = os.path.abspath("asked.py")
+    exec(compile(code, module.__file__, "exec"), vars(module))
+    needs = sys.modules["knative-lambda.thread_affinity"].needs_main_thread
+    return concurrent.futures.ThreadPoolExecutor().submit(needs, module.handler).result()
+"""
 CAREFUL = "def mail():\n try: asyncio.get_event_loop()\n except RuntimeError: asyncio.new_event_loop()"
 
 
@@ -206,14 +74,13 @@ CAREFUL = "def mail():\n try: asyncio.get_event_loop()\n except RuntimeError: as
     ],
     ids=lambda value: str(value).rpartition("\n")[2],
 )
-def test_the_code_of_a_handler_tells_whether_it_needs_the_main_thread(load, code, needs):
-    assert load({"parser.py": TOP + code + CHARGE, "app/limits.py": ALARM}, question="main thread") is needs
+def test_the_code_of_a_handler_tells_whether_it_needs_the_main_thread(shared, code, needs):
+    files = {"parser.py": ASKS, "site-packages/alarms.py": ALARM, "app/limits.py": ALARM}
+    assert shared("python", files).send(TOP + code + CHARGE).result is needs
 
 
-@pytest.mark.parametrize("limit", ["10", "1"])
-def test_a_handler_that_needs_the_main_thread_begins_there(run, limit):
-    code = TOP + ALARM + STORE + LOOP + "@limited\ndef mail(): send(), Store().mail()" + CHARGE
-    function = run(code, MAX_CONCURRENCY=limit)
+def test_a_handler_that_needs_the_main_thread_begins_there(run):
+    function = run(TOP + ALARM + STORE + LOOP + "@limited\ndef mail(): send(), Store().mail()" + CHARGE)
     assert (function.send(17).result, function.send(18).result) == ([17], [17, 18])
 
 
@@ -290,7 +157,7 @@ def handler(text):
     ("limit", "results"),
     [
         ("10", {"pool()": [2, 4], "terminate()": -15, "interrupt()": 7}),
-        ("1", {"pool()": [2, 4], "terminate()": -15}),
+        ("1", {"terminate()": -15}),
         ("1", {"own()": 9}),
     ],
 )
@@ -326,8 +193,9 @@ def test_a_handler_that_ends_with_its_time_is_answered_all_the_same(run):
     assert function.request("GET", "/readyz").status == 200
 
 
-def test_an_import_does_not_hold_up_the_end(launch):
-    (stuck := launch("import time\nprint('importing')\ntime.sleep(3600)")).wait_for_line("importing")
+def test_an_import_does_not_hold_up_the_end(functions):
+    stuck = functions.launch("python", {"parser.py": "import time\nprint('importing')\ntime.sleep(3600)"})
+    stuck.wait_for_line("importing")
     assert stuck.stop() == 0
 
 

@@ -5,7 +5,7 @@ import venv
 from pathlib import Path
 
 from tests.runtimes.process import FunctionProcess
-from tests.runtimes.toolchains import add_wrapper
+from tests.runtimes.toolchains import add_wrapper, write
 
 INSTALLED = ("site-packages/", "bin/")
 """Files below these are in the project's environment, which is made when there are any."""
@@ -24,8 +24,5 @@ class Function(FunctionProcess):
             (library,) = folder.glob("venv/lib/python*")
             places = {"site-packages": library, "bin": folder / "venv"}
         for name, text in files.items():
-            path = places.get(name.partition("/")[0], folder / "code") / name
-            path.parent.mkdir(parents=True, exist_ok=True)
-            path.write_text(text)
-            path.chmod(0o755 if text.startswith("#!") else 0o644)
+            write(places.get(name.partition("/")[0], folder / "code"), {name: text})
         super().__init__([python, "wrapper"], folder, env or {})

@@ -1,15 +1,15 @@
-// Package parser is the one that its program is named as: to link each would take half a second.
+// Package parser is the one that the variable PARSER names: to link each would take half a second.
 package parser
 
 import (
 	"os"
-	"path/filepath"
 
 	actions "example.com/conformance/actions"
 	cleanup "example.com/conformance/cleanup"
 	failures "example.com/conformance/failures"
 	kinds "example.com/conformance/kinds"
 	later "example.com/conformance/later"
+	optional "example.com/conformance/optional"
 	url "example.com/conformance/url"
 	whole "example.com/conformance/whole"
 )
@@ -17,5 +17,5 @@ import (
 // Handler is one of theirs.
 var Handler = map[string]any{
 	"actions": actions.Handler, "failures": failures.Handler, "kinds": kinds.Handler, "later": later.Parse,
-	"cleanup": cleanup.Handler, "url": url.Handler, "whole": whole.Handler,
-}[filepath.Base(os.Args[0])]
+	"cleanup": cleanup.Handler, "optional": optional.Handler, "url": url.Handler, "whole": whole.Handler,
+}[os.Getenv("PARSER")]

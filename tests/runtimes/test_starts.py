@@ -1,0 +1,195 @@
+"""Which function of a parser is called, and what is refused at the start.
+
+What Go calls is decided before it is compiled, in tests/automation/source.
+"""
+
+import pytest
+
+from tests.runtimes.conftest import by_language, only
+from tests.runtimes.toolchains import write
+
+FILE = {"python": "parser.py", "nodejs": "parser.js"}
+LOADERS = {
+    "loader.py": """
+import sys
+
+def handler(asked, context):
+    handlers = sys.modules["knative-lambda.handlers"]
+    before, sys.path[:0] = set(sys.modules), [asked["folder"]]
+    try:
+        return handlers.load(asked["wanted"], asked["folder"])(1, context)
+    except handlers.HandlerError as error:
+        return str(error)
+    finally:
+        del sys.path[0]
+        for name in sys.modules.keys() - before:
+            if name.partition(".")[0] not in sys.stdlib_module_names:
+                del sys.modules[name]
+""",
+    "loader.js": """
+const { HandlerError, load } = require('../wrapper/handlers');
+const why = (error) => (error instanceof HandlerError ? error.message : 'an error that explains nothing');
+exports.handler = ({ wanted, folder }) => load(wanted, folder).then(({ call }) => call(), why);
+""",
+}
+
+
+def files_of(language, code):
+    return code if isinstance(code, dict) else {FILE[language]: code}
+
+
+@pytest.fixture
+def load(common, language, tmp_path):
+    """Load files as a start does, in one process for all; return the handler's result, or why it is none."""
+
+    def loaded(code, wanted):
+        folder = write(tmp_path / "code", files_of(language, code))
+        asked = {"folder": str(folder), "wanted": wanted or "parser.handler"}
+        return common(LOADERS, HANDLER="loader.handler").send(asked).result
+
+    return loaded
+
+
+RUN, HANDLER, MAIN = (f"def {name}(event): return __name__" for name in ("run", "handler", "main"))
+PRICES = {"prices.py": "def tea(event): return 'prices'"}
+EXPORTS_RUN, EXPORTS = "exports.run = () => 'called'", "exports.handler = () => 'called'"
+MODULE = {"package.json": '{"type": "module"}'}
+
+
+@by_language(
+    "code, wanted, result",
+    python=[
+        (HANDLER, "", "parser"),
+        (RUN, "parser.run", "parser"),
+        (RUN, "run", "parser"),
+        (MAIN, "", "parser"),
+        ({"main.py": HANDLER}, "index.handler", "main"),
+        ({"jobs.py": RUN}, "jobs.run", "jobs"),
+        ({"pkg/__init__.py": "", "pkg/jobs.py": RUN}, "pkg.jobs.run", "pkg.jobs"),
+        ({"pkg/__init__.py": RUN}, "pkg.run", "pkg"),
+        ({"lib/jobs/go.py": RUN}, "lib.jobs.go.run", "lib.jobs.go"),
+        ({"lambda_function.py": "def lambda_handler(e, c): return 'aws'"}, "lambda_function.handler", "aws"),
+        (PRICES | {"parser.py": "from .prices import tea as handler"}, "parser.handler", "prices"),
+        (PRICES | {"shop/app.py": "from ..prices import tea"}, "shop.app.tea", "prices"),
+        ("def handler(event, context=None): return context.parser_id", "", "p1"),
+        ("def handler(event, ctx=None): return ctx.parser_id", "", "p1"),
+        ("def handler(event, retries=3): return retries", "", 3),
+        ("def handler(*args): return len(args)", "", 2),
+        ("def handler(event, **options): return len(options)", "", 0),
+        ("async def handler(event): return event", "", 1),
+        ("async def handler(event, context): return context.parser_id", "", "p1"),
+        ("class H:\n  def __call__(self, event): return event\nhandler = H()", "", 1),
+    ],
+    nodejs=[
+        (EXPORTS, "", "called"),
+        (EXPORTS_RUN, "parser.run", "called"),
+        (EXPORTS_RUN, "run", "called"),
+        ({"main.js": EXPORTS}, "index.handler", "called"),
+        ({"jobs/index.js": EXPORTS_RUN}, "jobs.run", "called"),
+        ({"lib/jobs.cjs": EXPORTS_RUN}, "lib/jobs.run", "called"),
+        ("exports.parse = () => 'called'", "parser.nope", "called"),
+        ({"app.js": "exports.lambdaHandler = () => 'called'"}, "app.handler", "called"),
+        ("module.exports = () => 'called'", "", "called"),
+        ({"parser.mjs": "export default () => 'called'"}, "", "called"),
+        ({"parser.mjs": "export const handler = () => 'called'"}, "", "called"),
+        ({"parser.js": "await 0; export const handler = () => 'called'", **MODULE}, "", "called"),
+        ("exports.__esModule = true; exports.default = () => 'called'", "", "called"),
+    ],
+)
+def test_the_handler_is_found_and_its_arguments_follow_its_signature(load, code, wanted, result):
+    assert load(code, wanted) == result
+
+
+@only("python")
+@pytest.mark.parametrize(
+    ("files", "wanted", "module"),
+    [
+        ({"json.py": RUN}, "json.run", "json"),
+        ({"wrapper.py": RUN}, "wrapper.run", "wrapper"),
+        ({"src/queue.py": "from shop.tea import run", "src/shop/tea.py": RUN}, "queue.run", "shop.tea"),
+        ({"site-packages/shop/app.py": RUN}, "shop.app.run", "shop.app"),
+    ],
+)
+def test_a_start_finds_modules_in_src_among_what_is_installed_and_by_any_name(run, files, wanted, module):
+    assert run(files, HANDLER=wanted).send({}).result == module
+
+
+@only("python")
+def test_another_function_than_the_one_named_is_taken_with_a_warning_also_from_a_package(run):
+    files = {"parser.py": "from . import tea as parse", "__init__.py": "from .prices import tea"}
+    function = run(PRICES | files, HANDLER="parser.nope")
+    record = function.wait_for_record(level="warning", logger="wrapper.handlers")
+    assert (record["wanted"], record["found"]) == ("parser.nope", "parser.parse")
+    function.wait_for_record(message="ready", handler="parser.parse")
+    assert function.send({}).result == "prices"
+
+
+def importing(line):
+    return {"parser.py": "import prices", "prices.py": line, "teas.py": "TEA = 3"}
+
+
+OTHERS = "default, lambdaHandler; it exports work: name one of them so, or deploy with --handler parser.work,"
+
+
+@by_language(
+    "code, wanted, told",
+    python=[
+        ("def work(e): pass", "", "it has work"),
+        ({"other.py": ""}, "", "there is other"),
+        ("", "jobs.run", "no module jobs in the code folder; there is parser"),
+        ("def handler(): pass", "", "takes 0 arguments"),
+        ("def handler(a, b, c): pass", "", "takes 3 arguments"),
+        ("def handler(a, *, b): pass", "", "needs the keyword argument b"),
+        ("def handler(event): yield 1", "", "is a generator"),
+        ("async def handler(event): yield 1", "", "is a generator"),
+        ("class handler:\n  def __init__(self, e): pass", "", "defines no function"),
+        (importing("from .teas import TEA"), "", "line 1); leave the dots out: `from teas import TEA`"),
+        (importing("from . import teas"), "", "(prices.py, line 1); leave the dots out: `import teas`"),
+        ("print('done')", "", "parser defines no function; it seems to be a plain script"),
+    ],
+    nodejs=[
+        ("exports.Tea = class {}; exports.work = () => 1", "", OTHERS),
+        ("require('./nope')", "", "is the file there"),
+        ({"other.js": ""}, "", "there is other.js: name the file parser.js, or deploy with"),
+        ("", "jobs.run", "no module jobs in the code folder"),
+        ({"parser.js": "", "../outside.js": EXPORTS_RUN}, "../outside.run", "no module ../outside"),
+        ("exports.handler = (e, c, done) => 1", "", "takes 3 arguments"),
+        ("exports.handler = function* () {}", "", "is a generator"),
+        ("exports.handler = class {}", "", "parser exports no function; it seems"),
+        ({"parser.mjs": "import './own'", "own.js": ""}, "", "name its extension?"),
+        ("throw 'bad'", "", "thrown: bad"),
+    ],
+)
+def test_a_handler_that_cannot_be_called_is_refused_with_a_reason(load, code, wanted, told):
+    assert told in load(code, wanted)
+
+
+@by_language(
+    "code, status, told",
+    python=[
+        ("import sys; sys.exit(3)", 78, "ended itself with sys.exit(3)"),
+        ("import nope", 78, "No module named 'nope' (parser.py, line 1); is it in requirements.txt?"),
+        ("def handler(:", 78, "SyntaxError"),
+        ("1/0", 1, "ZeroDivisionError: division by zero (parser.py, line 1)"),
+        ("eval('1 +')", 1, "SyntaxError: invalid syntax"),
+    ],
+    nodejs=[
+        ("process.exit(3)", 78, "ended itself with process.exit(3)"),
+        ("\nrequire('nope')", 78, "(parser.js, line 2); is it in package.json?"),
+        ("exports.handler = (", 78, "SyntaxError"),
+        ("throw new Error('bad')", 1, "Error: bad (parser.js, line 1)"),
+        ("JSON.parse('<p>')", 1, "is not valid JSON"),
+    ],
+)
+def test_a_refusal_at_the_start_says_by_its_status_whether_it_may_pass(launch, language, code, status, told):
+    """With 78 the platform waits for no restart; what ends with 1 may pass."""
+    ended, why = (function := launch(files_of(language, code))).last_words()
+    assert (ended, told in why) == (status, True), why
+    assert "Traceback" not in "".join(function.lines)
+
+
+@only("nodejs")
+def test_typescript_runs_where_node_runs_it(load):
+    runs = load("exports.handler = () => !!process.features.typescript", "")
+    said = load({"app.ts": "export const handler = (): string => 'called';"}, "app.handler")
+    assert ("called" if runs else "app.ts is TypeScript, which Node.js runs by itself from 22.18 on") in said
