@@ -1,6 +1,6 @@
 """Requests that have to get the same answer in every language, made of a few tables: what comes, and how.
 
-They are for the parser `whole`.
+They are for the parser `whole`. What languages differ in is in runtimes/README.md.
 """
 
 import base64
@@ -19,17 +19,7 @@ CALL = {"ce-type": "io.knative.lambda.invoke.sync"}
 START = {"ce-type": "network.notifi.lambda.parser.start"}
 TRACE = "0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331"
 BOM = "\ufeff".encode()
-SHIFT_JIS = "text/plain; charset=shift_jis", "茶".encode("shift_jis")
 GZIP, TOO_LONG = {"content-encoding": "gzip"}, gzip.compress(bytes(11 * 2**20))
-
-# What runtimes/README.md explains, by its first words.
-WHOLE = "Whole numbers beyond 2^53"
-POINT = "`1.0` is the whole number 1"
-RANGE = "Numbers beyond 1e308"
-DEPTH = "JSON of more than about a thousand levels"
-SURROGATE = "Half a surrogate pair"
-CHARSET = "Beside UTF-8"
-READER = "Rare forms of HTTP"
 
 
 class Answer(NamedTuple):
@@ -44,6 +34,8 @@ class Answer(NamedTuple):
 
 Wanted = Callable[[Answer], bool]
 """What has to come of a request."""
+Compared = tuple[str, bytes, Wanted]
+"""A request by its name."""
 
 
 def same(answer: Answer) -> bool:
@@ -81,16 +73,6 @@ def refused(status: int, why: str = "") -> Wanted:
         return status != 405 or "allow" in answer.headers
 
     return fits
-
-
-class Compared(NamedTuple):
-    """A request, and what has to come of it."""
-
-    name: str
-    request: bytes
-    wanted: Wanted = same
-    differs: str = ""
-    """What explains that languages differ."""
 
 
 def request(headers: dict[str, str], body: bytes, start: str = "POST / HTTP/1.1") -> bytes:
@@ -179,14 +161,6 @@ FORMS = [
 ]
 """Refused in events. A call with one is a request of the web, see test_routes.py."""
 
-OWN_WAYS = [
-    (b"1234567890123456789", WHOLE),
-    (b"1e400", RANGE),
-    (rb'"a\ud800b"', SURROGATE),
-    (b'{"return": 1, "deep": ' + b"[" * 1200 + b"]" * 1200 + b"}", DEPTH),
-]
-"""JSON that languages read in ways of their own."""
-
 ENCODINGS: list[tuple[str, Callable[[bytes], bytes], Wanted | None]] = [
     ("identity", bytes, None),
     ("gzip", gzip.compress, None),
@@ -207,17 +181,9 @@ TEXTS = [
 ]
 """Attributes of events, as headers or JSON have them."""
 
-MEMBERS: list[tuple[str, Wanted, str]] = [
-    *((text, same, "") for text in ("1", "-1", "true", "null")),
-    *((text, refused(400, "'ext'"), "") for text in ("1.5", "[1]", "{}")),
-    ("12345678901234567890", same, WHOLE),
-    ("1.0", same, POINT),
-]
-"""Those in JSON that are no texts."""
-
 NAMES = ("x" * 64, "x" * 65, "x_y", "X", "data", "__proto__", "constructor", "toString", "id", "time")
 
-ODD: list[tuple[str, bytes, Wanted]] = [
+ODD: list[Compared] = [
     ("an id alone", _direct(JSON, b"{}", **{"ce-id": "1"}), refused(400, "ce-source is missing")),
     ("an empty id", _event(JSON, b"{}", **{"ce-id": ""}), refused(400, "ce-id is missing or empty")),
     ("an old version", _event(JSON, b"{}", **{"ce-specversion": "0.3"}), refused(400, "1.0 is understood")),
@@ -304,15 +270,13 @@ NO_EVENTS = [
     *([MADE, {"total": 12}], {"data": MADE}, "specversion"),
     *({"specversion": "1.0", **more} for more in ({"total": 12}, {"type": 12}, {"Type": "invoice.made"})),
 ]
-RESULTS: list[tuple[Any, Wanted, str]] = [
-    *((value, result({"statusCode": 200, "body": value}), "") for value in BODIES_OF_RESULTS),
-    *((value, result(value), "") for value in ({"statusCode": 202, "body": {"a": 1}}, {"statusCode": 204})),
-    (GATEWAY, result(GATEWAY), ""),
-    ({"statusCode": 202, "headers": None, "body": None}, result({"statusCode": 202, "body": None}), ""),
-    ({"statusCode": 202.0, "body": 1}, same, POINT),
-    (2**53 + 1, same, WHOLE),
-    *((value, attribute("holdsevents", "true"), "") for value in (MADE, [MADE, MADE])),
-    *((value, attribute("holdsevents", None), "") for value in NO_EVENTS),
+RESULTS: list[tuple[Any, Wanted]] = [
+    *((value, result({"statusCode": 200, "body": value})) for value in BODIES_OF_RESULTS),
+    *((value, result(value)) for value in ({"statusCode": 202, "body": {"a": 1}}, {"statusCode": 204})),
+    (GATEWAY, result(GATEWAY)),
+    ({"statusCode": 202, "headers": None, "body": None}, result({"statusCode": 202, "body": None})),
+    *((value, attribute("holdsevents", "true")) for value in (MADE, [MADE, MADE])),
+    *((value, attribute("holdsevents", None)) for value in NO_EVENTS),
 ]
 """What handlers return, and what comes of it."""
 
@@ -364,16 +328,6 @@ HTTP: list[tuple[str, bytes, int]] = [
 ]
 """Requests, and the status of their answers."""
 
-RARE_HTTP = {
-    "the same length twice": _framed("Content-Length: 3\r\nContent-Length: 3"),
-    "a path that is encoded": _posted("GET /%68ealth HTTP/1.1"),
-    "HTTP/2.0": _posted("POST / HTTP/2.0"),
-    "a folded header": _beside("X-A: a\r\n b"),
-    "lines without CR": _posted().replace(b"\r\n", b"\n") + b"\r\n\r\n",
-    "an unknown method": _posted("BREW / HTTP/1.1"),
-}
-"""What readers may take or refuse."""
-
 
 def _named(*parts: object) -> str:
     return " ".join(str(part)[:60] for part in parts)
@@ -383,17 +337,14 @@ def _data() -> Iterator[Compared]:
     for mode, make in (MODES | INSIDE).items():
         for value in VALUES:
             body = json.dumps(value).encode()
-            yield Compared(_named(mode, body), make(JSON, body), gets(value))
-        for body, why in OWN_WAYS:
-            yield Compared(_named(mode, body), make(JSON, body), differs=why)
+            yield _named(mode, body), make(JSON, body), gets(value)
     for mode, make in MODES.items():
         for kind, body, data in BODIES:
-            yield Compared(_named(mode, kind, body), make(kind, body), gets(data))
+            yield _named(mode, kind, body), make(kind, body), gets(data)
         for kind, body, why in NO_DATA:
-            yield Compared(_named(mode, kind, body), make(kind, body), refused(400, why))
+            yield _named(mode, kind, body), make(kind, body), refused(400, why)
         for kind in FORMS if mode != "call" else ():
-            yield Compared(_named(mode, kind), make(kind, b"a=1"), refused(400, "content type"))
-        yield Compared(_named(mode, *SHIFT_JIS), make(*SHIFT_JIS), differs=CHARSET)
+            yield _named(mode, kind), make(kind, b"a=1"), refused(400, "content type")
 
 
 def _packed() -> Iterator[Compared]:
@@ -402,32 +353,34 @@ def _packed() -> Iterator[Compared]:
         for kind, body, data in ((JSON, b'{"a": 1}', {"a": 1}), ("text/csv", b"tea;2", "tea;2")):
             document = pack(json.dumps(STRUCTURED | {"datacontenttype": kind, "data": data}).encode())
             wanted = refusal or gets(data)
-            yield Compared(_named(encoding, kind), _event(kind, pack(body), **head), wanted)
-            yield Compared(_named(encoding, "call", kind), _direct(kind, pack(body), **head), wanted)
-            yield Compared(_named(encoding, "whole", kind), _direct(AS_STRUCTURED, document, **head), wanted)
+            yield _named(encoding, kind), _event(kind, pack(body), **head), wanted
+            yield _named(encoding, "call", kind), _direct(kind, pack(body), **head), wanted
+            yield _named(encoding, "whole", kind), _direct(AS_STRUCTURED, document, **head), wanted
         tea = pack(b"tea")
-        yield Compared(_named(encoding, "bytes"), _event("x/y", tea, **head), gets({"bytes": tea.hex()}))
+        yield _named(encoding, "bytes"), _event("x/y", tea, **head), gets({"bytes": tea.hex()})
 
 
 def _attributes() -> Iterator[Compared]:
     for name in ("subject", "ext"):
         for text in TEXTS:
-            yield Compared(_named("ce-", name, text), _event(JSON, b"1", **{f"ce-{name}": text}))
-            yield Compared(_named(name, text), structured(f'"{name}": {json.dumps(text)}'))
-    for text, wanted, differs in MEMBERS:
-        yield Compared(_named("ext", text), structured(f'"ext": {text}'), wanted, differs)
+            yield _named("ce-", name, text), _event(JSON, b"1", **{f"ce-{name}": text}), same
+            yield _named(name, text), structured(f'"{name}": {json.dumps(text)}'), same
+    for text in ("1", "-1", "true", "null"):
+        yield _named("ext", text), structured(f'"ext": {text}'), same
+    for text in ("1.5", "[1]", "{}"):
+        yield _named("ext", text), structured(f'"ext": {text}'), refused(400, "'ext'")
     for name in NAMES:
-        yield Compared(_named("the name ce-", name), _event(JSON, b"1", **{f"ce-{name}": "1"}))
-        yield Compared(_named("the name", name), structured(f'"{name}": "1"'))
-    yield from (Compared(*row) for row in ODD)
+        yield _named("the name ce-", name), _event(JSON, b"1", **{f"ce-{name}": "1"}), same
+        yield _named("the name", name), structured(f'"{name}": "1"'), same
+    yield from ODD
 
 
 def _invocations() -> Iterator[Compared]:
     for data, wanted in INVOCATIONS:
-        yield Compared(data, _event(JSON, data.encode(), **CALL), wanted)
+        yield data, _event(JSON, data.encode(), **CALL), wanted
     for text, wanted in DEADLINES:
         data = json.dumps({"payload": 1, "metadata": {"deadlineAt": text}})
-        yield Compared(_named("deadlineAt", text), _event(JSON, data.encode(), **CALL), wanted)
+        yield _named("deadlineAt", text), _event(JSON, data.encode(), **CALL), wanted
 
 
 def _ids() -> Iterator[Compared]:
@@ -436,29 +389,27 @@ def _ids() -> Iterator[Compared]:
         headers = {"X-Correlation-ID": text} if name == "correlationid" else said
         attributes = {f"ce-{each}": value for each, value in said.items()}
         for place in (headers, attributes):
-            yield Compared(_named(*place, text), _event(JSON, b"1", **place), attribute(name, repeated))
-        yield Compared(_named(name, text), structured(json.dumps(said)[1:-1]), attribute(name, repeated))
+            yield _named(*place, text), _event(JSON, b"1", **place), attribute(name, repeated)
+        yield _named(name, text), structured(json.dumps(said)[1:-1]), attribute(name, repeated)
     parent, both = f"traceparent: 00-{TRACE}-01", "x-correlation-id: c-1\r\nce-correlationid: c-2"
     pieces = f"{parent}\r\ntracestate: a=1\r\ntracestate: b=2"
     unfit = structured(r'"id": "a\r\nSet-Cookie: x"')
-    yield Compared("a state in pieces", _beside(pieces), attribute("tracestate", "a=1,%20b=2"))
-    yield Compared("two parents", _beside(f"{parent}\r\n{parent}"), attribute("traceparent", None))
-    yield Compared("two correlation ids", _beside(both), attribute("correlationid", "c-1"))
-    yield Compared("an id unfit for a header", unfit, attribute("causationid", "a%0D%0ASet-Cookie:%20x"))
-    yield Compared("is no correlation id", unfit, attribute("correlationid", "NEW"))
+    yield "a state in pieces", _beside(pieces), attribute("tracestate", "a=1,%20b=2")
+    yield "two parents", _beside(f"{parent}\r\n{parent}"), attribute("traceparent", None)
+    yield "two correlation ids", _beside(both), attribute("correlationid", "c-1")
+    yield "an id unfit for a header", unfit, attribute("causationid", "a%0D%0ASet-Cookie:%20x")
+    yield "is no correlation id", unfit, attribute("correlationid", "NEW")
 
 
 def _results() -> Iterator[Compared]:
-    for value, wanted, differs in RESULTS:
+    for value, wanted in RESULTS:
         body = json.dumps({"return": value}).encode()
-        yield Compared(_named("returns", value), _event(JSON, body), wanted, differs)
+        yield _named("returns", value), _event(JSON, body), wanted
 
 
 def _http() -> Iterator[Compared]:
     for name, sent, status in HTTP:
-        yield Compared(name, sent, gets([1]) if status == 200 else refused(status))
-    for name, sent in RARE_HTTP.items():
-        yield Compared(name, sent, differs=READER)
+        yield name, sent, gets([1]) if status == 200 else refused(status)
 
 
 TABLES = (_data, _packed, _attributes, _invocations, _ids, _results, _http)

@@ -2,7 +2,7 @@
 
 Inputs: the parsers in `parsers/<language>/<name>/`, which do the same in every language, and the environment;
 outputs: HTTP answers, log lines and the exit status. Nothing is mocked: a function is a process of its own.
-What only one language has is in its folder.
+Rows that differ by language are in one table; subjects that only one has are in its folder.
 """
 
 import concurrent.futures
@@ -84,7 +84,7 @@ def by_language(names, **rows):
 
 
 def only(*languages):
-    """Run a test, or those of a file, in these languages alone."""
+    """Run a test in these languages alone."""
     return pytest.mark.parametrize("language", languages)
 
 

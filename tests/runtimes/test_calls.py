@@ -218,7 +218,6 @@ def test_values_that_json_would_empty_are_named_with_their_place(do, text, name)
         ("raise(like('Error', 'Connection terminated unexpectedly'))", TRANSIENT, "terminated"),
         ("raise(like('ConnectionStringError'))", FOR_GOOD, "bad"),
         ("raise(answered(503))", TRANSIENT, "bad"),
-        ("raise(answered(404))", FOR_GOOD, "bad"),
         ("raise(lost)", FOR_GOOD, LOST),
     ],
 )

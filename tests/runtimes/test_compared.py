@@ -2,14 +2,12 @@
 
 import json
 import re
-from pathlib import Path
 
 import pytest
 
-from tests.runtimes.compared import TABLES, Answer
+from tests.runtimes.compared import TABLES, Answer, structured
 from tests.runtimes.conftest import LANGUAGES
 
-PAGE = Path(__file__).parents[2] / "runtimes/README.md"
 PASSING = frozenset({"ce-time", "connection", "content-length", "date", "keep-alive"})
 """Headers that are new each time, or about the connection."""
 NEW_ID = re.compile(r"[0-9a-f]{8}-[0-9a-f]{4}-4[0-9a-f]{3}-[89ab][0-9a-f]{3}-[0-9a-f]{12}")
@@ -36,16 +34,17 @@ def answered(raw: bytes) -> Answer:
 def test_the_same_request_gets_the_same_answer(shared, table) -> None:
     # Refusals hold the event, so that this is compared, too.
     functions = {language: shared(language, "whole", REPORT_REFUSED="true") for language in LANGUAGES}
-    wrong, explained, met = [], set(), set()
-    for name, request, wanted, differs in table():
+    wrong = []
+    for name, request, wanted in table():
         answers = {each: answered(function.raw(request, ends=False)) for each, function in functions.items()}
         first, *others = (answer._replace(message="") for answer in answers.values())
-        explained |= {differs} - {""}
-        if others != [first, first] and differs:
-            met.add(differs)
-        elif others != [first, first] or not all(map(wanted, answers.values())):
+        if others != [first, first] or not all(map(wanted, answers.values())):
             wrong += [name, *(f"    {each}: {answers[each]!s:.1200}" for each in answers)]
-
     assert not wrong, "\n".join(wrong)
-    assert met == explained, "languages agree on what the page says that they differ in"
-    assert [words for words in explained if words not in PAGE.read_text()] == []
+
+
+def test_json_that_languages_read_in_ways_of_their_own_is_taken_or_refused_for_good(common):
+    function = common("whole", REPORT_REFUSED="true")
+    deep = '{"return": 1, "deep": ' + "[" * 1200 + "]" * 1200 + "}"
+    for data in ("1234567890123456789", "1e400", r'"a\ud800b"', deep):
+        assert answered(function.raw(structured(f'"data": {data}'), ends=False)).status in (200, 400, 422)

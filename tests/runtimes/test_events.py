@@ -58,7 +58,7 @@ def test_the_context_and_the_log_tell_about_the_call(actions):
         "span_id": SPAN,
         "trace_flags": "01",
     }
-    assert "printed" in actions.printed()
+    actions.wait_for_line("printed")
     assert actions.wait_for_record(message="the event was handled")["invocation"]["duration_ms"] >= 0
 
 

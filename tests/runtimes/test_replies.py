@@ -27,12 +27,7 @@ ABOUT = {"functionName", "namespace", "invocationId", "correlationId", "metrics"
 NOTHING = {"do": "nothing"}
 
 
-def check_schema(reply):
-    assert reply.headers["ce-dataschema"] == schemas.uri(reply.headers["ce-type"])
-    jsonschema.Draft202012Validator(schemas.document(reply.headers["ce-type"], "v1.0")).validate(reply.data)
-
-
-def test_a_reply_is_an_event_of_the_function_that_says_whose_it_is_and_what_it_took(actions):
+def test_a_reply_is_an_event_of_the_function_by_its_schema_and_says_what_it_took(actions):
     reply = actions.send(NOTHING, ce_correlationid="c-1", ce_traceparent=TRACEPARENT)
     data, took = reply.data, reply.data["metrics"]
     attributes = {
@@ -52,8 +47,9 @@ def test_a_reply_is_an_event_of_the_function_that_says_whose_it_is_and_what_it_t
     assert (data["functionName"], data["namespace"]) == ("lambda-acme-p1", "knative-lambda-local")
     assert 0 <= took["durationMs"] < 10_000
     assert 1 < took["memoryUsedMb"] < 200
-    check_schema(reply)
-    check_schema(actions.request("POST", "/", b"{", JSON | EVENT))
+    for each in (reply, actions.request("POST", "/", b"{", JSON | EVENT)):
+        assert each.headers["ce-dataschema"] == schemas.uri(each.headers["ce-type"])
+        jsonschema.Draft202012Validator(schemas.document(each.headers["ce-type"], "v1.0")).validate(each.data)
 
 
 def test_a_result_that_the_broker_would_refuse_reaches_direct_callers_only(actions):
@@ -193,15 +189,13 @@ def test_a_refusal_holds_the_event_byte_by_byte_as_the_dead_letter_sink_reads_it
     assert status == 400 or reply.data.keys() == {*ABOUT, "error", "deadLetter"}
 
 
-@pytest.mark.parametrize(
-    ("body", "headers"),
-    [
-        pytest.param(b'{"do": "network"}', {}, id="it is delivered again"),
-        pytest.param(b'{"do": "nothing"}', {}, id="it was taken"),
-        pytest.param(BODY, {"ce-type": SYNC}, id="somebody waits for the answer"),
-        pytest.param(BODY + b" " * 1_572_864, {}, id="it is too long"),
-    ],
-)
-def test_an_answer_holds_no_event_unless_it_was_refused_for_good(telling, body, headers):
-    reply = telling.request("POST", "/", body, HEAD | headers)
-    assert not {"ce-deadletter", "deadLetter"} & {*reply.headers, *reply.data}
+def test_an_answer_holds_no_event_unless_it_was_refused_for_good(telling):
+    cases = {
+        "it is delivered again": (b'{"do": "network"}', HEAD),
+        "it was taken": (b'{"do": "nothing"}', HEAD),
+        "somebody waits for the answer": (BODY, HEAD | {"ce-type": SYNC}),
+        "it is too long": (BODY + b" " * 1_572_864, HEAD),
+    }
+    for why, sent in cases.items():
+        reply = telling.request("POST", "/", *sent)
+        assert not {"ce-deadletter", "deadLetter"} & {*reply.headers, *reply.data}, why

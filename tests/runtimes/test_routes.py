@@ -130,7 +130,7 @@ def test_open_metrics_show_the_trace_of_a_sampled_call_that_took_so_long(plain):
     assert reply.headers["content-type"] == "application/openmetrics-text; version=1.0.0; charset=utf-8"
     assert re.findall(r"# TYPE (\S+)", reply.body.decode()) == [family.name for family in families]
     assert calls == [*map(float, re.findall(r"invocations_total{.*} (.+)", usual.body.decode()))] != []
-    assert [each for each in traces if each != TRACE] == [sampled], "other tests' calls have that trace"
+    assert traces == [sampled]
     assert usual.headers["content-type"].startswith("text/plain; version=0.0.4")
     assert b"trace_id" not in usual.body
 

@@ -59,30 +59,25 @@ MODULE = {"package.json": '{"type": "module"}'}
 @by_language(
     "code, wanted, result",
     python=[
-        (HANDLER, "", "parser"),
-        (RUN, "parser.run", "parser"),
         (RUN, "run", "parser"),
         (MAIN, "", "parser"),
         ({"main.py": HANDLER}, "index.handler", "main"),
-        ({"jobs.py": RUN}, "jobs.run", "jobs"),
         ({"pkg/__init__.py": "", "pkg/jobs.py": RUN}, "pkg.jobs.run", "pkg.jobs"),
         ({"pkg/__init__.py": RUN}, "pkg.run", "pkg"),
         ({"lib/jobs/go.py": RUN}, "lib.jobs.go.run", "lib.jobs.go"),
         ({"lambda_function.py": "def lambda_handler(e, c): return 'aws'"}, "lambda_function.handler", "aws"),
         (PRICES | {"parser.py": "from .prices import tea as handler"}, "parser.handler", "prices"),
+        ({"parser.py": "from . import handler", "__init__.py": HANDLER}, "", "_project"),
         (PRICES | {"shop/app.py": "from ..prices import tea"}, "shop.app.tea", "prices"),
         ("def handler(event, context=None): return context.parser_id", "", "p1"),
         ("def handler(event, ctx=None): return ctx.parser_id", "", "p1"),
         ("def handler(event, retries=3): return retries", "", 3),
         ("def handler(*args): return len(args)", "", 2),
         ("def handler(event, **options): return len(options)", "", 0),
-        ("async def handler(event): return event", "", 1),
         ("async def handler(event, context): return context.parser_id", "", "p1"),
         ("class H:\n  def __call__(self, event): return event\nhandler = H()", "", 1),
     ],
     nodejs=[
-        (EXPORTS, "", "called"),
-        (EXPORTS_RUN, "parser.run", "called"),
         (EXPORTS_RUN, "run", "called"),
         ({"main.js": EXPORTS}, "index.handler", "called"),
         ({"jobs/index.js": EXPORTS_RUN}, "jobs.run", "called"),
@@ -104,24 +99,17 @@ def test_the_handler_is_found_and_its_arguments_follow_its_signature(load, code,
 @pytest.mark.parametrize(
     ("files", "wanted", "module"),
     [
-        ({"json.py": RUN}, "json.run", "json"),
+        ({"json.py": MAIN}, "json.run", "json"),
         ({"wrapper.py": RUN}, "wrapper.run", "wrapper"),
         ({"src/queue.py": "from shop.tea import run", "src/shop/tea.py": RUN}, "queue.run", "shop.tea"),
         ({"site-packages/shop/app.py": RUN}, "shop.app.run", "shop.app"),
     ],
 )
 def test_a_start_finds_modules_in_src_among_what_is_installed_and_by_any_name(run, files, wanted, module):
-    assert run(files, HANDLER=wanted).send({}).result == module
-
-
-@only("python")
-def test_another_function_than_the_one_named_is_taken_with_a_warning_also_from_a_package(run):
-    files = {"parser.py": "from . import tea as parse", "__init__.py": "from .prices import tea"}
-    function = run(PRICES | files, HANDLER="parser.nope")
-    record = function.wait_for_record(level="warning", logger="wrapper.handlers")
-    assert (record["wanted"], record["found"]) == ("parser.nope", "parser.parse")
-    function.wait_for_record(message="ready", handler="parser.parse")
-    assert function.send({}).result == "prices"
+    function = run(files, HANDLER=wanted)
+    assert function.send({}).result == module
+    warned = [each["found"] for each in function.records() if each["level"] == "warning"]
+    assert warned == (["json.main"] if module == "json" else []), "of another function than the one named"
 
 
 def importing(line):

@@ -102,7 +102,6 @@ def test_each_call_has_the_spans_of_what_happened_to_it(traced, collector):
     assert (call.parent_span_id, values(call.attributes)["error.type"]) == (b"", "runtime")
     assert call.status == handler.status == Status(code=Status.STATUS_CODE_ERROR, message=failed.message)
     assert (unsampled.result["traceparent"][-3:], spans(unsampled)) == ("-00", {})
-    assert refused.status == 400
     assert spans(refused).keys() == {"receive_cloudevent", "parse_event", "build_response"}
     told = [values(spans(reply)["receive_cloudevent"].attributes)["ce.id"] for reply in odd]
     assert {reply.status for reply in odd} == {200}

@@ -82,14 +82,11 @@ def test_requests_are_counted_and_logged_and_errors_of_the_server_and_late_strea
     assert web.stop() == 0
 
 
-def test_a_stream_arrives_as_it_is_made_and_ends_with_its_caller(web):
+def test_a_stream_arrives_as_it_is_made_ends_with_its_caller_and_is_broken_off_if_it_fails(web):
     with web.http() as connection:
         connection.request("GET", "/endless")
         assert connection.getresponse().readline() == b"tick\n"
     assert logged(web, "/endless", 200)["level"] == "info"
-
-
-def test_a_stream_that_fails_is_broken_off(web):
     with pytest.raises(http.client.IncompleteRead):
         web.request("GET", "/broken")
     assert logged(web, "/broken", 200)["error_code"] == "RUNTIME_ERROR"

@@ -38,14 +38,7 @@ def node(version: str) -> str:
         return here
     machine = {"x86_64": "x64", "aarch64": "arm64"}.get(platform.machine(), platform.machine())
     package = f"node-{platform.system().lower()}-{machine}"
-    folder = Path(tempfile.gettempdir()) / f"knative-lambda-node-{version}"
-    program = folder / "node_modules" / package / "bin" / "node"
-    if not program.exists():
-        if not shutil.which("npm"):
-            raise Missing(f"the node on the PATH is not {version}, and there is no npm to bring it")
-        folder.mkdir(exist_ok=True)
-        _said(["npm", "install", "--no-save", "--no-audit", f"--prefix={folder}", f"{package}@{version}"])
-    return str(program)
+    return str(packages(f"{package}@{version}") / "node_modules" / package / "bin" / "node")
 
 
 def packages(*wanted: str) -> Path:

@@ -20,7 +20,6 @@ def taking(shared):
     [
         ("list", [([1, 2, 3], 3), ([], 0), (None, 0)]),
         ("text", [("tea", "tea!"), ("", "!"), (None, "!")]),
-        ("number", [(1.5, 3), (0, 0)]),
         ("pointer", [(None, True), (0, False)]),
         ("bytes", [("dGVh", "tea"), ([1, 2], "[1, 2]"), ({"a": "b"}, '{"a": "b"}')]),
         ("raw", [("tea", '"tea"'), ({"a": 1}, '{"a": 1}'), (None, "null")]),

@@ -124,19 +124,15 @@ app.post('/', async (c) => (setCookie(c, 'b', getCookie(c, 'a')), c.json(await c
 EXPRESS = """
 const express = require('express');
 const app = express().use(express.json());
-app.post('/', (req, res) => res.cookie('b', req.headers.cookie?.slice(2)).json(req.body));
+app.post('/', (req, res) => res.cookie('b', req.headers.cookie?.slice(2)).json(req.body)).listen(3000);
 """
-FRAMEWORKS = {
-    "Hono": HONO + "module.exports = app",
-    "Hono's own server": HONO + "require('@hono/node-server').serve(app)",
-    "Express": EXPRESS + "app.listen(3000)",
-}
+FRAMEWORKS = [HONO + "module.exports = app", HONO + "require('@hono/node-server').serve(app)", EXPRESS]
 
 
-@pytest.mark.parametrize("name", FRAMEWORKS)
-def test_frameworks_answer_requests_and_events(functions, name):
+@pytest.mark.parametrize("code", FRAMEWORKS, ids=["Hono", "Hono's own server", "Express"])
+def test_frameworks_answer_requests_and_events(functions, code):
     packages = npm("hono@5.0.5", "@hono/node-server@2.2.0", "express@5.3.0") / "node_modules"
-    function = functions.run("nodejs", {"parser.js": FRAMEWORKS[name]}, **WEB, NODE_PATH=str(packages))
+    function = functions.run("nodejs", {"parser.js": code}, **WEB, NODE_PATH=str(packages))
     reply = function.request("POST", "/", BODY.encode(), JSON | {"cookie": "a=1"})
     assert (reply.data, reply.headers["set-cookie"]) == (json.loads(BODY), "b=1; Path=/")
     assert function.send({"a": 1}).result == {"a": 1}

@@ -15,7 +15,6 @@ import (
 var Handler = map[string]any{
 	"list":    func(event []int) (int, error) { return len(event), nil },
 	"text":    func(event string) string { return event + "!" },
-	"number":  func(event float64) (float64, error) { return event * 2, nil },
 	"pointer": func(event *int) bool { return event == nil },
 	"bytes":   func(event []byte) string { return string(event) },
 	"raw":     func(event json.RawMessage) string { return string(event) },
