@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 from prometheus_client.openmetrics.parser import text_string_to_metric_families
 
-from tests.runtimes.compared import FORMS, chunked
+from tests.runtimes.compared import FORMS, chunked, request
 from tests.runtimes.conftest import only, side_by_side
 from tests.runtimes.process import JSON, TRACE, TRACEPARENT, UNSAMPLED
 
@@ -49,7 +49,8 @@ def test_a_function_is_named_by_knative_too_and_refuses_bodies_over_its_limit(pl
 @pytest.mark.parametrize("path", ["/health", "/healthz", "/ready", "/readyz"])
 def test_health_is_answered(plain, path):
     reply = plain.request("GET", path)
-    assert (reply.status, reply.data, plain.request("HEAD", path).body) == (200, {"status": "healthy"}, b"")
+    assert (reply.status, reply.data) == (200, {"status": "healthy"})
+    assert plain.raw(request({}, b"", f"HEAD {path} HTTP/1.1"), ends=False).endswith(b"\r\n\r\n")
 
 
 def test_a_peer_that_asks_first_is_told_to_go_on(plain):
