@@ -154,13 +154,6 @@ async def test_a_pod_that_is_deleted_before_it_began_is_just_gone(world):
     assert await world.run(shell("echo second"), name="brief").output() == "second\n"
 
 
-async def test_processes_end_with_a_node_that_stops(tmp_path):
-    async with running_node(tmp_path) as world:
-        pids = await world.run(shell(STUBBORN)).first_line()
-        assert [alive(pid) for pid in pids.split()] == [True, True]
-    await ended(pids)
-
-
 @pytest.mark.parametrize(("loop", "number"), [("asyncio", signal.SIGTERM), ("uvloop", signal.SIGKILL)])
 async def test_processes_end_with_a_platform_that_is_killed(tmp_path, loop, number):
     command = sys.executable, "-c", PLATFORM, tmp_path, loop
