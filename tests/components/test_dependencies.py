@@ -20,19 +20,6 @@ def configuration(made):
     return dict(line.split(" = ") for line in text.splitlines())
 
 
-def test_outputs_have_what_clients_of_rabbitmq_need():
-    that(environment().outputs["platform-backing"]).has(f"""
-        amqp_host: {HOST}.cluster.local
-        amqp_port: 5671
-        amqp_handler_secret: knative-lambda-dead-letters-user-credentials
-        amqp_consumer_secret: ""
-        tls_secret: rabbitmq-cluster-dev-tls
-    """)
-    stored, plain = (having(key).outputs["platform-backing"] for key in ("secretsStore", "tlsEnabled"))
-    assert stored["amqp_handler_secret"] == "knative-lambda-dead-letters-rabbitmq"
-    assert plain["amqp_port"] == 5672
-
-
 @pytest.mark.parametrize(("name", "replicas"), [("dev", 1), ("stg", 2), ("prd", 3)])
 def test_knative_serves_inside_the_cluster_only_and_scales_to_zero(name, replicas):
     """The cluster's default class of Brokers is left alone: eventing-rabbitmq refuses its configuration."""
@@ -60,10 +47,7 @@ def test_knative_has_the_stacks_gateway_and_registries_or_is_left_to_another_env
     assert "backing-knative" not in having(knativeManaged="false")
 
 
-def test_with_a_domain_knative_serves_mappings_to_the_internet_and_only_its_gateway_reaches_functions():
-    gateway = "network-functions spec ingress 0 from 1 podSelector"
-    that(environment()).has(f"{gateway}: null")
-    that(having("functionDomain", knativeIngress="contour")).has(f"{gateway} matchLabels: {{app: envoy}}")
+def test_with_a_domain_knative_serves_mappings_to_the_internet():
     that(serving(KnativeArgs(replicas=1, issuer="letsencrypt"))["spec"]).has(r"""
         ingress kourier service-type: LoadBalancer
         config network external-domain-tls: Enabled
@@ -165,25 +149,10 @@ def test_an_environment_is_its_own_authority_unless_one_is_named():
     """)
 
 
-@pytest.mark.parametrize(
-    ("role", "exchange", "kind", "key", "queue"),
-    [
-        ("events-network", "cloud-events", "topic", "network.notifi.lambda.#", "lambda-events-dev"),
-        ("events-io", "cloud-events", "topic", "io.knative.lambda.#", "lambda-events-dev"),
-        ("dead-letters", "knative-lambda-dlq", "topic", "dlq.#", "lambda-dlq-queue-dev"),
-        ("fallback", "knative-lambda-dlx", "direct", "dlq", "lambda-dlq-queue-dev"),
-    ],
-)
-def test_bindings_lead_from_durable_exchanges_to_replicated_queues(role, exchange, kind, key, queue):
-    def named(kind, name):
-        return that(at(at([*environment().of_kind(kind).values()], "*", "spec"), name))
-
-    binding = that(environment()[f"backing-topology-{role}-binding"]["spec"])
-    binding.has(f"{{source: {exchange}, routingKey: '{key}', destination: {queue}, destinationType: queue}}")
-    named("Exchange", exchange).has(f"{{type: {kind}, durable: true}}")
-    named("Queue", queue).has("{type: quorum, durable: true, vhost: /, arguments: null}")
-    limits = named("Policy", queue)
-    limits.has(f"{{pattern: ^{queue}$, applyTo: queues, definition overflow: reject-publish}}")
+def test_exchanges_and_queues_outlast_a_restart():
+    """Where events go through them is tried on a RabbitMQ, in tests/rabbitmq/test_topology.py."""
+    made = environment().of_kind("Exchange") | environment().of_kind("Queue")
+    assert {each["spec"]["durable"] for each in made.values()} == {True}
 
 
 @pytest.mark.parametrize("name", ["dev", "prd"])

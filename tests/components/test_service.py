@@ -5,10 +5,8 @@ from operator import attrgetter
 import pytest
 
 from automation.events.configuration import RolloutPolicy
-from components.service import Service, ServiceArgs
-from components.settings.environment_defaults import CAPACITIES
 from service.settings import read
-from tests.components.declaring import declare, environment, having
+from tests.components.declaring import environment, having
 from tests.components.examples import ECR
 from tests.components.facts import RESTRICTED, at, labels, secret_at, that, variables
 
@@ -130,6 +128,7 @@ def test_the_passphrase_is_a_secret_that_only_a_secret_holds():
     made = having(servicePassphrase="open sesame")
     assert made["service-state"]["stringData"] == {"passphrase": "open sesame"}
     assert made.is_secret("platform-service-state")
+    assert made.requests["platform-service-state"].additionalSecretOutputs == ["data", "stringData"]
     assert "open sesame" not in str(made["service-deployment"])
 
 
@@ -150,10 +149,11 @@ def test_an_environments_defaults_start_the_service(name, builds):
     assert automation.delivery.emits == ("lifecycle", "alerts", "audit")
 
 
-def test_keys_of_rollouts_images_and_identities_reach_the_service():
+def test_keys_of_rollouts_images_scheduler_and_identities_reach_the_service():
     made = having("identityIssuer", "functionImageSources", functionRolloutSteps="[10, 50]")
     automation = read(given(made)).automation
     assert automation.rollout == RolloutPolicy(steps=(10, 50), pause_seconds=60, ready_within_seconds=120)
+    assert automation.delivery.scheduler_uri == "http://notifi-scheduler.notifi.svc.cluster.local:5000"
     assert automation.functions.image_sources == ("ghcr.io/osscontainertools/samples",)
     that(given(made)).has("""
         IDENTITY_ISSUER: https://dex.auth.svc.cluster.local:5556
@@ -163,56 +163,29 @@ def test_keys_of_rollouts_images_and_identities_reach_the_service():
     """)
 
 
-def test_the_service_understands_each_argument_of_its_component():
-    same = {
-        "environment": "stg",
-        "engine": "automation-api",
-        "broker_name": "broker",
-        "registry": "registry.test",
-        "repository": "functions",
-        "cache_repository": "layers",
-        "source_bucket": "code",
-        "context_bucket": "contexts",
-        "pull_secret": "pull",
-        "push_secret": "push",
-    }
-    text = "$$word $(LOG_LEVEL)"
-    args = ServiceArgs(
-        **same,
-        namespace="ns",
-        capacity=CAPACITIES["stg"],
-        image="service:1",
-        state_url="s3://states",
-        region="us-west-2",
-        log_level="warn",
-        broker_url="http://broker.test",
-        emits=("lifecycle", "cdevents"),
-        sink_uri="http://sink.test/$(LETTERS)",
-        scheduler_uri="http://scheduler.test",
-        insecure_registry=True,
-        storage_endpoint="http://minio.test",
-        static_keys=True,
-        passphrase="open sesame",
-        signature_keys="keys",
-        signed_paths=("/", "/events"),
-        variables={"KANIKO_IMAGE": "kaniko:1", "PYTHON_BASE_IMAGE": "python:3", "GO_PROXY": "", "OWN": text},
-    )
-    made = declare(lambda: Service("service", args))
+def test_keys_of_storage_registry_builds_and_delivery_reach_the_service():
+    made = having("storageAccessKeyId", "servicePassphrase", "sinkUri")
     told = read(given(made))
-    automation, delivery, storage = told.automation, told.automation.delivery, told.automation.storage
-    assert same.items() <= vars(automation).items()
-    assert told.log_level == "warn"
-    assert told.http.host == "0.0.0.0"
+    automation = told.automation
+    that(vars(automation)).has("""
+        environment: dev
+        engine: automation-api
+        broker_name: knative-lambda-broker-dev
+        cache_repository: knative-lambdas-dev-cache
+        context_bucket: knative-lambda-dev-context-tmp
+        pull_secret: knative-lambda-registry-pull
+        push_secret: knative-lambda-registry-pull
+        passphrase: knative-lambda-state/passphrase
+        access_key_id: knative-lambda-storage/access-key-id
+        secret_access_key: knative-lambda-storage/secret-access-key
+    """)
+    that(vars(automation.storage)).has("{region: auto, endpoint: https://r2.test}")
+    that(vars(automation.delivery)).has("{broker_uri: http://broker.test, sink_uri: http://sink.test/$(A)}")
+    assert at(made.pod("service"), "containers", "0", "env", "K_SINK", "value") == "http://sink.test/$$(A)"
+    assert automation.build.executor_image == "ghcr.io/team/kaniko:1"
+    assert automation.registry_options.insecure is True
+    assert (told.log_level, told.http.host) == ("debug", "0.0.0.0")
     assert told.http.signatures.paths == ("/", "/events")
-    assert (delivery.broker_uri, delivery.emits) == (args.broker_url, args.emits)
-    assert (delivery.sink_uri, delivery.scheduler_uri) == (args.sink_uri, args.scheduler_uri)
-    assert (storage.region, storage.endpoint) == (args.region, args.storage_endpoint)
-    assert automation.backend_url == "s3://states"
-    assert (automation.build.executor_image, automation.build.python_image) == ("kaniko:1", "python:3")
-    assert (automation.monitor_image, automation.registry_options.insecure) == ("service:1", True)
-    assert automation.passphrase == "knative-lambda-state/passphrase"
     # The state's client reads the keys under the names of AWS.
-    assert automation.access_key_id == given(made)["AWS_ACCESS_KEY_ID"]
-    assert automation.access_key_id == "knative-lambda-storage/access-key-id"
-    assert automation.secret_access_key == given(made)["AWS_SECRET_ACCESS_KEY"] != automation.access_key_id
-    assert at(made.pod("service"), "containers", "0", "env", "OWN", "value") == "$$$$word $$(LOG_LEVEL)"
+    assert given(made)["AWS_ACCESS_KEY_ID"] == automation.access_key_id
+    assert given(made)["AWS_SECRET_ACCESS_KEY"] == automation.secret_access_key

@@ -1,4 +1,4 @@
-"""The store of images: what an image's name and digest mean, and when it goes."""
+"""The store of images: what an image's name and digest mean. When it goes: tests/local/test_folder.py."""
 
 import os
 import tempfile
@@ -69,12 +69,3 @@ def test_what_cannot_be_an_image_or_is_none_is_named(store, tmp_path):
     for text in ["", "a b", "x" * 201, *wrong.split()]:
         with pytest.raises(InvalidReference):
             store.resolve(text)
-
-
-def test_garbage_is_what_is_old_and_not_in_use(store):
-    digest, leftover = add(store), store.root / "tmp/add-killed"
-    leftover.mkdir()
-    os.utime(leftover, (1, 1))
-    assert (store.collect_garbage(), leftover.exists()) == ((), False)
-    assert store.collect_garbage(in_use=[digest], min_age_seconds=-1) == ()
-    assert (store.collect_garbage(min_age_seconds=-1), store.list()) == ((digest,), ())

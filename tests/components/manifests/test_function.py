@@ -52,14 +52,8 @@ def test_types_names_parents_and_their_order_are_a_contract():
     ]
     assert made.depends_on("fn-service") == ["fn-config", "fn-identity"]
     assert made.depends_on("fn-trigger") == ["fn-service"]
+    assert "fn-trigger" not in declared(trigger=False), "without Knative Eventing"
     assert made.outputs["fn"] == dict.fromkeys(FunctionComponent.__annotations__, "lambda-tp1-p1")
-
-
-def test_two_functions_in_one_program_do_not_meet_and_one_may_do_without_knative_eventing():
-    other = replace(FUNCTION, function_name="lambda-tp1-p2", parser_id="p2", trigger=False)
-    made = declare(lambda: (FunctionComponent("one", FUNCTION), FunctionComponent("two", other)))
-    assert (len(made.identities()), [*made.of_kind("Trigger")]) == (9, ["one-trigger"])
-    assert made.outputs["two"] == {"service_name": "lambda-tp1-p2"}
 
 
 def test_a_function_has_an_account_without_token_and_the_configuration_that_its_wrapper_reads():

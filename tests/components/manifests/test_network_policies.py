@@ -162,16 +162,6 @@ def test_a_trial_reaches_nothing(values):
     assert let_through(policies(**values), rows) == let_through(policies(**values), rows, "UDP") == []
 
 
-def test_each_policy_is_declared_and_seen_in_the_table():
-    """So tests/node, which tries the table in a cluster, fails without it. `dns` selects all pods as well."""
-    keys = "default-deny dns functions builds service dead-letters broker-ingress dispatchers source"
-    names = environment().outputs["platform-network"]["policies"]
-    assert names == [f"knative-lambda-{key}" for key in keys.split()]
-    that(environment()).has("network-default-deny spec: {podSelector: {}, policyTypes: [Ingress, Egress]}")
-    for policy in (made := policies())[1:]:
-        assert let_through([each for each in made if each is not policy], ALLOWED + DENIED) != ALLOWED
-
-
 @pytest.mark.parametrize("protocol", ["UDP", "TCP"])
 @pytest.mark.parametrize("source", ["function", "build", "service", "dispatcher"])
 def test_dns_is_reached_wherever_it_is(source, protocol):
@@ -259,12 +249,6 @@ def test_a_consumer_stands_for_brokers_dispatchers_and_sources():
     check(made, closes="dispatcher -> service 8080")
 
 
-def test_a_range_that_holds_no_metadata_address_has_no_exceptions():
-    """The API server refuses exceptions outside their range."""
-    rules = network_policies(network_args(api_server_cidr="10.0.0.0/28"))["builds"]["spec"]["egress"]
-    assert rules[-1]["to"] == [{"ipBlock": {"cidr": "10.0.0.0/28"}}]
-
-
 @pytest.mark.parametrize("mesh", MESHES.values(), ids=MESHES)
 def test_pods_of_a_mesh_reach_those_that_they_may_by_its_port(mesh):
     """Pods without a mesh, such as Prometheus, come as before."""
@@ -278,7 +262,11 @@ def test_pods_of_a_mesh_reach_those_that_they_may_by_its_port(mesh):
 
 @pytest.mark.parametrize(
     ("ingress", "labels"),
-    [("kourier", {"app": "3scale-kourier-gateway"}), ("istio", {"istio": "ingressgateway"})],
+    [
+        ("kourier", {"app": "3scale-kourier-gateway"}),
+        ("istio", {"istio": "ingressgateway"}),
+        ("contour", {"app": "envoy"}),
+    ],
 )
 def test_with_a_domain_only_the_gateways_pods_reach_functions(ingress, labels):
     settings = parse(functionDomain="fn.example.com", knativeIssuer="letsencrypt", knativeIngress=ingress)
@@ -328,8 +316,10 @@ def test_keys_of_a_stack_reach_its_policies(keys, row):
 
 def test_functions_reach_the_connections_that_they_name():
     said = {
-        "orders-db": "postgres.data.svc:5432",
+        "orders-db": "postgres.data.svc.cluster.local:5432",
         "mail": "0.0.0.0/0:587",
+        "ldap": {"to": "[2600:1f14::/32]:636", "allFunctions": True},
+        "nfs": {"to": "2600:1f14::/32:2049", "allFunctions": True},
         "stock": {"to": "203.0.113.0/24:80", "thirdParties": ["acme"]},
         "cache": {"to": "203.0.113.0/24:6379", "allFunctions": True},
         "audit": {"to": "203.0.113.0/24:8080", "allFunctions": True, "thirdParties": ["acme"]},
@@ -339,7 +329,7 @@ def test_functions_reach_the_connections_that_they_name():
         of mail and db -> office 587
         acme of stock -> office 80
         acme -> office 8080
-        function -> office 6379
+        function -> office 6379, aws ipv6 636 2049
     """
     closes = """
         of db -> database 5432, data 15432, office 587

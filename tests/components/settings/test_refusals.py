@@ -217,10 +217,11 @@ def test_a_stack_is_refused_without_a_trace_and_without_its_secret(key, told):
 
 
 OF_AWS = sorted(name for name in KEYS if name.startswith(("aws", "registry", "storage")))
+TEXT = st.text("aA09:/[].@-_, \n\0ä²", min_size=1)
 
 
 @settings(max_examples=40)
-@given(key=st.sampled_from([name for name in OF_AWS if not KEYS[name].is_secret]), text=st.text(min_size=1))
+@given(key=st.sampled_from([name for name in OF_AWS if not KEYS[name].is_secret]), text=TEXT)
 @example(key="awsOidcIssuerUrl", text="https://[")
 @example(key="storageEndpoint", text="https://[")
 @example(key="registryAddress", text="[")

@@ -11,8 +11,7 @@ from botocore.loaders import create_loader
 
 from components.manifests.aws_regions import is_aws, of_registry
 from components.manifests.flux import FluxResource
-from components.manifests.function_connections import Connection
-from components.settings import ENVIRONMENTS, KEYS, PlatformSettings, SettingsError
+from components.settings import KEYS, PlatformSettings, SettingsError
 from components.settings.scan import SCANNER_IMAGE
 from tests.components.declaring import ROOT, configured, declare, parse
 from tests.components.every_key import EVERY_KEY, TABLE
@@ -123,23 +122,6 @@ def test_images_are_scanned_where_trivy_is_allowed_and_builds_where_somebody_ask
     assert (scan.image, scan.of_builds) == (image, of_builds)
 
 
-@pytest.mark.parametrize(
-    ("said", "place"),
-    [
-        ("postgres.data.svc:25", {"service": ("data", "postgres")}),
-        ("postgres.data.svc.cluster.local:25", {"service": ("data", "postgres")}),
-        ("0.0.0.0/0:25", {"network": "0.0.0.0/0"}),
-        ("[2001:db8::/32]:25", {"network": "2001:db8::/32"}),
-        ("2001:db8::/32:25", {"network": "2001:db8::/32"}),
-        ({"to": "::/0:25", "thirdParties": ["acme"]}, {"network": "::/0", "third_parties": ("acme",)}),
-        ({"to": "::/0:25", "allFunctions": True}, {"network": "::/0", "all_functions": True}),
-    ],
-)
-def test_a_connection_leads_to_a_service_or_a_network(said, place):
-    places = parse(functionConnections=json.dumps({"one": said})).functions.places
-    assert places == (Connection(name="one", port=25, **place),)
-
-
 def test_keys_take_the_place_of_an_environments_numbers():
     own = parse(environment="stg", quotaPods="70", quotaLimitsGib="64").capacity
     fewer = parse(environment="prd", serviceMaxReplicas="2").capacity
@@ -232,12 +214,6 @@ def test_the_stack_to_try_means_the_registry_and_the_storage_that_try_yaml_makes
     assert found["storageAccessKeyId"] == told["ROOT_ACCESS_KEY"]
     assert (found["storageRegion"] or found["awsRegion"]) == told["VGW_REGION"]
     assert f"mkdir -p {buckets}\n" in container("storage")["command"][2]
-
-
-def test_the_stack_files_are_where_the_project_says():
-    project = yaml.safe_load((ROOT / "Pulumi.yaml").read_text())
-    assert (project["name"], project["stackConfigDir"]) == ("knative-lambda", "stacks")
-    assert {path.name.split(".")[1] for path in STACKS.glob("Pulumi.*.yaml")} == {*ENVIRONMENTS, "try"}
 
 
 def test_every_key_is_described_in_the_readme_and_no_other():

@@ -145,23 +145,15 @@ def bot(api):
     return replace(api, token=answer["status.token"])
 
 
-def test_who_has_no_role_may_nothing_and_is_told_why(api, bot):
-    user = f'User "system:serviceaccount:{api.namespace}:bot"'
-    why = f'{user} cannot get resource "configmaps" in API group "" in the namespace "{api.namespace}"'
-    for answer, status, text in [
-        (bot.get("configmaps/a"), 403, f'Forbidden: configmaps "a" is forbidden: {why}'),
-        (bot.get("/api/v1/namespaces"), 403, 'resource "namespaces" in API group "" at the cluster scope'),
-        (replace(api, token="unknown").get("configmaps"), 401, "Unauthorized: Unauthorized"),
-    ]:
-        assert answer.says(status, text), answer
-    assert bot.get("configmaps/a")["details"] == {"name": "a", "kind": "configmaps"}
-
-
-def test_a_role_allows_its_verbs_on_its_resources_and_names_in_its_namespace_and_reviews_say_so(api, bot):
+def test_only_a_role_allows_verbs_on_resources_and_names_in_its_namespace_and_reviews_say_so(api, bot):
     def review(verb):
         spec = {"resourceAttributes": {"verb": verb, "resource": "configmaps", "namespace": api.namespace}}
         body = made("authorization.k8s.io/v1/SelfSubjectAccessReview", "", spec=spec)
         return bot.post("/apis/authorization.k8s.io/v1/selfsubjectaccessreviews", body)["status.allowed"]
+
+    why = f'User "system:serviceaccount:{api.namespace}:bot" cannot get resource "configmaps"'
+    assert bot.get("configmaps/a").says(403, f'Forbidden: configmaps "a" is forbidden: {why}')
+    assert replace(api, token="unknown").get("configmaps").says(401, "Unauthorized")
 
     rules = [{"resources": ["configmaps"], "verbs": ["list"]}, {"resources": ["pods"], "verbs": ["get"]}]
     rules += [{"resources": ["configmaps"], "verbs": ["get"], "resourceNames": ["a"]}]

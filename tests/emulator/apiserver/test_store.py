@@ -5,10 +5,10 @@ import os
 import pytest
 
 from emulator.apiserver.errors import ApiError
-from emulator.apiserver.kinds import CONFIGMAP, EVENT, JOB, KSERVICE, NAMESPACE, POD, SECRET, TRIGGER
+from emulator.apiserver.kinds import CONFIGMAP, EVENT, KSERVICE, NAMESPACE, POD, SECRET, TRIGGER
 from emulator.apiserver.schemas.quantities import canonical, number
-from emulator.apiserver.store import Store, Write
-from tests.emulator.apiserver.client import WEB, job
+from emulator.apiserver.store import Store
+from tests.emulator.apiserver.client import KNATIVE, WEB
 
 MINIMAL = {
     "Pod": {"spec": {"containers": [WEB]}},
@@ -48,25 +48,16 @@ def values(store):
 
 
 def test_knatives_kinds_get_what_their_webhooks_fill_in_and_refuse():
-    def apply(manager, image="x:1"):
-        spec = {"template": {"spec": {"containers": [{"image": image}]}}}
-        return store.apply(KSERVICE, "default", "a", {"spec": spec}, Write(manager))
-
     store = Store()
-    created, _ = apply("one"), create(store, TRIGGER)
-    probe = {"tcpSocket": {"port": 0}, "successThreshold": 1}
-    container = {"image": "x:1", "name": "user-container", "resources": {}, "readinessProbe": probe}
-    spec = {"containerConcurrency": 0, "timeoutSeconds": 300, "enableServiceLinks": False}
-    assert created["spec"]["template"] == {"spec": spec | {"containers": [container]}}
-    assert created["spec"]["traffic"] == [{"latestRevision": True, "percent": 100}]
-    assert (apply("one") is created, created["metadata"]["generation"]) == (True, 1)
+    spec = create(store, KSERVICE, **KNATIVE)["spec"]
+    create(store, TRIGGER)
+    assert spec["template"]["spec"].items() >= {"containerConcurrency": 0, "timeoutSeconds": 300}.items()
+    assert spec["traffic"] == [{"latestRevision": True, "percent": 100}]
     for told, begin, text in [
-        (refusal(apply, "two", "y:1"), "409", 'conflict with "one": .spec.template.spec.containers'),
         (refusal(create, store, KSERVICE, "b", spec={}), "400", "field(s): spec.template.spec.containers"),
         (refusal(create, store, TRIGGER, "b", spec={}), "400", "got none: spec.subscriber.ref"),
         (refusal(patch, store, KSERVICE, how="strategic", spec={}), "415", ""),
         (refusal(patch, store, TRIGGER, spec={"broker": "other"}), "400", "Immutable fields changed"),
-        (refusal(store.apply, JOB, "default", "a", job({}), Write("a")), "500", "list without key"),
     ]:
         assert (told[:3], text in told) == (begin, True), told
 

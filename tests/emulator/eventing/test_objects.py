@@ -20,6 +20,8 @@ CORE_SERVICE = {"ref": {"apiVersion": "v1", "kind": "Service", "name": "fn"}}
     ("spec", "says", "why"),
     [
         ({"filters": [{"nosuch": {}}]}, "SubscriptionReady: False FilterNotSupported", "nosuch is no filter"),
+        ({"filters": [{"exact": {}}]}, "SubscriptionReady: False FilterNotSupported", "takes attributes"),
+        ({"filters": [{"all": []}]}, "SubscriptionReady: False FilterNotSupported", "takes a list"),
         ({"delivery": {"timeout": "1s"}}, "SubscriptionReady: False InvalidDelivery", "ISO 8601"),
         ({"delivery": {"retry": -1}}, "SubscriptionReady: False InvalidDelivery", "delivery.retry"),
         ({"delivery": {"deadLetterSink": {"uri": "no"}}}, "DeadLetterSinkResolved: False", "uri is 'no'"),

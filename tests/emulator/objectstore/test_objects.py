@@ -113,6 +113,14 @@ def test_any_key_goes_in_and_out_and_deleting_twice_is_a_success(bucket, key):
     assert (bucket("head_object", key), os.listdir(bucket.folder)) == ("404", [])
 
 
+def test_a_bucket_is_a_folder_that_is_made_once_and_deleted_only_empty(bucket):
+    bucket.put("a/b")
+    assert (bucket("create_bucket"), bucket("delete_bucket")) == ("BucketAlreadyOwnedByYou", "BucketNotEmpty")
+    bucket("delete_objects", Delete={"Objects": [{"Key": "a/b"}, {"Key": "missing"}]})
+    bucket("delete_bucket")
+    assert (bucket.put("a"), bucket.folder.exists()) == ("NoSuchBucket", False)
+
+
 def test_a_large_file_goes_in_parts_and_comes_back_in_one(bucket):
     content, received = os.urandom(9 << 20), io.BytesIO()
     bucket.s3.upload_fileobj(io.BytesIO(content), "code", "big")
