@@ -192,7 +192,7 @@ def test_the_sink_has_the_tokens_of_the_service_and_no_certificates_without_tls(
     tokens, server = settings.http.api_tokens_file, settings.rabbitmq.server
     assert (secret_at(pod, tokens)["secretName"], tokens.name) == ("knative-lambda-api-tokens", "tokens")
     assert server.ca_file is None
-    assert server.url[:7] == "amqp://"
+    assert server.url == "amqp://rabbitmq-cluster-dev.rabbitmq-dev.svc.cluster.local:5672"
     assert "trust" not in str(pod)
 
 

@@ -226,6 +226,7 @@ def test_the_service_takes_what_the_store_holds_and_no_secret_passes_through_the
     uses = ("storage", "state", "registry-pull", "registry-push")
     assert named == [f"knative-lambda-{use}" for use in uses]
     assert made.outputs["platform-backing-secrets"]["names"] == named + users
+    assert at(made.pod("dead-letters"), "volumes", "credentials", "secret", "secretName") == users[0]
     assert made.of_kind("Secret") == {}
 
 

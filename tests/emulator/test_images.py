@@ -1,4 +1,4 @@
-"""The store of images: what an image's name and digest mean. When it goes: tests/local/test_folder.py."""
+"""The store of images: what an image's name and digest mean, and when it goes."""
 
 import os
 import tempfile
@@ -69,3 +69,10 @@ def test_what_cannot_be_an_image_or_is_none_is_named(store, tmp_path):
     for text in ["", "a b", "x" * 201, *wrong.split()]:
         with pytest.raises(InvalidReference):
             store.resolve(text)
+
+
+def test_garbage_and_what_a_killed_builder_left_leave_the_disk(store):
+    digest = add(store)
+    (store.root / "tmp/add-killed").mkdir()
+    assert store.collect_garbage(min_age_seconds=-1) == (digest,)
+    assert os.listdir(store.root / "tmp") == os.listdir(store.root / "images") == []

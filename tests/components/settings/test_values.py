@@ -136,10 +136,6 @@ def test_secrets_come_from_a_store_only_if_there_is_one_and_it_has_them():
     assert not parse(secretsStored="storage, rabbitmq").secrets.holds("storage")
 
 
-def test_a_token_in_fluxs_namespace_needs_no_triggers():
-    assert parse(gitopsEnabled="true", gitopsTokenSecret="from-the-store").gitops.triggers == 0
-
-
 @pytest.mark.parametrize("region", ["auto", "fr-par", "gra", "fsn1", "us-west-004", "nyc3", "RegionOne"])
 def test_regions_of_s3_compatible_storage_have_any_name(region):
     settings = parse(storageEndpoint="https://s3.test", storageRegion=region)

@@ -33,12 +33,13 @@ def kubectl(kubeconfig, local_api, tmp_path_factory):
 
 @needs("kubectl")
 def test_kubectl_applies_compares_and_deletes(kubectl, local_api):
-    one, two = deployment(WEB, SIDE), deployment({"name": "new", "image": "new:1"}, WEB | {"image": "web:2"})
+    new, kept = ({"name": name, "image": f"{name}:1"} for name in ("new", "kept"))
+    one, two = deployment(WEB, kept, SIDE), deployment(new, WEB | {"image": "web:2"}, kept)
     for line, stdin, told in [
         ("apply -f -", one | {"nosuch": 1}, 'failed: .*unknown field "nosuch"'),
         ("apply -f -", one, "deployment.apps/a created"),
         ("diff -f -", one, "$"),
-        ("apply -f - -o jsonpath={.spec..image}", two, "new:1 web:2$"),
+        ("apply -f - -o jsonpath={.spec..image}", two, "new:1 web:2 kept:1$"),
         ("apply --server-side --field-manager=two -f -", one, 'failed: .*conflict with "kubectl.*image'),
         ("delete deploy a", None, 'deployment.apps "a" deleted'),
     ]:

@@ -14,7 +14,7 @@ FROM {BASE}
 ARG NAME=world
 ENV GREETING="hello ${{NAME}}" EMPTY=
 ENV OLD an old  form
-LABEL a="b c" d=${{NONE:-e}}${{NAME:+f}}${{NONE:+g}} kept='$NAME'\\$NAME
+LABEL a="b c" d=${{NONE:-e}}${{NAME:+f}}${{NONE:+g}} kept='$NAME'\\$NAME"\\$NAME\\n"$
 WORKDIR /srv
 WORKDIR sub
 COPY --chmod=750 code .
@@ -54,7 +54,7 @@ def test_instructions_change_the_image_as_docker_says(builder):
     config = image.config
 
     assert config.env.items() >= {"GREETING": "hello you", "EMPTY": "", "OLD": "an old  form"}.items()
-    assert config.labels == {"a": "b c", "d": "ef", "kept": "$NAME$NAME"}
+    assert config.labels == {"a": "b c", "d": "ef", "kept": r"$NAME$NAME$NAME\n$"}
     assert (config.workdir, config.user) == ("/srv/sub", "1000:1000")
     assert (config.entrypoint, config.cmd) == (("/bin/sh", "-c", "[1]"), ("one", "two"))
     assert config.exposed_ports == ("80/tcp", "53/udp")

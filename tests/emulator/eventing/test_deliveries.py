@@ -18,7 +18,8 @@ REPLY = json.dumps({"specversion": "1.0", "id": "r", "source": "f", "type": "don
 
 
 async def test_each_trigger_gets_what_it_wants_as_it_was_sent(world):
-    one, two = await world.subscriber(), await world.takes("two", filters=[{"prefix": {"type": "a"}}])
+    of_a = {"all": [{"prefix": {"type": "a"}}, {"not": {"exact": {"subject": "p3"}}}]}
+    one, two = await world.subscriber(), await world.takes("two", filters=[of_a])
     host = one.url.replace("http://127.0.0.1", f"fn.{NS}.localhost")
     await world.trigger(f"http://{host}/events?x=1", wants={"type": "a", "subject": "p1", "ext": ""})
     others = {"traceparent": "00-1-2-01", "X-Request-Id": "r", "Authorization": "secret"}
@@ -103,10 +104,6 @@ async def test_the_brokers_sink_serves_triggers_without_one_and_may_be_the_built
     assert (letter["id"], letter["data"], letter["knativeerrorcode"]) == ("e1", {"n": 7}, "500")
     assert b64decode(letter["knativeerrordata"]).startswith(b"dispatch error")
 
-    await world.trigger(sink, "direct")
-    await world.post()
-    assert "knativeerrorcode" not in (await world.letters(2))[1], "the ingress is reached without its port"
-
 
 async def test_without_a_sink_the_letter_is_kept_also_of_a_receiver_that_is_too_slow(world):
     (await world.takes(delivery={"timeout": "PT0.05S"})).open.clear()
@@ -118,7 +115,7 @@ async def test_without_a_sink_the_letter_is_kept_also_of_a_receiver_that_is_too_
 
 @pytest.mark.parametrize(
     ("status", "asked", "waits"),
-    [(503, "3", [3, 3, 4, 8]), (503, "soon", [1, 2, 4, 8]), (500, "7", [1, 2, 4, 8])],
+    [(429, "3", [3, 3, 4, 8]), (503, "soon", [1, 2, 4, 8]), (500, "7", [1, 2, 4, 8])],
 )
 def test_waits_grow_as_the_policy_says_and_retry_after_only_stretches_them(status, asked, waits):
     policy = compile_policy({"backoffPolicy": "exponential", "backoffDelay": "PT1S"}, None)

@@ -65,8 +65,8 @@ async def test_after_a_restart_events_come_that_waited_or_were_cut_off_and_no_ot
     await world.trigger(FUNCTION, "waits", says="Ready: False")
     done, slow = await world.takes("done"), await world.takes("slow", parallelism=1)
     slow.open.clear()
-    for number in "12":
-        await world.post(id=number, body=b"\0binary")
+    await world.post(id="1", body=b"\0binary")
+    await world.post(id="2", body=None)
     await until(lambda: slow.received and all(one[1] != "done" for one in Journal(world.journal).pending()))
     await world.restart()
 

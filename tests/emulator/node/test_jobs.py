@@ -78,8 +78,8 @@ def pod(phase, code=1, disrupted=False, **metadata):
     return {"metadata": {"name": "p", "creationTimestamp": START.isoformat(), **metadata}, "status": status}
 
 
-def decide(spec, pods, seconds, gone=None):
-    job = {"metadata": {}, "spec": spec, "status": {"startTime": START.isoformat()}}
+def decide(spec, pods, seconds, gone=None, status=None):
+    job = {"metadata": {}, "spec": spec, "status": status or {"startTime": START.isoformat()}}
     return plan(job, pods, gone or Gone(), START + timedelta(seconds=seconds), backoff_seconds=(10, 360))
 
 
@@ -121,3 +121,10 @@ def test_a_jobs_next_step_is_the_same_whether_failed_pods_are_there_or_gone(spec
     for one in pods[len(others) :]:
         gone = gone.adding(one)
     assert in_words(decide(spec, pods, seconds)) == in_words(decide(spec, others, seconds, gone)) == expected
+
+
+def test_a_job_remembers_its_failure_and_goes_its_time_to_live_after_its_end():
+    spec = {"activeDeadlineSeconds": 60, "ttlSecondsAfterFinished": 100}
+    failed = decide({}, [], 70, Gone(failed=1), decide(spec, [RUNNING], 65).status).status
+    assert in_words(decide(spec, [], 169, status=failed)) == "Failed:DeadlineExceeded wake:170"
+    assert decide(spec, [], 170, status=failed).remove

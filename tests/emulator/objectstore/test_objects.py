@@ -118,14 +118,16 @@ def test_a_bucket_is_a_folder_that_is_made_once_and_deleted_only_empty(bucket):
     assert (bucket("create_bucket"), bucket("delete_bucket")) == ("BucketAlreadyOwnedByYou", "BucketNotEmpty")
     bucket("delete_objects", Delete={"Objects": [{"Key": "a/b"}, {"Key": "missing"}]})
     bucket("delete_bucket")
-    assert (bucket.put("a"), bucket.folder.exists()) == ("NoSuchBucket", False)
+    assert (bucket.put("a"), bucket("head_bucket"), bucket.folder.exists()) == ("NoSuchBucket", "404", False)
 
 
-def test_a_large_file_goes_in_parts_and_comes_back_in_one(bucket):
+def test_a_large_file_goes_in_parts_of_an_upload_that_there_is_and_comes_back_in_one(bucket):
     content, received = os.urandom(9 << 20), io.BytesIO()
     bucket.s3.upload_fileobj(io.BytesIO(content), "code", "big")
     bucket.s3.download_fileobj("code", "big", received)
     assert (received.getvalue() == content, bucket("head_object", "big")["ETag"][-3:]) == (True, '-2"')
+    for unknown in ("0" * 32, "../code"):
+        assert bucket("abort_multipart_upload", "big", UploadId=unknown) == "NoSuchUpload"
 
 
 @pytest.mark.parametrize(
