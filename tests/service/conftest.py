@@ -84,7 +84,7 @@ async def make(tmp_path):
 
     yield make
     for world in worlds:
-        await world.close()
+        await world.automation.close(5)
 
 
 @pytest.fixture

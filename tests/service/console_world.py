@@ -67,6 +67,14 @@ def shows(page, *texts, status=200):
     assert not [text for text in texts if text not in said], words(page)
 
 
+async def follow(client, page, *links):
+    """Return the page that links lead to, one after the other, from a page or its address."""
+    page = await client.get(page) if isinstance(page, str) else page
+    for text in links:
+        page = await client.get(re.search(rf'href="([^"]+)">{text}<', html.unescape(page.text))[1])
+    return page
+
+
 def form_of(page, action):
     """Return the fields of the first form that leads there, as a browser would send them."""
     form = re.search(rf'<form[^>]* action="{re.escape(action)}">(.*?)</form>', page.text, re.DOTALL)[1]

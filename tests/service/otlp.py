@@ -17,8 +17,6 @@ class Collector:
         self.spans = {}
         self.resources = []
         self.headers = {}
-        self.answering = threading.Event()
-        self.answering.set()
         self._arrived = threading.Condition()
         collector = self
 
@@ -31,7 +29,6 @@ class Collector:
                 read = from_json if is_json else ExportTraceServiceRequest.FromString
                 collector.headers = {name.lower(): value for name, value in self.headers.items()}
                 collector.take(self.path, read(body))
-                collector.answering.wait()
                 self.send_response(200)
                 self.send_header("content-length", "0")
                 self.end_headers()
@@ -59,7 +56,6 @@ class Collector:
             assert self._arrived.wait_for(lambda: len(self.spans) >= count, 20), self.spans
 
     def close(self):
-        self.answering.set()
         self._server.shutdown()
         self._thread.join()
         self._server.server_close()

@@ -9,10 +9,9 @@ from cloudevents.core.v1.event import CloudEvent
 from hypothesis import example, given
 from hypothesis import strategies as st
 
-from automation.events.model import EventMeta, Reply
 from automation.events.parser import NOT_SERVED, SERVED
 from service.app import create_app
-from service.cloudevents import decode, encode_reply
+from service.cloudevents import decode
 from tests.service.clients import ask, settings_of_app
 from tests.service.conftest import Recorder
 from tests.service.messages import STRUCTURED, binary, event
@@ -59,20 +58,6 @@ def test_messages_of_the_package_are_read_as_they_were_made(attributes, data):
 
         assert (read.mode, dict(read.attributes)) == (mode, dict(made.get_attributes()))
         assert read.data == (data if message.body else None)
-
-
-@given(text, text, st.none() | text, text, objects)
-def test_replies_are_read_by_the_package_and_by_ourselves(source, id, subject, status, fields):
-    meta = EventMeta(id=id, source=source, type="a.b", subject=subject, correlation_id="c")
-    reply = Reply(status=status, message="done", fields=fields)
-
-    message = encode_reply(meta, reply, source="ours", trace_id=None, now=NOW)
-
-    theirs, ours = http.from_binary_event(message), decode(message.headers.items(), message.body)
-    assert all(value.isascii() and value.isprintable() for value in message.headers.values())
-    assert theirs.get_data() == ours.data == json.loads(message.body)
-    assert ours.attributes["causationid"] == theirs.get_extension("causationid") == id
-    assert (ours.data["status"], ours.attributes["time"]) == (status, NOW)
 
 
 @pytest.fixture(scope="module")

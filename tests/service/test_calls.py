@@ -215,7 +215,7 @@ async def sink(serve, other_program):
         yield other_program
 
 
-async def test_events_of_the_broker_that_are_refused_for_good_become_dead_letters(sink, automation):
+async def test_only_events_of_the_broker_that_are_refused_for_good_become_dead_letters(sink, automation):
     automation.reply, half = SourceNotFound("there is no code"), {"third_party_id": "acme"}
     for path, message, status, why in [
         ("/", binary(data=half, subject="caf%C3%A9"), 400, b"parser_id"),
@@ -233,14 +233,11 @@ async def test_events_of_the_broker_that_are_refused_for_good_become_dead_letter
         assert letter.body.items() >= json.loads(message["content"]).items()
         assert said.get("subject") == message["headers"].get("ce-subject")
 
-
-async def test_other_refusals_become_no_dead_letters(sink, automation):
     automation.reply = DependencyUnavailable("storage is away")
     for path, message, status in [
         ("/", binary(), 503),
         ("/", {"content": b"{}"}, 400),
-        ("/events", binary(data={}), 400),
-        ("/build", binary(data={}), 400),
+        *[(path, binary(data={}), 400) for path in ("/events", "/build")],
     ]:
         assert ((await sink.broker.tell(message, path)).status_code, sink.requests) == (status, [])
 

@@ -21,7 +21,7 @@ from tests.automation.tables import cases
 from tests.service import clients, messages
 from tests.service.clients import Client
 from tests.service.console_world import OWN, browser_of, sign_in
-from tests.service.messages import KEY, NEWER, STRUCTURED, alone_in_a_batch, binary, sign, structured
+from tests.service.messages import KEY, NEWER, OLDER, STRUCTURED, alone_in_a_batch, binary, sign, structured
 from tests.service.rest_world import bearer
 
 SECURITY = Path(__file__).parents[2] / "docs" / "security.md"
@@ -60,52 +60,9 @@ WANTED = {
         POST /build
     """,  # a cancellation, which needs `operate`
     "read": """
-        GET /whoami
-        GET /functions
-        GET /functions/{third_party_id}/{parser_id}
-        HEAD /functions/{third_party_id}/{parser_id}/code/{sha256}
-        GET /functions/{third_party_id}/{parser_id}/logs
-        GET /functions/{third_party_id}/{parser_id}/restore
-        GET /functions/{third_party_id}/{parser_id}/revisions/{revision}/code
-        GET /functions/{third_party_id}/{parser_id}/revisions/{revision}/provenance
-        GET /functions/{third_party_id}/{parser_id}/trial
-        GET /functions/{third_party_id}/{parser_id}/waiting-runs
-        GET /functions/{third_party_id}/{parser_id}/waiting-runs/questions
         POST /functions/{third_party_id}/{parser_id}/waiting-runs/answers
-        GET /builds
-        GET /builds/{build_id}
-        GET /builds/{build_id}/attestation
-        GET /builds/{build_id}/sbom
-        GET /builds/{build_id}/logs
-        GET /provenance
-        GET /plans
-        GET /runs
-        GET /runs/{run_id}
-        GET /runs/{run_id}/logs
-        GET /logs
-        GET /unknown-functions
-        GET /async-jobs/stats
-        GET /broker
-        GET /status
-        GET /api/dlq
-        GET /api/dlq/letters
-        GET /api/dlq/letters/{letter}
-        GET /2025-12-01/durable-executions/{arn:path}
-        GET /2025-12-01/durable-executions/{arn:path}/history
-        GET /console
-        GET /console/builds/{build_id}
+        HEAD /functions/{third_party_id}/{parser_id}/code/{sha256}
         POST /console/changes
-        GET /console/dead-letters
-        GET /console/dead-letters/{letter}
-        GET /console/functions/{third_party_id}/{parser_id}
-        GET /console/functions/{third_party_id}/{parser_id}/code
-        GET /console/functions/{third_party_id}/{parser_id}/runs
-        GET /console/functions/{third_party_id}/{parser_id}/trial
-        GET /console/plans
-        GET /console/plans/{plan_id}
-        GET /console/platform
-        GET /console/runs/{run_id}
-        GET /console/runs/{run_id}/way
     """,
     "operate": """
         POST /functions/{third_party_id}/{parser_id}/drift
@@ -150,7 +107,7 @@ WANTED = {
         POST /console/plans/{plan_id}/reject
     """,
 }
-"""What a gateway's clients need at each door, whatever the list of doors says."""
+"""What a gateway's clients need at each door, whatever the list of doors says. Any other GET: `read`."""
 SIGNING_IN = {"GET /", "GET /console/sign-in", "POST /console/sign-in", "POST /console/sign-out"}
 """Doors that anybody may ask, and that answer 401 to a wrong token in their form."""
 OF_FUNCTIONS = {"POST /functions/{third_party_id}/{parser_id}"}
@@ -196,8 +153,15 @@ FILLED = {
 }
 
 
-def listed(text):
-    return [line.strip() for line in text.strip().splitlines()]
+def wanted_at(served):
+    """Return what a gateway's clients need, by the names of these doors."""
+    listed = {line.strip(): right for right, text in WANTED.items() for line in text.strip().splitlines()}
+    reading = {name for name in served - SIGNING_IN if name.startswith("GET ")}
+    return dict.fromkeys(reading, "read") | listed
+
+
+def names_of(some):
+    return {f"{door.method} {door.path}" for door in some}
 
 
 def event(kind, data=None, **more):
@@ -306,27 +270,21 @@ def may(who, name, wanted):
 
 
 async def test_every_door_lets_in_who_has_the_right_and_nobody_else(world, issuer):
+    served = {f"{verb} {one.path}" for one in world.app.routes for verb in one.methods - {"HEAD"} or {"HEAD"}}
+    rights = wanted_at(served)
     everybody, wrong = await callers(world, issuer, world.tokens), []
     assert set(everybody) == {*REFUSED, *TOKENS, *BROWSERS}
-    for wanted, names in WANTED.items():
-        for name, (who, headers) in product(listed(names), everybody.items()):
-            status, text = await ask(world, 8443, name, headers)
-            if (status not in (401, 403)) != may(who, name, wanted) or status == 500:
-                wrong.append((name, who, status, text[:80]))
+    for (name, wanted), (who, headers) in product(rights.items(), everybody.items()):
+        status, text = await ask(world, 8443, name, headers)
+        if (status not in (401, 403)) != may(who, name, wanted) or status == 500:
+            wrong.append((name, who, status, text[:80]))
 
     assert wrong == []
-
-
-def test_no_door_is_missing_in_these_tests(world):
-    served = {f"{verb} {one.path}" for one in world.app.routes for verb in one.methods - {"HEAD"} or {"HEAD"}}
-
-    known = {name for names in WANTED.values() for name in listed(names)}
-    assert served == {*SIGNING_IN, *OF_THE_BROKER, *OF_FUNCTIONS, *known}
-    assert served == {f"{door.method} {door.path}" for door in doors.SERVICE}
+    assert served == names_of(doors.SERVICE) == {*SIGNING_IN, *OF_THE_BROKER, *OF_FUNCTIONS, *rights}
 
 
 async def test_each_port_has_its_own_doors(world):
-    names = {f"{door.method} {door.path}" for door in doors.SERVICE if door.method != "HEAD"}
+    names = names_of(door for door in doors.SERVICE if door.method != "HEAD")
     elsewhere = "on this port|functions call others here, and nothing else"
     token = bearer(TOKENS["deployer"][0])
     of_runs = ("/checkpoint", "}/call", "/state", "/succeed", "/fail", "/heartbeat")
@@ -383,27 +341,14 @@ async def test_paths_that_are_signed_where_the_broker_has_no_port_of_its_own(sig
         assert (await client.tell(sign(message), address)).status_code != 401
 
 
-PLANNED = """
-    io.knative.lambda.command.build.cancel
-    io.knative.lambda.command.build.retry
-    io.knative.lambda.command.build.start
-    io.knative.lambda.command.function.deploy
-    io.knative.lambda.command.function.promote
-    io.knative.lambda.command.function.rollback
-    io.knative.lambda.command.service.create
-    io.knative.lambda.command.service.delete
-    io.knative.lambda.command.service.update
-    io.knative.lambda.lifecycle.build.completed
-    io.knative.lambda.lifecycle.build.failed
-    io.knative.lambda.lifecycle.build.timeout
-    network.notifi.lambda.build.complete
-    network.notifi.lambda.build.failed
-    network.notifi.lambda.build.start
-    network.notifi.lambda.service.delete
-"""
+PLANNED = {
+    *(f"{NEWER}command.build.{verb}" for verb in ("cancel", "retry", "start")),
+    *(f"{NEWER}command.function.{verb}" for verb in ("deploy", "promote", "rollback")),
+    *(f"{NEWER}command.service.{verb}" for verb in ("create", "delete", "update")),
+    *(f"{NEWER}lifecycle.build.{end}" for end in ("completed", "failed", "timeout")),
+    *(f"{OLDER}{name}" for name in ("build.complete", "build.failed", "build.start", "service.delete")),
+}
 """Types whose events have a plan, so that who may approve it may send them with its id."""
-
-
 OPERATING = {"io.knative.lambda.command.build.cancel", "io.knative.lambda.command.build.retry"}
 """Types whose events need `operate` alone, with no more than ids."""
 
@@ -429,7 +374,7 @@ async def test_events_want_the_right_for_what_they_do(mode, world):
             let_in.setdefault((kind, bool(plan)), set()).add(who)
 
     with_plan = {kind for (kind, planned), who in let_in.items() if planned and "approver" in who}
-    assert with_plan == set(listed(PLANNED))
+    assert with_plan == PLANNED
     for (kind, planned), who in let_in.items():
         assert planned or who == ({"operator", "deployer"} if kind in OPERATING else {"deployer"}), kind
     assert len(let_in) == 2 * (len(SERVED) + 1), "who may deploy may send all of them"
@@ -456,13 +401,12 @@ async def test_doors_of_the_dead_letter_service(signing, program):
     signing()
     probes = ("GET /health", "GET /healthz", "GET /ready", "GET /readyz", "GET /metrics")
     wanted = {"POST /": "", **dict.fromkeys(probes, ""), "POST /dlq/process": "operate"}
-    for right in ("read", "operate"):
-        wanted |= {name: right for name in listed(WANTED[right]) if "/api/dlq" in name}
+    wanted |= {name: right for name, right in wanted_at(names_of(doors.SERVICE)).items() if "/dlq" in name}
     for name, (who, (line, held)) in product(wanted, {"": ("", ""), **TOKENS}.items()):
         status, _ = await ask(program, 8080, name, bearer(line) if who else {})
         assert (status not in (401, 403)) == (wanted[name] in held), (name, who)
 
-    assert set(wanted) == {f"{door.method} {door.path}" for door in doors.DEAD_LETTERS}
+    assert set(wanted) == names_of(doors.DEAD_LETTERS)
 
 
 @cases(

@@ -1,6 +1,5 @@
 """Runs of durable functions over REST, in a terminal and on the console: steps, answers, repetition, ends."""
 
-import asyncio
 import datetime
 import html
 import json
@@ -51,15 +50,6 @@ async def test_a_run_has_its_steps_and_open_callbacks_and_goes_on_with_a_valid_a
     assert (answer.json()["status"], found["result"]) == ("answered", {"yes": True})
     assert states(found) == {"read": "succeeded", "finance": "succeeded", "pay": "succeeded"}
     assert (await caller.post(f"/runs/{run}/answer", json={"result": 1})).status_code == 409
-
-
-async def test_a_run_is_cancelled_once(caller, run):
-    assert (await caller.post(f"/runs/{run}/cancel")).json()["status"] == "cancelled"
-    found = await until(caller, run, "cancelled")
-
-    assert (found["error"]["message"], states(found)["finance"]) == ("cancelled by ann", "cancelled")
-    while (await caller.post(f"/runs/{run}/cancel")).status_code != 409:  # lists have its end soon
-        await asyncio.sleep(0.01)
 
 
 async def delete(client):
@@ -149,7 +139,8 @@ async def test_a_run_is_refused_and_cancelled_in_a_terminal(kn, caller, run):
     other = await waiting(caller, "order-8")
     assert "(1 run stopped)" in (await kn("delete", str(REFUNDS)))[2]
     assert (await kn("runs", "cancel", other))[0] == Exit.DONE
-    await until(caller, other, "cancelled")
+    found = await until(caller, other, "cancelled")
+    assert states(found)["finance"] == "cancelled"
     assert "it has cancelled" in (await kn("runs", "logs", other, "--follow"))[2]
 
 
@@ -182,14 +173,16 @@ async def test_the_page_of_a_function_leads_to_its_runs_page_by_page(browser, ca
     shows(second, f'href="/console/runs/{run}"', "First page")
 
 
-async def test_an_answer_on_the_page_is_json_or_a_text(browser, caller):
-    for typed, result in {"true": True, '{"a": 1}': {"a": 1}, "not now": "not now", "": None}.items():
+async def test_an_answer_on_the_page_is_json_or_a_text_and_all_are_told_who_gave_it(browser, caller, kn):
+    for typed, result in {'{"a": 1}': {"a": 1}, "not now": "not now", "": None, "false": False}.items():
         run = await waiting(caller, f"order {typed}")
-
         page = await browser.post(f"/console/runs/{run}/answer", data={"step": "finance", "result": typed})
-
         assert page.url.path == f"/console/runs/{run}"
         assert (await until(caller, run, "succeeded"))["result"] == result
+
+    shows(await browser.get(page.url), f"You said no to {QUESTION}")
+    assert "ann said no" in (await kn("runs", "callback", run, "true"))[2]
+    assert "false (by ann)" in (await kn("runs", "show", run))[1]
 
 
 async def test_the_page_of_a_failed_run_offers_to_go_on_from_its_failed_step(browser, caller, refunds, run):

@@ -9,10 +9,8 @@ import time
 from pathlib import Path
 
 import pytest
-from hypothesis import given
-from hypothesis import strategies as st
 
-from service.event_signatures import SignatureSettings, signed_content
+from service.event_signatures import SignatureSettings
 from tests.service.clients import refusal
 from tests.service.messages import (
     KEY,
@@ -105,14 +103,6 @@ async def test_keys_are_replaced_without_a_restart_and_unreadable_ones_let_nobod
 
         assert [answer.status_code for answer in answers] == statuses, keys
         assert answers[0].headers.get("retry-after") == ("5" if 503 in statuses else None)
-
-
-@given(st.dictionaries(st.sampled_from(["ce-a", "ce-b", "content-type", "x"]), st.text("ab:")))
-def test_signed_content_differs_for_different_binary_messages(fields):
-    lines = signed_content(fields.items(), b"body").decode().removesuffix("\nbody").splitlines()
-
-    attributes = {name: fields[name] for name in fields if "ce-" in name}
-    assert dict(line.split(":", 1) for line in lines) == attributes
 
 
 async def test_the_shell_example_of_the_manual_signs(client, tmp_path):

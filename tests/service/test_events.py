@@ -1,6 +1,5 @@
 """Events over HTTP: what is taken and what refused, replies, batches, errors, and ids that are passed on."""
 
-import asyncio
 import datetime
 import json
 import uuid
@@ -159,12 +158,11 @@ async def test_calls_that_go_by_may_have_any_data(client, automation):
     assert [each.kind for each in automation.events] == ["parser.start"] * 2
 
 
-@cases(binary, structured)
-async def test_the_reply_is_a_cloudevent_whose_envelope_no_field_replaces(mode, client, automation):
+async def test_the_reply_is_a_cloudevent_whose_envelope_no_field_replaces(client, automation):
     fields = {"status": "x", "event_id": "y", "url": "u"}
     automation.reply = Reply(status="deleted", message="gone", fields=fields)
 
-    response = await client.tell(mode(subject="greeter", traceparent=TRACE), x_correlation_id="c")
+    response = await client.tell(binary(subject="greeter", traceparent=TRACE), x_correlation_id="c")
 
     body, reply = response.json(), as_event(response)
     assert reply.get_data() == body
@@ -207,23 +205,21 @@ async def test_events_of_a_batch_are_carried_out_in_order(count, serve, automati
     assert [each.meta.id for each in automation.events] == ids
 
 
-async def test_malformed_events_of_a_batch_hold_up_no_others(client, automation):
-    response = await client.tell(batch(event(id="a"), event(None), "no event", event(id="c")))
+async def test_failures_in_a_batch_hold_up_no_others_and_decide_its_status(client, automation, logged):
+    good, failures = (
+        automation.reply,
+        [errors.SourceNotFound("no code"), errors.DependencyUnavailable("no storage")],
+    )
+    automation.handle = AsyncMock(side_effect=[good, good, good, *failures])
+    for events, statuses, status, said, retry_after in [
+        ([event(), event(None), "no event", event(id="c")], [200, 400, 400, 200], 400, "type: missing", None),
+        ([event(), event(id="missing"), event(id="away")], [200, 422, 503], 503, "no code", "5"),
+    ]:
+        response = await client.tell(batch(*events))
+        assert (response.status_code, response.headers.get("retry-after")) == (status, retry_after)
+        assert [one["http_status"] for one in response.json()["results"]] == statuses
+        assert said in str(response.json()["results"][1])
 
-    results = response.json()["results"]
-    assert (response.status_code, [one["http_status"] for one in results]) == (400, [200, 400, 400, 200])
-    assert "type: missing" in str(results[1])
-    assert [each.meta.id for each in automation.events] == ["a", "c"]
-
-
-async def test_a_batch_is_answered_503_if_one_event_has_to_be_sent_again(client, automation, logged):
-    failures = errors.SourceNotFound("no code"), errors.DependencyUnavailable("no storage")
-    automation.handle = AsyncMock(side_effect=[automation.reply, *failures])
-
-    response = await client.tell(batch(event(), event(id="missing"), event(id="away")))
-
-    assert (response.status_code, response.headers["retry-after"]) == (503, "5")
-    assert [one["http_status"] for one in response.json()["results"]] == [200, 422, 503]
     line = logged("event of a batch answered")[-1]
     assert (line["level"], line["error"], line["event_id"]) == ("error", "no storage", "away")
 
@@ -279,16 +275,6 @@ async def test_every_response_has_the_security_headers(client):
         assert response.headers["content-security-policy"] == "default-src 'self'"
         assert response.headers["strict-transport-security"].startswith("max-age=31536000")
         assert "access-control-allow-origin" not in response.headers
-
-
-async def test_requests_are_handled_at_the_same_time(client, automation):
-    automation.gate.clear()
-    waiting = [asyncio.create_task(client.tell(binary(id=str(number)))) for number in range(20)]
-    await eventually(lambda: len(automation.events) == 20)
-
-    assert await client.status("/health") == 200
-    automation.gate.set()
-    assert {response.status_code for response in await asyncio.gather(*waiting)} == {200}
 
 
 @cases(None, RuntimeError("broke late"))

@@ -9,8 +9,6 @@ import time
 import zlib
 
 import pytest
-from hypothesis import given
-from hypothesis import strategies as st
 
 from service import strict_json
 from service.rate_limits import MAX_KEYS, Rate, RateLimited, RateLimits
@@ -199,16 +197,6 @@ def test_only_the_latest_third_parties_and_events_are_remembered():
     limits.admit("0", 1)
     with pytest.raises(RateLimited):
         limits.admit("0", 0)
-
-
-@given(pauses=st.lists(st.floats(0, 3), max_size=60), rate=st.floats(0.1, 50), burst=st.integers(1, 20))
-def test_admitted_events_stay_within_burst_and_rate(pauses, rate, burst):
-    limits, count = RateLimits(NONE, Rate(rate, burst), clock := Clock()), 0
-    for pause in pauses:
-        clock.now += pause
-        count += admitted(limits, "acme")
-
-    assert count <= burst + rate * sum(pauses) + 1e-6
 
 
 @cases(

@@ -3,6 +3,7 @@
 import asyncio
 import datetime
 import html
+import re
 import threading
 
 import pytest
@@ -16,7 +17,7 @@ from service.console_pages import responses
 from service.rest import environment
 from tests.automation.tables import cases
 from tests.service.console_world import deletion, signed_in, words
-from tests.service.durable_world import REFUNDS, begin, deploy_refunds, until, waiting
+from tests.service.durable_world import REFUNDS, begin, deploy_refunds, waiting
 from tests.service.rest_world import GATES, client_of
 from tests.service.shop_world import PRICES, WORKS, ShopWorld
 
@@ -110,6 +111,12 @@ async def run_asks(places):
     return run
 
 
+ON_ITS_PAGE = {
+    revision_fails: "revision 1 runs again, as revision 3: the one before did not work",
+    canary_waits: "traffic revision 1 90 % revision 2 10 % .*give revision 2 all calls",
+}
+
+
 @cases(
     (calls_fail, "failing", "2 calls failed since revision 1: KeyError: 'vat' in parser.py, line 8"),
     (build_fails, "ready", "the last build failed: no PIL"),
@@ -140,31 +147,9 @@ async def test_a_function_is_the_same_wherever_one_looks(happens, state, line, p
     assert worst["level"] == "waits" or f"{worst['line']} {commands[0]}" in await places.typed("doctor")
     assert worst["line"].casefold() in await places.page()
     headline = f"{worst['title']} {worst['headline']}".strip().casefold()
-    assert headline in await places.page(f"/functions/{function}")
-
-
-async def test_a_function_whose_failed_call_succeeds_at_last_is_well_everywhere(places):
-    run = places.world.fail_call(PRICES, 1, revision=1, minutes_ago=1)
-    assert "shop/prices failing" in await places.typed("ls")
-
-    await places.typed("runs", "retry", run)
-
-    (listed,) = (await places.json("/functions"))["functions"]
-    assert (listed["status"], listed["failed_calls"]) == ({"state": "ready", "conditions": []}, 0)
-    assert "why" not in await places.typed("get", "shop/prices")
-
-
-async def test_who_has_answered_is_told_to_all_and_the_question_is_gone(places):
-    run = await run_asks(places)
-
-    await places.typed("runs", "callback", run, "false")
-    await until(places.rest, run, "succeeded")
-
-    assert "Vera said no" in await places.typed("runs", "callback", run, "true")
-    assert "false (by Vera)" in await places.typed("runs", "show", run)
-    assert "you said no to pay 240.00 back?" in await places.page(f"/runs/{run}")
-    assert "waits for an answer" not in await places.typed("ls")
-    await places.until_asking(False)
+    page = await places.page(f"/functions/{function}")
+    assert headline in page
+    assert re.search(ON_ITS_PAGE.get(happens, ""), page), page
 
 
 async def test_runs_that_an_earlier_release_has_ended_hide_no_question(places):
@@ -197,26 +182,18 @@ async def test_a_job_that_no_node_takes_waits_wherever_one_looks(places):
         assert why.casefold() in await places.page(path)
 
 
-async def test_an_environment_without_its_broker_is_the_same_wherever_one_looks(places):
-    places.world.starts.error = DependencyUnavailable("it answers 500")
-
-    (one,) = (await places.json("/status"))["conditions"]
-
-    assert one["line"] == "the Broker takes no events: it answers 500"
-    assert one["line"] in await places.typed("ls")
-    for path in ("", "/platform"):
-        assert "the broker takes no events it answers 500" in await places.page(path)
-
-
-async def test_a_broker_that_hangs_is_named_at_the_first_look(places, monkeypatch):
+@cases("it answers 500", "no answer within 3 s")
+async def test_a_broker_that_fails_or_hangs_is_named_at_the_first_look_wherever(why, places, monkeypatch):
     released = threading.Event()
-    monkeypatch.setattr(environment, "PATIENCE_SECONDS", 0.3)
-    monkeypatch.setattr(places.world.starts, "send", lambda message: released.wait(60))
+    places.world.starts.error = DependencyUnavailable(why)
+    if why.startswith("no answer"):
+        monkeypatch.setattr(environment, "PATIENCE_SECONDS", 0.3)
+        monkeypatch.setattr(places.world.starts, "send", lambda message: released.wait(60))
 
-    said = await places.typed("ls")
+    assert f"the Broker takes no events: {why}" in await places.typed("ls")
+    for path in ("", "/platform"):
+        assert f"the broker takes no events {why}" in await places.page(path)
     released.set()
-
-    assert "the Broker takes no events: no answer within 3 s" in said
 
 
 async def test_a_deleted_function_comes_back_by_the_command_that_is_advised(places):

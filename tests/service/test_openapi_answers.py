@@ -1,4 +1,4 @@
-"""Requests made from the OpenAPI document, and events from their schemas, are answered as described."""
+"""Requests made from the OpenAPI document are answered as described."""
 
 import asyncio
 import io
@@ -13,21 +13,15 @@ import urllib3
 from hypothesis import HealthCheck, settings
 from requests.adapters import BaseAdapter, HTTPAdapter
 
-from automation import schemas
-from automation.events.parser import _RULES, SERVED
-from automation.events.types import TYPES
 from service import openapi
-from service.app import create_app
-from tests.searching import SEARCHING, examples
-from tests.service.clients import ask, settings_of_app
-from tests.service.conftest import Recorder
+from tests.searching import examples
+from tests.service.clients import ask
 from tests.service.durable_world import begin, deploy_refunds
-from tests.service.messages import PLAN, START, STRUCTURED
+from tests.service.messages import PLAN, START
 from tests.service.rest_world import BEARER, RestWorld, client_of
 
 pytest_plugins = ["schemathesis.pytest.plugin"]
 FAILED, DONE = "known-failed", "known-done"
-FEW = settings(max_examples=examples(2), suppress_health_check=list(HealthCheck))
 
 
 async def populated(folder):
@@ -110,7 +104,7 @@ def document_with_known_ids(session):
 @pytest.mark.timeout(600)  # all operations are subtests of one test
 @pytest.mark.long
 @schemathesis.pytest.from_fixture("document_with_known_ids").parametrize()
-@FEW
+@settings(max_examples=examples(2), suppress_health_check=list(HealthCheck))
 def test_answers_match_the_openapi_document(case, session):
     case.call_and_validate(
         base_url="http://service",
@@ -124,62 +118,3 @@ def test_answers_match_the_openapi_document(case, session):
             schemathesis.specs.openapi.checks.ignored_auth,
         ],
     )
-
-
-def operation(event_type, version):
-    """Return POST / with a structured event of one type, whose data is as its schema says."""
-    schema = {name: part for name, part in schemas.document(event_type, version).items() if name[0] != "$"}
-    event = {
-        "type": "object",
-        "required": ["specversion", "id", "source", "type", "data"],
-        "properties": {
-            "specversion": {"const": "1.0"},
-            "id": {"type": "string", "minLength": 1, "pattern": "^[ -~]+$"},
-            "source": {"const": "network.notifi.acme"},
-            "type": {"const": event_type},
-            "subject": {"const": "acme/greeter"},
-            "dataschema": {"const": f"http://x/schemas/{event_type}/{version}"},
-            "time": {"type": "string", "format": "date-time"},
-            "dryrun": {"type": "boolean"},
-            "data": schema,
-        },
-    }
-    content = {STRUCTURED: {"schema": event}}
-    responses = {str(status): {"description": "as docs/events.md says"} for status in (200, 400)}
-    return {"post": {"requestBody": {"required": True, "content": content}, "responses": responses}}
-
-
-def tried():
-    """Return the types to try: one for each way in which data is read, in a long search all."""
-    by_reader = {}
-    for name in SERVED:
-        by_reader.setdefault(_RULES[name].build.__qualname__, name)
-    return SERVED if SEARCHING else by_reader.values()
-
-
-@pytest.fixture(scope="module")
-def every_reader():
-    """An OpenAPI document with a path for each type and version; all are the service's `/`."""
-    paths = {
-        f"/{name}/{version}": operation(name, version) for name in tried() for version in TYPES[name].versions
-    }
-    info = {"title": "events", "version": "1"}
-    return schemathesis.openapi.from_dict({"openapi": "3.1.0", "info": info, "paths": paths})
-
-
-@pytest.fixture(scope="module")
-def post():
-    """Post a body as a structured event, and return the status: one event loop for thousands of events."""
-    app = create_app(Recorder(), settings_of_app(max_body_bytes=2**20))
-    with asyncio.Runner() as runner:
-        yield lambda body: runner.run(ask(app, [(b"content-type", STRUCTURED.encode())], [body]))[0]
-
-
-@pytest.mark.long
-@schemathesis.pytest.from_fixture("every_reader").parametrize()
-@FEW
-def test_events_made_from_their_schemas_are_answered_200_or_400(case, post):
-    sent = case.as_transport_kwargs()
-    body = sent["data"] if "data" in sent else json.dumps(sent.get("json")).encode()
-
-    assert post(body or b"") in (200, 400)

@@ -47,18 +47,6 @@ def request(address, method="POST", path="/", body=b"", seconds=0):
         return answer.status, answer.headers, json.loads(answer.read())
 
 
-def test_the_process_logs_its_address_and_ends_with_status_0(start):
-    process = start(drain_delay=0.2)
-    status, headers, _ = request(process.address())
-    assert (status, "server" in headers) == (200, False)
-
-    process.signal(signal.SIGTERM)
-
-    status, out, err = process.end()
-    assert (status, err) == (0, "working\nclosed True\n")
-    assert [json.loads(line)["msg"] for line in out.splitlines()] == ["request answered", "draining"]
-
-
 def test_clients_that_send_a_whole_body_before_reading_get_their_refusal(start):
     """As most clients do; more bytes than the system's buffers of both ends hold."""
     address, body = start().address(), b" " * 20_000_000
@@ -67,8 +55,8 @@ def test_clients_that_send_a_whole_body_before_reading_get_their_refusal(start):
 
 
 @cases((0.4, 20, 200, None), (60, 1, 503, "the service is ending; send the event again"))
-def test_requests_under_way_are_answered_before_the_end(seconds, grace, status, error, start):
-    process = start(grace=grace)
+def test_requests_under_way_are_answered_before_the_end_with_status_0(seconds, grace, status, error, start):
+    process = start(grace=grace, drain_delay=0.1)
     with ThreadPoolExecutor() as pool:
         answer = pool.submit(request, process.address(), seconds=str(seconds))
         process.wait_for_work()
@@ -76,7 +64,9 @@ def test_requests_under_way_are_answered_before_the_end(seconds, grace, status, 
 
     found, headers, body = answer.result()
     assert (found, body.get("error"), headers["retry-after"]) == (status, error, error and "5")
-    assert process.end()[::2] == (0, "closed True\n")
+    assert "server" not in headers
+    ended, out, err = process.end()
+    assert (ended, err, json.loads(out.splitlines()[0])["msg"]) == (0, "closed True\n", "draining")
 
 
 def test_a_draining_process_is_unready_and_takes_events_until_a_second_signal(start):

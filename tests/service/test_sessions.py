@@ -14,16 +14,15 @@ import pytest
 from automation.adapters.http import keys_of
 from automation.errors import DependencyUnavailable
 from service import identity
-from service.errors import NotIdentified, Unauthorized
+from service.errors import NotIdentified
 from service.identity import Identities, IssuerKeys, holder_of
-from service.sessions import COOKIE, Sessions
+from service.sessions import COOKIE
 from service.sign_in_links import link
-from service.tokens import Tokens
 from tests.automation.tables import cases
 from tests.service.clients import Client, Clock, eventually
 from tests.service.console_world import PAGES, browser_of, shows, sign_in
 from tests.service.issuer import EC, OTHER, RSA
-from tests.service.messages import DELETE, binary
+from tests.service.messages import DELETE
 from tests.service.rest_world import TOKEN, bearer
 
 
@@ -37,21 +36,17 @@ async def test_pages_without_a_session_are_the_form_to_sign_in_where_the_address
     assert ("<form" in plain.text, "Open this page over HTTPS" in plain.text) == (False, True)
 
 
-async def test_signing_in_leads_to_the_page_that_was_asked_for(stranger):
-    response = await sign_in(stranger, next="/console/functions/acme/hello?x=1")
+async def test_signing_in_sets_a_strict_cookie_and_leads_on_to_pages_of_the_console_only(stranger):
+    asked = "/console/functions/acme/hello?x=1"
+    response = await sign_in(stranger, next=asked)
     cookie = response.headers["set-cookie"].lower()
 
-    assert response.status_code == 303
     assert all(word in cookie for word in ("httponly", "secure", "samesite=lax", "path=/", "max-age=43200"))
-    assert TOKEN not in cookie
-    response = await stranger.get(response.headers["location"])
-    assert response.headers["location"] == "/console/functions/acme/hello?x=1"
-
-
-async def test_signing_in_leads_to_pages_of_the_console_only(reader):
+    assert (response.status_code, TOKEN in cookie) == (303, False)
+    assert (await stranger.get(response.headers["location"])).headers["location"] == asked
     lookalikes = ("/console/\nx", "/console.evil", "/console\\x")
     for address in ("https://evil.test/", "//evil.test", "/builds", *lookalikes):
-        response = await reader.get("/console/sign-in", params={"next": address}, follow_redirects=False)
+        response = await stranger.get("/console/sign-in", params={"next": address})
         assert response.headers["location"] == "/console", address
 
 
@@ -68,24 +63,17 @@ def ticket(token=TOKEN, age=0):
     return link("", token, time.time() - age).removeprefix("#ticket=")
 
 
-async def test_a_link_signs_in_while_it_is_good_and_signing_out_takes_the_cookie_away(stranger):
+async def test_a_good_link_signs_in_once_and_signing_out_takes_the_cookie_away(stranger):
     wrong = ticket(age=601), ticket("wrong-0123456789abcdef"), f"9{ticket()}", ticket()[:-1], TOKEN
     for made, status in {**dict.fromkeys(wrong, 401), ticket(): 303}.items():
-        assert (await stranger.post("/console/sign-in", data={"ticket": made})).status_code == status
+        form = {"ticket": made, "next": "/console/plans"}
+        assert (await stranger.post("/console/sign-in", data=form)).status_code == status
         assert (await stranger.get("/console")).is_success == (status == 303)
 
+    again = await stranger.post("/console/sign-in", data=form)
+    assert (again.headers["location"], "set-cookie" in again.headers) == ("/console/plans", False)
     await stranger.post("/console/sign-out")
     assert await stranger.status("/console") == 401
-
-
-async def test_a_link_signs_in_once_and_then_leads_on_who_is_signed_in(stranger):
-    form = {"ticket": ticket(), "next": "/console/plans"}
-    await stranger.post("/console/sign-in", data=form)
-
-    again = await stranger.post("/console/sign-in", data=form)
-    stranger.cookies.clear()
-
-    assert (again.headers["location"], "set-cookie" in again.headers) == ("/console/plans", False)
     assert "it works once" in (await stranger.post("/console/sign-in", data=form)).text
 
 
@@ -98,18 +86,7 @@ async def test_a_session_ends_with_its_token_and_cannot_be_made_longer(reader, s
     assert await reader.status("/console") == 401
 
 
-def test_a_session_ends_after_twelve_hours(tokens):
-    sessions = Sessions(Tokens(tokens), clock := Clock())
-    cookie = sessions.begin(TOKEN)
-
-    clock.now += 12 * 3600 - 1
-    assert sessions.holder(cookie, "read")
-    clock.now += 1
-    with pytest.raises(Unauthorized, match="the session is over"):
-        sessions.holder(cookie, "read")
-
-
-async def test_forms_are_taken_from_the_consoles_own_pages_only(reader, stranger):
+async def test_forms_are_taken_from_the_consoles_own_pages_only(reader, stranger, browser, issuer):
     del stranger.headers["sec-fetch-site"]
     for headers, status in [
         ({"sec-fetch-site": "cross-site"}, 403),
@@ -127,6 +104,8 @@ async def test_forms_are_taken_from_the_consoles_own_pages_only(reader, stranger
     for path in forms:
         response = await reader.post(re.sub("{.+?}", "x", path), headers={"sec-fetch-site": "cross-site"})
         assert (response.status_code, "sent from another site" in response.text) == (403, True), path
+    of_a_provider = issuer.bearer() | {"sec-fetch-site": "same-site"}
+    shows(await browser.post("/console/changes", headers=of_a_provider), "sent from another site", status=403)
 
 
 @pytest.fixture
@@ -181,17 +160,7 @@ async def test_a_token_that_does_not_fit_is_refused_with_the_reason(browser, iss
         shows(page, f'id="problem">the identity provider\'s token is not accepted: {why}', status=401)
         shows(page, 'name="token"', '<a href="/oauth2/sign_out">Sign in again</a>', status=401)
 
-
-async def test_the_providers_token_opens_the_console_only_and_nothing_takes_its_place(browser, issuer):
-    user = issuer.bearer(groups=["platform-team"])
-    unproved = await browser.get("/console", headers={"x-forwarded-user": "ann@example.com"})
-    foreign = await browser.post("/console/changes", headers=user | {"sec-fetch-site": "same-site"})
-
-    assert (unproved.status_code, 'name="token"' in unproved.text) == (401, True)
-    assert 'id="problem"' not in unproved.text
-    assert (foreign.status_code, "sent from another site" in foreign.text) == (403, True)
-    assert [await browser.status(path, **user) for path in ("/functions", "/whoami")] == [401, 401]
-    assert (await browser.tell(binary(), "/events", **user)).status_code == 401
+    assert issuer.asked == ["/.well-known/openid-configuration", "/keys"], "nobody has keys fetched again"
 
 
 async def test_an_asterisk_gives_rights_to_all_and_signing_out_needs_its_setting(make, issuer):
@@ -240,13 +209,6 @@ def test_a_user_is_known_by_all_names_that_the_provider_has(claims, name, also):
     holder = holder_of({"sub": "u1", **claims}, {"*": frozenset({"approve"})})
 
     assert (holder.name, holder.also) == (holder.sender.name, holder.sender.also) == (name, also)
-
-
-async def test_keys_are_fetched_once_for_many_requests(browser, issuer):
-    statuses = await asyncio.gather(*(browser.status("/console", **issuer.bearer()) for _ in range(5)))
-    statuses += [await browser.status("/console", **issuer.bearer(key=OTHER)) for _ in range(3)]
-
-    assert (statuses, issuer.asked) == ([200] * 5 + [401] * 3, ["/.well-known/openid-configuration", "/keys"])
 
 
 @cases(

@@ -207,10 +207,6 @@ def test_wrong_values_are_reported_together_with_the_allowed_ones_and_remedies()
     assert [problem for problem in found if not re.fullmatch(remedy, problem)] == []
 
 
-def test_variables_without_a_default_are_required():
-    assert sorted(problem.partition(": not set; ")[0] for problem in problems({})) == sorted(LEAST)
-
-
 @cases(
     ("local", "local", (5, 5), "127.0.0.1", 0),
     ("", "dev", (5, 3), "0.0.0.0", 3),

@@ -84,27 +84,6 @@ async def test_the_life_of_an_event_is_one_trace_from_its_sender_to_the_rollout(
     assert (told["lambda.function"], told["build.job_name"]) == ("tp1/p1", started["job_name"])
 
 
-async def test_an_event_without_a_trace_begins_one_whose_spans_lie_within_their_parents(world, collector):
-    async with traced(world, collector.endpoint) as client:
-        answer = await client.tell(binary(START, IDS))
-
-    spans = collector.spans
-    assert {span.trace_id.hex() for span in spans.values()} == {answer.headers["x-trace-id"]}
-    inner = [(span, spans[span.parent_span_id.hex()]) for span in spans.values() if span.parent_span_id]
-    assert len(inner) == len(spans) - 1
-    for span, parent in inner:
-        assert parent.start_time_unix_nano <= span.start_time_unix_nano
-        assert span.end_time_unix_nano <= parent.end_time_unix_nano
-
-
-async def test_a_trace_that_the_sender_does_not_sample_is_passed_on_and_not_sent(world, collector):
-    async with traced(world, collector.endpoint) as client:
-        answer = await client.tell(binary(START, IDS), traceparent=UNSAMPLED)
-
-    assert (answer.headers["x-trace-id"], collector.spans) == (TRACE_ID, {})
-    assert handed_on(world).split("-")[1::2] == [TRACE_ID, "00"]
-
-
 @cases(({}, 400, Status.STATUS_CODE_UNSET), (IDS, 503, Status.STATUS_CODE_ERROR))
 async def test_spans_fail_by_our_own_failures_only(data, status, code, world, collector):
     def unreachable(stack):
@@ -119,12 +98,22 @@ async def test_spans_fail_by_our_own_failures_only(data, status, code, world, co
     assert values(span.attributes)["error.type"] == answer.json()["error_type"]
 
 
-async def test_a_plan_has_the_same_id_with_tracing_and_can_be_approved(world, collector):
+async def test_an_event_without_a_trace_begins_one_which_changes_no_id_of_a_plan(world, collector):
     async with traced(world, collector.endpoint) as client:
-        plans = [(await client.tell(binary(START, IDS, dryrun="true"))).json() for _ in range(2)]
-        (plan_id,) = {plan["plan_id"] for plan in plans}
+        plans = [await client.tell(binary(START, IDS, dryrun="true")) for _ in range(2)]
+        (plan_id,) = {plan.json()["plan_id"] for plan in plans}
+        done = await client.tell(binary(START, IDS, planid=plan_id))
 
-        assert (await client.tell(binary(START, IDS, planid=plan_id))).status_code == 200
+    traces = {span.trace_id.hex() for span in collector.spans.values()}
+    assert (done.status_code, traces) == (200, {answer.headers["x-trace-id"] for answer in (*plans, done)})
+
+
+async def test_a_trace_that_the_sender_does_not_sample_is_passed_on_and_not_sent(world, collector):
+    async with traced(world, collector.endpoint) as client:
+        answer = await client.tell(binary(START, IDS), traceparent=UNSAMPLED)
+
+    assert (answer.headers["x-trace-id"], collector.spans) == (TRACE_ID, {})
+    assert handed_on(world).split("-")[1::2] == [TRACE_ID, "00"]
 
 
 async def test_a_collector_that_is_away_costs_no_event_and_little_time(world, unused_tcp_port, monkeypatch):

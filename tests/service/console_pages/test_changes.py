@@ -1,13 +1,11 @@
 """What the console changes: a plan first, then the event, with the rights of the session."""
 
 import html
-import json
 import re
 
 from automation.events.model import FunctionId
 from automation.events.parser import SERVED
 from console.starter_code import starter
-from tests.automation.tables import cases
 from tests.service.console_world import HOSTILE, form_of, shows, words
 from tests.service.messages import DELETE, NEWER
 from tests.service.rest_world import OTHER_CODE, OTHER_DIGEST
@@ -176,16 +174,12 @@ async def test_a_new_function_begins_with_code_that_answers_and_is_deployed_at_o
     assert (page.url.path, found["events"][0]["reason"]) == ("/console/functions/acme/vat", "adds VAT")
     assert wanted["env"] == {"CURRENCY": "CHF", "HANDLER_EVENT": "data", "RATE": "8.1"}
     assert (wanted["timeout_seconds"], wanted["schedules"][0]["schedule"]) == (20, "0 2 * * *")
-
-
-@cases(("event", "on", "order.paid"), ("steps", "durable", ""))
-async def test_a_function_gets_the_settings_of_its_template(template, setting, on, reader, empty):
-    empty.give("rights=deploy")
-    code = starter(template, "python").code
-
-    await reader.post(NEW, data={"name": "acme/new", "template": template, "code": code, "on": on})
-
-    assert empty.describe(FunctionId("acme", "new"))["configuration"][setting]
+    for template, setting, on in [("event", "on", "order.paid"), ("steps", "durable", "")]:
+        code = starter(template, "python").code
+        await author.post(
+            NEW, data={"name": f"acme/{template}", "template": template, "code": code, "on": on}
+        )
+        assert hello.describe(FunctionId("acme", template))["configuration"][setting]
 
 
 async def test_a_refused_function_keeps_its_form_and_a_deleted_one_frees_its_name(author, hello):
@@ -247,21 +241,10 @@ INLINE = {"type": DEPLOY, ".spec.source.type": "inline", ".spec.runtime.language
 INLINE[".spec.source.inline.code"] = f"def handler(event):\n    return 2 < 3  # {HOSTILE}\n"
 
 
-async def test_fields_of_a_form_are_planned_as_data_of_their_types(author):
-    fields = {".spec.timeoutSeconds": "30", ".spec.env": '{"MODE": "fast"}', ".spec.build.force": "true"}
-    fields |= {"subject": "acme/hello", ".spec.runtime.handler": ""}
-
-    page = await author.post(EVENTS, data=INLINE | fields)
-
-    shows(page, "nothing has happened yet")
-    spec = json.loads(form_of(page, "/console/changes")["data"])["spec"]
-    assert (spec["timeoutSeconds"], spec["env"], spec["build"]) == (30, {"MODE": "fast"}, {"force": True})
-    assert spec["runtime"] == {"language": "python"}
-
-
-async def test_a_form_keeps_its_values_beside_their_errors_as_fields_or_as_json(author):
+async def test_a_form_is_planned_or_keeps_its_values_beside_their_errors_as_fields_or_as_json(author):
     soon = INLINE | {".spec.timeoutSeconds": "soon"}
     for typed, status, *texts in [
+        (INLINE | {".spec.timeoutSeconds": "30"}, 200, "nothing has happened yet", '"timeoutSeconds": 30'),
         (soon, 400, HOSTILE, "<option selected>inline</option>", 'value="soon"', 'aria-invalid="true"'),
         (soon, 400, '<a href="#field-.spec.timeoutSeconds">spec.timeoutSeconds: "soon" is not'),
         (INLINE | {".spec.schedules": "[1,"}, 400, "[1,</textarea>", "spec.schedules: malformed JSON"),

@@ -2,7 +2,6 @@
 
 import base64
 import datetime
-import html
 import json
 import re
 import time
@@ -14,7 +13,7 @@ from automation.calls.messages import start_id
 from components.manifests.function import START_EVENT
 from service.sessions import COOKIE, SCHEME
 from tests.service.clients import Client
-from tests.service.console_world import HOSTILE, press, shows, signed_in, words
+from tests.service.console_world import HOSTILE, follow, press, shows, signed_in, words
 from tests.service.rest_world import client_of
 from tests.service.shop_world import PRICES, ShopWorld
 
@@ -36,14 +35,6 @@ def world(program, make):
 @pytest.fixture
 async def client(world):
     return await signed_in(world)
-
-
-async def follow(client, page, *links):
-    """Return the page that links lead to, one after the other, from a page or its address."""
-    page = await client.get(page) if isinstance(page, str) else page
-    for text in links:
-        page = await client.get(re.search(rf'href="([^"]+)">{text}<', html.unescape(page.text))[1])
-    return page
 
 
 def left(program):

@@ -58,20 +58,6 @@ def chart(page):
     return ElementTree.fromstring(re.search(r"(?s)<svg.*?</svg>", page.text)[0])
 
 
-async def test_a_graph_has_the_calls_of_the_last_hour_from_one_query_for_many_views(client, prometheus):
-    values = {"calls": "12", "errors": "1", "median": "0.0123", "slow": "NaN", "instances": "2"}
-    prometheus.series = [({"series": name}, value) for name, value in values.items()]
-
-    *_, page = [await client.get(PAGE) for _ in range(3)]
-
-    shows(page, "Calls 720 Failed 60 Instances now 2 12 a minute")
-    label = chart(page).get("aria-label")
-    assert label == "Calls a minute in the last hour, up to 12: 720, of which 60 failed."
-    assert not re.search(r"<style| style=| on[a-z]+=", page.text)
-    (asked,) = of_the_hour(prometheus)
-    assert 'function="lambda-tp1-p1"' in asked["query"]
-
-
 async def test_the_list_has_a_day_of_calls_from_one_query_in_five_minutes(client, prometheus, monkeypatch):
     monkeypatch.setattr(statistics, "FRESH_SECONDS", 0)
     monkeypatch.setattr(adapter, "time", clock := SimpleNamespace(time=lambda: 1_700_000_123.0))
@@ -93,18 +79,23 @@ async def test_the_list_has_a_day_of_calls_from_one_query_in_five_minutes(client
     shows(await client.get(PAGE), f"Not known: Prometheus does not tell of calls: {HOSTILE}")
 
 
-async def test_a_slow_prometheus_holds_no_page_up(client, prometheus, monkeypatch):
+async def test_a_graph_has_the_last_hour_from_one_query_that_holds_no_page_up(
+    client, prometheus, monkeypatch
+):
+    values = {"calls": "12", "errors": "1", "median": "0.0123", "slow": "NaN", "instances": "2"}
+    prometheus.series = [({"series": name}, value) for name, value in values.items()]
     for is_quick, fresh_seconds, said, queries in [
-        (False, 60, "Not known: calls are being counted", 1),
-        (False, 60, "Not known: calls are being counted", 1),
-        (True, 60, "None in the last hour.", 1),
-        (False, 0, "None in the last hour.", 2),  # what was known before
+        *[(False, 60, "Not known: calls are being counted", 1)] * 2,
+        (True, 60, "Calls 720 Failed 60 Instances now 2 12 a minute", 1),
+        (False, 0, "in the last hour, up to 12: 720, of which 60 failed.", 2),  # what was known before
     ]:
         monkeypatch.setattr(statistics, "PATIENCE_SECONDS", 10 if is_quick else 0.02)
         monkeypatch.setattr(statistics, "FRESH_SECONDS", fresh_seconds)
         prometheus.is_quick.set() if is_quick else prometheus.is_quick.clear()
 
-        shows(await client.get(PAGE), said)
+        shows(page := await client.get(PAGE), said)
 
         await eventually(lambda queries=queries: len(of_the_hour(prometheus)) == queries)
     prometheus.is_quick.set()
+    assert 'function="lambda-tp1-p1"' in of_the_hour(prometheus)[0]["query"]
+    assert not re.search(r"<style| style=| on[a-z]+=", page.text)

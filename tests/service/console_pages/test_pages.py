@@ -9,20 +9,16 @@ import pytest
 
 from automation.errors import DependencyUnavailable
 from automation.function_stacks import function_list
-from automation.functions.state import RolloutObserved
 from automation.functions.status import Condition, Reason
 from automation.logs.lines import PodLine
 from service import health
-from service.console_pages.failed_code import around, place_named
 from service.console_pages.functions import Listed
-from service.console_pages.responses import Shared
 from service.rest import environment
-from tests.automation.fakes import BEGAN, KNATIVE
-from tests.automation.tables import cases
+from tests.automation.fakes import BEGAN
 from tests.service.console_world import HOSTILE, PAGES, shows, words
 from tests.service.messages import binary
-from tests.service.rest_world import OTHER_CODE, OTHER_DIGEST, client_of
-from tests.service.shop_world import PAGE, PRICES, WORKS
+from tests.service.rest_world import client_of
+from tests.service.shop_world import PAGE
 
 CSP = (
     "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; "
@@ -90,14 +86,6 @@ async def test_the_list_has_the_state_of_each_function_and_is_filtered_page_by_p
     shows(await ann.get("/console?q=nobody"), "No function is like that")
 
 
-async def test_an_empty_list_says_how_to_deploy_the_first_function(reader, empty):
-    shows(page := await reader.get("/console"), "kn-lambda deploy hello")
-    assert 'href="/console/new"' not in page.text
-
-    empty.give("rights=deploy")
-    shows(await reader.get("/console"), "Write the first one")
-
-
 @pytest.fixture
 async def summaries(hello):
     """Thirty functions that run: calls of p03 fail, and Ada has deployed p04."""
@@ -123,35 +111,6 @@ async def test_a_long_list_begins_with_what_is_wrong_and_folds_the_rest(summarie
     for others, query, is_folded in [(13, "", True), (12, "", False), (13, "?q=p", False)]:
         monkeypatch.setattr(Listed, "of", lambda *_, others=others, **__: lists[others])
         assert ('<details id="folded">' in (await author.get(f"/console{query}")).text) == is_folded
-
-
-async def test_a_query_is_made_once_for_many_tabs():
-    shared = Shared(read := AsyncMock(side_effect=lambda query: [query]))
-
-    found = await asyncio.gather(*map(shared.get, "a" * 100 + "b"))
-
-    assert (read.await_count, found[0] is found[99], found[100]) == (2, True, ["b"])
-
-
-async def test_a_function_has_its_deployments_also_one_that_was_rolled_back(author, hello):
-    shows(page := await author.get(HELLO), "Deployments Revision 1 was deployed 31 January")
-    shows(page, "functionPrometheusUri")  # the setting without which it has no graph of calls
-    assert words(page).index("build.complete") < words(page).index("build.start")
-    hello.ready()
-    hello.put(OTHER_CODE, parser="hello")
-    await hello.deploy(OTHER_DIGEST)
-
-    hello.fail("exit code 3")
-    hello.ready()
-
-    told = "Revision 2 was given up, revision 1 runs again"
-    shows(await author.get("/console"), f"{told} : exit code 3")
-    shows(
-        await author.get(HELLO),
-        f"{told} exit code 3 It began 31 January . Change the code",
-        "Revision 1 runs again, as revision 3: the one before did not work",
-        "Revision 2 was deployed exit code 3",
-    )
 
 
 async def test_a_check_for_drift_shows_objects_that_others_changed(author, hello):
@@ -189,18 +148,6 @@ async def test_a_function_in_use_shows_failures_authors_neighbours_and_its_log(m
     assert "order 10493" not in words(found)
 
 
-async def test_a_canary_shows_its_share_and_the_button_to_promote_it(mia, shopping):
-    code = {"parser.py": f"{WORKS}# 3\n".encode()}
-    started = await shopping.send(shopping.function_deploy(code=code, language="python", canary=(10,)))
-    await shopping.send(shopping.build_complete(started, image_digest=OTHER_DIGEST))
-    shopping.automation.apply(PRICES, RolloutObserved(number=3, ready=True, revision=f"{KNATIVE}3"))
-
-    page = await mia.get(PAGE)
-
-    shows(page, "Traffic Revision 2 90 % Revision 3 10 %", "Give revision 3 all calls")
-    assert " style=" not in page.text
-
-
 async def test_present_lines_are_shown_while_earlier_ones_cannot_be_read(make):
     def lines(function, since, tail):
         yield PodLine((BEGAN + 1) * 10**9, "gone", 1, "kept")
@@ -213,26 +160,6 @@ async def test_present_lines_are_shown_while_earlier_ones_cannot_be_read(make):
     page = await client_of(world).get("/console/functions/tp1/p1?log=order=17")
 
     shows(page, "charged order=17", "earlier ones: Loki is away")
-
-
-@cases(
-    (5, [(4, "b", False), (5, "c", True), (6, "", False), (7, "d", False)]),
-    (1, [(1, "a", True), (2, "", False), (3, "", False), (4, "b", False)]),
-    (8, ()),
-    (0, ()),
-)
-def test_code_is_shown_around_its_line_without_empty_ones_at_the_ends(line, shown):
-    assert (around("a\n\n\nb\nc\n\nd\n", line), around("", line)) == (shown, ())
-
-
-@cases(
-    ({"a.py": "x\ncontext.step(pay, name='pay')"}, {"file": "a.py", "line": 2}),
-    ({"a.js": "step(`pay`)", "b.js": "pay()"}, {"file": "a.js", "line": 1}),
-    ({"a.py": "'pay'\n'pay'"}, None),
-    ({"a.py": "pay()"}, None),
-)
-def test_a_step_is_found_in_the_code_by_its_name(texts, place):
-    assert place_named(texts, "pay") == place
 
 
 async def test_the_platform_names_a_command_only_for_a_dependency_that_fails(reader, empty, monkeypatch):

@@ -10,7 +10,8 @@ from automation.errors import DependencyUnavailable
 from automation.events.model import FunctionId
 from automation.runs.record import ASKED, BEGUN, SUCCEEDED, Cause, Entry
 from service.console_pages import runs
-from tests.service.console_world import HOSTILE, press, shows, words
+from tests.automation.tables import cases
+from tests.service.console_world import HOSTILE, follow, press, shows, words
 from tests.service.shop_world import PAGE, PRICES, answering, orders
 
 
@@ -47,29 +48,21 @@ async def test_a_run_without_its_event_is_not_retried_and_its_texts_are_never_ma
         shows(await mia.get(path), HOSTILE)
 
 
-async def test_failed_calls_are_retried_together_after_their_number_is_confirmed(mia, shopping):
+@cases(
+    ("Send all again", "runs retry --all shop/prices", [7, 10451, 10467, 10489]),
+    ("Send 3 again", "They failed with KeyError: 'vat' .", [10451, 10467, 10489]),
+)
+async def test_failed_calls_are_retried_together_once_their_number_is_confirmed(
+    link, said, sent, mia, shopping
+):
     shopping.fail_call(PRICES, 7, 2, 30, message="ValueError: no order 7", stack="")
-    shows(await mia.get(PAGE), f'{PAGE}/retry">Send all again')
-    ask = await mia.get(f"{PAGE}/retry")
-    shows(ask, "Send 4 failed calls again", "Their events go to revision 2", "runs retry --all shop/prices")
-    assert shopping.functions.called == []
-
-    later = shopping.fail_call(PRICES, 8, 2, minutes_ago=-1)
+    ask = await follow(mia, PAGE, link)
+    shows(ask, f"Send {len(sent)} failed calls again", "Their events go to revision 2", said)
+    shopping.fail_call(PRICES, 8, 2, minutes_ago=-1)  # after the question
     answering(shopping, 200, result={"statusCode": 200, "body": {"total": 6.49}})
-    shows(await press(mia, ask), "4 calls sent again")
 
-    assert sorted(orders(shopping)) == [7, 10451, 10467, 10489]
-    shows(await mia.get(f"/console/runs/{later}"), "Send again to revision 2")
-
-
-async def test_failed_calls_with_one_error_are_retried_together(mia, shopping):
-    shopping.fail_call(PRICES, 7, 2, 30, message="ValueError: no order 7", stack="")
-    ask = await mia.get(re.search(r'href="([^"]+)">Send 3 again', (await mia.get(PAGE)).text)[1])
-    shows(ask, "They failed with KeyError: 'vat' .")
-
-    answering(shopping, 200, result={"statusCode": 200, "body": 1})
-    shows(await press(mia, ask), "3 calls sent again")
-    assert sorted(orders(shopping)) == [10451, 10467, 10489]
+    shows(await press(mia, ask), f"{len(sent)} calls sent again")
+    assert sorted(orders(shopping)) == sent
 
 
 async def test_retried_calls_that_fail_again_are_listed_with_their_errors(mia, shopping):

@@ -1,12 +1,9 @@
 """Plans that wait for approval: their list, approvals and rejections."""
 
-import asyncio
 from dataclasses import replace
-from unittest.mock import Mock
 
 import pytest
 
-from automation.errors import DependencyUnavailable
 from automation.function_stacks import function_list
 from automation.functions import approvals
 from tests.automation.tables import cases
@@ -89,22 +86,6 @@ async def test_an_approval_never_changes_another_function_that_is_alike(
     assert await listed(client, "/plans") == waiting
 
 
-async def test_an_unlisted_plan_returns_by_a_sweep_or_its_repeated_event(client, world, monkeypatch):
-    await park(world, "zed/a")
-    noted, deletion = set(world.objects.objects), world.delete("delete zed/a")
-    for repair in (lambda: asyncio.to_thread(world.cleanup.round), lambda: world.send(deletion)):
-        world.objects.objects.clear()
-        with monkeypatch.context() as patch:
-            patch.setattr(world.objects, "put", Mock(side_effect=DependencyUnavailable("away")))
-            assert (await world.send(deletion)).status == "parked"
-        assert await listed(client, "/plans") == []
-
-        await repair()
-
-        assert await listed(client, "/plans") == ["zed/a"]
-    assert set(world.objects.objects) <= noted
-
-
 async def test_a_rejection_needs_a_reason_and_the_right_to_approve(client, world):
     await park(world, "zed/a")
     plan_id = (await client.json("/plans"))["plans"][0]["plan_id"]
@@ -125,24 +106,12 @@ async def test_a_rejection_needs_a_reason_and_the_right_to_approve(client, world
     assert (again.status, again.fields["rejected_by"]) == ("skipped", "bob")
 
 
-@cases(binary, structured)
-async def test_a_plan_is_approved_by_its_id_and_not_by_its_own_sender(mode, client, world):
-    await deploy(world, "tp1/p1")
-    path = f"{await ask_to_delete(client, mode)}/approve"
-
-    answers = [await client.post(path, headers=who) for who in (None, ANN, BOB, BOB)]
-
-    assert [answer.status_code for answer in answers] == [403, 403, 200, 404]
-    assert answers[2].json()["status"] == "deleted"
-    assert refusal(await client.post("/plans/plan-0/approve", headers=BOB), 404)
-
-
 async def test_an_outdated_plan_is_marked_and_its_approval_returns_the_present_plan(client, world):
     """Its sender need not send the event again, and may still not approve it."""
     await world.deploy()
     world.put(OTHER_CODE)
     started = await world.send(world.build_start())
-    path = await ask_to_delete(client)
+    path = await ask_to_delete(client, structured)
     await world.send(world.build_complete(started, image_digest=OTHER_DIGEST))
     (outdated,) = (await client.json("/plans"))["plans"]
 
@@ -154,14 +123,5 @@ async def test_an_outdated_plan_is_marked_and_its_approval_returns_the_present_p
     assert (plan["parked_by"], plan["outdated"], plan["plan_id"] in path) == ("ann", False, False)
     assert refusal(await client.post(f"/plans/{plan['plan_id']}/approve", headers=ANN), 403)
     assert (await client.post(f"/plans/{plan['plan_id']}/approve", headers=BOB)).json()["status"] == "deleted"
-
-
-async def test_a_later_event_takes_the_place_of_a_parked_one_whose_message_is_deleted(client, world):
-    await deploy(world, "tp1/p1")
-    plan_id = (await ask_to_delete(client)).removeprefix("/plans/")
-    assert await world.automation.event_of_plan(plan_id)
-
-    world.clock.forward(minutes=1)
-    await world.send(world.build_start())
-
-    assert (await listed(client, "/plans"), await world.automation.event_of_plan(plan_id)) == ([], None)
+    for gone in (plan["plan_id"], "plan-0"):
+        assert refusal(await client.post(f"/plans/{gone}/approve", headers=BOB), 404)

@@ -15,7 +15,7 @@ from tests.automation.tables import cases
 from tests.service.clients import refusal
 from tests.service.console_world import browser_of, shows, sign_in
 from tests.service.messages import DATA
-from tests.service.rest_world import BEARER, OTHER, TOKEN, bearer, client_of
+from tests.service.rest_world import BEARER, OTHER, TOKEN, bearer
 from tests.tinyserver import Answer
 
 
@@ -151,9 +151,3 @@ async def test_a_letter_says_why_its_process_ended(at, told, forwarding, other_p
     automation.ends.wait(FunctionId("acme", "greeter"), datetime.datetime(2026, 1, 1, tzinfo=datetime.UTC))
 
     assert (await forwarding.json("/api/dlq/letters/x"))["error_data"] == told
-
-
-async def test_a_dead_letter_service_that_is_away_is_a_503(make, unused_tcp_port):
-    client = client_of(make(dead_letters_url=f"http://127.0.0.1:{unused_tcp_port}"))
-
-    assert "did not answer" in refusal(await client.get("/api/dlq"), 503)

@@ -56,30 +56,27 @@ async def test_only_a_failed_call_is_a_run_and_is_tried_again_with_the_same_data
     assert found["history"][1]["by"] == "ann"
 
 
-async def test_a_run_has_the_data_of_its_dead_letter_which_a_retry_replays(client, world, program):
-    path = fail(world, "e-9")
-    program.keep("e-9", code="422")
-    assert (await client.json(path))["data"] == {"name": "e-9"}
-
-    assert (await client.post(f"{path}/retry")).json()["status"] == "accepted"
-
-    assert [event["id"] for event in program.sent] == ["e-9"]
-    assert (await client.json(path))["state"] == "sent-again"
-
-
-async def test_a_call_that_fails_again_at_once_has_failed(client, world, program, monkeypatch):
+@cases((False, "sent-again", 1), (True, "failed", 2))
+async def test_a_retry_replays_a_dead_letter_whose_call_may_fail_at_once(
+    fails, state, attempts, client, world, program, monkeypatch
+):
     path, replay = fail(world, "e-9"), dead_letter_client.replay
     program.keep("e-9", code="422")
+    assert (await client.json(path))["data"] == {"name": "e-9"}
 
     async def failing(*args):
         await replay(*args)
         fail(world, "e-9", at=datetime.datetime.now(datetime.UTC))
 
-    monkeypatch.setattr(dead_letter_client, "replay", failing)
-    assert (await client.post(f"{path}/retry")).status_code == 200
+    monkeypatch.setattr(dead_letter_client, "replay", failing if fails else replay)
+    assert (await client.post(f"{path}/retry")).json()["status"] == "accepted"
 
     found = await client.json(path)
-    assert (found["state"], found["attempts"]) == ("failed", 2)
+    assert (found["state"], found["attempts"], [one["id"] for one in program.sent]) == (
+        state,
+        attempts,
+        ["e-9"],
+    )
 
 
 async def test_calls_that_are_still_tried_or_not_kept_count_as_failed_and_are_not_sent_again(client, world):
