@@ -14,11 +14,13 @@ from automation.events.model import Reply
 from kn_lambda.main import main
 from service import logs
 from service.app import create_app
+from service.event_signatures import SignatureSettings
 from tests.service.clients import Client, settings_of_app
 from tests.service.console_world import browser_of, signed_in
 from tests.service.durable_world import deploy_refunds, waiting
 from tests.service.issuer import Issuer
 from tests.service.letters_world import keeping
+from tests.service.messages import KEY
 from tests.service.rest_world import LINES, TOKEN, RestWorld, client_of, serving
 from tests.tinyserver import TinyServer
 
@@ -92,6 +94,13 @@ def tokens(tmp_path):
     """The file of tokens, which worlds have too."""
     (tmp_path / "tokens").write_text("# tokens and their rights\n" + "\n".join(LINES.values()))
     return tmp_path / "tokens"
+
+
+@pytest.fixture
+def signatures(tmp_path):
+    """Settings by which events at /events are signed with KEY."""
+    (tmp_path / "keys").write_text(KEY)
+    return SignatureSettings(keys_file=tmp_path / "keys", paths=("/events",))
 
 
 @pytest.fixture

@@ -16,6 +16,7 @@ LINES = {
     "bare": "0123456789abcdef",
     "named": "named-0123456789 name=nan",
     "reader": "reader-0123456789 name=rea rights=read",
+    "operator": "operator-0123456789 name=oli rights=operate",
     "deployer": "deployer-0123456789 name=ann rights=deploy",
     "approver": "approver-0123456789 rights=read, approve name=bob@example.com",
 }

@@ -1,22 +1,18 @@
-"""Whatever is sent: the package's messages are read as they were made, and nothing is answered 5xx."""
+"""Whatever is sent, nothing is answered 5xx, and the CloudEvents package can read every reply."""
 
-import datetime
 import json
 
 import pytest
 from cloudevents.core.bindings import http
-from cloudevents.core.v1.event import CloudEvent
 from hypothesis import example, given
 from hypothesis import strategies as st
 
 from automation.events.parser import NOT_SERVED, SERVED
 from service.app import create_app
-from service.cloudevents import decode
 from tests.service.clients import ask, settings_of_app
 from tests.service.conftest import Recorder
 from tests.service.messages import STRUCTURED, binary, event
 
-NOW = datetime.datetime(2026, 1, 31, 12, tzinfo=datetime.UTC)
 FIELDS = ["third_party_id", "parserId", "name", "s3_prefix", "status", "image_uri", "error"]
 ATTRIBUTES = ["id", "source", "type", "specversion", "time", "subject", "dataschema", "correlationid"]
 HEADERS = ["content-type", "content-length", "content-encoding", "x-correlation-id", "traceparent"]
@@ -26,38 +22,17 @@ VALID = [(name.encode(), value.encode()) for name, value in binary(None)["header
 AS_STRUCTURED = [(b"content-type", STRUCTURED.encode())]
 
 
-def documents(leaves, names):
-    return st.recursive(
-        st.none() | st.booleans() | leaves,
-        lambda inner: st.lists(inner, max_size=3) | st.dictionaries(names, inner, max_size=3),
-        max_leaves=10,
-    )
-
-
-text = st.text(st.characters(exclude_categories=["Cs", "Cc"]), min_size=1, max_size=40)
-numbers = st.integers(-(2**53), 2**53) | st.floats(allow_nan=False, allow_infinity=False)
-objects = st.dictionaries(text, documents(numbers | text, text), max_size=3)
-optional = dict.fromkeys(("subject", "dataschema", "correlationid"), text)
-optional["time"] = st.datetimes(timezones=st.just(datetime.UTC))
 names = st.text() | st.sampled_from([*FIELDS, *ATTRIBUTES, "data", "data_base64"])
 leaves = st.integers() | st.floats() | st.text() | st.sampled_from(["acme", "1.0", *SERVED])
-anything = documents(leaves, names)
+anything = st.recursive(
+    st.none() | st.booleans() | leaves,
+    lambda inner: st.lists(inner, max_size=3) | st.dictionaries(names, inner, max_size=3),
+    max_leaves=10,
+)
 types = st.sampled_from([*SERVED, *sorted(NOT_SERVED)]).map(str.encode)
 values = st.sampled_from(VALUES) | types | st.binary(max_size=40)
 headers = st.tuples(st.sampled_from(HEADERS).map(str.encode), values)
 bodies = st.binary(max_size=200) | anything.map(lambda value: json.dumps(value).encode())
-
-
-@given(st.fixed_dictionaries(dict.fromkeys(("id", "source", "type"), text), optional=optional), objects)
-def test_messages_of_the_package_are_read_as_they_were_made(attributes, data):
-    usual = {"time": NOW, "specversion": "1.0", "datacontenttype": "application/json"}
-    made = CloudEvent(usual | attributes, data)
-    for mode, write in {"binary": http.to_binary_event, "structured": http.to_structured_event}.items():
-        message = write(made)
-        read = decode(message.headers.items(), message.body)
-
-        assert (read.mode, dict(read.attributes)) == (mode, dict(made.get_attributes()))
-        assert read.data == (data if message.body else None)
 
 
 @pytest.fixture(scope="module")

@@ -4,6 +4,7 @@ import functools
 import json
 import re
 import time
+from dataclasses import replace
 from itertools import product
 from pathlib import Path
 
@@ -14,15 +15,14 @@ from automation.events.model import FunctionId
 from automation.events.parser import SERVED
 from components.event_paths import EVENT_PATHS
 from service import doors
-from service.event_signatures import SignatureSettings
 from service.routing import Endpoint, UnlistedDoor, routes
 from service.sessions import COOKIE
 from tests.automation.tables import cases
 from tests.service import clients, messages
 from tests.service.clients import Client
 from tests.service.console_world import OWN, browser_of, sign_in
-from tests.service.messages import KEY, NEWER, OLDER, STRUCTURED, alone_in_a_batch, binary, sign, structured
-from tests.service.rest_world import bearer
+from tests.service.messages import NEWER, OLDER, STRUCTURED, alone_in_a_batch, binary, sign, structured
+from tests.service.rest_world import LINES, bearer
 
 SECURITY = Path(__file__).parents[2] / "docs" / "security.md"
 
@@ -114,12 +114,9 @@ OF_FUNCTIONS = {"POST /functions/{third_party_id}/{parser_id}"}
 """See test_calls.py."""
 OF_THE_BROKER = {"POST /foreign-events", "POST /start-events"}
 
-TOKENS = {
-    "reader": ("reader-0123456789 name=rea rights=read", "read"),
-    "operator": ("operator-0123456789 name=oli rights=operate", "read operate"),
-    "deployer": ("deployer-0123456789 name=dan rights=deploy", "read operate deploy"),
-    "approver": ("approver-0123456789 name=bob rights=approve", "read approve"),
-}
+TOKENS = {"reader": "read", "operator": "read operate", "deployer": "read operate deploy"}
+TOKENS["approver"] = "read approve"
+"""What holders of the tokens in LINES may do."""
 REMOVED = "removed-0123456789 name=gone rights=deploy,approve"
 BROWSERS = {
     "ID token of a reader": "read",
@@ -195,13 +192,12 @@ async def send(world, port, method, address, headers, body):
 
 
 @pytest.fixture
-def signing(make, tmp_path):
+def signing(make, signatures):
     """Return a world that knows TOKENS, and wants signatures at some paths."""
 
     def signing(paths=EVENT_PATHS[1:], **settings):
-        (tmp_path / "keys").write_text(KEY)
-        world = make(signatures=SignatureSettings(keys_file=tmp_path / "keys", paths=paths), **settings)
-        world.tokens.write_text("\n".join(line for line, _ in TOKENS.values()))
+        world = make(signatures=replace(signatures, paths=paths), **settings)
+        world.tokens.write_text("\n".join(LINES[who] for who in TOKENS))
         return world
 
     return signing
@@ -217,7 +213,7 @@ def world(signing, issuer):
 def at(world, port, who=""):
     """Return a client of one port, with the token of somebody."""
     scheme = "https" if port == 8443 else "http"
-    return Client(world.app, bearer(TOKENS[who][0]) if who else {}, f"{scheme}://service:{port}")
+    return Client(world.app, bearer(who) if who else {}, f"{scheme}://service:{port}")
 
 
 async def cookie(world, line):
@@ -231,7 +227,7 @@ async def callers(world, issuer, tokens):
     tokens.write_text(f"{known}\n{REMOVED}")
     gone = await cookie(world, REMOVED)
     tokens.write_text(known)
-    session = {who: await cookie(world, line) for who, (line, _) in TOKENS.items()}
+    session = {who: await cookie(world, LINES[who]) for who in TOKENS}
     team = ["platform-team"]
     head, claims, _ = issuer.token(groups=team).split(".")
     elsewhere = {"sec-fetch-site": "cross-site", "origin": "https://elsewhere.example"}
@@ -246,7 +242,7 @@ async def callers(world, issuer, tokens):
         "a proxy's header": {"x-forwarded-user": "ann@example.com", "x-forwarded-groups": team[0]},
         "session of a removed token": gone,
         "forged session": {"cookie": f"{COOKIE}=9999999999.{'0' * 64}"},
-        **{who: bearer(line) for who, (line, _) in TOKENS.items()},
+        **{who: bearer(who) for who in TOKENS},
         "ID token of a reader": issuer.bearer(groups=["readers"], email=None),
         "ID token of the team": issuer.bearer(groups=team, email=None),
         "session of a reader": session["reader"],
@@ -261,7 +257,7 @@ def may(who, name, wanted):
     method, path = name.split(" ")
     if wanted == "nothing":
         return True
-    held = dict.fromkeys(REFUSED, "") | {each: rights for each, (_, rights) in TOKENS.items()}
+    held = dict.fromkeys(REFUSED, "") | TOKENS
     if path.startswith("/console") or path == "/builds/{build_id}/logs":
         held |= BROWSERS
         if who == "session, from another site" and method != "GET":
@@ -286,7 +282,7 @@ async def test_every_door_lets_in_who_has_the_right_and_nobody_else(world, issue
 async def test_each_port_has_its_own_doors(world):
     names = names_of(door for door in doors.SERVICE if door.method != "HEAD")
     elsewhere = "on this port|functions call others here, and nothing else"
-    token = bearer(TOKENS["deployer"][0])
+    token = bearer("deployer")
     of_runs = ("/checkpoint", "}/call", "/state", "/succeed", "/fail", "/heartbeat")
     for port, wanted in {
         8080: names - OF_THE_BROKER - OF_FUNCTIONS,
@@ -369,7 +365,7 @@ async def test_events_want_the_right_for_what_they_do(mode, world):
     for kind, plan, who in product((*SERVED, "order.paid"), (None, "plan-" + "0" * 32), TOKENS):
         data = ANY_DATA | ({"status": "success"} if kind.endswith("build.complete") else {})
         sent = mode(**event(kind, data, subject="none/such", planid=plan))
-        headers = sent["headers"] | bearer(TOKENS[who][0])
+        headers = sent["headers"] | bearer(who)
         if (await send(world, 8443, "POST", "/events", headers, sent["content"]))[0] not in (401, 403):
             let_in.setdefault((kind, bool(plan)), set()).add(who)
 
@@ -402,8 +398,8 @@ async def test_doors_of_the_dead_letter_service(signing, program):
     probes = ("GET /health", "GET /healthz", "GET /ready", "GET /readyz", "GET /metrics")
     wanted = {"POST /": "", **dict.fromkeys(probes, ""), "POST /dlq/process": "operate"}
     wanted |= {name: right for name, right in wanted_at(names_of(doors.SERVICE)).items() if "/dlq" in name}
-    for name, (who, (line, held)) in product(wanted, {"": ("", ""), **TOKENS}.items()):
-        status, _ = await ask(program, 8080, name, bearer(line) if who else {})
+    for name, (who, held) in product(wanted, {"": "", **TOKENS}.items()):
+        status, _ = await ask(program, 8080, name, bearer(who) if who else {})
         assert (status not in (401, 403)) == (wanted[name] in held), (name, who)
 
     assert set(wanted) == names_of(doors.DEAD_LETTERS)

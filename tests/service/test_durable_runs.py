@@ -52,32 +52,21 @@ async def test_a_run_has_its_steps_and_open_callbacks_and_goes_on_with_a_valid_a
     assert (await caller.post(f"/runs/{run}/answer", json={"result": 1})).status_code == 409
 
 
-async def delete(client):
-    return (await client.tell(deletion(REFUNDS), "/events")).json()["status"]
-
-
-async def test_a_deletion_that_comes_again_stops_no_run_of_the_next_function(refunds, caller, run):
-    assert await delete(caller) == "deleted"
-    await until(caller, run, "cancelled")
-    refunds.clock.forward(minutes=1)
-    refunds.handler = await deploy_refunds(refunds)
-    later = await waiting(caller, "order-8")
-
-    assert await delete(caller) == "skipped"
-    assert (await caller.json(f"/runs/{later}"))["state"] == "waiting"
-
-
-async def test_a_deletion_stops_runs_once_it_is_approved(make):
+async def test_a_deletion_stops_runs_once_it_is_approved_and_none_of_the_next_function(make):
     await deploy_refunds(world := make(gates=GATES))
     world.give("name=ann rights=deploy", LINES["approver"])
     run = await waiting(ann := client_of(world))
-    assert (await delete(ann), (await ann.json(f"/runs/{run}"))["state"]) == ("parked", "waiting")
+    parked = (await ann.tell(deletion(REFUNDS), "/events")).json()
+    assert (parked["status"], (await ann.json(f"/runs/{run}"))["state"]) == ("parked", "waiting")
 
-    (plan,) = (await ann.json("/plans"))["plans"]
-    approved = await ann.post(f"/plans/{plan['plan_id']}/approve", headers=bearer("approver"))
-
-    assert approved.json()["status"] == "deleted"
+    await ann.post(f"/plans/{parked['plan_id']}/approve", headers=bearer("approver"))
     await until(ann, run, "cancelled")
+
+    world.clock.forward(minutes=1)
+    await deploy_refunds(world)
+    later = await waiting(ann, "order-8")
+    assert (await ann.tell(deletion(REFUNDS), "/events")).json()["status"] == "skipped"
+    assert (await ann.json(f"/runs/{later}"))["state"] == "waiting"
 
 
 async def test_a_log_of_a_run_has_the_lines_of_all_its_calls(caller, refunds, run):
@@ -212,3 +201,4 @@ async def test_a_run_is_cancelled_on_its_page_and_later_answers_are_refused(brow
     shows(page, "It was not answered: the run waits for no answer", status=409)
     while page.status_code != 409 or "It was not cancelled: this run is cancelled" not in words(page):
         page = await browser.post(f"/console/runs/{run}/cancel")  # its end is recorded soon
+    assert (await caller.post(f"/runs/{run}/cancel")).status_code == 409

@@ -10,7 +10,6 @@ from pathlib import Path
 
 import pytest
 
-from service.event_signatures import SignatureSettings
 from tests.service.clients import refusal
 from tests.service.messages import (
     KEY,
@@ -37,17 +36,12 @@ def replace(file, text):
 
 
 @pytest.fixture
-def signatures(tmp_path):
-    (tmp_path / "keys").write_text(f"# the first\n{OTHER}\n{KEY}\n")
-    return SignatureSettings(keys_file=tmp_path / "keys", paths=("/events",))
-
-
-@pytest.fixture
 def client(serve, signatures):
     return serve(signatures=signatures)
 
 
-async def test_a_signed_event_is_taken_in_every_mode_with_every_key(client, automation):
+async def test_a_signed_event_is_taken_in_every_mode_with_every_key(client, automation, signatures):
+    signatures.keys_file.write_text(f"# the first\n{OTHER}\n{KEY}\n")
     among_others = sign(binary())
     own = among_others["headers"]["webhook-signature"]
     among_others = headed(among_others, webhook_signature=f"v1a,abc v1,AAAA {own}")
@@ -55,15 +49,6 @@ async def test_a_signed_event_is_taken_in_every_mode_with_every_key(client, auto
         assert (await client.tell(message, "/events")).status_code == 200
 
     assert len(automation.events) == 7
-
-
-async def test_no_signature_is_needed_at_other_paths_or_without_keys(serve, client):
-    without_keys = serve(signatures=SignatureSettings(paths=("/events",)))
-
-    assert (await client.tell(binary())).status_code == 200
-    assert (await without_keys.tell(binary(), "/events")).status_code == 200
-    for spelling in ("/events%0A", "/events%0D%0A", "/events/"):
-        assert (await client.tell(binary(), spelling)).status_code in (401, 404)
 
 
 async def test_an_event_that_does_not_fit_its_signature_is_refused_with_the_reason(client, automation):
@@ -88,6 +73,8 @@ async def test_an_event_that_does_not_fit_its_signature_is_refused_with_the_reas
         assert answer.json()["error_type"] == "unauthorized"
         assert answer.headers["www-authenticate"] == "Webhook-Signature"
 
+    for spelling in ("/events%0A", "/events%0D%0A", "/events/"):
+        assert (await client.tell(binary(), spelling)).status_code in (401, 404)
     assert automation.events == []
 
 

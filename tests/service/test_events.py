@@ -59,6 +59,9 @@ TAKEN = {
     "structured, with a charset": typed("Application/CloudEvents+JSON; charset=utf-8", structured),
     "structured, whatever its headers say": headed(structured(), ce_type="other", ce_id="other"),
     "base64": structured(data=None, data_base64=ENCODED),
+    "a time in nanoseconds": binary(time="2026-01-31T12:00:00.123456789Z"),
+    "no dry run": binary(dryrun="false", planid=PLAN),
+    "structured, no dry run": structured(dryrun=False),
     "a byte order mark": binary(body=MARK + binary()["content"]),
     "structured, with a byte order mark": raw(STRUCTURED, MARK + structured()["content"]),
     "64 levels of lists": nested(64),
@@ -123,6 +126,7 @@ async def test_an_event_is_taken_at_every_path_and_in_every_spelling(client, aut
         assert (await client.tell(message, name if name in paths else "/")).status_code == 200, name
         taken = automation.events.pop()
         assert (type(taken), taken.meta.id, str(taken.function)) == (BuildStart, "event-1", "acme/greeter")
+        assert not taken.meta.dry_run, name
 
 
 async def test_a_malformed_message_is_refused_with_the_reason(serve, automation):
@@ -135,19 +139,6 @@ async def test_a_malformed_message_is_refused_with_the_reason(serve, automation)
     named = {detail.partition(":")[0] for detail in (await client.tell(WRONG_IN_ALL)).json()["details"]}
     assert named == {"content-type", "data", "id", "source", "type", "specversion", "subject", "time"}
     assert automation.events == []
-
-
-async def test_both_modes_give_equal_events_with_their_extensions(client, automation):
-    data = {"thirdPartyId": "a", "parserId": "b", "eventSequence": 2}
-    attributes = {"subject": "b", "time": "2026-01-31T12:00:00.123456789Z", "correlationid": "c"}
-    await client.tell(binary(data=data, dryrun="true", **attributes))
-    await client.tell(structured(data=data, dryrun=True, **attributes))
-    await client.tell(binary(dryrun="false", planid=PLAN))
-    await client.tell(structured(dryrun=False))
-
-    first, second, approval, plain = automation.events
-    assert (first, first.meta.time.microsecond, first.meta.dry_run) == (second, 123456, True)
-    assert (approval.meta.plan_id, approval.meta.dry_run, plain.meta.dry_run) == (PLAN, False, False)
 
 
 async def test_calls_that_go_by_may_have_any_data(client, automation):

@@ -113,13 +113,20 @@ async def test_events_are_counted(client, automation, events, lines):
     assert not missing(lines, (await client.get("/metrics")).text)
 
 
-async def test_series_that_alerts_need_exist_before_the_first_event(client):
+@cases("", "application/openmetrics-text")
+async def test_series_that_alerts_need_exist_before_the_first_event_in_each_format(accept, client):
     series = ['errors_total{error_type="rate_limit_exceeded"}']
     series += [f'build_failures_total{{reason="{reason}"}}' for reason in (*FAILURE_REASONS, "other")]
     for type, outcome in product(SERVED, ("success", "refused", "limited", "failed")):
         series.append(f'knative_lambda_events_total{{event_type="{type}",outcome="{outcome}"}}')
+    lines = {"async_job_queue_depth 3.0", "async_jobs_active 2.0", "knative_lambda_queue_limit 100.0"}
+    lines |= {f'knative_lambda_build_info{{version="{VERSION}"}} 1.0', *(f"{one} 0.0" for one in series)}
 
-    assert {f"{one} 0.0" for one in series} <= await client.scrape()
+    response = await client.get("/metrics", headers={"accept": accept})
+
+    assert lines <= set(response.text.splitlines())
+    assert response.headers["content-type"].startswith(accept or "text/plain")
+    assert "process_resident_memory_bytes" in response.text
 
 
 async def test_requests_are_counted_by_labels_that_never_come_from_senders(serve, client):
@@ -144,16 +151,6 @@ async def test_requests_are_counted_by_labels_that_never_come_from_senders(serve
     """
     assert (missing(lines, text), "made" in text, "BREW" in text) == (set(), False, False)
     assert serve().metric("http_requests_total", method="POST", path="/events", status="200") is None
-
-
-@cases("", "application/openmetrics-text")
-async def test_metrics_are_served_in_the_format_asked_for(accept, client):
-    response = await client.get("/metrics", headers={"accept": accept})
-
-    lines = "async_job_queue_depth 3.0\nasync_jobs_active 2.0\nknative_lambda_queue_limit 100.0\n"
-    assert not missing(lines + f'knative_lambda_build_info{{version="{VERSION}"}} 1.0', response.text)
-    assert response.headers["content-type"].startswith(accept or "text/plain")
-    assert "process_resident_memory_bytes" in response.text
 
 
 async def test_functions_are_named_inside_the_cluster_only(client, automation):

@@ -2,7 +2,6 @@
 
 import asyncio
 import base64
-import functools
 import hmac
 import json
 import re
@@ -18,6 +17,7 @@ from service.errors import NotIdentified
 from service.identity import Identities, IssuerKeys, holder_of
 from service.sessions import COOKIE
 from service.sign_in_links import link
+from service.tokens import Holder
 from tests.automation.tables import cases
 from tests.service.clients import Client, Clock, eventually
 from tests.service.console_world import PAGES, browser_of, shows, sign_in
@@ -238,35 +238,24 @@ async def test_a_slow_provider_delays_no_other_requests(browser, issuer, monkeyp
     issuer.gate.set()
 
 
-async def test_new_keys_of_the_provider_are_found_after_a_minute(issuer):
-    keys = IssuerKeys(functools.partial(keys_of, issuer.url), clock := Clock())
-    holder = Identities(issuer.settings(), keys, time.time).holder
-    assert await holder(issuer.token())
-    issuer.keys = [OTHER]
-
-    clock.now += 59
-    with pytest.raises(NotIdentified):
-        await holder(issuer.token(OTHER))
-    clock.now += 1
-    assert await holder(issuer.token(OTHER))
-    with pytest.raises(NotIdentified):
-        await holder(issuer.token())
-
-
-async def test_keys_are_kept_for_an_hour_and_a_provider_that_is_down_is_left_alone_for_some_seconds():
-    asked = []
+async def test_keys_are_fetched_off_the_loop_once_an_hour_and_sooner_for_a_new_one_or_after_a_failure(issuer):
+    threads = []
 
     def fetch():
-        asked.append(threading.current_thread())
-        if len(asked) == 1:
-            raise DependencyUnavailable("down")
-        return {"keys": [RSA.as_dict(private=False)]}
+        threads.append(threading.current_thread())
+        return keys_of(issuer.url)
 
-    keys = IssuerKeys(fetch, clock := Clock())
-    for _ in range(3):
-        with pytest.raises(DependencyUnavailable):
-            await keys.known()
-    for seconds, fetches in [(identity.WAIT_SECONDS, 2), (3599, 2), (1, 3)]:
+    holder = Identities(issuer.settings(), IssuerKeys(fetch, clock := Clock()), time.time).holder
+    for seconds, issuer.status, issuer.keys, key, outcome, fetches in [
+        (0, 500, [RSA], RSA, DependencyUnavailable, 1),
+        (identity.WAIT_SECONDS, 200, [RSA], RSA, Holder, 2),
+        (59, 200, [OTHER], OTHER, NotIdentified, 2),
+        (1, 200, [OTHER], OTHER, Holder, 3),
+        (0, 200, [OTHER], RSA, NotIdentified, 3),
+        (3599, 200, [RSA], OTHER, Holder, 3),
+        (1, 200, [RSA], OTHER, NotIdentified, 4),
+    ]:
         clock.now += seconds
-        assert (bool(await keys.known()), len(asked)) == (True, fetches)
-    assert threading.main_thread() not in asked
+        found = await asyncio.gather(*(holder(issuer.token(key)) for _ in range(3)), return_exceptions=True)
+        assert ([isinstance(one, outcome) for one in found], len(threads)) == ([True] * 3, fetches), found
+    assert threading.main_thread() not in threads

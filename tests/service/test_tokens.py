@@ -27,7 +27,6 @@ from tests.automation.tables import cases
 from tests.service.clients import Clock, refusal
 from tests.service.durable_world import REFUNDS, begin, waiting
 from tests.service.messages import (
-    KEY,
     NEWER,
     PLAN,
     batch,
@@ -42,16 +41,15 @@ AWS = "/2025-12-01"
 
 
 @pytest.fixture
-def client(serve, tokens, tmp_path):
-    """A client of a service that knows the tokens of LINES, and has events signed."""
-    (tmp_path / "keys").write_text(KEY)
-    signatures = SignatureSettings(keys_file=tmp_path / "keys", paths=("/events",))
+def client(serve, tokens, signatures):
     return serve(api_tokens_file=tokens, signatures=signatures)
 
 
-async def test_without_a_file_of_tokens_rest_is_closed_and_events_are_open(serve):
+async def test_without_files_of_tokens_and_keys_rest_is_closed_and_events_are_open(serve):
     assert "set API_TOKENS_FILE" in refusal(await serve().get("/whoami", headers=bearer(TOKEN)), 403)
-    assert (await serve().tell(binary(), **bearer("deployer"))).status_code == 200
+    without_keys = serve(signatures=SignatureSettings(paths=("/events",)))
+    for headers in ({}, bearer("deployer")):
+        assert (await without_keys.tell(binary(), "/events", **headers)).status_code == 200
 
 
 async def test_a_request_without_a_known_token_is_refused(client, tokens):

@@ -3,6 +3,7 @@
 https://prometheus.io/docs/prometheus/latest/querying/api/#range-queries
 """
 
+import asyncio
 import re
 import threading
 from types import SimpleNamespace
@@ -96,6 +97,11 @@ async def test_a_graph_has_the_last_hour_from_one_query_that_holds_no_page_up(
         shows(page := await client.get(PAGE), said)
 
         await eventually(lambda queries=queries: len(of_the_hour(prometheus)) == queries)
-    prometheus.is_quick.set()
     assert 'function="lambda-tp1-p1"' in of_the_hour(prometheus)[0]["query"]
     assert not re.search(r"<style| style=| on[a-z]+=", page.text)
+
+    prometheus.series = []
+    prometheus.is_quick.set()
+    monkeypatch.setattr(statistics, "PATIENCE_SECONDS", 10)
+    while "None in the last hour." not in words(await client.get(PAGE)):
+        await asyncio.sleep(0.01)

@@ -4,6 +4,7 @@ import asyncio
 import datetime
 import json
 import time
+from unittest.mock import AsyncMock, MagicMock
 
 import pytest
 
@@ -76,6 +77,17 @@ async def test_a_wait_for_a_function_ends_with_its_next_change_or_the_process(cl
     waiting = asyncio.create_task(client.status(f"{PATH}?wait=30"))
     world.app.state.health.drain()
     assert await asyncio.wait_for(waiting, 10) == 304
+
+
+async def test_many_wait_for_their_time_and_share_the_looks_at_their_records():
+    describe, known = AsyncMock(return_value={}), MagicMock(**{"__contains__.return_value": True})
+    waiting, began = functions.Waiting(describe, lambda: False), time.monotonic()
+
+    await asyncio.gather(*(waiting.changed("f", known, 0.3) for _ in range(200)))
+
+    assert time.monotonic() - began >= 0.3
+    # One when each comes and one when each goes; the time is not enough for another.
+    assert describe.await_count <= 2 * 200 + functions.MAX_READS
 
 
 @cases(("p1-00002", True), ("p1-00001", False))
@@ -195,3 +207,14 @@ async def test_an_image_that_is_gone_is_built_of_the_code_that_ran(client, world
     after = world.recorded.deployment
     assert (after.number, (await client.json(RESTORE))["action"]) == (2, "none")
     assert (after.content_hash, after.configuration) == (before.content_hash, before.configuration)
+
+
+async def test_a_build_that_was_cut_off_begins_again(client, world, running):
+    world.put(OTHER_CODE)
+    cut_off = (await world.send(world.build_start())).fields
+    world.cluster.objects.clear()
+
+    assert (await client.post(RESTORE)).json()["why"] == "its build was cut off"
+    assert world.latest_build().content_hash == cut_off["content_hash"]
+    assert world.latest_build().job_name != cut_off["job_name"]
+    assert {"Service", "Job"} <= set(world.cluster.kinds())

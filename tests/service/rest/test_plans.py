@@ -1,9 +1,12 @@
 """Plans that wait for approval: their list, approvals and rejections."""
 
+import asyncio
 from dataclasses import replace
+from unittest.mock import Mock
 
 import pytest
 
+from automation.errors import DependencyUnavailable
 from automation.function_stacks import function_list
 from automation.functions import approvals
 from tests.automation.tables import cases
@@ -84,6 +87,22 @@ async def test_an_approval_never_changes_another_function_that_is_alike(
 
     assert (await client.post(f"{paths[0]}/approve", headers=BOB)).status_code == status
     assert await listed(client, "/plans") == waiting
+
+
+async def test_an_unlisted_plan_returns_by_a_sweep_or_its_repeated_event(client, world, monkeypatch):
+    await park(world, "zed/a")
+    noted, deletion = set(world.objects.objects), world.delete("delete zed/a")
+    for repair in (lambda: asyncio.to_thread(world.cleanup.round), lambda: world.send(deletion)):
+        world.objects.objects.clear()
+        with monkeypatch.context() as patch:
+            patch.setattr(world.objects, "put", Mock(side_effect=DependencyUnavailable("away")))
+            assert (await world.send(deletion)).status == "parked"
+        assert await listed(client, "/plans") == []
+
+        await repair()
+
+        assert await listed(client, "/plans") == ["zed/a"]
+    assert set(world.objects.objects) <= noted
 
 
 async def test_a_rejection_needs_a_reason_and_the_right_to_approve(client, world):
