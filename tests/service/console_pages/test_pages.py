@@ -12,9 +12,11 @@ from automation.function_stacks import function_list
 from automation.functions.status import Condition, Reason
 from automation.logs.lines import PodLine
 from service import health
+from service.console_pages.failed_code import around, place_named
 from service.console_pages.functions import Listed
 from service.rest import environment
 from tests.automation.fakes import BEGAN
+from tests.automation.tables import cases
 from tests.service.console_world import HOSTILE, PAGES, shows, words
 from tests.service.messages import binary
 from tests.service.rest_world import client_of
@@ -160,6 +162,26 @@ async def test_present_lines_are_shown_while_earlier_ones_cannot_be_read(make):
     page = await client_of(world).get("/console/functions/tp1/p1?log=order=17")
 
     shows(page, "charged order=17", "earlier ones: Loki is away")
+
+
+@cases(
+    (5, [(4, "b", False), (5, "c", True), (6, "", False), (7, "d", False)]),
+    (1, [(1, "a", True), (2, "", False), (3, "", False), (4, "b", False)]),
+    (8, ()),
+    (0, ()),
+)
+def test_code_is_shown_around_its_line_without_empty_ones_at_the_ends(line, shown):
+    assert (around("a\n\n\nb\nc\n\nd\n", line), around("", line)) == (shown, ())
+
+
+@cases(
+    ({"a.py": "x\ncontext.step(pay, name='pay')"}, {"file": "a.py", "line": 2}),
+    ({"a.js": "step(`pay`)", "b.js": "pay()"}, {"file": "a.js", "line": 1}),
+    ({"a.py": "'pay'\n'pay'"}, None),
+    ({"a.py": "pay()"}, None),
+)
+def test_a_step_is_found_in_the_code_by_its_name(texts, place):
+    assert place_named(texts, "pay") == place
 
 
 async def test_the_platform_names_a_command_only_for_a_dependency_that_fails(reader, empty, monkeypatch):

@@ -54,6 +54,7 @@ async def test_only_a_failed_call_is_a_run_and_is_tried_again_with_the_same_data
     found = await client.json(path)
     assert found["state"] == found["history"][-1]["what"] == "succeeded"
     assert found["history"][1]["by"] == "ann"
+    assert (await client.json("/functions"))["functions"][0]["failed_calls"] == 0
 
 
 @cases((False, "sent-again", 1), (True, "failed", 2))
