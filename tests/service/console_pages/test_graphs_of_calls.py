@@ -95,6 +95,7 @@ async def test_a_graph_has_the_last_hour_from_one_query_that_holds_no_page_up(
         prometheus.is_quick.set() if is_quick else prometheus.is_quick.clear()
 
         shows(page := await client.get(PAGE), said)
+        await client.get("/console")  # whose own query takes the place of no other
 
         await eventually(lambda queries=queries: len(of_the_hour(prometheus)) == queries)
     assert 'function="lambda-tp1-p1"' in of_the_hour(prometheus)[0]["query"]
