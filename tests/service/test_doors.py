@@ -4,6 +4,7 @@ import functools
 import json
 import re
 import time
+from dataclasses import replace
 from itertools import product
 from pathlib import Path
 
@@ -14,15 +15,14 @@ from automation.events.model import FunctionId
 from automation.events.parser import SERVED
 from components.event_paths import EVENT_PATHS
 from service import doors
-from service.event_signatures import SignatureSettings
 from service.routing import Endpoint, UnlistedDoor, routes
 from service.sessions import COOKIE
 from tests.automation.tables import cases
 from tests.service import clients, messages
 from tests.service.clients import Client
 from tests.service.console_world import OWN, browser_of, sign_in
-from tests.service.messages import KEY, NEWER, STRUCTURED, alone_in_a_batch, binary, sign, structured
-from tests.service.rest_world import bearer
+from tests.service.messages import NEWER, OLDER, STRUCTURED, alone_in_a_batch, binary, sign, structured
+from tests.service.rest_world import LINES, bearer
 
 SECURITY = Path(__file__).parents[2] / "docs" / "security.md"
 
@@ -60,52 +60,9 @@ WANTED = {
         POST /build
     """,  # a cancellation, which needs `operate`
     "read": """
-        GET /whoami
-        GET /functions
-        GET /functions/{third_party_id}/{parser_id}
-        HEAD /functions/{third_party_id}/{parser_id}/code/{sha256}
-        GET /functions/{third_party_id}/{parser_id}/logs
-        GET /functions/{third_party_id}/{parser_id}/restore
-        GET /functions/{third_party_id}/{parser_id}/revisions/{revision}/code
-        GET /functions/{third_party_id}/{parser_id}/revisions/{revision}/provenance
-        GET /functions/{third_party_id}/{parser_id}/trial
-        GET /functions/{third_party_id}/{parser_id}/waiting-runs
-        GET /functions/{third_party_id}/{parser_id}/waiting-runs/questions
         POST /functions/{third_party_id}/{parser_id}/waiting-runs/answers
-        GET /builds
-        GET /builds/{build_id}
-        GET /builds/{build_id}/attestation
-        GET /builds/{build_id}/sbom
-        GET /builds/{build_id}/logs
-        GET /provenance
-        GET /plans
-        GET /runs
-        GET /runs/{run_id}
-        GET /runs/{run_id}/logs
-        GET /logs
-        GET /unknown-functions
-        GET /async-jobs/stats
-        GET /broker
-        GET /status
-        GET /api/dlq
-        GET /api/dlq/letters
-        GET /api/dlq/letters/{letter}
-        GET /2025-12-01/durable-executions/{arn:path}
-        GET /2025-12-01/durable-executions/{arn:path}/history
-        GET /console
-        GET /console/builds/{build_id}
+        HEAD /functions/{third_party_id}/{parser_id}/code/{sha256}
         POST /console/changes
-        GET /console/dead-letters
-        GET /console/dead-letters/{letter}
-        GET /console/functions/{third_party_id}/{parser_id}
-        GET /console/functions/{third_party_id}/{parser_id}/code
-        GET /console/functions/{third_party_id}/{parser_id}/runs
-        GET /console/functions/{third_party_id}/{parser_id}/trial
-        GET /console/plans
-        GET /console/plans/{plan_id}
-        GET /console/platform
-        GET /console/runs/{run_id}
-        GET /console/runs/{run_id}/way
     """,
     "operate": """
         POST /functions/{third_party_id}/{parser_id}/drift
@@ -150,19 +107,16 @@ WANTED = {
         POST /console/plans/{plan_id}/reject
     """,
 }
-"""What a gateway's clients need at each door, whatever the list of doors says."""
+"""What a gateway's clients need at each door, whatever the list of doors says. Any other GET: `read`."""
 SIGNING_IN = {"GET /", "GET /console/sign-in", "POST /console/sign-in", "POST /console/sign-out"}
 """Doors that anybody may ask, and that answer 401 to a wrong token in their form."""
 OF_FUNCTIONS = {"POST /functions/{third_party_id}/{parser_id}"}
 """See test_calls.py."""
 OF_THE_BROKER = {"POST /foreign-events", "POST /start-events"}
 
-TOKENS = {
-    "reader": ("reader-0123456789 name=rea rights=read", "read"),
-    "operator": ("operator-0123456789 name=oli rights=operate", "read operate"),
-    "deployer": ("deployer-0123456789 name=dan rights=deploy", "read operate deploy"),
-    "approver": ("approver-0123456789 name=bob rights=approve", "read approve"),
-}
+TOKENS = {"reader": "read", "operator": "read operate", "deployer": "read operate deploy"}
+TOKENS["approver"] = "read approve"
+"""What holders of the tokens in LINES may do."""
 REMOVED = "removed-0123456789 name=gone rights=deploy,approve"
 BROWSERS = {
     "ID token of a reader": "read",
@@ -196,8 +150,15 @@ FILLED = {
 }
 
 
-def listed(text):
-    return [line.strip() for line in text.strip().splitlines()]
+def wanted_at(served):
+    """Return what a gateway's clients need, by the names of these doors."""
+    listed = {line.strip(): right for right, text in WANTED.items() for line in text.strip().splitlines()}
+    reading = {name for name in served - SIGNING_IN if name.startswith("GET ")}
+    return dict.fromkeys(reading, "read") | listed
+
+
+def names_of(some):
+    return {f"{door.method} {door.path}" for door in some}
 
 
 def event(kind, data=None, **more):
@@ -231,13 +192,12 @@ async def send(world, port, method, address, headers, body):
 
 
 @pytest.fixture
-def signing(make, tmp_path):
+def signing(make, signatures):
     """Return a world that knows TOKENS, and wants signatures at some paths."""
 
     def signing(paths=EVENT_PATHS[1:], **settings):
-        (tmp_path / "keys").write_text(KEY)
-        world = make(signatures=SignatureSettings(keys_file=tmp_path / "keys", paths=paths), **settings)
-        world.tokens.write_text("\n".join(line for line, _ in TOKENS.values()))
+        world = make(signatures=replace(signatures, paths=paths), **settings)
+        world.tokens.write_text("\n".join(LINES[who] for who in TOKENS))
         return world
 
     return signing
@@ -253,7 +213,7 @@ def world(signing, issuer):
 def at(world, port, who=""):
     """Return a client of one port, with the token of somebody."""
     scheme = "https" if port == 8443 else "http"
-    return Client(world.app, bearer(TOKENS[who][0]) if who else {}, f"{scheme}://service:{port}")
+    return Client(world.app, bearer(who) if who else {}, f"{scheme}://service:{port}")
 
 
 async def cookie(world, line):
@@ -267,7 +227,7 @@ async def callers(world, issuer, tokens):
     tokens.write_text(f"{known}\n{REMOVED}")
     gone = await cookie(world, REMOVED)
     tokens.write_text(known)
-    session = {who: await cookie(world, line) for who, (line, _) in TOKENS.items()}
+    session = {who: await cookie(world, LINES[who]) for who in TOKENS}
     team = ["platform-team"]
     head, claims, _ = issuer.token(groups=team).split(".")
     elsewhere = {"sec-fetch-site": "cross-site", "origin": "https://elsewhere.example"}
@@ -282,7 +242,7 @@ async def callers(world, issuer, tokens):
         "a proxy's header": {"x-forwarded-user": "ann@example.com", "x-forwarded-groups": team[0]},
         "session of a removed token": gone,
         "forged session": {"cookie": f"{COOKIE}=9999999999.{'0' * 64}"},
-        **{who: bearer(line) for who, (line, _) in TOKENS.items()},
+        **{who: bearer(who) for who in TOKENS},
         "ID token of a reader": issuer.bearer(groups=["readers"], email=None),
         "ID token of the team": issuer.bearer(groups=team, email=None),
         "session of a reader": session["reader"],
@@ -297,7 +257,7 @@ def may(who, name, wanted):
     method, path = name.split(" ")
     if wanted == "nothing":
         return True
-    held = dict.fromkeys(REFUSED, "") | {each: rights for each, (_, rights) in TOKENS.items()}
+    held = dict.fromkeys(REFUSED, "") | TOKENS
     if path.startswith("/console") or path == "/builds/{build_id}/logs":
         held |= BROWSERS
         if who == "session, from another site" and method != "GET":
@@ -306,29 +266,23 @@ def may(who, name, wanted):
 
 
 async def test_every_door_lets_in_who_has_the_right_and_nobody_else(world, issuer):
+    served = {f"{verb} {one.path}" for one in world.app.routes for verb in one.methods - {"HEAD"} or {"HEAD"}}
+    rights = wanted_at(served)
     everybody, wrong = await callers(world, issuer, world.tokens), []
     assert set(everybody) == {*REFUSED, *TOKENS, *BROWSERS}
-    for wanted, names in WANTED.items():
-        for name, (who, headers) in product(listed(names), everybody.items()):
-            status, text = await ask(world, 8443, name, headers)
-            if (status not in (401, 403)) != may(who, name, wanted) or status == 500:
-                wrong.append((name, who, status, text[:80]))
+    for (name, wanted), (who, headers) in product(rights.items(), everybody.items()):
+        status, text = await ask(world, 8443, name, headers)
+        if (status not in (401, 403)) != may(who, name, wanted) or status == 500:
+            wrong.append((name, who, status, text[:80]))
 
     assert wrong == []
-
-
-def test_no_door_is_missing_in_these_tests(world):
-    served = {f"{verb} {one.path}" for one in world.app.routes for verb in one.methods - {"HEAD"} or {"HEAD"}}
-
-    known = {name for names in WANTED.values() for name in listed(names)}
-    assert served == {*SIGNING_IN, *OF_THE_BROKER, *OF_FUNCTIONS, *known}
-    assert served == {f"{door.method} {door.path}" for door in doors.SERVICE}
+    assert served == names_of(doors.SERVICE) == {*SIGNING_IN, *OF_THE_BROKER, *OF_FUNCTIONS, *rights}
 
 
 async def test_each_port_has_its_own_doors(world):
-    names = {f"{door.method} {door.path}" for door in doors.SERVICE if door.method != "HEAD"}
+    names = names_of(door for door in doors.SERVICE if door.method != "HEAD")
     elsewhere = "on this port|functions call others here, and nothing else"
-    token = bearer(TOKENS["deployer"][0])
+    token = bearer("deployer")
     of_runs = ("/checkpoint", "}/call", "/state", "/succeed", "/fail", "/heartbeat")
     for port, wanted in {
         8080: names - OF_THE_BROKER - OF_FUNCTIONS,
@@ -383,27 +337,14 @@ async def test_paths_that_are_signed_where_the_broker_has_no_port_of_its_own(sig
         assert (await client.tell(sign(message), address)).status_code != 401
 
 
-PLANNED = """
-    io.knative.lambda.command.build.cancel
-    io.knative.lambda.command.build.retry
-    io.knative.lambda.command.build.start
-    io.knative.lambda.command.function.deploy
-    io.knative.lambda.command.function.promote
-    io.knative.lambda.command.function.rollback
-    io.knative.lambda.command.service.create
-    io.knative.lambda.command.service.delete
-    io.knative.lambda.command.service.update
-    io.knative.lambda.lifecycle.build.completed
-    io.knative.lambda.lifecycle.build.failed
-    io.knative.lambda.lifecycle.build.timeout
-    network.notifi.lambda.build.complete
-    network.notifi.lambda.build.failed
-    network.notifi.lambda.build.start
-    network.notifi.lambda.service.delete
-"""
+PLANNED = {
+    *(f"{NEWER}command.build.{verb}" for verb in ("cancel", "retry", "start")),
+    *(f"{NEWER}command.function.{verb}" for verb in ("deploy", "promote", "rollback")),
+    *(f"{NEWER}command.service.{verb}" for verb in ("create", "delete", "update")),
+    *(f"{NEWER}lifecycle.build.{end}" for end in ("completed", "failed", "timeout")),
+    *(f"{OLDER}{name}" for name in ("build.complete", "build.failed", "build.start", "service.delete")),
+}
 """Types whose events have a plan, so that who may approve it may send them with its id."""
-
-
 OPERATING = {"io.knative.lambda.command.build.cancel", "io.knative.lambda.command.build.retry"}
 """Types whose events need `operate` alone, with no more than ids."""
 
@@ -424,12 +365,12 @@ async def test_events_want_the_right_for_what_they_do(mode, world):
     for kind, plan, who in product((*SERVED, "order.paid"), (None, "plan-" + "0" * 32), TOKENS):
         data = ANY_DATA | ({"status": "success"} if kind.endswith("build.complete") else {})
         sent = mode(**event(kind, data, subject="none/such", planid=plan))
-        headers = sent["headers"] | bearer(TOKENS[who][0])
+        headers = sent["headers"] | bearer(who)
         if (await send(world, 8443, "POST", "/events", headers, sent["content"]))[0] not in (401, 403):
             let_in.setdefault((kind, bool(plan)), set()).add(who)
 
     with_plan = {kind for (kind, planned), who in let_in.items() if planned and "approver" in who}
-    assert with_plan == set(listed(PLANNED))
+    assert with_plan == PLANNED
     for (kind, planned), who in let_in.items():
         assert planned or who == ({"operator", "deployer"} if kind in OPERATING else {"deployer"}), kind
     assert len(let_in) == 2 * (len(SERVED) + 1), "who may deploy may send all of them"
@@ -456,13 +397,12 @@ async def test_doors_of_the_dead_letter_service(signing, program):
     signing()
     probes = ("GET /health", "GET /healthz", "GET /ready", "GET /readyz", "GET /metrics")
     wanted = {"POST /": "", **dict.fromkeys(probes, ""), "POST /dlq/process": "operate"}
-    for right in ("read", "operate"):
-        wanted |= {name: right for name in listed(WANTED[right]) if "/api/dlq" in name}
-    for name, (who, (line, held)) in product(wanted, {"": ("", ""), **TOKENS}.items()):
-        status, _ = await ask(program, 8080, name, bearer(line) if who else {})
+    wanted |= {name: right for name, right in wanted_at(names_of(doors.SERVICE)).items() if "/dlq" in name}
+    for name, (who, held) in product(wanted, {"": "", **TOKENS}.items()):
+        status, _ = await ask(program, 8080, name, bearer(who) if who else {})
         assert (status not in (401, 403)) == (wanted[name] in held), (name, who)
 
-    assert set(wanted) == {f"{door.method} {door.path}" for door in doors.DEAD_LETTERS}
+    assert set(wanted) == names_of(doors.DEAD_LETTERS)
 
 
 @cases(

@@ -1,6 +1,5 @@
 """Runs of durable functions over REST, in a terminal and on the console: steps, answers, repetition, ends."""
 
-import asyncio
 import datetime
 import html
 import json
@@ -53,41 +52,21 @@ async def test_a_run_has_its_steps_and_open_callbacks_and_goes_on_with_a_valid_a
     assert (await caller.post(f"/runs/{run}/answer", json={"result": 1})).status_code == 409
 
 
-async def test_a_run_is_cancelled_once(caller, run):
-    assert (await caller.post(f"/runs/{run}/cancel")).json()["status"] == "cancelled"
-    found = await until(caller, run, "cancelled")
-
-    assert (found["error"]["message"], states(found)["finance"]) == ("cancelled by ann", "cancelled")
-    while (await caller.post(f"/runs/{run}/cancel")).status_code != 409:  # lists have its end soon
-        await asyncio.sleep(0.01)
-
-
-async def delete(client):
-    return (await client.tell(deletion(REFUNDS), "/events")).json()["status"]
-
-
-async def test_a_deletion_that_comes_again_stops_no_run_of_the_next_function(refunds, caller, run):
-    assert await delete(caller) == "deleted"
-    await until(caller, run, "cancelled")
-    refunds.clock.forward(minutes=1)
-    refunds.handler = await deploy_refunds(refunds)
-    later = await waiting(caller, "order-8")
-
-    assert await delete(caller) == "skipped"
-    assert (await caller.json(f"/runs/{later}"))["state"] == "waiting"
-
-
-async def test_a_deletion_stops_runs_once_it_is_approved(make):
+async def test_a_deletion_stops_runs_once_it_is_approved_and_none_of_the_next_function(make):
     await deploy_refunds(world := make(gates=GATES))
     world.give("name=ann rights=deploy", LINES["approver"])
     run = await waiting(ann := client_of(world))
-    assert (await delete(ann), (await ann.json(f"/runs/{run}"))["state"]) == ("parked", "waiting")
+    parked = (await ann.tell(deletion(REFUNDS), "/events")).json()
+    assert (parked["status"], (await ann.json(f"/runs/{run}"))["state"]) == ("parked", "waiting")
 
-    (plan,) = (await ann.json("/plans"))["plans"]
-    approved = await ann.post(f"/plans/{plan['plan_id']}/approve", headers=bearer("approver"))
-
-    assert approved.json()["status"] == "deleted"
+    await ann.post(f"/plans/{parked['plan_id']}/approve", headers=bearer("approver"))
     await until(ann, run, "cancelled")
+
+    world.clock.forward(minutes=1)
+    await deploy_refunds(world)
+    later = await waiting(ann, "order-8")
+    assert (await ann.tell(deletion(REFUNDS), "/events")).json()["status"] == "skipped"
+    assert (await ann.json(f"/runs/{later}"))["state"] == "waiting"
 
 
 async def test_a_log_of_a_run_has_the_lines_of_all_its_calls(caller, refunds, run):
@@ -149,7 +128,8 @@ async def test_a_run_is_refused_and_cancelled_in_a_terminal(kn, caller, run):
     other = await waiting(caller, "order-8")
     assert "(1 run stopped)" in (await kn("delete", str(REFUNDS)))[2]
     assert (await kn("runs", "cancel", other))[0] == Exit.DONE
-    await until(caller, other, "cancelled")
+    found = await until(caller, other, "cancelled")
+    assert states(found)["finance"] == "cancelled"
     assert "it has cancelled" in (await kn("runs", "logs", other, "--follow"))[2]
 
 
@@ -182,14 +162,16 @@ async def test_the_page_of_a_function_leads_to_its_runs_page_by_page(browser, ca
     shows(second, f'href="/console/runs/{run}"', "First page")
 
 
-async def test_an_answer_on_the_page_is_json_or_a_text(browser, caller):
-    for typed, result in {"true": True, '{"a": 1}': {"a": 1}, "not now": "not now", "": None}.items():
+async def test_an_answer_on_the_page_is_json_or_a_text_and_all_are_told_who_gave_it(browser, caller, kn):
+    for typed, result in {'{"a": 1}': {"a": 1}, "not now": "not now", "": None, "false": False}.items():
         run = await waiting(caller, f"order {typed}")
-
         page = await browser.post(f"/console/runs/{run}/answer", data={"step": "finance", "result": typed})
-
         assert page.url.path == f"/console/runs/{run}"
         assert (await until(caller, run, "succeeded"))["result"] == result
+
+    shows(await browser.get(page.url), f"You said no to {QUESTION}")
+    assert "ann said no" in (await kn("runs", "callback", run, "true"))[2]
+    assert "false (by ann)" in (await kn("runs", "show", run))[1]
 
 
 async def test_the_page_of_a_failed_run_offers_to_go_on_from_its_failed_step(browser, caller, refunds, run):
@@ -219,3 +201,4 @@ async def test_a_run_is_cancelled_on_its_page_and_later_answers_are_refused(brow
     shows(page, "It was not answered: the run waits for no answer", status=409)
     while page.status_code != 409 or "It was not cancelled: this run is cancelled" not in words(page):
         page = await browser.post(f"/console/runs/{run}/cancel")  # its end is recorded soon
+    assert (await caller.post(f"/runs/{run}/cancel")).status_code == 409

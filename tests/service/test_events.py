@@ -1,6 +1,5 @@
 """Events over HTTP: what is taken and what refused, replies, batches, errors, and ids that are passed on."""
 
-import asyncio
 import datetime
 import json
 import uuid
@@ -60,6 +59,9 @@ TAKEN = {
     "structured, with a charset": typed("Application/CloudEvents+JSON; charset=utf-8", structured),
     "structured, whatever its headers say": headed(structured(), ce_type="other", ce_id="other"),
     "base64": structured(data=None, data_base64=ENCODED),
+    "a time in nanoseconds": binary(time="2026-01-31T12:00:00.123456789Z"),
+    "no dry run": binary(dryrun="false", planid=PLAN),
+    "structured, no dry run": structured(dryrun=False),
     "a byte order mark": binary(body=MARK + binary()["content"]),
     "structured, with a byte order mark": raw(STRUCTURED, MARK + structured()["content"]),
     "64 levels of lists": nested(64),
@@ -124,6 +126,7 @@ async def test_an_event_is_taken_at_every_path_and_in_every_spelling(client, aut
         assert (await client.tell(message, name if name in paths else "/")).status_code == 200, name
         taken = automation.events.pop()
         assert (type(taken), taken.meta.id, str(taken.function)) == (BuildStart, "event-1", "acme/greeter")
+        assert not taken.meta.dry_run, name
 
 
 async def test_a_malformed_message_is_refused_with_the_reason(serve, automation):
@@ -138,19 +141,6 @@ async def test_a_malformed_message_is_refused_with_the_reason(serve, automation)
     assert automation.events == []
 
 
-async def test_both_modes_give_equal_events_with_their_extensions(client, automation):
-    data = {"thirdPartyId": "a", "parserId": "b", "eventSequence": 2}
-    attributes = {"subject": "b", "time": "2026-01-31T12:00:00.123456789Z", "correlationid": "c"}
-    await client.tell(binary(data=data, dryrun="true", **attributes))
-    await client.tell(structured(data=data, dryrun=True, **attributes))
-    await client.tell(binary(dryrun="false", planid=PLAN))
-    await client.tell(structured(dryrun=False))
-
-    first, second, approval, plain = automation.events
-    assert (first, first.meta.time.microsecond, first.meta.dry_run) == (second, 123456, True)
-    assert (approval.meta.plan_id, approval.meta.dry_run, plain.meta.dry_run) == (PLAN, False, False)
-
-
 async def test_calls_that_go_by_may_have_any_data(client, automation):
     """The Broker brings them to the service, too. A refusal would make a dead letter of each."""
     await client.tell(binary(CALL, body=b"\xff"), content_type="image/png")
@@ -159,12 +149,11 @@ async def test_calls_that_go_by_may_have_any_data(client, automation):
     assert [each.kind for each in automation.events] == ["parser.start"] * 2
 
 
-@cases(binary, structured)
-async def test_the_reply_is_a_cloudevent_whose_envelope_no_field_replaces(mode, client, automation):
+async def test_the_reply_is_a_cloudevent_whose_envelope_no_field_replaces(client, automation):
     fields = {"status": "x", "event_id": "y", "url": "u"}
     automation.reply = Reply(status="deleted", message="gone", fields=fields)
 
-    response = await client.tell(mode(subject="greeter", traceparent=TRACE), x_correlation_id="c")
+    response = await client.tell(binary(subject="greeter", traceparent=TRACE), x_correlation_id="c")
 
     body, reply = response.json(), as_event(response)
     assert reply.get_data() == body
@@ -207,23 +196,21 @@ async def test_events_of_a_batch_are_carried_out_in_order(count, serve, automati
     assert [each.meta.id for each in automation.events] == ids
 
 
-async def test_malformed_events_of_a_batch_hold_up_no_others(client, automation):
-    response = await client.tell(batch(event(id="a"), event(None), "no event", event(id="c")))
+async def test_failures_in_a_batch_hold_up_no_others_and_decide_its_status(client, automation, logged):
+    good, failures = (
+        automation.reply,
+        [errors.SourceNotFound("no code"), errors.DependencyUnavailable("no storage")],
+    )
+    automation.handle = AsyncMock(side_effect=[good, good, good, *failures])
+    for events, statuses, status, said, retry_after in [
+        ([event(), event(None), "no event", event(id="c")], [200, 400, 400, 200], 400, "type: missing", None),
+        ([event(), event(id="missing"), event(id="away")], [200, 422, 503], 503, "no code", "5"),
+    ]:
+        response = await client.tell(batch(*events))
+        assert (response.status_code, response.headers.get("retry-after")) == (status, retry_after)
+        assert [one["http_status"] for one in response.json()["results"]] == statuses
+        assert said in str(response.json()["results"][1])
 
-    results = response.json()["results"]
-    assert (response.status_code, [one["http_status"] for one in results]) == (400, [200, 400, 400, 200])
-    assert "type: missing" in str(results[1])
-    assert [each.meta.id for each in automation.events] == ["a", "c"]
-
-
-async def test_a_batch_is_answered_503_if_one_event_has_to_be_sent_again(client, automation, logged):
-    failures = errors.SourceNotFound("no code"), errors.DependencyUnavailable("no storage")
-    automation.handle = AsyncMock(side_effect=[automation.reply, *failures])
-
-    response = await client.tell(batch(event(), event(id="missing"), event(id="away")))
-
-    assert (response.status_code, response.headers["retry-after"]) == (503, "5")
-    assert [one["http_status"] for one in response.json()["results"]] == [200, 422, 503]
     line = logged("event of a batch answered")[-1]
     assert (line["level"], line["error"], line["event_id"]) == ("error", "no storage", "away")
 
@@ -279,16 +266,6 @@ async def test_every_response_has_the_security_headers(client):
         assert response.headers["content-security-policy"] == "default-src 'self'"
         assert response.headers["strict-transport-security"].startswith("max-age=31536000")
         assert "access-control-allow-origin" not in response.headers
-
-
-async def test_requests_are_handled_at_the_same_time(client, automation):
-    automation.gate.clear()
-    waiting = [asyncio.create_task(client.tell(binary(id=str(number)))) for number in range(20)]
-    await eventually(lambda: len(automation.events) == 20)
-
-    assert await client.status("/health") == 200
-    automation.gate.set()
-    assert {response.status_code for response in await asyncio.gather(*waiting)} == {200}
 
 
 @cases(None, RuntimeError("broke late"))

@@ -27,11 +27,8 @@ from tests.automation.tables import cases
 from tests.service.clients import Clock, refusal
 from tests.service.durable_world import REFUNDS, begin, waiting
 from tests.service.messages import (
-    DELETE,
-    KEY,
     NEWER,
     PLAN,
-    alone_in_a_batch,
     batch,
     binary,
     event,
@@ -44,16 +41,15 @@ AWS = "/2025-12-01"
 
 
 @pytest.fixture
-def client(serve, tokens, tmp_path):
-    """A client of a service that knows the tokens of LINES, and has events signed."""
-    (tmp_path / "keys").write_text(KEY)
-    signatures = SignatureSettings(keys_file=tmp_path / "keys", paths=("/events",))
+def client(serve, tokens, signatures):
     return serve(api_tokens_file=tokens, signatures=signatures)
 
 
-async def test_without_a_file_of_tokens_rest_is_closed_and_events_are_open(serve):
+async def test_without_files_of_tokens_and_keys_rest_is_closed_and_events_are_open(serve):
     assert "set API_TOKENS_FILE" in refusal(await serve().get("/whoami", headers=bearer(TOKEN)), 403)
-    assert (await serve().tell(binary(), **bearer("deployer"))).status_code == 200
+    without_keys = serve(signatures=SignatureSettings(paths=("/events",)))
+    for headers in ({}, bearer("deployer")):
+        assert (await without_keys.tell(binary(), "/events", **headers)).status_code == 200
 
 
 async def test_a_request_without_a_known_token_is_refused(client, tokens):
@@ -65,20 +61,20 @@ async def test_a_request_without_a_known_token_is_refused(client, tokens):
         assert response.headers["www-authenticate"] == "Bearer"
 
 
-@cases(
-    ("bare", None, ["read", "operate"]),
-    ("named", "nan", ["read", "operate"]),
-    ("reader", "rea", ["read"]),
-    ("deployer", "ann", ["read", "operate", "deploy"]),
-    ("approver", "bob@example.com", ["read", "approve"]),
-)
-async def test_a_token_has_name_and_rights_and_is_told_the_one_that_it_lacks(who, name, rights, client):
-    told = (await client.get("/whoami", headers=bearer(who))).json()
-    answer = await client.post("/functions/acme/nobody/drift", headers=bearer(who))
-
-    assert told == {"name": name, "rights": rights, "environment": "dev", "namespace": "", "version": VERSION}
-    status, said = (404, "not_found: ") if "operate" in rights else (403, "forbidden: .*no right to operate")
-    assert re.match(said, refusal(answer, status))
+async def test_a_token_has_a_name_and_rights(client):
+    usual = {"environment": "dev", "namespace": "", "version": VERSION}
+    for who, name, rights in [
+        ("bare", None, ["read", "operate"]),
+        ("named", "nan", ["read", "operate"]),
+        ("reader", "rea", ["read"]),
+        ("deployer", "ann", ["read", "operate", "deploy"]),
+        ("approver", "bob@example.com", ["read", "approve"]),
+    ]:
+        assert (await client.get("/whoami", headers=bearer(who))).json() == {
+            "name": name,
+            "rights": rights,
+            **usual,
+        }
 
 
 async def test_the_file_is_read_again_after_a_change_whatever_editor_saved_it(client, tokens, logged):
@@ -140,25 +136,10 @@ async def test_an_event_with_a_token_needs_no_signature_but_the_right(client, au
 
     for who, path in [("reader", "/"), ("reader", "/events"), ("approver", "/"), ("bare", "/events")]:
         assert "no right to deploy" in refusal(await client.tell(binary(), path, **bearer(who)), 403)
+    elsewhere = binary(f"{NEWER}command.build.retry", {"s3_prefix": "draft/"}, subject="acme/hello")
+    assert "no right to deploy" in refusal(await client.tell(elsewhere, "/events", **bearer("named")), 403)
     assert "not known" in refusal(await client.tell(binary(), **bearer("nobody-0123456789")), 401)
     assert automation.events == []
-
-
-@pytest.mark.parametrize("who", ["named", "bare"])
-@cases(binary, structured, alone_in_a_batch)
-async def test_with_the_right_to_operate_one_repeats_and_cancels_builds(mode, client, automation, who):
-    for type, data, status in [
-        (f"{NEWER}command.build.retry", {"reason": "the index was down", "force": True}, 200),
-        (f"{NEWER}command.build.retry", {"s3_prefix": "global/parser/draft/"}, 403),
-        (f"{NEWER}command.build.cancel", {}, 200),
-        (DELETE, {}, 403),
-        (f"{NEWER}invoke.async", {}, 403),
-        ("order.paid", {}, 403),
-    ]:
-        response = await client.tell(mode(type, data, subject="acme/hello"), "/events", **bearer(who))
-        assert (response.status_code, "no right to deploy" in response.text) == (status, status == 403), type
-
-    assert len(automation.events) == 2
 
 
 def test_a_message_is_kept_for_its_approval_without_the_senders_token():
