@@ -153,14 +153,13 @@ class MemoryLogs(Fake):
     def __init__(self) -> None:
         self.logs: dict[str, bytes] = {}
         self.scans: dict[str, bytes] = {}
-        self.obstacles: dict[str, str] = {}
 
     def open(self, job_name: str, *, follow: bool) -> LiveLog | None:
         log = self.logs.get(job_name)
         return None if log is None else LiveLog(MemoryStream([log]), ended=True)
 
     def obstacle(self, job_name: str) -> str:
-        return self.obstacles.get(job_name, "")
+        return ""
 
     def scanned(self, job_name: str) -> ByteStream | None:
         log = self.scans.get(job_name)

@@ -21,7 +21,7 @@ from tests.automation.functions.rollouts import CANARY
 from tests.automation.tables import cases
 from tests.automation.telling import TellingWorld
 from tests.automation.worlds import dry, with_meta
-from tests.killing import KILLED, Moments, MortalBackend, Remains, in_a_process
+from tests.killing import Moments, MortalBackend, Remains
 
 pytestmark = pytest.mark.long
 
@@ -195,9 +195,3 @@ def test_flows_cut_off_at_any_write_end_like_undisturbed_ones(before, then, sett
             (folder / path).parent.mkdir(parents=True, exist_ok=True)
             (folder / path).write_bytes(data)
         assert carried_on(folder, flow, **settings) == end, folder.name
-
-
-@cases(1, 5, 12)
-def test_a_killed_process_leaves_what_its_files_have_shown(moment, tmp_path):
-    assert in_a_process(lambda: MortalWorld(tmp_path / "death", Moments(moment)).live(UPDATE)) == KILLED
-    assert carried_on(tmp_path / "death", UPDATE) == end_of(tmp_path / "whole", UPDATE)

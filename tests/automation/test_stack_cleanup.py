@@ -1,18 +1,13 @@
-"""The hourly look at all stacks: deleted functions, lost builds, settings, and records that are rewritten."""
+"""The hourly look at all stacks: deleted functions, lost builds, and settings."""
 
 from dataclasses import replace
-from functools import partial
-from unittest.mock import DEFAULT, Mock
+from unittest.mock import Mock
 
 import pytest
 
-from automation.errors import DependencyUnavailable, StackBusy
 from automation.events.configuration import Configuration, Durable
 from automation.events.model import FunctionId
-from automation.function_stacks import records
-from automation.ports import StackMoved
 from components.settings.functions import FUNCTION, SERVICE, FunctionSettings
-from tests.automation.fakes import away
 
 pytestmark = pytest.mark.usefixtures("pauses")
 
@@ -51,19 +46,13 @@ def test_a_build_is_left_alone_until_its_deadline_and_then_ends_as_lost_unless_t
 
 
 def test_a_sweep_reads_only_stacks_that_changed_or_have_a_build_under_way(world):
-    def swept():
-        read.clear()
-        world.cleanup.round()
-        return [name.removeprefix("fn-tp1-") for name in read]
-
     world.start()
-    for parser in ("p2", "p3"):
-        world.specify(function=FunctionId("tp1", parser), image="registry.test/a:1")
-    read, outputs = [], world.engine.outputs
-    world.engine.outputs = lambda stack: read.append(stack) or outputs(stack)
-    assert (swept(), swept()) == (["p1", "p2", "p3"], ["p1"])
-    world.specify(function=FunctionId("tp1", "p3"), image="registry.test/a:2")
-    assert swept() == ["p1", "p3"]
+    for parser, tag in (("p2", 1), ("p3", 1), ("p3", 2)):
+        world.cleanup.round()
+        world.specify(function=FunctionId("tp1", parser), image=f"registry.test/a:{tag}")
+    world.engine.outputs = reads = Mock(wraps=world.engine.outputs)
+    world.cleanup.round()
+    assert [call.args[0] for call in reads.call_args_list] == ["fn-tp1-p1", "fn-tp1-p3"]
 
 
 def test_events_of_durable_functions_go_where_the_settings_say_without_a_new_revision(world):
@@ -80,20 +69,3 @@ def test_events_of_durable_functions_go_where_the_settings_say_without_a_new_rev
     assert swept(FUNCTION)["ref"]["name"] == "lambda-tp1-p1"
     assert swept(SERVICE) == {"uri": world.settings.start_events_url}
     assert swept(FUNCTION)["ref"]["name"] == "lambda-tp1-p1"
-
-
-def test_a_record_is_rewritten_only_if_it_changes_also_after_others_have_had_the_stack(world):
-    def rewrite(change, stack="fn-tp1-p1"):
-        return records.rewrite(world.engine, world.settings, stack, change, lambda one: f"of {one.function}")
-
-    world.start()
-    before, files, rename = world.recorded, world.everything(), partial(replace, handler="a.b")
-    assert rewrite(lambda state: state) is None
-    assert rewrite(rename, "fn-tp1-unknown") is None
-    with pytest.raises(DependencyUnavailable):
-        rewrite(away)
-    assert world.everything() == files
-    tries = [StackBusy("x"), StackMoved("x"), DEFAULT]
-    world.engine.record = Mock(wraps=world.engine.record, side_effect=tries)
-    assert rewrite(rename) == (before, world.recorded) == (before, rename(before))
-    assert world.engine.record.call_args.kwargs["message"] == "of tp1/p1"

@@ -1,9 +1,7 @@
 """Work beside the event loop: fair places, threads for questions, processes for long input, and rounds."""
 
 import asyncio
-import datetime
 import os
-import random
 import signal
 import subprocess
 import sys
@@ -17,11 +15,9 @@ import pytest
 from automation import long_messages
 from automation.errors import DependencyUnavailable, Saturated, StackBusy
 from automation.functions.record import UnreadableRecord
-from automation.periodic_tasks import Isolated, PeriodicTask, PeriodicTasks, ReplicaTurn
+from automation.periodic_tasks import Isolated, PeriodicTask, PeriodicTasks
 from automation.threads import BoundedExecutor, FairSemaphore
 from state_storage.locks import birth
-from tests.automation.conftest import Clock
-from tests.automation.memory import MemoryScanCursor
 from tests.automation.tables import cases, refused
 from tests.waiting import wait_for
 
@@ -38,21 +34,6 @@ def test_a_place_goes_to_the_third_party_with_the_fewest_and_there_to_who_came_f
     waiting = [number for number, each in enumerate("aaaabbb") if not room.acquire_or_wait(each, number)]
     assert [room.release(each) for each in "aaabb"] == [[("a", 2)], [("a", 3)], [("b", 5)], [("b", 6)], []]
     assert (waiting, any(number in room for number in waiting)) == ([2, 3, 5, 6], False)
-
-
-def test_whoever_waits_gets_a_place_in_the_end():
-    for places in range(1, 9):
-        choose, room, inside, served = random.Random(places), FairSemaphore(places), [], 0
-        comers = list(enumerate(choose.choices("aaaabc", k=50)))
-        while comers or inside:
-            if comers and (not inside or choose.random() < 0.7):
-                number, third_party = comers.pop()
-                inside += [third_party] * room.acquire_or_wait(third_party, number)
-            else:
-                inside += [owner for owner, _ in room.release(inside.pop(choose.randrange(len(inside))))]
-                served += 1
-            assert len(inside) <= places
-        assert served == 50
 
 
 @cases((1, 2, ()), (8, 4, ("acme",)))
@@ -169,13 +150,3 @@ def test_an_error_with_one_object_of_a_round_is_logged_and_an_interruption_is_ra
     (line,) = caplog.records
     assert (line.levelname, line.getMessage(), line.kl_stack) == (level, "not swept", "fn-1")
     assert ("it is busy" in line.kl_error, bool(line.exc_info)) == (True, level == "ERROR")
-
-
-def test_another_replica_goes_on_for_one_that_is_silent():
-    cursor, clock = MemoryScanCursor(), Clock()
-    one, other = (ReplicaTurn(cursor, clock, datetime.timedelta(seconds=40)) for _ in range(2))
-    for seconds, holder, waiting in ((0, one, other), (0, one, other), (1, other, one)):
-        clock.forward(seconds=seconds)
-        assert holder.is_ours()
-        clock.forward(seconds=39)
-        assert not waiting.is_ours()

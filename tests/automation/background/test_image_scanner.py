@@ -83,14 +83,15 @@ def both(text):
     return [("warning", text), ("critical", text)]
 
 
-async def test_a_new_finding_is_one_warning_and_one_critical_alert_until_another_image_has_the_traffic(world):
+async def test_a_new_finding_is_one_warning_and_one_critical_alert_until_it_or_its_image_is_gone(world):
     assert (world.scan(), world.scan(OPENSSL)) == ([], both(FIXED))
     warning, critical = (event["data"] for event in world.broker.events)
     assert (warning["alertName"], critical) == ("ImageVulnerable", {**warning, "severity": "critical"})
     assert (world.scan(OPENSSL), world.scan(OPENSSL, CURL)) == ([], both(UNFIXED))
+    assert (world.scan(CURL), world.scan()) == ([], [("info", UNFIXED)])
+    assert world.scan(OPENSSL) == both(FIXED)
     world.run(OTHER)
-    ((level, text),) = world.alerts()
-    assert (level, FIXED in text) == ("info", True)
+    assert world.alerts() == [("info", FIXED)]
 
 
 @cases(({"ignore_unfixed": True}, [], []), ({"severity": ""}, [OPENSSL], both(FIXED)))

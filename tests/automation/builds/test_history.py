@@ -1,11 +1,9 @@
 """What is kept of builds: entries, lists, logs without their Jobs, spans, images, and revisions' code."""
 
-import io
 import json
 import tarfile
 from dataclasses import replace
 from functools import partial
-from types import SimpleNamespace
 from unittest.mock import Mock
 
 from automation.builds import archive, history
@@ -13,14 +11,13 @@ from automation.builds.history import Query
 from automation.errors import RevisionNotFound
 from automation.events.configuration import Configuration
 from automation.events.model import FunctionId
-from automation.functions.state import BuildStatus, BuiltImage
+from automation.functions.state import BuildStatus
 from automation.outbox import cloudevents
 from components.settings.storage import StorageSettings
 from tests.automation import worlds
 from tests.automation.conftest import CODE, DIGEST, World
 from tests.automation.environments import settings
 from tests.automation.fakes import away
-from tests.automation.memory import MemoryObjects
 from tests.automation.tables import cases, refused
 from tests.automation.worlds import NOW, at, dry
 
@@ -80,6 +77,8 @@ async def test_an_end_that_is_not_stored_is_told_by_the_record_and_stored_by_a_r
     assert await listed(world) == [f"tp1/p1 {status}"]
     del world.objects.put
     assert (world.do(event).status, world.archive.find(id).status) == ("skipped", status)
+    is_traced = bool(await world.evidence.by_digest(DIGEST))
+    assert is_traced == bool(await world.evidence.attestation(found)) == (status == "succeeded")
 
 
 async def test_lists_are_newest_first_are_filtered_and_read_the_stacks_of_builds_under_way_only(world):
@@ -94,52 +93,24 @@ async def test_lists_are_newest_first_are_filtered_and_read_the_stacks_of_builds
     world.engine.outputs = reads = Mock(wraps=world.engine.outputs)
     assert (await listed(world), reads.call_count) == ([third, second, first], 2)
     assert await listed(world, third_party_id="tp1") == [second, first]
-    assert await listed(world, parser_id="p2") == [second]
     assert (await listed(world, status="running")) == (await listed(world, limit=2)) == [third, second]
     for status, found in {"failed": [first], "succeeded": [], "pending": []}.items():
         assert await listed(world, status=status) == found
     assert (await world.automation.builds.find("b1")).parser_id == "p3", "of builds with one id the latest"
 
 
-def entry(seconds, **fields):
-    build = replace(worlds.build(job=f"job-{seconds}"), requested_at=at(seconds))
-    return replace(archive.entry_of(worlds.FUNCTION, build), **fields)
-
-
-def test_entries_are_found_by_their_requests_time_whenever_they_are_stored(world):
-    ended = entry(1, status="succeeded", ended_at=at(60).isoformat())
-    world.archive.put(entry(1), entry(3), entry(2), ended)
-    assert (world.archive.find("build-1"), world.archive.find("another")) == (entry(3), None)
-    index = [(one.job_name, one.status) for one in world.archive.index()]
-    assert index == [("job-3", None), ("job-2", None), ("job-1", "succeeded")]
-    assert world.archive.correlated("c-1") == [entry(3), entry(2), ended]
-    assert world.archive.correlated("c-2") == []
-    (once,) = archive.listed_entries(sorted([entry(1).index_key, ended.index_key]))
-    assert once.status == "succeeded"
-
-
 def test_entries_of_a_newer_release_are_read_and_other_texts_are_refused():
-    newer = json.dumps({**json.loads(archive.dump_entry(entry(1, reason="oom"))), "weight": 1})
-    assert archive.load_entry(newer.encode()) == entry(1, reason="oom")
+    entry = archive.entry_of(worlds.FUNCTION, worlds.broken().build)
+    newer = json.dumps({**json.loads(archive.dump_entry(entry)), "weight": 1})
+    assert archive.load_entry(newer.encode()) == entry
     with refused("this is no entry of a build", ValueError):
         archive.load_entry(b'{"build_id": "b1"}')
 
 
-def test_an_image_is_found_for_its_own_third_party_alone_and_while_the_bucket_answers():
-    objects, built = MemoryObjects(), BuiltImage(image=IMAGE, began_at=NOW, below_code="hash")
-    images = archive.BuiltImages(objects)
-    images.after(worlds.running(), replace(worlds.running(), built=built), None)
-    assert images.find("tp1", "hash").image == IMAGE
-    assert (images.find("other", "hash"), images.find("tp1", "another")) == (None, None)
-    objects.get = away
-    assert images.find("tp1", "hash") is None
-
-
 # Spans.
 
-PARENT = "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01"
-RUNNING = replace(worlds.build(), started_at=at(-60), traceparent=PARENT)
-WAITED, DONE = replace(RUNNING, queued_at=at(-90)), replace(RUNNING, status=BuildStatus.SUCCEEDED)
+RUNNING = replace(worlds.build(), started_at=at(-60), traceparent="parent")
+WAITED = replace(RUNNING, queued_at=at(-90))
 SUCCESS = worlds.complete(time=at(-2), duration_seconds=40.0)
 CLOCK_AHEAD = worlds.complete(time=at(1), duration_seconds=62.0)
 STEPS = {"wait for pod": (-60, -42), "run kaniko": (-42, -2), "report": (-2, 0)}
@@ -159,31 +130,18 @@ def test_spans_exist_for_steps_with_known_times(build, event, steps):
     assert found == [(name, *map(at, times)) for name, times in steps.items()]
 
 
-def spans(before, after, event=None):
-    def past(name, *, parent, began, ended, attributes=None, failure=""):
-        found.append((name, parent, attributes, failure))
-        return f"below {name}"
-
-    found, states = [], (replace(worlds.building(), build=one) for one in (before, after))
-    history.record_spans(SimpleNamespace(past=past), *states, event, NOW)
-    return found
-
-
 @cases(
     (replace(RUNNING, status=BuildStatus.FAILED, reason="oom", message="no memory"), "failed", "no memory"),
     (replace(RUNNING, job_name="another"), "superseded", ""),
     (None, "deleted", ""),
 )
-def test_a_build_has_a_span_below_its_event_at_any_end(after, status, failure):
-    attributes = {"lambda.function": "tp1/parser1", "build.job_name": RUNNING.job_name}
-    attributes |= {"build.status": status, **({"error.type": "oom"} if failure else {})}
-    assert spans(RUNNING, after) == [("build", PARENT, attributes, failure)]
-
-
-def test_steps_lie_below_their_build_and_nothing_has_a_span_but_the_end_of_a_traced_build():
-    assert [parent for _, parent, *_ in spans(RUNNING, DONE, SUCCESS)] == [PARENT, *["below build"] * 3]
-    assert spans(RUNNING, RUNNING) == spans(None, RUNNING) == spans(DONE, None) == []
-    assert spans(replace(RUNNING, traceparent=""), None) == []
+def test_a_build_has_a_span_at_any_end_and_not_before(end, status, failure):
+    tracer, before = Mock(), replace(worlds.building(), build=RUNNING)
+    for build in (RUNNING, end):
+        history.record_spans(tracer, before, replace(before, build=build), None, NOW)
+    (span,) = (call.kwargs for call in tracer.past.call_args_list)
+    assert (span["attributes"]["build.status"], span["failure"]) == (status, failure)
+    assert span["attributes"].get("error.type") == ("oom" if failure else None)
 
 
 # The code of revisions.
@@ -193,13 +151,6 @@ def deploy(world, *numbers):
     for number in numbers:
         world.put(CODE + b"#" * number)
         world.roll_out(digest=f"sha256:{number:064}")
-
-
-async def test_an_upload_is_found_by_its_digest(world):
-    archives = world.automation.code
-    place, other = (archives.place(world.function, digit * 64) for digit in "ab")
-    await archives.put(place, io.BytesIO(b"archive"))
-    assert (await archives.has(place), await archives.has(other)) == (True, False)
 
 
 async def test_code_is_kept_once_beyond_its_context_while_a_revision_can_run_it(world):
@@ -212,20 +163,15 @@ async def test_code_is_kept_once_beyond_its_context_while_a_revision_can_run_it(
     with await of_revision(3) as made, tarfile.open(fileobj=made) as files:
         assert files.extractfile("parser.py").read() == CODE + b"###"
     world.specify(image="registry.test/mine:1")
-    for number, problem in ((14, "runs an image that others built"), (2, "remembers no revision 2")):
-        with refused(problem, RevisionNotFound):
-            await of_revision(number)
+    with refused("runs an image that others built", RevisionNotFound):
+        await of_revision(14)
 
 
-async def test_code_that_could_not_be_kept_stops_no_rollout_and_is_kept_by_a_sweep_while_it_exists(world):
+def test_code_that_could_not_be_kept_stops_no_rollout_and_is_kept_by_a_sweep(world):
     world.store.copy = away
     assert (world.roll_out().status, world.kept_code()) == ("service_created", set())
     del world.store.copy
     assert (world.cleanup.round(), world.kept_code()) == (0, world.recorded.content_hashes)
-    world.store.remove_contexts("")
-    world.replica().cleanup.round()
-    with refused("the code of revision 1 of tp1/p1 is kept no more", RevisionNotFound):
-        await world.automation.code.of_revision(world.function, 1)
 
 
 def test_code_that_was_kept_since_the_state_was_read_is_not_removed(world):

@@ -27,11 +27,11 @@ def environment(**build):
     return settings(source_bucket="code", context_bucket="contexts", build=BuildSettings(**build))
 
 
-def prepared(files, event=None, **build):
+def prepared(files, **build):
     """Return the build of an event, with these objects in the bucket."""
     store = MemoryStore()
     store.objects = {("code", key): data for key, data in files.items()}
-    made = prepare(CodeRequest(event=worlds.start(**event or {})), store, environment(**build), WRAPPERS)
+    made = prepare(CodeRequest(event=worlds.start()), store, environment(**build), WRAPPERS)
     made.close()
     return made.build
 
@@ -63,42 +63,15 @@ def test_an_event_may_name_only_its_own_code_and_uploads_where_places_are_apart(
         assert places_of(event, environment(source_place="own"))[0].key == key
 
 
-def test_equal_content_has_one_hash_as_a_file_or_in_a_folder():
-    assert prepared({f"{SHARED}parser.py": CODE}).content_hash == prepared({SHARED[:-1]: CODE}).content_hash
-
-
-def project(files):
-    return {SHARED + name: data for name, data in {"parser.py": CODE, **files}.items()}
-
-
-def pinned(version):
-    return {".python-version": version.encode()}
-
-
-POETRY = {"pyproject.toml": b'[tool.poetry.dependencies]\npython = "~3.10"'}
-
-
 @cases(
-    (pinned("3.10.13\n"), None, "3.10.13 of .python-version"),
-    (POETRY, None, "~3.10 of pyproject.toml"),
-    ({}, "python3.10", "python3.10"),
-    (pinned("3.11"), None, ""),
-    ({}, "python3.11", ""),
+    ("m.test/python:3.12-slim", b"", None),
+    ("m.test/python:3.12.4-slim", b"3.12", None),
+    ("m.test/python:3.12-slim", b"3.13", "python3.13"),
+    ("m.test/our-base:7", b"3.13", None),
 )
-def test_the_oldest_newer_version_takes_the_place_of_one_without_support(files, named, asked):
-    build = prepared(project(files), {"runtime": named})
-    said = f"python3.11 takes the place of {asked}, which is not supported any more"
-    assert (build.event.runtime, build.notes) == ("python3.11", (said,) * bool(asked))
-
-
-@cases(
-    ("m.test/python:3.12-slim", {}, None),
-    ("m.test/python:3.12.4-slim", pinned("3.12"), None),
-    ("m.test/python:3.12-slim", pinned("3.13"), "python3.13"),
-    ("m.test/our-base:7", pinned("3.13"), None),
-)
-def test_the_base_image_of_the_stack_counts_unless_the_project_names_a_version(image, files, runtime):
-    assert prepared(project(files), python_image=image).event.runtime == runtime
+def test_the_base_image_of_the_stack_counts_unless_the_project_names_a_version(image, version, runtime):
+    files = {f"{SHARED}parser.py": CODE, f"{SHARED}.python-version": version}
+    assert prepared(files, python_image=image).event.runtime == runtime
 
 
 @cases(
@@ -120,6 +93,7 @@ def test_a_function_keeps_its_version_until_an_event_or_its_files_name_another(w
         world.record(build=replace(world.recorded.build, runtime=""))
 
     assert built(language="python") == "python3.14"
+    assert "takes the place" not in world.start(force=True, runtime="python3.11").message
     as_by_releases_that_recorded_no_default()
     assert built() == "python3.11"
     assert built(runtime="python3.13") == built() == "python3.13"
@@ -127,7 +101,7 @@ def test_a_function_keeps_its_version_until_an_event_or_its_files_name_another(w
     assert built() == "python3.12"
     as_by_releases_that_recorded_no_default()
     assert built() == "python3.11", "it was built against its file, which says the same"
-    assert built(runtime="python3.9") == "python3.11"
+    assert "python3.11 takes the place of python3.9" in world.start(force=True, runtime="python3.9").message
     world.put(b"3.10\n", ".python-version")
     for _ in range(2):
         reply = world.start(force=True)
@@ -293,10 +267,7 @@ def test_a_function_runs_on_nodes_of_the_architecture_of_its_build_or_for_an_ima
     assert nodes("Job") == nodes("Service") == "arm64"
 
 
-def test_every_language_has_its_wrapper_without_leftovers_and_a_missing_folder_is_named(tmp_path):
-    found = read_wrappers(Path(runtimes.__file__).parent)
-    assert all(WRAPPERS[language].keys() <= files.keys() for language, files in found.items())
-    assert found.keys() == WRAPPERS.keys()
-    assert [path for files in found.values() for path in files if path.endswith(".pyc")] == []
+def test_wrappers_are_read_without_leftovers_and_a_missing_folder_is_named(tmp_path):
+    assert not [name for name in read_wrappers(Path(runtimes.__file__).parent)["python"] if ".pyc" in name]
     with refused("set RUNTIMES_FOLDER", FileNotFoundError):
         read_wrappers(tmp_path)

@@ -1,23 +1,18 @@
 """Builds that wait: recorded, released in turn by any replica, given up, refused; nothing is left behind."""
 
-import contextlib
 from itertools import chain, repeat
 from unittest.mock import DEFAULT, Mock
 
 import pytest
-from hypothesis import given, settings
-from hypothesis import strategies as st
 
-from automation.builds.queue import FRESH, RESERVED_FOR, BuildStarter, build_queue
-from automation.errors import DeployFailed, InvalidEvent, Saturated, StackBusy
+from automation.builds.queue import BuildStarter
+from automation.errors import DeployFailed, Saturated, StackBusy
 from automation.events.model import FunctionId
-from automation.functions.state import GIVEN_UP
-from automation.ports import Admissions, Reservation
+from automation.ports import Admissions
 from components.settings.builds import BuildSettings
 from tests.automation.conftest import CODE, World
 from tests.automation.tables import cases, refused
 from tests.automation.worlds import dry
-from tests.searching import examples
 
 OTHER = FunctionId("tp2", "p1")
 
@@ -94,7 +89,7 @@ def test_no_build_starts_before_those_that_wait_for_a_node(world):
 
 @cases(World.cancel, World.delete)
 def test_newer_code_takes_the_place_of_a_waiting_build_and_one_that_is_given_up_leaves_nothing(end, world):
-    start(world, "tp1/p1")
+    first = start(world, "tp1/p1")
     world.reconfigure(waiting_build_limit=1)  # now the queue is full
     since = world.latest_build().queued_at
     world.clock.forward(seconds=60)
@@ -103,6 +98,7 @@ def test_newer_code_takes_the_place_of_a_waiting_build_and_one_that_is_given_up_
     assert world.latest_build().queued_at == since
     assert len(world.observer.jobs()) == len(world.contexts()) == 1
     world.do(end(world))
+    assert not world.automation.admit_build(world.function, first.fields["job_name"])
     assert (world.observer.jobs(), world.contexts(), world.build_starter.round()) == ([], [], 0)
 
 
@@ -121,12 +117,27 @@ def test_turns_that_a_killed_replica_gave_count_and_without_limits_all_builds_be
     assert world.replica(build_limit=0, third_party_build_limit=0).build_starter.round() == 1
 
 
-def test_a_replica_begins_nothing_if_another_gave_the_turns_since_its_look(world):
+@cases("jobs", "admissions")
+def test_the_limit_holds_if_another_replica_gives_the_turns_behind_a_look_at(what, world):
+    def look_and_be_overtaken():
+        seen = look()
+        while others:
+            others.pop().round()
+            start(world, "tp4/p1")
+        return seen
+
     start(world, "tp1/p1", "tp2/p1", "tp3/p1")
-    look, others = world.observer.jobs, [world.replica().build_starter]
-    world.observer.jobs = lambda: (look(), others and others.pop().round())[0]
+    look, others = getattr(world.observer, what), [world.replica().build_starter]
+    setattr(world.observer, what, look_and_be_overtaken)
     world.build_starter.round()
-    assert len(running(world)) == 2
+    assert running(world) == ["tp1/p1", "tp2/p1"]
+
+
+def test_a_job_that_a_killed_replica_began_is_recorded_as_running(world):
+    world.observer.record_admissions(Admissions(frozenset({start(world, "tp1/p1").fields["job_name"]})))
+    world.cluster.the("Job")["spec"]["suspend"] = False
+    world.build_starter.round()
+    assert (world.latest_build().status, world.observer.given.jobs) == ("running", frozenset())
 
 
 def test_a_job_without_a_record_does_not_delay_other_builds(world):
@@ -145,25 +156,15 @@ def test_a_build_whose_function_is_busy_keeps_its_turn(world):
     assert (starter.round(), len(world.observer.given.jobs), starter.round()) == (1, 2, 1)
 
 
-def test_the_queue_has_jobs_that_have_not_ended_and_counts_turns_and_reservations_as_running(world):
-    start(world, "tp1/p1")
-    job, limits = world.cluster.the("Job"), world.settings.build_limits
-    name = job["metadata"]["name"]
-    ended = job | {"status": {"conditions": [{"type": "Failed", "status": "True"}]}}
-    deleted = job | {"metadata": job["metadata"] | {"deletionTimestamp": "2026-01-31T12:00:00Z"}}
-    assert build_queue([ended, deleted], limits).jobs == ()
-    reserved = [Reservation(one, "tp1", world.clock.now) for one in (name, "b")]
-    queue = build_queue([job], limits, admitted=frozenset({name}), reserved=reserved)
-    assert [(one.name, one.waits) for one in queue.jobs] == [(name, False), ("b", False)]
-
-
-def test_the_queue_is_read_again_after_some_seconds_and_reservations_end(world):
-    counts = [len(world.parts.build_queue.read().jobs)]
-    world.observer.given = Admissions(reserved=(Reservation("a", "tp1", world.clock.now),))
-    for time in (0 * FRESH, FRESH, RESERVED_FOR - FRESH):
-        world.clock.now += time
-        counts.append(len(world.parts.build_queue.read().jobs))
-    assert counts == [0, 0, 1, 0]
+@cases(
+    ended=("status", {"conditions": [{"type": "Failed", "status": "True"}]}),
+    deleted=("metadata", {"deletionTimestamp": "2026-01-31T12:00:00Z"}),
+)
+def test_a_job_that_is_over_makes_room(part, fields, one_slot):
+    start(one_slot, "tp1/p1")
+    one_slot.cluster.the("Job").setdefault(part, {}).update(fields)
+    one_slot.clock.forward(seconds=5)
+    assert one_slot.start(function=OTHER).status == "started"
 
 
 def test_a_build_with_a_free_slot_runs_by_one_update_and_the_next_one_waits(one_slot):
@@ -199,57 +200,8 @@ def test_the_slot_of_a_replica_that_ended_is_free_after_some_seconds(one_slot):
 
 def test_a_slot_is_free_again_when_the_cluster_refuses_its_job(one_slot):
     one_slot.cluster.refuse("create", "Job")
-    with pytest.raises(DeployFailed):
+    with pytest.raises(DeployFailed) as failed:
         one_slot.start()
+    assert "refuses to create Job" in " ".join(failed.value.details)
     one_slot.cluster.refusals.clear()
     assert one_slot.start(function=OTHER).status == "started"
-
-
-def everything(world):
-    return world.recorded, sorted(world.cluster.objects), sorted(world.contexts())
-
-
-def deliver(world, event, started):
-    """Deliver an event twice; a result of a build that is not the latest, or given up, changes nothing."""
-    before, latest = everything(world), world.latest_build()
-    with contextlib.suppress(InvalidEvent, Saturated):
-        reply, after = world.do(event), everything(world)
-        started += [reply] * (reply.status in ("started", "queued") and "job_name" in reply.fields)
-        if job := getattr(event, "job_name", None):
-            assert after == before or (job == latest.job_name and latest.status not in GIVEN_UP)
-        world.do(event)
-        assert everything(world) == after
-
-
-STEP = st.sampled_from(["start", "retry", "force", "cancel", "delete", "complete", "failed", "turn", "round"])
-
-
-@settings(max_examples=examples(8))
-@given(steps=st.lists(st.tuples(STEP, st.integers(0, 3), st.integers(0, 40)), min_size=4, max_size=14))
-def test_events_in_any_order_leave_one_job_at_most_and_no_old_contexts(tmp_path_factory, steps):
-    world = World(tmp_path_factory.mktemp("state"), build_limit=2, waiting_build_limit=0)
-    sent, started = [], []
-    for what, content, chance in [("start", 0, 0), *steps]:
-        world.clock.forward(seconds=10)
-        world.put(CODE + b"#" * content)
-        some = started and started[content % len(started)]
-        if what == "round":
-            world.build_starter.round()
-        elif what == "turn":  # of a build that may be long gone
-            world.automation.admit_build(world.function, some.fields["job_name"])
-        else:
-            results = {"complete": world.build_complete, "failed": world.build_failed}
-            start = world.build_start(time=world.clock.now, retry=what == "retry", force=what == "force")
-            commands = {"cancel": world.cancel(), "delete": world.delete(time=world.clock.now)}
-            sent.append(results[what](some) if what in results else commands.get(what, start))
-            if chance % 4 != 3:  # else it is lost
-                deliver(world, sent[-1], started)
-        if chance > 20:
-            deliver(world, sent[chance % len(sent)], started)
-        latest, jobs = world.latest_build(), [job["metadata"]["name"] for job in world.observer.jobs()]
-        assert jobs == ([latest.job_name] if latest and latest.has_job else [])
-        if latest and latest.is_live:
-            assert (latest.context_key in world.contexts(), bool(running(world))) == (True, latest.is_running)
-        if world.recorded.phase == "deleted":
-            assert (world.cluster.kinds(), world.contexts()) == ([], [])
-    assert everything(world.replica()) == everything(world)

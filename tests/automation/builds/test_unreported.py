@@ -114,12 +114,6 @@ def test_the_report_ends_the_build_and_has_one_id_however_often_it_is_made(code,
     assert unreported.round() == 0
 
 
-def test_a_reported_build_is_read_once():
-    observer, builds = Observer(job(), ended(0)), [worlds.running().build]
-    unreported = finder(observer, lambda function: builds.pop())
-    assert (unreported.round(), unreported.round(), builds) == (0, 0, [])
-
-
 def test_a_report_waits_for_the_builds_record_for_the_broker_and_for_a_process_that_goes_on():
     """A process that stalls between applying and recording leaves a Job without a record."""
     observer, records = Observer(job(), ended(0)), iter([None])

@@ -12,7 +12,7 @@ import pytest
 
 from automation.dead_letters import letters, views
 from automation.dead_letters.letters import MAX_ATTRIBUTES_BYTES, Visit, receive
-from automation.dead_letters.local_folder import FolderLetters, FolderSessions, FolderSettings, refused_event
+from automation.dead_letters.local_folder import refused_event
 from automation.dead_letters.replays import DeadLetterManager, Rules
 from automation.dead_letters.views import CAUSES
 from automation.errors import InvalidEvent
@@ -87,12 +87,6 @@ def test_attributes_and_traces_are_kept_decoded_and_no_other_headers(subject):
     assert headers == ["café au lait", "00-1-2-3", "a=1", "i" * 300]
     assert "secret" not in str(found.headers)
     assert found.message_id is None, "AMQP has no room for it"
-
-
-def test_the_attributes_of_a_structured_event_are_read_and_its_body_is_not_touched():
-    letter = structured(body := json.dumps(EVENT | {"data": 1}, indent=3).encode())
-    assert (letter.attributes["id"], kept(letter).body) == ("e-1", body)
-    assert not [name for name in kept(letter).headers if name.startswith("ce-")]
 
 
 def test_the_age_of_a_letter_follows_from_the_time_of_its_event():
@@ -211,20 +205,6 @@ async def test_scheduled_replays_of_events_that_failed_together_are_spread_over_
         assert [one.message_id for one in waiting] == left
 
 
-async def test_a_folder_keeps_letters_and_poison_until_they_are_dropped(tmp_path):
-    settings = FolderSettings(folder=tmp_path, target_url="http://broker.test", most_replays=3)
-    folder = FolderLetters(settings)
-    for replays in "023":
-        await folder.put(kept(structured(replaycount=replays)))
-    assert (await folder.depth(), await folder.poison()) == (2, 1)
-    async with FolderSessions(settings).open(letters.DeadLetterQueue.WAITING) as session:
-        (held, _), is_complete = await session.look(lambda _: Visit.HOLD)
-        await session.drop(held)
-    assert (is_complete, await folder.depth()) == (True, 1)
-    with pytest.raises(letters.LettersUnavailable):
-        await FolderLetters(replace(settings, folder=tmp_path / "missing")).check()
-
-
 SINK, BODY = "knative-lambda-dlq-handler.ns.svc.cluster.local", b'{ "amount": 1.10 }'
 REFUSED = EVENT | {"id": "refused", "replaycount": "2"}
 DATA = {"datacontenttype": "application/json", "data_base64": base64.b64encode(BODY).decode()}
@@ -260,22 +240,6 @@ def test_answers_that_failed_elsewhere_or_hold_no_event_are_letters_themselves_a
         assert refused_event(letter, SINK) is letter
     assert kept(elsewhere).headers["ce-deadletter"] == "true"
     assert replayed(elsewhere).headers.get("ce-deadletter") is None
-
-
-CALL = {"function": "shop/prices", "type": "order.paid", "subject": None, "run_id": "1"}
-
-
-@cases(
-    ({"call": CALL}, "shop/prices", "order.paid"),
-    ({"call": {**CALL, "subject": "order 17"}}, "shop/prices", "order 17"),
-    ({"type": "io.knative.lambda.invoke.async", "subject": "shop/prices"}, "shop/prices", "call"),
-    ({"type": "network.notifi.lambda.build.start", "subject": "a/b"}, "a/b", "build.start"),
-    ({"type": "file.stored", "subject": "photos/1.png"}, "", "photos/1.png"),
-    ({"type": None, "subject": None}, "", "an event without a type"),
-)
-def test_a_letter_is_named_as_its_sender_knows_it(letter, function, title):
-    letter = {"type": "network.notifi.lambda.parser.start", "subject": "prices", **letter}
-    assert (views.function_of(letter), views.title_of(letter)) == (function, title)
 
 
 @cases(

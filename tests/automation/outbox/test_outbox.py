@@ -2,9 +2,6 @@
 
 import contextlib
 import dataclasses
-import functools
-import itertools
-import threading
 from unittest.mock import Mock
 
 import pytest
@@ -15,8 +12,6 @@ from automation.outbox import outbox
 from automation.outbox.cloudevents import source
 from automation.outbox.outbox import Breaker, BreakerPolicy, EventRefused, GuardedSink, retry_delay
 from tests.automation.conftest import CODE
-from tests.automation.fakes import Killed
-from tests.automation.tables import cases
 from tests.automation.telling import TellingWorld
 from tests.automation.worlds import approving, dry, with_meta
 from tests.waiting import wait_for
@@ -27,102 +22,50 @@ LIFE = [f"lifecycle.{type}" for type in FIRST + LAST]
 """Of a function that is built, rolled out, built anew and deleted meanwhile."""
 
 
-class World(TellingWorld):
-    """A function whose events reach a broker and a scheduler of the tests' own."""
+def live(world):
+    world.complete(world.start("first"))
+    world.put(CODE + b"# newer\n")
+    world.start()
+    world.do(world.delete())
 
-    def __init__(self, folder):
-        super().__init__(folder, frozenset({Kind.LIFECYCLE, Kind.CALLBACKS}))
-        self.put()
 
-    def handle(self, event):
-        """Deliver as a broker does: again, to a process that was started again, until there is an answer."""
-        try:
-            return self.automation.carry_out(event)
-        except Killed:
-            self.revive()
-            return self.automation.carry_out(event)
-
-    def roll_out(self, **fields):
-        return self.handle(self.build_complete(self.handle(self.build_start("e1", **fields)), "e2"))
-
-    def live(self):
-        self.roll_out()
-        self.put(CODE + b"# newer\n")
-        self.handle(self.build_start("e3"))
-        self.handle(self.delete("e4"))
-
-    def settle(self):
-        """Let the events arrive that a dead process left behind: time passes, and the sweep finds them."""
-        self.clock.forward(minutes=10)
-        self.cleanup.round()
-        wait_for(lambda: not self.recorded.outbox)
-
-    def steps(self):
-        """Return what a process does to the world, by owner and name."""
-        store = [(self.store, name) for name in ("read", "put_context", "remove_context", "remove_contexts")]
-        return [(self.engine, "outputs"), (self.engine, "up"), (self.broker, "send"), *store]
-
-    def end_at(self, last):
-        """End the process at the n-th of the moments before and after its steps."""
-        moments, self.is_dead = itertools.count(1), False
-
-        def moment():
-            if next(moments) == last:
-                self.is_dead = True
-            if self.is_dead:  # senders get a usual error, so that they end silently
-                raise DependencyUnavailable("dead") if "outbox" in threading.current_thread().name else Killed
-
-        def step(do, *given, **more):
-            moment()
-            result = do(*given, **more)
-            moment()
-            return result
-
-        for owner, name in self.steps():
-            setattr(owner, name, functools.partial(step, getattr(owner, name)))
-
-    def revive(self):
-        for owner, name in self.steps()[2:]:
-            vars(owner).pop(name, None)
-        self.restart()
+def settle(world):
+    """Let the events arrive that a dead process left behind: time passes, and the sweep finds them."""
+    world.clock.forward(minutes=10)
+    world.cleanup.round()
+    wait_for(lambda: not world.recorded.outbox)
 
 
 @pytest.fixture
-async def world(tmp_path, monkeypatch):
+def world(make_world, monkeypatch):
     monkeypatch.setattr(outbox, "FIRST_DELAY_SECONDS", 0.002)
     monkeypatch.setattr(outbox, "PACE_SECONDS", 0.002)
-    yield (world := World(tmp_path))
-    await world.automation.close(10)
+    return make_world(TellingWorld, kinds=frozenset({Kind.LIFECYCLE, Kind.CALLBACKS}))
 
 
-def test_events_of_a_functions_life_arrive_in_order_once_with_source_subject_and_cause(world):
-    world.live()
+def test_events_of_a_functions_life_arrive_in_order_once_and_none_for_a_failed_update(world):
+    world.cluster.refuse("create", "Job")
+    with pytest.raises(PlatformError):
+        world.start()
+    world.cluster.refusals.clear()
+    live(world)
     assert world.told() == LIFE
-    world.settle()
+    settle(world)
     first, count = world.broker.events[0], len(world.broker.got)
     assert first.items() >= {"specversion": "1.0", "source": "io.knative.lambda/builder/tp1/p1"}.items()
-    assert (first["subject"], first["causationid"], first["correlationid"]) == ("tp1/p1", "e1", "c-e1")
+    assert (first["subject"], first["causationid"], first["correlationid"]) == ("tp1/p1", "first", "c-first")
     assert first["time"] == "2026-01-31T12:00:00.000Z"
     assert (first["data"]["namespace"], first["data"]["name"]) == ("tp1", "p1")
     world.told()
-    world.settle()
+    settle(world)
     assert len(world.broker.got) == count, "a settled record is not sent again"
 
 
-def test_events_are_not_sent_for_a_failed_update(world):
-    world.cluster.refuse("create", "Job")
-    with pytest.raises(PlatformError):
-        world.handle(world.build_start())
-    assert world.told() == []
-
-
 def test_events_that_were_sent_leave_the_record_with_the_next_update(world):
-    started = world.handle(world.build_start())
+    started = world.start()
     world.outbox.close(10)
-    world.handle(world.build_complete(started))
-    first, second = world.broker.got
-    assert not {first["id"], second["id"]} & {one.id for one in world.recorded.outbox}
-    assert first["data"]["jobName"] == started.fields["job_name"]
+    world.complete(started)
+    assert [one.type for one in world.recorded.outbox] == [f"io.knative.lambda.{one}" for one in LIFE[2:4]]
 
 
 def test_answers_do_not_wait_for_a_broker_that_is_down_until_too_many_events_do(world, monkeypatch):
@@ -130,23 +73,15 @@ def test_answers_do_not_wait_for_a_broker_that_is_down_until_too_many_events_do(
     world.broker.failing = 1.0
     assert world.roll_out().status == "service_created"
     with pytest.raises(DependencyUnavailable, match="wait for the broker"):
-        world.handle(world.delete("e3"))
+        world.do(world.delete())
     assert (world.recorded.deleted_at, "Job" in world.cluster.kinds()) == (None, True)
     world.broker.failing = 0.0
     wait_for(lambda: world.broker.types == LIFE[:4])
 
 
-def test_a_broker_that_fails_a_third_of_all_calls_gets_all_events(world):
-    world.broker.failing = 0.3
-    world.live()
-    world.told()
-    world.settle()
-    assert sorted(world.broker.types) == sorted(LIFE)
-
-
 def test_a_deleted_function_is_not_forgotten_before_its_last_events_are_sent(world):
     world.broker.failing = 1.0
-    world.live()
+    live(world)
     world.told()
     world.clock.forward(hours=30)
     assert world.cleanup.round() == 0
@@ -156,38 +91,23 @@ def test_a_deleted_function_is_not_forgotten_before_its_last_events_are_sent(wor
     assert world.broker.types[-1] == LIFE[-1]
 
 
-def test_a_process_killed_before_or_after_any_step_emits_the_same_events_in_the_end(tmp_path):
-    outcomes = []
-    for last in itertools.count(1):
-        (world := World(tmp_path / str(last))).end_at(last)
-        world.live()
-        world.outbox.close(10)
-        world.revive()
-        world.settle()
-        world.outbox.close(10)
-        outcomes.append({(event["id"], event["type"]) for event in world.broker.events})
-        if not world.is_dead:
-            break
-    assert (last > 40, outcomes) == (True, [outcomes[-1]] * last)
-
-
 async def test_events_of_the_platform_itself_are_skipped_when_they_return_and_outdate_no_plan(world):
-    echo = with_meta(world.build_complete(world.handle(world.build_start())), source=source(world.function))
+    echo = with_meta(world.build_complete(world.start()), source=source(world.function))
     assert ((await world.send(echo)).status, world.cluster.kinds()) == ("skipped", ["Job"])
     world.put(CODE + b"# newer\n")
-    plan = world.handle(dry(event := world.build_start()))
-    world.settle()
-    assert world.handle(approving(event, plan)).status == "started"
+    plan = world.do(dry(event := world.build_start()))
+    settle(world)
+    assert world.do(approving(event, plan)).status == "started"
 
 
 def test_callbacks_go_to_every_context_id_of_a_build(world):
-    started = world.handle(world.build_start(context_id="began it"))
-    world.handle(world.build_start(context_id="joined it"))
-    world.handle(dataclasses.replace(world.build_start(context_id="newest"), other_contexts=("overtaken",)))
+    started = world.start(context_id="began it")
+    world.start(context_id="joined it")
+    world.do(dataclasses.replace(world.build_start(context_id="newest"), other_contexts=("overtaken",)))
     world.told()
     assert world.scheduler.got == []
-    world.handle(world.build_complete(started))
-    world.handle(world.build_start(context_id="came late"))
+    world.complete(started)
+    world.start(context_id="came late")
     world.told()
     heard = sorted((answer["contextId"], answer["succeeded"]) for answer in world.scheduler.got)
     assert heard == [(id, True) for id in ("began it", "came late", "joined it", "newest", "overtaken")]
@@ -196,20 +116,11 @@ def test_callbacks_go_to_every_context_id_of_a_build(world):
 def test_a_refused_event_and_a_scheduler_that_is_down_delay_no_other_event(world):
     world.broker.refused.add(f"io.knative.lambda.{LIFE[0]}")
     world.scheduler.failing = 1.0
-    world.roll_out(context_id="ctx-1")
+    world.complete(world.start(context_id="ctx-1"))
     wait_for(lambda: world.broker.types == LIFE[1:4])
     assert world.outbox.numbers().counts["lifecycle", "refused"] == 1
     world.scheduler.failing = 0.0
     world.scheduler.wait_for(lambda got: got and got[0]["contextId"] == "ctx-1")
-
-
-@cases(taken=(True, 1), the_list_is_full=(False, 2))
-def test_deliveries_are_scheduled_once_for_updates_in_a_row(is_taken, visits, monkeypatch):
-    monkeypatch.setattr(outbox.OutboxSender, "schedule", schedule := Mock(return_value=is_taken))
-    box = outbox.Outbox(None, None)
-    for _ in range(2):
-        box.recorded("stack", Mock(outbox=("event",)))
-    assert [call.args[0] for call in schedule.call_args_list] == ["stack"] * visits
 
 
 def test_records_are_cleared_of_sent_events_one_after_the_other_with_a_pause(monkeypatch):

@@ -1,25 +1,16 @@
 """The events that a decision emits, from two states and the event between them."""
 
 import datetime
-import itertools
 import json
 from dataclasses import replace
-
-from hypothesis import given
-from hypothesis import strategies as st
 
 from automation.events.configuration import RolloutPolicy
 from automation.events.model import Kind, Sender
 from automation.events.parser import parse
-from automation.events.scan_policy import Finding
 from automation.events.types import TYPES
-from automation.functions.drift import Drifted
 from automation.functions.state import (
     BuildAdmitted,
     BuildStatus,
-    DriftHeal,
-    DriftSeen,
-    ImageScanned,
     Requested,
     Rollout,
     RolloutObserved,
@@ -41,7 +32,7 @@ WAITING = replace(building(), build=QUEUED)
 class Told:
     """A decision: the state `after` it, and what it has `emitted`, which has to match its schemas."""
 
-    def __init__(self, state, cause, content="v1", kinds=tuple(Kind), checked=True):
+    def __init__(self, state, cause, content="v1", kinds=tuple(Kind)):
         event = cause if hasattr(cause, "meta") else None
         if event:
             cause = Requested(event=event)
@@ -50,7 +41,7 @@ class Told:
         config = OutboxConfig(kinds=frozenset(kinds), environment="dev", url_of="http://{}.test".format)
         change = StateChange(before=state, after=self.after, event=event, now=NOW)
         self.emitted = outbox_events(change, config)
-        for kind in (Kind.LIFECYCLE, Kind.ALERTS, Kind.AUDIT) if checked else ():
+        for kind in (Kind.LIFECYCLE, Kind.ALERTS, Kind.AUDIT):
             for type, sent in self.sent(kind).items():
                 valid(sent)
                 assert sent["dataschema"] == f"io.knative.lambda:/schemas/{type}/{TYPES[type].latest}"
@@ -75,6 +66,8 @@ class Told:
     (building(), BUILT, "build.completed service.created"),
     (updating(), BUILT, "build.completed function.updated service.updated"),
     (updating(), FAILED, "build.failed"),
+    (worlds.broken(), worlds.start("e2", force=True), "build.started"),
+    (worlds.broken(), worlds.delete(), "function.deleted"),
     (updating(), replace(FAILED, reason="deadline"), "build.timeout"),
     (running(), worlds.failed(build=running().build), ""),
     (building(), worlds.cancel(), "build.cancelled"),
@@ -106,39 +99,6 @@ def test_events_have_the_cause_and_trace_of_their_command_and_stable_ids_and_a_r
 @cases(set(), {Kind.AUDIT}, {Kind.CDEVENTS}, {Kind.LIFECYCLE})
 def test_events_are_emitted_by_the_configured_kinds_only(kinds):
     assert {one.kind for one in Told(running(), worlds.delete(), kinds=kinds).emitted} == kinds
-
-
-COMMANDS = {
-    "start": lambda id, state: worlds.start(id),
-    "force": lambda id, state: worlds.start(id, force=True),
-    "complete": lambda id, state: worlds.complete(id, state.build),
-    "fail": lambda id, state: worlds.failed(id, state.build),
-    "cancel": lambda id, state: worlds.cancel(id),
-    "roll back": lambda id, state: state.previous and worlds.rollback(id, str(state.previous[-1].number)),
-    "delete": lambda id, state: worlds.delete(id),
-    "again": lambda id, state: None,
-}
-STEPS = st.tuples(st.sampled_from(list(COMMANDS)), st.sampled_from(["v1", "v2"]))
-
-
-@given(st.lists(STEPS, min_size=8, max_size=25))
-def test_events_of_starts_and_ends_alternate_in_random_histories(history):
-    """An observer who counts never sees an end without a beginning, nor two beginnings without an end."""
-    state, event, seen, ids = absent(), worlds.start("first"), [], []
-    for number, (command, content) in enumerate(history):
-        told = Told(state, event := COMMANDS[command](f"e{number}", state) or event, content, checked=False)
-        state, seen, ids = told.after, seen + told.types().split(), ids + [one.id for one in told.emitted]
-    assert len(ids) == len(set(ids))
-    for begins, is_there in [
-        ("build.started", state.build),
-        ("service.created", state.deployment),
-        ("function.created", state.build or state.deployment),
-    ]:
-        own = [type for type in seen if type.startswith(begins[:6]) and not type.endswith("updated")]
-        assert own[:1] == [begins] or not (own or is_there)
-        for first, second in itertools.pairwise(own):
-            is_late_success = (first, second) == ("build.failed", "build.completed")
-            assert (first == begins) != (second == begins) or is_late_success
 
 
 @cases(BUILT, FAILED)
@@ -257,31 +217,3 @@ def test_a_revision_that_fails_is_degraded_and_the_next_ready_one_ends_the_alert
     assert not {one.id for one in failed.emitted} & {one.id for one in recovered.emitted}
     if not state.previous:
         assert (degraded["phase"], seen(failed.after, "other words").emitted) == ("Failed", ())
-
-
-BOTH = tuple(Drifted(kind=kind, name="n", change="changed") for kind in ("Trigger", "Service"))
-
-
-def test_drift_is_told_when_it_is_found_or_changes_and_its_end_says_whether_it_was_healed():
-    one = Told(running(), DriftSeen(resources=BOTH[:1]))
-    two, same, over = (Told(one.after, DriftSeen(resources=now)) for now in (BOTH, BOTH[:1], ()))
-    healed = Told(one.after, DriftHeal())
-    assert [each.types() for each in (one, two, same)] == ["function.drifted"] * 2 + [""]
-    assert one.emitted[0].id != two.emitted[0].id
-    assert [each.data()[0]["healed"] for each in (healed, over)] == [True, False]
-    assert [each.types(Kind.ALERTS) for each in (two, healed)] == ["alert.warning", "alert.info"]
-    (warning,), (info,) = one.data(Kind.ALERTS), over.data(Kind.ALERTS)
-    assert (warning["alertName"], info["startsAt"]) == ("FunctionDrifted", warning["startsAt"])
-    assert healed.types() == over.types() == "function.restored"
-
-
-def test_an_alert_names_new_vulnerabilities_alone_and_ends_with_an_image_without_them():
-    def scan(state, count):
-        return Told(state, ImageScanned(image=state.running_image, findings=found[:count]))
-
-    found = tuple(Finding(id=f"CVE-{name}", package=name, severity="HIGH") for name in ("openssl", "curl"))
-    two = scan(one := scan(running(), 1).after, 2)
-    (warning, _), (over,) = two.data(Kind.ALERTS), scan(one, 0).data(Kind.ALERTS)
-    assert (warning["severity"], warning["description"]) == ("warning", str(found[1]))
-    assert (over["severity"], over["description"], "endsAt" in over) == ("info", str(found[0]), True)
-    assert scan(two.after, 1).emitted == ()

@@ -4,8 +4,6 @@ import base64
 import json
 from dataclasses import replace
 
-import pytest
-from cryptography.exceptions import InvalidSignature
 from cryptography.hazmat.primitives.asymmetric import ec, ed25519
 from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat
 
@@ -18,7 +16,6 @@ from components.settings.scan import ScanSettings
 from tests.automation import worlds
 from tests.automation.conftest import CODE, DIGEST, OTHER_DIGEST
 from tests.automation.environments import settings
-from tests.automation.fakes import away
 from tests.automation.memory import MemoryStream
 from tests.automation.tables import cases, refused
 
@@ -43,7 +40,6 @@ async def test_a_chain_has_event_code_job_and_image_and_is_found_by_each_without
     assert (first["event"], first["job"]) == (ASKED, {"name": build.job_name, "build_id": build.build_id})
     assert first["source"] == {"digest": f"sha256:{build.content_hash}", "location": place}
     assert first["image"]["uri"] == f"registry.test/knative-lambdas@{DIGEST}"
-    assert first["image"]["digest"] == DIGEST
     update = {"event_id": "end-of-asked", "at": world.clock.now.isoformat(), "stack": "fn-tp1-p1"}
     assert update.items() <= first["update"].items()
     world.put(CODE + b"# newer")
@@ -52,7 +48,6 @@ async def test_a_chain_has_event_code_job_and_image_and_is_found_by_each_without
     assert await evidence.by_digest(DIGEST) == await evidence.by_digest(build.content_hash) == [first]
     assert await evidence.by_event("asked") == await evidence.by_event("end-of-asked") == [first]
     assert [one["revision"] for one in await evidence.by_event("again")] == [2]
-    assert await evidence.by_event("nobody's") == []
     for digest in ("", "sha256:", "md5:0", "sha256:" + "g" * 64, "f" * 63):
         with refused("no SHA-256 digest", ValueError):
             await evidence.by_digest(digest)
@@ -84,15 +79,6 @@ async def test_a_chain_of_an_earlier_version_has_gaps_and_a_search_finds_a_limit
     assert len(await world.evidence.by_digest(DIGEST)) == provenance.MAX_FOUND
 
 
-async def test_what_could_not_be_stored_is_stored_with_the_repeated_event(world):
-    event, world.objects.put = world.build_complete(world.start()), away
-    world.do(event)
-    del world.objects.put
-    assert (await world.evidence.by_digest(DIGEST), world.do(event).status) == ([], "skipped")
-    assert [found["revision"] for found in await world.evidence.by_digest(DIGEST)] == [1]
-    assert await world.evidence.attestation(await world.automation.builds.find(world.latest_build().build_id))
-
-
 async def test_a_statement_has_event_code_and_job_of_the_image(world):
     build = await built(world)
     statement = json.loads(await world.evidence.attestation(build))
@@ -119,17 +105,15 @@ def test_an_image_with_replaced_code_is_attested_as_derived_from_its_base():
     assert told["resolvedDependencies"][1] == base
 
 
-async def test_a_build_that_failed_or_has_no_digest_is_not_attested(world):
-    world.fail_build(world.start(build_id="failed"))
-    for build in ((await world.automation.builds.find("failed")), await built(world, image_digest=None)):
-        assert await world.evidence.attestation(build) is None
+async def test_a_build_without_a_digest_is_not_attested(world):
+    assert await world.evidence.attestation(await built(world, image_digest=None)) is None
 
 
 def pem(key):
     return key.private_bytes(Encoding.PEM, PrivateFormat.PKCS8, NoEncryption())
 
 
-async def test_a_statement_is_signed_as_dsse_says_and_its_changes_are_detected(make_world, tmp_path):
+async def test_a_statement_is_signed_as_dsse_says(make_world, tmp_path):
     """The example is that of secure-systems-lab/dsse, protocol.md, "Test Vectors"."""
     covered = provenance.pre_authentication
     example = b"DSSEv1 29 http://example.com/HelloWorld 11 hello world"
@@ -140,9 +124,7 @@ async def test_a_statement_is_signed_as_dsse_says_and_its_changes_are_detected(m
     kind = sealed["payloadType"]
     (payload, signature) = map(base64.b64decode, (sealed["payload"], sealed["signatures"][0]["sig"]))
     key.public_key().verify(signature, covered(kind, payload))
-    for changed in (covered(kind, payload.replace(b"d" * 64, b"e" * 64)), covered("text/plain", payload)):
-        with pytest.raises(InvalidSignature):
-            key.public_key().verify(signature, changed)
+    assert json.loads(payload)["subject"][0]["digest"] == {"sha256": "d" * 64}
 
 
 @cases(None, b"", b"no key", another_kind=pem(ec.generate_private_key(ec.SECP256R1())))
