@@ -88,12 +88,13 @@ async def test_lists_are_newest_first_are_filtered_and_read_the_stacks_of_builds
     for function in (FunctionId("tp1", "p2"), FunctionId("tp2", "p3")):
         world.put(parser=function.parser_id)
         world.clock.forward(seconds=1)
-        world.start(function=function, build_id="b1")
+        world.start("both", function=function, build_id="b1")
     third, second, first = "tp2/p3 running", "tp1/p2 running", "tp1/p1 failed"
     world.engine.outputs = reads = Mock(wraps=world.engine.outputs)
     assert (await listed(world), reads.call_count) == ([third, second, first], 2)
     assert await listed(world, third_party_id="tp1") == [second, first]
-    assert (await listed(world, status="running")) == (await listed(world, limit=2)) == [third, second]
+    for query in ({"status": "running"}, {"limit": 2}, {"correlation_id": "c-both"}):
+        assert await listed(world, **query) == [third, second]
     for status, found in {"failed": [first], "succeeded": [], "pending": []}.items():
         assert await listed(world, status=status) == found
     assert (await world.automation.builds.find("b1")).parser_id == "p3", "of builds with one id the latest"

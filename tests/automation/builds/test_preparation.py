@@ -67,6 +67,8 @@ def test_an_event_may_name_only_its_own_code_and_uploads_where_places_are_apart(
     ("m.test/python:3.12-slim", b"", None),
     ("m.test/python:3.12.4-slim", b"3.12", None),
     ("m.test/python:3.12-slim", b"3.13", "python3.13"),
+    ("m.test/python:3.12-slim", b"3.13.1", "python3.13"),
+    ("m.test/python:3.12-slim", b"system", None),
     ("m.test/our-base:7", b"3.13", None),
 )
 def test_the_base_image_of_the_stack_counts_unless_the_project_names_a_version(image, version, runtime):
@@ -102,10 +104,10 @@ def test_a_function_keeps_its_version_until_an_event_or_its_files_name_another(w
     as_by_releases_that_recorded_no_default()
     assert built() == "python3.11", "it was built against its file, which says the same"
     assert "python3.11 takes the place of python3.9" in world.start(force=True, runtime="python3.9").message
-    world.put(b"3.10\n", ".python-version")
+    world.put(b"3.10.13\n", ".python-version")
     for _ in range(2):
         reply = world.start(force=True)
-        assert "; python3.11 takes the place of 3.10 of .python-version, which is not" in reply.message
+        assert "; python3.11 takes the place of 3.10.13 of .python-version, which is not" in reply.message
 
 
 async def test_equal_content_sent_to_two_replicas_at_once_makes_one_job(world):

@@ -9,10 +9,11 @@ from functools import partial
 from unittest.mock import AsyncMock, Mock
 
 import pytest
+from aio_pika.exceptions import ConnectionClosed, DeliveryError
 
-from automation.dead_letters import letters, views
+from automation.dead_letters import letters, rabbitmq, views
 from automation.dead_letters.letters import MAX_ATTRIBUTES_BYTES, Visit, receive
-from automation.dead_letters.local_folder import refused_event
+from automation.dead_letters.local_folder import FolderLetters, FolderSettings, refused_event
 from automation.dead_letters.replays import DeadLetterManager, Rules
 from automation.dead_letters.views import CAUSES
 from automation.errors import InvalidEvent
@@ -205,6 +206,13 @@ async def test_scheduled_replays_of_events_that_failed_together_are_spread_over_
         assert [one.message_id for one in waiting] == left
 
 
+async def test_a_folder_counts_letters_that_were_replayed_too_often_as_poison(tmp_path):
+    folder = FolderLetters(FolderSettings(folder=tmp_path, target_url="http://broker.test", most_replays=3))
+    for replays in "023":
+        await folder.put(kept(structured(replaycount=replays)))
+    assert (await folder.depth(), await folder.poison()) == (2, 1)
+
+
 SINK, BODY = "knative-lambda-dlq-handler.ns.svc.cluster.local", b'{ "amount": 1.10 }'
 REFUSED = EVENT | {"id": "refused", "replaycount": "2"}
 DATA = {"datacontenttype": "application/json", "data_base64": base64.b64encode(BODY).decode()}
@@ -242,6 +250,22 @@ def test_answers_that_failed_elsewhere_or_hold_no_event_are_letters_themselves_a
     assert replayed(elsewhere).headers.get("ce-deadletter") is None
 
 
+CALL = {"function": "shop/prices", "type": "order.paid", "subject": None, "run_id": "1"}
+
+
+@cases(
+    ({"call": CALL}, "shop/prices", "order.paid"),
+    ({"call": {**CALL, "subject": "order 17"}}, "shop/prices", "order 17"),
+    ({"type": "io.knative.lambda.invoke.async", "subject": "shop/prices"}, "shop/prices", "call"),
+    ({"type": "network.notifi.lambda.build.start", "subject": "a/b"}, "a/b", "build.start"),
+    ({"type": "file.stored", "subject": "photos/1.png"}, "", "photos/1.png"),
+    ({"type": None, "subject": None}, "", "an event without a type"),
+)
+def test_a_letter_is_named_as_its_sender_knows_it(letter, function, title):
+    letter = {"type": "network.notifi.lambda.parser.start", "subject": "prices", **letter}
+    assert (views.function_of(letter), views.title_of(letter)) == (function, title)
+
+
 @cases(
     ({"data": "plain"}, "plain"),
     ({"data": '{"a": "é"}'}, {"a": "é"}),
@@ -254,3 +278,32 @@ def test_answers_that_failed_elsewhere_or_hold_no_event_are_letters_themselves_a
 )
 def test_data_is_what_the_handler_got(letter, data):
     assert views.data_of(letter) == data
+
+
+# The connection to RabbitMQ, which closes idle ones.
+
+CLOSED = ConnectionClosed(320, "closed")
+
+
+def connection(outcomes):
+    """Return a connection whose publishing ends with the next of these; None is a confirmation."""
+    made = AsyncMock(is_closed=False, connected=Mock())
+    made.channel.return_value = made.get_exchange.return_value = made
+    made.publish.side_effect = outcomes
+    return made
+
+
+@cases(
+    closed_meanwhile=([[None, CLOSED], [None]], None),
+    a_new_one_fails=([[CLOSED]], ConnectionClosed),
+    the_broker_refuses=([[None, DeliveryError(None, None)]], DeliveryError),
+    the_broker_is_silent=([[None, TimeoutError()]], TimeoutError),
+)
+async def test_only_a_connection_closed_since_its_last_use_is_made_again(outcomes, error, monkeypatch):
+    granted, link = [*map(connection, outcomes)], rabbitmq.Link(None)
+    monkeypatch.setattr(rabbitmq, "connect", AsyncMock(side_effect=granted))
+    with pytest.raises(error) if error else contextlib.nullcontext():
+        for message in ("first", "second"):
+            await link.publish(message, "exchange", "key", mandatory=True)
+        assert (granted[0].close.called, granted[1].publish.call_args.args[0]) == (True, "second")
+    assert [one.publish.call_count for one in granted] == [*map(len, outcomes)]

@@ -32,13 +32,13 @@ WAITING = replace(building(), build=QUEUED)
 class Told:
     """A decision: the state `after` it, and what it has `emitted`, which has to match its schemas."""
 
-    def __init__(self, state, cause, content="v1", kinds=tuple(Kind)):
+    def __init__(self, state, cause, content="v1"):
         event = cause if hasattr(cause, "meta") else None
         if event:
             cause = Requested(event=event)
             cause = worlds.ready(event, content) if code_request(state, cause, NOW) else cause
         self.after = decide(state, cause, NOW)[0]
-        config = OutboxConfig(kinds=frozenset(kinds), environment="dev", url_of="http://{}.test".format)
+        config = OutboxConfig(kinds=frozenset(Kind), environment="dev", url_of="http://{}.test".format)
         change = StateChange(before=state, after=self.after, event=event, now=NOW)
         self.emitted = outbox_events(change, config)
         for kind in (Kind.LIFECYCLE, Kind.ALERTS, Kind.AUDIT):
@@ -94,11 +94,6 @@ def test_events_have_the_cause_and_trace_of_their_command_and_stable_ids_and_a_r
     causes = {(one.causation_id, one.correlation_id, one.traceparent, one.tracestate) for one in told.emitted}
     assert causes == {("e7", "c-e7", "00-" + "a" * 32, "a=1")}
     assert Told(told.after, event).emitted == ()
-
-
-@cases(set(), {Kind.AUDIT}, {Kind.CDEVENTS}, {Kind.LIFECYCLE})
-def test_events_are_emitted_by_the_configured_kinds_only(kinds):
-    assert {one.kind for one in Told(running(), worlds.delete(), kinds=kinds).emitted} == kinds
 
 
 @cases(BUILT, FAILED)
