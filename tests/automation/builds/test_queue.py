@@ -11,6 +11,7 @@ from automation.events.model import FunctionId
 from automation.ports import Admissions
 from components.settings.builds import BuildSettings
 from tests.automation.conftest import CODE, World
+from tests.automation.fakes import away
 from tests.automation.tables import cases, refused
 from tests.automation.worlds import dry
 
@@ -118,24 +119,26 @@ def test_turns_that_a_killed_replica_gave_count_and_without_limits_all_builds_be
 
 
 @cases("jobs", "admissions")
-def test_the_limit_holds_if_another_replica_gives_the_turns_behind_a_look_at(what, world):
+def test_the_limit_holds_if_another_replica_gives_urgent_builds_the_turns_behind_a_look_at(what, world):
     def look_and_be_overtaken():
         seen = look()
-        while others:
-            others.pop().round()
-            start(world, "tp4/p1")
+        setattr(world.observer, what, look)
+        for third_party in ("tp3", "tp4"):
+            world.start(function=FunctionId(third_party, "p1"), priority="high")
+        world.replica().build_starter.round()
         return seen
 
-    start(world, "tp1/p1", "tp2/p1", "tp3/p1")
-    look, others = getattr(world.observer, what), [world.replica().build_starter]
+    start(world, "tp1/p1", "tp2/p1")
+    look = getattr(world.observer, what)
     setattr(world.observer, what, look_and_be_overtaken)
     world.build_starter.round()
-    assert running(world) == ["tp1/p1", "tp2/p1"]
+    assert running(world) == ["tp3/p1", "tp4/p1"]
 
 
-def test_a_job_that_a_killed_replica_began_is_recorded_as_running(world):
+def test_a_job_that_a_killed_replica_began_is_recorded_as_running_once_the_state_answers(world):
     world.observer.record_admissions(Admissions(frozenset({start(world, "tp1/p1").fields["job_name"]})))
     world.cluster.the("Job")["spec"]["suspend"] = False
+    BuildStarter(world.observer, world.parts.build_queue, away, world.clock).round()
     world.build_starter.round()
     assert (world.latest_build().status, world.observer.given.jobs) == ("running", frozenset())
 
@@ -177,6 +180,7 @@ def test_a_build_with_a_free_slot_runs_by_one_update_and_the_next_one_waits(one_
     for again in (event, one_slot.build_start()):
         one_slot.do(again)
         assert one_slot.observer.given == taken, "only new builds take slots"
+    assert one_slot.replica().parts.build_queue.read().running == {"tp1": 1}, "its slot and its Job are one"
     assert start(one_slot, "tp2/p1").status == "queued"
     assert (one_slot.build_starter.round(), running(one_slot)) == (0, ["tp1/p1"])
 
