@@ -89,6 +89,7 @@ async def test_lists_are_newest_first_are_filtered_and_read_the_stacks_of_builds
         world.put(parser=function.parser_id)
         world.clock.forward(seconds=1)
         world.start("both", function=function, build_id="b1")
+    assert [one.status for one in world.archive.index()] == [None, None, "failed"]
     third, second, first = "tp2/p3 running", "tp1/p2 running", "tp1/p1 failed"
     world.engine.outputs = reads = Mock(wraps=world.engine.outputs)
     assert (await listed(world), reads.call_count) == ([third, second, first], 2)
