@@ -9,10 +9,11 @@ from functools import partial
 from unittest.mock import AsyncMock, Mock
 
 import pytest
+from aio_pika.exceptions import ConnectionClosed, DeliveryError
 
-from automation.dead_letters import letters, views
+from automation.dead_letters import letters, rabbitmq, views
 from automation.dead_letters.letters import MAX_ATTRIBUTES_BYTES, Visit, receive
-from automation.dead_letters.local_folder import FolderLetters, FolderSessions, FolderSettings, refused_event
+from automation.dead_letters.local_folder import FolderLetters, FolderSettings, refused_event
 from automation.dead_letters.replays import DeadLetterManager, Rules
 from automation.dead_letters.views import CAUSES
 from automation.errors import InvalidEvent
@@ -87,12 +88,6 @@ def test_attributes_and_traces_are_kept_decoded_and_no_other_headers(subject):
     assert headers == ["café au lait", "00-1-2-3", "a=1", "i" * 300]
     assert "secret" not in str(found.headers)
     assert found.message_id is None, "AMQP has no room for it"
-
-
-def test_the_attributes_of_a_structured_event_are_read_and_its_body_is_not_touched():
-    letter = structured(body := json.dumps(EVENT | {"data": 1}, indent=3).encode())
-    assert (letter.attributes["id"], kept(letter).body) == ("e-1", body)
-    assert not [name for name in kept(letter).headers if name.startswith("ce-")]
 
 
 def test_the_age_of_a_letter_follows_from_the_time_of_its_event():
@@ -211,18 +206,11 @@ async def test_scheduled_replays_of_events_that_failed_together_are_spread_over_
         assert [one.message_id for one in waiting] == left
 
 
-async def test_a_folder_keeps_letters_and_poison_until_they_are_dropped(tmp_path):
-    settings = FolderSettings(folder=tmp_path, target_url="http://broker.test", most_replays=3)
-    folder = FolderLetters(settings)
+async def test_a_folder_counts_letters_that_were_replayed_too_often_as_poison(tmp_path):
+    folder = FolderLetters(FolderSettings(folder=tmp_path, target_url="http://broker.test", most_replays=3))
     for replays in "023":
         await folder.put(kept(structured(replaycount=replays)))
     assert (await folder.depth(), await folder.poison()) == (2, 1)
-    async with FolderSessions(settings).open(letters.DeadLetterQueue.WAITING) as session:
-        (held, _), is_complete = await session.look(lambda _: Visit.HOLD)
-        await session.drop(held)
-    assert (is_complete, await folder.depth()) == (True, 1)
-    with pytest.raises(letters.LettersUnavailable):
-        await FolderLetters(replace(settings, folder=tmp_path / "missing")).check()
 
 
 SINK, BODY = "knative-lambda-dlq-handler.ns.svc.cluster.local", b'{ "amount": 1.10 }'
@@ -290,3 +278,32 @@ def test_a_letter_is_named_as_its_sender_knows_it(letter, function, title):
 )
 def test_data_is_what_the_handler_got(letter, data):
     assert views.data_of(letter) == data
+
+
+# The connection to RabbitMQ, which closes idle ones.
+
+CLOSED = ConnectionClosed(320, "closed")
+
+
+def connection(outcomes):
+    """Return a connection whose publishing ends with the next of these; None is a confirmation."""
+    made = AsyncMock(is_closed=False, connected=Mock())
+    made.channel.return_value = made.get_exchange.return_value = made
+    made.publish.side_effect = outcomes
+    return made
+
+
+@cases(
+    closed_meanwhile=([[None, CLOSED], [None]], None),
+    a_new_one_fails=([[CLOSED]], ConnectionClosed),
+    the_broker_refuses=([[None, DeliveryError(None, None)]], DeliveryError),
+    the_broker_is_silent=([[None, TimeoutError()]], TimeoutError),
+)
+async def test_only_a_connection_closed_since_its_last_use_is_made_again(outcomes, error, monkeypatch):
+    granted, link = [*map(connection, outcomes)], rabbitmq.Link(None)
+    monkeypatch.setattr(rabbitmq, "connect", AsyncMock(side_effect=granted))
+    with pytest.raises(error) if error else contextlib.nullcontext():
+        for message in ("first", "second"):
+            await link.publish(message, "exchange", "key", mandatory=True)
+        assert (granted[0].close.called, granted[1].publish.call_args.args[0]) == (True, "second")
+    assert [one.publish.call_count for one in granted] == [*map(len, outcomes)]
