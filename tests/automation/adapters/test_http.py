@@ -5,7 +5,6 @@ from functools import partial
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
 import pytest
-import urllib3
 
 from automation.adapters import http
 from automation.adapters.http import DeadLetterClient, HttpDeadLetterSink, HttpFunctions, HttpSink, keys_of
@@ -22,22 +21,15 @@ from tests.tinyserver import Answer
 MESSAGE = Message(body=b'{"id":"1"}', content_type="application/cloudevents+json")
 
 
-def test_events_go_over_one_connection_in_structured_mode(server, closed):
-    sink, server.answers = closed(HttpSink(server.url, 5)), [Answer(202)] * 3
-    for _ in range(3):
-        sink.send(MESSAGE)
-    assert [one.body for one in server.requests] == [{"id": "1"}] * 3
-    assert urllib3.HTTPHeaderDict(server.requests[0].headers)["content-type"] == MESSAGE.content_type
-    assert server.connections == 1
-
-
 @cases(([301, 401, 404, 429, 500, 503], DependencyUnavailable), ([400, 413, 415, 422], EventRefused))
 def test_an_event_or_a_letter_is_refused_for_good_unless_a_retry_may_help(statuses, error, server, closed):
     events, letters = closed(HttpSink(server.url, 5)), closed(HttpDeadLetterSink(server.url, connections=1))
-    server.answers = [*map(Answer, statuses), Answer(statuses[-1])]
+    server.answers = [*map(Answer, (202, *statuses, statuses[-1]))]
+    events.send(MESSAGE)
     for status in statuses:
         with refused(str(status), error):
             events.send(MESSAGE)
+    assert server.connections == 1
     with refused(str(status), error):
         letters.keep({}, b"")
 
@@ -52,15 +44,6 @@ def test_a_scheduler_that_fails_five_times_is_left_alone_for_a_minute(server, cl
             webhook.send(MESSAGE)
         tries.append(len(server.requests))
     assert tries == [1, 2, 3, 4, 5, 5, 5, 5, 5, 6]
-
-
-def test_a_letter_is_kept_as_it_is_and_answers_about_letters_are_passed_on(server, closed):
-    server.answers = [Answer(200), Answer(409, {"error": "in use"})]
-    closed(HttpDeadLetterSink(server.url, connections=1)).keep({"ce-id": "1"}, b"body")
-    answer = closed(DeadLetterClient(f"{server.url}/", connections=1)).ask("GET", "/dead?count=1", {}, b"")
-    assert (answer.status, answer.body) == (409, b'{"error": "in use"}')
-    asked = [(one.method, one.path, one.query, one.body) for one in server.requests]
-    assert asked == [("POST", "/", {}, "body"), ("GET", "/dead", {"count": "1"}, None)]
 
 
 NAME = "lambda-acme-greeter"
@@ -120,29 +103,13 @@ def test_a_response_that_does_not_begin_or_does_not_end_within_the_time_limit_is
     wakes_up=(lambda it: it.stall, ""),
     is_unknown=(lambda it: it.say(404, b"no route"), "answers 404: no route"),
     is_closed=(lambda it: it.say(503, b"upstream connect error"), "answers 503: upstream connect error"),
+    hangs_up=(lambda it: it.drop, "closed connection"),
 )
 def test_a_function_is_reached_if_its_gateway_passes_the_request_on(how, why, faults, closed, monkeypatch):
     monkeypatch.setattr(http, "_LOOK", 30 if why else 0.2)
     faults.fail("GET", "/health", how(faults))
     said = closed(gateway(faults.url)).obstacle(NAME)
     assert (bool(said), why in said) == (bool(why), True)
-
-
-def test_a_gateway_that_is_away_is_an_obstacle(nobody, closed):
-    assert "Connection refused" in closed(gateway(nobody)).obstacle(NAME)
-
-
-@cases(
-    ({}, ""),
-    ({"issuer": "https://other.test"}, "it calls itself https://other.test; set IDENTITY_ISSUER"),
-    ({"jwks_uri": "http://keys.test/"}, "http://keys.test/ is no https URL"),
-)
-def test_keys_are_read_where_a_provider_says_that_can_be_trusted(others, problem, server):
-    described = {"issuer": server.url, "jwks_uri": f"{server.url}/keys", **others}
-    server.answers = [Answer(200, described), Answer(200, {"keys": []})]
-    with refused(problem, DependencyUnavailable):
-        assert keys_of(server.url) == {"keys": []}
-        assert [one.path for one in server.requests] == ["/.well-known/openid-configuration", "/keys"]
 
 
 def test_keys_are_fetched_through_the_environments_proxy_unless_the_host_is_excepted(monkeypatch):

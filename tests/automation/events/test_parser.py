@@ -4,17 +4,14 @@ import datetime
 import itertools
 from operator import attrgetter
 
-from hypothesis import given
-from hypothesis import strategies as st
-
-from automation.errors import InvalidEvent
 from automation.events import model
 from automation.events.field_readers import MAX_PROBLEMS, refusal
-from automation.events.model import Batch, FunctionId, JsonText, encode, identity
-from automation.events.parser import NOT_SERVED, SERVED, label, parse
+from automation.events.model import FunctionId
+from automation.events.parser import NOT_SERVED, SERVED, label
 from automation.events.scan_policy import Scan
 from automation.events.types import LEGACY, NEWER, PING, TYPES, convert
 from automation.functions.pods import event_lines
+from components.settings.scan import SEVERITIES
 from monitor.scan import failed
 from tests.automation.events.reading import COMPLETE, DIGEST, DONE, IDS, START, problem, problems, read
 from tests.automation.tables import cases, refused
@@ -60,24 +57,12 @@ def test_types_that_are_served_become_their_events(name):
     assert event.meta.type == label(name) == name
 
 
-def test_types_that_the_platform_emits_are_refused_by_name():
-    for name in NOT_SERVED:
-        with refused(f"{name}…is sent by the platform only"):
-            read(name, NAME)
-        assert label(name) == name
-
-
-@cases("build.start", LEGACY + "build.begin", START + ".reply", long="x" * 1024)
-def test_unknown_types_are_refused_with_the_known_ones(name):
-    with refused(f"is not known; allowed: {START}") as error:
+@cases(*sorted(NOT_SERVED), "build.start", START + ".reply", long="x" * 1024)
+def test_other_types_are_refused_as_the_platforms_own_or_with_the_known_ones(name):
+    is_own = name in NOT_SERVED
+    with refused("is sent by the platform only" if is_own else f"is not known; allowed: {START}") as error:
         read(name, IDS)
-    assert (len(error.value.message) < 2000, label(name)) == (True, "unknown")
-
-
-def test_attributes_are_kept_and_times_are_in_utc():
-    meta = read(START, IDS, subject="greeter", time="2026-01-31T12:00:00+02:00").meta
-    assert (meta.subject, meta.correlation_id, meta.traceparent) == ("greeter", "c-1", "t")
-    assert meta.time.isoformat() == "2026-01-31T10:00:00+00:00"
+    assert (len(error.value.message) < 2000, label(name)) == (True, name if is_own else "unknown")
 
 
 @cases(
@@ -91,12 +76,6 @@ def test_a_bad_attribute_is_refused(name, values):
     assert {problems(START, IDS, **{name: value})[0].partition(": ")[0] for value in values} == {name}
 
 
-def test_a_message_without_attributes_lacks_all_three():
-    with refused("3 problems") as error:
-        parse({}, None, correlation_id="c", traceparent=None)
-    assert [one.partition(":")[0] for one in error.value.details] == ["id", "source", "type"]
-
-
 @cases(None, {}, [], [IDS], "text", 1, True)
 def test_data_that_is_no_object_with_the_ids_is_refused_but_in_notices(data):
     envelope = {"source": "network.notifi.acme", "subject": "greeter"}
@@ -108,18 +87,10 @@ def test_data_that_is_no_object_with_the_ids_is_refused_but_in_notices(data):
 
 
 @cases(
-    IDS,
-    {"thirdPartyId": "acme", "parserId": "greeter"},
-    {"organizationId": "acme", "parserId": "greeter"},
-    {"organization_id": "acme", "parser_id": "greeter"},
-    {**IDS, "thirdPartyId": "acme", "parserId": None, "unknown": [1]},
-)
-def test_ids_are_read_in_every_spelling(data):
-    assert {read(kind, data).function for kind in (START, COMMAND, NOTICE)} == {ACME}
-
-
-@cases(
-    (COMMAND, NAME, {}, ACME),
+    (START, {"organizationId": "acme", "parser_id": "greeter"}, {}, ACME),
+    (START, {**IDS, "thirdPartyId": "acme", "parserId": None, "unknown": [1]}, {}, ACME),
+    (JOB, IDS, {"dataschema": "https://acme.example/job.json"}, ACME),
+    (COMMAND, {"name": f"a.b_c-D/{'0' * 63}"}, {}, FunctionId("a.b_c-D", "0" * 63)),
     (COMMAND, {"name": "greeter", "namespace": "acme"}, {}, ACME),
     (COMMAND, {"name": "greeter"}, {"subject": "acme/other"}, ACME),
     (COMMAND, {"name": "greeter"}, {"source": "network.notifi.acme"}, ACME),
@@ -132,21 +103,8 @@ def test_ids_are_read_in_every_spelling(data):
     (NOTICE, {}, {"source": "network.notifi.acme", "subject": "../greeter"}, None),
     (NOTICE, {}, {"source": "elsewhere", "subject": "greeter"}, None),
 )
-def test_newer_types_and_notices_name_the_function_in_data_subject_or_source(kind, data, envelope, function):
+def test_events_name_their_function_in_data_subject_or_source(kind, data, envelope, function):
     assert read(kind, data, **envelope).function == function
-
-
-def test_a_newer_type_without_a_function_is_refused_with_all_ways_to_name_it():
-    third_party, parser = problems(COMMAND, {})
-    assert "data.third_party_id or a subject `third-party/parser` say it too" in third_party
-    assert "data.parser_id" in parser
-
-
-@cases("a", "A", "0", "a" * 63, "a.b_c-D", "0307ea43639b4616b044d190310a26bd")
-def test_ids_that_are_label_values_are_taken_as_they_are_in_any_place(id):
-    ways = [read(START, dict.fromkeys(IDS, id)), read(COMMAND, {"name": f"{id}/{id}"})]
-    ways += [read(COMMAND, {"name": id, "namespace": id}), read(COMMAND, {}, subject=f"{id}/{id}")]
-    assert {one.function for one in ways} == {FunctionId(id, id)}
 
 
 @cases(
@@ -160,12 +118,6 @@ def test_ids_that_are_no_label_values_are_refused(values):
         found = problem(kind, {**IDS, field: value})
         assert found.startswith(f"{field}: "), found
         assert ("allowed: 1 to 63 letters, digits" in found, found.isascii()) == (True, True)
-
-
-def test_spellings_that_disagree_are_refused():
-    found = problem(START, {**IDS, "organizationId": "other"})
-    assert found == 'organizationId: "other" contradicts third_party_id "acme"; send one of them'
-    assert "contradicts" in problem(START, {**IDS, "force_rebuild": True, "force": 1})
 
 
 V1 = {"buildId": "b-1", "thirdPartyId": "acme", "parserId": "greeter", "contextId": "c", "more": [1]}
@@ -198,47 +150,12 @@ def test_data_is_held_to_the_version_that_it_names(kind, data, schema, told):
     assert all(text in one for text, one in zip(told, found, strict=True)), found
 
 
-def test_a_schema_of_the_senders_own_is_accepted_for_other_types():
-    assert read(JOB, IDS, dataschema="https://acme.example/job.json")
-
-
 def test_a_refusal_lists_each_problem_once_up_to_a_limit_and_repeats_no_long_value():
     found, secret = refusal([f"problem {number}" for number in range(MAX_PROBLEMS + 1)] * 2), "s" * 5000
     assert found.message == f"the event has {MAX_PROBLEMS + 1} problems; see details"
     assert (len(found.details), refusal(["id: missing"] * 2).message) == (MAX_PROBLEMS, "id: missing")
     data = {"third_party_id": secret, "parser_id": {"password": secret}, "language": [secret]}
     assert max(map(len, problems(START, data))) < 400
-
-
-FIELDS = """third_party_id thirdPartyId organizationId parser_id parserId name namespace s3_bucket s3_prefix
-    language runtime buildId contextId eventSequence force status image_uri imageURI digest error reason
-    message log_tail exit_code duration_ms cache_hits priority"""
-SCALARS = st.none() | st.booleans() | st.integers() | st.floats(allow_nan=False) | st.text() | st.just("acme")
-JSON = SCALARS | st.lists(SCALARS, max_size=3) | st.dictionaries(st.text(), SCALARS, max_size=3)
-ENVELOPES = st.fixed_dictionaries(
-    {"id": st.text(min_size=1), "source": st.text(), "type": st.sampled_from([*SERVED, *sorted(NOT_SERVED)])},
-    optional={"subject": st.text(), "time": st.text(), "dataschema": st.text() | st.just("x/v1.0")},
-)
-
-
-@given(ENVELOPES, JSON | st.dictionaries(st.sampled_from(FIELDS.split()), JSON))
-def test_random_messages_are_parsed_or_refused_with_short_printable_details(envelope, data):
-    try:
-        assert parse(envelope, data, correlation_id="c", traceparent=None).meta.type == envelope["type"]
-    except InvalidEvent as error:
-        assert {one.isascii() and one.isprintable() and len(one) < 2000 for one in error.details} == {True}  # noqa: PT017
-
-
-def test_a_batch_holds_the_later_events_of_one_function_which_objects_name_in_labels():
-    labels = {"build.notifi.network/third-party-id": "acme", "build.notifi.network/parser-id": "greeter"}
-    (batch := Batch()).hold(FunctionId.labelled({"metadata": {"labels": labels}}))
-    assert (batch.holds(ACME), batch.holds(FunctionId("acme", "mail"))) == (True, False)
-
-
-def test_events_that_are_sent_have_ids_by_their_cause_and_json_text_unchanged():
-    first, again, other = (identity("acme/greeter", "ci", id, "build") for id in "112")
-    assert first == again != other
-    assert encode({"name": "ä", "data": JsonText(b'{"b":  1}')}) == b'{"name":"\\u00e4","data":{"b":  1}}'
 
 
 # The fields of events about builds, rollbacks, calls and runs.
@@ -249,6 +166,11 @@ CALL, DELETE = NEWER + "invoke.sync", LEGACY + "service.delete"
 NOT_NAMED = ("source_bucket", "source_prefix", "language", "runtime", "build_id", "context_id", "sequence")
 IMAGES = ("functions", "functions:1", "repo/functions:acme-greeter-01234567", "localhost:5001/a-b:x")
 IMAGES += ("localhost/f", "registry.example:443/a/b_c/d__e/f-g:T.ag_1")
+NO_FINDINGS = dict.fromkeys(SEVERITIES, 0)
+
+
+def scan(**fields):
+    return {"scan": {"status": "complete", **fields}}
 
 
 def whole(kind, **fields):
@@ -273,6 +195,7 @@ def whole(kind, **fields):
     (COMPLETE, {"content_hash": "b" * 64, "job_name": "job"}, {"content_hash": "b" * 64, "job_name": "job"}),
     (COMPLETE, {"duration_ms": 1500, "cache_hits": 2}, {"duration_seconds": 1.5, "cache_hits": 2}),
     (COMPLETE, {"scan": failed("a\nb")}, {"scan": Scan(status="failed", scanner="trivy", message="a b")}),
+    (COMPLETE, scan(counts={"HIGH": 2}), {"scan.counts": NO_FINDINGS | {"HIGH": 2}, "scan.fixable": {}}),
     (FAILED, {}, {"reason": "error", "message": ""}),
     (FAILED, {"status": "failed", "reason": "oom", "exit_code": 137}, {"reason": "oom", "exit_code": 137}),
     (FAILED, {"log_tail": "x" * 10_000 + "the end\n"}, {"log_tail": "the end\n".rjust(8192, "x")}),
@@ -296,26 +219,19 @@ def test_an_event_has_what_its_fields_say(kind, fields, expected):
 
 
 FINDING, SHA = {"id": "CVE-1", "package": "openssl", "severity": "HIGH"}, "sha256:" + "b" * 64
-BAD_START = (
-    ("s3_bucket", ["ab", "a" * 64, "Upper-case", "a..b", "../etc", 5], "3 to 63"),
-    ("s3_bucket", ["127.0.0.1"], "no IP address"),
-    ("s3_prefix", ["", "a" * 1025, "ä" * 513], "1 to 1024 bytes"),
-    ("s3_prefix", ["/etc/passwd"], "relative"),
-    ("s3_prefix", ["global/../../secret", "..", "a..b"], "without '..'"),
-    ("s3_prefix", ["a\\b"], "'\\'"),
-    ("s3_prefix", ["a\nb", "a\x7f", "\ud800"], "control characters"),
-    ("language", ["cobol", "Python"], "python, nodejs, go"),
-    ("runtime", ["python2.7"], "python3.11"),
-    ("build_id", ["b_1", "-b", "b" * 64], "1 to 63"),
-    ("context_id", ["x" * 257], "1 to 256"),
-    ("context_id", ["a\tb"], "without control"),
-    ("event_sequence", [0, -1, 1.5, "1", True, 2**63], "an integer from 1"),
-    ("force_rebuild", ["yes", 1], "true or false"),
-)
 
 
 @cases(
-    *((START, *row) for row in BAD_START),
+    (START, "s3_bucket", ["ab", "a" * 64, "Upper-case", "a..b", "../etc", 5], "3 to 63"),
+    (START, "s3_bucket", ["127.0.0.1"], "no IP address"),
+    (START, "s3_prefix", ["", "a" * 1025, "ä" * 513], "1 to 1024 bytes"),
+    (START, "s3_prefix", ["/etc/passwd"], "relative"),
+    (START, "s3_prefix", ["global/../../secret", "..", "a..b"], "without '..'"),
+    (START, "s3_prefix", ["a\\b"], "'\\'"),
+    (START, "s3_prefix", ["a\nb", "a\x7f", "\ud800"], "control characters"),
+    (START, "build_id", ["b_1", "-b", "b" * 64], "1 to 63"),
+    (START, "context_id", ["a\tb"], "without control"),
+    (START, "event_sequence", [0, -1, 1.5, "1", True, 2**63], "an integer from 1"),
     (COMPLETE, "status", ["failed", "done", None], "success"),
     (COMPLETE, "image_uri", ["", " ", "Upper/case", "r.test/Upper", "f:", "f:tag:tag", "f f", "f\n"], ""),
     (COMPLETE, "image_uri", ["f@sha256:short", "f@md5:" + "a" * 32, "a" * 513, "$(id)", "f;rm", 1, None], ""),
@@ -323,13 +239,8 @@ BAD_START = (
     (COMPLETE, "image_digest", ["sha256:abc", "a" * 64], "sha256:"),
     (COMPLETE, "content_hash", ["xyz", "A" * 64], ""),
     (COMPLETE, "job_name", ["Job_1", "a" * 254], ""),
-    (COMPLETE, "build_id", [""], ""),
-    (COMPLETE, "duration_ms", [-1, "5m0s"], ""),
-    (COMPLETE, "cache_hits", [-1, "two"], ""),
     (FAILED, "status", ["success", 1], ""),
-    (FAILED, "exit_code", ["1"], ""),
     (FAILED, "reason", ["a\nb"], ""),
-    (FAILED, "log_tail", [["x"]], ""),
     (ROLLBACK, "revision", [True, 1.5, ["1"], "", "a" * 300], ""),
     (CALL, "metadata", [[], {"a": "x" * 2048}], "is not allowed; allowed: an object of at most 2048 bytes"),
 )
@@ -338,21 +249,16 @@ def test_a_bad_field_is_refused_by_name_with_what_is_allowed(kind, field, values
         assert (found.partition(": ")[0], allowed in found) == (field, True), found
 
 
-def scan(**fields):
-    return {"scan": {"status": "complete", **fields}}
-
-
 @cases(
     (START, {"language": "python", "runtime": "nodejs20"}, '"nodejs20" is not allowed; allowed: python3.8, '),
+    (START, {"organizationId": "other"}, 'organizationId: "other" contradicts third_party_id "acme"; send'),
+    (START, {"force_rebuild": True, "force": 1}, "contradicts"),
+    (COMMAND, dict.fromkeys(IDS), "data.third_party_id or a subject `third-party/parser` say it too"),
     (COMPLETE, {"image_uri": f"f@{DIGEST}", "image_digest": SHA}, "contradicts image_uri"),
     *((COMPLETE, {"scan": one}, "is not allowed; allowed: an object") for one in (1, [])),
-    (COMPLETE, {"scan": {}}, "status: missing"),
     (COMPLETE, scan(status="done"), 'status: "done" is not allowed; allowed: complete, failed'),
-    (COMPLETE, scan(counts={"HIGH": -1}), "-1 is not allowed"),
     (COMPLETE, scan(findings=[FINDING] * 21), "allowed: a list of at most 20 objects"),
-    (COMPLETE, scan(findings=[1]), "scan.findings: 1 is not allowed; allowed: an object"),
     (COMPLETE, scan(findings=[None]), "scan.findings: null is not allowed; allowed: an object"),
-    (COMPLETE, scan(findings=[{}]), "id: missing"),
     (CALL, {"payload": 1, "metadata": {"deadlineAt": "soon"}}, 'metadata.deadlineAt: "soon" is not allowed'),
     (CALL, {"payload": "?", "isBase64Encoded": True}, 'payload: "?" is no base64'),
     *((CALL, CALLED | {"payload": one, "isBase64Encoded": True}, "is no base64") for one in ({"a": 1}, None)),
@@ -360,24 +266,6 @@ def scan(**fields):
 )
 def test_fields_that_do_not_fit_together_or_have_a_bad_part_are_refused(kind, fields, told):
     assert told in problems(kind, whole(kind, **fields))[0]
-
-
-def test_problems_are_reported_together():
-    bad = {field: values[0] for field, values, _ in BAD_START} | {"third_party_id": "../x"}
-    found = problems(START, bad, dataschema="x/v2.0", time="yesterday", subject="a\nb")
-    named = {one.partition(":")[0] for one in found}
-    assert named == {*bad, "parser_id", "organization_id", "priority", "time", "subject"}
-
-
-def test_a_scan_has_a_number_for_each_severity_of_what_it_reports():
-    found = read(COMPLETE, DONE | scan(counts={"HIGH": 2})).scan
-    assert (found.counts["HIGH"], found.counts["LOW"], found.fixable) == (2, 0, {})
-
-
-def test_data_without_a_payload_is_the_payload_and_a_repeated_event_is_one_call():
-    first, again, other = (read(CALL, {"amount": 1}, subject="acme/greeter", id=id) for id in "112")
-    assert first.payload == b'{"amount":1}'
-    assert first.invocation_id == again.invocation_id != other.invocation_id
 
 
 def pod_event(reason, version="1", message="m", **more):

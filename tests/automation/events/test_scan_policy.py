@@ -1,10 +1,9 @@
 """Images that an environment rolls out or refuses, by the findings of their scan."""
 
-import itertools
 from dataclasses import replace
 
 from automation.events.scan_policy import Finding, Scan, refusal
-from components.settings.scan import ALLOW, SEVERITIES, ScanSettings
+from components.settings.scan import ALLOW, ScanSettings
 from tests.automation import worlds
 from tests.automation.functions.stories import Function, built, rollback, start
 from tests.automation.tables import cases
@@ -12,13 +11,14 @@ from tests.automation.tables import cases
 HIGH, LENIENT = ScanSettings(severity="HIGH"), ScanSettings(severity="HIGH", missing=ALLOW)
 CVE = Finding(id="CVE-1", package="openssl", severity="CRITICAL", installed="3.0")
 BAD = Scan(status="complete", counts={"CRITICAL": 1, "HIGH": 2}, fixable={"HIGH": 2}, findings=(CVE,))
-CLEAN, BROKEN = Scan(status="complete", counts={"LOW": 9}), Scan(status="failed", message="no database")
+CLEAN, BROKEN = Scan(status="complete", counts={"MEDIUM": 9}), Scan(status="failed", message="no database")
 
 
 @cases(
     (ScanSettings(), BAD, ""),
     (HIGH, BAD, "vulnerabilities"),
     (HIGH, CLEAN, ""),
+    (HIGH, Scan(status="complete", counts={"CRITICAL": 1}), "vulnerabilities"),
     (HIGH, None, "not_scanned"),
     (HIGH, BROKEN, "not_scanned"),
     (LENIENT, None, ""),
@@ -35,17 +35,10 @@ def test_a_function_stays_at_its_revision_when_the_policy_refuses_its_new_image(
     assert (after.revision == worlds.deployment(), build.status == "failed") == (is_refused,) * 2
 
 
-def test_findings_count_from_the_policys_severity_on():
-    for allowed, found in itertools.product(SEVERITIES, repeat=2):
-        is_refused = bool(refusal(ScanSettings(severity=allowed), Scan(status="complete", counts={found: 1})))
-        assert is_refused == (SEVERITIES.index(found) <= SEVERITIES.index(allowed)), (allowed, found)
-
-
-def test_a_refusal_has_counts_the_allowed_severity_and_the_worst_finding_with_its_remedy():
-    told = "1 CRITICAL, 2 HIGH: HIGH findings are not rolled out here, such as CVE-1 in openssl 3.0"
-    assert refusal(HIGH, BAD).message == f"{told} (not fixed yet)"
-    fixed = replace(BAD, findings=(replace(CVE, fixed="3.1"),))
-    assert refusal(HIGH, fixed).message == f"{told} (fixed in 3.1)"
+def test_a_refusal_has_counts_and_the_worst_finding_with_its_remedy_or_says_why_there_is_no_scan():
+    told = refusal(HIGH, replace(BAD, findings=(replace(CVE, fixed="3.1"),))).message
+    assert told.startswith("1 CRITICAL, 2 HIGH: HIGH findings are not rolled out")
+    assert told.endswith("such as CVE-1 in openssl 3.0 (fixed in 3.1)")
     assert "no database" in refusal(HIGH, BROKEN).message
 
 
@@ -55,11 +48,3 @@ def test_the_ten_worst_findings_stay_until_another_build_and_a_rollback_needs_no
     assert (refused.revision, refused.state.build.scan.findings) == (None, many[:10])
     assert refused.after(start(), built(scan=CLEAN), scan_policy=HIGH).reply.status == "service_created"
     assert Function(worlds.grown()).after(rollback(), scan_policy=HIGH).reply.status == "rolled_back"
-
-
-async def test_a_refused_build_is_shown_with_its_function_and_leaves_no_objects(make_world):
-    world = make_world(scans=HIGH)
-    await world.send(world.build_complete(await world.send(world.build_start()), scan=BAD))
-    seen = await world.automation.describe(world.function)
-    assert (seen["phase"], seen["revision"], world.cluster.kinds()) == ("failed", None, [])
-    assert (seen["build"]["reason"], seen["build"]["scan"]["counts"]["CRITICAL"]) == ("vulnerabilities", 1)

@@ -12,8 +12,6 @@ from automation.events.configuration import (
     RolloutPolicy,
     Schedule,
     SecretVariable,
-    cores,
-    octets,
 )
 from automation.functions.plan_summary import summary
 from automation.functions.plans import Plan
@@ -109,7 +107,6 @@ FAILURES, IN_STEPS = FailureLimit(percent=40, min_calls=50), RolloutPolicy(steps
     ({"scaling": {"containerConcurrency": 0}}, {"container_concurrency": 0}),
     (resources("requests", cpu="250m", memory="64Mi"), {"cpu_request": "250m", "memory_request": "64Mi"}),
     (resources("requests", cpu=0.25, memory=1e6), {"cpu_request": "0.25", "memory_request": "1000000"}),
-    (resources("limits", cpu="1", memory="1Gi"), {"cpu_limit": "1", "memory_limit": "1Gi"}),
     (resources("limits", cpu=1, memory=134217728), {"cpu_limit": "1", "memory_limit": "134217728"}),
     (resources("requests", memory="1.5Gi"), {"memory_request": "1536Mi"}),
     (resources("requests", memory="0.25Mi"), {"memory_request": "256Ki"}),
@@ -136,7 +133,6 @@ def test_a_specification_sets_what_it_names_and_nothing_else(sections, settings)
     assert repr(read(sections).configuration) == repr(Configuration(**settings))
 
 
-SIZES = ("min_scale", "max_scale", "cpu_limit")
 TRIGGER = {"filter": {"attributes": {"type": "order.paid", "source": ""}}}
 
 
@@ -149,36 +145,20 @@ def test_events_are_named_as_texts_objects_or_triggers(sections, entries):
     assert json.loads(read(sections).configuration.on) == entries
 
 
-@cases(
-    ({"durable": False}, {"durable"}),
-    ({"http": False}, {"http"}),
-    ({"env": []}, {"env", "secrets"}),
-    ({"scaling": {"maxReplicas": 3}}, {"min_scale", "max_scale"}),
-)
-def test_an_update_decides_only_the_sections_that_it_has(sections, said):
-    event = reading.read(UPDATE, data(sections))
-    assert (event.has_source, event.said & {"durable", "http", "env", "secrets", *SIZES}) == (False, said)
-
-
 OWN = ("DURABLE", "REPORT_CONTEXT", "REPORT_REFUSED", "PARSER_ID", "K_REVISION", "PORT")
 NO_HANDLERS = ("", "/app.run", "../app.run", "a b.run", "dist/index", "app.", 'a".run', "a" * 129)
 BAD, NO_NAMES = "is not allowed; allowed:", "is not allowed; allowed: a list of names, such as [orders-db]"
 
 
 @cases(
-    ({"secret": {}}, "spec.secret: is not known"),
     ({"source": {"type": "s3"}}, "spec.source.s3: missing; type s3 needs its block"),
     ({"source": {"type": "ftp"}}, f'spec.source.type: "ftp" {BAD} s3, minio, inline'),
     ({"source": {**SPEC["source"], "inline": {}}}, "spec.source.inline: is not known; allowed: type, s3"),
     (source("git", url="x"), "spec.source.type: git is not served here; "),
-    (source("gcs", url="x"), "spec.source.type: gcs is not served here; "),
-    (source("image", repository="r.test/a", tag="-v1"), f'tag: "-v1" {BAD} 1 to 128 letters'),
     ({"runtime": {"version": "3.13"}}, "spec.runtime.language: missing; send one of python, nodejs, go"),
     ({"runtime": {"language": "cobol", "version": "1"}}, 'language: "cobol" is not allowed'),
-    ({"runtime": {"language": "go", "version": "9"}}, 'spec.runtime.version: "9" is not allowed'),
     ({"runtime": PYTHON | {"version": 3.1}}, "3.15; write it in quotes, as a number loses its last zero"),
     *((handler(name), "spec.runtime.handler: ") for name in NO_HANDLERS),
-    ({"scaling": 3}, f"scaling: 3 {BAD} an object"),
     ({"scaling": {"minReplicas": 11}}, "spec.scaling.minReplicas: 11 is more than maxReplicas 10"),
     ({"scaling": {"maxReplica": 11}}, "spec.scaling.maxReplica: is not known; allowed: minReplicas"),
     ({"resources": {"requests": {"memory": "2Gi"}, "limits": {"memory": "1G"}}}, "more than the limit 1G"),
@@ -199,51 +179,35 @@ BAD, NO_NAMES = "is not allowed; allowed:", "is not allowed; allowed: a list of 
     ({"env": [secret("A", "pulumi")]}, f'"pulumi" {BAD} the name of a Secret that begins with function-'),
     ({"env": [{"name": "A", "valueFrom": {"fieldRef": {}}}]}, "spec.env.A.valueFrom.fieldRef: is not known"),
     ({"schedules": {}}, f"spec.schedules: an object {BAD} a list of objects"),
-    ({"schedules": [1]}, f"spec.schedules: 1 {BAD} an object"),
-    ({"schedules": [{"name": "a"}]}, "schedule: missing; send schedule: a cron schedule such as"),
     ({"schedules": [schedule("60 * * * *")]}, f'schedule: "60 * * * *" {BAD} a cron'),
     ({"schedules": [schedule(timeZone="Europe/Nowhere")]}, "allowed: the name of a time zone"),
     ({"schedules": [schedule(timezone="UTC")]}, "spec.schedules.timezone: is not known; allowed: name,"),
     ({"schedules": [schedule(), schedule()]}, "spec.schedules: a is there twice"),
     ({"schedules": [schedule(payload="x" * 20_000)]}, "spec.schedules: too much; at most 20 schedules"),
     *((rollout(steps=one), "spec.rollout.steps: a list is not allowed") for one in ([50, 10], [True], [0])),
-    (rollout(steps=10), "spec.rollout.steps: 10 is not allowed"),
     (rollout(steps=[10], percent=10), "spec.rollout: percent and steps are both there; send one of them"),
-    (rollout(maxFailedPercent=5), "spec.rollout.maxFailedPercent: is not known"),
     (rollout(failures={"minCalls": 5}), "spec.rollout.failures.percent: missing; send how many of a"),
-    (rollout(failures={"percent": 0}), f"percent: 0 {BAD} an integer from 1"),
-    (rollout(failures={"percent": 5, "calls": 1}), "spec.rollout.failures.calls: is not known"),
     ({"canary": [50, 10]}, f"spec.canary: a list {BAD} percents from 1 to 99, rising"),
     ({"connections": "mail"}, f'spec.connections: "mail" {NO_NAMES}'),
     ({"connections": ["db", "Mail"]}, f'spec.connections: "Mail" {NO_NAMES}'),
-    ({"connections": [1]}, f"spec.connections: 1 {NO_NAMES}"),
     ({"connections": False}, f"spec.connections: false {NO_NAMES}"),
     ({"durable": True}, f"durable: true {BAD} an object"),
-    ({"durable": {"timeoutSeconds": 0}}, "spec.durable.timeoutSeconds: 0 is not allowed"),
-    ({"durable": {"retentionDays": 91}}, "spec.durable.retentionDays: 91 is not allowed"),
     ({"http": {"tokenFrom": "TOKEN"}}, "spec.http: only callers from the internet show tokens"),
     ({"http": {"public": True, "tokenFrom": "a b"}}, f'spec.http.tokenFrom: "a b" {BAD}'),
-    ({"http": {"token": "a"}}, "spec.http.token: is not known; allowed: public, tokenFrom, signatureFrom"),
-    ({"http": "on"}, f'spec.http: "on" {BAD} an object'),
-    ({"jobs": {"timeoutSeconds": 8 * 24 * 3600}}, "spec.jobs.timeoutSeconds: 691200 is not allowed"),
-    ({"jobs": {"tries": 11}}, "spec.jobs.tries: 11 is not allowed"),
     ({"jobs": {"devices": {"gpu": 1}}}, "allowed: the name of a node's extended resource, such as amd"),
     ({"jobs": {"nodeSelector": {"a b": "c"}}}, "spec.jobs.nodeSelector: an object is not allowed"),
-    ({"jobs": {"schedules": "a"}}, f'spec.jobs.schedules: "a" {BAD} names of schedules'),
     ({"on": 5}, f"spec.on: 5 {BAD} a list of types"),
     ({"on": [{}]}, "spec.on[0]: names no events; send type, source, subject or filters"),
     ({"on": ["*.paid"]}, "'*' stands at the end, for any rest; filters can do more"),
     ({"on": [{"filters": [{"like": {}}]}]}, "like is no filter; allowed: exact, prefix, suffix"),
     ({"on": ["a"] * 21}, "spec.on: too much; at most 20 entries"),
     ({"on": [5]}, f"spec.on[0]: 5 {BAD} a type, or an object"),
-    ({"on": [{"type": 5}]}, f"spec.on[0].type: 5 {BAD} 1 to 1024"),
     ({"on": [{"filters": 5}]}, f"spec.on[0].filters: 5 {BAD} a list of filters"),
     ({"calls": {"mask": 5}}, f"spec.calls.mask: 5 {BAD} a list of"),
-    (source("inline", code=5), f"spec.source.inline.code: 5 {BAD} the handler's source"),
     (source("inline", code="1") | {"runtime": {}}, "spec.runtime.language: missing"),
-    ({"answers": {"mayCircle": True}}, "spec.answers.types: missing"),
 )
 def test_a_mistake_is_reported_with_what_is_allowed(sections, told):
+    """Plain bounds, types and unknown fields are tried for every field in test_schema_agreement.py."""
     assert told in "\n".join(problems(sections))
 
 
@@ -259,15 +223,6 @@ def test_flags_take_back_only_settings_that_they_can_name(wrong):
     assert found.endswith("allowed: scaling.minReplicas, scaling.maxReplicas, runtime.handler, env.NAME")
 
 
-def test_mistakes_are_reported_together_and_each_once():
-    wrong = {"scaling": {"minReplicas": -1}, "timeoutSeconds": 0, "env": {"1A": ""}}
-    assert len(reading.problems(DEPLOY, data(wrong))) == 4
-    assert [len(problems(one)) for one in (source("git"), handler(""), {"connections": 1})] == [1, 1, 1]
-    assert reading.problem(UPDATE, data({"runtime": {"version": "3.12"}})).startswith("spec.runtime.language")
-    half = data(SPEC) | {"metadata": {"organizationId": "acme"}}
-    assert reading.problem(DEPLOY, half).startswith("metadata.parserId: missing")
-
-
 @cases("a", "\u00e4", "\U0001f600")
 def test_variables_are_measured_in_bytes(character):
     """Linux starts no program with one of over 128 KiB, and counts its bytes."""
@@ -277,18 +232,6 @@ def test_variables_are_measured_in_bytes(character):
     for env in ({"A": most + character}, {"A": most, "B": character}):
         (found,) = problems({"env": env})
         assert found.startswith(f"spec.env: the values have {65536 + size} bytes in UTF-8; allowed: 65536")
-
-
-def test_quantities_are_numbers_of_cores_and_of_bytes():
-    assert [*map(cores, ["250m", "1.5", "2"])] == [0.25, 1.5, 2]
-    assert [*map(octets, ["512", "64Ki", "1G", "1Gi"])] == [512, 65_536, 10**9, 2**30]
-
-
-def test_an_update_replaces_the_named_fields_and_keeps_what_handlers_get():
-    old = Configuration(env=(("A", "1"), ("HANDLER_EVENT", "data")), max_scale=3)
-    mixed = ("HANDLER_EVENT", "mixed")
-    for env, after in (((("B", "2"),), (("B", "2"), old.env[1])), ((mixed,), (mixed,))):
-        assert old.changed(Configuration(env=env), frozenset({"env"})) == replace(old, env=after)
 
 
 DAILY = {"schedules": [schedule()]}

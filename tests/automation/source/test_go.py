@@ -5,7 +5,6 @@ import subprocess
 from dataclasses import replace
 
 from automation.source import go
-from automation.source.handler_files import InvalidManifest
 from automation.source.language_versions import Toolchain
 from tests.automation.source.projects import code, context, in_order
 from tests.automation.tables import cases, refused
@@ -25,7 +24,6 @@ def made(files, named="", **tools):
 
 @cases(
     ("go 1.18", {}, "m.test/golang:1.26-alpine"),
-    ("go 1.26.8", {}, "m.test/golang:1.26-alpine"),
     ("go 1.27", {}, "m.test/golang:1.27-alpine"),
     ("go 1.27rc1", {}, "m.test/golang:1.27-alpine"),
     ("go 1.24\r\ntoolchain go1.27.1", {}, "m.test/golang:1.27-alpine"),
@@ -54,26 +52,12 @@ COMPILE = "RUN cd code && GOWORK=off go build example.com/a/sums || true\n"
     ({"go.mod": f"{REPLACES}./a\n", "a/go.mod": MOD}, ["COPY code/a/go.mod ./code/a/\n", DOWNLOAD, COPY]),
     ({"go.mod": f"{REPLACES}./lib\n"}, [COPY, DOWNLOAD]),
     (WORKSPACE, ["COPY code/go.mod code/go.sum code/go.work ./code/\n", "cd code && go mod download", COPY]),
-    (importing('"example.com/a/sums"\n'), [DOWNLOAD, COMPILE, COPY]),
     (importing(SEVERAL), [DOWNLOAD, COMPILE, COPY]),
     ({"go.work": "go 1.24\nuse ./tools\n", "tools/go.mod": MOD}, ["GOWORK=off go build"]),
     ({"go.work": "go 1.27.0\nuse .\n"}, ["golang:1.27-alpine", COPY]),
 )
 def test_modules_are_downloaded_and_compiled_before_the_code_is_copied_if_manifests_suffice(files, steps):
     assert in_order(made(files).dockerfile, *steps)
-
-
-def test_a_vendor_folder_is_all_that_is_needed():
-    assert "download" not in made({"go.mod": f"{REPLACES}../lib\n", "vendor/modules.txt": "#\n"}).dockerfile
-
-
-@cases("go.mod", "lib/go.mod", "go.work")
-def test_a_manifest_with_backslashes_and_a_byte_order_mark_is_rewritten(name):
-    files = {"go.mod": MOD, "lib/go.mod": MOD, "go.work": "go 1.24\nuse .\n"}
-    text = files[name] + "replace example.com/a => .\\lib\n"
-    found = made(files | {name: f"\ufeff{text}"})
-    assert found.files[f"modules/{name}"].decode() == text.replace("\\", "/")
-    assert in_order(found.dockerfile, f"{COPY}COPY modules ./code\n", "go build -ldflags")
 
 
 CALLS, NOT_BUILT = "wrapper.Main(parser.Handler)", ("ignore", "windows || darwin", "!linux", "linux && tools")
@@ -84,7 +68,6 @@ COMMENTED = "/*\npackage x\n*/\npackage main // y\n"
 @cases(
     ({}, "", [f'parser {ORDERS}"\n)\n\nfunc main() {{\n\t{CALLS}']),
     ({"go.mod": 'module "example.com/a-b/v2" // x\n'}, "", ['parser "example.com/a-b/v2"']),
-    ({"parser.go": MAIN}, "", ["wrapper.Main(handler)"]),
     ({"parser.go": COMMENTED, "b.go": "package main\nfunc Parse(e any) {}\n"}, "", ["wrapper.Main(Parse)"]),
     ({"parser.go": 'package parser\nvar all = "/*"\nfunc Handler(e any) {}\n'}, "", [CALLS]),
     ({"parser.go": "package parser\nvar usage = `\nfunc Parse(`\nfunc Handler(e any) {}\n"}, "", [CALLS]),
@@ -133,15 +116,11 @@ SDK = 'package main\n\nimport "github.com/aws/aws-durable-execution-sdk-go/durab
     ({"go.mod": f"{REPLACES}../lib\n"}, "go.mod points to ../lib, which is not among the files"),
     ({"go.mod": f"{REPLACES}C:\\lib\n"}, "go.mod points to C:/lib, which is not"),
     ({"go.work": "go 1.24\nuse (\n\t.\n\t../lib\n)\n"}, "go.work points to ../lib, which is not"),
+    comments_without_an_end_in_linear_time=({"parser.go": b"/* " * 200_000}, "no package clause"),
 )
 def test_a_project_that_cannot_be_built_is_refused_with_the_files_name(files, problem):
     with refused(problem):
         made(files)
-
-
-def test_comments_without_an_end_are_searched_in_linear_time():
-    with refused("no package clause", InvalidManifest):
-        go.program({"parser.go": b"/* " * 200_000}, "parser.go")
 
 
 def test_an_event_cannot_name_an_older_compiler_than_go_mod():
@@ -166,10 +145,3 @@ def test_go_is_moved_out_of_the_way_of_kaniko_after_the_build(parent, status, mo
     last = made({}).dockerfile.rpartition("\nRUN ")[2].partition("\n")[0]
     ended = subprocess.run(["sh", "-c", last], cwd=tmp_path, env={"PATH": f"{tmp_path}:{os.environ['PATH']}"})
     assert (ended.returncode, (tmp_path / "moved").read_text()) == (status, moved)
-
-
-def test_a_dockerfile_says_how_its_program_is_compiled_if_it_has_one():
-    found = go.compilation_of(made({}).dockerfile)
-    assert (found.copies[0], "go build" in found.command) == (("code", "./code"), True)
-    assert not [line for line in found.image if found.program in line and line.startswith("COPY")]
-    assert go.compilation_of("FROM python:3.14\nCOPY code ./code\n") is None

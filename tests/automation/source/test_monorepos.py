@@ -4,7 +4,7 @@ import json
 import re
 
 from automation.source import monorepos
-from automation.source.handler_files import InvalidManifest, within
+from automation.source.handler_files import InvalidManifest
 from automation.source.languages import NODEJS, PYTHON
 from tests.automation.source.projects import PY, code, context
 from tests.automation.tables import cases, refused
@@ -69,6 +69,7 @@ PATH = '{ path = "../libs/prices" }'
     (package("../libs/prices"), OUTSIDE),
     (package("link:../libs/prices", "export { tea } from '@shop/prices'", "src/a.ts"), OUTSIDE),
     (package("workspace:*"), "deploy that, and name the handler"),
+    (MEMBER, "has tea-prices from its workspace, whose top folder is not among"),
     (package("workspace:*") | {"pnpm-workspace.yaml": "packages: [libs/*]"}, ""),
     ({"requirements.txt": "-e ./libs/prices\n--find-links ../wheels\n/opt/wheels/a.whl"}, ""),
     ({"requirements.txt": "../libs/prices; sys_platform == 'win32'"}, ""),
@@ -84,9 +85,3 @@ PATH = '{ path = "../libs/prices" }'
 def test_a_package_outside_of_the_folder_is_refused_if_it_is_needed(files, problem):
     with refused(problem, InvalidManifest):
         monorepos.refuse(code(files), NODEJS if "package.json" in files else PYTHON)
-
-
-def test_a_member_needs_its_workspace_and_paths_are_relative_to_the_file_that_names_them():
-    with refused("has tea-prices from its workspace, whose top folder is not among"):
-        context(MEMBER)
-    assert within("libs/a/package.json", "../b") == "libs/b"

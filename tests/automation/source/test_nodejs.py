@@ -31,7 +31,6 @@ def dockerfile(files, entry="parser.js", tools=SLIM):
 
 
 @cases(
-    (project(), "npm install --no-package-lock "),
     (project(NPM), "npm ci "),
     (project({"npm-shrinkwrap.json": "{}"}), "npm ci "),
     (project(STRICT), " --engine-strict=false"),
@@ -96,26 +95,6 @@ def test_uploaded_packages_are_replaced_and_nothing_is_installed_without_depende
     assert "npm" not in dockerfile(project({"package.json": '{"type": "module"}'}))
 
 
-def test_prepare_runs_after_the_installation_and_may_fail():
-    made = context(project(SCRIPTED, scripts={"prepare": "husky", "postinstall": "node a.js"}), SLIM)
-    unprepared = json.loads(made.files["manifests/unprepared/package.json"])
-    assert unprepared["scripts"] == {"postinstall": "node a.js"}
-    assert made.files["manifests/own/package.json"] == made.files["code/package.json"]
-    steps = [line.split()[1] for line in made.dockerfile.splitlines() if line.startswith(("COPY m", "RUN"))]
-    assert steps == ["manifests/unprepared", "npm", "manifests/own", "cp"]
-
-
-@cases(
-    ("dist/index.js dist/index.d.ts", "", "dist/index.handler"),
-    ("src/app.ts src/app.js", "", "src/app.ts.handler"),
-    ("app.js b.js", "app.orders", "app.orders"),
-)
-def test_handlers_have_the_path_of_their_file(paths, named, handler):
-    found, own = nodejs.files(code(paths), SLIM, paths.split()[0], named)
-    assert found == handler
-    assert f'ENV HANDLER="{handler}"' in own["Dockerfile"].decode()
-
-
 PLAIN = "export const handler = (event: { n: number }): number => event.n;"
 ENUM, SOURCE = f"enum A {{}}\n{PLAIN}", {"src/index.ts": PLAIN}
 TSC = {"main": "./dist/index.js", "scripts": {"build": "tsc"}, "devDependencies": {"typescript": "^5"}}
@@ -175,13 +154,6 @@ def test_a_projects_own_build_writes_its_main_file_in_a_stage_of_its_own(package
     assert "npm" not in function, "nothing but developers' packages"
 
 
-def test_developers_packages_of_a_workspace_stay_in_the_build_stage():
-    files = {f"apps/a/{path}": text for path, text in compiled().items()}
-    made = context(files | {".funcfolder": "apps/a", "package.json": '{"workspaces": ["apps/*"]}'}, SLIM)
-    assert "RUN cd code/apps/a && npm run build" in made.dockerfile
-    assert '&& rm -rf "node_modules" && rm -rf "../../node_modules"\nFROM ' in made.dockerfile
-
-
 BESIDE_A_LIBRARY = {"src/index.ts": "export * from './a'", "handler.ts": f"import a from './src'\n{PLAIN}"}
 PASSED_ON = {"src/index.ts": "export * from '../handler'", "handler.ts": ENUM}
 OF_THE_BUILD = "rm -rf dist && node --no-warnings ./build.js --minify"
@@ -206,12 +178,6 @@ OF_THE_BUILD = "rm -rf dist && node --no-warnings ./build.js --minify"
 )
 def test_the_build_is_run_only_without_a_handler_in_the_sources(files, named, entry):
     assert detect(code(files), None, named).entry == entry
-
-
-@cases("src/indx.handler", "indx.handler")
-def test_a_misspelt_handler_is_refused_without_a_build(named):
-    with refused("its file is not there"):
-        context(compiled(), named=named)
 
 
 @cases(

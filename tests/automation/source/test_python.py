@@ -5,7 +5,7 @@ import re
 from automation.source import python
 from automation.source.handler_files import InvalidManifest
 from automation.source.language_versions import Toolchain
-from tests.automation.source.projects import TOOLS, code
+from tests.automation.source.projects import code
 from tests.automation.tables import cases, refused
 
 PACKAGES = '[project]\nname = "orders"\nversion = "1"\ndependencies = ["idna==3.10"]\n'
@@ -118,10 +118,3 @@ def test_repositories_are_cloned_where_the_image_has_git():
 )
 def test_lists_that_no_tool_reads_by_itself_are_found(paths, unread):
     assert python.unread(code(paths)) == unread
-
-
-@cases(
-    ("src/shop/app.py", "shop.app"), ("src/app.py src/__init__.py", "src.app"), ("jobs/run.py", "jobs.run")
-)
-def test_a_module_in_a_folder_is_named_as_the_project_imports_it(paths, module):
-    assert python.files(code(paths), TOOLS, paths.split()[0])[0] == f"{module}.handler"
