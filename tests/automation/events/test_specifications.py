@@ -133,6 +133,7 @@ def test_a_specification_sets_what_it_names_and_nothing_else(sections, settings)
     assert repr(read(sections).configuration) == repr(Configuration(**settings))
 
 
+SIZES = ("min_scale", "max_scale", "cpu_limit")
 TRIGGER = {"filter": {"attributes": {"type": "order.paid", "source": ""}}}
 
 
@@ -143,6 +144,17 @@ TRIGGER = {"filter": {"attributes": {"type": "order.paid", "source": ""}}}
 )
 def test_events_are_named_as_texts_objects_or_triggers(sections, entries):
     assert json.loads(read(sections).configuration.on) == entries
+
+
+@cases(
+    ({"durable": False}, {"durable"}),
+    ({"http": False}, {"http"}),
+    ({"env": []}, {"env", "secrets"}),
+    ({"scaling": {"maxReplicas": 3}}, {"min_scale", "max_scale"}),
+)
+def test_an_update_decides_only_the_sections_that_it_has(sections, said):
+    event = reading.read(UPDATE, data(sections))
+    assert (event.has_source, event.said & {"durable", "http", "env", "secrets", *SIZES}) == (False, said)
 
 
 OWN = ("DURABLE", "REPORT_CONTEXT", "REPORT_REFUSED", "PARSER_ID", "K_REVISION", "PORT")

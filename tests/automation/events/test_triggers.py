@@ -109,7 +109,7 @@ def test_moments_follow_one_another_as_robfig_cron_v3_finds_them(text, zone, aft
     ("0 3 7 7 *", "0 3 7 7 *"),
     *((text, False) for text in ("0 3 * * 8", "0 3 * * 17", "0 3 * * tea-sun", "0 3 * * 8-7", "")),
     *((text, False) for text in ("* * * *", "@every 1h", "60 * * * *", "x * * * *", "5-1 * * * *")),
-    ("*/0 * * * *", False),
+    *((text, False) for text in ("*/0 * * * *", "0 0 3 * * * 2026")),
 )
 def test_schedules_of_crontabs_become_those_of_ping_sources_or_are_none(written, taken):
     assert (is_schedule(written) and cron.plain(written)) == taken

@@ -101,6 +101,14 @@ def test_an_archive_is_the_same_function_as_the_folder_in_a_bucket(pack):
         assert context(found).content_hash == context(folder).content_hash
 
 
+@cases(tar, zipped)
+def test_an_archive_keeps_executable_files(pack):
+    files = {"parser.py": b"x", "tool": PLAIN_SCRIPT}
+    with opened(pack(files)) as found:
+        assert {path for path, member in found.members.items() if member.executable} == {"tool"}
+        assert context(found).content_hash != context(files).content_hash
+
+
 ONE = {"parser.py": b"x"}
 LINKS = {"a/s": (SYMTYPE, "../parser.py"), "hard": (LNKTYPE, "parser.py"), "twice": (SYMTYPE, "a/s")}
 

@@ -318,3 +318,9 @@ OWN = "import http.server\ndef main(): ...\n"
 def test_a_command_is_run_only_where_nothing_else_is_found_or_it_is_named(files, named, wanted):
     found = detect(code(files), None, named)
     assert (found.language.name, found.marked(found.called(files))) == wanted
+
+
+@cases((NEXT, True), ('{"scripts": {"start": "serve"}}', False))
+def test_the_script_build_runs_before_if_there_is_one(package, is_built):
+    made = context({"package.json": package}, named="Procfile").dockerfile
+    assert (" run build " in made, "AS build" in made) == (is_built, is_built)

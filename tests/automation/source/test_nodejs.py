@@ -95,6 +95,15 @@ def test_uploaded_packages_are_replaced_and_nothing_is_installed_without_depende
     assert "npm" not in dockerfile(project({"package.json": '{"type": "module"}'}))
 
 
+def test_prepare_runs_after_the_installation_and_may_fail():
+    made = context(project(SCRIPTED, scripts={"prepare": "husky", "postinstall": "node a.js"}), SLIM)
+    unprepared = json.loads(made.files["manifests/unprepared/package.json"])
+    assert unprepared["scripts"] == {"postinstall": "node a.js"}
+    assert made.files["manifests/own/package.json"] == made.files["code/package.json"]
+    steps = [line.split()[1] for line in made.dockerfile.splitlines() if line.startswith(("COPY m", "RUN"))]
+    assert steps == ["manifests/unprepared", "npm", "manifests/own", "cp"]
+
+
 PLAIN = "export const handler = (event: { n: number }): number => event.n;"
 ENUM, SOURCE = f"enum A {{}}\n{PLAIN}", {"src/index.ts": PLAIN}
 TSC = {"main": "./dist/index.js", "scripts": {"build": "tsc"}, "devDependencies": {"typescript": "^5"}}
@@ -152,6 +161,13 @@ def test_a_projects_own_build_writes_its_main_file_in_a_stage_of_its_own(package
     assert (made.handler, in_order(before, install, run)) == ("dist/index.handler", True)
     assert before.endswith('rm -rf "node_modules"')
     assert "npm" not in function, "nothing but developers' packages"
+
+
+def test_developers_packages_of_a_workspace_stay_in_the_build_stage():
+    files = {f"apps/a/{path}": text for path, text in compiled().items()}
+    made = context(files | {".funcfolder": "apps/a", "package.json": '{"workspaces": ["apps/*"]}'}, SLIM)
+    assert "RUN cd code/apps/a && npm run build" in made.dockerfile
+    assert '&& rm -rf "node_modules" && rm -rf "../../node_modules"\nFROM ' in made.dockerfile
 
 
 BESIDE_A_LIBRARY = {"src/index.ts": "export * from './a'", "handler.ts": f"import a from './src'\n{PLAIN}"}
