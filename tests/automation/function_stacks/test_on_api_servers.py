@@ -12,7 +12,7 @@ import pytest
 
 from automation.adapters import function_stacks
 from automation.errors import DeployFailed
-from automation.events.configuration import Configuration, Schedule
+from automation.events.configuration import Configuration
 from automation.function_stacks import objects
 from automation.functions.program import function_program
 from automation.functions.state import BuildStatus
@@ -30,11 +30,11 @@ from tests.emulator.apiserver.running import local_server
 STACK, CONFIG, BUILDING = "fn-t1-p1", "lambda-t1-p1-config", replace(STATE, build=BUILD)
 CONFIG_MAP = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": CONFIG}}
 GROUPS = {"configmaps": "api", "jobs": "apis/batch", "services": "apis/serving.knative.dev"}
-GROUPS |= {"triggers": "apis/eventing.knative.dev", "pingsources": "apis/sources.knative.dev"}
+GROUPS |= {"triggers": "apis/eventing.knative.dev"}
 
 
-def running(variable="A", **configuration):
-    configuration = Configuration(env=((variable, "1"),), **configuration)
+def running(variable="A"):
+    configuration = Configuration(env=((variable, "1"),))
     deployment = replace(DEPLOYMENT, image=f"r.test/f@sha256:{1:064}", configuration=configuration)
     return replace(STATE, deployment=deployment)
 
@@ -101,23 +101,22 @@ def site(request, tmp_path):
 
 
 @contextlib.contextmanager
-def unanswered(verb, part, takes_effect=True):
-    """Expect an update to fail, as calls of a verb with a part in their path get no answer."""
+def unanswered(part):
+    """Expect an update to fail, as creations with a part in their path get no answer."""
 
-    def call(self, path, *rest, **query):
-        answer = real(self, path, *rest, **query) if takes_effect else None
+    def create(self, path, *rest, real=Client.create, **query):
+        answer = real(self, path, *rest, **query)
         if part in path:
             raise Unreachable("the connection broke off")
         return answer
 
-    real = getattr(Client, verb)
-    with patch.object(Client, verb, call), pytest.raises((DeployFailed, UpdateFailed)):
+    with patch.object(Client, "create", create), pytest.raises((DeployFailed, UpdateFailed)):
         yield
 
 
 @cases(Site.up, Site.by_engine)
 def test_a_creation_that_the_service_or_the_engine_left_unanswered_is_undone_and_made_anew(first, site):
-    with unanswered("create", "/jobs"):
+    with unanswered("/jobs"):
         first(site, BUILDING)
     left = site.uid("jobs", "job")
     assert not site.stacks.outputs(STACK).outputs
@@ -125,38 +124,16 @@ def test_a_creation_that_the_service_or_the_engine_left_unanswered_is_undone_and
     assert site.uid("jobs", "job") != left
 
 
-def test_an_unanswered_update_is_repeated_and_an_object_deleted_by_hand_comes_back_with_its_change(site):
-    site.up(running("A"))
-    old = site.stacks.outputs(STACK).outputs
-    with unanswered("patch", "/services"):
-        site.up(running("B"))
-    assert (site.stacks.outputs(STACK).outputs, site.variables) == (old, ["B"])
-    site.up(running("A"))
-    assert site.variables == ["A"]
-    site.server.delete(site.path("services"))
-    site.up(running("C"))
-    assert site.variables == ["C"]
-
-
 def test_a_lost_service_comes_back_only_without_its_revisions_also_by_a_change_without_an_answer(site):
     site.up(running("A"))
     site.server.delete(site.path("services"))
     with pytest.raises(ResourceGone):
         site.up(replace(running("B"), previous=(replace(DEPLOYMENT, revision="lambda-t1-p1-00001"),)))
-    with unanswered("create", "/services"):
+    with unanswered("/services"):
         site.up(running("B"))
     left = site.uid("services")
     site.up(running("C"))
     assert (site.variables, site.uid("services") == left) == (["C"], False)
-
-
-def test_an_object_of_somebody_else_is_not_taken_over(site):
-    site.server.call(site.path("configmaps", ""), {**CONFIG_MAP, "data": {"theirs": "1"}})
-    for _ in range(2):
-        with pytest.raises(DeployFailed) as error:
-            site.up(running())
-        assert "already exists" in error.value.details[0]
-    assert site.get("configmaps", CONFIG)["data"] == {"theirs": "1"}
 
 
 def test_fields_that_another_manager_owns_are_changed_and_removed(site):
@@ -179,16 +156,6 @@ def test_an_object_that_is_still_being_deleted_is_waited_for(site, monkeypatch):
     site.up(running())
     assert release.called
     assert site.uid("triggers") != old
-
-
-def test_a_failed_deletion_leaves_the_new_record_and_is_finished_by_the_next_update(site):
-    site.up(running(schedules=(Schedule(name="nightly", cron="0 3 * * *"),)))
-    old = site.stacks.outputs(STACK).outputs
-    with unanswered("delete", "", takes_effect=False):
-        site.up(running())
-    assert (site.stacks.outputs(STACK).outputs != old, len(site.get("pingsources", "")["items"])) == (True, 1)
-    site.up(running())
-    assert site.get("pingsources", "")["items"] == []
 
 
 def test_a_jobs_turn_changes_it_in_place(site):

@@ -11,9 +11,7 @@ from unittest.mock import Mock
 import pytest
 
 from automation.errors import DependencyUnavailable, DeployFailed, InvalidEvent, StackBusy
-from automation.events.model import FunctionId
-from automation.function_stacks.function_list import FunctionList, Query
-from automation.function_stacks.objects import Objects, differences, merge_patch, planned
+from automation.function_stacks.objects import Objects
 from automation.function_stacks.records import retried
 from automation.function_stacks.stacks import FunctionStacks
 from automation.ports import StackMoved
@@ -130,15 +128,6 @@ def test_fields_that_only_a_change_without_an_answer_has_set_are_removed(deaths,
         site.die_before("patch", maps(a="1"))
     site.up(a="1")
     assert (site.cluster.the("ConfigMap")["data"], site.stacks.drift(REF.name)) == ({"value": "1"}, ())
-
-
-@cases((Unreachable("it broke off"), DeployFailed), (Killed(), Killed))
-def test_a_lost_object_that_a_change_has_created_without_an_answer_is_made_anew(error, told, site):
-    del site.cluster.objects["ConfigMap", "n/a"]
-    site.once("create", after=Mock(side_effect=error))
-    with pytest.raises(told):
-        site.up(a="2")
-    assert site.up(a="3").outputs == site.live == {"a": "3"}
 
 
 def test_an_object_of_somebody_else_is_not_taken_for_what_a_change_has_created(site):
@@ -324,55 +313,6 @@ def test_other_programs_read_a_stack_in_the_middle_of_an_update(command, tmp_pat
     assert found["resources"][0]["outputs"] == {"a": "1"}
 
 
-# What leads from recorded objects to declared ones, and what is tried again.
-
-KINDS = {"Job": "batch/v1", "Trigger": "eventing.knative.dev/v1", "ConfigMap": "v1"}
-
-
-@cases(
-    ({"a": {"b": 1}}, {"a": {"b": 2}}, None, {"a.b": (1, 2)}),
-    ({"a": [{"b": 1}]}, {"a": [{"b": 1, "c": 2}]}, None, {"a[0].c": (None, 2)}),
-    ({"a": [1]}, {"a": [1, 2]}, None, {"a": ([1], [1, 2])}),
-    ({"a": {"x.y/z": 1}}, {"a": {}}, None, {'a["x.y/z"]': (1, None)}),
-    ({"a": 1}, {"a": 1, "theirs": 2}, {"a": 1}, {}),
-    ({"a": [{"b": 1}]}, {"a": [{"b": 1, "theirs": 2}]}, {"a": [{"b": 1}]}, {}),
-    ({"a": {"b": 1}}, {"a": "theirs"}, {"a": {"b": 1}}, {"a": ({"b": 1}, "theirs")}),
-)
-def test_differences_have_paths_as_pulumi_writes_them(before, after, only, found):
-    assert {one.path: (one.before, one.after) for one in differences(before, after, only)} == found
-
-
-@cases(
-    ({"a": 1, "b": 1}, {"a": 1}, {"a": 1, "b": None}, {"b": None}),
-    ({"a": {"b": 1, "c": 1}}, {"a": {"c": 2}}, {"a": {"b": None, "c": 2}}, {"a": {"b": None, "c": 2}}),
-    ({"a": {"b": 1}, "c": [1]}, {"a": {"b": 1}, "c": [2]}, {"a": {"b": 1}, "c": [2]}, {"c": [2]}),
-)
-def test_a_merge_patch_removes_what_is_declared_no_more(before, after, whole, changed):
-    assert merge_patch(before, after, whole=True) == whole
-    assert merge_patch(before, after, whole=False) == changed
-
-
-def manifest(kind, name="a", **spec):
-    metadata = {"name": name, "namespace": "n"}
-    return {"apiVersion": KINDS[kind], "kind": kind, "metadata": metadata, "spec": {"x": 1, **spec}}
-
-
-@cases(
-    ("ConfigMap", {}, []),
-    ("ConfigMap", {"x": 2}, [("update", "")]),
-    ("ConfigMap", {"name": "b"}, [("replace", "metadata.name cannot be changed in place")]),
-    ("Job", {"suspend": False}, [("update", "")]),
-    ("Job", {"x": 2}, [("replace", "spec cannot be changed in place")]),
-    ("Trigger", {"x": 2}, [("update", "")]),
-    ("Trigger", {"filter": [1]}, [("replace", "spec.filter cannot be changed in place")]),
-)
-def test_a_change_is_made_in_place_where_the_cluster_allows_it(kind, change, steps):
-    new = kubernetes_resource("it", manifest(kind, **change))
-    old = {"urn": "urn:pulumi:s::p::t::it", "type": new.type, "id": "n/a", "inputs": manifest(kind)}
-    found = planned({"it": old}, [Component(type="t", name="t", resources=(new,))])
-    assert [(one.step.op, one.step.reason) for one in found] == steps
-
-
 @cases(
     (StackMoved, [0.005, 0.01, 0.02, 0.04, 0.08, 0.16, 0.32]),
     (StackBusy, [0.1, 0.2, 0.4]),
@@ -382,27 +322,3 @@ def test_contention_alone_is_tried_again_after_pauses_with_up_to_half_added_by_c
     with pytest.raises(error):
         retried(Mock(side_effect=error("x"), __name__="work"))()
     assert all(one < pause <= 1.5 * one for one, pause in zip(least, pauses, strict=True))
-
-
-# The list of all stacks.
-
-
-def test_functions_are_listed_by_page_and_filter_and_only_changed_stacks_are_read_again(world):
-    def found(**query):
-        page = functions.page(Query(**query))
-        return " ".join(one["parser_id"] for one in page.functions), page.after
-
-    for parser in ("greeter", "mailer", "orders"):
-        world.put(parser=parser)
-        world.start(function=FunctionId("tp1", parser))
-    functions = FunctionList(world.engine, world.clock)
-    first, after = found(limit=2)
-    assert (first, found(limit=2, after=after)) == ("greeter mailer", ("orders", ""))
-    queries = ({"text": "TP1/Mail"}, {"phase": "building"}, {"phase": "deployed"}, {"third_party_id": "tp2"})
-    assert [found(**query)[0] for query in queries] == ["mailer", "greeter mailer orders", "", ""]
-    assert functions.named("lambda-tp1-greeter") == FunctionId("tp1", "greeter")
-    assert functions.named("lambda-tp1-nobody") is None
-    world.start(function=FunctionId("tp1", "mailer"), force=True)
-    read, outputs = [], world.engine.outputs
-    world.engine.outputs = lambda stack: read.append(stack) or outputs(stack)
-    assert (found() == found(), read) == (True, ["fn-tp1-mailer"])

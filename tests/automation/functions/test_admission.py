@@ -1,5 +1,6 @@
 """What an environment allows: images, storage, schedules, failure limits, Secrets and connections."""
 
+import json
 from dataclasses import replace
 
 from automation.events.configuration import FailureLimit, Schedule, SecretVariable
@@ -13,7 +14,8 @@ from tests.automation.functions.stories import configure
 from tests.automation.tables import cases, refused
 from tests.automation.worlds import DIGEST, REPOSITORY, complete, deploy
 
-PLACES = '{"orders-db": "postgres.data.svc:5432", "stock": {"to": "10.0.0.0/8:80", "thirdParties": ["acme"]}}'
+THEIRS = {name: {"to": "10.0.0.0/8:80", "thirdParties": [name]} for name in ("acme", "bank")}
+PLACES = json.dumps({"orders-db": "postgres.data.svc:5432", **THEIRS})
 OWN = FunctionSettings(own_secrets=True, connections=PLACES, image_sources=("ghcr.io/us/", "m.test/ours"))
 STRICT = settings(functions=OWN, storage=StorageSettings(endpoint="http://minio.test:9000"))
 
@@ -72,8 +74,8 @@ NIGHTLY = configure(schedules=(Schedule(name="nightly", cron="@daily"),))
     (secret("function-other-x"), STRICT, f"spec.env.TOKEN: the Secret 'function-other-x' {ALLOWED}"),
     (secret("function-acmeeu.12345678-x"), STRICT, ALLOWED),
     (secret("function-acme"), STRICT, ALLOWED),
-    (reaching("orders-db", "stock", "functions"), STRICT, ""),
-    (reaching("a", "b"), STRICT, "a, b is not known here; … functions, orders-db, stock;"),
+    (reaching("orders-db", "acme", "functions"), STRICT, ""),
+    (reaching("a", "bank"), STRICT, "a, bank is not known here; known: functions, acme, orders-db;"),
     (reaching("mail"), replace(STRICT, environment="local"), ""),
     (deploy(image="m.test/other/x:1"), STRICT, "allowed: images of registry.test, ghcr.io/us/, m.test/ours"),
     (deploy(source_endpoint="minio.test:9000"), STRICT, ""),
@@ -86,8 +88,3 @@ NIGHTLY = configure(schedules=(Schedule(name="nightly", cron="@daily"),))
 def test_a_specification_needs_an_environment_that_has_and_allows_what_it_names(event, environment, problem):
     with refused(problem):
         admit(replace(event, function=FunctionId("acme", "p1")), environment)
-
-
-def test_a_connection_of_another_third_party_is_not_known():
-    with refused("stock is not known here; known: functions, orders-db;"):
-        admit(reaching("stock"), STRICT)

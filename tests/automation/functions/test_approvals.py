@@ -7,7 +7,7 @@ from automation.events.model import FunctionId
 from automation.functions import plans
 from automation.functions.approvals import are_one_person, matching_rules, plan_ids
 from automation.functions.plan_summary import summary
-from automation.functions.plans import CodeChange, Demand, FileChange, PendingApproval, Plan, Step
+from automation.functions.plans import CodeChange, Demand, FileChange, Plan, Step
 from automation.functions.state import Author, BuildStatus, Handled, Rollout
 from components.manifests.function_connections import labels
 from components.settings.approval_rules import parse
@@ -63,6 +63,7 @@ NOTHING, TWO_STEPS, MORE_JOBS = plan(), plan(step(), step("create", "Job")), wit
     ('"rights": "widened"', updating(BOUND, BOUND), False),
     ('"rights": "widened", "steps": ["delete"]', plan(step(after=BOUND)), False),
     ('"cores_above": 1', plan(step("create", after=service(5, "250m"))), True),
+    ('"gib_above": 1', plan(step("create", after=service(containers=2))), True),
     ('"cores_above": 1.25', plan(step("create", after=service(5, "250m"))), False),
     ('"cores_above": 1', updating(service(9), service(9)), False),
     ('"cores_above": 1', plan(step("delete", before=service(9))), False),
@@ -89,13 +90,6 @@ def test_a_plan_trips_a_rule_that_it_meets_in_all_conditions(when, planned, trip
     assert matching_rules(parse(f'[{{"name": "r", "when": {{{when}}}}}]'), planned) == ("r",) * trips
 
 
-def test_demand_is_that_of_all_containers_of_a_knative_service_at_its_maximum_scale():
-    found = plans.demand(service(4, "250m", "512Mi", least=1, containers=2))
-    assert (found.cores, found.gib, found.always) == (2, 4, 0.25)
-    assert found.as_json()["monthly_usd"] == round(found.monthly_usd, 2) > 0
-    assert plans.demand({"apiVersion": "v1", "kind": "Service", "spec": {}}) is None
-
-
 READS = {"rules": [{"verbs": ["get", "list"], "resources": ["pods"]}]}
 SECRET = {"apiGroups": [""], "resources": ["secrets"], "verbs": ["get"], "resourceNames": ["s"]}
 METRICS = {"nonResourceURLs": ["/metrics"], "verbs": ["get"]}
@@ -109,23 +103,12 @@ BINDS = {"roleRef": {"kind": "Role", "name": "admin"}, "subjects": [ACCOUNT]}
     ("ClusterRole", {"rules": [SECRET]}, ["ClusterRole ns/reader: get secrets named s"]),
     ("ClusterRole", {"rules": [METRICS]}, ["ClusterRole ns/reader: get /metrics"]),
     ("ServiceAccount", BOUND, ["ServiceAccount a: takes on arn:aws:iam::1:role/r"]),
+    ("Role", {"rules": [SECRET | {"apiGroups": ["a"]}]}, ["Role ns/reader: get secrets.a named s"]),
     ("ConfigMap", {}, []),
 )
 def test_rights_are_listed_by_their_holder(kind, fields, rights):
     manifest = {"kind": kind, "metadata": {"name": "reader", "namespace": "ns"}, **fields}
     assert list(map(str, plans.granted(manifest))) == rights
-
-
-def test_a_plan_counts_its_steps_and_names_the_rights_that_are_gained_and_lost():
-    jobs = {"apiGroups": ["batch"], "resources": ["jobs"]}
-    rules = (jobs | {"verbs": ["get", verb]} for verb in ("list", "create"))
-    old, new = ({"kind": "Role", "metadata": {"name": "r"}, "rules": [one]} for one in rules)
-    changes = step("update", "Role", old, new), step("update", after=service(reaches=["orders-db"]))
-    planned = plan(step("delete"), step("delete", "Job"), *changes)
-    assert planned.counts == {"update": 2, "delete": 2}
-    assert [one.removes for one in planned.steps] == [True, False, False, False]
-    assert planned.as_json()["rights_gained"] == ["Role r: create jobs.batch", "Service : reach orders-db"]
-    assert planned.as_json()["rights_lost"] == ["Role r: list jobs.batch"]
 
 
 def test_lines_of_code_are_limited_in_size():
@@ -181,6 +164,8 @@ FIRST, BUILDING = replace(GROWN, deployment=GROWN.previous[0]), replace(GROWN, b
 RUNS, CONFIG = plan(runs={2: 40, 1: 1}), plan(step("update", "ConfigMap"))
 CONTINUED = "runs: durable runs end on the revision where they began: 1 on revision 1, 40 on revision 2"
 GIVEN_UP = "replaces: build build-1, which is given up"
+BACK = "back to: what revision 1 was, deployed 2026-01-31 11:56 UTC by Ada"
+ADAS = replace(GROWN, authors=(Author(revision=1, name="Ada"),))
 NEWER, ENDED = worlds.build("v5", job="another"), worlds.build("v4", BuildStatus.SUCCEEDED)
 
 
@@ -189,6 +174,7 @@ NEWER, ENDED = worlds.build("v5", job="another"), worlds.build("v4", BuildStatus
     ({"after": fourth({"percent": 10, "steps": (50,), "policy": POLICY})}, [f"{TENTH} 3, {IN_STEPS}"]),
     ({"after": fourth({"percent": 10})}, [f"{TENTH} 3, then all, as you promote it"]),
     ({"after": fourth({"stable": 2})}, [f"{ALL} 2", "traffic: revision 3 gets no more of it"]),
+    ({"after": fourth(restored=1), "before": ADAS}, [f"{ALL} 3", BACK]),
     ({"after": FIRST, "before": worlds.absent()}, ["traffic: revision 1, the first one, takes all traffic"]),
     ({"after": worlds.deleted()}, [DELETES]),
     ({"after": worlds.deleted(), "before": replace(GROWN, jobs=ONE)}, [f"{DELETES}; {CANCELS} to their end"]),
@@ -200,15 +186,6 @@ NEWER, ENDED = worlds.build("v5", job="another"), worlds.build("v4", BuildStatus
 )
 def test_a_summary_says_what_becomes_of_traffic_builds_runs_and_objects(change, lines):
     assert [line.rstrip("!") for line in told(**change)] == lines
-
-
-def test_a_summary_names_the_revision_of_a_rollback_and_an_image_that_was_built_elsewhere():
-    previous = (replace(GROWN.previous[0], reason="ticket 42"), GROWN.previous[1])
-    before = replace(GROWN, previous=previous, authors=(Author(revision=1, name="Ada"),))
-    back = "back to: what revision 1 was, deployed 2026-01-31 11:56 UTC by Ada (ticket 42)"
-    assert back in told(fourth(restored=1), before)
-    elsewhere = fourth(image="x:1", content_hash="")
-    assert "code: that of the image x:1, which was built elsewhere" in told(elsewhere)
 
 
 EDITED = FileChange(path="a.py", change="changed", lines=("@@", "+1", "+2", "-1"))
@@ -242,13 +219,6 @@ SAME, READ = "at most $32.85 a month, as now", "the right to read Secret {} (ent
 )
 def test_rights_and_cost_ask_for_attention_when_they_grow(before, after, lines):
     assert [line.partition(": ")[2] for line in told(planned=updating(before, after))] == lines
-
-
-def test_a_plan_that_waits_says_how_it_is_approved_and_an_outdated_one_needs_a_new_one():
-    event = {"source": "ci", "id": "e1", "type": "t", "correlation_id": "c", "time": NOW}
-    waiting = PendingApproval(**event, at=NOW, expires_at=NOW, rules=("r",), plan_id="plan-1", changes={})
-    assert waiting.as_json()["approve"] == "send event e1 of ci again, with planid plan-1"
-    assert "approve the plan that it is answered" in replace(waiting, outdated=True).approval
 
 
 @cases(

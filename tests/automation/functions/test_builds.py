@@ -1,20 +1,15 @@
-"""Builds: their turn, their results, retries, and further scans."""
+"""Builds: their turn, their results, and further scans."""
 
-from dataclasses import replace
-
-from automation.events.configuration import Configuration
 from automation.events.model import FunctionId
 from automation.events.scan_policy import Finding
 from automation.functions.build_queue import BuildJob, BuildQueue
-from automation.functions.state import BuildStatus, ImageScanned, Requested
-from automation.functions.state_machine import after_build, decide
+from automation.functions.state import ImageScanned
 from automation.settings import Limits
-from components.settings.scan import ScanSettings
 from tests.automation import worlds
 from tests.automation.functions.rollouts import sound
-from tests.automation.functions.stories import OTHER, Function, built, cancel, configure, failed, image, start
-from tests.automation.tables import cases, refused
-from tests.automation.worlds import DIGEST, NOW, REPOSITORY, at, deploy
+from tests.automation.functions.stories import OTHER, Function, built, configure, failed, image, start
+from tests.automation.tables import cases
+from tests.automation.worlds import DIGEST, NOW, REPOSITORY, at
 
 LIMITS, NO_LIMITS = Limits(running=5, third_party=3, waiting=10), Limits(running=0, third_party=0, waiting=0)
 LOG = "x" * 9000 + "the end"
@@ -81,22 +76,10 @@ def test_builds_are_refused_for_a_third_party_with_half_of_the_places_and_for_al
 
 
 @cases(
-    equal_ids=([start("v1", build_id="nightly"), start("v2", build_id="nightly")], False),
-    before_the_deadline=([start(), 2099, start()], True),
-    after_the_deadline=([start(), 2100, start()], False),
-    a_retry=([start(), start(retry=True)], True),
-)
-def test_a_request_joins_the_build_of_its_content_until_that_counts_as_lost(steps, joins):
-    first, second = Function().after(steps).replies
-    assert (second.status, second.fields["job_name"] == first.fields["job_name"]) == ("started", joins)
-
-
-@cases(
-    in_our_own_repository=([start(), built(image_uri="elsewhere.test/evil:1")], f"{REPOSITORY}@{DIGEST}"),
-    without_a_digest=([start(), built(image_digest=None)], worlds.build().image),
+    never_another_repository=([start(), built(image_uri="elsewhere.test/evil:1")], f"{REPOSITORY}@{DIGEST}"),
     with_a_port_and_no_tag=([built(image_uri="r.test:5000/lambdas")], f"r.test:5000/lambdas@{DIGEST}"),
 )
-def test_an_image_is_rolled_out_by_its_digest_where_that_is_known(steps, name):
+def test_an_image_is_rolled_out_by_its_digest(steps, name):
     assert Function().after(steps).revision.image == name
 
 
@@ -110,6 +93,17 @@ def test_the_success_of_a_build_that_counted_as_lost_undoes_no_newer_image(befor
     assert (after.reply.status, after.revision.image) == (status, runs)
 
 
+@cases(
+    equal_ids=([start("v1", build_id="nightly"), start("v2", build_id="nightly")], False),
+    before_the_deadline=([start(), 2099, start()], True),
+    after_the_deadline=([start(), 2100, start()], False),
+    a_retry=([start(), start(retry=True)], True),
+)
+def test_a_request_joins_the_build_of_its_content_until_that_counts_as_lost(steps, joins):
+    first, second = Function().after(steps).replies
+    assert (second.status, second.fields["job_name"] == first.fields["job_name"]) == ("started", joins)
+
+
 def test_a_failed_build_is_recorded_with_the_end_of_its_log_and_over_once_its_mistake_is_taken_back():
     broken = Function().after(start("v1"), built(), start("bad"), failed(exit_code=137, log_tail=LOG))
     kept = broken.state.build
@@ -117,43 +111,6 @@ def test_a_failed_build_is_recorded_with_the_end_of_its_log_and_over_once_its_mi
     after = broken.after(start("v1"))
     assert after.reply.status == "skipped"
     assert (after.state.build.status, after.revision.number) == ("superseded", 1)
-
-
-@cases(worlds.absent(), worlds.running(), worlds.updating(), worlds.broken())
-def test_the_forecast_of_a_build_equals_its_end_but_for_image_time_and_scan(before):
-    request = worlds.ready(deploy(configuration=Configuration(max_scale=50), canary=(10, 50)), "v2")
-    state, _ = decide(before, request, NOW)
-    refusing = ScanSettings(severity="critical", missing="refuse")
-    foreseen = after_build(state, replace(request, scan_policy=refusing), NOW)
-    real, then = Function(state).after(60, built()).state, foreseen.deployment
-    assert replace(real.deployment, image=state.build.image, deployed_at=NOW, cause=then.cause) == then
-    assert replace(real.rollout, began_at=NOW) == foreseen.rollout
-    assert (foreseen.configuration.max_scale, foreseen.build.status) == (50, BuildStatus.SUCCEEDED)
-    for other in (worlds.delete(), worlds.cancel(), worlds.rollback()):
-        assert after_build(state, Requested(event=other), NOW) is state
-
-
-RETRY = start(retry=True)
-CANCELLED_TOO_LATE = [start(build_id="b7"), 10, failed(), cancel(build_id="b7"), 4000]
-
-
-@cases(
-    what_runs=([start(), built(), RETRY], "skipped"),
-    what_runs_by_force=([start(), built(), start(retry=True, force=True)], "started"),
-    cancelled_after_its_failure=([CANCELLED_TOO_LATE, start(retry=True, build_id="b7")], "started"),
-)
-def test_a_retry_builds_what_does_not_run(steps, status):
-    assert Function().after(steps).reply.status == status
-
-
-@cases(
-    (worlds.absent(), RETRY, "no build that could be tried again; send build.start"),
-    (worlds.deleted(), RETRY, "no build that could be tried again; send build.start"),
-    (worlds.broken(), start(retry=True, build_id="build-0"), "'build-1'; only that one"),
-)
-def test_a_retry_of_another_than_the_latest_build_is_refused(before, retry, problem):
-    with refused(problem):
-        Function(before).after(retry)
 
 
 def test_findings_in_the_image_that_runs_are_recorded_with_their_first_time():

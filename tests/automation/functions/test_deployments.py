@@ -31,6 +31,7 @@ from tests.automation.worlds import DIGEST, deploy
 
 NEW, SOUND, GROWN, RUNNING = (Function(one()) for one in (worlds.absent, sound, worlds.grown, worlds.running))
 DURABLE, NO_ROOM = RUNNING.after(configure(durable=Durable())), {"not_durable": "no room"}
+TWO, BACK = NEW.after(runs("v1"), runs("v2")), [rollback(), ready()]
 AWS = configure(env=(("AWS_ENDPOINT_URL_LAMBDA", "https://vpce.test"),))
 
 
@@ -44,8 +45,15 @@ AWS = configure(env=(("AWS_ENDPOINT_URL_LAMBDA", "https://vpce.test"),))
     (DURABLE, configure(durable=Durable(retention_days=3)), NO_ROOM, ""),
     (DURABLE, configure(durable=None), NO_ROOM, ""),
     (RUNNING, configure(min_scale=1), NO_ROOM, ""),
+    (NEW, start(retry=True), {}, "no build that could be tried again; send build.start"),
+    (Function(worlds.broken()), start(retry=True, build_id="build-0"), {}, "'build-1'; only that one"),
+    (NEW.after(start()), rollback("1"), {}, "is building: there is no revision to roll back to"),
+    (RUNNING, rollback(), {}, "there is nothing to go back to"),
+    (NEW.after(image(), crashing(60), runs("v2")), rollback(), {}, "there is nothing to go back to"),
+    (TWO.after(breaks("v3"), BACK), rollback(), {}, "runs what revision 1 was, … its number: 2, 3 (failed)"),
+    (GROWN, rollback("9"), {}, "'9' is not known of tp1/parser1; allowed: 1 (event e1), 2"),
 )
-def test_a_deployment_is_refused_for_what_function_or_environment_lack(before, steps, environment, problem):
+def test_an_event_is_refused_for_what_function_or_environment_lack(before, steps, environment, problem):
     with refused(problem):
         assert before.after(steps, **environment).revision != before.revision
 
@@ -71,14 +79,6 @@ def test_a_revision_has_the_settings_that_events_have_named(steps, status, numbe
     after = SOUND.after(steps)
     assert (after.reply.status, after.revision.number) == (status, number)
     assert after.revision.configuration == after.state.configuration == Configuration(**expected)
-
-
-def test_settings_keep_the_image_and_are_answered_with_their_revision_or_the_build_under_way():
-    updated = SOUND.after(ONE)
-    assert (updated.reply.fields["revision"], updated.revision.image) == (4, SOUND.revision.image)
-    waiting = Function(worlds.building()).after(ONE)
-    assert waiting.reply.fields["build_id"] == "build-1"
-    assert waiting.after(built()).revision.configuration == ONE.configuration
 
 
 @cases((image(), BuildStatus.RUNNING), (rollback(), BuildStatus.RUNNING), (rollback(), BuildStatus.QUEUED))
@@ -222,24 +222,16 @@ def test_a_revision_has_the_author_approver_and_commit_of_its_event(function, to
     assert [(one["by"], one["approved_by"], (one["commit"] or {}).get("id")) for one in newest] == told
 
 
-def test_a_revision_has_the_reason_of_its_event():
+def test_a_revision_and_a_cancelled_build_have_the_reason_of_their_event_on_one_line():
     steps = [code("v9", reason="1"), built(), image(reason="2"), configure("3", min_scale=1)]
-    shown = SOUND.after(steps, configure(min_scale=2)).described["revisions"]
-    assert [one["reason"] for one in shown[:5]] == [None, "3", "2", "1", None]
-
-
-def test_reasons_of_rollbacks_and_cancellations_are_shown_on_one_line_and_recorded_with_the_update():
-    steps = [replace(rollback(), reason="too\nslow"), start(), stories.cancel(reason="a typo")]
-    told = (after := GROWN.after(steps)).described
-    assert (told["revisions"][0]["reason"], told["build"]["message"]) == ("too slow", "a typo")
-    assert [one["reason"] for one in told["events"]] == ["a typo", None, "too slow"]
-    assert after.commands[0].message.endswith("cancelled (a typo)")
+    steps += [replace(rollback("1"), reason="too\nslow"), start("v8"), stories.cancel(reason="a typo")]
+    told = SOUND.after(steps).described
+    assert [one["reason"] for one in told["revisions"][:5]] == ["too slow", "3", "2", "1", None]
+    assert told["build"]["message"] == told["events"][0]["reason"] == "a typo"
 
 
 # Rollbacks.
 
-TWO = NEW.after(runs("v1"), runs("v2"))
-BACK = [rollback(), ready()]
 # The event that makes a revision is the monitor's; senders of a rollback know the build.start.
 ASKED = NEW.after(start("v1", "wanted"), built(), 10, start("v2"), built(), start("v2", "skipped"))
 FIRST, SECOND, THIRD = worlds.grown().deployments
@@ -272,24 +264,6 @@ def test_a_rollback_runs_the_revision_that_is_meant_as_a_new_one(before, named, 
     assert after.revision.runs_as(before.state.numbered(meant))
     assert after.state.previous == before.state.deployments
     assert f"is being rolled out as revision {meant} was; that is revision {number}" in after.reply.message
-
-
-def test_a_copy_is_described_by_its_original_and_a_rollback_to_that_is_skipped():
-    assert COPIES.described["revisions"][0]["restored"] == 2
-    assert "already runs what revision 1 was" in TWO.after(BACK, rollback("1")).reply.message
-
-
-@cases(
-    (NEW, None, "is absent: there is no revision to roll back to"),
-    (NEW.after(start()), "1", "is building: there is no revision"),
-    (RUNNING, None, "there is nothing to go back to"),
-    (NEW.after(image(), crashing(60), runs("v2")), None, "there is nothing to go back to"),
-    (TWO.after(breaks("v3"), BACK), None, "runs what revision 1 was, … by its number: 2, 3 (failed)"),
-    (GROWN, "9", "'9' is not known of tp1/parser1; allowed: 1 (event e1), 2"),
-)
-def test_a_rollback_without_a_target_is_refused_with_the_known_revisions(before, named, problem):
-    with refused(problem):
-        before.after(rollback(named))
 
 
 def test_ten_revisions_are_remembered_and_those_that_durable_runs_need():

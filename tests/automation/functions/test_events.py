@@ -1,23 +1,30 @@
 """What each event does in each phase, and that any order and any repetition end in the same place."""
 
-import contextlib
 from dataclasses import replace
 
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from automation.errors import InvalidEvent
 from automation.events.configuration import JobLimits
 from automation.events.parser import SERVED, foreign, parse
 from automation.events.types import LEGACY, NEWER, PING
 from automation.functions import replies
-from automation.functions.state import GIVEN_UP, BuildStatus, Phase, RemoveStack, TombstoneExpired
+from automation.functions.state import BuildStatus, Phase, RemoveStack, TombstoneExpired
 from automation.functions.state_machine import InvalidTransition
 from service.authorization import needed
 from tests.automation import worlds
 from tests.automation.functions.rollouts import sound
-from tests.automation.functions.stories import Function, cancel, delete, image, promote, rollback, start
+from tests.automation.functions.stories import (
+    Function,
+    cancel,
+    delete,
+    failed,
+    image,
+    promote,
+    rollback,
+    start,
+)
 from tests.automation.tables import cases, refused
 from tests.automation.worlds import absent, at, broken, building, cancelled, deleted, grown, running, updating
 
@@ -40,6 +47,7 @@ def given_up(status):
     same_content_runs=(running, start("v0"), "ready", "skipped", "apply"),
     back_to_what_runs=(updating, start("v0"), "ready", "skipped", "apply remove"),
     forced=(running, start("v0", force=True), "updating", "started", "store apply"),
+    a_retry_of_what_runs=(running, start("v0", retry=True), "ready", "skipped", "apply"),
     after_failure=(broken, start(), "building", "started", "store apply"),
     after_cancellation=(cancelled, start(), "building", "started", "store apply"),
     after_deletion=(deleted, start(), "building", "started", "store apply"),
@@ -86,6 +94,7 @@ def test_an_event_leads_to_its_phase_reply_and_commands(before, event, phase, st
     failure_of_nothing=(running, FAILURE),
     failure_after_deletion=(deleted, FAILURE),
     failure_after_cancellation=(cancelled, FAILURE),
+    success_of_a_superseded_build=(given_up(BuildStatus.SUPERSEDED), SUCCESS),
     outdated_cancellation=(building, cancel(sent=-101)),
     outdated_rollback=(grown, rollback(sent=-101)),
     rollback_before_deletion=(deleted, rollback(sent=-101)),
@@ -100,6 +109,8 @@ def test_an_event_that_comes_too_late_or_means_nothing_changes_nothing(before, e
 
 FIRST = start(id="first")
 EARLY = [start(sent=-20, build_id="b6"), start(sent=-15, build_id="b7")]
+B7 = {"build_id": "b7"}
+RETRIED = [start(**B7), 10, failed(), cancel(**B7), 4000, start(retry=True, **B7)]
 
 
 @cases(
@@ -109,6 +120,7 @@ EARLY = [start(sent=-20, build_id="b6"), start(sent=-15, build_id="b7")]
     a_senders_clock_ahead=([start(sent=3600), 60, start("v2", sent=30)], "started started"),
     a_replicas_clock_ahead=([60, start(), 58, delete()], "started deleted"),
     repeated_after_deletion=([FIRST, delete(), DAY - 3600, FIRST], "started deleted skipped"),
+    retried_after_a_late_cancellation=(RETRIED, "started build_failed skipped started"),
     new_after_deletion=([start(), delete(), start()], "started deleted started"),
 )
 def test_events_count_by_their_time_and_without_one_by_their_arrival(steps, statuses):
@@ -158,10 +170,10 @@ BAD = worlds.content_hash("bad")
 
 
 def command(number, what):
-    """Return the event with this place in a history; `what` is a content, or the name of another command."""
-    others = {"delete": delete(), "cancel": cancel(), "rollback": rollback()}
-    others["name"] = worlds.name(f"app.orders{number}")
-    return worlds.with_meta(others.get(what) or start(what), id=f"e{number}", time=at(number - 100))
+    """Return the event with this place in a history; `what` is a content, or `delete`."""
+    return worlds.with_meta(
+        delete() if what == "delete" else start(what), id=f"e{number}", time=at(number - 100)
+    )
 
 
 def result(build):
@@ -192,25 +204,6 @@ def test_events_in_any_order_and_repetition_end_with_the_latest_one(history, dat
     assert function.after(*order).state == state, "all of them once more change nothing"
 
 
-@given(
-    st.lists(st.sampled_from(["v1", "v2", "bad", "delete", "cancel", "rollback", "name"]), max_size=10),
-    st.lists(st.sampled_from(["v1", "v2", "bad", "cancel"]), max_size=4),
-    st.data(),
-)
-def test_builds_that_were_given_up_change_nothing_and_a_handlers_name_stays(first, then, data):
-    function, builds = Function(), {}
-    for number, what in enumerate([*first, "v4", "name", *then, "v3"]):
-        over = [one for one in builds.values() if one != function.state.build or one.status in GIVEN_UP]
-        with contextlib.suppress(InvalidEvent):  # a rollback, or a name, where nothing runs
-            function = function.after(command(number, what))
-        assert function.after(*map(result, over)).state == function.state
-        if function.state.build and (what in ("v3", "v4") or data.draw(st.booleans())):
-            function = function.after(result(function.state.build))
-        if build := function.state.build:
-            builds[build.job_name] = build
-    assert function.revision.handler == f"app.orders{len(first) + 1}"
-
-
 # Who may send what, and what they are told.
 
 RETRY, JOB, DELETE = NEWER + "command.build.retry", LEGACY + "job.start", NEWER + "command.service.delete"
@@ -225,10 +218,10 @@ OPERATORS_SEND_AGAIN = {
 }
 
 
-def event(kind, data, read=parse, **attributes):
+def event(kind, data, **attributes):
     named = {"id": "1", "source": "ann", "type": kind, "subject": "acme/hello", **attributes}
     data = {"third_party_id": "acme", "parser_id": "hello", **data}
-    return read(named, data, correlation_id="c", traceparent=None)
+    return (parse if kind in SERVED else foreign)(named, data, correlation_id="c", traceparent=None)
 
 
 @cases(*SERVED)
@@ -238,16 +231,6 @@ def test_each_type_needs_the_right_to_deploy_unless_operators_may_send_it(kind):
     found = event(kind, {"image_uri": "registry.test/functions:a", "status": status, "spec": spec})
     assert needed(found) == ("operate" if kind in OPERATORS_SEND else "deploy")
     assert needed(found, again=True) == ("operate" if kind in OPERATORS_SEND_AGAIN else "deploy")
-
-
-def test_the_event_type_build_retry_is_a_retry():
-    found = event(RETRY, {"forceRebuild": True, "reason": "again"})
-    assert (found.retry, found.force, found.reason) == (True, True, "again")
-
-
-def test_an_event_of_others_needs_the_rights_of_a_call():
-    found = event("order.paid", {}, foreign)
-    assert (needed(found), needed(found, again=True)) == ("deploy", "operate")
 
 
 @cases(
@@ -261,6 +244,7 @@ def test_an_event_of_others_needs_the_rights_of_a_call():
     (JOB, {"payload": {}}, {}, "operate"),
     (JOB, {"payload": {}, "job": {"resources": {"cpu": "8"}}}, {}, "deploy"),
     (JOB, {"payload": {}, "job": {"devices": {"nvidia.com/gpu": 1}}}, {}, "deploy"),
+    ("order.paid", {}, {}, "operate"),
     (DELETE, {}, {"dryrun": "true"}, "read"),
     (DELETE, {}, {"planid": "plan-" + "0" * 32}, "approve"),
 )

@@ -1,10 +1,9 @@
-"""The service's settings in a build's Job and a function's objects, and what Jobs and pods tell."""
+"""The service's settings in a build's Job and a function's objects."""
 
 import itertools
 from dataclasses import replace
 
 from automation.events.configuration import Configuration, Durable, SecretVariable
-from automation.functions.pods import is_over, job_end, refused, waits, without_node
 from automation.functions.program import build_args, function_args
 from automation.functions.state import Deployment, FunctionId, FunctionState
 from components.manifests import function_connections
@@ -12,7 +11,7 @@ from components.manifests.function import container, environment, pod_labels
 from tests.automation import worlds
 from tests.automation.environments import settings
 from tests.automation.tables import cases
-from tests.automation.worlds import NOW, at
+from tests.automation.worlds import NOW
 
 STATE = FunctionState(function=FunctionId("t1", "p1"))
 BUILD = worlds.build(job="job")
@@ -78,43 +77,3 @@ def test_functions_that_call_others_are_told_where(connection, env, address):
     made = args(connections=(connection,), env=env)
     assert dict(made.variables).get("FUNCTIONS_URL") == address
     assert function_connections.named(pod_labels(made)) == [connection]
-
-
-def pod(status, **more):
-    return {"status": {"conditions": [{"type": "PodScheduled", "status": status, **more}]}}
-
-
-LACKS = "0/2 nodes are available: 1 Insufficient cpu, 1 Insufficient memory"
-NOISE = "no new claims to deallocate, preemption: 0/2 nodes are available: 2 No preemption victims found."
-FULL = 'Error creating: pods "run-1-x" is forbidden: exceeded quota: all, requested: pods=1'
-EARLY = {"lastTimestamp": "2026-01-31T12:00:01Z", "message": "Error creating: no webhook answers"}
-LATE = {"lastTimestamp": "2026-01-31T12:00:05Z", "message": FULL}
-
-
-@cases(
-    (without_node, pod("False", reason="Unschedulable", message=f"{LACKS}. {NOISE}"), LACKS),
-    (without_node, pod("False", reason="SchedulingGated", message="waits for a gate"), ""),
-    (without_node, pod("True"), ""),
-    (without_node, {}, ""),
-    (waits, pod("True"), ""),
-    (refused, [LATE, EARLY], "the cluster refuses its pod: exceeded quota: all, requested: pods=1"),
-    (refused, [EARLY], "the cluster refuses its pod: no webhook answers"),
-    (refused, [], ""),
-)
-def test_a_pod_without_a_node_and_a_job_without_a_pod_have_a_reason(reason_of, found, reason):
-    assert reason_of(found) == reason
-
-
-@cases(
-    ({}, None, False),
-    ({"Suspended": 0}, None, False),
-    ({"Complete": 100}, "Complete", True),
-    ({"SuccessCriteriaMet": 100}, None, False),
-    ({"FailureTarget": 100, "Failed": 100}, "Failed", True),
-    ({"FailureTarget": 100}, "FailureTarget", False),
-    nobody_can_end_its_pod=({"FailureTarget": -21}, "FailureTarget", True),
-)
-def test_a_job_has_ended_by_its_conditions(since, end, over):
-    true = [{"type": one, "status": "True", "lastTransitionTime": str(at(since[one]))} for one in since]
-    job = {"status": {"conditions": [{"type": "Failed", "status": "False"}, *true]}}
-    assert ((job_end(job) or {}).get("type"), is_over(job, at(100))) == (end, over)

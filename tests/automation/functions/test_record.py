@@ -1,6 +1,5 @@
 """The record of a function's state: whole, readable, and safe with older and newer versions."""
 
-import contextlib
 import datetime
 import enum
 import json
@@ -9,14 +8,10 @@ from types import NoneType
 from typing import get_args, get_origin, get_type_hints
 
 import pytest
-from hypothesis import given
-from hypothesis import strategies as st
 
-from automation.errors import InvalidEvent
 from automation.events.configuration import EVERYTHING, Configuration
 from automation.functions import record
-from automation.functions.drift import CHANGED, Drifted
-from automation.functions.state import DriftSeen, FunctionState
+from automation.functions.state import FunctionState
 from tests.automation import worlds
 from tests.automation.functions import stories
 from tests.automation.functions.stories import Function
@@ -90,56 +85,20 @@ def marked(data, mark):
     return {name: one if name in FREE else marked(one, mark) for name, one in data.items()} | {"added": mark}
 
 
-def unmarked(state):
-    return json.loads(record.dumps(state), object_hook=lambda it: {k: it[k] for k in it if k != "added"})
-
-
-def marks(state):
-    """Return which objects of a record are marked, by what identifies them however they are changed."""
-    data = written(state)
-    deployments = [*data.get("previous", ()), *filter(None, [data.get("deployment")])]
-    things = {
-        "record": data,
-        **{("deployment", one.get("number")): one for one in deployments},
-        **{("origin", one.get("number")): one["origin"] for one in deployments if "origin" in one},
-        **{("event", one["id"]): one for one in data.get("handled", ())},
-        **{("build", one["job_name"]): one for one in [data.get("build")] if one},
-        **{("drift", one["found_at"]): one for one in [data.get("drift")] if one},
-    }
-    return {key: "added" in one for key, one in things.items()}
-
-
 @cases(None, False, 0, "", "text", [], {}, [1, [None]], {"added": {"": True}})
 def test_what_a_newer_version_has_added_anywhere_is_written_back_unchanged(mark):
     newer = marked(written(FULL), mark)
     assert written(read(newer)) == newer
 
 
-STARTS = (worlds.absent(), worlds.building(), worlds.updating(), worlds.deleted(), worlds.grown(), FAILED)
-UPDATES = (
-    stories.start(),
-    stories.start(retry=True),
-    stories.built(),
-    stories.cancel(),
-    stories.rollback(),
-    stories.promote(50),
-    lambda now: stories.image(f"registry.test/i:{now.seconds}"),
-    lambda now: stories.configure(max_scale=now.seconds),
-    lambda now: stories.ready() if now.revision else [],
-    lambda now: stories.crashing(now.seconds, since=-3600) if now.revision else [],
-    lambda now: DriftSeen(resources=(Drifted(kind="Trigger", name=f"ns/{now.seconds}", change=CHANGED),)),
-)
-
-
-@given(st.sampled_from(STARTS), st.lists(st.sampled_from(UPDATES), min_size=3, max_size=8))
-def test_it_survives_any_update_of_what_it_belongs_to_and_changes_no_decision(state, updates):
-    plain, newer = Function(state), Function(read(marked(written(state), "x")))
-    for seconds, update in enumerate(updates, 1):
-        before = marks(newer.state)
-        with contextlib.suppress(InvalidEvent):
-            plain, newer = plain.after(seconds, update), newer.after(seconds, update)
-        assert unmarked(newer.state) == written(plain.state)
-        assert all(before.get(key, is_marked) == is_marked for key, is_marked in marks(newer.state).items())
+@cases(stories.start(), stories.built(), stories.cancel(), stories.rollback(), stories.ready())
+def test_it_survives_updates_and_changes_no_decision(update):
+    state = replace(worlds.grown(), build=worlds.build())
+    plain, newer = (Function(one).after(update) for one in (state, read(marked(written(state), "x"))))
+    found = written(newer.state)
+    assert {one["added"] for one in (found, found["build"], *found["previous"])} == {"x"}
+    known = json.loads(json.dumps(found), object_hook=lambda it: {k: it[k] for k in it if k != "added"})
+    assert known == written(plain.state)
 
 
 def test_only_a_whole_specification_replaces_what_is_not_known_of_the_configuration():

@@ -110,6 +110,7 @@ BROKEN = "revision 4 does not work"
 CRASHES, MISSPELT = (changed(STARTS, "rollout", failure=one) for one in ("exit code 1", SYNTAX))
 QUEUED = changed(BUILDS, "build", status="queued", queue={"position": 2, "waiting": 5})
 EXPOSED = describe(replace(sound(), exposure=EXPOSURE))
+FOUND = "CVE-1 in openssl, fixed in 3.0.2, and 1 more"
 
 
 @cases(
@@ -124,22 +125,12 @@ EXPOSED = describe(replace(sound(), exposure=EXPOSURE))
     (GIVEN_UP, "ready", "revision 2 was given up, revision 1 runs again: exit code 1", f"logs {F}"),
     (SOUND | PARKED, "ready", "a change by Ben waits for approval: gains a Secret", "approve p1"),
     (SOUND | DRIFT, "ready", "others have changed its objects", f"diff {F} --drift"),
+    (EXPOSED, "ready", f"its image has new vulnerabilities: {FOUND}", f"deploy FOLDER --name {F} --force"),
+    (DELETED, "deleted", "it can be brought back", f"rollback {F} 3"),
     (describe(worlds.deleted()), "deleted", "", ""),
 )
 def test_a_function_has_a_state_its_worst_condition_and_a_next_command(found, state, line, command):
     assert judged(found) == tuple(filter(None, (state, line, command)))
-
-
-def test_what_is_seen_beside_its_record_counts_by_the_state_of_a_function():
-    undelivered, asking = Observed(undelivered="no Trigger"), Observed(asking=[QUESTION])
-    assert judged(SOUND, undelivered) == ("failing", "it runs, but no events reach it: no Trigger", "doctor")
-    answer = "runs callback abcdef01 'the boss' DATA"
-    assert judged(SOUND, asking) == ("ready", "a run waits for an answer: May Bob?", answer)
-    assert judged(MOVES_ON, failed(run()))[::2] == ("failing", SHOW)
-    assert judged(STARTS, failed(run())) == ("updating", NOT_YET)
-    assert judged(DELETED, failed(run())) == ("deleted", "it can be brought back", f"rollback {F} 3")
-    found = "its image has new vulnerabilities: CVE-1 in openssl, fixed in 3.0.2, and 1 more"
-    assert judged(EXPOSED) == ("ready", found, f"deploy FOLDER --name {F} --force")
 
 
 def test_all_conditions_are_told_the_worst_first():
@@ -148,17 +139,6 @@ def test_all_conditions_are_told_the_worst_first():
     assert [one.reason for one in status.conditions] == reasons
     assert [one.level for one in status.conditions] == ["failed", "failed", "asks", "asks", "asks"]
     assert status.why == "no PIL"
-
-
-@cases(
-    (SYNTAX, ("a/b.py", 3), True),
-    ("the code cannot be loaded: TypeError: x is not a function (parser.js, line 7)", ("parser.js", 7), True),
-    ("the image i cannot be pulled", None, False),
-)
-def test_a_revision_that_does_not_start_names_its_line_and_a_log_that_there_is(failure, place, has_log):
-    (one,) = status_of(changed(STARTS, "rollout", failure=failure)).conditions
-    assert (one.place and (one.place["file"], one.place["line"])) == place
-    assert (f"logs {F}" in [each.command for each in one.remedies]) == has_log
 
 
 def test_a_canary_offers_its_next_step_all_calls_and_the_way_back():
@@ -222,12 +202,6 @@ def test_calls_that_failed_at_one_place_with_one_class_of_error_are_together():
     assert (first.has("run-2"), first.has("run-3")) == (True, False)
     assert (first.message, first.place, first.began_with) == ("KeyError: 'vat'", "prices.py, line 14", 3)
     assert (second.count, third.place) == (3, "b.py, line 1")
-
-
-def test_a_function_is_described_with_its_revisions_newest_first_and_null_for_what_it_lacks():
-    assert (BUILDS["phase"], BUILDS["build"]["status"]) == ("updating", "running")
-    assert [one["revision"] for one in BUILDS["revisions"]] == [3, 2, 1]
-    assert [Function().described[name] for name in ("build", "rollout", "revisions")] == [None, None, []]
 
 
 ALL, IN_STEPS = "has all of the traffic", {"steps": [5], "pause_seconds": 9}

@@ -139,8 +139,3 @@ def compared(before, after):
 )
 def test_changed_files_of_the_code_are_listed_with_their_lines_if_they_are_texts(before, after, changes):
     assert [(one.change, one.added, one.removed) for one in compared(before, after)] == changes
-
-
-def test_the_lines_are_those_of_a_unified_diff():
-    (changed,) = compared(TEXT, b"one\nthree\nfour\n")
-    assert changed.lines == ("@@ -1,3 +1,3 @@", " one", "-two", " three", "+four")

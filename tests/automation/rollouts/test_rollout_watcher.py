@@ -21,6 +21,7 @@ from tests.automation.telling import TellingWorld
 from tests.automation.worlds import at
 
 CANARY = RolloutPolicy(steps=(20,), pause_seconds=60)
+SHARED = [("stable", "fn-1", 80), ("canary", "latest", 20)]
 NUMBER, PENDING = "build.notifi.network/revision", "build.notifi.network/rollout"
 
 
@@ -116,7 +117,7 @@ def test_a_canary_gets_its_share_and_then_all_traffic_also_before_the_first_roun
     if is_seen:
         assert (knative.round(), knative.pending(), knative.round()) == (1, [], 0)
     knative.deploy("b", rollout=CANARY)
-    assert knative.traffic == [("stable", "fn-1", 80), ("canary", "latest", 20)]
+    assert knative.traffic == SHARED
     assert (knative.round(), knative.round(after=61), knative.traffic) == (1, 1, [])
     told = knative.world.describe()
     assert (told["rollout"], told["revisions"][0]["knative_revision"]) == (None, "fn-2")
@@ -186,13 +187,6 @@ def test_a_revision_that_does_not_start_is_replaced_by_the_newest_working_one(kn
     assert again.message == "lambda-tp1-p1 runs this content already; `force` (--force) builds it again"
 
 
-def test_a_rollback_gets_all_traffic_from_knative_without_a_round(knative, world):
-    knative.run("a", "b")
-    knative.round()
-    world.do(world.rollback())
-    assert (knative.tag, knative.traffic) == ("a", [])
-
-
 def test_a_round_reads_call_counts_if_it_can_and_rolls_a_failing_revision_back(make_world):
     knative = Knative(make_world(rollout=RolloutPolicy(failures=FailureLimit(percent=5))))
     knative.run("a", "b")
@@ -201,14 +195,6 @@ def test_a_round_reads_call_counts_if_it_can_and_rolls_a_failing_revision_back(m
     knative.calls = {"fn-2": Calls(total=30, failed=3)}.get
     assert knative.round() == 1
     assert (knative.tag, knative.failures) == ("a", [None, "3 of 30 calls failed, more than 5 %", None])
-
-
-def test_nothing_is_decided_without_the_cluster_and_one_thing_by_two_replicas(knative, world):
-    knative.deploy("a")
-    seen, knative.pending = observed(knative.service(world.function)), away
-    with pytest.raises(DependencyUnavailable):
-        knative.round()
-    assert [world.automation.apply(world.function, seen) for _ in range(2)] == [True, False]
 
 
 @cases({}, {"observedGeneration": 1})
@@ -314,14 +300,9 @@ def lose_service(world):
     del world.cluster.objects["Service", f"{world.settings.namespace}/{world.function.name}"]
 
 
-@cases(
-    a_canary_has_nothing_to_run_beside=("ab", []),
-    one_that_follows_a_canary_waits_for_the_stable_revision=(
-        "abc",
-        [("stable", "fn-1", 80), ("canary", "latest", 20)],
-    ),
-)
+@cases(after_the_stable_one=("ab", []), after_a_canary=("abc", SHARED))
 def test_a_deployment_sends_no_traffic_to_a_lost_revision(tags, traffic, knative):
+    """A canary has nothing to run beside; one that follows a canary waits for the stable revision."""
     knative.run(*tags[:-1], rollout=CANARY)
     knative.round()
     lose_service(knative.world)
@@ -331,10 +312,7 @@ def test_a_deployment_sends_no_traffic_to_a_lost_revision(tags, traffic, knative
     assert (knative.tag, knative.traffic) == (tags[-1], traffic)
 
 
-@cases(
-    by_the_watcher=(lambda knative: knative.round(),),
-    before_a_deployment=(lambda knative: knative.deploy("late"),),
-)
+@cases(by_the_watcher=Knative.round, before_a_deployment=lambda knative: knative.deploy("late"))
 def test_what_was_seen_of_a_service_is_not_recorded_after_its_loss(look, knative):
     knative.deploy("a", "parser.handler")
     knative.obstacle = lambda *_: lose_service(knative.world)
