@@ -11,6 +11,8 @@ from unittest.mock import Mock
 import pytest
 
 from automation.errors import DependencyUnavailable, DeployFailed, InvalidEvent, StackBusy
+from automation.events.model import FunctionId
+from automation.function_stacks.function_list import FunctionList
 from automation.function_stacks.objects import Objects
 from automation.function_stacks.records import retried
 from automation.function_stacks.stacks import FunctionStacks
@@ -322,3 +324,13 @@ def test_contention_alone_is_tried_again_after_pauses_with_up_to_half_added_by_c
     with pytest.raises(error):
         retried(Mock(side_effect=error("x"), __name__="work"))()
     assert all(one < pause <= 1.5 * one for one, pause in zip(least, pauses, strict=True))
+
+
+def test_a_list_of_functions_reads_only_changed_stacks_again(world):
+    world.specify(image="registry.test/a:1", function=FunctionId("tp1", "a"))
+    world.start()
+    list((functions := FunctionList(world.engine, world.clock)).summaries())
+    world.do(world.delete())
+    world.engine.outputs = Mock(wraps=world.engine.outputs)
+    assert [one["phase"] for one in functions.summaries()] == ["updating", "deleted"]
+    world.engine.outputs.assert_called_once_with("fn-tp1-p1")

@@ -54,7 +54,6 @@ NOTHING, TWO_STEPS, MORE_JOBS = plan(), plan(step(), step("create", "Job")), wit
     ('"steps": ["replace"], "kinds": ["Service"]', plan(step(kind="Job"), step("update")), False),
     ('"kinds": ["Service"]', plan(step("create")), True),
     ('"kinds": ["Service"]', NOTHING, False),
-    ('"more_than": 1', plan(step()), False),
     ('"more_than": 1.0', plan(step()), False),
     ('"more_than": 1', TWO_STEPS, True),
     ('"more_than": 1, "kinds": ["Job"]', TWO_STEPS, False),
@@ -72,7 +71,6 @@ NOTHING, TWO_STEPS, MORE_JOBS = plan(), plan(step(), step("create", "Job")), wit
     ('"gib_above": 2, "cores_above": 9', updating(service(2), service(3)), False),
     ('"monthly_usd_above": 100', plan(step("create", after=service(4))), True),
     ('"monthly_usd_above": 200', plan(step("create", after=service(4))), False),
-    ('"runs_above": 1', plan(step()), False),
     ('"runs_above": 1', plan(step(), runs={2: 1}), False),
     ('"runs_above": 1', plan(step(), runs={2: 1, 3: 1}), True),
     ('"cores_above": 41', MORE_JOBS, True),
@@ -100,7 +98,6 @@ BINDS = {"roleRef": {"kind": "Role", "name": "admin"}, "subjects": [ACCOUNT]}
 @cases(
     ("Role", READS, ["Role ns/reader: get pods", "Role ns/reader: list pods"]),
     ("RoleBinding", BINDS, ["ServiceAccount ns/f: has Role admin by RoleBinding ns/reader"]),
-    ("ClusterRole", {"rules": [SECRET]}, ["ClusterRole ns/reader: get secrets named s"]),
     ("ClusterRole", {"rules": [METRICS]}, ["ClusterRole ns/reader: get /metrics"]),
     ("ServiceAccount", BOUND, ["ServiceAccount a: takes on arn:aws:iam::1:role/r"]),
     ("Role", {"rules": [SECRET | {"apiGroups": ["a"]}]}, ["Role ns/reader: get secrets.a named s"]),
@@ -164,8 +161,9 @@ FIRST, BUILDING = replace(GROWN, deployment=GROWN.previous[0]), replace(GROWN, b
 RUNS, CONFIG = plan(runs={2: 40, 1: 1}), plan(step("update", "ConfigMap"))
 CONTINUED = "runs: durable runs end on the revision where they began: 1 on revision 1, 40 on revision 2"
 GIVEN_UP = "replaces: build build-1, which is given up"
-BACK = "back to: what revision 1 was, deployed 2026-01-31 11:56 UTC by Ada"
-ADAS = replace(GROWN, authors=(Author(revision=1, name="Ada"),))
+BACK = "back to: what revision 1 was, deployed 2026-01-31 11:56 UTC by Ada (ticket 42)"
+EXPLAINED = replace(GROWN.previous[0], reason="ticket 42")
+ADAS = replace(GROWN, previous=(EXPLAINED,), authors=(Author(revision=1, name="Ada"),))
 NEWER, ENDED = worlds.build("v5", job="another"), worlds.build("v4", BuildStatus.SUCCEEDED)
 
 

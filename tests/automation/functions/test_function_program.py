@@ -1,9 +1,10 @@
-"""The service's settings in a build's Job and a function's objects."""
+"""The service's settings in a build's Job and a function's objects, and why a pod waits."""
 
 import itertools
 from dataclasses import replace
 
 from automation.events.configuration import Configuration, Durable, SecretVariable
+from automation.functions.pods import refused, without_node
 from automation.functions.program import build_args, function_args
 from automation.functions.state import Deployment, FunctionId, FunctionState
 from components.manifests import function_connections
@@ -77,3 +78,18 @@ def test_functions_that_call_others_are_told_where(connection, env, address):
     made = args(connections=(connection,), env=env)
     assert dict(made.variables).get("FUNCTIONS_URL") == address
     assert function_connections.named(pod_labels(made)) == [connection]
+
+
+def unscheduled(reason, message):
+    return {"status": {"conditions": [{"type": "PodScheduled", "reason": reason, "message": message}]}}
+
+
+FULL = 'Error creating: pods "run-1-x" is forbidden: exceeded quota: all, requested: pods=1'
+EARLY = {"lastTimestamp": "2026-01-31T12:00:01Z", "message": "Error creating: no webhook answers"}
+LATE = {"lastTimestamp": "2026-01-31T12:00:05Z", "message": FULL}
+
+
+def test_a_pod_without_a_node_and_a_job_without_a_pod_have_a_reason():
+    assert without_node(unscheduled("Unschedulable", "no cpu. preemption: no victims found.")) == "no cpu"
+    assert without_node(unscheduled("SchedulingGated", "waits for a gate")) == ""
+    assert refused([LATE, EARLY]) == "the cluster refuses its pod: exceeded quota: all, requested: pods=1"

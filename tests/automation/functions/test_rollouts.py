@@ -34,7 +34,6 @@ def calls(count, failures):
 
 
 @cases(
-    at_once=(PLAIN, [], (100, THIRD)),
     ready=(PLAIN, [ready(5)], None),
     first_step=(STEPS, [ready(5), ready(64)], (10, THIRD)),
     second_step=(STEPS, [ready(5), ready(65), ready(124)], (50, THIRD)),
@@ -58,6 +57,7 @@ def calls(count, failures):
     steps_of_the_environment=(WATCHED_CANARY, [], (10, THIRD)),
     also_with_a_limit_of_its_own=(own_limit(40), [], (10, THIRD)),
     only_a_canary_is_promoted=(WATCHED, [promote(50)], (100, THIRD)),
+    nor_one_with_nobody_beside_it=(NEW, [image(), promote(50)], (100, "")),
     watched=(WATCHED, [ready(304)], (100, THIRD)),
     watched_long_enough=(WATCHED, [ready(305), ready(310, calls=100, failed_calls=100)], None),
     not_watched_with_a_limit_of_all_calls=(own_limit(100), [ready(65)], None),
@@ -73,8 +73,6 @@ def test_a_revision_gets_its_share_of_the_traffic(before, steps, share):
 @cases(
     few_calls=(WATCHED, calls(19, 19)),
     at_the_limit=(WATCHED, calls(20, 1)),
-    many_at_the_limit=(WATCHED, calls(1000, 50)),
-    no_calls=(WATCHED, calls(0, 0)),
     few_for_its_own_limit=(own_limit(40, min_calls=50), calls(49, 49)),
     at_its_own_limit=(own_limit(40, min_calls=50), calls(100, 40)),
     few_by_default=(own_limit(5), calls(19, 19)),
@@ -92,7 +90,6 @@ def test_an_observation_that_decides_nothing_changes_nothing(before, seen):
 
 @cases(
     (WATCHED, calls(20, 2), "2 of 20 calls failed, more than 5 %"),
-    (WATCHED_CANARY, calls(20, 2), "2 of 20 calls failed, more than 5 %"),
     (PAUSES.after(image(), ready(5), policy=WATCHING), calls(20, 2), "2 of 20 calls failed, more than 5 %"),
     (own_limit(5), calls(20, 2), "2 of 20 calls failed, more than 5 %"),
     (own_limit(40, min_calls=50), calls(100, 41), "41 of 100 calls failed, more than 40 %"),

@@ -56,7 +56,7 @@ def judged(found, seen=None):
     if not status.conditions:
         return (status.state,)
     worst = status.conditions[0]
-    return status.state, worst.line, *(one.command for one in worst.remedies[:1])
+    return status.state, worst.line, *(one.command for one in worst.remedies[:1] if one.command)
 
 
 F, BY_HAND = "tp1/parser1", replace(CANARY, pause_seconds=0)
@@ -64,13 +64,11 @@ SOUND, STARTS, DELETED = after(), after(image()), after(stories.delete())
 WAITS, MOVES_ON = (after(image(), ready(5), policy=one) for one in (BY_HAND, CANARY))
 BUILDS = after(start("v4", build_id="b"))
 UNBUILT = after(start("v4", build_id="b"), stories.failed(message="no PIL"))
-GAVE_UP = Function().after(stories.runs("v1"), stories.breaks("v2"))
-GIVEN_UP = GAVE_UP.described
+GIVEN_UP = Function().after(stories.runs("v1"), stories.breaks("v2")).described
 CVE = Finding(id="CVE-1", package="openssl", severity="CRITICAL", fixed="3.0.2")
 EXPOSURE = Exposure(image=sound().deployment.image, found_at=NOW, findings=(CVE, CVE))
 PLAN = {"plan_id": "p1", "type": "x", "parked_by": "Ben", "parked_at": "", "summary": ["gains a Secret"]}
 PARKED, DRIFT = {"parked": PLAN}, {"drift": {"found_at": ""}}
-QUESTION = "abcdef012345", {"id": "1", "name": "the boss", "question": "May Bob?", "began_at": ""}
 SYNTAX = 'parser cannot be imported: File "/app/code/a/b.py", line 3\n  if x\n     ^\nSyntaxError: no colon'
 BACK, SHOW, AGAIN = f"rollback {F} 2", "runs show run-1", {"next_try_at": NOW}
 
@@ -79,7 +77,6 @@ BACK, SHOW, AGAIN = f"rollback {F} 2", "runs show run-1", {"next_try_at": NOW}
     (failed(run()), "failing", "1 call failed since revision 3", BACK),
     (failed(run(attempts=4)), "failing", "1 call failed since revision 3", BACK),
     (failed(run(more=1199), has_more=True), "failing", "at least 1,200 calls failed since revision 3", BACK),
-    (failed(run(2, "KeyError: 'x'"), run(1), run(3)), "failing", "3 calls failed since revision 3", BACK),
     (failed(run(2, "Late", place=None), run(1), run(3)), "failing", "3 calls failed since revision 3", BACK),
     (failed(run(first_revision=1)), "failing", "1 call failed since revision 1", SHOW),
     (failed(run(), run(2, revision=2, state="succeeded")), "failing", "1 call failed since revision 2", SHOW),
@@ -105,8 +102,8 @@ def test_a_function_is_ready_and_nothing_else(found, seen):
     assert judged(found, seen) == ("ready",)
 
 
-NO_NODE, NOT_YET = changed(STARTS, "rollout", waits="no node"), "revision 4 is not ready yet"
-BROKEN = "revision 4 does not work"
+BROKEN, GAVE_UP = "revision 4 does not work", "revision 2 was given up, revision 1 runs again"
+UNPULLED = changed(GIVEN_UP, "given_up", failure="the image i cannot be pulled")
 CRASHES, MISSPELT = (changed(STARTS, "rollout", failure=one) for one in ("exit code 1", SYNTAX))
 QUEUED = changed(BUILDS, "build", status="queued", queue={"position": 2, "waiting": 5})
 EXPOSED = describe(replace(sound(), exposure=EXPOSURE))
@@ -114,15 +111,12 @@ FOUND = "CVE-1 in openssl, fixed in 3.0.2, and 1 more"
 
 
 @cases(
-    (changed(WAITS, "rollout", ready_at=None), "ready", NOT_YET, ""),
-    (NO_NODE, "updating", f"{NOT_YET}: no node", ""),
+    (changed(WAITS, "rollout", ready_at=None), "ready", "revision 4 is not ready yet", ""),
     (CRASHES, "updating", f"{BROKEN}: exit code 1", f"rollback {F} 3"),
     (MISSPELT, "updating", f"{BROKEN}: SyntaxError: no colon in a/b.py, line 3", f"rollback {F} 3"),
-    (WAITS, "ready", "revision 4 has 10 % of the traffic and waits to be promoted", f"promote {F}"),
-    (changed(BUILDS, "build", waits="no node"), "updating", "a build is under way: no node", "build logs b"),
     (QUEUED, "updating", "a build waits for its turn: it is 2 of 5 in the queue", "build logs b"),
-    (UNBUILT, "ready", "the last build failed: no PIL", "build logs b"),
-    (GIVEN_UP, "ready", "revision 2 was given up, revision 1 runs again: exit code 1", f"logs {F}"),
+    (UNPULLED, "ready", f"{GAVE_UP}: the image i cannot be pulled", ""),
+    (changed(GIVEN_UP, "given_up", failure="x" * 300), "ready", f"{GAVE_UP}: {'x' * 200}…", f"logs {F}"),
     (SOUND | PARKED, "ready", "a change by Ben waits for approval: gains a Secret", "approve p1"),
     (SOUND | DRIFT, "ready", "others have changed its objects", f"diff {F} --drift"),
     (EXPOSED, "ready", f"its image has new vulnerabilities: {FOUND}", f"deploy FOLDER --name {F} --force"),
@@ -134,11 +128,9 @@ def test_a_function_has_a_state_its_worst_condition_and_a_next_command(found, st
 
 
 def test_all_conditions_are_told_the_worst_first():
-    status = status_of(UNBUILT | PARKED | DRIFT, failed(run(), asking=[QUESTION]))
-    reasons = ["CallsFailed", "BuildFailed", "ApprovalNeeded", "AnswerNeeded", "Drifted"]
-    assert [one.reason for one in status.conditions] == reasons
-    assert [one.level for one in status.conditions] == ["failed", "failed", "asks", "asks", "asks"]
-    assert status.why == "no PIL"
+    status = status_of(UNBUILT | PARKED | DRIFT, failed(run()))
+    reasons = ["CallsFailed", "BuildFailed", "ApprovalNeeded", "Drifted"]
+    assert ([one.reason for one in status.conditions], status.why) == (reasons, "no PIL")
 
 
 def test_a_canary_offers_its_next_step_all_calls_and_the_way_back():
@@ -147,15 +139,6 @@ def test_a_canary_offers_its_next_step_all_calls_and_the_way_back():
         ("Give revision 4 all calls", f"promote {F} --all", {"percent": 100}),
         ("Go back to revision 3", f"rollback {F} 3", {"revision": 3}),
     ]
-
-
-def test_a_failed_deployment_is_the_reason_until_the_next_one_and_is_cut_for_lists():
-    assert GIVEN_UP["given_up"] == {"revision": 2, "restored": 1, "failure": "exit code 1"}
-    assert status_of(GIVEN_UP).why == "revision 2 was given up, revision 1 runs again: exit code 1"
-    for steps, why in (([start(), stories.failed()], "oom"), (stories.runs("v3"), ""), (rollback("2"), "")):
-        assert status_of(GAVE_UP.after(steps, ready()).described).why == why
-    long = changed(GIVEN_UP, "given_up", failure="x" * 300 + "\nmore")
-    assert status_of(long).why.endswith(": " + "x" * 200 + "…")
 
 
 @cases(

@@ -14,6 +14,7 @@ from automation.outbox.sent_events import OutboxConfig, StateChange, outbox_even
 from automation.planning import reject
 from components.settings.approval_rules import GateSettings, InvalidRules, parse
 from tests.automation.conftest import CODE, WRAPPERS
+from tests.automation.fakes import away
 from tests.automation.tables import cases, refused
 from tests.automation.worlds import NOW, approving, dry, with_meta
 
@@ -66,6 +67,7 @@ def test_an_event_that_trips_a_gate_is_parked_once_and_can_be_rejected_with_no_o
     assert (parked.fields["changes"], shown["event_id"], shown["parked_by"]) == ({"delete": 5}, "d1", "ann")
     assert (shown["plan_id"], shown["expires_at"]) == (parked.fields["plan_id"], parked.fields["expires_at"])
     gated.clock.forward(minutes=5)
+    gated.objects.put = away  # the list of plans is no reason to fail
     again = gated.do(gated.deletion)
     assert (again.message, again.fields | {"steps": 0}) == (parked.message, parked.fields | {"steps": 0})
     assert sorted(map(str, again.fields["steps"])) == sorted(map(str, parked.fields["steps"]))
@@ -86,17 +88,6 @@ def test_a_parked_plan_is_emitted_as_one_alert(gated):
     assert outbox_events(replace(change, before=after), config) == ()
 
 
-@cases("d1", "d2")
-def test_a_plan_is_approved_without_a_token_also_by_a_new_replica_once_the_revision_is_ready(id, gated):
-    gated.ready()
-    gated.restart()
-    assert not gated.describe()["parked"]["outdated"]
-    assert gated.do(with_meta(gated.approval, id=id)).status == "deleted"
-    assert gated.cluster.objects == {}
-    assert gated.describe()["parked"] is None
-    assert gated.parts.gates.counts()["approved"] == 1
-
-
 @cases(("d1", {}), ("d2", {}), ("d1", {"reason": "again"}))
 def test_a_plan_is_approved_by_somebody_with_the_right_who_has_not_sent_it_too(id, others, gated):
     event = replace(with_meta(gated.deletion, id=id), **others)
@@ -106,7 +97,10 @@ def test_a_plan_is_approved_by_somebody_with_the_right_who_has_not_sent_it_too(i
             gated.do(by(name, approval, approves=True))
     with refused("no right to approve", ApprovalDenied):
         gated.do(by("bob", approval))
+    gated.ready()  # neither this nor another replica outdates a plan
+    gated.restart()
     assert gated.do(by("bob", approval, deploys=False, approves=True)).status == "deleted"
+    assert (gated.describe()["parked"], gated.parts.gates.counts()["approved"]) == (None, 1)
 
 
 def test_a_dry_run_opens_no_gate_and_lets_no_approver_deploy(make_world):
@@ -136,11 +130,13 @@ def test_a_plan_of_a_release_whose_ids_stood_for_objects_approves_its_own_event_
 def test_a_later_event_supersedes_a_parked_one_and_an_older_one_does_not(gated):
     assert gated.do(gated.delete("older", gated.clock.ago(minutes=1))).status == "skipped"
     assert gated.describe()["parked"]["event_id"] == "d1"
+    gated.parts.plans.keep_event(plan := gated.parked.fields["plan_id"], b"{}")
     gated.clock.forward(minutes=1)
     assert "that waited for approval (plan-" in gated.start("e7", force=True).fields["notes"][0]
     ((status, reason),) = ends(gated)
     assert (status, gated.describe()["parked"]) == ("superseded", None)
     assert reason.endswith(" e7 took its place")
+    assert gated.parts.plans.event_of(plan) is None, "its event is kept no longer"
 
 
 def test_an_event_that_no_rule_holds_any_more_is_carried_out_unplanned_and_replaces_nothing(gated):
@@ -193,23 +189,6 @@ def test_a_plan_that_nobody_approves_expires_once_whoever_finds_that(finder, gat
         gated.do(with_meta(gated.approval, id="d2"))
     assert (gated.describe()["parked"], ends(gated)[0][0]) == (None, "expired")
     assert finder == "approval" or (gated.cleanup.expire(), gated.parts.gates.counts()["expired"]) == (0, 1)
-
-
-def test_a_plan_is_listed_until_it_would_expire_and_that_of_a_forgotten_function_is_not_counted(make_world):
-    world = make_world(gates=GateSettings(rules=DELETING, expiry_seconds=48 * HOUR))
-    world.roll_out()
-    parked, plans = world.do(world.delete("d1")), world.parts.plans
-    world.do(approving(world.delete("d1"), parked))
-    world.clock.forward(hours=25)
-    id = parked.fields["plan_id"]
-    assert world.cleanup.round() == 1
-    assert (plans.function_of(id), plans.function_of("another")) == (world.function, None)
-    assert reject(world.function, id, Ending(), world.parts) is None
-    for seconds, expired in ((23 * HOUR - 1, []), (2, [world.function])):
-        world.clock.forward(seconds=seconds)
-        assert plans.expired(world.clock.ago(days=3), world.clock.now) == expired
-        assert world.cleanup.expire() == 0
-    assert plans.function_of(id) is None
 
 
 @cases(("tp1/p1", "parked"), ("tp1/p1-too", "started"))

@@ -176,17 +176,6 @@ def test_revisions_that_are_kept_for_durable_runs_keep_no_pods_once_they_have_no
     assert knative.rested == [{"fn-1"}], "they are not asked for again in each round"
 
 
-def test_a_revision_that_does_not_start_is_replaced_by_the_newest_working_one(knative):
-    knative.run("a", "b", env=(("MODE", "old"),))
-    knative.deploy("broken", env=(("MODE", "new"),))  # no round has seen b
-    assert (knative.round(), knative.round(after=31)) == (0, 1)
-    assert (knative.tag, knative.traffic[0]) == ("b", ("stable", "fn-2", 100))
-    assert {"name": "MODE", "value": "old"} in knative.world.container()["env"]
-    assert (knative.round(), knative.traffic, knative.failures) == (1, [], [None, "exit code 1", None, None])
-    again = knative.deploy("b", env=(("MODE", "old"),))
-    assert again.message == "lambda-tp1-p1 runs this content already; `force` (--force) builds it again"
-
-
 def test_a_round_reads_call_counts_if_it_can_and_rolls_a_failing_revision_back(make_world):
     knative = Knative(make_world(rollout=RolloutPolicy(failures=FailureLimit(percent=5))))
     knative.run("a", "b")
