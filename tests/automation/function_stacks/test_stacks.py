@@ -13,7 +13,7 @@ import pytest
 from automation.errors import DependencyUnavailable, DeployFailed, InvalidEvent, StackBusy
 from automation.events.model import FunctionId
 from automation.function_stacks.function_list import FunctionList
-from automation.function_stacks.objects import Objects
+from automation.function_stacks.objects import Objects, differences
 from automation.function_stacks.records import retried
 from automation.function_stacks.stacks import FunctionStacks
 from automation.ports import StackMoved
@@ -313,6 +313,29 @@ def test_other_programs_read_a_stack_in_the_middle_of_an_update(command, tmp_pat
     found = json.loads(told)["deployment"]
     assert [one["type"] for one in found["pending_operations"]] == ["updating"]
     assert found["resources"][0]["outputs"] == {"a": "1"}
+
+
+@cases(
+    ({"a": {"x.y/z": 1}}, {"a": {}}, None, ['a["x.y/z"]']),
+    ({"a": [{"b": 1}]}, {"a": [{"b": 1, "c": 2}]}, None, ["a[0].c"]),
+    what_others_add_is_no_drift=({"a": [{"b": 1}]}, {"a": [{"b": 1, "c": 2}]}, {"a": [{"b": 1}]}, []),
+)
+def test_differences_have_paths_as_pulumi_writes_them(before, after, only, paths):
+    assert [one.path for one in differences(before, after, only)] == paths
+
+
+@cases(
+    ("batch/v1", "Job", "suspend", "update", "theirs"),
+    ("eventing.knative.dev/v1", "Trigger", "delivery", "update", "ours"),
+    ("eventing.knative.dev/v1", "Trigger", "filter", "create", "ours"),
+)
+def test_a_change_is_made_in_place_where_the_cluster_allows_it(version, kind, field, verb, left, site):
+    """Of a Job only the change is sent: an API server refuses to undo what a webhook did to the rest."""
+    empty = {"apiVersion": version, "kind": kind, "metadata": {"name": "it", "namespace": "n"}}
+    site.up(program(kubernetes_resource("it", empty | {"spec": {"x": "ours"}})))
+    site.cluster.the(kind)["spec"]["x"] = "theirs"
+    site.up(program(kubernetes_resource("it", empty | {"spec": {"x": "ours", field: 1}})))
+    assert (site.cluster.done_to(kind)[-1], site.cluster.the(kind)["spec"]["x"]) == ((verb, "it"), left)
 
 
 @cases(

@@ -108,6 +108,12 @@ def test_rights_are_listed_by_their_holder(kind, fields, rights):
     assert list(map(str, plans.granted(manifest))) == rights
 
 
+def test_a_plan_names_the_rights_that_are_gained_and_lost():
+    shown = updating(service(reaches=["mail"]), service(reaches=["orders-db"])).as_json()
+    assert shown["rights_gained"] == ["Service : reach orders-db"]
+    assert shown["rights_lost"] == ["Service : reach mail"]
+
+
 def test_lines_of_code_are_limited_in_size():
     changes = (("@@", "+" + "x" * 200_000), ("@@", "+1"), None)
     code = CodeChange(since=3, files=tuple(FileChange(path="a", change="new", lines=one) for one in changes))
@@ -180,6 +186,7 @@ NEWER, ENDED = worlds.build("v5", job="another"), worlds.build("v4", BuildStatus
     ({"planned": RUNS}, [CONTINUED]),
     ({"after": replace(GROWN, build=NEWER), "before": BUILDING}, [GIVEN_UP]),
     ({"after": replace(GROWN, build=ENDED), "before": BUILDING}, []),
+    ({"planned": plan(step(kind="Job"))}, []),
     ({"planned": CONFIG}, ["objects: ConfigMap i: the platform writes them anew"]),
 )
 def test_a_summary_says_what_becomes_of_traffic_builds_runs_and_objects(change, lines):

@@ -1,15 +1,20 @@
 """Builds: their turn, their results, and further scans."""
 
+from dataclasses import replace
+
+from automation.events.configuration import Configuration
 from automation.events.model import FunctionId
 from automation.events.scan_policy import Finding
 from automation.functions.build_queue import BuildJob, BuildQueue
-from automation.functions.state import ImageScanned
+from automation.functions.state import BuildStatus, ImageScanned, Requested
+from automation.functions.state_machine import after_build, decide
 from automation.settings import Limits
+from components.settings.scan import ScanSettings
 from tests.automation import worlds
 from tests.automation.functions.rollouts import sound
 from tests.automation.functions.stories import OTHER, Function, built, configure, failed, image, start
 from tests.automation.tables import cases
-from tests.automation.worlds import DIGEST, NOW, REPOSITORY, at
+from tests.automation.worlds import DIGEST, NOW, REPOSITORY, at, deploy
 
 LIMITS, NO_LIMITS = Limits(running=5, third_party=3, waiting=10), Limits(running=0, third_party=0, waiting=0)
 LOG = "x" * 9000 + "the end"
@@ -111,6 +116,20 @@ def test_a_failed_build_is_recorded_with_the_end_of_its_log_and_over_once_its_mi
     after = broken.after(start("v1"))
     assert after.reply.status == "skipped"
     assert (after.state.build.status, after.revision.number) == ("superseded", 1)
+
+
+@cases(worlds.absent(), worlds.running(), worlds.updating(), worlds.broken())
+def test_the_forecast_of_a_build_equals_its_end_but_for_image_time_and_scan(before):
+    request = worlds.ready(deploy(configuration=Configuration(max_scale=50), canary=(10, 50)), "v2")
+    state, _ = decide(before, request, NOW)
+    refusing = ScanSettings(severity="critical", missing="refuse")
+    foreseen = after_build(state, replace(request, scan_policy=refusing), NOW)
+    real, then = Function(state).after(60, built()).state, foreseen.deployment
+    assert replace(real.deployment, image=state.build.image, deployed_at=NOW, cause=then.cause) == then
+    assert replace(real.rollout, began_at=NOW) == foreseen.rollout
+    assert (foreseen.configuration.max_scale, foreseen.build.status) == (50, BuildStatus.SUCCEEDED)
+    for other in (worlds.delete(), worlds.cancel(), worlds.rollback()):
+        assert after_build(state, Requested(event=other), NOW) is state
 
 
 def test_findings_in_the_image_that_runs_are_recorded_with_their_first_time():
