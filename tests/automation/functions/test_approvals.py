@@ -186,7 +186,7 @@ NEWER, ENDED = worlds.build("v5", job="another"), worlds.build("v4", BuildStatus
     ({"planned": RUNS}, [CONTINUED]),
     ({"after": replace(GROWN, build=NEWER), "before": BUILDING}, [GIVEN_UP]),
     ({"after": replace(GROWN, build=ENDED), "before": BUILDING}, []),
-    ({"planned": plan(step(kind="Job"))}, []),
+    ({"planned": plan(step(kind="Job"))}, ["objects: Job i: the platform writes them anew"]),
     ({"planned": CONFIG}, ["objects: ConfigMap i: the platform writes them anew"]),
 )
 def test_a_summary_says_what_becomes_of_traffic_builds_runs_and_objects(change, lines):

@@ -273,3 +273,11 @@ def test_ten_revisions_are_remembered_and_those_that_durable_runs_need():
     assert [one.number for one in GROWN.after(twelve).state.previous] == [*range(5, 15)]
     assert [one.number for one in needed.state.previous] == [2, 3, *range(5, 15)]
     assert [one.number for one in later.state.previous] == [3, *range(6, 16)]
+
+
+def test_a_revision_that_is_given_up_makes_no_durable_one_forgotten():
+    """Only an event tells which revisions runs need."""
+    durable = NEW.after(runs("v0", configuration=Configuration(durable=Durable())))
+    ten_more = [runs(f"v{number}") for number in range(1, 11)]
+    after = durable.after(ten_more, breaks("v11"), awaited=frozenset({1}))
+    assert [one.number for one in after.state.previous] == [*range(1, 13)]
