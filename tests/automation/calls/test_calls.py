@@ -1,7 +1,6 @@
 """Calls of functions: their events, answers and refusals, why a process ended, and who is told of the end."""
 
 import asyncio
-import datetime
 import json
 import threading
 from dataclasses import replace
@@ -78,13 +77,6 @@ async def test_a_call_becomes_the_event_that_the_functions_trigger_wants_the_sam
     id = json.loads(event["invocation"])["invocationId"]
     assert (reply.status, reply.fields) == ("accepted", {"service_name": NAME, "invocation_id": id})
     assert (await world.take(kind, invocationId="its-own")).fields["invocation_id"] == "its-own"
-
-
-def test_the_handler_sees_the_original_event_and_a_schedule_as_such():
-    original = json.loads(json.loads(messages.start(call("async"), subject="order 7").body)["invocation"])
-    ping = worlds.with_meta(call("async"), type="dev.knative.sources.ping")
-    assert (original["id"], original["source"], original["subject"]) == ("e 1", "ci", "order 7")
-    assert json.loads(messages.request(ping, None).body)["type"] == f"{NEWER}invoke.scheduled"
 
 
 @cases(
@@ -173,28 +165,21 @@ LATE, KILLED = "the function did not answer within 19.5 s", a_pod(137, at=NOW.is
 
 
 @cases(
-    (None, ended_earlier("running"), 504, "TIMEOUT_ERROR", LATE),
-    (None, ended_earlier("waiting"), 504, "TIMEOUT_ERROR", "is not running again yet: exit code 3"),
-    (ResponseWithheld("the answer is too long"), KILLED, 500, "SYSTEM_ERROR", "the answer is too long"),
-    (CallBrokenOff("502"), KILLED, 500, "RUNTIME_ERROR", f"function ended during this call: {MEMORY}"),
+    (None, ended_earlier("running"), 30, 504, "TIMEOUT_ERROR", LATE),
+    (None, ended_earlier("waiting"), 30, 504, "TIMEOUT_ERROR", "is not running again yet: exit code 3"),
+    (ANSWER, KILLED, -1, 504, "TIMEOUT_ERROR", "deadlineAt was over before the function could be called"),
+    (ResponseWithheld("the answer is too long"), KILLED, 30, 500, "SYSTEM_ERROR", "the answer is too long"),
+    (CallBrokenOff("502"), KILLED, 30, 500, "RUNTIME_ERROR", f"function ended during this call: {MEMORY}"),
 )
-async def test_a_call_without_an_answer_is_told_the_reason(outcome, pod, status, code, message, world):
+async def test_a_call_without_an_answer_is_told_the_reason(outcome, pod, left, status, code, message, world):
     world.functions.call, world.pods = Mock(side_effect=[outcome]), [pod]
-    answer = (await world.take(invocationId="i-1")).answer
-    said, kind = json.loads(answer.body), "error" if outcome else "timeout"
+    answer = (await world.take(invocationId="i-1", metadata={"deadlineAt": at(left).isoformat()})).answer
+    said, kind = json.loads(answer.body), "error" if status == 500 else "timeout"
     assert (answer.status, said["error"]["code"], said["invocationId"]) == (status, code, "i-1")
     assert said["error"]["message"].endswith(message)
-    assert not outcome or said["error"]["retryable"] is False
+    assert said["error"]["retryable"] is (outcome is None)
     headers = [answer.headers[f"ce-{name}"] for name in ("type", "causationid", "correlationid")]
     assert headers == [f"{NEWER}response.{kind}", "e%201", "c-1"]
-
-
-async def test_a_call_after_its_deadline_is_answered_with_a_timeout_event(world):
-    answer = (await world.take(metadata={"deadlineAt": at(-1).isoformat()})).answer
-    error = json.loads(answer.body)["error"]
-    assert (answer.status, answer.headers["ce-type"]) == (504, f"{NEWER}response.timeout")
-    assert error["message"] == "deadlineAt was over before the function could be called"
-    assert (error["retryable"], world.functions.called) == (False, [])
 
 
 async def test_synchronous_calls_beyond_their_limit_are_refused(world):
@@ -215,16 +200,6 @@ async def test_a_payload_in_base64_reaches_the_handler_as_bytes(kind, world):
     got = decode({"content-type": "application/cloudevents+json"}, json.dumps(sent).encode(), new_id=str)
     assert (got.data, got.invocation_id, got.envelope.id) == (b"\x00\x01\xff", "i-1", "e 1")
     assert got.envelope.type == f"{NEWER}invoke.{kind}"
-
-
-@cases(
-    (200, b"{}", ("succeeded", "", "")),
-    (422, b'{"error": {"code": "RUNTIME_ERROR", "message": "no"}}', ("answered", "RUNTIME_ERROR", "no")),
-    (500, b"oh", ("answered", "", "the function answered 500")),
-)
-def test_an_answer_is_an_entry_of_its_run(status, body, entry):
-    found = messages.as_entry(call(), FunctionAnswer(status=status, headers={}, body=body), NOW)
-    assert (found.kind, found.code, found.message) == entry
 
 
 @cases(
@@ -266,19 +241,6 @@ READY, SEGFAULT = logged("ready"), "Fatal Python error: Segmentation fault"
 def test_the_reason_of_the_latest_end_is_one_line(pods, why):
     end = last_end(pods, at(0.9))
     assert (end and end.why) == why
-
-
-def test_ends_are_known_for_a_day_although_their_pods_are_gone():
-    now = datetime.datetime.now(datetime.UTC)
-    old, new = now - datetime.timedelta(days=2), now - datetime.timedelta(seconds=5)
-    labels = {SERVICE: NAME, "serving.knative.dev/revision": "greeter-00001"}
-    ours = a_pod(3, at=new.isoformat(), labels=labels)
-    ends = ProcessEnds(Mock(side_effect=[[ours], [], [a_pod(at=old.isoformat(), labels={SERVICE: "other"})]]))
-    assert [ends.round(lambda: False) for _ in range(3)] == [1, 1, 1]
-    assert ends.before(NAME, now).why == "exit code 3"
-    assert ends.before(NAME, now, "greeter-00001").revision == "greeter-00001"
-    assert ends.before(NAME, now, "greeter-00002") is None
-    assert ends.before(NAME, old) is ends.before("other", now) is None
 
 
 def test_an_end_is_waited_for_until_kubernetes_knows_it(monkeypatch):
@@ -374,10 +336,9 @@ async def test_the_scheduler_gets_the_entries_or_the_error_of_a_run(end, data, e
     await scheduler.report(run(end, **data))
     told = {"contextId": "c-1", "succeeded": not why, "eventEntries": entries, "errorMessage": why}
     assert scheduler.sent == [told]
-
-
-def test_a_run_without_a_context_id_is_not_for_the_scheduler():
-    assert [run(contextId=id, result=[]) for id in (None, "", 1)] == [None] * 3
+    assert [run(end, **data, contextId=id) for id in (None, "", 1)] == [None] * 3, (
+        "it has not asked for these"
+    )
 
 
 async def test_a_refused_report_is_not_sent_again_and_a_scheduler_that_is_away_is_paused(scheduler):

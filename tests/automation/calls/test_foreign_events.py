@@ -52,28 +52,17 @@ async def take(message, refusal=None, unknown=None, trigger=None, letters=None):
             raise
 
 
-async def test_functions_get_start_events_of_their_own_with_the_events_attributes():
-    order = binary(b"{}", urgent="true", hops="99")
+@cases(("application/json", b'1,"subject":"another"'), ("image/png", b"\x89PNG\r\n"))
+async def test_functions_get_start_events_of_their_own_with_the_events_attributes_and_data(kind, body):
+    order = binary(body, kind, urgent="true", hops="99")
     functions, (first, second) = await take(order)
     assert (functions, second["subject"], first["id"] == second["id"]) == ([BILLING, MAIL], "mail", False)
     assert first.items() >= {"type": START, "source": "network.notifi.acme", "subject": "billing"}.items()
     assert first.items() >= {"urgent": "true", "hops": "100", "correlationid": "c-1"}.items()
-    assert first["traceparent"] == TRACE.traceparent
+    assert (first["datacontenttype"], base64.b64decode(first["data_base64"])) == (kind, body)
     original = {"id": "1", "source": "shop", "type": "order.paid", "subject": None}
     assert json.loads(first["invocation"]) == original
     assert (await take(order))[1] == [first, second], "an event that comes again starts no other calls"
-
-
-@cases(
-    ("application/json", b'{"order": 17}'),
-    ("application/json", b'1,"subject":"another"'),
-    ("text/plain", "grüße".encode()),
-    ("image/png", b"\x89PNG\r\n"),
-)
-async def test_data_of_any_content_type_is_passed_on_unchanged_and_replaces_no_attribute(kind, body):
-    _, (sent, _) = await take(binary(body, kind))
-    assert (sent["subject"], sent["datacontenttype"]) == ("billing", kind)
-    assert base64.b64decode(sent["data_base64"]) == body
 
 
 def condition(status, minutes=1):

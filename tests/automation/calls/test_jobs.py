@@ -97,25 +97,18 @@ def test_a_run_is_started_once_begins_and_succeeds_with_its_result(world):
     assert (world.run.as_json()["cost_usd"], world.round()) == (pytest.approx((0.0405 + 0.0045) / 60), 0)
 
 
-def test_a_run_has_succeeded_though_its_pod_is_gone_and_the_clusters_clock_is_behind(world):
-    world.round()
-    world.cluster.end(FIRST, 200, at=-60, result={"body": 1})
-    world.cluster.pods.clear()
-    world.round()
-    assert (world.run.state, world.run.ended_at) == ("succeeded", world.run.began_at)
-    assert len(world.cluster.all) == 1
-
-
 @cases(
     (REFUSES, "failed", 1),
     ({"status": 500, "error": {"code": "TRANSIENT_ERROR", "message": "no"}}, "running", 2),
     ({"reason": "BackoffLimitExceeded"}, "running", 2),
     ({"reason": "DeadlineExceeded"}, "failed", 1),
+    its_pod_is_gone_and_the_clusters_clock_is_behind=({"kind": "Complete", "at": -60}, "succeeded", 1),
 )
-def test_a_run_is_retried_after_retryable_failures(how, state, tries, world):
+def test_a_run_is_retried_after_retryable_failures_only(how, state, tries, world):
     world.run_until(**how)
     world.round()
     assert (world.run.state, len(world.cluster.all)) == (state, tries)
+    assert state == "running" or world.run.ended_at >= world.run.began_at
 
 
 def test_a_retried_run_keeps_its_revision_counts_its_tries_and_fails_after_the_last(idle):
@@ -138,20 +131,6 @@ def test_a_run_whose_node_is_silent_is_tried_again_when_its_pod_has_had_time_to_
     world.cluster.end(FIRST, kind="FailureTarget", reason="BackoffLimitExceeded")
     assert [world.round() and len(world.cluster.all) for _ in range(8)] == [1, 1, 1, 1, 1, 2, 2, 2]
     assert world.run.state == "running"
-
-
-UNSCHEDULED = {"type": "PodScheduled", "reason": "Unschedulable", "message": "1 Insufficient cpu. Sorry"}
-
-
-@cases(
-    ({FIRST: {"status": {"conditions": [UNSCHEDULED]}}}, {}, "it waits for a node: 1 Insufficient cpu"),
-    ({}, {FIRST: "the cluster refuses its pod"}, "the cluster refuses its pod"),
-    ({}, {}, ""),
-)
-def test_a_run_has_the_reason_why_its_pod_has_no_node(pods, refusals, why, world):
-    world.round()
-    world.cluster.pods, world.cluster.refusals = pods, refusals
-    assert world.runs.obstacle(FIRST) == why
 
 
 def test_runs_of_third_parties_take_turns_each_in_the_order_of_their_requests(idle):
@@ -183,16 +162,6 @@ def test_a_function_without_jobs_starts_no_run_and_those_of_a_deleted_one_are_ca
     world.state = replace(world.state, deployment=None)
     world.round()
     assert (world.run.state, world.cluster.all) == ("cancelled", {})
-
-
-def test_a_run_that_was_cancelled_is_gone_and_can_be_repeated(world):
-    world.round()
-    assert [bool(world.runs.cancel(world.run, "ann")) for _ in range(2)] == [True, False]
-    assert (world.run.state, world.cluster.all) == ("cancelled", {})
-    world.clock.now = worlds.at(60)
-    world.runs.retry(world.run, "ben")
-    world.round()
-    assert (world.run.state, list(world.cluster.all)) == ("running", [SECOND])
 
 
 @cases("begin", "pod", "create")

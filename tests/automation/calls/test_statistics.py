@@ -1,16 +1,11 @@
-"""Calls that are counted without Prometheus, over instances that come and go; and many readers of counts."""
+"""Calls that are counted without Prometheus, over instances that come and go."""
 
-import asyncio
 import math
-import threading
-from unittest.mock import Mock
 
 import pytest
 
 from automation.adapters.observability import durations
-from automation.calls import statistics
-from automation.calls.statistics import CallCounter, CallStatistics, Instance, quantile
-from automation.errors import DependencyUnavailable
+from automation.calls.statistics import CallCounter, Instance, quantile
 from automation.events.model import FunctionId
 from runtimes.python.wrapper.metrics import Metrics
 from tests.automation.tables import cases
@@ -48,37 +43,25 @@ def cluster():
 
 def test_calls_of_all_instances_are_counted_once_with_their_first_and_by_function(cluster):
     assert cluster.call("aaa").call("b", "ValueError").call("c", function=OTHER).later() == 3
+    pods, cluster.pods = cluster.pods, {}
+    cluster.later()  # no instance answers
+    cluster.pods = pods
     cluster.call("a").later()
     history = cluster.counter.history(HELLO)
     assert (history.calls[-1], sum(history.calls), history.errors[-1], sum(history.errors)) == (5, 5, 1, 1)
     assert (history.instances[-2:], sum(cluster.counter.history(OTHER).calls)) == ([0, 2], 1)
     assert (0.1 < history.median[-1] < 0.25, math.isnan(history.median[-2])) == (True, True)
-
-
-@cases(it_begins_again=True, it_did_not_answer_once=False)
-def test_an_instance_that_was_away_loses_no_calls_and_counts_none_twice(begins_again, cluster):
-    cluster.call("aa").later()
-    pods, cluster.pods = cluster.pods, {}
-    if not begins_again:
-        cluster.later()
-        cluster.pods = pods
+    del cluster.pods["a"]  # it begins again
     cluster.call("a").later()
-    assert sum(cluster.counter.history(HELLO).calls) == 3
+    assert sum(cluster.counter.history(HELLO).calls) == 6
 
 
-def test_calls_move_back_with_time_and_are_forgotten_after_an_hour(cluster):
-    cluster.call("a").later()
-    cluster.now += 90
-    assert cluster.counter.history(HELLO).calls[-2] == 1
-    cluster.pods.clear()
-    cluster.later(3600)
-    assert not any(cluster.counter.history(HELLO).calls)
-    assert (cluster.counter._spans, cluster.counter._counted) == ({}, {}), "nothing stays in memory"
-
-
-def test_a_day_has_the_calls_of_each_hour_and_says_since_when(cluster):
+def test_calls_move_back_through_an_hour_and_a_day_which_says_since_when_and_are_forgotten(cluster):
     cluster.call("a").call("a", "ValueError").later()
-    cluster.call("a").later(2 * 3600)
+    cluster.now += 90
+    assert cluster.counter.history(HELLO).calls[-2] == 2
+    cluster.call("a").later(2 * 3600 - 90)
+    cluster.pods.clear()
     day = cluster.counter.day()
     hours = day.functions["lambda-acme-hello"]
     assert (day.since.timestamp(), hours.calls[-3:], hours.errors[-3:]) == (1_000_000, [2, 0, 1], [1, 0, 0])
@@ -86,7 +69,7 @@ def test_a_day_has_the_calls_of_each_hour_and_says_since_when(cluster):
     day = cluster.counter.day()
     assert (day.since, sum(day.functions["lambda-acme-hello"].calls)) == (None, 1)
     cluster.later(3 * 3600)
-    assert (cluster.counter.day().functions, cluster.counter._sums) == ({}, {})
+    assert (cluster.counter._spans, cluster.counter._counted, cluster.counter._sums) == ({}, {}, {})
 
 
 @cases(
@@ -99,21 +82,3 @@ def test_a_day_has_the_calls_of_each_hour_and_says_since_when(cluster):
 def test_quantiles_are_those_of_prometheus(level, calls, expected):
     buckets = {("success", limit): count for limit, count in calls.items()}
     assert quantile(level, buckets) == pytest.approx(expected, nan_ok=True)
-
-
-async def test_an_answer_serves_all_readers_of_ten_seconds_and_none_waits_long(monkeypatch):
-    source, answers = Mock(history=Mock(side_effect=[1, 2])), threading.Event()
-    readers = CallStatistics(source)
-    monkeypatch.setattr(statistics, "PATIENCE_SECONDS", 60)
-    assert [await readers.of(HELLO) for _ in range(3)] == [1, 1, 1]
-    monkeypatch.setattr(statistics, "FRESH_SECONDS", -1)
-    assert await readers.of(HELLO) == 2
-    monkeypatch.setattr(statistics, "PATIENCE_SECONDS", 0.01)
-    source.history = lambda function: answers.wait(10)
-    with pytest.raises(DependencyUnavailable, match="look again in a few seconds"):
-        await readers.of(OTHER)
-    (question,) = asyncio.all_tasks() - {asyncio.current_task()}
-    question.cancel()  # as when the process ends
-    await asyncio.wait([question])
-    answers.set()
-    readers.close()

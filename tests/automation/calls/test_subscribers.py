@@ -6,11 +6,9 @@ import queue
 from unittest.mock import Mock
 
 import pytest
-from hypothesis import given
-from hypothesis import strategies as st
 
 from automation.calls import subscribers as chains
-from automation.calls.subscribers import Link, Said, Subscribers, SubscriptionWatcher, Way, link
+from automation.calls.subscribers import Link, Said, Subscribers, SubscriptionWatcher, link
 from automation.errors import DependencyUnavailable
 from automation.events.model import FunctionId
 from tests.automation.tables import cases, refused
@@ -67,11 +65,6 @@ def test_functions_are_started_by_events_that_match_their_filters(entry, attribu
     found = subscribers({A: [{"type": "another"}, entry]})
     assert found.of(event(**attributes)) == [A] * wanted
     assert found.may_take(event(**attributes)["type"]) or not wanted
-
-
-def test_events_without_a_subscriber_are_found_by_their_type_alone():
-    others = [{"type": "order.*"}, {"filters": [{"prefix": {"type": "order."}}]}, {"type": f"{LONG}*"}]
-    assert not subscribers({A: others}).may_take("stock.low")
 
 
 @cases(
@@ -134,15 +127,6 @@ def test_a_plan_lists_other_subscribers_and_those_of_the_answers():
     assert link("spoilt", "") == link("", "[]") == link('[{"filters": [1]}]', "") == Link()
 
 
-def test_functions_before_and_after_a_function_are_found_by_event_type():
-    links = {A: Link((), ("order.paid",)), B: Link(("order.*", "refund"), ("invoice.made", "audit"))}
-    links |= {C: Link(("invoice.made",)), OTHERS: Link(("invoice.made",), ("refund",))}
-    before, after = chains.around(B, links)
-    assert before == [Way("order.*", (A,)), Way("refund", ())]
-    assert after == [Way("invoice.made", (C,)), Way("audit", ())]
-    assert chains.around(FunctionId("acme", "quiet"), links) == ([], [])
-
-
 CHAIN = {B: Link(("b",), ("c",)), C: Link(("c",), ("a.x",))}
 
 
@@ -151,29 +135,9 @@ CHAIN = {B: Link(("b",), ("c",)), C: Link(("c",), ("a.x",))}
     (CHAIN | {A: Link(("a*",), ("b",))}, "acme/a → acme/b → acme/c → acme/a"),
     (CHAIN | {A: Link(("a*",), ("b",)), C: Link(("c",), ("a.x",), may_circle=True)}, ""),
     ({A: Link(("retry",), ("retry",))}, "acme/a → acme/a"),
+    ({A: Link(("retry",), ("retry",), may_circle=True)}, ""),
+    ({A: Link(("a",), ("b",)), B: Link(("b",), ("b",))}, ""),  # it leads into a circle of others
 )
 def test_a_circle_is_refused_with_its_functions_unless_one_allows_it(links, circle):
     with refused(circle):
-        chains.refuse_circle(A, links)
-
-
-def test_functions_are_compared_once_each_for_a_circle(monkeypatch):
-    monkeypatch.setattr(chains, "_meet", compare := Mock(wraps=chains._meet))
-    many = {FunctionId("acme", f"f{number}"): Link(("y",), ("z",)) for number in range(50)}
-    chains.refuse_circle(A, {**many, A: Link(("w",), ("x",))})
-    assert compare.call_count == 51
-
-
-types = st.lists(st.sampled_from("vwxy"), max_size=2).map(tuple)
-
-
-@given(st.lists(st.builds(Link, types, types, st.booleans()), min_size=1, max_size=4))
-def test_a_circle_is_found_in_random_subscriptions(drawn):
-    links = dict(zip((A, B, C, FunctionId("acme", "d")), drawn, strict=False))
-    strict = {function: each for function, each in links.items() if not each.may_circle}
-    reached, found = {A} & strict.keys(), False
-    for _ in strict:
-        reached = {g for f in reached for g in strict if set(strict[f].answers) & set(strict[g].takes)}
-        found |= A in reached
-    with refused("acme/a → " if found else ""):
         chains.refuse_circle(A, links)

@@ -3,11 +3,9 @@
     python -m tests.automation.durable.function PORT LOG LONG_SECONDS
 
 Its SDK finds the service by the environment. The log has a line for each step that was carried out, and for
-each callback that somebody has to answer. A call takes long after so many seconds; of runs whose names begin
-with `old` nothing is told, as by functions that were built before.
+each callback that somebody has to answer. A call takes long after so many seconds.
 """
 
-import contextlib
 import json
 import os
 import sys
@@ -15,13 +13,14 @@ import threading
 import time
 import types
 import uuid
-from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from collections import deque
 
 from aws_durable_execution_sdk_python import durable_execution
 from aws_durable_execution_sdk_python.config import Duration
 
 from runtimes.python.wrapper import durable_calls
 from runtimes.python.wrapper.durable_checks import DurableHandler
+from tests.tinyserver import Answer, TinyServer
 
 writing = threading.Lock()
 
@@ -72,46 +71,26 @@ def handler(event, context):
     return found
 
 
-class Handler(BaseHTTPRequestHandler):
-    """Answers calls as a runtime does."""
-
-    protocol_version = "HTTP/1.1"
-
-    def do_POST(self):
-        event = json.loads(self.rfile.read(int(self.headers["Content-Length"])))
-        context = types.SimpleNamespace(aws_request_id=uuid.uuid4().hex, tenant_id=None)
-        try:
-            # As runtimes do: a replica that stood still may make a call that others have replaced.
-            is_called = platform.calls(event)
-            called = handler if "/old" in event["DurableExecutionArn"] else telling
-            status, answer = (200, called(event, context)) if is_called else (400, {})
-        except OSError:
-            status, answer = 503, {}
-        except Exception as error:
-            status, answer = 500, {"ErrorType": type(error).__name__, "ErrorMessage": str(error)}
-        body = json.dumps(answer).encode()
-        with contextlib.suppress(ConnectionError):  # its replica was killed
-            self.send_response(status)
-            self.send_header("Content-Length", str(len(body)))
-            self.end_headers()
-            self.wfile.write(body)
-
-    def log_message(self, format, *args):
-        del format, args
-
-
-class Server(ThreadingHTTPServer):
-    """A server for many calls at once."""
-
-    request_queue_size = 128
-    daemon_threads = True
+def answer(request):
+    """Answer a call as a runtime does."""
+    context = types.SimpleNamespace(aws_request_id=uuid.uuid4().hex, tenant_id=None)
+    try:
+        if not platform.calls(request.body):  # a replica that stood still makes a call that others replaced
+            return Answer(400, {})
+        return Answer(200, telling(request.body, context))
+    except OSError:
+        return Answer(503)
+    except Exception as error:
+        return Answer(500, {"ErrorType": type(error).__name__, "ErrorMessage": str(error)})
 
 
 if __name__ == "__main__":
     platform = durable_calls.Platform(os.environ["AWS_ENDPOINT_URL_LAMBDA"], "f")
     durable_calls.LONG_SECONDS = float(sys.argv[3])
     telling = DurableHandler("f.handler", handler, takes_context=True)
-    server = Server(("127.0.0.1", int(sys.argv[1])), Handler)
-    sys.stdout.write(f"{server.server_port}\n")
-    sys.stdout.flush()
-    server.serve_forever()
+    server = TinyServer(port=int(sys.argv[1]))
+    server.handler, server.requests = answer, deque(maxlen=0)  # those of a benchmark would fill the memory
+    with server:
+        sys.stdout.write(f"{server.port}\n")
+        sys.stdout.flush()
+        threading.Event().wait()

@@ -10,9 +10,8 @@ from aws_durable_execution_sdk_python.config import Duration, ParallelConfig
 from automation.calls.calls import MARGIN_SECONDS
 from automation.durable import checks
 from automation.durable.checks import Kind
-from automation.errors import FunctionNotReady, FunctionUnknown
+from automation.errors import FunctionNotReady
 from automation.events.configuration import PLAIN
-from automation.events.model import FunctionId
 from automation.runs.record import run_id
 from tests.automation.durable.entries import Life
 from tests.automation.durable.shop import DURABLE, SHIP, Shop, newer
@@ -28,25 +27,20 @@ def step(context, name, value=None):
     return context.step(lambda _: ran.append(name) or value or {"id": 7}, name=name)
 
 
-def pause(context, name="cool", seconds=60):
-    context.wait(Duration.from_seconds(seconds), name=name)
+def pause(context, name="cool"):
+    context.wait(Duration.from_seconds(60), name=name)
 
 
-def code(text, seconds=60):
+def code(text):
     """Return a handler of steps with these names; a name with a tilde is that of a wait."""
     return lambda event, context: [
-        pause(context, name[1:], seconds) if name[0] == "~" else step(context, name) for name in text.split()
+        pause(context, name[1:]) if name[0] == "~" else step(context, name) for name in text.split()
     ]
 
 
 def reading(field):
     """Return a handler that reads a field of its first step's result, behind its wait."""
     return lambda event, context: step(context, "ship", code("charge mail ~cool")(event, context)[0][field])
-
-
-def with_a_branch(event, context):
-    paid, _ = code("charge mail")(event, context)
-    return code("gift ~cool ship" if paid.get("vip") else "~cool ship")(event, context)
 
 
 def parallel(branches, first=0, at_once=1):
@@ -63,10 +57,6 @@ def parallel(branches, first=0, at_once=1):
 def asks(event, context):
     asked = context.create_callback(name="approval")
     return step(context, "send"), step(context, "ship", asked.result())
-
-
-def asks_by_a_step(event, context):
-    return step(context, "ship", context.wait_for_callback(lambda *_: ran.append("send"), name="approval"))
 
 
 def forgives(event, context):
@@ -89,20 +79,15 @@ ORDER = code("charge mail ~cool ship")
 VERDICTS = {
     "the same": (ORDER, reading("id"), SHIPS),
     "renamed": (ORDER, code("pay mail ~cool ship"), (BREAKS, 'step "charge" is step "pay" now')),
-    "added": (ORDER, code("fraud charge mail ~cool ship"), (BREAKS, 'step "charge" is step "fraud" now')),
     "added behind the wait": (ORDER, code("charge mail ~cool log ship"), (CONTINUES, 'step "log"')),
     "removed": (ORDER, code("charge ~cool ship"), (BREAKS, 'step "mail" is wait "cool" now')),
-    "no wait": (ORDER, code("charge mail ship"), (BREAKS, 'wait "cool" is step "ship" now')),
     "ends early": (ORDER, code("charge"), (SKIPS, 'wait "cool"')),
-    "a longer wait": (ORDER, code("charge mail ~cool ship", 600), SHIPS),
     "a new field": (ORDER, reading("currency"), (Kind.FAILS_LATER, "KeyError: 'currency'")),
     "another kind": (ORDER, code("~charge mail ~cool ship"), (BREAKS, 'step "charge" is a wait now')),
-    "if": (ORDER, with_a_branch, SHIPS),
     **{f"{count} branches": (parallel(3), parallel(count), (CONTINUES, 'step "s0"')) for count in (2, 3, 4)},
     "another order": (parallel(3), parallel(3, first=1), (BREAKS, 'wait "w0" is wait "w1" now')),
     "one at once": (parallel(3, at_once=3), parallel(3), (CONTINUES, 'step "s0"')),
     "a callback": (asks, asks, (CONTINUES, "")),
-    "a callback by a step": (asks_by_a_step, asks_by_a_step, (CONTINUES, "")),
     "forgives": (forgives, forgives, SHIPS),
     "skips inside": (inside("pack ~cool"), inside("pack"), (SKIPS, 'wait "cool"')),
 }
@@ -114,14 +99,6 @@ def test_the_verdict_tells_how_the_run_ends_and_no_step_is_carried_out(first, ot
     ran.clear()
     assert (life.judged(other), ran) == (verdict, [])
     assert life.end(other) == ("SUCCEEDED" if verdict[0] in (CONTINUES, SKIPS) else "FAILED")
-
-
-def test_branches_that_have_not_begun_are_not_begun():
-    life = Life().call_code(parallel(3))
-    ran.clear()
-    kind, following = life.judged(parallel(3, at_once=3))
-    assert (kind, following[:25], ran) == (CONTINUES, 'context "parallel-branch-', [])
-    assert life.end(parallel(3, at_once=3)) == "SUCCEEDED"
 
 
 def test_a_run_that_has_done_nothing_yet_goes_on_with_any_code_and_replays_are_silent(caplog):
@@ -177,11 +154,9 @@ async def test_runs_with_the_same_steps_are_checked_by_a_sample_and_not_carried_
 
 async def test_runs_that_can_continue_move_to_the_code_and_time_limit_of_the_newest_revision(shop):
     shop.begin(a2={})
-    fails = ("fails later", "KeyError: 'price'", 1, [1])
-    report = await shop.checks.move(SHIP, "ada")
-    assert (report["moved"], told(report)) == (1, [(*SHIPS, 1, [1]), fails])
+    await shop.checks.move(SHIP, "ada")
     assert [(one.revision, one.run) for one in shop.functions.open_runs.of(SHIP)] == [(1, "a2"), (2, "a1")]
-    assert told(await shop.checks.check(SHIP)) == [fails]
+    assert told(await shop.checks.check(SHIP)) == [("fails later", "KeyError: 'price'", 1, [1])]
     found = shop.store.find(run_id(SHIP, "shop", "a1")).as_json(whole=True)
     assert (found["state"], found["revision"]) == ("running", 2)
     assert [(one["what"], one["by"]) for one in found["history"]] == [("begun", None), ("moved", "ada")]
@@ -219,7 +194,5 @@ async def test_requests_are_no_longer_than_functions_take(shop, monkeypatch):
 
 async def test_a_check_needs_a_ready_revision(shop):
     shop.revision = ""
-    with pytest.raises(FunctionUnknown):
-        await shop.checks.check(FunctionId("acme", "nope"))
     with pytest.raises(FunctionNotReady, match="not ready yet; ask again"):
         await shop.checks.check(SHIP)

@@ -51,23 +51,16 @@ def ended(shop, run):
     return until(lambda: (found := shop.executions.find(run.id)).is_told and found)
 
 
-def test_a_run_begins_with_its_event_and_its_result_is_emitted_and_listed_for_its_time(shop):
-    run = ended(shop, begin(shop, {"größe": 1}))
+@cases(('{"größe": 1}', {"größe": 1}), ("[]", []), serialized_in_its_own_way=("<done/>", "<done/>"))
+def test_a_runs_result_is_emitted_unchanged_and_listed_for_its_time(result, body, shop):
+    shop.code["r2-lambda-acme-f"] = lambda *given: {"Status": "SUCCEEDED", "Result": result}
+    run = ended(shop, begin(shop))
     ((told,), (listed,)) = shop.broker.sent, shop.store.page(Query()).runs
-    assert (told["causationid"], told["data"]["result"]["body"]) == ("e1", {"größe": 1})
+    assert (told["causationid"], told["data"]["result"]["body"], "holdsevents" in told) == ("e1", body, False)
     assert (listed.id, listed.state, shop.functions.open_runs.of(SHIP)) == (run.id, "succeeded", [])
     shop.functions.forgotten(run)
-    assert shop.store.page(Query()).runs == ()
     assert [*shop.objects.keys("durable/latest"), *shop.objects.keys("durable/functions")] == []
-
-
-@cases(("<done/>", "<done/>"), ("[]", []))
-def test_a_result_without_events_is_emitted_unchanged(result, body, shop):
-    """A handler may serialize it in its own way."""
-    shop.code["r2-lambda-acme-f"] = lambda *given: {"Status": "SUCCEEDED", "Result": result}
-    ended(shop, begin(shop))
-    (told,) = shop.broker.sent
-    assert (told["data"]["result"]["body"], "holdsevents" in told) == (body, False)
+    assert shop.store.find(run.id) is None
 
 
 def test_a_run_has_ended_though_the_broker_refuses_its_result(shop):

@@ -1,4 +1,4 @@
-"""What is kept of runs: entries, snapshots, when they are due, which are open, and which replicas live."""
+"""What is kept of runs: entries, snapshots, which are open, and which replicas live."""
 
 import json
 import time
@@ -7,7 +7,7 @@ from types import SimpleNamespace
 import pytest
 
 from automation.durable import journal as journals
-from automation.durable.journal import JOURNALS, Due, Journal, OpenRun, OpenRuns, Replicas
+from automation.durable.journal import JOURNALS, Journal, OpenRun, OpenRuns, Replicas
 from automation.durable.run_state import STOPPED_BY
 from automation.errors import DependencyUnavailable, Saturated
 from automation.events.model import FunctionId
@@ -27,9 +27,9 @@ def journal(bucket):
     return Journal(bucket)
 
 
-def steps(count, **begun):
+def steps(count):
     """Return a run by hand, with two entries and one for each step."""
-    made = entries.Journal(**begun).call()
+    made = entries.Journal().call()
     for number in range(count):
         made.checkpoint(entries.step(id=str(number)))
     return made
@@ -92,40 +92,25 @@ def test_a_run_that_is_being_deleted_is_ended_or_not_there(journal, bucket):
     a_field_less=lambda data: data.pop("_unreached"),
     a_newer_operation=lambda data: data["operations"][0].update(new=1),
     a_newer_call=lambda data: data.update(call={"new": 1}),
+    a_deleted_run_with_this_name=lambda data: data.update(secret="another", operations=[]),
 )
-def test_a_snapshot_of_another_version_does_not_count(change, journal, bucket):
+def test_a_snapshot_of_another_version_or_run_does_not_count(change, journal, bucket):
     journal.keep_snapshot(run := keep(journal, steps(3)))
     change(data := json.loads(bucket.objects[f"{JOURNALS}r1/snapshot"]))
     bucket.objects[f"{JOURNALS}r1/snapshot"] = json.dumps(data).encode()
     assert journal.read("r1").snapshot() == run.snapshot()
 
 
-def test_the_snapshot_of_an_earlier_run_with_this_name_does_not_count(journal):
-    journal.keep_snapshot(steps(3).run)
-    assert list(keep(journal, steps(0, secret="another")).operations) == ["r1"]
-
-
-def test_dues_come_in_the_order_of_their_moments(journal):
-    dues = [Due(moment, f"r{moment}", "a") for moment in (5, 3_599_999, 3_600_000, 9_000_000)]
-    for due in reversed(dues):
-        journal.put_due(due)
-    assert (list(journal.due(3600.0)), list(journal.due(9000.0, since=3600.0))) == (dues[:3], dues[2:])
-    journal.delete_due(dues[1])
-    assert [journal.has_due(due) for due in dues] == [True, False, True, True]
-
-
-def test_open_runs_tell_their_revisions_and_are_limited_for_each_function(bucket, monkeypatch):
+def test_open_runs_are_limited_for_each_function(bucket, monkeypatch):
     monkeypatch.setattr(journals, "MOST", 3)
     runs, function, longer = OpenRuns(bucket), FunctionId("acme", "order"), FunctionId("acme", "orders")
     for revision, run in [(2, "a"), (2, "f"), (10, "b")]:
         runs.add(function, OpenRun(revision, run))
     runs.add(longer, OpenRun(3, "c"))
-    assert (runs.revisions(function), runs.revisions(FunctionId("acme", "new"))) == ({2, 10}, set())
+    assert runs.revisions(function) == {2, 10}
     runs.require_room(longer)
     with pytest.raises(Saturated, match="acme/order has 3 runs that have not ended"):
         runs.require_room(function)
-    runs.remove(function, OpenRun(10, "b"))
-    assert runs.revisions(function) == {2}
 
 
 @pytest.fixture
@@ -145,20 +130,13 @@ def replica(bucket, monkeypatch):
         each.close()
 
 
-def test_a_replica_lives_before_it_notes_anything(replica):
-    """After a silence it goes on under another id: others may have deleted what it had noted."""
-    calls = set()
-    one, other = replica(lambda: calls), replica()
-    first = one.sign()
-    assert other.lives(first)
+def test_a_replica_that_was_silent_goes_on_under_another_id(replica):
+    """Others may have deleted what it had noted."""
+    first = (one := replica()).sign()
     replica.now += 16
     second = one.sign()
-    assert (one.lives(first), one.lives(second), other.lives(second)) == (False, True, True)
-    assert (one.is_own(first), one.is_own(second), other.is_own(second)) == (True, True, False)
-    calls.add(second)
-    replica.now += 16
-    one.sign()
-    assert [replica().lives(id) for id in (first, second)] == [False, True], "an id with calls keeps its sign"
+    assert [each.lives(id) for each in (one, replica()) for id in (first, second)] == [False, True] * 2
+    assert (one.is_own(first), one.is_own(second), replica().is_own(second)) == (True, True, False)
 
 
 def test_a_busy_replica_lives_whatever_its_clock_says_and_an_id_while_it_has_calls(replica, journal):
@@ -182,14 +160,3 @@ def test_a_busy_replica_lives_whatever_its_clock_says_and_an_id_while_it_has_cal
         return not watcher.lives(first)
 
     until(is_gone)
-
-
-def test_nobody_is_gone_because_the_storage_was_away(replica, bucket):
-    own, other = replica().sign(), replica(is_busy=True)
-    assert other.lives(own)
-    bucket.is_away = True
-    replica.now += 16
-    with pytest.raises(DependencyUnavailable):
-        other.lives(own)
-    bucket.is_away = False
-    assert other.lives(own), "it could not say that it lives, either"

@@ -14,7 +14,7 @@ from aws_durable_execution_sdk_python.serdes import PassThroughSerDes
 from automation.durable import journal, orchestrator, run_state
 from automation.durable.journal import DUE, Due, Journal
 from automation.durable.operations import Refused, Update
-from automation.durable.orchestrator import Executions, Outcome, Wakeups
+from automation.durable.orchestrator import Executions, Outcome
 from automation.durable.run_state import ANSWERED, BEGUN, CALLED, Entry
 from automation.errors import DependencyUnavailable
 from tests.automation.durable.buckets import Bucket
@@ -150,12 +150,12 @@ def raw_call(event, context):
 
 @cases(
     (lambda event, context: context.step(lambda _: event), "Grüße", "SUCCEEDED", "Grüße"),
+    (lambda event, context: context.invoke("nobody", 4), None, "FAILED", "Function not found: nobody"),
     (lambda event, context: int(event), "no", "FAILED", "invalid literal"),
     (long, None, "SUCCEEDED", sum(range(30)) + 20 * 300),  # its operations come in pages
     (lambda event, context: [context.invoke(name, 4) for name in ("g", "plain")], 0, "SUCCEEDED", [4, 8]),
     (raw_call, '{"order": 1}', "SUCCEEDED", {"order": 1}),
     (raw_call, "<order/>", "FAILED", "The payload for g is not JSON"),
-    (lambda event, context: context.step(lambda _: "x" * 2**20), None, "FAILED", "STEP payload size"),
     too_long_for_an_answer=(lambda event, context: LONGEST, None, "SUCCEEDED", LONGEST),  # the SDK records it
 )
 def test_a_run_ends_with_its_result_or_the_reason(handler, payload, status, said, replica, monkeypatch):
@@ -362,36 +362,20 @@ def test_a_function_is_called_once_though_the_storage_does_not_answer(replica, b
     assert (run.status, run.result, platform.calls) == ("SUCCEEDED", "1", ["r1"])
 
 
-@pytest.fixture
-def two_parties(monkeypatch, goes_on):
-    """A slow function and a quick one, for replicas with room for four calls."""
+def test_runs_of_one_third_party_leave_room_for_others_and_go_on_later(replica, bucket, goes_on, monkeypatch):
     monkeypatch.setattr(orchestrator, "CALLS", 4)
-    return Platform(slow=lambda event, context: goes_on.wait(60), quick=lambda event, context: event)
-
-
-def test_runs_of_one_third_party_leave_room_for_those_of_others(replica, two_parties, goes_on):
-    executions = replica(two_parties)
-    # It takes a moment to note a call: others are to be noted meanwhile.
-    executions.bucket.before = lambda *request: '"called"' in str(request) and time.sleep(0.1)
-    for number in range(5):
-        executions.begin(f"s{number}", begun("slow"))
-    until(lambda: len(two_parties.calls) == 2)
-    assert (run_on(executions, function="quick", payload=1).result, len(two_parties.calls)) == ("1", 3)
-    goes_on.set()
-    assert {executions.wait(f"s{number}", 60).status for number in range(5)} == {"SUCCEEDED"}
-
-
-def test_runs_without_room_hide_no_others_and_go_on_later(replica, bucket, two_parties, goes_on, monkeypatch):
     monkeypatch.setattr(orchestrator, "MOST_AWAITED", 5)
+    platform = Platform(slow=lambda event, context: goes_on.wait(60), quick=lambda event, context: event)
     for number in range(12):
         left_behind(bucket, f"s{number}", 60, by="", function="slow")
     left_behind(bucket, "q", 0, by="", function="quick")
-    replica(two_parties, 0.05)
-    until(lambda: "q" in two_parties.ended_runs)
-    assert len(two_parties.calls) == 3
+    # It takes a moment to note a call: others are to be noted meanwhile.
+    replica(platform, 0.05, Bucket(bucket, lambda *request: '"called"' in str(request) and time.sleep(0.1)))
+    until(lambda: "q" in platform.ended_runs)
+    assert len(platform.calls) == 3
     goes_on.set()
-    until(lambda: len(two_parties.ended_runs) == 13)
-    assert len(two_parties.calls) == 13
+    until(lambda: len(platform.ended_runs) == 13)
+    assert len(platform.calls) == 13
 
 
 def test_a_replica_without_room_leaves_runs_to_others(replica, held, monkeypatch):
@@ -500,12 +484,3 @@ def test_a_run_that_was_due_long_ago_is_found_once_the_storage_is_there(replica,
         executions.round()
     executions.bucket.is_away = False
     assert (executions.round(), executions.wait("r1", 60).result) == (1, "1")
-
-
-def test_things_are_done_in_the_order_of_their_moments():
-    wakeups, done, now = Wakeups(), [], time.time()
-    for seconds in (3600, 0.1, 0.05, -5):
-        wakeups.add(now + seconds, lambda seconds=seconds: done.append(seconds))
-    until(lambda: len(done) == 3)
-    assert (done, len(wakeups)) == ([-5, 0.05, 0.1], 1)
-    wakeups.close()

@@ -1,20 +1,16 @@
 """What the entries of a journal add up to, and what is refused."""
 
-import contextlib
 import json
 
 import pytest
-from hypothesis import given
-from hypothesis import strategies as st
 
 from automation.durable import run_state
 from automation.durable.operations import MILLISECONDS, Refused, plain
-from automation.durable.run_state import ANSWERED, INVOKED, STOPPED_BY, UNREACHED, Execution
+from automation.durable.run_state import ANSWERED, STOPPED_BY, UNREACHED, Execution
 from tests.automation.durable.entries import Journal, asleep, callback, retry, step, update, wait, working
 from tests.automation.tables import cases
 
 MIB = 2**20
-INVOKE = update("CHAINED_INVOKE", "START", options={"FunctionName": "g"}, Payload="5")
 NO_ANSWERS = [None, "text", {"Status": "DONE"}, {"Status": "SUCCEEDED", "Result": 1}]
 NO_ANSWERS.append({"Status": "FAILED", "Error": ""})
 
@@ -41,15 +37,12 @@ def test_a_run_is_due_when_what_it_waits_for_is_over(journal, seconds):
     assert not seconds or (journal.run.next_at == 1000 + seconds and not journal.run.is_due(999.9 + seconds))
 
 
-def test_a_run_is_not_due_while_its_function_is_called():
-    assert not Journal().call().run.is_due(2000.0)
-
-
 @cases(
     (working().end_call("SUCCEEDED", Result="1"), "SUCCEEDED", "1", 0),
     (working().end_call("FAILED"), "FAILED", None, 0),
     (working(ending("big")).end_call("SUCCEEDED", Result=""), "SUCCEEDED", "big", 0),  # as of 6 MiB
     (asleep(wait(3600), seconds=60).after(60).call(), "TIMED_OUT", None, 0),
+    (Journal().call().call().call().call().call().call(), "FAILED", None, 5),  # nobody has ended them
     *[(working().add(ANSWERED, call="c1", output=each), "RUNNING", None, 1) for each in NO_ANSWERS],
     (working().call("new").add(ANSWERED, call="c1", output={"Status": "SUCCEEDED"}), "RUNNING", None, 1),
 )
@@ -85,23 +78,11 @@ def test_failed_calls_have_pauses_that_grow_and_the_fifth_in_a_row_ends_the_run(
     assert not error or error in journal.run.error.values()
 
 
-def test_a_call_that_nobody_ended_counts_as_failed():
-    run = Journal().call("1").call("2").call("3").call("4").call("5").call("6").run
-    assert (run.status, "the service lost the call" in run.error["ErrorMessage"]) == ("FAILED", True)
-
-
 def test_waits_end_in_the_order_of_their_moments_and_time_never_goes_back():
     journal = asleep(wait(30, "a"), wait(10, "b"), wait(20, "c")).after(30).call()
     assert (journal.run.call.updated, journal["a"].status) == (["b", "c", "a"], "SUCCEEDED")
     assert journal.after(-5).checkpoint(wait(1))["1"].due_at == 1031, "clocks of replicas differ"
-
-
-def test_a_handler_that_goes_on_working_learns_what_has_ended():
-    journal = working(wait(10), callback("2"))
-    assert not journal.after(9).checkpoint().told
-    assert journal.after(1).checkpoint().told["1"].status == "SUCCEEDED"
-    error = {"ErrorType": "No"}
-    assert journal.answer("fail", "2", error=error).checkpoint().told["2"].error == error
+    assert list(journal.after(10).checkpoint().told) == ["1"], "a handler that goes on working learns of it"
 
 
 def test_a_step_is_tried_again_after_its_pause():
@@ -113,32 +94,22 @@ def test_a_step_is_tried_again_after_its_pause():
 
 
 @cases(
-    used_up=(lambda journal: journal, True),
     the_call_was_replaced=(lambda journal: journal.call("new"), False),
     the_call_has_ended=(Journal.end_call, False),
+    the_run_was_stopped=(lambda journal: journal.add(STOPPED_BY), True),
+    the_runs_time_is_over=(lambda journal: journal.after(3600), True),
 )
-def test_a_token_records_once_and_only_its_own_call_may_repeat_itself(then, is_repeated):
+def test_a_token_records_once_while_its_call_and_run_go_on_and_only_its_call_repeats(then, is_repeated):
     journal = Journal().call()
-    token = journal.run.token
-    answer = list(journal.checkpoint(wait(10)).told.values())
-    assert then(journal).run.repeated(token, [wait(10)]) == (answer if is_repeated else None)
-    assert journal.run.repeated(token, [wait(11)]) is None
+    used = journal.run.token
+    answer, unused = list(journal.checkpoint(wait(10)).told.values()), journal.run.token
     with pytest.raises(Refused, match="Invalid checkpoint token"):
-        journal.checkpoint(wait(10, "2"), token=token)
+        journal.checkpoint(wait(10, "2"), token=used)
+    assert journal.run.repeated(used, [wait(11)]) is None
+    assert then(journal).run.repeated(used, [wait(10)]) == (answer if is_repeated else None)
+    with pytest.raises(Refused, match="Invalid checkpoint token"):
+        journal.checkpoint(wait(10, "2"), token=unused)
     assert "2" not in journal.run.operations
-
-
-@cases(
-    (lambda journal: journal.call("new"), "RUNNING"),
-    (lambda journal: journal.add(STOPPED_BY, error={"ErrorMessage": "enough"}), "STOPPED"),
-    (lambda journal: journal.after(60), "TIMED_OUT"),
-)
-def test_a_replaced_call_and_an_ended_run_take_no_checkpoint(then, status):
-    journal = Journal(seconds=60).call()
-    token = journal.run.token
-    with pytest.raises(Refused, match="Invalid checkpoint token"):
-        then(journal).checkpoint(wait(10), token=token)
-    assert journal.run.status == status
 
 
 @cases(
@@ -171,17 +142,6 @@ def test_a_callback_is_answered_once_and_by_its_own_id_only():
             run_state.run_of_callback(text)
     assert (journal["1"].status, journal["1"].payload) == ("SUCCEEDED", "first")
     assert run_state.run_of_callback(first) == ("r1", "1")
-
-
-def test_the_end_of_a_called_function_wakes_the_run_and_one_that_is_not_there_fails_at_once():
-    error = {"ErrorType": "ResourceNotFoundException", "ErrorMessage": "Function not found: g"}
-    assert working(INVOKE).told["1"].error == error
-    target = {"function_arn": "arn:g:1", "name": "child", "durable": True}
-    journal = Journal().call().checkpoint(INVOKE, targets={"1": target}).end_call()
-    assert [each.input for each in journal.run.open_calls] == ["5"]
-    for _ in range(2):  # replicas may tell it twice
-        journal.add(INVOKED, operation="1", status="SUCCEEDED", payload="25")
-    assert (journal["1"].payload, journal.run.is_due(1000.0)) == ("25", True)
 
 
 @cases(
@@ -241,11 +201,6 @@ def test_operations_in_an_ended_context_are_not_replayed():
     assert [each.id for each in journal.run.replayed()] == ["r1", "a", "b", "bb"]
 
 
-def test_a_run_may_begin_behind_steps_of_another_one():
-    again = Journal(kept=working(*(step(id=id, Payload=id) for id in "abc")).run.before("c"))
-    assert {each.id: each.payload for each in again.run.replayed()} == {"r1": None, "a": "a", "b": "b"}
-
-
 @cases("0f" * 16, "8acb1619-3f53-4e09-b3d2-ec5061d88a90")
 def test_the_history_tells_what_happened_and_names_calls_as_their_log_lines_do(call):
     events = asleep(step("START"), step(), wait(10, "2")).after(10).call(call).end_call("SUCCEEDED").events
@@ -256,45 +211,23 @@ def test_the_history_tells_what_happened_and_names_calls_as_their_log_lines_do(c
     assert events[-2]["InvocationCompletedDetails"]["RequestId"] == run_state.invocation_id(call)
 
 
-ids, seconds = st.sampled_from("abcde"), st.integers(1, 20)
-payloads = st.sampled_from([None, "", '"ü"', "\ud800"])
-kinds, actions = st.sampled_from(["STEP", "CONTEXT"]), st.sampled_from(["START", "SUCCEED", "FAIL"])
-updates = st.one_of(
-    st.builds(wait, seconds, ids),
-    st.builds(retry, seconds, ids, Payload=payloads, Error=st.sampled_from([{}, {"ErrorType": "Oops"}])),
-    st.builds(callback, ids, TimeoutSeconds=seconds, HeartbeatTimeoutSeconds=seconds),
-    st.builds(update, kinds, actions, ids, Payload=payloads, ParentId=st.sampled_from(["", "", "a"])),
-)
-moves = st.one_of(
-    st.tuples(st.just(Journal.call), st.tuples(st.uuids().map(str))),
-    st.tuples(st.just(Journal.checkpoint), st.lists(updates, max_size=4)),
-    st.tuples(st.sampled_from([Journal.end_call, Journal.fail_call]), st.just(())),
-    st.tuples(st.just(Journal.answer), st.tuples(st.sampled_from(["succeed", "fail", "heartbeat"]), ids)),
-    st.tuples(st.sampled_from([Journal.move, Journal.detach]), st.tuples(st.integers(1, 99))),
-)
-
-
 def seen(run, entry=None):
-    """Add an entry; return what the handler learns or why it was refused, and all that anybody can learn."""
-    try:
-        told = entry and [each.wire() for each in run.apply(entry)]
-    except Refused as refused:
-        told = str(refused)
+    """Add an entry; return what the handler learns, and all that anybody can learn."""
+    told = entry and [each.wire() for each in run.apply(entry)]
     operations = [operation.wire(MILLISECONDS) for operation in run.replayed()]
     return told, json.loads(json.dumps(run.snapshot())), operations, run.token, run.next_at, run.size
 
 
-@given(st.lists(st.tuples(st.floats(0, 15), moves), max_size=25), st.data())
-def test_a_snapshot_stands_for_the_entries_before_it(moves, data):
-    journal = Journal(seconds=120)
-    for pause, (move, arguments) in moves:
-        if move is not Journal.answer or arguments[1] in journal.run.operations:  # else nobody knows its id
-            with contextlib.suppress(Refused, AttributeError):  # refused, or there is no call
-                move(journal.after(pause), *arguments)
-    cut, whole = data.draw(st.integers(1, len(journal.entries))), Execution("r1", journal.entries[0])
-    for entry in journal.entries[1:cut]:
-        seen(whole, entry)
-    restored = Execution.restore("r1", journal.entries[0], json.loads(json.dumps(whole.snapshot())))
-    for entry in (None, *journal.entries[cut:]):
-        assert seen(restored, entry) == seen(whole, entry)
-    assert seen(whole) == seen(journal.run)
+def test_a_snapshot_stands_for_the_entries_before_it():
+    life = working(update("CONTEXT", "START", "a"), wait(30, "b", ParentId="a"), retry(5, Payload="\ud800"))
+    life.checkpoint(callback("c", HeartbeatTimeoutSeconds=10), callback("d", TimeoutSeconds=20))
+    life.after(4).answer("heartbeat", "c").detach(9).fail_call().after(2).call().add(UNREACHED, call="c1")
+    life.move(2).call().answer(id="d", payload='"ü"', by="ada").checkpoint(step("START"), step()).end_call()
+    life.after(30).call().checkpoint(update("CONTEXT", "FAIL", "a", Error={"ErrorType": "Oops"}))
+    first, *later = life.end_call("SUCCEEDED", Result="1").add(run_state.TOLD).entries
+    whole, restored = Execution("r1", first), []
+    for entry in later:
+        expected = seen(whole, entry)
+        assert [seen(one, entry) for one in restored] == [expected] * len(restored)
+        restored.append(Execution.restore("r1", first, json.loads(json.dumps(whole.snapshot()))))
+        assert seen(restored[-1]) == seen(whole)

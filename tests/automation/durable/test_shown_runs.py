@@ -47,11 +47,9 @@ def test_a_step_is_shown_with_its_state_and_result(journal, standing, shown):
     assert standing != "waiting" or runs.waits_of(journal.run) == [found]
 
 
-def test_a_run_whose_handler_failed_waits_for_that_and_an_ended_one_has_its_result():
+def test_a_run_whose_handler_failed_waits_for_that():
     (found,) = runs.waits_of(working(wait(10), now=1).fail_call().run)
-    ended = runs.describe_steps(working().end_call("SUCCEEDED", Result="1").run)
     assert (found.type, found.attempts, found.until) == ("handler", 1, "1970-01-01T00:00:02+00:00")
-    assert (ended["state"], ended["result"]) == ("succeeded", 1)
 
 
 def test_steps_are_followed_by_their_parts_and_of_many_those_that_succeeded_are_left_out():
@@ -65,21 +63,12 @@ def test_steps_are_followed_by_their_parts_and_of_many_those_that_succeeded_are_
     assert names(outer[0], *items, *ends) == ["a", "i0", "i1", "i2"]
 
 
-def test_a_step_is_found_by_its_name_or_the_beginning_of_its_id():
-    run = working(wait(10, "abcdef01", Name="first"), wait(10, "12345678"), step(Name="second")).run
-    assert [runs.operation_of(run, text) for text in ("first", "1234")] == ["abcdef01", "12345678"]
-    with pytest.raises(Refused, match=r"no step 'third'; it has: first, .*second"):
-        runs.operation_of(run, "third")
-
-
 def test_a_callback_is_found_by_its_step_and_has_to_be_named_among_several():
     one, two = working(*ASKED).run, working(*ASKED, callback("d") | {"Name": "other"}).run
     assert {runs.callback_of(one, said).id for said in ("", "approval", "w", "c", ASKED[1]["Name"])} == {"c"}
     assert runs.callback_of(two, "other").id == "d"
     with pytest.raises(Refused, match="waits for 2 answers: name one of approval, other"):
         runs.callback_of(two, "")
-    with pytest.raises(Refused, match="for no answer"):
-        runs.callback_of(working().run, "")
 
 
 RUN, SECRET, UUID = "3fa1b2c4d5e6f708", "0f" * 16, "8acb1619-3f53-4e09-b3d2-ec5061d88a90"

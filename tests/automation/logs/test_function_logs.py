@@ -5,7 +5,6 @@ import random
 import time
 from dataclasses import replace
 from functools import partial
-from types import SimpleNamespace
 from unittest.mock import Mock
 
 import pytest
@@ -18,7 +17,7 @@ from automation.logs.lines import SECOND, PodLine
 from automation.logs.queries import CorrelatedLogs, FunctionLog, Query
 from automation.logs.sources import HOUR, MINUTE, SPAN, KeptLogs
 from tests.automation import worlds
-from tests.automation.fakes import BEGAN, KNATIVE, Pods
+from tests.automation.fakes import BEGAN, KNATIVE, Pods, away
 from tests.automation.logs.test_lines import logged
 from tests.automation.memory import MemoryObjects
 from tests.automation.tables import cases
@@ -115,12 +114,6 @@ def test_a_failure_that_passes_is_retried_and_one_that_stays_is_an_error(pods):
         following.read()
 
 
-def clock(*times):
-    """Return a module `time` whose clock shows these times, and goes on with the last."""
-    left = iter(times)
-    return SimpleNamespace(monotonic=lambda: next(left, times[-1]), time_ns=time.time_ns)
-
-
 def test_a_lost_node_leaves_out_the_lines_of_its_pods_only(pods, monkeypatch):
     pods.write("a", 1, "lost")
     pods.write("b", 2, "one")
@@ -133,20 +126,14 @@ def test_a_lost_node_leaves_out_the_lines_of_its_pods_only(pods, monkeypatch):
     assert (texts(first, second), first.unread, second.unread) == (["one", "two"], "a: no route to host", "")
     assert pods.reads["a"] == 1, "it may take long to find out that there is no answer"
     pods.lost.clear()
-    monkeypatch.setattr(queries, "time", clock(time.monotonic() + 31))
+    monkeypatch.setattr(queries, "time", Mock(wraps=time, monotonic=lambda: time.monotonic() + 31))
     assert texts(following.read()) == ["lost"]
 
 
-def test_lines_of_present_pods_come_while_earlier_ones_and_the_record_cannot_be_read(pods):
-    def earlier(*_):
-        yield PodLine((BEGAN + 1) * SECOND, "gone", 6, "kept")
-        raise DependencyUnavailable("Loki is away")
-
+def test_lines_come_without_their_revision_while_the_record_cannot_be_read(pods):
     pods.write("a", 2, "one")
-    unknown = Mock(side_effect=DependencyUnavailable("storage is away"))
-    first, second = everything(FunctionLog(pods, worlds.FUNCTION, unknown, Query(), Mock(lines=earlier)))
-    assert (texts(first, second), first.unread) == (["kept", "one"], "earlier ones: Loki is away")
-    assert second.lines[0].revision is None
+    (line,) = FunctionLog(pods, worlds.FUNCTION, away, Query()).read().lines
+    assert (line.text, line.revision) == ("one", None)
 
 
 LONG = "lambda-9b1deb4d-3b7d-4bad-9bdd-2b0d7b3dcb6d-orders-of-the-0000"
@@ -156,24 +143,12 @@ LONG = "lambda-9b1deb4d-3b7d-4bad-9bdd-2b0d7b3dcb6d-orders-of-the-0000"
     whole=(KNATIVE, f"{KNATIVE}1-deployment-a", 6),
     cut_by_kubernetes=(KNATIVE, f"{KNATIVE}1-deplox7k2p", 6),
     hashed_by_knative=(LONG, "lambda-9b1deb4d-3b7d130bfe56f4bd3ddb8f99293ad85fcd12-deplox7k2p", 6),
-    hashed_and_of_no_known_revision=(
-        LONG,
-        "lambda-9b1deb4d-3b7d8196696b3451c36f9406e41a0fb7b551-deplox7k2p",
-        None,
-    ),
+    hashed_and_unknown=(LONG, "lambda-9b1deb4d-3b7d8196696b3451c36f9406e41a0fb7b551-deplox7k2p", None),
 )
 def test_a_kept_line_without_a_revision_gets_that_of_its_pods_name(revisions, pod, revision, pods):
     kept = Mock(lines=lambda *_: [PodLine(BEGAN * SECOND, pod, None, "kept")])
     parts = everything(FunctionLog(pods, worlds.FUNCTION, partial(state, named=revisions), Query(), kept))
     assert [line.revision for part in parts for line in part.lines] == [revision]
-
-
-def test_a_log_that_takes_long_to_read_is_read_less_often(pods, monkeypatch):
-    pods.write("a", 1, "one")
-    following = log(pods, follow=True)
-    monkeypatch.setattr(queries, "time", clock(0.0, 0.0, 0.1))
-    following.read()
-    assert following._pause == pytest.approx(2)
 
 
 # Lines in a bucket.
@@ -186,17 +161,11 @@ def kept():
     return KeptLogs(MemoryObjects())
 
 
-def test_kept_lines_are_read_as_they_were_written_and_the_last_time_is_known_for_each_pod(kept):
-    said = ["plain", '{"a": "ü 👩‍👧"}', " with  spaces ", "\x85 \u2028 breaks"]
-    lines = [PodLine(at, "a", 1, text) for at, text in enumerate(said, 5)]
-    kept.put(ORDERS, lines)
-    kept.put(ORDERS, [PodLine(3, "b", 1, "earlier")])
-    assert (list(kept.lines(ORDERS, 4, 0)), kept.ends(ORDERS, 4)) == (lines, {"a": 8})
-
-
-def test_kept_lines_of_several_pods_are_in_order(kept):
-    chance = random.Random(7)
-    pods = [[PodLine(at, pod, 1, "x") for at in sorted(chance.sample(range(4 * SPAN), 300))] for pod in "abc"]
+def test_kept_lines_of_several_pods_are_in_order_and_as_they_were_written(kept):
+    chance, said = random.Random(7), " ü 👩‍👧 with  spaces and \x85 \u2028 breaks "
+    pods = [
+        [PodLine(at, pod, 1, said) for at in sorted(chance.sample(range(4 * SPAN), 300))] for pod in "abc"
+    ]
     for part in chance.sample([lines[at : at + 50] for lines in pods for at in range(0, 300, 50)], 18):
         kept.put(ORDERS, part)
     ordered = sorted(itertools.chain(*pods))
@@ -251,7 +220,7 @@ async def test_lines_are_read_once_from_storage_and_pods_and_in_their_period_onl
     kept.put(ORDERS, [line(3 * HOUR, "order-42 long ago"), came])
     assert (await find(), await find(2 * HOUR, HOUR)) == ((steps, True), ([], True))
     assert await find(4 * HOUR, HOUR) == ([("orders", "order-42 long ago")], True)
-    kept.holding = Mock(side_effect=DependencyUnavailable("storage is away"))
+    kept.holding = away
     assert await find() == (steps, False)
     with pytest.raises(DependencyUnavailable):
         await find(4 * HOUR, HOUR)

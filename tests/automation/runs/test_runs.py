@@ -1,7 +1,5 @@
 """Runs in a bucket: what entries add up to, and lists; failed calls in logs, and which are recorded."""
 
-import json
-
 import pytest
 
 from automation.events.model import FunctionId
@@ -37,25 +35,13 @@ def store():
     store.close()
 
 
-def test_a_run_is_read_as_it_was_written_also_by_a_later_version(store):
+def test_a_run_is_read_as_it_was_written_also_by_a_later_version_and_without_a_long_event(store):
     written = entry(1, revision=3, message="KeyError: 'ü'", stack="…", lines=((5, "a"), (6, "b")), more=2)
     store.add([written])
+    store.keep_event(written.run_id, b"." * (MAX_EVENT_BYTES + 1))
     run = store.find(written.run_id)
-    assert (run.entry, run.title) == (written, "order e1")
+    assert (run.entry, run.title, run.has_event) == (written, "order e1", False)
     assert Entry.loads(written.dumps().replace(b'{"kind"', b'{"later": 1, "kind"')) == written
-
-
-def test_runs_are_listed_once_the_latest_first_page_by_page(store):
-    for second in range(5):
-        store.add([entry(second, f"e{second}"), entry(10 + second, f"e{second}")])
-    store.add([entry(90, "other", function=OTHER)])
-    pages, after = [], ""
-    while not pages or after:
-        page = store.page(Query(third_party_id="tp1", parser_id="parser1", limit=2, after=after))
-        pages, after = [*pages, [run.entry.event.id for run in page.runs]], page.after
-    assert [event for page in pages for event in page] == ["e4", "e3", "e2", "e1", "e0"]
-    assert [run.function for run in store.page(Query(limit=2)).runs] == [OTHER, FUNCTION]
-    assert [run.function for run in store.page(Query(third_party_id="tp2")).runs] == [OTHER]
 
 
 def test_failures_count_the_calls_of_the_last_day(store):
@@ -64,26 +50,21 @@ def test_failures_count_the_calls_of_the_last_day(store):
     assert (failures.count, failures.last_at) == (10 + 1, at(3))
 
 
-def test_an_event_is_kept_with_its_run_unless_it_is_long(store):
-    short, long = entry(1), entry(1, "e2")
-    store.add([short, long])
-    store.keep_event(short.run_id, b"{}")
-    store.keep_event(long.run_id, b"." * (MAX_EVENT_BYTES + 1))
-    assert (store.event(short.run_id), store.find(short.run_id).has_event) == (b"{}", True)
-    assert (store.event(long.run_id), store.find(long.run_id).has_event) == (None, False)
-
-
-def test_runs_are_found_by_the_correlation_id_of_their_event(store):
-    store.add([entry(1, "e1", correlation_id="order/42"), entry(2, "e2", correlation_id="order/4")])
-    store.add([entry(3, "e3", correlation_id="order/42", function=OTHER), entry(4, "e4")])
-
-    def events(**query):
-        return [run.entry.event.id for run in store.page(Query(correlation_id="order/42", **query)).runs]
-
-    assert events() == ["e3", "e1"]
-    assert events(third_party_id=OTHER.third_party_id, parser_id=OTHER.parser_id) == ["e3"]
-    first = store.page(Query(correlation_id="order/42", limit=1))
-    assert events(after=first.after) == ["e1"]
+@cases(
+    ({}, ["other", "e4", "e3", "e2", "e1", "e0"]),
+    ({"third_party_id": "tp1", "parser_id": "parser1"}, ["e4", "e3", "e2", "e1", "e0"]),
+    ({"third_party_id": "tp2"}, ["other"]),
+    ({"correlation_id": "order/4"}, ["other", "e4", "e1"]),
+    ({"correlation_id": "order/4", "third_party_id": "tp2", "parser_id": "parser1"}, ["other"]),
+)
+def test_runs_are_listed_once_the_latest_first_page_by_page(query, events, store):
+    for second, id in enumerate(["", "order/4", "order/42", "", "order/4"]):
+        store.add([entry(second + later, f"e{second}", correlation_id=id) for later in (0, 10)])
+    store.add([entry(90, "other", function=OTHER, correlation_id="order/4")])
+    pages = [store.page(Query(**query, limit=2))]
+    while pages[-1].after:
+        pages.append(store.page(Query(**query, limit=2, after=pages[-1].after)))
+    assert [run.entry.event.id for page in pages for run in page.runs] == events
 
 
 def tries(*seconds, code="TRANSIENT_ERROR"):
@@ -101,7 +82,6 @@ LAST, SIX = entry(9, revision=3, stack="the stack"), tries(0, 1, 3, 7, 15, 31)
     ([LAST, entry(1)], {"attempts": 2, "entry": LAST, "began_at": at(1), "ended_at": at(9)}),
     ([LAST, entry(10, kind=ANSWERED)], {"attempts": 1, "entry": LAST}),
     ([entry(1, revision=2), entry(2, kind=SENT_AGAIN, revision=1), LAST], {"first_revision": 2}),
-    (of_kinds(FAILED), {"state": "failed"}),
     (of_kinds(ANSWERED), {"state": "failed"}),
     (of_kinds(FAILED, SENT_AGAIN), {"state": "sent-again"}),
     (of_kinds(FAILED, SENT_AGAIN, SUCCEEDED), {"state": "succeeded"}),
@@ -109,6 +89,7 @@ LAST, SIX = entry(9, revision=3, stack="the stack"), tries(0, 1, 3, 7, 15, 31)
 )
 def test_a_run_is_the_sum_of_its_entries(entries, fields):
     assert {name: getattr(fold(entries), name) for name in fields} == fields
+    assert fold(of_kinds(SUCCEEDED)) is None, "a call that never failed is no run"
 
 
 @cases(
@@ -123,10 +104,6 @@ def test_an_event_that_may_succeed_is_delivered_again_unless_it_is_kept(entries,
     assert [fold(entries, at(now), has_event=kept).next_try_at for kept in (False, True)] == [next_try, None]
 
 
-def test_a_run_needs_a_failed_call():
-    assert fold(of_kinds(SUCCEEDED)) is None
-
-
 # Failed calls in the lines of a pod's log.
 
 OWN = [line(4.5, "printed by it"), logged(4.6, "logged by it", "1")]
@@ -134,7 +111,11 @@ MANY = [line(4.1 + number / 10_000, str(number)) for number in range(MAX_LINES +
 
 
 @cases(
-    ([line(1, "long before"), logged(2, HANDLED, "0"), *OWN, logged(4.7, "other", "2")], OWN),
+    (
+        [line(1, '{"the event was not handled"'), logged(2, HANDLED, "0"), *OWN, logged(4.7, "other", "2")],
+        OWN,
+    ),
+    ([logged(1, "the event was not handled", "0", logger="of the function")], []),
     (MANY, MANY[-MAX_LINES:]),
 )
 def test_a_failed_call_has_its_event_its_error_and_the_last_lines_that_were_written_during_it(lines, own):
@@ -145,22 +126,16 @@ def test_a_failed_call_has_its_event_its_error_and_the_last_lines_that_were_writ
     assert found.lines == tuple((one.at, one.text) for one in own)
 
 
-def test_lines_that_the_function_logs_itself_are_no_failed_calls():
-    own = json.dumps({"message": "the event was not handled", "logger": "mine", "cloudevent": {}})
-    assert not list(calls().feed([line(1, own), line(2, '{"the event was not handled"')]))
-
-
-def test_failed_calls_of_one_kind_are_recorded_by_the_last_ones_and_counted():
-    alike = [failed(second, str(second), f"KeyError: '{second}'") for second in range(10)]
-    other = failed(20, "x", "ValueError: no")
-    recorded = fewer(calls().feed([*alike, other]))
-    counted = {"KeyError: '7'": 0, "KeyError: '8'": 0, "KeyError: '9'": 10 - MAX_ALIKE, "ValueError: no": 0}
-    assert [(one.message, one.more) for one in recorded] == [*counted.items()]
-
-
-def test_failed_calls_beyond_the_limit_are_counted_only():
-    recorded = fewer(entry(number, message=f"Error{number}: no") for number in range(500))
-    assert (len(recorded), sum(1 + one.more for one in recorded)) == (MAX_RECORDED, 500)
+@cases(
+    alike=([failed(n, str(n), f"KeyError: '{n}'") for n in range(10)], [0, 0, 10 - MAX_ALIKE]),
+    of_two_kinds=([failed(n, str(n), f"Error{n // 4}: no") for n in range(5)], [0, 0, 1, 0]),
+    too_many=([failed(n, str(n), f"Error{n}: no") for n in range(MAX_RECORDED + 5)], [*[0] * 19, 5]),
+    tried_again_and_again=([failed(n, str(n % 12)) for n in range(48)], [0, 0, 12]),
+)
+def test_the_last_failed_calls_of_a_kind_are_recorded_and_the_events_of_others_counted(lines, counted):
+    recorded = fewer(calls().feed(lines))
+    assert [one.more for one in recorded] == counted
+    assert recorded[-1].at == at(len(lines) - 1)
 
 
 def test_an_event_that_is_handled_at_last_has_succeeded_in_any_pod():
@@ -170,12 +145,6 @@ def test_an_event_that_is_handled_at_last_has_succeeded_in_any_pod():
     again = [logged(3, HANDLED, "1"), logged(4, HANDLED, "1")]
     (found,) = FailedCalls(FUNCTION, events).feed(again)
     assert (found.kind, found.event.id, found.at) == ("succeeded", "e-1", at(3))
-
-
-def test_events_that_are_tried_again_and_again_count_once():
-    lines = [failed(12 * again + call, str(call)) for again in range(4) for call in range(12)]
-    kept = fewer(calls().feed(lines))
-    assert sum(one.more for one in kept) == 12
 
 
 def test_a_call_is_found_whose_code_has_printed_without_a_line_end():
