@@ -164,6 +164,16 @@ def test_a_function_without_jobs_starts_no_run_and_those_of_a_deleted_one_are_ca
     assert (world.run.state, world.cluster.all) == ("cancelled", {})
 
 
+def test_a_run_that_was_cancelled_is_gone_and_can_be_repeated(world):
+    world.round()
+    assert [bool(world.runs.cancel(world.run, "ann")) for _ in range(2)] == [True, False]
+    assert (world.run.state, world.cluster.all) == ("cancelled", {})
+    world.clock.now = worlds.at(60)
+    world.runs.retry(world.run, "ben")
+    world.round()
+    assert (world.run.state, list(world.cluster.all)) == ("running", [SECOND])
+
+
 @cases("begin", "pod", "create")
 def test_a_run_that_is_cancelled_during_a_round_does_not_go_on(moment, world):
     """As it begins; and while its next try is made."""

@@ -42,7 +42,6 @@ def test_a_run_is_due_when_what_it_waits_for_is_over(journal, seconds):
     (working().end_call("FAILED"), "FAILED", None, 0),
     (working(ending("big")).end_call("SUCCEEDED", Result=""), "SUCCEEDED", "big", 0),  # as of 6 MiB
     (asleep(wait(3600), seconds=60).after(60).call(), "TIMED_OUT", None, 0),
-    (Journal().call().call().call().call().call().call(), "FAILED", None, 5),  # nobody has ended them
     *[(working().add(ANSWERED, call="c1", output=each), "RUNNING", None, 1) for each in NO_ANSWERS],
     (working().call("new").add(ANSWERED, call="c1", output={"Status": "SUCCEEDED"}), "RUNNING", None, 1),
 )
@@ -76,6 +75,11 @@ def test_failed_calls_have_pauses_that_grow_and_the_fifth_in_a_row_ends_the_run(
     assert [end(journal.call()).run.next_at - 1000 for _ in pauses] == pauses
     assert end(journal.call()).run.status == ("FAILED" if error else "RUNNING")
     assert not error or error in journal.run.error.values()
+
+
+def test_a_call_that_nobody_ended_counts_as_failed():
+    run = Journal().call("1").call("2").call("3").call("4").call("5").call("6").run
+    assert (run.status, "the service lost the call" in run.error["ErrorMessage"]) == ("FAILED", True)
 
 
 def test_waits_end_in_the_order_of_their_moments_and_time_never_goes_back():
