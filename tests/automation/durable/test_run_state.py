@@ -1,11 +1,12 @@
 """What the entries of a journal add up to, and what is refused."""
 
 import json
+from dataclasses import asdict
 
 import pytest
 
 from automation.durable import run_state
-from automation.durable.operations import MILLISECONDS, Refused, plain
+from automation.durable.operations import Refused, plain
 from automation.durable.run_state import ANSWERED, STOPPED_BY, UNREACHED, Execution
 from tests.automation.durable.entries import Journal, asleep, callback, retry, step, update, wait, working
 from tests.automation.tables import cases
@@ -216,10 +217,10 @@ def test_the_history_tells_what_happened_and_names_calls_as_their_log_lines_do(c
 
 
 def seen(run, entry=None):
-    """Add an entry; return what the handler learns, and all that anybody can learn."""
+    """Add an entry; return what the handler learns, and all that the run holds."""
     told = entry and [each.wire() for each in run.apply(entry)]
-    operations = [operation.wire(MILLISECONDS) for operation in run.replayed()]
-    return told, json.loads(json.dumps(run.snapshot())), operations, run.token, run.next_at, run.size
+    held = vars(run) | {"_moments": run.next_at}  # of that heap only the first counts
+    return told, json.dumps(held, default=asdict, sort_keys=True)
 
 
 def test_a_snapshot_stands_for_the_entries_before_it():
@@ -228,7 +229,7 @@ def test_a_snapshot_stands_for_the_entries_before_it():
     life.after(4).answer("heartbeat", "c").detach(9).fail_call().after(2).call().add(UNREACHED, call="c1")
     life.move(2).call().answer(id="d", payload='"ü"', by="ada").checkpoint(step("START"), step()).end_call()
     life.after(30).call().checkpoint(update("CONTEXT", "FAIL", "a", Error={"ErrorType": "Oops"}))
-    first, *later = life.end_call("SUCCEEDED", Result="1").add(run_state.TOLD).entries
+    first, *later = life.end_call("FAILED", Result="1", Error={}).add(run_state.TOLD).entries
     whole, restored = Execution("r1", first), []
     for entry in later:
         expected = seen(whole, entry)

@@ -111,12 +111,9 @@ MANY = [line(4.1 + number / 10_000, str(number)) for number in range(MAX_LINES +
 
 
 @cases(
-    (
-        [line(1, '{"the event was not handled"'), logged(2, HANDLED, "0"), *OWN, logged(4.7, "other", "2")],
-        OWN,
-    ),
-    ([logged(1, "the event was not handled", "0", logger="of the function")], []),
+    ([line(1, "long before"), logged(2, HANDLED, "0"), *OWN, logged(4.7, "other", "2")], OWN),
     (MANY, MANY[-MAX_LINES:]),
+    the_functions_own_are_no_failed_calls=([failed(1, logger="mine"), line(2, failed(2).text[:-1])], []),
 )
 def test_a_failed_call_has_its_event_its_error_and_the_last_lines_that_were_written_during_it(lines, own):
     (found,) = calls().feed([*lines, failed(5, stack="the stack")])
