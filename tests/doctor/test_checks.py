@@ -7,10 +7,14 @@ import pytest
 
 from components.manifests.knative import FOR_DOMAINS, KnativeArgs, serving
 from components.manifests.network_policies import NetworkArgs, network_policies
-from doctor import capacity, environment, network, operators, public_addresses, secrets_at_rest
+from doctor import capacity, operators, public_addresses
 from doctor.cluster import DEFAULT_CLASS, Cluster, rights, storage_class, version
+from doctor.environment import objects
+from doctor.network import gateway, policies
+from doctor.secrets_at_rest import encryption
 from kubernetes_client.rest import NotFound
 from tests.automation.tables import cases
+from tests.kn_lambda.world import Like
 from tests.tinyserver import Answer, TinyServer
 
 DOCS = Path(__file__).parents[2] / "docs"
@@ -78,29 +82,58 @@ ENDED, GOING = pod("x", phase="Succeeded"), made("/events", deletionTimestamp="1
 CALLED = pod("own", labels={"serving.knative.dev/service": "hello"})
 
 
-@cases(("29", "missing"), ("30", "ok"), ("34+", "ok"))
-def test_kubernetes_is_new_enough_for_admission_policies(minor, state):
-    assert told(version(cluster(minor=minor), [])).startswith(f"{state}: v1.{minor}.2")
+def volumes(named):
+    return [made("own/q", QUEUE), made("own/r", RABBITMQ, {"persistence": {"storageClassName": named}})]
 
 
-def test_rights_that_lack_are_named_and_an_administrator_is_asked_nothing_else():
-    user = cluster(QUEUE, may=lambda verb, namespace="", **_: verb + namespace not in ("*", "deleteown"))
-    administrator = cluster(QUEUE, may=lambda verb, **_: verb == "*")
+def rabbitmq(available):
+    conditions = [{"type": "ClusterAvailable", "status": available, "message": "no endpoints"}]
+    return EVENTS | {"status": {"conditions": conditions}}
 
-    assert "missing: the account may not delete Queue in own →" in told(rights(user, [made("own/q", QUEUE)]))
-    assert told(rights(administrator, [made("own/q", QUEUE)])) == "ok: the account may do everything"
+
+def installed(*events):
+    return cluster(RABBITMQ, deployments=[SERVICE], rabbitmqclusters=events)
+
+
+def api_server(argument):
+    spec = {"containers": [{"command": ["kube-apiserver", argument]}]}
+    return cluster(pods=[made("kube-system/api", spec=spec, labels={"component": "kube-apiserver"})])
+
+
+USER = cluster(QUEUE, may=lambda verb, namespace="", **_: verb + namespace not in ("*", "deleteown"))
+ADMINISTRATOR = cluster(QUEUE, may=lambda verb, **_: verb == "*")
+FAST, DEFAULT = [made("/fast")], [made("/fast", annotations={DEFAULT_CLASS: "true"})]
+BOTH, REFRESH = [EVENTS, SERVICE], "python -m engine up --refresh"
 
 
 @cases(
-    ([made("/fast", annotations={DEFAULT_CLASS: "true"})], "", "ok: fast, the default"),
-    ([made("/fast")], "fast", "ok: fast"),
-    ([made("/fast")], "", "missing: none is the default; there are: fast"),
-    ([made("/fast")], "gp3", "missing: there is no gp3; there are: fast"),
-    ([], "", "missing: none is the default; there is none at all"),
+    (version, cluster(minor="29"), [], "missing: v1.29.2…"),
+    (version, cluster(minor="30"), [], "ok: v1.30.2…"),
+    (version, cluster(minor="34+"), [], "ok: v1.34+.2…"),
+    (rights, USER, [made("own/q", QUEUE)], "missing: the account may not delete Queue in own → …"),
+    (rights, ADMINISTRATOR, [made("own/q", QUEUE)], "ok: the account may do everything"),
+    (storage_class, cluster(storageclasses=DEFAULT), volumes(""), "ok: fast, the default"),
+    (storage_class, cluster(storageclasses=FAST), volumes("fast"), "ok: fast"),
+    (storage_class, cluster(storageclasses=FAST), volumes(""), "missing: none is the default; …: fast → …"),
+    (storage_class, cluster(storageclasses=FAST), volumes("gp3"), "missing: there is no gp3; …: fast → …"),
+    (storage_class, cluster(), volumes(""), "missing: none is the default; there is none at all → …"),
+    (objects, cluster(RABBITMQ), BOTH, "ok: …not there yet…"),
+    (objects, installed(rabbitmq("True")), BOTH, "ok: all 2 objects are there, and work"),
+    (objects, installed(), BOTH, f"missing: RabbitmqCluster events is missing → {REFRESH}…"),
+    (objects, installed(GOING), BOTH, f"missing: …deleted → {REFRESH}…"),
+    (objects, installed(rabbitmq("False")), BOTH, "missing: …endpoints → kubectl -n rabbitmq describe …"),
+    (policies, cluster(), [SERVICE], "note: not known yet…"),
+    (policies, cluster(seen="enforced"), [SERVICE], "ok: enforced…"),
+    (policies, cluster(seen="ignored"), [SERVICE], "note: not enforced…"),
+    (encryption, api_server("--encryption-provider-config=/e"), [], "ok: the API server has --encryption-…"),
+    (encryption, api_server("--secure-port=6443"), [], "note: not encrypted: the API server has no …"),
+    (encryption, cluster(build="-gke.100"), [], "note: …from here → gcloud container clusters describe…"),
+    (encryption, cluster(url="https://a.hcp.westeurope.azmk8s.io:443"), [], "note: …here → az aks show…"),
+    (encryption, cluster(build="+k3s1"), [], "note: …from here → k3s secrets-encrypt status…"),
+    (encryption, cluster(), [], "note: …among the API server's arguments…"),
 )
-def test_only_a_rabbitmq_needs_a_class_of_volumes(classes, named, finding):
-    stack = [made("own/q", QUEUE), made("own/r", RABBITMQ, {"persistence": {"storageClassName": named}})]
-    assert told(storage_class(cluster(storageclasses=classes), stack)).partition(" →")[0] == finding
+def test_a_check_says_what_it_finds_and_the_remedy(check, there, manifests, finding):
+    assert told(check(there, manifests)) == Like(finding)
 
 
 @cases(
@@ -120,35 +153,11 @@ def test_each_pod_and_a_build_need_room_on_a_node(there, pods, cpu, state, found
     assert (finding.state, found in finding.found) == (state, True), finding
 
 
-def rabbitmq(available):
-    conditions = [{"type": "ClusterAvailable", "status": available, "message": "no endpoints"}]
-    return EVENTS | {"status": {"conditions": conditions}}
-
-
-@cases(
-    ([], [], "ok", "not there yet"),
-    ([SERVICE], [rabbitmq("True")], "ok", "all 2 objects are there, and work"),
-    ([SERVICE], [], "missing", "RabbitmqCluster events is missing → python -m engine up --refresh"),
-    ([SERVICE], [GOING], "missing", "deleted → python -m engine up --refresh"),
-    ([SERVICE], [rabbitmq("False")], "missing", "endpoints → kubectl -n rabbitmq describe Rabbitmq"),
-)
-def test_objects_of_an_environment_have_to_stay_and_work(service, events, state, finding):
-    there = cluster(RABBITMQ, deployments=service, rabbitmqclusters=events)
-    found = told(environment.objects(there, [EVENTS, SERVICE]))
-    assert found.startswith(state)
-    assert finding in found
-
-
-@cases(("", "note: not known yet"), ("enforced", "ok: enforced"), ("ignored", "note: not enforced"))
-def test_policies_are_enforced_if_the_service_has_seen_it(seen, finding):
-    assert told(network.policies(cluster(seen=seen), [SERVICE])).startswith(finding)
-
-
 def stack(domain="fn.example.com", ingress="knative-serving"):
     """Return the service with this domain, and a policy for the pods of LET_IN in this namespace."""
     pods = {"spec": {"containers": [{"env": [{"name": "FUNCTION_DOMAIN", "value": domain}]}]}}
-    gateway = {"ingress_namespace": ingress, "gateway_labels": tuple(LET_IN.items())}
-    args = NetworkArgs(namespace="own", broker_name="b", rabbitmq_namespace="r", **gateway)
+    let_in = {"ingress_namespace": ingress, "gateway_labels": tuple(LET_IN.items())}
+    args = NetworkArgs(namespace="own", broker_name="b", rabbitmq_namespace="r", **let_in)
     return [SERVICE | {"spec": {"template": pods}}, network_policies(args)["functions"]]
 
 
@@ -162,7 +171,7 @@ def stack(domain="fn.example.com", ingress="knative-serving"):
 )
 def test_the_gateway_has_to_be_where_and_what_the_stack_says(places, labels, seen, expected, findings):
     services = [made(place, spec={"selector": labels}) for place in places.split()]
-    found = network.gateway(cluster(seen=seen, services=services), stack(ingress=expected))
+    found = gateway(cluster(seen=seen, services=services), stack(ingress=expected))
     assert [(one.state, one.remedy.removeprefix("python -m engine config set ")) for one in found] == findings
 
 
@@ -180,35 +189,28 @@ def kourier(**status):
     return {"services": [made("knative-serving/kourier", status=status)]}
 
 
+OWN = stack()
 ISSUER = "/apis/cert-manager.io/v1/clusterissuers/letsencrypt"
 THERE = "ok: the gateway is at 192.0.2.1, where *.fn.example.com has to lead"
 PUBLIC = configs() | kourier(loadBalancer={"ingress": [{"ip": "192.0.2.1"}]})
 PUBLIC |= {ISSUER: ready("True"), "domainmappings": [ready("True")]}
 
 
-def lacks(changes, manifests):
+@cases(
+    ({}, OWN, [THERE]),
+    (configs({}), OWN, [f"missing: Knative's config-network lacks {', '.join(FOR_DOMAINS)}", THERE]),
+    (configs(issuer=""), OWN, ["missing: Knative has no issuer that browsers trust", THERE]),
+    ({ISSUER: None}, OWN, ["missing: there is no ClusterIssuer letsencrypt", THERE]),
+    ({ISSUER: ready("False")}, OWN, ["missing: ClusterIssuer letsencrypt is not ready: no account", THERE]),
+    (kourier(), OWN, ["note: Knative's gateway has no address outside of the cluster"]),
+    ({"domainmappings": [ready("Unknown")]}, OWN, [THERE, "note: a.fn.example.com is not ready: no account"]),
+    ({"configmaps": None}, [*OWN, serving(KnativeArgs(replicas=1, issuer="letsencrypt"))], [THERE]),
+    ({"configmaps": None}, stack(domain=""), []),
+)
+def test_what_a_domain_lacks_is_named_unless_the_stack_sets_it(changes, manifests, wanted):
     documents = {path: found for path, found in (PUBLIC | changes).items() if found}
     there = cluster(("serving.knative.dev/v1beta1", "DomainMapping"), **documents)
-    return [f"{one.state}: {one.found}" for one in public_addresses.lacks(there, manifests)]
-
-
-@cases(
-    ({}, [THERE]),
-    (configs({}), [f"missing: Knative's config-network lacks {', '.join(FOR_DOMAINS)}", THERE]),
-    (configs(issuer=""), ["missing: Knative has no issuer that browsers trust", THERE]),
-    ({ISSUER: None}, ["missing: there is no ClusterIssuer letsencrypt", THERE]),
-    ({ISSUER: ready("False")}, ["missing: ClusterIssuer letsencrypt is not ready: no account", THERE]),
-    (kourier(), ["note: Knative's gateway has no address outside of the cluster"]),
-    ({"domainmappings": [ready("Unknown")]}, [THERE, "note: a.fn.example.com is not ready: no account"]),
-)
-def test_each_lack_of_an_environment_with_a_domain_is_named(changes, wanted):
-    assert lacks(changes, stack()) == wanted
-
-
-def test_nothing_is_lacking_that_the_stack_sets_itself_or_without_a_domain():
-    own = serving(KnativeArgs(replicas=1, issuer="letsencrypt"))
-    assert lacks({"configmaps": None}, [*stack(), own]) == [THERE]
-    assert lacks({"configmaps": None}, stack(domain="")) == []
+    assert [f"{one.state}: {one.found}" for one in public_addresses.lacks(there, manifests)] == wanted
 
 
 def topology(tag, **more):
@@ -268,25 +270,6 @@ def test_operators_come_after_what_they_need_and_in_the_release_of_the_docs(plac
     assert operator.install in commands if is_chart else operator.release in operator.install
 
 
-def api_server(argument):
-    spec = {"containers": [{"command": ["kube-apiserver", argument]}]}
-    return cluster(pods=[made("kube-system/api", spec=spec, labels={"component": "kube-apiserver"})])
-
-
-@cases(
-    (api_server("--encryption-provider-config=/e"), "ok", "the API server has --encryption-provider"),
-    (api_server("--secure-port=6443"), "note", "not encrypted: the API server has no --encryption"),
-    (cluster(build="-gke.100"), "note", "cannot be seen from here → gcloud container clusters describe"),
-    (cluster(url="https://a.hcp.westeurope.azmk8s.io:443"), "note", "from here → az aks show"),
-    (cluster(build="+k3s1"), "note", "from here → k3s secrets-encrypt status"),
-    (cluster(), "note", "among the API server's arguments"),
-)
-def test_encryption_of_secrets_is_seen_or_the_finding_says_how_to_look(there, state, finding):
-    found = told(secrets_at_rest.encryption(there, []))
-    assert found.startswith(state)
-    assert finding in found
-
-
 @cases(
     (200, ["arn:k"], "arn:k"),
     (200, [], "a key of AWS's own"),
@@ -300,7 +283,7 @@ def test_eks_encrypts_and_tells_with_which_key(status, keys, finding, monkeypatc
         monkeypatch.setenv("AWS_ENDPOINT_URL_EKS", eks.url)
         monkeypatch.setenv("AWS_ACCESS_KEY_ID", "a")
         monkeypatch.setenv("AWS_SECRET_ACCESS_KEY", "b")
-        found = told(secrets_at_rest.encryption(cluster(url=EKS), []))
+        found = told(encryption(cluster(url=EKS), []))
 
     assert found.startswith(f"ok: encrypted by EKS, with {finding}")
     assert "/eu-west-1/eks/" in eks.requests[0].headers["Authorization"]

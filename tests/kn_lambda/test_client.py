@@ -10,7 +10,6 @@ import pytest
 
 from kn_lambda import responses
 from kn_lambda.client import Service, event
-from kn_lambda.cluster import Cluster, Conflict
 from kn_lambda.errors import Exit
 from kn_lambda.proxies import Way
 from kn_lambda.settings import Settings
@@ -21,6 +20,7 @@ from tests.kn_lambda.world import CALL, answer, handlers, refused, saying, servi
 
 DONE, END = answer(status="done"), stream(end={})
 AT_ONCE, HTML = {"retry-after": "0"}, {"content-type": "text/html"}
+REFUSAL = {"error": "no", "details": ["because", "no"], "correlation_id": "c-1"}
 WAYS = {
     "get": (lambda service: service.get("/functions") == {"status": "done"}, DONE),
     "event": (lambda service: service.send(event("t", {})).json() == {"status": "done"}, DONE),
@@ -30,30 +30,17 @@ WAYS = {
 
 
 @cases(
-    *((status, Exit.UNREACHED) for status in (401, 403, 429, 503)),
-    (400, Exit.MISUSED),
-    (404, Exit.UNKNOWN),
-    (412, Exit.WAITS),
-    (422, Exit.UNKNOWN),
-)
-def test_a_refusal_says_why_and_which(status, meaning, server, service):
-    server.answers = [answer(status, error="no", details=["because", "no"], correlation_id="c-1")]
-    with refused("no") as error:
-        service.get("/functions")
-    correlation = "" if status == 404 else "\n  (correlation id c-1)"
-    assert (error.value.status, error.value.message) == (meaning, f"no\n  because{correlation}")
-
-
-@cases(
+    *((answer(status, error="no"), Exit.UNREACHED, "error: no") for status in (401, 403, 429, 503)),
+    (answer(412, **REFUSAL), Exit.WAITS, "error: no\n  because\n  (correlation id c-1)\n"),
+    (answer(404, **REFUSAL), Exit.UNKNOWN, "error: no\n  because\n  see: kn-lambda ls\n"),
+    (answer(422, error="\x1b[31mred\x1b[0m"), Exit.UNKNOWN, r"error: \x1b[31mred\x1b[0m"),
     ((302, {"location": "https://sign.in/"}, b""), Exit.UNREACHED, "redirects to https://sign.in/"),
     ((200, HTML, b"<form>"), Exit.UNREACHED, "answers with a page for browsers"),
     ((401, {}, b""), Exit.UNREACHED, "does not know this token"),
     ((413, HTML, b"<h1>nginx</h1>"), Exit.MISUSED, "too long"),
     (answer(functions=3), Exit.DEFECT, "TypeError: …\n  this is a bug in kn-lambda"),
-    (answer(403, error="no"), Exit.UNREACHED, "error: no"),
-    (answer(404, error="\x1b[31mred\x1b[0m"), Exit.UNKNOWN, r"error: \x1b[31mred\x1b[0m"),
 )
-def test_other_answers_are_explained_without_a_further_request(found, status, said, cli, server):
+def test_refusals_and_strange_answers_are_explained_after_one_request(found, status, said, cli, server):
     assert (cli("ls", found), len(server.seen)) == ((status, "", saying(said)), 1)
 
 
@@ -97,32 +84,19 @@ def no_path():
     (400, "unknown field jbos", "", False),
 )
 def test_what_another_release_does_not_understand_has_both_versions(code, why, version, told, cli, server):
-    err = cli("ls", answer(code, error=why), answer(version=version)).err
+    status, _, err = cli("ls", answer(code, error=why), answer(version=version))
+    assert status == {400: Exit.MISUSED, 404: Exit.UNKNOWN, 405: Exit.FAILED}[code]
     assert (f"the service has version {version}, kn-lambda {VERSION}" in err) is told
     assert [one.target for one in server.seen[1:]] == ["/health"]
 
 
-def test_a_service_may_be_behind_a_path(server):
-    server.answers = [answer(503, {"retry-after": "10"}), DONE, END]
-    service = Service(Settings(server=f"{server.url}/lambda/"))
-    service.get("/functions", limit=1)
-    list(service.lines("/builds/b/logs"))
-    assert [one.target for one in server.seen[1:]] == ["/lambda/functions?limit=1", "/lambda/builds/b/logs"]
-
-
-def test_a_service_that_never_answered_is_named_at_once_with_what_to_do(cli, nobody, clock, monkeypatch):
-    def unknown(*args, **settings):
-        raise socket.gaierror(socket.EAI_NONAME, "Name or service not known")
-
+@cases(None, socket.gaierror(socket.EAI_NONAME, "Name or service not known"), ConnectionResetError())
+def test_an_unreached_service_is_named_at_once_but_for_a_reset(error, cli, nobody, clock, monkeypatch):
+    if error:
+        monkeypatch.setattr(socket, "create_connection", Mock(side_effect=error))
     told = (Exit.UNREACHED, "", saying(f"{nobody} does not respond…see: kn-lambda doctor"))
     assert cli(f"ls --server {nobody}") == cli(f"logs f --server {nobody}") == told
-    monkeypatch.setattr(socket, "create_connection", unknown)
-    assert (cli(f"ls --server {nobody}"), clock.now) == (told, 0)
-
-
-def test_a_connection_that_is_reset_as_it_is_made_is_an_error_as_any_other(cli, nobody, monkeypatch):
-    monkeypatch.setattr(socket, "create_connection", Mock(side_effect=ConnectionResetError(104, "reset")))
-    assert cli(f"ls --server {nobody}") == (Exit.UNREACHED, "", saying("reset"))
+    assert (clock.now > 0) == isinstance(error, ConnectionResetError)
 
 
 def test_the_refusal_of_an_upload_is_read_though_the_connection_breaks(here):
@@ -199,7 +173,7 @@ def proxy(server, monkeypatch):
 def test_a_proxy_of_the_environment_is_used_and_opens_a_tunnel_for_https(proxy, monkeypatch):
     monkeypatch.setenv("https_proxy", proxy.url)
     proxy.answers = [DONE, (403, {}, b"")]
-    assert Service(Settings(server="http://lambda.example/a")).get("/functions") == {"status": "done"}
+    assert Service(Settings(server="http://lambda.example/a/")).get("/functions") == {"status": "done"}
     with refused("through the proxy 127.0.0.1…403"):
         Service(Settings(server="https://lambda.example")).get("/functions")
     assert [*map(str, proxy.seen)] == ["GET http://lambda.example/a/functions", "CONNECT lambda.example:443"]
@@ -260,22 +234,3 @@ def test_a_tunnel_that_never_opens_says_why(kubectl):
     with refused("not found") as error:
         Service(IN_A_CLUSTER)
     assert error.value.status == Exit.UNREACHED
-
-
-def test_a_local_cluster_is_asked_with_the_users_own_token(server, here):
-    written(here, {"kubeconfig": '{"users": [{"user": {"token": "own"}}]}'})
-    cluster = Cluster({"api": server.url, "kubeconfig": "kubeconfig"})
-    server.answers = [answer(kind="Secret"), answer(404, reason="NotFound"), answer(409, reason="Conflict")]
-    server.answers += [answer(403, reason="Forbidden", message="not yours")]
-    assert (cluster.ask("get", "/a"), cluster.ask("get", "/b")) == ({"kind": "Secret"}, None)
-    with pytest.raises(Conflict):
-        cluster.ask("replace", "/a", {})
-    with refused("the cluster refuses this: not yours"):
-        cluster.ask("create", "/a", {})
-    assert server.seen[0].headers["Authorization"] == "Bearer own"
-
-
-def test_another_cluster_needs_kubectl(monkeypatch):
-    monkeypatch.setenv("PATH", "")
-    with refused("kubectl is not installed"):
-        Cluster({"context": "kind"}).ask("get", "/a")

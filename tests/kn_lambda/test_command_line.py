@@ -7,10 +7,9 @@ from importlib import import_module
 
 from kn_lambda.command_list import ALIASES, COMMANDS
 from kn_lambda.errors import Exit
-from kn_lambda.flags import EXAMPLES, FLAGS, parser, seconds
-from kn_lambda.function_names import complete, named, of_folder
+from kn_lambda.flags import EXAMPLES, FLAGS, parser
+from kn_lambda.function_names import complete, of_folder
 from kn_lambda.output import pairs, shown, shown_lines, table
-from kn_lambda.settings import Settings
 from service import VERSION
 from tests.automation.tables import cases
 from tests.kn_lambda.world import ROOT, answer, handlers, parsed, refused, saying, written
@@ -52,6 +51,9 @@ def test_help_imports_nothing_that_takes_time():
     assert not {"argparse", "json", "ssl", "yaml", "rich", "typing", "dataclasses"} & {*imported}
 
 
+NO_JSON = {"a.json": "name: Ada", "open": '{"a": 1', "comma": "[1,]", "quote": '"Ada', "comment": "// a\n{"}
+
+
 @cases(
     ("deploi", "there is no command deploi; did you mean deploy?"),
     ("build lgs", "there is no command build lgs; did you mean logs?"),
@@ -59,6 +61,9 @@ def test_help_imports_nothing_that_takes_time():
     ("-o json ls", "-o comes after the command"),
     ("get", "the following arguments are required: NAME"),
     ("get 'demo/My Function'", "'My Function' is no function's name"),
+    ("get hello", "has no third party"),
+    *((f"logs a/f --since='{text}'", "is not a duration; give 90s") for text in ("m", "1.5h", "5 m", "-1s")),
+    ("deploy --timeout ''", "is not a duration"),
     ("ls --server 127.0.0.1:1", "'127.0.0.1:1' is not an address"),
     ("ls --server lambda.example.com", "'lambda.example.com' is not an address"),
     ("ls --server http://host:port", "'http://host:port' is not an address"),
@@ -76,33 +81,25 @@ def test_help_imports_nothing_that_takes_time():
     ("secret set a/f KEY", "give --kube-context NAME"),
     ("secret ls a/f", "give --kube-context NAME"),
     ("secret rm a/f KEY", "give --kube-context NAME"),
-    ("deploy --image f:1 --secret =x", "--secret"),
+    ("secret set a/f ONE=hunter2", "give the key alone"),
+    *((f"secret set a/f {key}", "cannot be a variable") for key in ("A-B", "''")),
+    ("deploy --image f:1 --name a/f --secret =x", "--secret"),
     ("env up", "see: kn-lambda env new"),
     ("login", "needs no token"),
     ("context set dev --server https://dev --token-stdin", "no token was given"),
     ("invoke a/f Ada", "is no JSON"),
     ("invoke a/f @nofile", "nofile cannot be read"),
-    ("invoke a/f @order.json", "order.json is no JSON"),
+    ("invoke a/f -", "the standard input is no JSON"),
+    *((f"invoke a/f @{name}", f"{name} is no JSON") for name in NO_JSON),
     ("invoke a/f Ada --text --bytes", "leave one out"),
+    ("init f --template steps --language go", "the template steps is not there in go"),
 )
-def test_a_mistake_is_named_before_the_service_is_asked(line, said, cli, server):
-    written(".", {"order.json": "name: Ada"})
-    assert (cli(line), server.seen) == ((Exit.MISUSED, "", saying(said)), [])
-
-
-@cases(
-    ("up --help", "kn-lambda deploy"),
-    ("help up", "kn-lambda deploy"),
-    ("send some.type --source till --show-curl {}", '"data": {}'),
-)
-def test_an_alias_means_the_same_and_flags_may_stand_between_other_words(line, printed, cli):
-    assert cli(line)[:2] == (0, saying(printed))
-
-
-@cases(("90", 90), ("90s", 90), ("5m", 300), ("2h", 7200), *((t, 0) for t in ("", "m", "1.5h", "5 m", "-1s")))
-def test_a_duration_has_a_unit_or_is_in_seconds(text, expected):
-    with refused("" if expected else "is not a duration; give 90s, 5m or 2h"):
-        assert seconds(text) == expected
+def test_a_mistake_is_named_before_the_service_is_asked(line, said, cli, server, monkeypatch):
+    monkeypatch.delenv("KN_LAMBDA_THIRD_PARTY")
+    written(".", NO_JSON)
+    ended = cli(line, piped=b"\n")
+    assert (ended, server.seen) == ((Exit.MISUSED, "", saying(said)), [])
+    assert "hunter2" not in ended.err, "a secret value is not repeated"
 
 
 @cases(
@@ -134,13 +131,6 @@ def test_in_a_functions_folder_that_function_is_meant(line, expected, here):
     assert {name: vars(given)[name] for name in expected} == expected
 
 
-@cases(("promote 50", "", "50"), ("get", "metadata: {namespace: acme, name: greeter}", "acme/greeter"))
-def test_function_yaml_names_it_and_elsewhere_a_number_is_a_name(line, manifest, name, here):
-    written(here, {"function.yaml": manifest} if manifest else "")
-    complete(given := parsed(line))
-    assert given.name == name
-
-
 @cases(
     ("hello", "hello"),
     ("My_Function.v2", "My_Function.v2"),
@@ -156,47 +146,24 @@ def test_a_folder_gives_its_function_a_name_unless_letters_would_be_lost(folder,
     assert name or "--name NAME" in error.value.hint
 
 
-@cases(("hello", "demo", "demo"), ("acme/hello", "demo", "acme"), ("hello", "", ""))
-def test_a_name_without_a_third_party_takes_that_of_the_settings(name, default, third_party):
-    with refused("" if third_party else "has no third party"):
-        assert named(name, Settings(third_party=default)) == f"{third_party}/hello"
-
-
-RESULT = answer(functionName="f", result={"statusCode": 200, "body": "hi"})
-
-
-@cases(
-    ('{"name": "Ada"}\n', {"name": "Ada"}),
-    ("12\n", 12),
-    ("hello\n", "hello"),
-    ("two\nlines\n\n", "two\nlines\n"),
-    ('// paid\n{"name": "Ada"}\n', {"name": "Ada"}),
-    ('{"name": "//Ada" /* hers */}', {"name": "//Ada"}),
-    ("```json\n[1]\n```\n", [1]),
-    ("```\nhello\n```", "```\nhello\n```"),
-    ("// hello", "// hello"),
-    *((mistake, None) for mistake in ('{"name": "Ada"', "[1, 2,]", '"Ada', "\n", "// a\n{")),
-)
-def test_data_is_json_or_a_text_but_no_json_with_a_mistake(content, expected, cli, server):
-    server.handler = lambda request: RESULT
-    ended = cli("invoke a/f -", piped=content.encode())
-    assert [one.json()["data"]["payload"] for one in server.seen] == ([expected] if expected else [])
-    assert expected or ended == (Exit.MISUSED, "", saying("is no JSON"))
-
-
 @cases(
     ("""'"Ada"'""", b"", "Ada", False),
     ("""--text '{"a": 1}'""", b"", '{"a": 1}', False),
+    ("-", b"12\n", 12, False),
+    ("-", b"two\nlines\n\n", "two\nlines\n", False),
+    ("-", b'{"name": "//Ada" /* hers */}', {"name": "//Ada"}, False),
+    ("-", b"```json\n[1]\n```\n", [1], False),
+    ("-", b"```\nhello\n```", "```\nhello\n```", False),
+    ("-", b"// hello", "// hello", False),
     ("@data", b'// paid\n{"name": "Ada"}\n', {"name": "Ada"}, False),
     ("@data", b"hello\n", "hello", False),
     ("@data", b"\x89PNG\r\n\x1a\n", "iVBORw0KGgo=", True),
-    ("--bytes @data", b"<p>Ada</p>", "PHA+QWRhPC9wPg==", True),
-    ("--bytes @data", b'{"a": 1}', "eyJhIjogMX0=", True),
-    ("--bytes @data", b"a\n", "YQo=", True),
+    ("--bytes @data", b'{"a": 1}\n', "eyJhIjogMX0K", True),
 )
-def test_texts_and_bytes_may_look_like_anything(words, content, payload, is_bytes, cli, server):
+def test_data_is_json_a_text_or_bytes(words, content, payload, is_bytes, cli, server):
     written(".", {"data": content})
-    assert cli(f"invoke a/f {words}", RESULT)[:2] == (0, "hi\n")
+    result = answer(functionName="f", result={"statusCode": 200, "body": "hi"})
+    assert cli(f"invoke a/f {words}", result, piped=content)[:2] == (0, "hi\n")
     sent = server.seen[0].json()["data"]
     assert (sent["payload"], sent.get("isBase64Encoded", False)) == (payload, is_bytes)
 

@@ -1,10 +1,8 @@
 """Commands about functions, builds, plans and logs: what they send, print and say, and how they end."""
 
 import json
-from dataclasses import replace
 
 from automation.functions.description import describe
-from automation.functions.state import BuildStatus
 from components.manifests.function import WEB
 from kn_lambda.errors import Exit
 from tests.automation import worlds
@@ -14,8 +12,9 @@ from tests.kn_lambda.world import CALL, Like, answer, archive, ctrl_c, page, say
 AT, LATER = "2026-01-01T00:00:01Z", "2026-01-01T00:00:02Z"
 COMMAND = "io.knative.lambda.command."
 HELLO = {"third_party_id": "shop", "parser_id": "hello"}
-DONE, NONE = answer(status="done", message="it is done"), answer(404, error="there is none")
+DONE, NONE = answer(status="done", message="it is done", run_id="f00"), answer(404, error="there is none")
 LATEST, CANARY = answer(build={"build_id": "build-7"}), answer(rollout={"percent": 10, "steps": [50, 80]})
+GROWN = describe(worlds.grown())
 PROMOTION = {"type": f"{COMMAND}function.promote", "subject": "shop/hello"}
 
 
@@ -26,13 +25,18 @@ PROMOTION = {"type": f"{COMMAND}function.promote", "subject": "shop/hello"}
     ("build retry hello", [LATEST], "/builds/build-7/retry", {}),
     ("promote hello", [CANARY], "/events", PROMOTION | {"data": {"percent": 50}}),
     ("promote hello", [answer(rollout={"percent": 10, "steps": []})], "/events", {"data": {"percent": 100}}),
-    ("promote hello", [answer(rollout=None)], "/events", {"data": {"percent": 100}}),
+    ("promote 50", [answer(rollout=None)], "/events", {"subject": "shop/50", "data": {"percent": 100}}),
     ("promote hello --all", [CANARY], "/events", {"data": {"percent": 100}}),
     ("promote hello 30", [CANARY], "/events", {"data": {"percent": 30}}),
     ("promote hello 5 --reason slow", [CANARY], "/events", {"data": {"percent": 5, "reason": "slow"}}),
     ("promote hello --id e-1 --plan-id plan-1", [CANARY], "/events", {"id": "e-1", "planid": "plan-1"}),
-    ("send order.paid {} --subject 17 --source till", [], "/events", {"subject": "17", "source": "till"}),
+    ("send order.paid --subject 17 {} --source till", [], "/events", {"subject": "17", "source": "till"}),
     ("send order.paid {}", [], "/events", {"thirdpartyid": "shop"}),
+    ("invoke hello --job", [], "/events", {"data": HELLO | {"payload": {}, "job": {}}}),
+    ("invoke hello [1] --job", [], "/events", {"data": HELLO | {"payload": [1], "job": {}}}),
+    ("rollback hello", [answer()], "/events", {"data": {}}),
+    ("rollback hello 3", [answer()], "/events", {"data": {"revision": "3"}}),
+    ("rollback hello --event e-1", [answer()], "/events", {"data": {"revision": "e-1"}}),
 )
 def test_a_change_is_one_request(line, before, path, fields, cli, server):
     assert cli(line, *before, DONE)[:2] == (0, "it is done\n")
@@ -40,25 +44,10 @@ def test_a_change_is_one_request(line, before, path, fields, cli, server):
     assert (sent.target, {name: sent.json()[name] for name in fields}) == (path, fields)
 
 
-@cases(("", {}), ("[1]", [1]))
-def test_a_job_is_started_with_its_data(data, payload, cli, server):
-    assert cli(f"invoke hello {data} --job", answer(run_id="f00", message="it begins")).status == 0
-    assert server.seen[0].json()["data"] == HELLO | {"payload": payload, "job": {}}
-
-
-@cases(("", {}), ("3", {"revision": "3"}), ("--event e-1", {"revision": "e-1"}))
-def test_a_rollback_names_a_revision_by_its_number_or_its_event(words, data, cli, server):
-    done = answer(status="rolled_back", message="done", revision=4)
-    assert cli(f"rollback hello {words} --no-wait", answer(), done).status == 0
-    assert server.seen[1].json()["data"] == data
-
-
 PENDING = HELLO | {"plan_id": "plan-1", "gates": ["cost"], "type": "t", "parked_by": "Ben", "parked_at": AT}
 PLANS = answer(plans=[PENDING | {"summary": ["2 more instances"]}])
 BUILD = HELLO | {"build_id": "build-1", "status": "failed", "duration": 12.4, "requested_at": AT}
 BUILDS = answer(builds=[BUILD | {"message": "no module tea"}])
-KNOWN = HELLO | {"revision": 3, "build_status": "succeeded", "desired_at": ""}
-FUNCTIONS = [KNOWN | {"parser_id": one, "phase": one} for one in ("deleted", "ready")]
 EVENT = {"source": "ci", "id": "e-1", "type": f"{COMMAND}service.update", "status": "done", "reason": ""}
 RUN = {"id": "f00", "event": {"source": "shop", "id": "e-2", "type": "order.paid"}, "state": "failed"}
 EVENTS = [answer(events=[EVENT | {"handled_at": LATER}])]
@@ -69,6 +58,9 @@ CHANGED = {"change": "changed", "kind": "Service", "name": "hello"}
 DRIFT = {"resources": [CHANGED | {"properties": [{"path": "spec.replicas", "recorded": 1, "found": 5}]}]}
 OF_HELLO, FAILED = "third_party_id=shop&parser_id=hello", f"failed  12s   {AT}  no module tea"
 ORIGIN_TOLD = "by            Ada\nevent.id      e-1\nevent.source  ci\n"
+REVISIONS = [{"revision": n, "image_uri": "i", "handler": "h", "configuration": {"N": n}} for n in (2, 1)]
+COMPARED = [answer(revisions=REVISIONS), *(archive({"a.py": f"same\n{word}\n"}) for word in ("old", "new"))]
+DIFFERENCE = '--- a.py (revision 1)\n…\n same\n-old\n+new\n…\n-  "N": 1\n+  "N": 2\n…'
 
 
 @cases(
@@ -77,6 +69,8 @@ ORIGIN_TOLD = "by            Ada\nevent.id      e-1\nevent.source  ci\n"
     ("events hello", EVENTS, f"/runs?{OF_HELLO}", f"{AT}  failed…e-2  (KeyError: 'vat')\n{LATER}…e-1\n"),
     ("runs ls -A --grep vat", [page("runs", [])], "/runs?…text=vat…", ""),
     ("why hello@4", ORIGIN, "/functions/shop/hello/revisions/4/provenance", ORIGIN_TOLD),
+    ("diff hello", COMPARED, "…/2/code", DIFFERENCE),
+    ("history hello", [answer(**GROWN)], "…", f"REVISION … STATE\n…{GROWN['revisions'][0]['build_id']}…"),
     ("diff hello --drift", [answer(drift=DRIFT)], "…", "changed Service hello\n    spec.replicas: 1 → 5\n"),
     ("console hello", [(401, {}, b"<!doctype html>")], "…", "http://…/console/functions/shop/hello\n"),
 )
@@ -94,16 +88,9 @@ def test_a_terminal_gets_a_link_that_signs_in_and_a_browser_with_it(cli, monkeyp
     assert (opened, err) == ([saying("ticket")], saying(f"to sign in, once…: {opened[0]}"))
 
 
-@cases(("", "ready ready", ""), ("--limit 2", "ready ready", ""), ("--limit 1", "ready", "the first 1 are"))
-def test_functions_are_listed_without_those_that_were_deleted(flag, names, said, cli):
-    out = "".join(f"shop/{name}\n" for name in names.split())
-    pages = page("functions", FUNCTIONS, "2"), page("functions", FUNCTIONS)
-    assert cli(f"ls -o name {flag}", *pages) == (0, out, saying(said))
-
-
 @cases(("get hello --watch", "function ", 2), ("events hello --follow", "e-1", 1))
 def test_a_function_is_followed_from_the_version_that_was_seen(line, text, count, cli, server, clock):
-    found = describe(worlds.grown()) | {"events": [EVENT | {"handled_at": LATER}]}
+    found = GROWN | {"events": [EVENT | {"handled_at": LATER}]}
     first, second = (answer(200, {"etag": tag}, **found) for tag in "12")
     versions = [first, (304, {}, b""), second, None]
     server.handler = lambda request: answer(runs=[]) if "/runs" in request.target else versions.pop(0)
@@ -112,47 +99,39 @@ def test_a_function_is_followed_from_the_version_that_was_seen(line, text, count
     assert [one.headers.get("If-None-Match") for one in server.seen[-3:]] == ["1", "1", "2"]
 
 
-def test_revisions_are_listed_with_their_builds(cli):
-    status, out, _ = cli("history hello", answer(**describe(state := worlds.grown())))
-    head, newest, *older = out.splitlines()
-    assert (status, head.split()) == (0, ["REVISION", "DEPLOYED", "BY", "BUILD", "CHANGE", "STATE"])
-    assert (newest, len(older)) == (saying(state.deployment.build_id), len(state.previous))
-
-
 @cases(
-    ({}, BuildStatus.SUCCEEDED, worlds.grown().deployment.build_id),
-    ({"build_id": "build-older", "restored": 1}, BuildStatus.SUCCEEDED, "build-older succeeded"),
-    ({}, BuildStatus.RUNNING, "running"),
+    ({}, "succeeded", "kind … a handler: JSON by POST / is an event; GET, forms and other paths"),
+    ({"configuration": {"http": {}}}, "succeeded", "kind … a handler for requests and events"),
+    ({"configuration": {"durable": {}}}, "succeeded", "kind … a durable handler for events: it refuses"),
+    ({"handler": f"{WEB}app.app"}, "succeeded", "kind … a web application"),
+    ({"handler": "Dockerfile"}, "succeeded", "kind … a server of its own"),
+    ({"build_id": "build-older"}, "succeeded", "build … build-older succeeded"),
+    ({}, "running", "build … build-7 running"),
 )
-def test_the_build_of_a_function_is_that_of_the_revision_that_runs(newest, status, told, cli):
-    state = replace(worlds.grown(), build=worlds.build("v3", status))
-    older = replace(state.deployment, number=1, build_id="build-older")
-    state = replace(state, deployment=replace(state.deployment, **newest), previous=(older,))
-    lines = cli("get hello", answer(**describe(state))).out.splitlines()
-    assert told in next(line for line in lines if line.startswith("build "))
-
-
-@cases(
-    ("parser.handler", {}, "a handler: JSON by POST / is an event; GET, forms and other paths are requests"),
-    ("parser.handler", {"http": {}}, "a handler for requests and events"),
-    ("parser.handler", {"durable": {}}, "a durable handler for events: it refuses requests"),
-    (f"{WEB}app.app", {}, "a web application"),
-    ("Dockerfile", {}, "a server of its own"),
-)
-def test_a_function_is_told_with_its_kind(handler, configuration, kind, cli):
+def test_a_function_is_told_with_its_kind_and_the_build_that_counts(newest, status, told, cli):
     found = describe(worlds.grown())
-    found["revisions"][0] |= {"handler": handler, "configuration": configuration}
-    assert cli("get hello", answer(**found)).out == saying(f"\nkind … {kind}")
-    assert f"handler: {handler}" in cli("get hello -o yaml", answer(**found)).out
+    found["revisions"][0] |= {"handler": "parser.handler", "configuration": {}} | newest
+    found["build"] |= {"build_id": "build-7", "status": status}
+    assert cli("get hello", answer(**found)).out == saying(f"\n{told}")
+    assert "build_id: build-7" in cli("get hello -o yaml", answer(**found)).out
 
 
-def test_the_last_two_revisions_are_compared_line_by_line(cli):
-    revisions = [{"revision": n, "image_uri": "i", "handler": "h", "configuration": {"N": n}} for n in (2, 1)]
-    code = [archive({"parser.py": f"same\n{word}\n"}) for word in ("old", "new")]
-    status, out, _ = cli("diff hello", answer(revisions=revisions), *code)
-    assert (status, out) == (0, saying("--- parser.py (revision 1)\n"))
-    changed = [line for line in out.splitlines() if line[0] in "+-" and line[1] not in "+-"]
-    assert changed == ["-old", "+new", '-  "N": 1', '+  "N": 2']
+KNOWN = HELLO | {"revision": 3, "build_status": "succeeded", "desired_at": ""}
+FUNCTIONS = [KNOWN | {"parser_id": one, "phase": one} for one in ("deleted", "ready")]
+PAGES = [page("functions", FUNCTIONS, "2"), page("functions", FUNCTIONS)]
+LINES = [("code", "2 lines differ", False), ("cost", "$3 more a month", True), ("cost", "of 5 pods", False)]
+SUMMARY = [{"about": about, "text": text, "attention": attention} for about, text, attention in LINES]
+PLAN = {"plan_id": "plan-1", "message": "m", "summary": SUMMARY, "status": "planned", "changes": ["f"]}
+PLAN_TOLD = "code  2 lines differ\ncost  $3 more a month\n      of 5 pods\n"
+NO_CHANGES = answer(**PLAN | {"summary": [], "changes": []})
+PARKED = answer(**PLAN | {"status": "parked", "gates": ["cost"]})
+FULL = {"functionName": "f", "error": {"code": "SYSTEM_ERROR", "message": "full"}}
+OF_THE_FUNCTION = answer(429, {"ce-type": "io.knative.lambda.response.error", "retry-after": "0"}, **FULL)
+UNKNOWN = answer(404, error="there is no function a/f", error_type="not_found")
+
+
+def built(status):
+    return stream(message="COPY code", end={"status": status, "message": "", "reason": "no space"})
 
 
 def missing(name):
@@ -161,59 +140,34 @@ def missing(name):
 
 
 @cases(
-    *((f"{one} nope", [NONE], "see: kn-lambda ls") for one in ("get", "promote", "rollback", "delete --yes")),
-    ("get helo", missing("helo"), "there is no function shop/helo (did you mean shop/hello?)\n"),
-    ("get x", missing("x"), "there is no function shop/x\n"),
-    ("why hello", [answer(revision=None)], "has no revision yet"),
-    ("console hello", [(404, {}, b"<!doctype html>")], "CONSOLE is off"),
+    ("ls -o name --limit 2", PAGES, Exit.DONE, "shop/ready\nshop/ready\n", ""),
+    ("ls -o name --limit 1", PAGES, Exit.DONE, "shop/ready\n", "the first 1 are"),
+    ("help up", [], Exit.DONE, "usage: kn-lambda deploy…", ""),
+    ("send a.b --show-curl {}", [], Exit.DONE, 'curl…"data": {}…', "…"),
+    ("build logs build-1", [built("succeeded")], Exit.DONE, "COPY code\n", ""),
+    ("build logs build-1", [built("failed")], Exit.FAILED, "COPY code\n", "failed: no space\n"),
+    ("plan --image f:1", [answer(**PLAN)], Exit.DONE, PLAN_TOLD, "just this change: --plan-id plan-1"),
+    ("plan --image f:1 --expect-no-changes", [answer(**PLAN)], Exit.CHANGES, PLAN_TOLD, "--plan-id plan-1"),
+    ("plan --image f:1 --expect-no-changes", [NO_CHANGES], Exit.DONE, "nothing would change: m\n", ""),
+    ("deploy --image f:1", [PARKED], Exit.WAITS, PLAN_TOLD, "else: kn-lambda approve plan-1\n"),
+    ("delete a b --yes", [*[answer(runs=[])] * 4, DONE, DONE], Exit.DONE, "it is done\n" * 2, "…"),
+    ("send a.b {}", [answer(status="acknowledged", message="2 take it")], Exit.DONE, "2 take it\n", "…"),
+    ("send a.b {}", [answer(status="parked", message="it waits")], Exit.WAITS, "it waits\n", "…"),
+    ("invoke a/f", [OF_THE_FUNCTION], Exit.FAILED, "", "SYSTEM_ERROR"),
+    ("invoke a/f -o json", [OF_THE_FUNCTION], Exit.FAILED, '{…"error": {…"code": "SYSTEM_ERROR"…}\n', "…"),
+    ("invoke a/f -o json", [UNKNOWN], Exit.UNKNOWN, '{…"error": {…"code": "not_found"…}\n', "…"),
+    (f"send {CALL}", [OF_THE_FUNCTION], Exit.FAILED, "…SYSTEM_ERROR…", ""),
+    (f"send {CALL}", [answer(200, {"ce-type": "of.an.image"}, total=7)], Exit.DONE, '{"total": 7}\n', ""),
+    *((f"{one} no", [NONE], Exit.UNKNOWN, "", "kn-lambda ls") for one in ("promote", "rollback", "delete")),
+    ("get helo", missing("helo"), Exit.UNKNOWN, "", "no function shop/helo (did you mean shop/hello?)\n"),
+    ("get x", missing("x"), Exit.UNKNOWN, "", "there is no function shop/x\n  see: kn-lambda ls"),
+    ("logs --correlation c", [answer(lines=[], complete=False)], 0, "", "of c…--since 12h…not all lines"),
+    ("why hello", [answer(revision=None)], Exit.UNKNOWN, "", "has no revision yet"),
+    ("console hello", [(404, {}, b"<!doctype html>")], Exit.UNKNOWN, "", "CONSOLE is off"),
 )
-def test_what_is_not_there_leads_to_what_is(line, answers, said, cli, server):
-    assert cli(line, *answers) == (Exit.UNKNOWN, "", saying(said))
-    assert [one.method for one in server.seen] == ["GET"] * len(answers)
-
-
-LINES = [("code", "2 lines differ", False), ("cost", "$3 more a month", True), ("cost", "of 5 pods", False)]
-SUMMARY = [{"about": about, "text": text, "attention": attention} for about, text, attention in LINES]
-PLAN = {"plan_id": "plan-1", "message": "m", "summary": SUMMARY, "status": "planned", "changes": ["f"]}
-
-
-@cases(
-    ("plan", {}, Exit.DONE, "to make just this change: --plan-id plan-1"),
-    ("plan --expect-no-changes", {}, Exit.CHANGES, "to make just this change: --plan-id plan-1"),
-    ("deploy", {"status": "parked", "gates": ["cost"]}, Exit.WAITS, "else: kn-lambda approve plan-1\n"),
-)
-def test_a_change_that_was_not_made_is_shown_with_how_to_make_it(line, more, status, said, cli, server):
-    printed = "code  2 lines differ\ncost  $3 more a month\n      of 5 pods\n"
-    assert cli(f"{line} --image f:1 --name f", answer(**PLAN | more)) == (status, printed, saying(said))
-    (sent,) = server.seen
-    assert (sent.target, sent.json().get("dryrun", False)) == ("/events", line != "deploy")
-
-
-def built(status):
-    return stream(message="COPY code", end={"status": status, "message": "", "reason": "no space"})
-
-
-FULL = {"functionName": "f", "error": {"code": "SYSTEM_ERROR", "message": "full"}}
-OF_THE_FUNCTION = answer(429, {"ce-type": "io.knative.lambda.response.error", "retry-after": "0"}, **FULL)
-UNKNOWN = answer(404, error="there is no function a/f", error_type="not_found")
-NO_CHANGES = answer(**PLAN | {"summary": [], "changes": []})
-
-
-@cases(
-    ("build logs build-1", built("succeeded"), Exit.DONE, "COPY code\n|"),
-    ("build logs build-1", built("failed"), Exit.FAILED, "COPY code\n|failed: no space\n"),
-    ("plan --image f:1 --name f --expect-no-changes", NO_CHANGES, Exit.DONE, "nothing would change: m\n|"),
-    ("send order.paid {}", answer(status="acknowledged", message="2 take it"), Exit.DONE, "2 take it\n|…"),
-    ("send order.paid {}", answer(status="parked", message="it waits"), Exit.WAITS, "it waits\n|…"),
-    ("invoke a/f", OF_THE_FUNCTION, Exit.FAILED, "…SYSTEM_ERROR…"),
-    ("invoke a/f -o json", OF_THE_FUNCTION, Exit.FAILED, '{…"error": {…"code": "SYSTEM_ERROR"…}\n|…'),
-    ("invoke a/f -o json", UNKNOWN, Exit.UNKNOWN, '{…"error": {…"code": "not_found"…}\n|…'),
-    (f"send {CALL}", OF_THE_FUNCTION, Exit.FAILED, "…SYSTEM_ERROR…"),
-    (f"send {CALL}", answer(200, {"ce-type": "of.an.image"}, total=7), Exit.DONE, '{"total": 7}\n|'),
-)
-def test_the_exit_status_is_that_of_the_result(line, found, status, out_and_err, cli):
-    ended = cli(line, found)
-    assert (ended.status, f"{ended.out}|{ended.err}") == (status, Like(out_and_err))
+def test_output_and_exit_status_are_those_of_the_result(line, answers, status, printed, said, cli, server):
+    assert cli(line, *answers) == (status, Like(printed), saying(said))
+    assert all(one.json().get("dryrun", False) == line.startswith("plan") for one in server.asked("POST"))
 
 
 QUESTION = "delete shop/a (2 runs stopped, 1 run left to end)"
@@ -232,11 +186,6 @@ def test_a_function_is_deleted_after_a_question_that_names_its_runs(flag, typed,
     assert len(server.asked("POST")) == (status == Exit.DONE)
 
 
-def test_all_that_are_named_are_deleted(cli, server):
-    assert cli("delete a b --yes", *[answer(runs=[])] * 4, DONE, DONE).status == 0
-    assert [one.target for one in server.asked("POST")] == ["/events", "/events"]
-
-
 def logged(text, second=1, function="orders"):
     where = {"third_party_id": "shop", "parser_id": function, "pod": "pod-a", "revision": 1}
     return where | {"time": f"2026-01-01T10:00:0{second}+00:00", "text": text}
@@ -248,33 +197,30 @@ def entry(**fields):
 
 
 @cases(
-    *((text, text) for text in ("printed\tby code", '{"an": "answer"}', "[1]")),
-    ("\x1b[31mred", "\\x1b[31mred"),
-    (entry(stack="Trace\n  there"), "error: it failed\nTrace\n  there"),
-    (entry(level="info", stack=None), "info: it failed"),
-    (entry(stack="Trace\n  there", error="Trace", order=17), "error: it failed order=17\nTrace\n  there"),
-    (entry(error="no time", stack=""), 'error: it failed error="no time"'),
+    *(("", text, text) for text in ("printed\tby code", '{"an": "answer"}', "[1]")),
+    ("", "\x1b[31mred", "\\x1b[31mred"),
+    ("", entry(level="info", stack=None), "info: it failed"),
+    ("", entry(stack="Trace\n  there", error="Trace", order=17), "error: it failed order=17\nTrace\n  there"),
+    ("", entry(error="no time", stack=""), 'error: it failed error="no time"'),
+    ("--grep order=17", entry(order=17), "error: it failed order=17"),
+    ("--grep order=17", entry(order=18), ""),
 )
-def test_a_log_line_says_what_a_person_reads_beside_what_cannot_be_read(text, printed, cli):
-    lines = stream(unread={"message": "no route to host"}, message=logged(text), end={})
-    assert cli("logs orders", lines) == (0, f"10:00:01 pod-a  {printed}\n", "no route to host\n")
+def test_a_log_line_says_what_a_person_reads_beside_what_cannot_be_read(flags, text, printed, cli):
+    lines = stream(unread={"message": "no route"}, message=logged(text), end={})
+    assert cli(f"logs orders {flags}", lines) == (0, printed and f"10:00:01 pod-a  {printed}\n", "no route\n")
 
 
-ORDERS = stream(message=[logged(entry(order=order)) for order in (17, 18)], end={})
-NOT_FOUND = "no function has told of c-1 in the last hour…--since 12h…not all lines could be searched"
+@cases(("never", "", False), ("always", None, True))
+def test_a_flag_decides_on_colours_whatever_the_output_is(flag, typed, has_colours, cli):
+    out = cli(f"logs orders --color {flag}", stream(message=logged(entry()), end={}), typed=typed).out
+    assert ("\x1b[" in out) == has_colours
 
 
 @cases(
-    ("orders --grep order=17", ORDERS, None, "10:00:01 pod-a  error: it failed order=17\n", ""),
-    ("orders --grep order=17 --color never", ORDERS, "", "… pod-a  error: it failed order=17\n", ""),
-    ("orders --color always", ORDERS, None, "…\x1b[…", ""),
-    ("--correlation c-1", answer(lines=[], complete=False), None, "", NOT_FOUND),
+    *((f"--since {since}", 3, "&since=7200") for since in ("2h", "120m", "7200s", "7200")),
+    ("orders", 2, ""),
+    ("orders --grep 17", 1, ""),
 )
-def test_flags_decide_on_lines_and_colours_whatever_the_output_is(words, found, typed, printed, said, cli):
-    assert cli(f"logs {words}", found, typed=typed) == (0, Like(printed), saying(said))
-
-
-@cases(("--since 2h", 3, "&since=7200"), ("orders", 2, ""), ("orders --grep 17", 1, ""))
 def test_an_events_way_is_printed_with_its_functions(words, count, query, cli, server):
     lines = [logged("order 17"), logged(entry(), 2), logged("no vat", 3, "prices")]
     printed = ["01 shop/orders  order 17", "02 shop/orders  error: it failed", "03 shop/prices  no vat"]
@@ -300,14 +246,7 @@ def test_the_doctor_tells_what_the_service_finds(broker, unknown, status, said, 
     assert cli("doctor", health, caller, broker, unknown)[:2] == (status, saying(said))
 
 
-@cases(
-    ("", "event.json parser.py requirements.txt"),
-    ("--language go", "event.json go.mod parser.go"),
-    ("--template clock --language nodejs", "event.json function.yaml parser.js"),
-    ("--template steps --language typescript", "event.json function.yaml package.json parser.ts"),
-    ("--template steps --language go", ""),
-)
-def test_a_new_folder_has_the_files_of_its_template_and_says_how_to_deploy_it(flags, files, cli, here):
-    expected = (Exit.DONE, saying("kn-lambda deploy 'My Function'")) if files else (Exit.MISUSED, Like("…"))
-    assert cli(f"init 'My Function' {flags}")[::2] == expected
+@cases(("", "event.json parser.py requirements.txt"), ("--language go", "event.json go.mod parser.go"))
+def test_a_new_folder_has_the_files_of_its_language_and_says_how_to_deploy_it(flags, files, cli, here):
+    assert cli(f"init 'My Function' {flags}")[::2] == (0, saying("kn-lambda deploy 'My Function'"))
     assert sorted(path.name for path in here.glob("My Function/*")) == files.split()

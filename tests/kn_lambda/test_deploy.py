@@ -10,13 +10,10 @@ import pytest
 
 from automation.functions.description import describe
 from automation.functions.state import BuildStatus
-from kn_lambda import rollout
-from kn_lambda.commands.build import follow_build
 from kn_lambda.durable_functions import change_of
 from kn_lambda.errors import Exit
 from kn_lambda.git import commit_of, lacks
 from kn_lambda.gitignore import remedy_for_missing
-from kn_lambda.output import Output
 from tests.automation import worlds
 from tests.automation.functions.rollouts import CANARY, image, look, run, sound
 from tests.automation.tables import cases
@@ -133,13 +130,7 @@ def test_a_commit_is_the_last_one_that_changed_the_folder_and_tells_of_edits(pri
     assert {"subject": "", "files": 1}.items() <= commit_of(of(here))["commit"].items()
     written(prices, {"parser.py": "changed"})
     assert [commit_of(of(one))["commit"]["edited"] for one in (prices, prices / "vat.py")] == [True, False]
-
-
-def test_no_commit_is_named_where_there_is_none(prices, here, home, monkeypatch):
-    fresh = written(here / "fresh", "parser.py")
-    assert [commit_of(one) for one in (of(home), of(prices, "registry/x:1"), of(fresh))] == [{}, {}, {}]
-    monkeypatch.setenv("PATH", "")
-    assert commit_of(of(here)) == {}
+    assert commit_of(of(prices, "registry/x:1")) == commit_of(of(written(here / "new", "parser.py"))) == {}
 
 
 def test_a_colleagues_commit_is_missed_until_it_is_pulled(prices, here, home):
@@ -205,60 +196,42 @@ def reply(status="done", **fields):
 REBUILT = building("v3", BuildStatus.SUCCEEDED, run(building("v3", BuildStatus.RUNNING, GIVEN_UP), "v3", 300))
 STARTING = image(sound(None))[0]
 NO_NODE = told(STARTING, rollout={"waits": "0/1 nodes are available"})
-OVERTAKEN = "another change took the place of yours: "
-
-
-@cases(
-    (reply(), told(GIVEN_UP), "revision 2 was given up, revision 1 runs again: exit code 1"),
-    (reply(revision=1), told(SECOND), f"{OVERTAKEN}revision 2 of tp1/parser1 came after 1"),
-    (reply(build_id="mine"), told(worlds.building()), f"{OVERTAKEN}your build of tp1/parser1 was ended"),
-)
-def test_a_deployment_that_will_not_be_ready_ends_with_the_reason(first, state, said, deploy):
-    assert deploy("--image f:1", first, state) == (Exit.FAILED, "", saying(said))
-
-
-QUEUED = building("v1", BuildStatus.QUEUED)
-PLACES = [told(QUEUED, build={"queue": {"position": at, "waiting": 2}}) for at in (2, 1)]
-IN_THE_QUEUE = [f"a build waits for its turn: it is {at} of 2 in the queue" for at in (2, 1)]
 NOT_YET = "revision 4 is not ready yet: 0/1 nodes are available; revision 3 answers"
+OVERTAKEN = "another change took the place of yours: "
+QUEUED, BUILDS = building("v1", BuildStatus.QUEUED), building("v1", BuildStatus.RUNNING)
+PLACES = [told(QUEUED, build={"queue": {"position": at, "waiting": 2}}) for at in (2, 1)]
+IN_THE_QUEUE = "".join(f"  a build waits for its turn: it is {at} of 2 in the queue\n" for at in (2, 1))
+OWN = {"build_id": BUILDS.build.build_id}
+LOG = stream(waits={"why": "no node"}, message="COPY code", end={})
+BUILT = told(look(run(BUILDS, "v1", 0), 50))
+
+
+def ready(policy):
+    return [reply(revision=4), told(look(image(sound(policy))[0], 5))]
 
 
 @cases(
-    a_failure_before=([told(building("v3", BuildStatus.RUNNING, GIVEN_UP)), told(REBUILT)], None, False, []),
-    a_node=([NO_NODE, NO_NODE, told(look(STARTING, 5))], 4, False, [NOT_YET]),
-    a_queue=([*PLACES, told(building("v1", BuildStatus.RUNNING))], None, True, IN_THE_QUEUE),
+    ([reply(), told(GIVEN_UP)], Exit.FAILED, "revision 2 was given up, revision 1 runs again: exit code 1"),
+    ([reply(revision=1), told(SECOND)], Exit.FAILED, f"{OVERTAKEN}revision 2 of tp1/parser1 came after 1"),
+    ([reply(build_id="mine"), told(worlds.building())], Exit.FAILED, f"{OVERTAKEN}your build of tp1/parser1"),
+    ([reply(), told(building("v3", BuildStatus.RUNNING, GIVEN_UP)), told(REBUILT)], 0, "s)\nrevision 4 of"),
+    ([reply(revision=4), NO_NODE, NO_NODE, told(look(STARTING, 5))], 0, f"s)\n  {NOT_YET}\nrevision 4 of"),
+    ([reply("queued", **OWN), *PLACES, told(BUILDS), LOG, BUILT], 0, f"s)\n{IN_THE_QUEUE}  no node\n  COPY"),
+    ([reply("started", **OWN), stream(error={"error": "away"}), BUILT], 0, "log is unavailable: away\n"),
+    (ready(None), 0, "is ready: it has all of the traffic (…)\n  next: kn-lambda invoke shop/hello '{}'"),
+    (ready(CANARY), 0, "it has 10 % of the traffic, and gets 50 % by itself after 60 s"),
+    (ready(replace(CANARY, pause_seconds=0)), 0, "to be promoted (…)\n  next: kn-lambda promote tp1/parser1"),
 )
-def test_a_wait_says_each_reason_once(answers, revision, turn, said, server, service, capsys):
-    server.answers = list(answers)
-    found = rollout.wait(service, "shop/hello", revision, rollout.deadline("9s"), Output(), turn=turn)
-    assert found == json.loads(answers[-1][2])
-    assert capsys.readouterr().err.splitlines() == [f"  {line}" for line in said]
+def test_a_deployment_says_once_what_it_waits_for_and_how_it_ends(answers, status, said, deploy, server):
+    server.handler = lambda request: NEW
+    ended = deploy("--image f:1", *answers)
+    assert (ended.status, ended.err) == (status, saying(said))
+    assert not (status and ended.out), "a script gets no address of what has failed"
 
 
-PROMOTE = "  next: kn-lambda promote tp1/parser1\n"
-
-
-@cases(
-    (None, "all of the traffic (2.0 s)\n  next: kn-lambda invoke shop/hello '{}'"),
-    (CANARY, "10 % of the traffic, and gets 50 % by itself after 60 s (2.0 s)"),
-    (replace(CANARY, pause_seconds=0), f"10 % of the traffic and waits to be promoted (2.0 s)\n{PROMOTE}"),
-)
-def test_a_revision_is_ready_with_its_share_of_the_traffic(policy, said, server, service, capsys):
-    server.answers = [told(look(image(sound(policy))[0], 5))]
-    found = rollout.wait(service, "shop/hello", 4, rollout.deadline("9s"), Output())
-    rollout.report("shop/hello", found, Output(), 2)
-    assert f"revision 4 of shop/hello is ready: it has {said}" in capsys.readouterr().err
-
-
-@cases(
-    (stream(waits={"why": "no node"}, message="COPY code", end={}), "9s", "  no node\n  COPY code\n"),
-    ((200, {}, b": nothing new\n\n"), "0s", ""),
-    (stream(error={"error": "away"}), "0s", "  the build continues, but its log is unavailable: away\n"),
-)
-def test_a_builds_log_is_followed_while_there_is_one_and_time(log, timeout, said, server, service, capsys):
-    server.answers = [log]
-    follow_build(service, "build-1", rollout.deadline(timeout), Output())
-    assert capsys.readouterr().err == said
+def test_a_builds_log_is_not_followed_beyond_the_timeout(deploy, server):
+    ended = deploy("--image f:1 --timeout 0s", reply("started", **OWN), (200, {}, b": nothing new\n\n"))
+    assert (ended, len(server.seen)) == ((Exit.LATE, "", saying("s)\nerror: shop/hello is not ready yet")), 2)
 
 
 def test_an_interrupted_wait_says_that_the_deployment_goes_on(deploy, clock):

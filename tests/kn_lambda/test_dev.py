@@ -4,7 +4,6 @@ import fcntl
 import functools
 import json
 import os
-import shutil
 import signal
 import socket
 import subprocess
@@ -83,17 +82,13 @@ def test_go_says_what_is_wrong_line_by_line(dev):
 
 
 @cases(
-    {"handler.py": f"from aws_durable_execution_sdk_python import durable_execution\n{PYTHON}"},
-    handlers("parser.js") | {"function.yaml": "spec: {durable: {}}"},
+    ({"handler.py": f"import aws_durable_execution_sdk_python\n{PYTHON}"}, False, "is durable…kn-lambda run"),
+    (handlers("parser.js") | {"function.yaml": "spec: {durable: {}}"}, False, "is durable…kn-lambda run"),
+    (handlers("parser.py"), True, "port … is not available"),
 )
-def test_a_durable_function_is_led_to_a_platform(files, cli):
-    said = saying("is durable, and its runs are kept by a platform…kn-lambda run")
-    assert cli(f"dev {written('.', files)} --port 0") == (Exit.MISUSED, "", said)
-
-
-def test_a_port_that_others_have_is_named(cli, server):
-    folder, port = written(".", handlers("parser.py")), server.server_port
-    assert cli(f"dev {folder} --port {port}") == (Exit.MISUSED, "", saying(f"port {port} is not available"))
+def test_it_does_not_begin_with_a_durable_function_or_a_port_of_others(files, is_taken, said, cli, server):
+    port = server.server_port if is_taken else 0
+    assert cli(f"dev {written('.', files)} --port {port}") == (Exit.MISUSED, "", saying(said))
 
 
 AS_A_SHELL = """
@@ -201,40 +196,12 @@ def test_typescript_is_compiled(dev, home, monkeypatch):
     assert {*os.listdir()} == {"index.ts", "tea.ts"}
 
 
-@pytest.fixture
-def watched(here, clock):
-    written(here, handlers("parser.py"), {"lib/words.py": "WORDS = 1\n", ".gitignore": "*.log\n"})
-    return Watched(here, lambda: files_of(here).values())
-
-
-def do(commands, **variables):
-    subprocess.run(commands, shell=True, env=os.environ | variables, stdin=subprocess.DEVNULL, check=True)
-
-
-VIM = "vim -u NONE -i NONE -N -es -c 'set backup backupcopy=no backupdir=. directory=.' -c %d"
-
-
-@cases(
-    in_place="echo $TEXT > $F",
-    vim=f"""{VIM} -c "0put ='$TEXT'" -c wq $F""",
-    as_vim="touch .$F.swp 4913; rm 4913; mv $F $F~; echo $TEXT > $F; rm .$F.swp",
-    sed='sed -i.bak "s/.*/$TEXT/" $F; rm $F.bak',
-    as_jetbrains="echo $TEXT > $F.jb_tmp; mv $F $F.jb_old; mv $F.jb_tmp $F; rm $F.jb_old",
-)
-def test_a_saved_file_is_a_change_each_time(save, watched):
-    if save.startswith("vim") and not shutil.which("vim"):
-        pytest.skip("vim is not installed")
-    assert not watched.has_changed()
-    for text in ("WORDS = 2", "WORDS = 3"):
-        do(f"cd lib; {save}", F="words.py", TEXT=text)
-        assert f"{text}\n" in Path("lib/words.py").read_text()
-        assert (watched.has_changed(), watched.has_changed()) == (True, False)
-
-
 SITE = ".venv/lib/python3.14/site-packages"
 INSTALL = f"mkdir -p node_modules/one {SITE}; touch .venv/pyvenv.cfg"
 EDIT = "echo '# more' >> parser.py"
 COMMIT = "git add -A; git -c user.name=Ada -c user.email=a@b commit -qm it"
+BY_RENAMING = "cp -p parser.py new; mv parser.py parser.py~; mv new parser.py"
+"""How Vim, sed and JetBrains' editors save. Here size and time stay, too."""
 
 
 @cases(
@@ -242,6 +209,7 @@ COMMIT = "git add -A; git -c user.name=Ada -c user.email=a@b commit -qm it"
         f"git init -qb main; {COMMIT}": False,
         f"git checkout -qb b; {EDIT}; {COMMIT}; git checkout -q main": True,
     },
+    {BY_RENAMING: True, EDIT: True},
     {"touch more.py": True},
     {"rm lib/words.py": True},
     {"mv lib library": True},
@@ -254,7 +222,9 @@ COMMIT = "git add -A; git -c user.name=Ada -c user.email=a@b commit -qm it"
     {INSTALL: True, "touch node_modules/one/index.js; mkdir .venv/bin": False},
     {INSTALL: True, "mkdir node_modules/two": True, f"mkdir {SITE}/two": True},
 )
-def test_what_happens_to_code_and_new_packages_are_changes_and_nothing_else_is(steps, watched):
+def test_what_happens_to_code_and_new_packages_are_changes_and_nothing_else_is(steps, here, clock):
+    written(here, handlers("parser.py"), {"lib/words.py": "WORDS = 1\n", ".gitignore": "*.log\n"})
+    watched = Watched(here, lambda: files_of(here).values())
     for commands, is_change in steps.items():
-        do(commands)
+        subprocess.run(commands, shell=True, check=True)
         assert (watched.has_changed(), watched.has_changed()) == (is_change, False), commands

@@ -49,7 +49,7 @@ def test_the_doctor_takes_the_process_over_as_the_engine_does(cli, monkeypatch):
 @cases("run", "demo")
 def test_without_the_platform_it_says_how_to_install_it(line, cli, monkeypatch):
     monkeypatch.setattr(env, "find_spec", lambda package: None)
-    assert cli(line) == (Exit.MISUSED, "", saying("install it: "))
+    assert cli(line) == (Exit.MISUSED, "", saying(f"install it: … -m pip install -e '{ROOT}[platform]'\n"))
 
 
 class Environment:
@@ -104,21 +104,6 @@ def lost(server, monkeypatch):
     server.handler = made.handle
     monkeypatch.setattr(env, "engine", made.engine)
     return made
-
-
-def test_a_plan_says_what_comes_back_and_changes_nothing(lost, cli):
-    status, out, _ = cli("env restore --plan")
-    assert (status, lost.asked) == (0, [])
-    assert out.splitlines() == [
-        "6 functions",
-        "      1  run, and stay as they are",
-        "      2  put back at once",
-        "      2  built again from the kept code, which took 3 min",
-        "         acme/short: build it is",
-        "         acme/slow: build it is",
-        "      1  cannot come back by themselves",
-        "         acme/lost: impossible it is",
-    ]
 
 
 @cases(("", "…\nacme/lost  impossible it is\n"), ("-o name", "acme/lost\n"))
@@ -178,7 +163,7 @@ def test_a_platform_on_this_machine_is_no_reason_to_update_a_stack(lost, cli, ho
     assert (cli("env restore --yes"), lost.ran) == ((Exit.UNREACHED, "", saying("see: kn-lambda run")), [])
 
 
-def test_secrets_that_only_people_can_bring_back_are_named(lost, cli, kubectl):
+def test_a_plan_changes_nothing_and_says_what_comes_back_and_which_secrets_do_not(lost, cli, kubectl):
     secrets = [{"secret": "function-acme-quick", "key": "KEY"}, {"secret": "all", "key": "TOKEN"}]
     lost.more["quick"] = lost.more["runs"] = {"secrets": secrets}
     kubectl("""#!/bin/sh
@@ -186,7 +171,10 @@ def test_secrets_that_only_people_can_bring_back_are_named(lost, cli, kubectl):
         echo 'Error from server (NotFound)' >&2; exit 1""")
     status, out, _ = cli("env restore --plan --kube-context c --namespace ns")
     named = "acme/quick waits for KEY in the Secret function-acme-quick: kn-lambda secret set acme/quick KEY"
-    assert (status, [line.strip() for line in out.splitlines() if "Secret" in line]) == (0, [named])
+    assert (status, lost.asked) == (0, [])
+    assert [line.strip() for line in out.splitlines() if "Secret" in line] == [named]
+    assert out == saying("6 functions\n… 1  run, … 2  put back at once\n… 2  built again…which took 3 min\n")
+    assert out == saying("acme/slow: build it is\n… 1  cannot come back…acme/lost: impossible it is\n")
 
 
 @pytest.fixture
@@ -221,16 +209,22 @@ def test_values_are_stored_listed_and_deleted_but_for_one_that_the_function_need
 
 
 @needs("kubectl")
-def test_another_cluster_is_asked_by_kubectl(secret, local_api):
+def test_another_cluster_is_asked_by_kubectl(secret, local_api, monkeypatch):
     for value in (b"first", b"changed"):
         assert secret("set hello ONE --kube-context CONTEXT", value).status == 0
     assert stored(local_api) == {"ONE": b"changed"}
     assert secret("set hello A --kube-context CONTEXT --namespace nowhere") == (3, "", saying("nowhere"))
     assert secret("rm hello ONE --kube-context CONTEXT").status == 0
     assert local_api.get(f"secrets/{SECRET}").status == 404
+    monkeypatch.setenv("PATH", "")
+    assert secret("ls hello --kube-context CONTEXT") == (3, "", saying("kubectl is not installed"))
 
 
-@cases("ONE=secret", "A-B", "''")
-def test_a_value_among_the_arguments_is_not_taken_and_not_repeated(key, cli):
-    status, _, err = cli(f"secret set hello {key}")
-    assert (status, "=secret" in err, "--kube-context" in err) == (Exit.MISUSED, False, False)
+def test_what_somebody_else_stores_meanwhile_is_kept(cli, server, home, monkeypatch):
+    left_by_a_platform(home / "checkout/.local/run", server.url, server.url)
+    monkeypatch.delenv("KN_LAMBDA_SERVER")
+    first = answer(404, reason="NotFound"), answer(409, reason="AlreadyExists")
+    second = answer(data={"B": "Yg=="}), answer(409, reason="Conflict")
+    third = answer(data={"C": "Yw=="}), answer()
+    assert cli("secret set f A --namespace ns", *first, *second, *third, answer(404), piped=b"a").status == 0
+    assert server.asked("PUT")[-1].json()["data"] == {"A": "YQ==", "C": "Yw=="}

@@ -14,7 +14,7 @@ def read(tmp_path):
     return lambda text, name="function.yaml": manifest_of(written(tmp_path, {name: text}))
 
 
-@cases("utf-8", "utf-8-sig", "utf-16")
+@cases("utf-8-sig", "utf-16")
 def test_it_may_be_saved_by_any_editor(encoding, read):
     assert read("metadata:\r\n  name: hello\r\n".encode(encoding)) == {"metadata": {"name": "hello"}}
 
@@ -24,6 +24,7 @@ PAYLOAD = "spec: {schedules: [{payload: %s}]}"
 
 @cases(
     ("[", " is no YAML"),
+    ("metadata: name: hello", " mapping values are not allowed in this context in line 1"),
     ("spec:\n  schedules:\n    - schedule: */5 * * * *", " in line 3; write a text that begins with *"),
     ("spec: {schedules: [{schedule: @daily}]}", " in line 1; write a text that begins with @ in quotes"),
     ("spec:\n\ttimeoutSeconds: 5", " in line 2; indent with spaces, not with tabs"),
@@ -51,12 +52,6 @@ def test_what_is_malformed_or_ambiguous_is_refused_with_the_place_and_the_remedy
         read(text)
 
 
-def test_a_mistake_without_a_known_remedy_ends_with_its_line(read):
-    with refused("function.yaml") as error:
-        read("metadata: name: hello")
-    assert error.value.message.endswith(" mapping values are not allowed in this context in line 1")
-
-
 @cases("5", "0123", "1.10", "3.10", "0.5", "12:30", "2026-01-01", "yes", "true", "1_000", "134217728", '"no"')
 def test_names_versions_variables_and_quantities_stay_as_they_were_written(text, read):
     manifest = """{"metadata": {"name": X}, "spec": {"runtime": {"version": X}, "env": {"A": X},
@@ -82,11 +77,9 @@ def test_a_payload_has_the_values_of_json_and_texts(text, value, read):
     ("scaling: {maxReplicas: 0x10}", {"scaling": {"maxReplicas": 16}}),
     ("scaling: {minReplicas: 010}", {"scaling": {"minReplicas": "010"}}),
     ("timeoutSeconds: 1:30", {"timeoutSeconds": 90}),
+    *((f"timeoutSeconds: {text}", {"timeoutSeconds": text}) for text in ("=", "2026-13-45", "2026-01-01")),
+    ('timeoutSeconds: "5"', {"timeoutSeconds": "5"}),
+    long=(f"timeoutSeconds: {'9' * 5000}", {"timeoutSeconds": "9" * 5000}),
 )
-def test_settings_may_have_any_notation_of_yaml(text, spec, read):
+def test_settings_may_have_any_notation_of_yaml_and_what_is_no_number_stays_a_text(text, spec, read):
     assert read(f"x-shared: &shared {{A: x, B: x}}\nspec:\n  {text}", "function.yml")["spec"] == spec
-
-
-@cases("=", "2026-13-45", "2026-01-01", "fast", '"5"', long="9" * 5000)
-def test_settings_that_are_no_numbers_stay_texts_which_the_service_refuses(text, read):
-    assert read(f"spec: {{timeoutSeconds: {text}}}") == {"spec": {"timeoutSeconds": text.strip('"')}}

@@ -7,7 +7,7 @@ import pytest
 from kn_lambda.monorepo_files import beside, joined
 from kn_lambda.project_files import contents_of
 from tests.automation.tables import cases
-from tests.kn_lambda.world import PYTHON, git, tree, written
+from tests.kn_lambda.world import PYTHON, Like, git, tree, written
 
 
 @pytest.fixture
@@ -142,9 +142,9 @@ def test_nothing_is_sent_from_the_users_home_or_what_is_not_shared(place, sent, 
 
 def test_monorepos_keep_their_folders(shop, home):
     files = {"apps/orders/requirements.txt": f"-e {PRICES}", "libs/prices/web/main.py": PYTHON}
-    folder = written(shop, files, "libs/prices/.env") / "apps/orders"
+    folder = written(shop, files, *(f"libs/prices/.env.{number}" for number in range(9))) / "apps/orders"
     whole = joined(folder, contents_of(folder), beside(folder), home)
     expected = tree(files, {".funcfolder": "apps/orders\n"}, "apps/orders/notes libs/prices/notes")
     assert {name: path.read_text() for name, path in whole.files.items()} == expected
     assert whole.linked == [PRICES]
-    assert whole.told_beside == [f"{PRICES}: left out: .env (a line !NAME in .funcignore sends one)"]
+    assert whole.told_beside == [Like(f"{PRICES}: left out: .env.0, ….env.5 and 3 more (a line !NAME in …")]

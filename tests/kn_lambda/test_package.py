@@ -120,7 +120,3 @@ def test_the_platform_is_added_as_the_client_was(tool, file, origin, command, so
     recorded = {"direct_url.json": json.dumps(origin)} if origin else {}
     written(tmp_path, {"INSTALLER": f"{tool}\n"}, file, recorded)
     assert env.platform_command(tmp_path) == f"{command} 'knative-lambda[platform]{source}'"
-
-
-def test_an_editable_checkout_stays_editable():
-    assert env.platform_command().endswith(f" -m pip install -e '{platform_code.ROOT}[platform]'")

@@ -1,6 +1,7 @@
 """What of a folder is sent, and what stays on this machine: with Git, without it, and outside of it."""
 
 import os
+import shutil
 import tarfile
 from argparse import Namespace
 from pathlib import Path
@@ -54,7 +55,7 @@ def test_ignored_files_are_left_out_and_named(files, sent, left_out, project):
     found = contents_of(written(project, PARSER, files, sent, *(one for one in names if one[-1] != "/")))
     assert {path for path in found.files if not path.endswith("ignore")} == {"parser.py", *sent.split()}
     assert found.left_out == names
-    assert found.told.startswith(f"left out: {', '.join(names)} (")
+    assert found.told == f"left out: {', '.join(names)} (a line !NAME in .funcignore sends one)"
 
 
 MAIN = tree({"package.json": '{"main": "dist/index.js"}'}, handlers("dist/index.js"), "dist/lib/a.js build/x")
@@ -89,11 +90,12 @@ def test_a_folder_that_is_ignored_is_sent_if_it_is_asked_for(project):
     assert files_of(folder / "parser.py").keys() == {"parser.py"}
 
 
-def test_a_repository_says_what_counts_in_its_folders(repository):
+def test_a_repository_and_one_inside_of_it_say_what_counts_in_their_folders(repository):
     written(repository, {".git/info/exclude": "notes\n"}, ignoring("*.pem", "/fn/local.json"))
     folder = written(repository / "fn", PARSER, "a.pem b.pem notes local.json sub/local.json")
     git(repository, "add", "--force", "fn/b.pem")
-    assert contents_of(folder).left_out == ["a.pem", "local.json", "notes"]
+    git(written(folder / "lib", ignoring("key"), "key x"), "init")
+    assert contents_of(folder).left_out == ["a.pem", "lib/key", "local.json", "notes"]
 
 
 @cases(
@@ -108,11 +110,6 @@ def test_the_patterns_above_a_folder_count_anyway(variable, value, place, folder
     assert contents_of(Path(folder)).left_out == ["a.pem"]
 
 
-def test_a_repository_in_the_folder_has_its_own_say(repository):
-    git(written(repository / "lib", ignoring("key"), "key x"), "init")
-    assert contents_of(written(repository, PARSER)).left_out == ["lib/key"]
-
-
 def test_a_folder_that_looks_like_a_repository_has_git_run_nothing(repository):
     folder, ran = repository / "fn", repository / "ran"
     git(repository, "init", "--bare", written(folder, PARSER))
@@ -120,12 +117,6 @@ def test_a_folder_that_looks_like_a_repository_has_git_run_nothing(repository):
         git(repository, "config", "-f", folder / "config", f"core.{name}", value)
     assert "parser.py" in contents_of(folder).files
     assert (commit_of(Namespace(folder=str(folder), image=None)), ran.exists()) == ({}, False)
-
-
-def test_many_names_are_one_short_line(here):
-    written(here, PARSER, {".funcignore": "*.csv"}, *(f"{number}.csv" for number in range(9)))
-    names = "0.csv, 1.csv, 2.csv, 3.csv, 4.csv, 5.csv and 3 more"
-    assert contents_of(here).told == f"left out: {names} (a line !NAME in .funcignore sends one)"
 
 
 FUNCTIONS = handlers("my-go/parser.go my-nodejs/parser.js my-python/parser.py") | {"my-go/go.mod": "module a"}
@@ -219,31 +210,26 @@ def test_a_link_to_a_folder_of_the_repository_is_followed_by_the_same_rules(path
     assert [*files_of(orders)] == ["main.py"]
 
 
-@cases(("..", "there"), ("../..", "there"), ("../../elsewhere", "there"), ("../back", "there/orders"))
-def test_a_link_to_a_folder_elsewhere_or_around_itself_is_named(target, foreign, orders):
-    (orders / "../../elsewhere").mkdir()
-    (orders / "../back").mkdir()
-    (orders / "../back/orders").symlink_to("../orders")
-    (orders / "there").symlink_to(target)
-    found = contents_of(orders)
-    assert ([*found.files], found.foreign) == (["main.py", "tea/prices.py"], [foreign])
-    assert f"left out: {foreign} (links are followed within the same Git" in found.told
-
-
 @cases(
-    ("main.py", True, True),
-    ("../libs/a.py", False, True),
-    ("../../key", False, False),
-    ("there/key", False, False),
+    ("main.py", True, ""),
+    ("main.py", False, ""),
+    ("../libs/tea/prices.py", True, ""),
+    ("../libs/tea/prices.py", False, "there"),
+    *((file, in_git, "there") for file in ("../../key", "../up/key") for in_git in (True, False)),
+    *((folder, True, "there") for folder in ("..", "../..", "../../elsewhere")),
+    ("../back", True, "there/orders"),
 )
-def test_a_link_to_a_file_is_followed_within_the_project_only(target, from_a_folder, from_a_repository, here):
-    orders = written(here, handlers("orders/main.py libs/a.py"), "../key") / "orders"
-    (orders / "there").symlink_to(here.parent)
-    (orders / "data.txt").symlink_to(target)
-    for is_sent in (from_a_folder, from_a_repository):
-        found = contents_of(orders)
-        assert ("data.txt" in found.files, "data.txt" in found.foreign) == (is_sent, not is_sent)
-        git(here, "init")
+def test_a_link_that_leaves_the_project_or_leads_around_itself_is_only_named(target, in_git, foreign, orders):
+    top = written(orders.parent, "../key ../elsewhere/key back/.env")
+    for link, place in {"up": "..", "back/orders": "../orders", "orders/there": target}.items():
+        (top / link).symlink_to(place)
+    if not in_git:
+        shutil.rmtree(top / ".git")
+        (orders / "tea").unlink()
+    found = contents_of(orders)
+    assert found.files.keys() - {"main.py", "tea/prices.py"} == (set() if foreign else {"there"})
+    assert found.foreign == foreign.split()
+    assert not foreign or f"left out: {foreign} (links are followed within the same Git" in found.told
 
 
 BUILT = '{"main": "dist/index.js", "scripts": {"build": "tsc"}, "devDependencies": {"typescript": "5"}}'

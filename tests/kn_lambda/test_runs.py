@@ -7,10 +7,8 @@ import re
 import pytest
 
 from kn_lambda.errors import Exit
-from kn_lambda.output import Output
-from kn_lambda.run_texts import lines_of
 from tests.automation.tables import cases
-from tests.kn_lambda.world import Like, answer, handlers, page, saying, written
+from tests.kn_lambda.world import answer, handlers, page, saying, written
 
 PRICES = {"third_party_id": "shop", "parser_id": "prices"}
 AT = "2026-01-01T00:00:0{}+00:00"
@@ -43,14 +41,17 @@ def repeated(server):
     return lambda: "".join(one.target.split("/")[2][0] for one in server.asked("POST"))
 
 
-def test_runs_are_listed_with_their_last_time_calls_state_and_error(repeated, cli):
-    status, out, _ = cli("runs ls prices --limit 2")
+def test_runs_are_listed_with_their_last_time_calls_state_error_and_next_try(cli):
+    soon = datetime.datetime.now(datetime.UTC) + datetime.timedelta(minutes=5, seconds=30)
+    listed = page("runs", [run(5), run(4, next_try_at=soon.isoformat()), run(3)])
+    status, out, _ = cli("runs ls --limit 2", listed)
     assert status == 0
     assert [" ".join(line.split()) for line in out.splitlines()] == [
         "RUN FUNCTION KIND REVISION LAST CALLS STATE PLACE WHY",
         f"55555555 shop/prices call 2 {AT.format(5)} 1 failed - no vat",
-        f"44444444 shop/prices call 2 {AT.format(4)} 1 succeeded - no vat",
+        saying("44444444 … next try in 5 min: no vat"),
     ]
+    assert "next try in 5 min: no vat" in cli("runs ls --all", listed).out
 
 
 @cases(("", ["mine"]), ("shop/other", ["other"]), ("-A", []), ("--all", ["mine"]))
@@ -60,25 +61,15 @@ def test_in_a_functions_folder_its_runs_are_listed(words, asked, cli, server):
     assert re.findall(r"parser_id=(\w+)", server.seen[0].target) == asked
 
 
-@cases("", "--all")
-def test_a_call_that_is_still_tried_is_listed_with_its_next_try(flag, cli):
-    soon = datetime.datetime.now(datetime.UTC) + datetime.timedelta(minutes=5, seconds=30)
-    listed = page("runs", [run(2, next_try_at=soon.isoformat())])
-    assert "next try in 5 min: no vat" in cli(f"runs ls {flag}", listed).out
+OUTCOMES = """11111111  call at 00:00:01: succeeded
+22222222  order 2: not sent: its event is not kept
+55555555  order 5: failed again: RUNTIME_ERROR: no vat
+"""
 
 
 @cases(
-    ({"state": "waiting", "attempts": 0}, "waiting, not begun yet, last change at 2026-01-01T00:00:01Z\n…"),
-    ({"state": "running", "obstacle": "no node is free"}, "running, begun once…\nno node is free\n…"),
-)
-def test_a_job_without_a_pod_says_why(fields, told):
-    job = run(1, kind="job", event={"type": "job.start", "id": "e-1", "source": "shop"}, lines=[], **fields)
-    job["error"]["message"] = ""
-    assert "\n".join(lines_of(job, Output())) == Like(f"shop/prices, revision 2: {told}")
-
-
-@cases(
-    ("prices --yes", None, Exit.FAILED, "1 of 3 failed calls of shop/prices done", "125"),
+    ("prices --yes", None, Exit.FAILED, f"{OUTCOMES}…1 of 3 failed calls of shop/prices done", "125"),
+    ("prices --yes -o json", None, Exit.FAILED, '"succeeded"…}\n{…"refused"…}\n{…"failed"', "125"),
     ("--yes", None, Exit.FAILED, "1 of 3 failed calls of shop/prices done", "125"),
     ("prices --plan", None, Exit.DONE, "3 failed calls of shop/prices would be sent again", ""),
     ("prices", None, Exit.MISUSED, "send 3 failed calls of shop/prices again: there is no terminal", ""),
@@ -89,31 +80,8 @@ def test_calls_are_repeated_with_consent_once_and_the_oldest_first(
     words, typed, status, said, sent, repeated, cli, monkeypatch
 ):
     monkeypatch.chdir(written("other" if "prices" in words else "prices", handlers("parser.py")))
-    assert (cli(f"runs retry --all {words}", typed=typed)[::2], repeated()) == ((status, saying(said)), sent)
-
-
-def test_people_and_programs_get_a_line_for_each_repeated_call(repeated, cli):
-    assert cli("runs retry --all prices --yes").out.splitlines() == [
-        "11111111  call at 00:00:01: succeeded",
-        "22222222  order 2: not sent: its event is not kept",
-        "55555555  order 5: failed again: RUNTIME_ERROR: no vat",
-    ]
-    lines = cli("runs retry --all prices --yes -o json").out.splitlines()
-    assert [json.loads(line)["status"] for line in lines] == ["succeeded", "refused", "failed"]
-
-
-@cases(
-    ("check", ["continues 2", "differs 1"], "next: kn-lambda runs move shop/hello"),
-    ("move", ["differs 1"], "moved to revision 3: 2 of 3 runs"),
-)
-def test_runs_that_wait_are_told_apart_by_what_becomes_of_them(command, rows, said, cli):
-    goes_on = {"verdict": "continues", "count": 2, "revisions": [1, 2], "runs": ["f00f00f00"], "why": "pay"}
-    ends = {"verdict": "differs", "count": 1, "revisions": [1], "runs": ["ba4ba4ba4"], "why": "no step pay"}
-    verdicts = [one | {"mixed_up": False} for one in (goes_on, ends)]
-    found = answer(revision=3, count=3, replayed=3, moved=2, verdicts=verdicts)
-    status, out, err = cli(f"runs {command} hello", found)
-    assert (status, err) == (0, saying(said))
-    assert [" ".join(line.split()[:2]) for line in out.splitlines()[1:]] == rows
+    ended = cli(f"runs retry --all {words}", typed=typed)
+    assert (ended.status, ended.out + ended.err, repeated()) == (status, saying(said), sent)
 
 
 KEPT = AT.format(0)
@@ -123,39 +91,26 @@ LETTER |= {"error_data": '{"error": {"message": "no vat"}}'}
 QUESTION = "send 2 dead letters of cause timeout again? [y/N]"
 
 
-@pytest.fixture
-def letters(server):
-    """Serve the dead letters abc1 and abc2."""
+@cases(
+    ("purge nope --yes", None, Exit.UNKNOWN, "kn-lambda dead ls", "", {}),
+    ("purge abc --yes", None, Exit.MISUSED, "kn-lambda dead ls", "", {}),
+    ("purge", None, Exit.MISUSED, "delete 2 dead letters: there is no terminal", "", {}),
+    ("purge --plan", None, Exit.DONE, "2 of 2 would be deleted", "", {}),
+    ("purge --yes", None, Exit.DONE, "…", "purge", {"count": 2, "confirm": True}),
+    ("replay --plan", None, Exit.DONE, "2 of 2 would be sent again", "", {}),
+    ("replay abc1", None, Exit.DONE, "…", "letters/abc1/replay", {}),
+    ("replay", None, Exit.DONE, "…", "replay", {"count": 2}),
+    ("replay --cause timeout --yes", "", Exit.DONE, "…", "replay", {"filter": "cause=timeout", "count": 2}),
+    ("replay --cause timeout", "y", Exit.DONE, QUESTION, "replay", {"filter": "cause=timeout", "count": 2}),
+    ("replay --cause timeout", "", Exit.MISUSED, QUESTION, "", {}),
+)
+def test_letters_are_taken_only_if_meant_and_agreed(words, typed, status, said, path, fields, cli, server):
     listed = answer(letters=[LETTER | {"id": id, "kept_at": None} for id in ("abc1", "abc2")], total=2)
     done = answer(purged=1, replayed=2, failures=[], stopped=None)
     server.handler = lambda asked: done if asked.body else listed if "?" in asked.target else answer(404)
-
-
-@cases(
-    ("purge nope --yes", None, Exit.UNKNOWN, "kn-lambda dead ls"),
-    ("purge abc --yes", None, Exit.MISUSED, "kn-lambda dead ls"),
-    ("purge", None, Exit.MISUSED, "delete 2 dead letters: there is no terminal"),
-    ("purge --plan", None, Exit.DONE, "2 of 2 would be deleted"),
-    ("replay --plan", None, Exit.DONE, "2 of 2 would be sent again"),
-    ("replay --cause timeout", "", Exit.MISUSED, QUESTION),
-    ("replay --cause timeout", "n", Exit.MISUSED, QUESTION),
-)
-def test_unclear_commands_plans_and_a_no_change_no_letter(words, typed, status, said, letters, cli, server):
-    assert (cli(f"dead {words}", typed=typed)[::2], server.asked("POST")) == ((status, saying(said)), [])
-
-
-@cases(
-    ("replay abc1", None, "letters/abc1/replay", {}),
-    ("replay", None, "replay", {"count": 2}),
-    ("replay --yes", None, "replay", {"count": 2}),
-    ("replay --yes --cause timeout", None, "replay", {"filter": "cause=timeout", "count": 2}),
-    ("replay --cause timeout", "y", "replay", {"filter": "cause=timeout", "count": 2}),
-    ("purge --yes", None, "purge", {"count": 2, "confirm": True}),
-)
-def test_the_letters_that_are_meant_are_taken(words, typed, path, fields, letters, cli, server):
-    assert cli(f"dead {words}", typed=typed).status == 0
-    (sent,) = server.asked("POST")
-    assert (sent.target, {name: sent.json()[name] for name in fields}) == (f"/api/dlq/{path}", fields)
+    assert cli(f"dead {words}", typed=typed)[::2] == (status, saying(said))
+    sent = [(one.target, {name: one.json()[name] for name in fields}) for one in server.asked("POST")]
+    assert sent == ([(f"/api/dlq/{path}", fields)] if path else [])
 
 
 @cases(

@@ -79,19 +79,16 @@ def test_a_configuration_that_is_none_is_named(text, home):
         found()
 
 
-def test_a_platform_that_was_started_in_a_folder_around_is_found(home):
-    started(home / RUN)
+@cases((RUN, True), ("checkout/.local/run", False), (".local/state/kn-lambda/run", False))
+def test_a_platform_is_found_that_was_started_around_or_is_the_programs_own(data, is_started, home):
+    left_by_a_platform(home / data, URL, API)
+    if is_started:
+        started(home / data)
     assert (found().server, found().token, found().third_party) == (URL, "local-token", "demo")
     assert found().cluster["api"] == API
 
 
-@cases("checkout/.local/run", ".local/state/kn-lambda/run")
-def test_so_is_that_of_the_program_itself_although_nothing_was_noted(data, home):
-    left_by_a_platform(home / data, URL, API)
-    assert found().server == URL
-
-
-def test_so_is_one_of_any_checkout_while_it_runs(home):
+def test_a_platform_of_any_checkout_is_found_while_it_runs(home):
     data = left_by_a_platform(home / "elsewhere/.local/run", URL, API)
     with found_everywhere(data.parent, state_folder(os.environ)):
         assert found().server == URL

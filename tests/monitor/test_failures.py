@@ -79,10 +79,6 @@ def test_the_last_telling_line_of_the_log_or_of_the_termination_message_gives_th
     assert classify(log, Exit(1)).reason == classify("", Exit(1, message=log)).reason == reason
 
 
-def test_a_build_that_the_kernel_killed_was_out_of_memory():
-    assert classify("error", Exit(137)).message == "the build was killed with exit code 137: out of memory"
-
-
 @cases(
     (f"using key {KEY} now", "using key *** now"),
     (f"split by colour: AKIA\x1b[0m{KEY[4:]}", "split by colour: ***"),

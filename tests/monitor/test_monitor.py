@@ -232,8 +232,10 @@ def test_the_process_stays_within_40_mib_and_sigterm_ends_its_pause_for_one_last
         assert (monitor.exit_status(), len(world.broker.tries), memory < 40) == (status, 2, True)
 
 
-def test_all_wrong_settings_are_named_at_once(world):
+@cases("0", "-1", "nan", "86401", "soon")
+def test_all_wrong_settings_are_named_at_once(seconds, world):
     wrong = {"THIRD_PARTY_ID": "", "POD_NAME": "", "BROKER_URL": "nope", "KUBERNETES_API_URL": ""}
+    wrong |= {"BUILD_DEADLINE_SECONDS": seconds, "SCAN_TIMEOUT_SECONDS": seconds}
     assert world.run(**wrong) == 1
     assert all(name in world.log[-1]["msg"] for name in wrong)
 
