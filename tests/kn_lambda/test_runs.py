@@ -7,8 +7,10 @@ import re
 import pytest
 
 from kn_lambda.errors import Exit
+from kn_lambda.output import Output
+from kn_lambda.run_texts import lines_of
 from tests.automation.tables import cases
-from tests.kn_lambda.world import answer, handlers, page, saying, written
+from tests.kn_lambda.world import Like, answer, handlers, page, saying, written
 
 PRICES = {"third_party_id": "shop", "parser_id": "prices"}
 AT = "2026-01-01T00:00:0{}+00:00"
@@ -59,6 +61,16 @@ def test_in_a_functions_folder_its_runs_are_listed(words, asked, cli, server):
     written(".", {"function.yaml": "metadata: {namespace: shop, name: mine}"})
     assert cli(f"runs ls {words}", page("runs", [])) == (0, "", saying("kn-lambda dead ls"))
     assert re.findall(r"parser_id=(\w+)", server.seen[0].target) == asked
+
+
+@cases(
+    ({"state": "waiting", "attempts": 0}, "waiting, not begun yet, last change at 2026-01-01T00:00:01Z\n…"),
+    ({"state": "running", "obstacle": "no node is free"}, "running, begun once…\nno node is free\n…"),
+)
+def test_a_job_without_a_pod_says_why(fields, told):
+    job = run(1, kind="job", event={"type": "job.start", "id": "e-1", "source": "shop"}, lines=[], **fields)
+    job["error"]["message"] = ""
+    assert "\n".join(lines_of(job, Output())) == Like(f"shop/prices, revision 2: {told}")
 
 
 OUTCOMES = """11111111  call at 00:00:01: succeeded
