@@ -56,11 +56,11 @@ def test_runs_are_listed_with_their_last_time_calls_state_error_and_next_try(cli
     assert "next try in 5 min: no vat" in cli("runs ls --all", listed).out
 
 
-@cases(("", ["mine"]), ("shop/other", ["other"]), ("-A", []), ("--all", ["mine"]))
+@cases(("", "acme mine"), ("other", "shop other"), ("-A", ""), ("--all", "acme mine"))
 def test_in_a_functions_folder_its_runs_are_listed(words, asked, cli, server):
-    written(".", {"function.yaml": "metadata: {namespace: shop, name: mine}"})
+    written(".", {"function.yaml": "metadata: {namespace: acme, name: mine}"})
     assert cli(f"runs ls {words}", page("runs", [])) == (0, "", saying("kn-lambda dead ls"))
-    assert re.findall(r"parser_id=(\w+)", server.seen[0].target) == asked
+    assert re.findall(r"_id=(\w+)", server.seen[0].target) == asked.split()
 
 
 @cases(
