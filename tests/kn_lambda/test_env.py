@@ -174,7 +174,7 @@ def test_a_plan_changes_nothing_and_says_what_comes_back_and_which_secrets_do_no
     assert (status, lost.asked) == (0, [])
     assert [line.strip() for line in out.splitlines() if "Secret" in line] == [named]
     assert out == saying("6 functions\n… 1  run, … 2  put back at once\n… 2  built again…which took 3 min\n")
-    assert out == saying("acme/slow: build it is\n… 1  cannot come back…acme/lost: impossible it is\n")
+    assert out == saying("acme/short: build…acme/slow: build… 1  cannot come back…acme/lost: impossible")
 
 
 @pytest.fixture
