@@ -133,6 +133,11 @@ def test_a_run_whose_node_is_silent_is_tried_again_when_its_pod_has_had_time_to_
     assert world.run.state == "running"
 
 
+def test_a_run_tells_why_the_cluster_refuses_its_pod(world):
+    world.cluster.refusals[FIRST] = "exceeded quota"
+    assert world.runs.obstacle(FIRST) == "exceeded quota"
+
+
 def test_runs_of_third_parties_take_turns_each_in_the_order_of_their_requests(idle):
     idle.cluster.jobs = listing = Mock(wraps=idle.cluster.jobs)
     for number, third_party in enumerate(["tp1"] * 6 + ["tp2"] * 3):
