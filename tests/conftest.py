@@ -62,6 +62,20 @@ CRDS = (
 PING_SOURCE = Path(__file__).parent / "cluster" / "pingsources.yaml"
 """A definition that is not among those of ../shared."""
 
+MARKED_FOLDERS = {Path(__file__).parent / mark: mark for mark in ("browser", "cluster", "node", "rabbitmq")}
+"""Each test in one of these folders has the mark of its name."""
+
+
+def pytest_itemcollected(item: pytest.Item) -> None:
+    if mark := MARKED_FOLDERS.get(item.path.parent):
+        item.add_marker(mark)
+
+
+def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool | None:
+    """Read no folder whose tests are all left out: in a new clone their libraries take seconds to compile."""
+    mark, asked = MARKED_FOLDERS.get(collection_path), config.option.markexpr
+    return True if mark and f"not {mark}" in asked.split(" and ") and " or " not in asked else None
+
 
 def pytest_collection_finish() -> None:
     """Spare the tests garbage collections of all that was collected, and reading AWS's API for each client.

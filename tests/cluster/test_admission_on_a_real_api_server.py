@@ -28,8 +28,6 @@ from tests.cluster.pods import (
 )
 from tests.cluster.server import Manifest, Refused, Server, refusal
 
-pytestmark = pytest.mark.cluster
-
 
 def of_first(change: Callable[[Manifest], object]) -> Callable[[Manifest], object]:
     return lambda spec: change(spec["containers"][0])

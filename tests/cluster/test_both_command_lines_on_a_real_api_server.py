@@ -21,10 +21,7 @@ ROOT = Path(__file__).parents[2]
 GOLDEN = ROOT / "tests" / "components" / "golden" / "dev.txt"
 NAMESPACE = "/api/v1/namespaces/knative-lambda-dev"
 
-pytestmark = [
-    pytest.mark.cluster,
-    needs("pulumi", "pulumi-language-python", "pulumi-resource-kubernetes"),
-]
+pytestmark = needs("pulumi", "pulumi-language-python", "pulumi-resource-kubernetes")
 
 CLI = ("pulumi", "--non-interactive", "--color", "never")
 OURS = (sys.executable, "-m", "engine", "--non-interactive", "--color", "never")

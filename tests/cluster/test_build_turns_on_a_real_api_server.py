@@ -18,8 +18,6 @@ from components.manifests import kaniko
 from tests.cluster.pods import build_objects
 from tests.cluster.server import Server
 
-pytestmark = pytest.mark.cluster
-
 
 @pytest.fixture
 def builds(server: Server, guarded: str, tmp_path: Path) -> Iterator[KubernetesBuilds]:

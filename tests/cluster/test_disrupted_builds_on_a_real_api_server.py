@@ -9,8 +9,6 @@ import pytest
 from tests.cluster.pods import build_objects
 from tests.cluster.server import Server, eventually
 
-pytestmark = pytest.mark.cluster
-
 DRAINED = {"type": "DisruptionTarget", "status": "True", "reason": "EvictionByEvictionAPI"}
 
 

@@ -19,8 +19,6 @@ from engine.aws.config import SERVICES
 from engine.kubernetes import KubernetesProviders
 from tests.cluster.server import Server
 
-pytestmark = pytest.mark.cluster
-
 REGION, ACCOUNT = "eu-west-1", "123456789012"
 NAMESPACE = f"aws-{uuid.uuid4().hex[:8]}"
 ACCOUNTS = f"/api/v1/namespaces/{NAMESPACE}/serviceaccounts"

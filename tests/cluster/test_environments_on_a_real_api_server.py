@@ -16,8 +16,6 @@ from tests.cluster.pods import REGISTRIES, build_objects, function_objects
 from tests.cluster.secrets_operator import making_secrets
 from tests.cluster.server import Server, declared_objects, eventually, refusal
 
-pytestmark = pytest.mark.cluster
-
 POLICIES = "/apis/admissionregistration.k8s.io/v1/validatingadmissionpolicies"
 BINDINGS = "/apis/admissionregistration.k8s.io/v1/validatingadmissionpolicybindings"
 

@@ -24,8 +24,6 @@ from engine.kubernetes.yaml.export import KUSTOMIZATION, export
 from tests.cluster.pods import REGISTRIES
 from tests.cluster.server import Manifest, Server, path_of
 
-pytestmark = pytest.mark.cluster
-
 
 def environment(namespace: str) -> None:
     """What every environment has: accounts, quotas, policies of all kinds, the Broker with its Triggers."""

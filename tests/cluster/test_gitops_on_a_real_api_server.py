@@ -17,8 +17,6 @@ from engine.kubernetes import KubernetesProviders
 from tests.cluster.server import Server, path_of
 from tests.cluster.test_rights_on_a_real_api_server import may
 
-pytestmark = pytest.mark.cluster
-
 
 @dataclass(frozen=True)
 class Told:

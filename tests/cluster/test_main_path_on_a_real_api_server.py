@@ -39,8 +39,6 @@ from tests.cluster.automations import automation_of
 from tests.cluster.server import Server, declared_objects
 from tests.on_the_path import needs
 
-pytestmark = pytest.mark.cluster
-
 ROOT = Path(__file__).parents[2]
 NAMESPACE = naming.namespace("dev")
 FUNCTION = FunctionId("tp1", "p1")

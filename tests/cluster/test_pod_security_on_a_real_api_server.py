@@ -12,8 +12,6 @@ from components.settings.environment_defaults import CAPACITIES
 from tests.cluster.pods import build_objects, function_objects, pod
 from tests.cluster.server import Manifest, Server, eventually, refusal
 
-pytestmark = pytest.mark.cluster
-
 
 @pytest.fixture(scope="module")
 def strict(server: Server) -> Iterator[str]:

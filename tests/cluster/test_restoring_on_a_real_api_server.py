@@ -23,8 +23,6 @@ from tests.automation.memory import MemoryStore
 from tests.cluster.automations import automation_of
 from tests.cluster.server import Server, eventually
 
-pytestmark = pytest.mark.cluster
-
 FUNCTION = FunctionId("tp1", "restored")
 NAME = naming.function_name("tp1", "restored")
 

@@ -4,8 +4,6 @@ import pytest
 
 from tests.cluster.server import Server
 
-pytestmark = pytest.mark.cluster
-
 SERVICE, MONITOR, CODE = "knative-lambda-builder", "kaniko-builder", "lambda-tp-p"
 APPLIED = [
     ("", "configmaps"),

@@ -10,8 +10,6 @@ from components.manifests import job_run
 from components.manifests.function import FunctionArgs
 from tests.cluster.server import Server, eventually
 
-pytestmark = pytest.mark.cluster
-
 
 @pytest.fixture
 def namespace(real_kubeconfig: str) -> Iterator[tuple[Server, str]]:

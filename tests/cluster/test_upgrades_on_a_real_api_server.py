@@ -23,8 +23,6 @@ from engine.kubernetes import KubernetesProviders
 from tests.cluster.secrets_operator import making_secrets
 from tests.cluster.server import Manifest, Refused, Server, collection_of, eventually, path_of, plural_of
 
-pytestmark = pytest.mark.cluster
-
 MADE = Path(__file__).parents[1] / "components" / "golden" / "made"
 
 PROBE, AT_WORK = "probe", "the stand-in is at work"

@@ -10,7 +10,7 @@ from kn_lambda.errors import Exit
 from tests.cluster.server import eventually
 from tests.node.environment import Environment
 
-pytestmark = [pytest.mark.node, pytest.mark.timeout(450)]
+pytestmark = pytest.mark.timeout(450)
 
 
 def test_a_folder_is_built_looked_at_and_deleted(environment: Environment, tmp_path: Path) -> None:

@@ -18,7 +18,7 @@ from tests.components.manifests import test_network_policies as table
 from tests.components.netpol import OURS, Address, Pod, network_args
 from tests.node.images import Images
 
-pytestmark = [pytest.mark.node, pytest.mark.timeout(450)]
+pytestmark = pytest.mark.timeout(450)
 
 PODS = {
     **table.PODS,

@@ -18,7 +18,7 @@ from tests.node.images import Images
 from tests.node.serving import serving
 from tests.registries import Registries
 
-pytestmark = [pytest.mark.node, pytest.mark.timeout(450)]
+pytestmark = pytest.mark.timeout(450)
 
 PYTHON = """
 import smtplib

@@ -21,7 +21,7 @@ from tests.node.conftest import FUNCTIONS, HOST, REGISTRY, Make
 from tests.node.environment import Environment
 from tests.node.executor import Registry
 
-pytestmark = [pytest.mark.node, pytest.mark.timeout(450)]
+pytestmark = pytest.mark.timeout(450)
 
 DEADLINE_SECONDS = 100
 CODE = {"parser.py": "def handler(event):\n    return 1\n"}

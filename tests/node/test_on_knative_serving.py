@@ -11,7 +11,7 @@ from tests.node.conftest import Make
 from tests.node.environment import Environment
 from tests.node.serving import ACTIVATOR
 
-pytestmark = [pytest.mark.node, pytest.mark.timeout(450)]
+pytestmark = pytest.mark.timeout(450)
 
 
 @pytest.fixture(scope="module")

@@ -15,7 +15,7 @@ from tests.node.conftest import FUNCTIONS, REGISTRY
 from tests.node.environment import Environment
 from tests.registries import MODULE, go_sum
 
-pytestmark = [pytest.mark.node, pytest.mark.timeout(450)]
+pytestmark = pytest.mark.timeout(450)
 
 WITH_A_PACKAGE = {
     "python": {

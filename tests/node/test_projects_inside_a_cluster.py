@@ -10,7 +10,7 @@ from tests.projects import PROJECTS
 
 SERVING = "/apis/serving.knative.dev/v1/namespaces/{}/services"
 
-pytestmark = [pytest.mark.node, pytest.mark.timeout(450)]
+pytestmark = pytest.mark.timeout(450)
 
 
 def test_ordinary_projects_answer_as_at_home(environment: Environment) -> None:

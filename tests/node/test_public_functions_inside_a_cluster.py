@@ -15,7 +15,7 @@ from tests.cluster.server import Refused, Server, eventually
 from tests.node.conftest import FUNCTIONS, REGISTRY, Make
 from tests.node.images import Images
 
-pytestmark = [pytest.mark.node, pytest.mark.timeout(450)]
+pytestmark = pytest.mark.timeout(450)
 
 SERVING = "/apis/serving.knative.dev/v1/namespaces/{}/services"
 MAPPINGS = "/apis/serving.knative.dev/v1beta1/namespaces/{}/domainmappings"

@@ -16,7 +16,7 @@ from tests.cluster.server import eventually
 from tests.node.conftest import REAL_EXECUTOR, REGISTRY, Make
 from tests.node.environment import Environment
 
-pytestmark = [pytest.mark.node, pytest.mark.timeout(450)]
+pytestmark = pytest.mark.timeout(450)
 
 TOLD = "Nothing is built: the image is "
 

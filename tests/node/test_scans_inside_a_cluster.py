@@ -10,7 +10,7 @@ from tests.node.conftest import FUNCTIONS, REGISTRY, Make
 from tests.node.environment import TOKEN, Environment
 from tests.node.images import Images
 
-pytestmark = [pytest.mark.node, pytest.mark.timeout(450)]
+pytestmark = pytest.mark.timeout(450)
 
 CODE = "def handler(event):\n    return 1\n"
 VULNERABLE = f"{CODE}# vulnerable\n"

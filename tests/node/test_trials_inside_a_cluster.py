@@ -10,7 +10,7 @@ from tests.node.serving import serving
 from tests.trials import shop
 from tests.trials.effects import try_effects
 
-pytestmark = [pytest.mark.node, pytest.mark.timeout(450)]
+pytestmark = pytest.mark.timeout(450)
 
 
 def test_a_trial_reaches_nobody_and_changes_no_file(make: Make, names, tmp_path) -> None:

@@ -15,7 +15,7 @@ from tests.registries import Registries
 
 SERVING = "/apis/serving.knative.dev/v1/namespaces/{}/services"
 
-pytestmark = [pytest.mark.node, pytest.mark.timeout(450)]
+pytestmark = pytest.mark.timeout(450)
 
 
 @pytest.fixture(scope="module")

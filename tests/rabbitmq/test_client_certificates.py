@@ -8,8 +8,6 @@ from automation.dead_letters import rabbitmq
 from tests import authority
 from tests.rabbitmq.conftest import serving
 
-pytestmark = pytest.mark.rabbitmq
-
 
 @pytest.fixture(scope="module")
 def strict(tmp_path_factory):

@@ -19,8 +19,6 @@ from tests.rabbitmq.proxy import Proxy
 from tests.rabbitmq.sinks import Forked, spawned
 from tests.servers import answering
 
-pytestmark = pytest.mark.rabbitmq
-
 TYPE = "network.notifi.lambda.job.start"
 START = "network.notifi.lambda.parser.start"
 

@@ -2,11 +2,7 @@
 
 import base64
 
-import pytest
-
 from tests.rabbitmq.sinks import ids, letters
-
-pytestmark = pytest.mark.rabbitmq
 
 
 def test_letters_are_listed_in_pages_and_stay(start):

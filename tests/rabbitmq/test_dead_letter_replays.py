@@ -10,8 +10,6 @@ import pytest
 from tests.rabbitmq.conftest import ARGS, eventually
 from tests.rabbitmq.sinks import LETTER, ids, letters
 
-pytestmark = pytest.mark.rabbitmq
-
 POISON = f"{ARGS.dead_letter_queue}-poison"
 ADDED = ("knativeerrorcode", "knativeerrordest", "knativeerrordata")
 

@@ -5,8 +5,6 @@ import pytest
 from tests.rabbitmq.conftest import eventually
 from tests.rabbitmq.sinks import ids, letters
 
-pytestmark = pytest.mark.rabbitmq
-
 
 def test_the_schedule_replays_what_has_rested_and_leaves_what_will_not_succeed(start, taker):
     sink = start(REPLAY_INTERVAL_SECONDS="0.2", REPLAY_FIRST_WAIT_SECONDS="0")

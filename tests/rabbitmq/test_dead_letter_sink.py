@@ -12,8 +12,6 @@ from components.manifests import rabbitmq_topology
 from tests.rabbitmq.conftest import ARGS, PASSWORD, eventually
 from tests.rabbitmq.sinks import LETTER, Forked, spawned
 
-pytestmark = pytest.mark.rabbitmq
-
 QUEUE = ARGS.dead_letter_queue
 
 

@@ -24,7 +24,7 @@ from tests.rabbitmq.knative import PROGRAMS, Broker
 from tests.runtimes.toolchains import toolchains
 
 ABSENT = f"{PROGRAMS} names no folder with `ingress` and `dispatcher` of eventing-rabbitmq"
-pytestmark = [pytest.mark.rabbitmq, pytest.mark.skipif(not os.environ.get(PROGRAMS), reason=ABSENT)]
+pytestmark = pytest.mark.skipif(not os.environ.get(PROGRAMS), reason=ABSENT)
 
 PARSER = "p1"
 CODE = """

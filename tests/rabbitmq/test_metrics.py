@@ -11,8 +11,6 @@ from tests.components.manifests.observability.dashboard_queries import dashboard
 from tests.components.manifests.observability.promql import selectors
 from tests.rabbitmq.conftest import eventually
 
-pytestmark = pytest.mark.rabbitmq
-
 
 @pytest.mark.parametrize("ca_secret", ["", "rabbitmq-ca"], ids=["without TLS", "with TLS"])
 def test_all_that_queries_select_of_rabbitmq_is_there(rabbit, vhost, tmp_path, ca_secret):

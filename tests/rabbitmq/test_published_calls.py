@@ -13,8 +13,6 @@ from tests.rabbitmq.test_knative_eventing import wanting
 from tests.runtimes.process import FunctionProcess
 from tests.runtimes.toolchains import toolchains
 
-pytestmark = pytest.mark.rabbitmq
-
 START = "network.notifi.lambda.parser.start"
 EVENT = {"ce-specversion": "1.0", "ce-source": "network.notifi.acme", "ce-subject": "p1", "ce-type": START}
 FOLDER = Path(os.environ.get(PROGRAMS, "/nowhere"))

@@ -8,8 +8,6 @@ from service.app import create_app
 from tests.rabbitmq.conftest import ARGS
 from tests.service.clients import Client, settings_of_app
 
-pytestmark = pytest.mark.rabbitmq
-
 EVENT = {
     "ce-id": "e-1",
     "ce-source": "network.notifi.acme",

@@ -9,8 +9,6 @@ from aio_pika.exceptions import AMQPError, ChannelInvalidStateError
 from components.manifests import rabbitmq_topology
 from tests.rabbitmq.conftest import ARGS, PASSWORD, eventually
 
-pytestmark = pytest.mark.rabbitmq
-
 EVENT = b'{"specversion":"1.0"}'
 LIMITED_TO_TWO = {"pattern": ".*", "apply-to": "queues", "priority": 99, "definition": None}
 
