@@ -188,23 +188,44 @@ def test_pulumis_own_engine_may_also_list_what_it_applies():
     assert at(rules, "*", "resources") == at(service_rules("embedded"), "*", "resources")
 
 
-@pytest.mark.parametrize("key", ["functions", "builds", "labels"])
-def test_a_policy_of_admission_denies_in_its_environment_also_when_it_cannot_be_evaluated(key):
-    that(environment("stg")).has(f"""
-        admission-{key}-policy metadata name: knative-lambda-stg-{key}
+@pytest.mark.parametrize(
+    ("key", "groups", "resources", "condition"),
+    [
+        ("functions", [""], ["pods"], """/component"].orValue('') in ["function", "trial"]"""),
+        ("builds", [""], ["pods"], """/component"].orValue('') in ["build"]"""),
+        ("builds", [""], ["pods"], """/name"].orValue('') in ["knative-lambda"]"""),
+        ("labels", ["batch", "serving.knative.dev"], ["jobs", "services"], '-stg:knative-lambda-builder"'),
+    ],
+)
+def test_a_policy_of_admission_is_in_force_for_objects_of_its_environment(key, groups, resources, condition):
+    made, name = environment("stg"), f"knative-lambda-stg-{key}"
+    spec = made[f"admission-{key}-policy"]["spec"]
+    each = {"apiVersions": ["v1"], "operations": ["CREATE", "UPDATE"]}
+    that(made).has(f"""
+        admission-{key}-policy metadata name: {name}
         admission-{key}-policy spec failurePolicy: Fail
-        admission-{key}-policy spec matchConstraints resourceRules 0 operations: [CREATE, UPDATE]
+        admission-{key}-binding metadata name: {name}
         admission-{key}-binding spec:
-            policyName: knative-lambda-stg-{key}
+            policyName: {name}
             validationActions: [Deny, Audit]
             matchResources:
                 namespaceSelector: {{matchLabels: {{kubernetes.io/metadata.name: knative-lambda-stg}}}}
     """)
+    assert name in made.outputs["platform-admission"]["policies"]
+    assert condition in spec["matchConditions"][0]["expression"]
+    assert spec["matchConstraints"]["resourceRules"] == [
+        {"apiGroups": [group], "resources": [kind], **each}
+        for group, kind in zip(groups, resources, strict=True)
+    ]
+    rules = dict.fromkeys(at(spec, "variables", "*", "name"))
+    for rule, validation in zip(rules, spec["validations"], strict=True):
+        assert validation["expression"] == f"size(variables.{rule}) == 0"
+        assert f'variables.{rule}.join(", ")' in validation["messageExpression"], "names the offenders"
+        assert "; " in validation["message"], "and the remedy"
 
 
-def test_admission_guards_trials_as_functions_and_allows_the_stacks_registries_whatever_their_order():
-    spec = having(allowedRegistries="ghcr.io/team")["admission-functions-policy"]["spec"]
-    assert 'in ["function", "trial"]' in spec["matchConditions"][0]["expression"]
-    images = at(spec, "variables", "images", "expression")
+def test_admission_allows_the_stacks_registries_whatever_their_order():
+    policy = having(allowedRegistries="ghcr.io/team")["admission-functions-policy"]
+    images = at(policy, "spec", "variables", "images", "expression")
     assert '["ghcr.io/team/"].exists(r, c.image.startsWith(r))' in images
     assert admission_policies.function_policy("p", "ab") == admission_policies.function_policy("p", "bab")

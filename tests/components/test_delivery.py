@@ -4,12 +4,13 @@ import re
 
 import pytest
 
+from components.broker import Broker, BrokerArgs
 from components.settings import EVENT_TYPES
 from service.consumer.settings import read as read_consumer
 from service.dead_letters.settings import MAX_PATIENCE_SECONDS
 from service.dead_letters.settings import read as read_sink
 from service.settings import read as read_service
-from tests.components.declaring import environment, having
+from tests.components.declaring import declare, environment, having
 from tests.components.facts import RESTRICTED, labels, secret_at, that, variables
 
 SINK = "knative-lambda-dlq-handler"
@@ -73,6 +74,16 @@ def test_events_of_others_come_to_the_port_that_only_the_broker_reaches_and_refu
         eventing-refused-trigger metadata annotations rabbitmq.eventing.knative.dev/cpu-request: 10m
     """)
     that(told(environment(), "service")).has('{BROKER_PORT: "8082", FUNCTION_REPORT_REFUSED: "true"}')
+
+
+def test_a_broker_alone_finds_the_same_port_but_for_a_service_elsewhere():
+    args = BrokerArgs(
+        broker_name="b", namespace="ns", rabbitmq_cluster="r", rabbitmq_namespace="r", event_types=()
+    )
+    alone, local = declare(lambda: Broker("eventing", args)), having("subscriberUri", environment="local")
+    uri = "eventing-foreign-events-trigger spec subscriber uri"
+    that(alone).has(f"{uri}: http://knative-lambda-builder.ns.svc.cluster.local:8082/foreign-events")
+    that(local).has(f"{uri}: http://127.0.0.1:1/foreign-events")
 
 
 def test_addresses_of_subscriber_and_dead_letter_sink_replace_services():

@@ -20,6 +20,19 @@ def configuration(made):
     return dict(line.split(" = ") for line in text.splitlines())
 
 
+def test_outputs_have_what_clients_of_rabbitmq_need():
+    that(environment().outputs["platform-backing"]).has(f"""
+        amqp_host: {HOST}.cluster.local
+        amqp_port: 5671
+        amqp_handler_secret: knative-lambda-dead-letters-user-credentials
+        amqp_consumer_secret: ""
+        tls_secret: rabbitmq-cluster-dev-tls
+    """)
+    stored, plain = (having(key).outputs["platform-backing"] for key in ("secretsStore", "tlsEnabled"))
+    assert stored["amqp_handler_secret"] == "knative-lambda-dead-letters-rabbitmq"
+    assert plain["amqp_port"] == 5672
+
+
 @pytest.mark.parametrize(("name", "replicas"), [("dev", 1), ("stg", 2), ("prd", 3)])
 def test_knative_serves_inside_the_cluster_only_and_scales_to_zero(name, replicas):
     """The cluster's default class of Brokers is left alone: eventing-rabbitmq refuses its configuration."""

@@ -1,4 +1,4 @@
-"""What Flux hears of an environment. What it may do there is tried in tests/cluster."""
+"""What Flux hears of an environment, and what it may do there."""
 
 import functools
 import hashlib
@@ -64,6 +64,16 @@ def test_a_token_that_only_fluxs_namespace_has_tells_the_stack_no_address():
     made = gitops(token=None, token_secret="from-the-store")
     that(made).has("{g-token: null, g-build-complete-receiver spec secretRef name: from-the-store}")
     assert subscribers(made) == made.outputs["g"]["webhook_paths"] == {}
+
+
+def test_environments_of_one_cluster_do_not_meet_in_fluxs_namespace():
+    def names(made):
+        objects = [made[name] for name, sent in made.requests.items() if sent.custom]
+        of_flux = [one for one in objects if one["metadata"]["namespace"] == "flux-system"]
+        return {(one["kind"], one["metadata"]["name"]) for one in of_flux}
+
+    dev, prd = names(gitops(**ALERTS)), names(gitops(**ALERTS, environment="prd"))
+    assert (len(dev), len(prd), dev & prd) == (10, 10, set())
 
 
 def test_a_ready_function_refreshes_configurations_a_build_scans_images_and_a_critical_alert_remedies():
@@ -133,6 +143,22 @@ def test_errors_of_what_was_set_off_are_told_where_an_address_is_given():
         g-alert spec eventSeverity: error
         g-alert spec eventSources * kind: [GitRepository, ImageRepository, Kustomization, Kustomization]
         g-alert spec eventSources * name: [config, lambda-images-dev, a, policies]
+    """)
+
+
+def test_flux_may_apply_what_a_functions_manifests_hold_and_nothing_else():
+    verbs = "verbs: [get, list, watch, create, patch, delete]"
+    assert gitops().outputs["g"]["account"] == "knative-lambda-gitops-dev"
+    that(gitops()).has(f"""
+        g-identity metadata namespace: flux-system
+        g-identity automountServiceAccountToken: false
+        g-binding metadata namespace: knative-lambda-dev
+        g-binding subjects: [{{kind: ServiceAccount, name: knative-lambda-gitops-dev, {FLUX}}}]
+        g-role metadata namespace: knative-lambda-dev
+        g-role rules:
+            - {{apiGroups: [""], resources: [configmaps, serviceaccounts], {verbs}}}
+            - {{apiGroups: [serving.knative.dev], resources: [services], {verbs}}}
+            - {{apiGroups: [eventing.knative.dev], resources: [triggers], {verbs}}}
     """)
 
 

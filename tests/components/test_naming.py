@@ -49,6 +49,11 @@ def test_two_functions_or_builds_never_share_a_name(one, other):
     assert (naming.job_name("a", "b", one[0]) == naming.job_name("a", "b", other[0])) == (one[0] == other[0])
 
 
+@pytest.mark.parametrize(("one", "other"), [(["ab"], ["a", "b"]), (["a", ""], ["a"]), ([], [""])])
+def test_a_digest_tells_the_borders_of_its_parts(one, other):
+    assert naming.digest(*one) != naming.digest(*other)
+
+
 @pytest.mark.parametrize(
     ("named", "parts", "name"),
     [

@@ -1,6 +1,7 @@
 """An environment as a whole: its resources, outputs and order, and what importing its program costs."""
 
 import importlib.util
+import inspect
 import json
 import subprocess
 import sys
@@ -46,6 +47,26 @@ def test_outputs_of_an_environment_are_exported(name):
         "service_repository": f"knative-lambda-builder-{name}",
         "base_images": "",
     }
+
+
+def test_the_local_environment_has_a_broker_and_no_rabbitmq():
+    that(environment("local").exports).has("""
+        broker_url: http://knative-lambda-broker-local-broker-ingress.knative-lambda-local.svc.cluster.local
+        dead_letter_sink: ""
+        amqp_host: ""
+        amqp_publisher_secret: ""
+    """)
+
+
+@pytest.mark.parametrize("key", ["awsOidcIssuerUrl", "secretsStore", "eventingDelivery"])
+def test_each_component_has_the_outputs_that_its_class_declares(key):
+    made = having(key)
+    modules = [module for name, module in sys.modules.items() if name.startswith("components.")]
+    classes = {name: each for module in modules for name, each in inspect.getmembers(module, inspect.isclass)}
+    for kind, name, _ in made.identities():
+        if kind.startswith("knative-lambda:") and not kind.endswith(":Repository"):
+            component = classes[kind.rpartition(":")[2].replace("Backing", "Dependencies")]
+            assert made.outputs[name].keys() == component.__annotations__.keys(), name
 
 
 def test_namespaced_objects_wait_for_the_namespace():

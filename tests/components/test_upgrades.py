@@ -130,6 +130,12 @@ def test_an_upgrade_changes_only_what_can_change(tmp_path, waits, request, name,
     assert {name: fields for name, fields in changed.items() if fields} == {}
 
 
+def test_fields_of_a_broker_that_no_key_sets_are_left_as_they_are():
+    kept = environment().requests["platform-eventing-broker"].ignoreChanges
+    delivery = environment()["eventing-broker"]["spec"]["delivery"]
+    assert set(kept) == {f"spec.delivery.{key}" for key in delivery if key != "deadLetterSink"}
+
+
 @pytest.mark.parametrize(("new", "changed"), [([1, UNKNOWN], []), ([1, 3], ["spec"]), ([1], ["spec"])])
 def test_a_list_has_changed_unless_a_preview_does_not_know_its_items(new, changed):
     assert [*changes({"spec": [1, 2]}, {"spec": new}, IMMUTABLE["rabbitmq.com/v1beta1:Binding"])] == changed

@@ -71,8 +71,26 @@ def test_what_cannot_be_an_image_or_is_none_is_named(store, tmp_path):
             store.resolve(text)
 
 
-def test_garbage_and_what_a_killed_builder_left_leave_the_disk(store):
-    digest = add(store)
-    (store.root / "tmp/add-killed").mkdir()
-    assert store.collect_garbage(min_age_seconds=-1) == (digest,)
-    assert os.listdir(store.root / "tmp") == os.listdir(store.root / "images") == []
+def test_a_builtin_image_is_its_configuration(store):
+    assert store.register_builtin("python:3", CONFIG) == store.register_builtin("python:3", CONFIG)
+    assert (store.resolve("python:3").config, os.listdir(store.resolve("python:3").rootfs)) == (CONFIG, [])
+
+
+def test_an_image_outlives_a_tag_and_takes_the_others_along(store):
+    digest = add(store, tag="functions:other")
+    store.tag("functions:acme", digest)
+    store.remove("functions:other")
+    assert [(one.digest, one.references) for one in store.list()] == [(digest, ("functions:acme",))]
+    store.remove(f"functions@{digest}")
+    assert store.list() == ()
+    with pytest.raises(ImageNotFound, match=r"no image 'functions:acme' in the local store$"):
+        store.resolve("functions:acme")
+
+
+def test_garbage_is_what_is_old_and_not_in_use(store):
+    digest, leftover = add(store), store.root / "tmp/add-killed"
+    leftover.mkdir()
+    os.utime(leftover, (1, 1))
+    assert (store.collect_garbage(), leftover.exists()) == ((), False)
+    assert store.collect_garbage(in_use=[digest], min_age_seconds=-1) == ()
+    assert (store.collect_garbage(min_age_seconds=-1), store.list()) == ((digest,), ())

@@ -162,6 +162,16 @@ def test_a_trial_reaches_nothing(values):
     assert let_through(policies(**values), rows) == let_through(policies(**values), rows, "UDP") == []
 
 
+def test_each_policy_is_declared_and_seen_in_the_table():
+    """So tests/node, which tries the table in a cluster, fails without it. `dns` selects all pods as well."""
+    keys = "default-deny dns functions builds service dead-letters broker-ingress dispatchers source"
+    names = environment().outputs["platform-network"]["policies"]
+    assert names == [f"knative-lambda-{key}" for key in keys.split()]
+    that(environment()).has("network-default-deny spec: {podSelector: {}, policyTypes: [Ingress, Egress]}")
+    for policy in (made := policies())[1:]:
+        assert let_through([each for each in made if each is not policy], ALLOWED + DENIED) != ALLOWED
+
+
 @pytest.mark.parametrize("protocol", ["UDP", "TCP"])
 @pytest.mark.parametrize("source", ["function", "build", "service", "dispatcher"])
 def test_dns_is_reached_wherever_it_is(source, protocol):
@@ -247,6 +257,12 @@ def test_a_consumer_stands_for_brokers_dispatchers_and_sources():
     check(made, opens="consumer -> service 8080 8082, rabbitmq 5672, gateway 8081, activator 8012")
     check(made, closes="consumer -> aws 443, api server 6443, dead letters 8080")
     check(made, closes="dispatcher -> service 8080")
+
+
+def test_a_range_that_holds_no_metadata_address_has_no_exceptions():
+    """The API server refuses exceptions outside their range."""
+    rules = network_policies(network_args(api_server_cidr="10.0.0.0/28"))["builds"]["spec"]["egress"]
+    assert rules[-1]["to"] == [{"ipBlock": {"cidr": "10.0.0.0/28"}}]
 
 
 @pytest.mark.parametrize("mesh", MESHES.values(), ids=MESHES)

@@ -11,7 +11,7 @@ from botocore.loaders import create_loader
 
 from components.manifests.aws_regions import is_aws, of_registry
 from components.manifests.flux import FluxResource
-from components.settings import KEYS, PlatformSettings, SettingsError
+from components.settings import ENVIRONMENTS, KEYS, PlatformSettings, SettingsError
 from components.settings.scan import SCANNER_IMAGE
 from tests.components.declaring import ROOT, configured, declare, parse
 from tests.components.every_key import EVERY_KEY, TABLE
@@ -136,6 +136,10 @@ def test_secrets_come_from_a_store_only_if_there_is_one_and_it_has_them():
     assert not parse(secretsStored="storage, rabbitmq").secrets.holds("storage")
 
 
+def test_a_token_in_fluxs_namespace_needs_no_triggers():
+    assert parse(gitopsEnabled="true", gitopsTokenSecret="from-the-store").gitops.triggers == 0
+
+
 @pytest.mark.parametrize("region", ["auto", "fr-par", "gra", "fsn1", "us-west-004", "nyc3", "RegionOne"])
 def test_regions_of_s3_compatible_storage_have_any_name(region):
     settings = parse(storageEndpoint="https://s3.test", storageRegion=region)
@@ -210,6 +214,12 @@ def test_the_stack_to_try_means_the_registry_and_the_storage_that_try_yaml_makes
     assert found["storageAccessKeyId"] == told["ROOT_ACCESS_KEY"]
     assert (found["storageRegion"] or found["awsRegion"]) == told["VGW_REGION"]
     assert f"mkdir -p {buckets}\n" in container("storage")["command"][2]
+
+
+def test_the_stack_files_are_where_the_project_says():
+    project = yaml.safe_load((ROOT / "Pulumi.yaml").read_text())
+    assert (project["name"], project["stackConfigDir"]) == ("knative-lambda", "stacks")
+    assert {path.name.split(".")[1] for path in STACKS.glob("Pulumi.*.yaml")} == {*ENVIRONMENTS, "try"}
 
 
 def test_every_key_is_described_in_the_readme_and_no_other():

@@ -94,11 +94,35 @@ def test_items_of_keyed_lists_are_owned_one_by_one_atomic_lists_whole_and_defaul
     assert policy[f"{CONTAINERS}.0.imagePullPolicy"] == "Never"
 
 
+def test_labels_and_finalizers_are_owned_one_by_one(api):
+    api.apply("configmaps/a", configmap(labels={"x": "1"}, finalizers=["example.com/one"]))
+    both = api.apply("configmaps/a", configmap(labels={"y": "2"}, finalizers=["example.com/two"]), "two")
+    left = api.apply("configmaps/a", configmap())
+    api.patch("configmaps/a", {"metadata": {"finalizers": None}})
+
+    assert (both["metadata.labels"], len(both["metadata.finalizers"])) == ({"x": "1", "y": "2"}, 2)
+    assert (left["metadata.labels"], left["metadata.finalizers"]) == ({"y": "2"}, ["example.com/two"])
+    second = fields(finalizers={'v:"example.com/two"': {}}, labels=fields("y"))
+    assert owners(both)["two"] == fields(metadata=second)
+
+
+BODY = deployment(WEB | {"ports": [{"containerPort": 80}]})
+PORT = {'k:{"containerPort":80,"protocol":"TCP"}': fields(". containerPort")}
+
+
+def test_a_post_owns_all_that_the_object_has_with_its_defaults(api):
+    spec = owners(api.post(DEPLOYMENTS, BODY, fieldManager="one"))["one Update"]["f:spec"]
+    web = spec["f:template"]["f:spec"]["f:containers"]['k:{"name":"web"}']
+    assert spec.items() >= fields("progressDeadlineSeconds replicas revisionHistoryLimit selector").items()
+    assert "f:maxSurge" in spec["f:strategy"]["f:rollingUpdate"]
+    assert web.items() >= fields(". image imagePullPolicy name resources terminationMessagePath").items()
+    assert web["f:ports"].items() >= {key: one | fields("protocol") for key, one in PORT.items()}.items()
+
+
 def test_an_apply_owns_only_what_it_says_and_the_status_is_owned_apart(api):
     status = {"status": {"collisionCount": 3}}
-    created = api.apply(DEPLOYMENT, deployment(WEB | {"ports": [{"containerPort": 80}]}) | status)
-    port = {'k:{"containerPort":80,"protocol":"TCP"}': fields(". containerPort")}
-    pod = fields(containers={'k:{"name":"web"}': fields(". image name", ports=port)})
+    created = api.apply(DEPLOYMENT, BODY | status)
+    pod = fields(containers={'k:{"name":"web"}': fields(". image name", ports=PORT)})
     spec = fields("replicas selector", template=fields(metadata=fields(labels=fields("app")), spec=pod))
     assert (owners(created)["one"], created["status.collisionCount"]) == (fields(spec=spec), None)
 

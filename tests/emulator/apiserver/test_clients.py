@@ -12,9 +12,11 @@ from dataclasses import replace
 
 import pytest
 
+from emulator.apiserver.protobuf import MAGIC
 from tests.emulator.apiserver.client import JOBS, KNATIVE, KSERVICES, RBAC, SIDE, WEB, deployment, job, made
 from tests.on_the_path import needs
 
+PROTOBUF = "vnd.kubernetes.protobuf"
 KSERVICE, POD = made("serving.knative.dev/v1/Service", **KNATIVE), made("Pod", spec={"containers": [WEB]})
 
 
@@ -98,3 +100,19 @@ def test_kubectl_creates_small_kinds_by_protobuf_and_is_told_a_way_for_others(ku
     assert "--dry-run=client -o yaml | kubectl apply -f -" in kubectl("create job a --image=web:1")
     written = json.loads(kubectl("create job a --image=web:1 --dry-run=client -o json"))
     assert kubectl("apply -f -", written) == "job.batch/a created"
+
+
+def test_protobuf_leaves_out_fields_that_were_never_set_and_is_read_whole_or_refused(local_api):
+    def field(number, value):
+        return bytes([number << 3 | 2, len(value)]) + value
+
+    def body(content, kind=b"Secret"):
+        return MAGIC + field(1, field(1, b"v1") + field(2, kind)) + field(2, content)
+
+    metadata = field(1, field(1, b"s") + field(2, b"") + field(5, b""))
+    whole = body(metadata + field(2, field(1, b"a") + field(2, b"\xff")) + field(3, b""))
+    wrong = [b"{}", MAGIC, whole[:-1], body(b"\x08\x01"), body(b"", b"Pod"), body(field(1, field(14, b"x")))]
+    *refused, secret = (local_api.post("secrets", one, media=PROTOBUF) for one in [*wrong, whole])
+    assert [one.status for one in refused] == [400, 400, 400, 400, 415, 415]
+    assert (secret["data"], secret["type"]) == ({"a": "/w=="}, "Opaque")
+    assert secret["metadata.generateName"] is None

@@ -1,5 +1,7 @@
 """Deleting: preconditions, finalizers, owners and their dependents, collections, namespaces."""
 
+import itertools
+
 import pytest
 
 from tests.emulator.apiserver.client import UNKNOWN_UID, configmap, made
@@ -51,6 +53,15 @@ def test_a_namespace_takes_nothing_new_while_it_goes_with_all_in_it_but_default_
     api.gone(namespace)
     assert api.get("configmaps")["items"] == api.get("secrets")["items"] == []
     assert api.delete("/api/v1/namespaces/default").says(403, "this namespace may not be deleted")
+
+
+@pytest.mark.parametrize(("policy", "order"), [("Background", 1), ("Foreground", -1)])
+def test_dependents_go_after_their_owner_or_before_it(api, policy, order):
+    owned(api, "grandchild", owned(api, "child", owned(api, "owner")))
+    with api.watch("configmaps", resourceVersion=api.get("configmaps").version) as events:
+        api.delete("configmaps/owner", {"propagationPolicy": policy})
+        deleted = (one["object.metadata.name"] for one in events if one["type"] == "DELETED")
+        assert list(itertools.islice(deleted, 3)) == ["owner", "child", "grandchild"][::order]
 
 
 @pytest.mark.parametrize("between", [[], ["child"]])

@@ -1,4 +1,4 @@
-"""Lists, watches and logs, and who may read them. Tables and discovery are kubectl's: test_clients.py."""
+"""Lists, watches, tables, discovery and logs, and who may read them."""
 
 import asyncio
 import itertools
@@ -13,6 +13,7 @@ from tests.emulator.apiserver.running import local_server
 from tests.waiting import wait_for
 
 NOTHING = {"fieldSelector": "metadata.name=none", "timeoutSeconds": 1}
+TABLE = {"Accept": "application/json;as=Table;v=v1;g=meta.k8s.io,application/json"}
 
 
 def changes(events, count):
@@ -71,6 +72,36 @@ def test_a_watch_ends_with_a_410_its_client_or_its_server(pool, monkeypatch):
         events = (watching := api.watch("configmaps")).__enter__()
     assert {one["type"] for one in events} == {"ADDED"}
     watching.__exit__(None, None, None)
+
+
+def test_objects_can_be_had_as_tables(api):
+    api.post(JOBS, job())
+    api.post("configmaps", configmap("a", {"x": "1", "y": "2"}))
+    jobs, one = api.get(JOBS, headers=TABLE), api.get("configmaps/a", headers=TABLE)
+    columns = [column["name"] for column in jobs["columnDefinitions"]]
+    assert columns[:5] == ["Name", "Status", "Completions", "Duration", "Age"]
+    assert (jobs["rows.0.cells"][:3:2], jobs["rows.0.object.metadata.name"]) == (["a", "0/1"], "a")
+    assert (one["kind"], one["rows.0.cells"][:2]) == ("Table", ["a", 2])
+    with api.watch("configmaps", headers=TABLE) as events:
+        assert next(events)["object.kind"] == "Table"
+
+
+def test_discovery_and_openapi_say_what_there_is_and_what_it_can(api):
+    groups = {one["name"]: one["preferredVersion"]["version"] for one in api.get("/apis")["groups"]}
+    resources = {one["name"]: one for one in api.get("/api/v1")["resources"]}
+    assert (api.get("/api")["versions"], api.get("/apis/batch")["kind"]) == (["v1"], "APIGroup")
+    assert groups["batch"] == groups["rbac.authorization.k8s.io"] == "v1"
+    assert resources["pods"].items() >= {"kind": "Pod", "singularName": "pod", "shortNames": ["po"]}.items()
+    assert {"create", "delete", "get", "list", "patch", "update", "watch"} <= set(resources["pods"]["verbs"])
+    assert (resources["pods/log"]["verbs"], resources["namespaces"]["namespaced"]) == (["get"], False)
+
+    document = api.get(api.get("/openapi/v3")["paths.apis/batch/v1.serverRelativeURL"].partition("?")[0])
+    env = next(one for name, one in document["components.schemas"].items() if name.endswith("v1.Container"))
+    env = env["properties"]["env"]
+    patch = document["paths"]["/apis/batch/v1/namespaces/{namespace}/jobs/{name}"]["patch"]
+    assert (env["x-kubernetes-list-map-keys"], env["x-kubernetes-patch-merge-key"]) == (["name"], "name")
+    assert "application/apply-patch+yaml" in patch["requestBody"]["content"]
+    assert patch["x-kubernetes-group-version-kind"] == {"group": "batch", "version": "v1", "kind": "Job"}
 
 
 def test_all_that_is_discovered_can_be_listed_and_only_health_and_version_need_no_token(local_api):
@@ -152,7 +183,10 @@ def test_only_a_role_allows_verbs_on_resources_and_names_in_its_namespace_and_re
         return bot.post("/apis/authorization.k8s.io/v1/selfsubjectaccessreviews", body)["status.allowed"]
 
     why = f'User "system:serviceaccount:{api.namespace}:bot" cannot get resource "configmaps"'
+    why += f' in API group "" in the namespace "{api.namespace}"'
     assert bot.get("configmaps/a").says(403, f'Forbidden: configmaps "a" is forbidden: {why}')
+    assert bot.get("configmaps/a")["details"] == {"name": "a", "kind": "configmaps"}
+    assert bot.get("/api/v1/namespaces").says(403, '"namespaces" in API group "" at the cluster scope')
     assert replace(api, token="unknown").get("configmaps").says(401, "Unauthorized")
 
     rules = [{"resources": ["configmaps"], "verbs": ["list"]}, {"resources": ["pods"], "verbs": ["get"]}]

@@ -1,18 +1,31 @@
-"""The store as controllers in the same process use it: Knative's kinds, and its file."""
+"""The store as controllers in the same process use it: Knative's kinds, watches, and its file."""
 
 import os
 
 import pytest
 
 from emulator.apiserver.errors import ApiError
-from emulator.apiserver.kinds import CONFIGMAP, EVENT, KSERVICE, NAMESPACE, POD, SECRET, TRIGGER
+from emulator.apiserver.kinds import CONFIGMAP, EVENT, JOB, KINDS, KSERVICE, NAMESPACE, POD, SECRET, TRIGGER
 from emulator.apiserver.schemas.quantities import canonical, number
-from emulator.apiserver.store import Store
-from tests.emulator.apiserver.client import KNATIVE, WEB
+from emulator.apiserver.store import Store, Write
+from tests.emulator.apiserver.client import KNATIVE, WEB, deployment, job
 
+WORKLOAD = {"spec": deployment(WEB)["spec"] | {"serviceName": "s"}}
 MINIMAL = {
+    **dict.fromkeys(["Deployment", "ReplicaSet", "StatefulSet", "DaemonSet"], WORKLOAD),
+    **{f"{scope}RoleBinding": {"roleRef": {"kind": "ClusterRole", "name": "r"}} for scope in ("", "Cluster")},
     "Pod": {"spec": {"containers": [WEB]}},
+    "Service": {"spec": {"ports": [{"port": 80}], **KNATIVE["spec"]}},
     "Event": {"involvedObject": {"kind": "Pod", "name": "p"}},
+    "Job": {"spec": job()["spec"]},
+    "CronJob": {"spec": {"schedule": "* * * * *", "jobTemplate": {"spec": job()["spec"]}}},
+    "HorizontalPodAutoscaler": {"spec": {"maxReplicas": 1, "scaleTargetRef": {"kind": "Job", "name": "a"}}},
+    "EndpointSlice": {"addressType": "IPv4", "endpoints": []},
+    "LimitRange": {"spec": {"limits": []}},
+    "PriorityClass": {"value": 1},
+    "StorageClass": {"provisioner": "p"},
+    "Configuration": KNATIVE,
+    "Revision": {"spec": KNATIVE["spec"]["template"]["spec"]},
     "Trigger": {"spec": {"broker": "b", "subscriber": {"uri": "http://example.com"}}},
 }
 """What a kind needs beyond its metadata."""
@@ -47,19 +60,63 @@ def values(store):
     return {one["metadata"]["name"]: one.get("data", {}).get("k") for one in found}
 
 
-def test_knatives_kinds_get_what_their_webhooks_fill_in_and_refuse():
+def test_every_kind_can_be_created_listed_and_deleted_with_its_dependents_at_once():
     store = Store()
-    spec = create(store, KSERVICE, **KNATIVE)["spec"]
-    create(store, TRIGGER)
-    assert spec["template"]["spec"].items() >= {"containerConcurrency": 0, "timeoutSeconds": 300}.items()
-    assert spec["traffic"] == [{"latestRevision": True, "percent": 100}]
+    for kind in KINDS.values():
+        created = create(store, kind, unknown="is dropped")
+        assert (created["apiVersion"], created["kind"]) == (kind.api_version, kind.kind)
+        assert (created in store.list(kind), "unknown" in created) == (True, False)
+        inside = {"namespace": "a"} if kind is NAMESPACE else {}
+        create(store, SECRET, "dependent", owned_by(created) | inside)
+        store.delete(kind, "default", "a")
+        assert (refusal(store.get, kind, "default", "a")[:3], store.list(SECRET)) == ("404", [])
+    assert store.list(CONFIGMAP, "a") == []
+
+
+def test_objects_are_copied_in_stay_as_they_were_handed_out_and_share_one_count_of_versions():
+    store, body = Store(), {"metadata": {"name": "a", "namespace": "default"}, "data": {"k": "1"}}
+    first, body["data"]["k"] = store.create(CONFIGMAP, body), "2"
+    assert (values(store), "uid" in body["metadata"]) == ({"a": "1"}, False)
+    store.update(CONFIGMAP, body)
+    assert (first["data"], refusal(store.update, CONFIGMAP, first)[:12]) == ({"k": "1"}, "409 Conflict")
+
+    pod = create(store, POD)
+    running, again = (store.update_status(POD, "default", "a", {"phase": "Running"}) for _ in range(2))
+    assert (running["status"], running["spec"]) == ({"phase": "Running"}, pod["spec"])
+    assert version(pod) - 2 == version(first) == version(again) - 3 == store.storage.revision - 3
+    assert refusal(store.update_status, POD, "default", "gone", {}).startswith("404")
+    assert "field is immutable" in refusal(patch, store, POD, spec={"restartPolicy": "Never"})
+
+
+def test_knatives_kinds_get_what_their_webhooks_fill_in_and_refuse():
+    def apply(manager, image="x:1"):
+        spec = {"template": {"spec": {"containers": [{"image": image}]}}}
+        return store.apply(KSERVICE, "default", "a", {"spec": spec}, Write(manager))
+
+    store = Store()
+    created, _ = apply("one"), create(store, TRIGGER)
+    probe = {"tcpSocket": {"port": 0}, "successThreshold": 1}
+    container = {"image": "x:1", "name": "user-container", "resources": {}, "readinessProbe": probe}
+    spec = {"containerConcurrency": 0, "timeoutSeconds": 300, "enableServiceLinks": False}
+    assert created["spec"]["template"] == {"spec": spec | {"containers": [container]}}
+    assert created["spec"]["traffic"] == [{"latestRevision": True, "percent": 100}]
+    assert (apply("one") is created, created["metadata"]["generation"]) == (True, 1)
     for told, begin, text in [
+        (refusal(apply, "two", "y:1"), "409", 'conflict with "one": .spec.template.spec.containers'),
         (refusal(create, store, KSERVICE, "b", spec={}), "400", "field(s): spec.template.spec.containers"),
         (refusal(create, store, TRIGGER, "b", spec={}), "400", "got none: spec.subscriber.ref"),
         (refusal(patch, store, KSERVICE, how="strategic", spec={}), "415", ""),
         (refusal(patch, store, TRIGGER, spec={"broker": "other"}), "400", "Immutable fields changed"),
+        (refusal(store.apply, JOB, "default", "a", job({}), Write("a")), "500", "list without key"),
     ]:
         assert (told[:3], text in told) == (begin, True), told
+
+
+@pytest.mark.parametrize("propagation", ["Background", "Foreground"])
+def test_a_namespace_takes_along_what_it_owns_elsewhere(propagation):
+    create(store := Store(), name="elsewhere", metadata=owned_by(create(store, NAMESPACE)))
+    store.delete(NAMESPACE, None, "a", propagation=propagation)
+    assert (values(store), store.find(NAMESPACE, None, "a")) == ({}, None)
 
 
 @pytest.fixture
@@ -117,7 +174,11 @@ def test_a_full_disk_refuses_the_write_and_harms_no_other(path, monkeypatch):
 
 
 def test_quantities_are_read_and_kept_as_by_the_real_server():
-    kept = {"0.5": "500m", ".5Gi": "512Mi", "1000k": "1M", "1000Ki": "1000Ki", 2: "2", "0Mi": "0"}
+    kept = {"1024Mi": "1Gi", "1000m": "1", "0.5": "500m", ".5Gi": "512Mi", "1000k": "1M"}
+    kept |= {"1.1Gi": "1181116006400m"}
+    kept |= {"1000Ki": "1000Ki", "2Ki": "2Ki", "1e3": "1e3", 2: "2", 0.1: "100m", "0": "0", "0Mi": "0"}
     kept |= dict.fromkeys(["", "Mi", "1Q", "one", "1 Gi", "--1"])
     assert {text: canonical(text) for text in kept} == kept
     assert [number(text) for text in ("500m", "2", "64Mi", "1G", "1.5")] == [0.5, 2, 64 << 20, 1e9, 1.5]
+    with pytest.raises(ValueError, match="'12 pigs' is no quantity"):
+        number("12 pigs")

@@ -6,6 +6,7 @@ from tests.emulator.apiserver.client import (
     DEPLOYMENTS,
     JOBS,
     RBAC,
+    SIDE,
     UNKNOWN_UID,
     WEB,
     binding,
@@ -15,7 +16,7 @@ from tests.emulator.apiserver.client import (
     made,
 )
 
-POD = "spec.template.spec"
+POD, STRATEGIC = "spec.template.spec", "strategic-merge"
 FIRST = f"{POD}.containers[0]"
 MORE = {"app": "a", "more": "1"}
 
@@ -120,25 +121,117 @@ def test_immutable_fields_stay_whatever_the_way_of_writing(api, resource, first,
         assert (answer.status, answer.causes) == (422, causes), answer
 
 
-def test_the_server_fills_in_names_and_defaults_and_keeps_quantities_in_its_own_form(api):
+def test_a_job_and_its_pod_get_the_defaults_that_clients_rely_on(api):
+    container = WEB | {"readinessProbe": {"httpGet": {"port": 8080}}, "ports": [{"containerPort": 8080}]}
+    container["env"] = [{"name": "N", "valueFrom": {"fieldRef": {"fieldPath": "metadata.name"}}}]
+    container["resources"] = {"limits": {"cpu": "1000m", "memory": "1024Mi"}}
+    token = {"sources": [{"serviceAccountToken": {"path": "t"}}]}
+    volumes = [{"name": "t", "projected": token}, {"name": "e"}]
+    created = api.post(JOBS, job(container, pod={"volumes": volumes}))
+    owned = {"controller-uid": created["metadata.uid"], "job-name": "a"}
+    probe = {"timeoutSeconds": 1, "periodSeconds": 10, "successThreshold": 1, "failureThreshold": 3}
+    first = "template.spec.containers.0"
+    expected = {
+        "selector": {"matchLabels": {"batch.kubernetes.io/controller-uid": created["metadata.uid"]}},
+        "template.metadata.labels": owned | {f"batch.kubernetes.io/{name}": owned[name] for name in owned},
+        "parallelism": 1,
+        "completions": 1,
+        "backoffLimit": 6,
+        "completionMode": "NonIndexed",
+        "podReplacementPolicy": "TerminatingOrFailed",
+        "template.spec.dnsPolicy": "ClusterFirst",
+        "template.spec.terminationGracePeriodSeconds": 30,
+        "template.spec.volumes.0.projected.defaultMode": 0o644,
+        "template.spec.volumes.0.projected.sources.0.serviceAccountToken.expirationSeconds": 3600,
+        "template.spec.volumes.1": {"name": "e", "emptyDir": {}},
+        f"{first}.imagePullPolicy": "IfNotPresent",
+        f"{first}.terminationMessagePath": "/dev/termination-log",
+        f"{first}.ports": [{"containerPort": 8080, "protocol": "TCP"}],
+        f"{first}.env.0.valueFrom.fieldRef.apiVersion": "v1",
+        f"{first}.resources.limits": {"cpu": "1", "memory": "1Gi"},
+        f"{first}.readinessProbe": probe | {"httpGet": {"path": "/", "port": 8080, "scheme": "HTTP"}},
+    }
+    assert {path: created[f"spec.{path}"] for path in expected} == expected
+
+
+def test_the_server_fills_in_names_secrets_and_namespaces(api):
     names = {api.post("configmaps", configmap("", generateName="gen-"))["metadata.name"] for _ in range(3)}
-    created = api.post(JOBS, job(WEB | {"resources": {"limits": {"cpu": "1000m", "memory": "1024Mi"}}}))
+    secret = api.post("secrets", made("Secret", stringData={"a": "x"}))
+    namespace = api.get(f"/api/v1/namespaces/{api.namespace}")
     assert [(name[:4], len(name)) for name in names] == [("gen-", 9)] * 3
-    assert [created[f"spec.{name}"] for name in ("parallelism", "completions", "backoffLimit")] == [1, 1, 6]
-    assert created[f"{POD}.terminationGracePeriodSeconds"] == 30
-    assert created[f"{POD}.containers.0.resources.limits"] == {"cpu": "1", "memory": "1Gi"}
+    assert (secret["data"], secret["stringData"], secret["type"]) == ({"a": "eA=="}, None, "Opaque")
+    assert (namespace["status.phase"], namespace["spec.finalizers"]) == ("Active", ["kubernetes"])
+    assert namespace["metadata.labels"]["kubernetes.io/metadata.name"] == api.namespace
+
+
+def test_status_and_spec_are_written_apart_and_only_the_spec_counts_as_a_generation(api):
+    budgets, spec = "policy/v1/poddisruptionbudgets", {"minAvailable": 1, "selector": {}}
+    status, more = {"status": {"disruptionsAllowed": 3}}, {"spec": {"minAvailable": 9}}
+    for answer, expected in [
+        (api.post(budgets, made("policy/v1/PodDisruptionBudget", spec=spec, **status)), (1, 1, False)),
+        (api.patch(f"{budgets}/a", status | {"metadata": {"labels": {"a": "b"}}}), (1, 1, False)),
+        (api.patch(f"{budgets}/a/status", status | more), (1, 1, True)),
+    ]:
+        has_status = answer["status.disruptionsAllowed"] == 3
+        assert (answer["metadata.generation"], answer["spec.minAvailable"], has_status) == expected
+    assert api.patch(f"{budgets}/a", more)["metadata.generation"] == 2
 
 
 def test_merge_patches_and_json_patches_change_what_they_name(api):
-    """Strategic ones are those of `kubectl apply`, in test_clients.py."""
-    api.post("configmaps", configmap("a", {"x": "1", "drop": "2"}))
+    held = ["example.com/one", "example.com/two"]
+    metadata = {"annotations": {"a.b/c": "1"}, "finalizers": held}
+    api.post("configmaps", configmap("a", {"x": "1", "drop": "2"}, **metadata))
     merged = api.patch("configmaps/a", {"data": {"drop": None, "y": "3"}})
     operations = [
         {"op": "test", "path": "/metadata/resourceVersion", "value": merged.version},
         {"op": "replace", "path": "/data/x", "value": "9"},
-        {"op": "remove", "path": "/data/y"},
-        {"op": "add", "path": "/data/z", "value": "4"},
+        {"op": "move", "from": "/data/y", "path": "/data/z"},
+        {"op": "copy", "from": "/data/x", "path": "/data/copy"},
+        {"op": "add", "path": "/metadata/labels", "value": {"a-b": "c"}},
+        {"op": "remove", "path": "/data/x"},
+        {"op": "add", "path": "/metadata/finalizers/1", "value": "example.com/between"},
+        {"op": "replace", "path": "/metadata/annotations/a.b~1c", "value": "2"},
     ]
     patched, again = (api.patch("configmaps/a", operations, "json") for _ in range(2))
-    assert merged["data"] == {"x": "1", "y": "3"}
-    assert (patched["data"], again.status) == ({"x": "9", "z": "4"}, 422)
+    without = {"$deleteFromPrimitiveList/finalizers": held[:1], "finalizers": held[1:]}
+    less = api.patch("configmaps/a", {"metadata": without}, STRATEGIC)
+    api.patch("configmaps/a", {"metadata": {"finalizers": None}})
+
+    assert (merged["data"], patched["data"]) == ({"x": "1", "y": "3"}, {"copy": "9", "z": "3"})
+    assert (patched["metadata.labels"], patched["metadata.annotations"]) == ({"a-b": "c"}, {"a.b/c": "2"})
+    assert (again.status, less["metadata.finalizers"]) == (422, ["example.com/between", held[1]])
+
+
+def env(**values):
+    return [{"name": name, "value": value} for name, value in values.items()]
+
+
+@pytest.mark.parametrize(
+    ("how", "containers", "order", "expected"),
+    [
+        ("merge", [SIDE], None, ["side:1"]),
+        (STRATEGIC, [SIDE | {"image": "side:2"}], None, ["web:1 A=1 B=2", "side:2"]),
+        (STRATEGIC, [WEB | {"env": env(B="3", C="4")}], None, ["web:1 A=1 B=3 C=4", "side:1"]),
+        (STRATEGIC, [WEB | {"env": [{"$patch": "replace"}, *env(Z="1")]}], None, ["web:1 Z=1", "side:1"]),
+        (STRATEGIC, [{"name": "web", "$patch": "delete"}], None, ["side:1"]),
+        (STRATEGIC, [{"name": "web"}], [{"name": "side"}, {"name": "web"}], ["side:1", "web:1 A=1 B=2"]),
+    ],
+)
+def test_only_a_strategic_patch_merges_lists_by_name(api, how, containers, order, expected):
+    def in_words(container):
+        variables = sorted(f"{one['name']}={one['value']}" for one in container.get("env", ()))
+        return " ".join([container["image"], *variables])
+
+    api.post(DEPLOYMENTS, deployment(WEB | {"env": env(A="1", B="2")}, SIDE))
+    patch = {"containers": containers, "volumes": [{"name": "tmp", "emptyDir": {}}]}
+    patch |= {"$setElementOrder/containers": order} if order else {}
+    pod = api.patch(f"{DEPLOYMENTS}/a", {"spec": {"template": {"spec": patch}}}, how)[POD]
+    assert ([*map(in_words, pod["containers"])], pod["volumes"]) == (expected, patch["volumes"])
+
+
+def test_a_strategic_patch_replaces_conditions_of_the_same_type(api):
+    api.post(DEPLOYMENTS, deployment(WEB))
+    for status in ("False", "True"):
+        conditions = [{"type": "Custom", "status": status, "reason": "Test", "message": ""}]
+        answer = api.patch(f"{DEPLOYMENTS}/a/status", {"status": {"conditions": conditions}}, STRATEGIC)
+    assert [one["status"] for one in answer["status.conditions"] if one["type"] == "Custom"] == ["True"]

@@ -1,10 +1,17 @@
 """What the instructions of a Dockerfile make of an image, and which of them the cache spares."""
 
+import contextlib
 import os
+import shlex
 import time
 
 import pytest
+from hypothesis import given
+from hypothesis import strategies as st
 
+from emulator.builder.dockerfile import parse
+from emulator.builder.dockerfile_variables import expand, split_words
+from emulator.builder.errors import DockerfileError
 from tests.emulator.builder.conftest import BASE
 
 EVERYTHING = f"""# syntax=x
@@ -14,7 +21,7 @@ FROM {BASE}
 ARG NAME=world
 ENV GREETING="hello ${{NAME}}" EMPTY=
 ENV OLD an old  form
-LABEL a="b c" d=${{NONE:-e}}${{NAME:+f}}${{NONE:+g}} kept='$NAME'\\$NAME"\\$NAME\\n"$
+LABEL a="b c" d=e
 WORKDIR /srv
 WORKDIR sub
 COPY --chmod=750 code .
@@ -54,8 +61,7 @@ def test_instructions_change_the_image_as_docker_says(builder):
     config = image.config
 
     assert config.env.items() >= {"GREETING": "hello you", "EMPTY": "", "OLD": "an old  form"}.items()
-    assert config.labels == {"a": "b c", "d": "ef", "kept": r"$NAME$NAME$NAME\n$"}
-    assert (config.workdir, config.user) == ("/srv/sub", "1000:1000")
+    assert (config.labels, config.workdir, config.user) == ({"a": "b c", "d": "e"}, "/srv/sub", "1000:1000")
     assert (config.entrypoint, config.cmd) == (("/bin/sh", "-c", "[1]"), ("one", "two"))
     assert config.exposed_ports == ("80/tcp", "53/udp")
     made = {"x": "750 1", "y": "750 2", "said": "644 hello you again\n", "a b": "644 "}
@@ -116,6 +122,27 @@ def test_an_image_has_files_of_its_base_and_of_earlier_stages_and_leaves_them_al
 def test_a_failed_build_says_why_on_its_last_line(shared_builder, steps, told):
     line = shared_builder.failure(shared_builder.context(steps, FILES))
     assert (line.startswith("error building image: "), told in line) == (True, True), line
+
+
+@pytest.mark.parametrize(
+    ("word", "expected"),
+    [
+        ("$A-$B ${A}x $1 $", "1- 1x $1 $"),
+        ("${B:-two} ${B:-${A}} ${A:+set}${B:+set}", "two 1 set"),
+        (r'"$A \$A \n"', r"1 $A \n"),
+        (r"'$A' \$A a\ b", "$A $A a b"),
+        ('"it\'s"', "it's"),
+    ],
+)
+def test_words_are_expanded_as_docker_does(word, expected):
+    assert expand(word, {"A": "1"}) == expected
+
+
+@given(st.lists(st.text("FROMa\\\n #\"'$ä{}[]=:-<")), st.sampled_from(["ENV", "COPY", "RUN", ""]))
+def test_quoted_words_come_back_whatever_is_in_them_and_any_text_is_parsed_or_refused(words, instruction):
+    assert [expand(word, {}) for word in split_words(shlex.join(words))] == words
+    with contextlib.suppress(DockerfileError):
+        assert parse(f"FROM base\n{instruction} {' '.join(words)}").stages
 
 
 @pytest.mark.parametrize("steps", [INSTALL, STAGES], ids=["one stage", "two stages"])

@@ -33,14 +33,28 @@ def archive(**member):
     return packed.getvalue()
 
 
-def test_the_flags_of_a_builds_job_work_no_others_do_and_the_log_reads_like_kanikos(builder, tmp_path):
+def test_the_flags_of_a_builds_job_work_and_the_log_reads_like_kanikos(builder, tmp_path):
     flags = f"--dockerfile own --digest-file={tmp_path}/digest --insecure --push-retry=3 --cache=true"
     digest = builder.built(builder.context("", {"own": f"FROM {BASE}\nRUN echo said"}), *flags.split()).digest
     lines = [rf"INFO\[\d{{4}}\] Retrieving image manifest {BASE}", r"Running: \[/bin/sh -c echo said\]\nsaid"]
     lines += [f"Pushing image to {DESTINATION}", f"Pushed {DESTINATION.removesuffix(':p1')}@{digest}"]
     assert re.search(".*".join(lines), builder.log, re.DOTALL), builder.log
     assert (tmp_path / "digest").read_text() == digest
-    assert "unknown flag: --nosuch" in builder.failure(builder.context(""), "--nosuch")
+
+
+@pytest.mark.parametrize(
+    ("flag", "told"),
+    [
+        ("--nosuch", "unknown flag: --nosuch"),
+        ("--cache=maybe", "--cache: invalid choice: 'maybe'"),
+        ("--cache-ttl=soon", "--cache-ttl: invalid"),
+        ("--destination=", "you must provide --context and --destination"),
+        ("--context=git://a", "git://a is no folder"),
+        ("--dockerfile=nosuch", "error resolving dockerfile path"),
+    ],
+)
+def test_wrong_flags_are_named(shared_builder, flag, told):
+    assert told in shared_builder.failure(shared_builder.context(""), flag)
 
 
 def test_a_failed_command_ends_as_with_kaniko_and_leaves_no_layer(builder):

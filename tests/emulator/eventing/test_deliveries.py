@@ -8,7 +8,7 @@ from datetime import UTC, datetime
 import pytest
 
 from emulator.addresses import BROKER, Addresses
-from emulator.eventing.retries import Answer, compile_policy
+from emulator.eventing.retries import Answer, Policy, PolicyError, compile_policy
 from local.settings import dead_letter_environment
 from tests.emulator.eventing.conftest import NS, binary
 from tests.rabbitmq.sinks import Sink
@@ -104,6 +104,10 @@ async def test_the_brokers_sink_serves_triggers_without_one_and_may_be_the_built
     assert (letter["id"], letter["data"], letter["knativeerrorcode"]) == ("e1", {"n": 7}, "500")
     assert b64decode(letter["knativeerrordata"]).startswith(b"dispatch error")
 
+    await world.trigger(sink, "direct")
+    await world.post()
+    assert "knativeerrorcode" not in (await world.letters(2))[1], "the ingress is reached without its port"
+
 
 async def test_without_a_sink_the_letter_is_kept_also_of_a_receiver_that_is_too_slow(world):
     (await world.takes(delivery={"timeout": "PT0.05S"})).open.clear()
@@ -114,13 +118,42 @@ async def test_without_a_sink_the_letter_is_kept_also_of_a_receiver_that_is_too_
 
 
 @pytest.mark.parametrize(
-    ("status", "asked", "waits"),
-    [(429, "3", [3, 3, 4, 8]), (503, "soon", [1, 2, 4, 8]), (500, "7", [1, 2, 4, 8])],
+    ("spec", "status", "asked", "waits"),
+    [
+        ({}, 503, "", [1, 2, 4, 8]),
+        ({"backoffPolicy": "linear", "backoffDelay": "PT1M0.5S"}, 500, "", [0, 60.5, 121, 181.5]),
+        ({"backoffDelay": "P1W1DT2H"}, 500, "", [698400, 1396800, 2793600, 5587200]),
+        ({}, 503, "3", [3, 3, 4, 8]),
+        ({}, 429, "Thu, 01 Jan 2026 00:00:05 GMT", [5, 5, 5, 8]),
+        ({}, 503, "Wed, 31 Dec 2025 00:00:00 GMT", [1, 2, 4, 8]),
+        ({}, 503, "soon", [1, 2, 4, 8]),
+        ({}, 500, "7", [1, 2, 4, 8]),
+        ({"retryAfterMax": "PT3S"}, 503, "10", [3, 3, 4, 8]),
+        ({"retryAfterMax": "PT0S"}, 503, "10", [1, 2, 4, 8]),
+    ],
 )
-def test_waits_grow_as_the_policy_says_and_retry_after_only_stretches_them(status, asked, waits):
-    policy = compile_policy({"backoffPolicy": "exponential", "backoffDelay": "PT1S"}, None)
-    wish = Answer(status, {"retry-after": asked}, b"").retry_after(datetime.now(UTC))
+def test_waits_grow_as_the_policy_says_and_retry_after_only_stretches_them(spec, status, asked, waits):
+    policy = compile_policy({"backoffPolicy": "exponential", "backoffDelay": "PT1S"} | spec, None)
+    wish = Answer(status, {"retry-after": asked}, b"").retry_after(datetime(2026, 1, 1, tzinfo=UTC))
     assert [policy.wait(attempt, wish) for attempt in range(4)] == waits
+
+
+def test_a_triggers_policy_goes_before_the_brokers_and_that_before_the_default():
+    assert [compile_policy(own, {"retry": 2}).retry for own in ({"retry": 1}, {})] == [1, 2]
+    assert compile_policy(None, None) == Policy(10, exponential=True, delay=0.2, timeout=300)
+
+
+@pytest.mark.parametrize(
+    "spec",
+    [
+        *({"retry": value} for value in (-1, "x")),
+        {"backoffPolicy": "random"},
+        *({"timeout": text} for text in ("", "30", 5, "P", "PT", "10s", "PT1", "P1DT", "PT-1S", "P1Y")),
+    ],
+)
+def test_a_policy_that_cannot_be_used_is_refused(spec):
+    with pytest.raises(PolicyError, match=r"delivery\."):
+        compile_policy(spec, None)
 
 
 async def test_the_program_for_dead_letters_works_on_the_brokers_folder_as_on_a_queue(world):

@@ -1,11 +1,16 @@
-"""Which messages a broker takes as events."""
+"""Which messages a broker takes as events, and for whom."""
 
+import contextlib
 import json
 
 import pytest
+from hypothesis import given
+from hypothesis import strategies as st
 
+from automation.events.filters import InvalidFilter
 from emulator.apiserver.kinds import BROKER
-from emulator.eventing.messages import decode
+from emulator.eventing.messages import InvalidEventError, Message, decode
+from emulator.eventing.statuses import compile_filter
 from tests.emulator.eventing.conftest import NS, binary, until
 
 EVENT = {"specversion": "1.0", "id": "1", "source": "s", "type": "t"}
@@ -67,6 +72,18 @@ async def test_requests_that_are_no_event_are_refused_with_the_reason(world):
     assert await listener.ids() == ["the%20only%20one"]
 
 
+async def test_only_a_post_to_a_broker_is_an_event_even_if_nobody_wants_it(world):
+    for method, path, status in [
+        ("POST", f"/{NS}/default", 202),
+        *(("POST", path, 404) for path in ("/", f"/{NS}/no", "/other/default", f"/{NS}", f"/{NS}/default/x")),
+        ("GET", f"/{NS}/default", 405),
+        ("OPTIONS", f"/{NS}/default", 200),
+        ("PUT", "/dead-letters", 405),
+        ("GET", "/healthz", 200),
+    ]:
+        assert (await world.send(path, binary(), b"{}", method))[0] == status, (method, path)
+
+
 async def test_bodies_up_to_the_limit_are_taken_until_the_broker_is_gone(world):
     async def pieces():
         for _ in range(17):
@@ -79,3 +96,48 @@ async def test_bodies_up_to_the_limit_are_taken_until_the_broker_is_gone(world):
     world.store.delete(BROKER, NS, "default")
     await until(lambda: not world.journal.exists())
     assert await world.post() == 404
+
+
+A, B, AB = {"type": "a"}, {"type": "b"}, {"type": "ab"}
+
+
+@pytest.mark.parametrize(
+    ("spec", "wanted", "unwanted"),
+    [
+        ({}, [{}, A], []),
+        ({"filter": {}}, [A], []),
+        ({"filter": {"attributes": A | {"ext": "1"}}}, [A | {"ext": "1"}], [A, AB | {"ext": "1"}]),
+        ({"filter": {"attributes": {"type": ""}}}, [A], [{}]),
+        ({"filters": [{"exact": A}], "filter": {"attributes": B}}, [A], [B, AB, {}]),
+        ({"filters": [{"exact": A | {"ext": "1"}}]}, [A | {"ext": "1"}], [A]),
+        ({"filters": [{"prefix": A}, {"suffix": B}]}, [AB], [A, B, {"type": "ba"}]),
+        ({"filters": [{"any": [{"exact": A}, {"exact": B}]}]}, [A, B], [AB]),
+        ({"filters": [{"not": {"prefix": A}}]}, [{}, B], [A, AB]),
+        ({"filters": [{"all": [{"prefix": A}, {"not": {"any": [{"suffix": B}]}}]}]}, [A], [B, AB]),
+        ({"filters": [{"cesql": "type LIKE 'a%'"}]}, [A, AB], [B]),
+    ],
+)
+def test_filters_match_as_in_knative(spec, wanted, unwanted):
+    assert list(filter(compile_filter(spec), wanted + unwanted)) == wanted
+
+
+@pytest.mark.parametrize(
+    "wrong",
+    ["x", {"cesql": "x ="}, {}, {"exact": {}}, {"all": []}, {"not": []}, {"exact": {"a": 1}}, A | {"b": 2}],
+)
+def test_filters_that_cannot_be_used_are_refused(wrong):
+    with pytest.raises(InvalidFilter):
+        compile_filter({"filters": [wrong]})
+
+
+TEXT = st.text('aä€ "%20/', min_size=1, max_size=20)
+HEADERS = st.sampled_from(["ce-id", "ce-specversion", "content-type", "ce-time", "ce-knativebrokerttl"])
+
+
+@given(TEXT, st.none() | st.binary(min_size=1, max_size=30), st.dictionaries(HEADERS, TEXT))
+def test_an_event_survives_its_encodings_and_any_message_is_an_event_or_refused(text, data, headers):
+    event = Message({"id": text, "source": "s", "type": "t", "x": text, "time": "2026-01-31T12:00:00Z"}, data)
+    assert decode(**vars(event.to_http())) == [event] == [Message.from_entry(event.to_entry())]
+    assert event.to_document().items() >= {"specversion": "1.0", **event.attributes}.items()
+    with contextlib.suppress(InvalidEventError):
+        assert decode(binary() | headers, data or b"")

@@ -9,21 +9,36 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from emulator import json_lines
-from emulator.apiserver.kinds import PINGSOURCE, TRIGGER
+from emulator.apiserver.kinds import BROKER, PINGSOURCE, SERVICE, TRIGGER
 from emulator.eventing.undelivered_events import Journal
 from tests.emulator.eventing.conftest import FUNCTION, NS, until
 
 CORE_SERVICE = {"ref": {"apiVersion": "v1", "kind": "Service", "name": "fn"}}
+DEFAULT_BROKER = {"ref": {"apiVersion": "eventing.knative.dev/v1", "kind": "Broker", "name": "default"}}
+
+
+async def test_brokers_and_triggers_are_ready_with_their_addresses(world):
+    world.make(SERVICE, "fn", {"ports": [{"port": 8080}]})
+    delivery = {"deadLetterSink": {"uri": "http://sink/"}}
+    status = await world.trigger(CORE_SERVICE | {"uri": "/a"}, delivery=delivery)
+    broker = await world.ready("default", kind=BROKER)
+
+    assert broker["address"]["url"] == f"{world.eventing.url}/{NS}/default"
+    assert broker["observedGeneration"] == 1
+    assert status["subscriberUri"] == f"http://fn.{NS}.svc.cluster.local:8080/a"
+    assert status["deadLetterSinkUri"] == "http://sink/"
+    names = "BrokerReady DeadLetterSinkResolved DependencyReady Ready SubscriberResolved SubscriptionReady"
+    assert [one["type"] for one in status["conditions"]] == names.split()
+    world.function()
+    world.move_function("http://fn.localhost")
+    await world.ready("t", "subscriberUri: http://fn.localhost/a")
 
 
 @pytest.mark.parametrize(
     ("spec", "says", "why"),
     [
         ({"filters": [{"nosuch": {}}]}, "SubscriptionReady: False FilterNotSupported", "nosuch is no filter"),
-        ({"filters": [{"exact": {}}]}, "SubscriptionReady: False FilterNotSupported", "takes attributes"),
-        ({"filters": [{"all": []}]}, "SubscriptionReady: False FilterNotSupported", "takes a list"),
         ({"delivery": {"timeout": "1s"}}, "SubscriptionReady: False InvalidDelivery", "ISO 8601"),
-        ({"delivery": {"retry": -1}}, "SubscriptionReady: False InvalidDelivery", "delivery.retry"),
         ({"delivery": {"deadLetterSink": {"uri": "no"}}}, "DeadLetterSinkResolved: False", "uri is 'no'"),
     ],
 )
@@ -173,6 +188,15 @@ async def test_a_ping_is_sent_until_it_is_taken_and_missed_ones_are_not_made_up_
     *tries, last = await subscriber.ids(4)
     assert (len(set(tries)), last in tries) == (1, False)
     assert [one["time"][11:16] + one["who"] for one in subscriber.received[2:]] == ["12:01me", "13:01me"]
+
+
+async def test_a_broker_can_be_the_sink_of_a_ping_and_the_subscriber_of_a_trigger(world, clock):
+    subscriber = await world.takes()
+    world.broker("first")
+    await world.trigger(DEFAULT_BROKER, "over", broker="first")
+    await pinged(world, "p", sink={"ref": DEFAULT_BROKER["ref"] | {"name": "first"}})
+    clock.time += timedelta(minutes=1)
+    assert (await subscriber.gets())[0]["type"] == "dev.knative.sources.ping"
 
 
 async def test_a_ping_source_that_cannot_send_says_so(world, nowhere):

@@ -69,21 +69,27 @@ async def test_variables_come_from_the_spec_fields_and_objects_and_none_from_the
     }
 
 
-async def test_a_pod_waits_for_its_volume_its_image_and_the_source_of_a_variable_and_says_for_which(world):
-    variables = {"K": {"secretKeyRef": {"name": "late", "key": "later"}}}
-    container = shell("cat /late/k; echo $K", "main", variables, {"late": "/late"}, image="absent:1")
-    pod = world.run(container, volumes={"late": {"secret": {"secretName": "late"}}})
+async def test_a_pod_waits_for_its_volume_and_its_image_and_says_for_which(world):
+    container = shell("cat /late/k", mounts={"late": "/late"}, image="absent:1")
+    pod = world.run(container, volumes={"late": {"configMap": {"name": "late"}}})
     await until(lambda: "FailedMount" in pod.events())
     assert pod["main.state.waiting.reason"] == "ContainerCreating"
-    secret = world.make(SECRET, "late", stringData={"k": "mounted, "})
+    world.make(CONFIGMAP, "late", data={"k": "here"})
     for reason in ("ErrImagePull", "ImagePullBackOff"):
         await pod.has("main.state.waiting.reason", reason)
         assert "absent:1" in pod["main.state.waiting.message"]
     world.images.register_builtin("absent:1", ImageConfig())
-    await pod.has("main.state.waiting.message", "couldn't find key later in Secret lambda/late")
+    assert await pod.output() == "here"
+
+
+async def test_a_container_waits_for_the_source_of_a_variable(world):
+    pod = world.run(shell("echo $K", variables={"K": {"secretKeyRef": {"name": "late", "key": "k"}}}))
+    await pod.has("main.state.waiting.message", 'secret "late" not found')
     assert pod["main.state.waiting.reason"] == "CreateContainerConfigError"
-    secret.patch(stringData={"later": "told"})
-    assert await pod.output() == "mounted, told\n"
+    secret = world.make(SECRET, "late", stringData={"other": "x"})
+    await pod.has("main.state.waiting.message", "couldn't find key k in Secret lambda/late")
+    secret.patch(stringData={"k": "here"})
+    assert await pod.output() == "here\n"
 
 
 async def test_an_image_brings_program_folder_and_variables_and_logs_name_files_as_inside(world):
@@ -95,6 +101,21 @@ async def test_an_image_brings_program_folder_and_variables_and_logs_name_files_
     assert await given.output() == "/app /app/main.py s3://b/app /app/main.py:/x True\n"
     assert all(f" {image.rootfs}/app/main.py:/x " in log.read_text() for log in world.folder.rglob("0.log"))
     assert plain["main.imageID"] == image.digest
+
+
+async def test_volumes_hold_what_their_sources_say(world):
+    world.make(CONFIGMAP, "settings", data={"a": "1", "b": "2"})
+    world.make(SECRET, "keys", stringData={"k": "v"})
+    volumes = {
+        "settings": {"configMap": {"name": "settings", "items": [{"key": "b", "path": "sub/b"}]}},
+        "keys": {"secret": {"secretName": "keys"}},
+        "none": {"configMap": {"name": "absent", "optional": True}},
+        "me": {"downwardAPI": {"items": [{"path": "labels", **field("metadata.labels")}]}},
+    }
+    script = "cd /mnt/settings && find . -type f; cat sub/b /mnt/keys/k /mnt/me/labels; ls /mnt/none"
+    container = shell(script, mounts={name: f"/mnt/{name}" for name in volumes})
+    pod = world.run(container, volumes=volumes, metadata={"labels": {"x": "y"}})
+    assert await pod.output() == './sub/b\n2vx="y"'
 
 
 async def test_a_token_is_for_the_container_that_mounts_it_and_ends_with_its_pod(world):
@@ -136,6 +157,14 @@ async def test_only_files_in_volumes_outlive_a_container_and_they_are_no_other_p
 def test_paths_of_volumes_are_replaced_and_all_else_stays(text, expected):
     paths = PathMap({"/work": Path("/real"), "/work/deep": Path("/deeper")}, Path("/nowhere"))
     assert paths.translate(text) == (expected or text)
+
+
+def test_an_images_own_paths_of_this_machine_stay(tmp_path):
+    (tmp_path / "bin").mkdir()
+    paths = PathMap({str(tmp_path): Path("/real")}, Path("/nowhere"))
+    text = f"{tmp_path}/bin:{tmp_path}/no:{tmp_path}"
+    assert paths.translate_image(text) == f"{tmp_path}/bin:/real/no:/real"
+    assert paths.translate(text) == "/real/bin:/real/no:/real"
 
 
 async def test_a_container_has_no_packages_of_ours_gains_no_privileges_and_gives_way_if_it_ends(world):

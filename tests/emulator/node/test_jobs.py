@@ -3,6 +3,8 @@
 from datetime import UTC, datetime, timedelta
 
 import pytest
+from hypothesis import given
+from hypothesis import strategies as st
 
 from emulator.apiserver.kinds import JOB
 from emulator.node.job_rules import Gone, plan
@@ -18,7 +20,11 @@ async def test_a_job_completes_with_pods_of_its_own_and_goes_after_its_time_to_l
     await job.has("conditions.Complete.reason", "CompletionsReached")
     assert (job["succeeded"], job["active"], job["failed"], len(job.pods())) == (3, None, None, 3)
     assert job["startTime"] <= job["completionTime"]
-    assert job.pods()[0].get()["metadata"]["labels"]["batch.kubernetes.io/job-name"] == job.name
+    metadata, uid = job.pods()[0].get()["metadata"], job.get()["metadata"]["uid"]
+    owner = {"apiVersion": "batch/v1", "kind": "Job", "name": job.name, "uid": uid}
+    assert metadata["ownerReferences"] == [owner | {"controller": True, "blockOwnerDeletion": True}]
+    assert metadata["labels"]["batch.kubernetes.io/job-name"] == job.name
+    assert metadata["labels"]["batch.kubernetes.io/controller-uid"] == uid
     job.patch(spec={"ttlSecondsAfterFinished": 0})
     await until(lambda: not job.get() and not job.pods())
 
@@ -79,7 +85,8 @@ def pod(phase, code=1, disrupted=False, **metadata):
 
 
 def decide(spec, pods, seconds, gone=None, status=None):
-    job = {"metadata": {}, "spec": spec, "status": status or {"startTime": START.isoformat()}}
+    status = {"startTime": START.isoformat()} if status is None else status
+    job = {"metadata": {}, "spec": spec, "status": status}
     return plan(job, pods, gone or Gone(), START + timedelta(seconds=seconds), backoff_seconds=(10, 360))
 
 
@@ -123,8 +130,24 @@ def test_a_jobs_next_step_is_the_same_whether_failed_pods_are_there_or_gone(spec
     assert in_words(decide(spec, pods, seconds)) == in_words(decide(spec, others, seconds, gone)) == expected
 
 
-def test_a_job_remembers_its_failure_and_goes_its_time_to_live_after_its_end():
+def test_a_job_remembers_its_start_its_failure_and_its_end():
     spec = {"activeDeadlineSeconds": 60, "ttlSecondsAfterFinished": 100}
-    failed = decide({}, [], 70, Gone(failed=1), decide(spec, [RUNNING], 65).status).status
+    begun = decide(spec, [], 5, status={}).status
+    failing = decide(spec, [RUNNING], 65, status=begun).status
+    failed = decide({}, [], 70, Gone(failed=1), failing).status
+    assert (begun["startTime"], begun["active"], failed["failed"]) == ("2026-01-01T00:00:05Z", 1, 1)
     assert in_words(decide(spec, [], 169, status=failed)) == "Failed:DeadlineExceeded wake:170"
     assert decide(spec, [], 170, status=failed).remove
+
+
+PODS = st.lists(st.sampled_from([pod("Pending"), RUNNING, SUCCEEDED, FAILED]), max_size=8)
+
+
+@given(PODS, st.integers(1, 5), st.integers(0, 4), st.integers(0, 3), st.floats(0, 1e5))
+def test_a_job_never_has_more_pods_than_asked(pods, completions, parallelism, limit, seconds):
+    spec = {"completions": completions, "parallelism": parallelism, "backoffLimit": limit}
+    decided = decide(spec, pods, seconds)
+    active = len(pods) - pods.count(SUCCEEDED) - pods.count(FAILED)
+    assert decided.create <= max(0, min(parallelism, completions - pods.count(SUCCEEDED)) - active)
+    assert not (decided.create and decided.delete)
+    assert not {"Complete", "Failed"} <= {one["type"] for one in decided.status.get("conditions", ())}

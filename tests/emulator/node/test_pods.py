@@ -105,7 +105,7 @@ async def test_a_sidecar_holds_the_others_back_until_it_has_started_and_ends_wit
     assert pod["initContainerStatuses.side.state.terminated"]
 
 
-async def test_probes_decide_on_readiness_and_start(tmp_path, monkeypatch):
+async def test_probes_decide_on_readiness_start_and_life(tmp_path, monkeypatch):
     monkeypatch.setattr(probes, "_period", lambda probe: 0.05)
 
     def probed(**given):
@@ -115,14 +115,23 @@ async def test_probes_decide_on_readiness_and_start(tmp_path, monkeypatch):
 
     with TinyServer() as server:
         async with running_node(tmp_path, own_addresses=False) as world:
+            http, server.handler = {"httpGet": {"port": server.port}}, lambda _: Answer(503)
+            web, mute = probed(readinessProbe=http), probed(startupProbe={"tcpSocket": {"port": 8080}})
+            is_up = {"exec": {"command": ["test", "-e", f"{tmp_path}/up"]}, "failureThreshold": 600}
+            slow = probed(startupProbe=is_up, livenessProbe={"exec": {"command": ["false"]}})
+            await until(lambda: len(server.requests) > 1 and slow["phase"] == "Running")
+            assert (web["main.ready"], slow["main.started"], slow["main.ready"]) == (False, False, False)
+
             server.handler = lambda _: Answer(200)
-            web = probed(readinessProbe={"httpGet": {"port": server.port}})
-            mute = probed(startupProbe={"tcpSocket": {"port": 8080}})
+            (tmp_path / "up").touch()
             await web.has("main.ready")
             server.handler = lambda _: Answer(400)
+            await slow.has("main.ready")
             await web.has("main.ready", False)
-            await mute.has("main.lastState.terminated.exitCode", 143)
+            for killed in (mute, slow):
+                await killed.has("main.lastState.terminated.exitCode", 143)
             assert ("Unhealthy" in web.events(), web["main.restartCount"]) == (True, 0)
+            assert "Killing" in mute.events()
 
 
 async def test_a_pod_that_has_to_end_gets_sigterm_and_after_its_grace_sigkill(world, tmp_path):
@@ -143,6 +152,13 @@ async def test_a_pod_that_is_deleted_before_it_began_is_just_gone(world):
     world.store.delete(POD, NS, "brief")
     assert not first.get()
     assert await world.run(shell("echo second"), name="brief").output() == "second\n"
+
+
+async def test_processes_end_with_a_node_that_stops(tmp_path):
+    async with running_node(tmp_path) as world:
+        pids = await world.run(shell(STUBBORN)).first_line()
+        assert [alive(pid) for pid in pids.split()] == [True, True]
+    await ended(pids)
 
 
 @pytest.mark.parametrize(("loop", "number"), [("asyncio", signal.SIGTERM), ("uvloop", signal.SIGKILL)])

@@ -1,7 +1,4 @@
-"""Objects as boto3 sees them, and as people see them in the folder.
-
-The tests of the product's own clients use this store too: tests/state_storage, tests/automation/adapters.
-"""
+"""Buckets and objects as boto3 sees them, and as people see them in the folder."""
 
 import io
 import os
@@ -16,9 +13,12 @@ from hypothesis import strategies as st
 
 from emulator.objectstore import ObjectStore
 from emulator.objectstore.keys import from_name, to_path
+from emulator.objectstore.listing import page
 from tests.emulator.objectstore.conftest import client, serving
 
-HELLO = '"5d41402abc4b2a76b9719d911017c592"'
+HELLO, EMPTY = '"5d41402abc4b2a76b9719d911017c592"', '"d41d8cd98f00b204e9800998ecf8427e"'
+ANY_KEYS = st.sets(st.text("ab/", min_size=1, max_size=6))
+V1, V2 = "list_objects", "list_objects_v2"
 KEYS = ["a", "a.txt", "b.x", "b/1", "b/2", "b/c/1", "b0", "c/x y"]
 
 
@@ -37,8 +37,8 @@ class Bucket:
     def put(self, key, body=b"hello", **arguments):
         return self("put_object", key, Body=body, **arguments)
 
-    def read(self, key):
-        found = self("get_object", key)
+    def read(self, key, **arguments):
+        found = self("get_object", key, **arguments)
         return found if isinstance(found, str) else found["Body"].read()
 
     def keys(self):
@@ -81,6 +81,26 @@ def test_what_people_put_or_edit_in_the_folder_shows_at_once(bucket):
 
 
 @pytest.mark.parametrize(
+    ("arguments", "answer"),
+    [
+        ({"Range": "bytes=0-3"}, b"hell"),
+        ({"Range": "bytes=4-"}, b"o"),
+        ({"Range": "bytes=-2"}, b"lo"),
+        ({"Range": "bytes=3-99"}, b"lo"),
+        ({"Range": "bytes=5-"}, "InvalidRange"),
+        ({"IfMatch": HELLO}, b"hello"),
+        ({"IfMatch": '"other"'}, "PreconditionFailed"),
+        ({"IfNoneMatch": HELLO}, "304"),
+        ({"Key": "none"}, "NoSuchKey"),
+        ({"Key": "a"}, "NoSuchKey"),
+    ],
+)
+def test_reading_heeds_ranges_and_conditions(bucket, arguments, answer):
+    bucket.put("a/b")
+    assert bucket.read("a/b", **arguments) == answer
+
+
+@pytest.mark.parametrize(
     ("key", "arguments", "code"),
     [
         ("a/b", {"IfNoneMatch": "*"}, "PreconditionFailed"),
@@ -95,10 +115,29 @@ def test_a_write_that_is_refused_changes_nothing(bucket, key, arguments, code):
     bucket.put("a/b", IfNoneMatch="*")
     assert (bucket.put(key, b"new", **arguments), bucket.read("a/b")) == (code, b"hello")
     assert bucket.put("a/b", b"next", IfMatch=HELLO)["ETag"] != HELLO
-    assert bucket("delete_object", "a/b", IfMatch=HELLO) == "PreconditionFailed"
     bucket("delete_object", "a/b")
     bucket.put(key, b"new")
     assert bucket.read(key) == b"new"
+
+
+@pytest.mark.parametrize(
+    ("operation", "condition", "refused", "allowed"),
+    [
+        ("copy_object", "IfMatch", HELLO, EMPTY),
+        ("copy_object", "IfNoneMatch", "*", HELLO),
+        ("copy_object", "CopySourceIfMatch", EMPTY, HELLO),
+        ("copy_object", "CopySourceIfNoneMatch", HELLO, EMPTY),
+        ("delete_object", "IfMatch", HELLO, EMPTY),
+    ],
+)
+def test_copies_and_deletions_heed_conditions(bucket, operation, condition, refused, allowed):
+    bucket.put("source")
+    bucket.put("a", b"")
+    source = {"CopySource": "code/source"} if operation == "copy_object" else {}
+    assert bucket(operation, "a", **source, **{condition: refused}) == "PreconditionFailed"
+    assert bucket.read("a") == b""
+    bucket(operation, "a", **source, **{condition: allowed})
+    assert bucket.read("a") == (b"hello" if source else "NoSuchKey")
 
 
 @pytest.mark.parametrize(
@@ -113,43 +152,85 @@ def test_any_key_goes_in_and_out_and_deleting_twice_is_a_success(bucket, key):
     assert (bucket("head_object", key), os.listdir(bucket.folder)) == ("404", [])
 
 
-def test_a_bucket_is_a_folder_that_is_made_once_and_deleted_only_empty(bucket):
-    bucket.put("a/b")
-    assert (bucket("create_bucket"), bucket("delete_bucket")) == ("BucketAlreadyOwnedByYou", "BucketNotEmpty")
-    bucket("delete_objects", Delete={"Objects": [{"Key": "a/b"}, {"Key": "missing"}]})
-    bucket("delete_bucket")
-    assert (bucket.put("a"), bucket("head_bucket"), bucket.folder.exists()) == ("NoSuchBucket", "404", False)
+def test_objects_are_copied_with_their_metadata_or_new_ones_and_deleted_together(bucket):
+    source, keys = {"Bucket": "code", "Key": "a/ä ö"}, ["a/ä ö", "copy", "d & e", "missing"]
+    bucket.put("a/ä ö", Metadata={"k": "v"})
+    bucket("copy_object", "copy", CopySource=source)
+    bucket("copy_object", "d & e", CopySource=source, MetadataDirective="REPLACE", Metadata={"n": "w"})
+    assert [bucket("head_object", key)["Metadata"] for key in keys[1:3]] == [{"k": "v"}, {"n": "w"}]
+    assert bucket.read("copy") == b"hello"
+
+    deleted = bucket("delete_objects", Delete={"Objects": [{"Key": key} for key in keys]})["Deleted"]
+    assert ([one["Key"] for one in deleted], bucket.keys()) == (keys, [])
 
 
-def test_a_large_file_goes_in_parts_of_an_upload_that_there_is_and_comes_back_in_one(bucket):
+def test_a_large_file_goes_in_parts_and_comes_back_in_one(bucket):
     content, received = os.urandom(9 << 20), io.BytesIO()
     bucket.s3.upload_fileobj(io.BytesIO(content), "code", "big")
     bucket.s3.download_fileobj("code", "big", received)
     assert (received.getvalue() == content, bucket("head_object", "big")["ETag"][-3:]) == (True, '-2"')
-    for unknown in ("0" * 32, "../code"):
-        assert bucket("abort_multipart_upload", "big", UploadId=unknown) == "NoSuchUpload"
+
+
+def test_an_upload_in_parts_names_wrong_ones_and_can_be_aborted(bucket):
+    upload = {"Key": "big", "UploadId": bucket("create_multipart_upload", "big")["UploadId"]}
+    etag = bucket("upload_part", PartNumber=1, Body=b"1", **upload)["ETag"]
+    wrong = {"Parts": [{"PartNumber": 2, "ETag": etag}]}
+    assert bucket("complete_multipart_upload", MultipartUpload=wrong, **upload) == "InvalidPart"
+    assert bucket("abort_multipart_upload", "big", UploadId="../code") == "NoSuchUpload"
+    bucket("abort_multipart_upload", **upload)
+    assert (bucket("abort_multipart_upload", **upload), bucket.keys()) == ("NoSuchUpload", [])
+
+
+def test_buckets_are_folders_that_are_made_once_and_deleted_only_empty(bucket):
+    bucket("create_bucket", Bucket="more", CreateBucketConfiguration={"LocationConstraint": "us-west-2"})
+    bucket.put("a/b")
+    assert [one["Name"] for one in bucket.s3.list_buckets()["Buckets"]] == ["code", "more"]
+    assert bucket("head_bucket")["ResponseMetadata"]["HTTPStatusCode"] == 200
+    assert bucket("get_bucket_location")["LocationConstraint"] is None
+    refusals = [bucket(name) for name in ("create_bucket", "delete_bucket", "get_bucket_acl")]
+    assert refusals == ["BucketAlreadyOwnedByYou", "BucketNotEmpty", "NotImplemented"]
+
+    bucket("delete_object", "a/b")
+    bucket("delete_bucket")
+    assert (bucket.folder.exists(), bucket("head_bucket")) == (False, "404")
+    late = {bucket("delete_bucket"), bucket("list_objects_v2"), bucket.read("a"), bucket.put("a")}
+    assert late == {"NoSuchBucket"}
 
 
 @pytest.mark.parametrize(
-    ("arguments", "pages"),
+    ("operation", "arguments", "pages"),
     [
-        ({"MaxKeys": 8}, [KEYS]),
-        ({"MaxKeys": 7}, [KEYS[:7], KEYS[7:]]),
-        ({"MaxKeys": 1, "Delimiter": "/"}, [["a"], ["a.txt"], ["b.x"], ["b/"], ["b0"], ["c/"]]),
-        ({"Prefix": "b", "Delimiter": "/"}, [["b.x", "b0", "b/"]]),
-        ({"Prefix": "b/c"}, [["b/c/1"]]),
-        ({"Prefix": "nosuch/"}, [[]]),
-        ({"StartAfter": "b/2"}, [KEYS[5:]]),
+        (V2, {}, [KEYS]),
+        (V2, {"MaxKeys": 8}, [KEYS]),
+        (V2, {"MaxKeys": 7}, [KEYS[:7], KEYS[7:]]),
+        (V1, {"MaxKeys": 2}, [KEYS[:2], KEYS[2:4], KEYS[4:6], KEYS[6:]]),
+        (V1, {"MaxKeys": 1, "Delimiter": "/"}, [["a"], ["a.txt"], ["b.x"], ["b/"], ["b0"], ["c/"]]),
+        (V2, {"MaxKeys": 1, "Delimiter": "/"}, [["a"], ["a.txt"], ["b.x"], ["b/"], ["b0"], ["c/"]]),
+        (V1, {"Prefix": "b", "Delimiter": "/"}, [["b.x", "b0", "b/"]]),
+        (V2, {"Prefix": "b/c"}, [["b/c/1"]]),
+        (V2, {"Prefix": "a"}, [["a", "a.txt"]]),
+        (V2, {"Prefix": "nosuch/"}, [[]]),
     ],
 )
-def test_listings_are_in_byte_order_and_without_empty_folders(bucket, arguments, pages):
+def test_listings_are_in_byte_order_and_without_empty_folders(bucket, operation, arguments, pages):
     for name in ("empty/deep", "b/c", "c"):
         (bucket.folder / name).mkdir(parents=True)
     for key in KEYS:
         (bucket.folder / key).touch()
-    listed = bucket.s3.get_paginator("list_objects_v2").paginate(Bucket="code", **arguments)
+    listed = bucket.s3.get_paginator(operation).paginate(Bucket="code", **arguments)
     entries = [one.get("Contents", []) + one.get("CommonPrefixes", []) for one in listed]
     assert [[one.get("Key") or one["Prefix"] for one in found] for found in entries] == pages
+    assert bucket("list_objects_v2", StartAfter="b/2")["KeyCount"] == 3
+
+
+@given(ANY_KEYS, st.sampled_from(["", "/", "ab"]), st.text("ab/", max_size=2), st.integers(1, 4))
+def test_pages_of_any_size_hold_what_one_page_holds(keys, delimiter, prefix, size):
+    def cut(after, size):
+        rest = sorted(key for key in keys if key.startswith(prefix) and key > after)
+        found = page(rest, prefix=prefix, delimiter=delimiter, after=after, max_keys=size)
+        return sorted([*found.keys, *found.prefixes, *(cut(found.last, size) if found.truncated else ())])
+
+    assert cut("", size) == cut("", 1000)
 
 
 @given(st.text("./%25FE07\0\x7f\n aä€", min_size=1, max_size=20))

@@ -2,13 +2,18 @@
 
 import asyncio
 import json
+from collections import Counter
 
 import aiohttp
 import pytest
+from hypothesis import given
+from hypothesis import strategies as st
 
 from components.manifests.function import knative_service
-from emulator.serving.autoscaling import Scaling
+from emulator.serving.autoscaling import Autoscaler, Scaling
 from emulator.serving.load_balancing import Backend, Throttler, Unavailable
+from emulator.serving.routing import Split, parse_host
+from emulator.serving.statuses import Target
 from tests.components.examples import FUNCTION
 from tests.emulator.node.world import alive, until
 
@@ -27,7 +32,6 @@ async def test_requests_and_answers_are_passed_on_as_they_are_and_to_the_pod_wha
         ({"method": "HEAD"}, {"code": 200}),
         ({"host": "fn.lambda.svc.cluster.local"}, {"host": "fn.lambda.svc.cluster.local"}),
         ({"host": "fn-00001.lambda.localhost:8080"}, {"code": 200}),
-        ({"host": "127.0.0.1:80"}, {"code": 404}),
         ({"host": "no.lambda"}, {"code": 404, "message": "no Service with traffic has the host 'no.lambda'"}),
     ]:
         assert (await fn.send(**request)).items() >= seen.items()
@@ -140,6 +144,67 @@ async def test_waiting_requests_are_served_in_order_unless_they_are_cancelled_or
         await late
 
 
+async def test_the_least_loaded_pod_is_next_its_last_request_is_told_and_load_is_a_mean_over_time():
+    throttler, idle = Throttler(0, 10, list), []
+    for name in "ab":
+        throttler.add(Backend(name, 80, ready=True, on_idle=lambda: idle.append(throttler.concurrency)))
+    taken = [await throttler.acquire() for _ in range(4)]
+    assert (throttler.mean_concurrency() < 4, throttler.mean_concurrency()) == (True, pytest.approx(4))
+    for backend in taken:
+        throttler.release(backend)
+    assert ([one.host for one in taken], idle) == (["a", "b", "a", "b"], [1, 0])
+
+
+def scaling(limit=0, **annotations):
+    notes = {f"autoscaling.knative.dev/{name.replace('_', '-')}": text for name, text in annotations.items()}
+    revision = {"metadata": {"annotations": notes}, "spec": {"containerConcurrency": limit}}
+    return Scaling.of(revision, idle_seconds=30)
+
+
+@pytest.mark.parametrize(
+    ("read", "differences"),
+    [
+        (scaling(), {}),
+        (scaling(target="many", max_scale="", scale_down_delay="soon"), {}),
+        *((scaling(window=text), {}) for text in ("5", "s", "1d", "1m x")),
+        (scaling(10, max_scale="9", target="100"), {"max_scale": 9, "target": 7, "concurrency_limit": 10}),
+        (scaling(window="250ms"), {"idle_seconds": 0.25}),
+        (scaling(window="6s", scale_down_delay="1m30s"), {"idle_seconds": 90}),
+        (scaling(scale_down_delay="0s", scale_to_zero_pod_retention_period="1.5h"), {"idle_seconds": 5400}),
+    ],
+)
+def test_annotations_are_read_and_nonsense_counts_as_absent(read, differences):
+    defaults = {"min_scale": 0, "max_scale": 0, "initial_scale": 1, "activation_scale": 1}
+    assert vars(read) == defaults | {"target": 70, "concurrency_limit": 0, "idle_seconds": 30} | differences
+
+
 def test_the_scale_down_delay_is_that_of_the_function_whatever_the_platforms_is():
     template = knative_service(FUNCTION)["spec"]["template"]
     assert Scaling.of(template, idle_seconds=1234).idle_seconds == FUNCTION.scale_down_delay_seconds
+
+
+def test_growing_is_at_once_and_shrinking_after_the_idle_time():
+    scaler = Autoscaler(scaling(10, target_utilization_percentage="100"))
+    steps = [(0, 35, 4), (1, 0, 4), (29.9, 12, 4), (31.1, 0, 2), (59, 0, 2), (60, 0, 0), (61, 1, 1)]
+    steps += [(81, 0, 1)]
+    assert [(now, load, scaler.observe(now, load)) for now, load, _ in steps] == steps
+
+
+@given(st.lists(st.floats(0, 500), max_size=40), st.integers(0, 3), st.integers(3, 9))
+def test_the_scale_stays_within_its_bounds_and_covers_the_load(loads, least, most):
+    scaler = Autoscaler(scaling(10, min_scale=str(least), max_scale=str(most)))
+    for now, load in enumerate(loads):
+        assert max(least, min(most, load / 7 - 0.01)) <= scaler.observe(now, load) <= most
+    assert scaler.observe(100, 0) == least
+
+
+def test_a_host_names_a_service_and_its_namespace_or_nothing():
+    hosts = "fn.space.svc.cluster.local:80 fn.space.svc fn.space FN.Space.LOCALHOST:8 fn.space.localhost."
+    others = ["127.0.0.1:80", "localhost:80", "[::1]:80", "", ":", "a.", "..localhost"]
+    assert (set(map(parse_host, hosts.split())), set(map(parse_host, others))) == ({("space", "fn")}, {None})
+
+
+@given(st.lists(st.integers(0, 50), max_size=5))
+def test_traffic_is_split_exactly_by_its_shares(shares):
+    split = Split([Target(str(index), share, latest=False) for index, share in enumerate(shares)])
+    assert Counter(int(split.pick()) for _ in range(sum(shares))) == Counter(dict(enumerate(shares)))

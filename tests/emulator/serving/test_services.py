@@ -47,6 +47,23 @@ async def test_a_rollout_loses_no_request_and_lets_a_running_one_end_on_the_old_
     await until(lambda: not old.pods())
 
 
+async def test_a_revision_that_cannot_start_gets_503_and_never_the_traffic(fn):
+    fn.apply("broken")
+    await fn.has("conditions.RoutesReady.status", "False")
+    answer = await fn.send(host=f"fn-00001.{NS}")
+    assert (answer["code"], "cannot import the parser" in answer["message"]) == (503, True)
+    assert fn["conditions.RoutesReady.reason"] == "RevisionMissing"
+    await fn.deploy("two")
+    await until(lambda: not Live(fn.world, REVISION, "fn-00001").pods())
+
+    fn.apply("broken")
+    await fn.has("conditions.Ready.reason", "RevisionFailed")
+    message = 'Revision "fn-00003" failed with message: Container failed with: cannot import the parser'
+    assert fn["conditions.Ready.message"].startswith(message)
+    assert (fn["conditions.RoutesReady.status"], fn["latestReadyRevisionName"]) == ("True", "fn-00002")
+    assert await fn.versions(2) == {"two": 2}
+
+
 async def test_a_missing_image_or_revision_is_named_and_traffic_stays_where_it_is(fn):
     fn.apply(image="absent:v1")
     await fn.has("conditions.ConfigurationsReady.reason", "RevisionFailed")

@@ -6,10 +6,12 @@ import json
 import shutil
 import subprocess
 import uuid
+from collections.abc import Iterator
 from types import SimpleNamespace
 
 import httpx
 import pytest
+from starlette.applications import Starlette
 
 from automation.background.drift import OUTCOMES
 from automation.durable.runs import Numbers
@@ -44,28 +46,15 @@ def promtool(tmp_path):
 
 @pytest.fixture(scope="session")
 def service_series():
-    return series(asyncio.run(metrics_after_all_events()))
-
-
-async def metrics_after_all_events():
-    """Return what the service exposes after events of all kinds, good and bad."""
+    """What the service exposes after events of all kinds, good and bad."""
     automation = Recorder()
     client = httpx.AsyncClient(transport=httpx.ASGITransport(application(automation)), base_url="http://s")
-    for event_type in (*SERVED, "made.up"):
-        await post(client, event_type)
-    for reason in (*FAILURE_REASONS, "sunspots"):
-        await post(client, "network.notifi.lambda.build.failed", status="failed", reason=reason)
-    errors = Saturated("x"), DeployFailed("x"), DependencyUnavailable("x"), InvalidEvent("x")
-    for automation.reply in (*errors, Reply(status="skipped", message="seen", repeated=True)):
-        await post(client, "network.notifi.lambda.build.start")
-    automation.reply = DeployFailed("x")
-    for event_type in (*SERVED, "made.up"):
-        await post(client, event_type)
-    await client.get("/ready")
-    return (await client.get("/metrics")).text
+    with asyncio.Runner() as runner:
+        runner.run(send_everything(client, automation))
+        return series(runner.run(client.get("/metrics")).text)
 
 
-def application(automation):
+def application(automation: Recorder) -> Starlette:
     """Return the service with all its metrics."""
     settings = AppSettings(
         source="test",
@@ -91,7 +80,25 @@ def application(automation):
     return app
 
 
-async def post(client, event_type, **data):
+async def send_everything(client: httpx.AsyncClient, automation: Recorder) -> None:
+    """Have events of all kinds answered, well and badly."""
+    for event_type in SERVED:
+        await _post(client, event_type)
+    for reason in (*FAILURE_REASONS, "sunspots"):
+        await _post(client, "network.notifi.lambda.build.failed", status="failed", reason=reason)
+    await _post(client, "made.up")
+    usual = automation.reply
+    errors = Saturated("x"), DeployFailed("x"), DependencyUnavailable("x"), InvalidEvent("x")
+    for automation.reply in (*errors, Reply(status="skipped", message="seen", repeated=True)):
+        await _post(client, "network.notifi.lambda.build.start")
+    automation.reply = DeployFailed("x")
+    for event_type in (*SERVED, "made.up"):
+        await _post(client, event_type)
+    automation.reply = usual
+    await client.get("/ready")
+
+
+async def _post(client: httpx.AsyncClient, event_type: str, **data: str) -> None:
     done = {"status": "success", "image_uri": "registry.test/i:1", "duration_ms": 1000}
     body = {"third_party_id": "a", "parser_id": "b", "name": "lambda-a-b", **done, **data}
     event = {"specversion": "1.0", "id": str(uuid.uuid4()), "source": "network.notifi.a", "type": event_type}
@@ -99,11 +106,16 @@ async def post(client, event_type, **data):
 
 
 @pytest.fixture(scope="session")
-def function_series(tmp_path_factory):
-    """What a function exposes after a call that went well and one that did not."""
+def function(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Function]:
+    """A function that fails if it is to divide by 0."""
     parser = "def handler(event):\n    return 1 / event['by']\n"
-    with contextlib.closing(Function(tmp_path_factory.mktemp("function"), {"parser.py": parser})) as function:
-        function.started()
-        for number in (1, 0):
-            function.send({"by": number})
-        return series(function.request("GET", "/metrics").body.decode())
+    with contextlib.closing(Function(tmp_path_factory.mktemp("function"), {"parser.py": parser})) as made:
+        yield made.started()
+
+
+@pytest.fixture(scope="session")
+def function_series(function: Function):
+    """What a function exposes after a call that went well and one that did not."""
+    for number in (1, 0):
+        function.send({"by": number})
+    return series(function.request("GET", "/metrics").body.decode())

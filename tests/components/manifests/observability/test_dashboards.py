@@ -74,6 +74,27 @@ def test_every_panel_says_what_it_is_where_its_data_are_and_in_which_unit(key):
             assert panel["fieldConfig"]["defaults"]["unit"] in UNITS
 
 
+def test_panels_flow_into_lines_rows_begin_below_them_and_more_being_better_turns_the_colours_round():
+    def panel(width, kind="timeseries"):
+        return panels.Panel(
+            title="p", queries=(panels.Query("up"),), width=width, kind=kind, steps=(1,), good_above=True
+        )
+
+    first = panels.Row("first", (panel(4, "stat"), panel(16), panel(8)))
+    rows = (first, panels.Row("second", (panel(24, "stat"),)))
+    made = panels.dashboard("dev", panels.Dashboard(key="k", title="t", rows=rows))["panels"]
+    steps = made[2]["fieldConfig"]["defaults"]["thresholds"]["steps"]
+    assert [(step["color"], step["value"]) for step in steps] == [("red", None), ("green", 1)]
+    assert [(each["type"], *(each["gridPos"][side] for side in "xywh")) for each in made] == [
+        ("row", 0, 0, 24, 1),
+        ("stat", 0, 1, 4, 4),
+        ("timeseries", 4, 1, 16, 8),
+        ("timeseries", 0, 9, 8, 8),
+        ("row", 0, 17, 24, 1),
+        ("stat", 0, 18, 24, 4),
+    ]
+
+
 def test_logs_are_asked_for_by_fields_that_are_written():
     asked = [query for _, source, query in dashboard_queries() if source == panels.LOKI]
     fields = set(", ".join(re.findall(r"by \(([^)]*)\)", " ".join(asked))).split(", "))

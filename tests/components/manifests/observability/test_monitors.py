@@ -1,13 +1,26 @@
-"""What is scraped and traced. In tests/alerts Prometheus itself scrapes so."""
+"""What is scraped and traced, and that Prometheus itself, which scrapes so, has what the queries ask for."""
 
+import asyncio
+import time
+
+import httpx
 import pytest
+import uvicorn
 import yaml
 
 from components.manifests.observability import telemetry
 from components.manifests.observability.dashboards.config_maps import FOLDER
-from components.manifests.observability.objectives import PERIOD
+from components.manifests.observability.dashboards.panels import LOKI
+from components.manifests.observability.monitors import monitors
+from components.manifests.observability.objectives import CALLS, PERIOD
+from components.manifests.observability.prometheus_rules import groups
+from tests.alerts.prometheus import running, scrapes
 from tests.components.declaring import ROOT, environment, having
+from tests.components.examples import SCOPE
 from tests.components.facts import at, labels, that, variables
+from tests.components.manifests.observability.conftest import Recorder, application, send_everything
+from tests.components.manifests.observability.dashboard_queries import dashboard_queries
+from tests.components.manifests.observability.promql import filled, selectors
 
 
 def test_what_watches_is_declared_where_it_is_wanted_with_the_labels_that_are_looked_for():
@@ -109,3 +122,61 @@ def test_the_collectors_port_tells_its_protocol():
     told = telemetry.environment(service="s", environment="dev", namespace="n", endpoint=url, trace_ratio=1.0)
     that(told).has('{OTEL_EXPORTER_OTLP_PROTOCOL value: http/protobuf, OTEL_TRACES_SAMPLER_ARG value: "1"}')
     assert telemetry.of_functions(url, 1)["FUNCTION_OTLP_ENDPOINT"] == url
+
+
+POD = {"namespace": SCOPE.namespace, "pod": "p", "container": "c", "endpoint": "http"}
+OF_A_FUNCTION = {
+    "__meta_kubernetes_pod_label_serving_knative_dev_service": "lambda-a-b",
+    "__meta_kubernetes_pod_label_serving_knative_dev_revision": "lambda-a-b-00001",
+    "__meta_kubernetes_pod_label_third_party_id": "a",
+    "__meta_kubernetes_pod_label_parser_id": "b",
+}
+
+
+@pytest.fixture
+async def service():
+    """The service on loopback: a client of it, and what it hands events to."""
+    automation = Recorder()
+    server = uvicorn.Server(uvicorn.Config(application(automation), port=0, lifespan="off", log_config=None))
+    serving = asyncio.create_task(server.serve())
+    while not server.started:
+        await asyncio.sleep(0.01)
+    port = server.servers[0].sockets[0].getsockname()[1]
+    async with httpx.AsyncClient(base_url=f"http://127.0.0.1:{port}") as client:
+        yield client, automation
+    server.should_exit = server.force_exit = True
+    await serving
+
+
+@pytest.fixture
+def prometheus(service, function, tmp_path):
+    """A Prometheus that watches both, and evaluates all rules each second."""
+    watched = monitors(SCOPE, SCOPE.namespace, {})
+    scraped = [*scrapes(watched["service"], 30), *scrapes(watched["functions"], 15)]
+    rules = [{**each, "interval": "1s"} for each in groups(SCOPE)]
+    with running(tmp_path / "prometheus", scraped, rules) as made:
+        made.discover(watched["service"], {service[0].base_url.netloc.decode(): POD})
+        made.discover(watched["functions"], {f"127.0.0.1:{function.port}": POD | OF_A_FUNCTION})
+        yield made
+
+
+async def test_panels_show_what_is_scraped(prometheus, service, function, service_series, function_series):
+    """Elsewhere series are written down. Here they come by way of the monitors' limits and relabelling."""
+    scraped = {*service_series, *function_series, CALLS, "up"}
+    asked = [filled(query) for _, source, query in dashboard_queries() if source != LOKI]
+    silent = [query for query in asked if {each.metric for each in selectors(query)} <= scraped]
+    troubles, deadline = ["no rule was evaluated"], time.monotonic() + 60
+    while (silent or troubles) and time.monotonic() < deadline:
+        await send_everything(*service)
+        for number in (1, 0):
+            await asyncio.to_thread(function.send, {"by": number})
+        await asyncio.sleep(1)
+        silent = [query for query in silent if not await asyncio.to_thread(prometheus.find, query)]
+        troubles = prometheus.troubles()
+    assert (silent, troubles) == ([], [])
+    that(prometheus.find("knative_lambda_function_in_flight")).has("""
+        "* function": [lambda-a-b]
+        "* name": [a/b]
+        "* revision": [lambda-a-b-00001]
+        "* namespace": [knative-lambda-dev]
+    """)
