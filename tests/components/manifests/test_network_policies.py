@@ -332,10 +332,8 @@ def test_keys_of_a_stack_reach_its_policies(keys, row):
 
 def test_functions_reach_the_connections_that_they_name():
     said = {
-        "orders-db": "postgres.data.svc.cluster.local:5432",
+        "orders-db": "postgres.data.svc:5432",
         "mail": "0.0.0.0/0:587",
-        "ldap": {"to": "[2600:1f14::/32]:636", "allFunctions": True},
-        "nfs": {"to": "2600:1f14::/32:2049", "allFunctions": True},
         "stock": {"to": "203.0.113.0/24:80", "thirdParties": ["acme"]},
         "cache": {"to": "203.0.113.0/24:6379", "allFunctions": True},
         "audit": {"to": "203.0.113.0/24:8080", "allFunctions": True, "thirdParties": ["acme"]},
@@ -345,7 +343,7 @@ def test_functions_reach_the_connections_that_they_name():
         of mail and db -> office 587
         acme of stock -> office 80
         acme -> office 8080
-        function -> office 6379, aws ipv6 636 2049
+        function -> office 6379
     """
     closes = """
         of db -> database 5432, data 15432, office 587

@@ -11,6 +11,7 @@ from botocore.loaders import create_loader
 
 from components.manifests.aws_regions import is_aws, of_registry
 from components.manifests.flux import FluxResource
+from components.manifests.function_connections import Connection
 from components.settings import ENVIRONMENTS, KEYS, PlatformSettings, SettingsError
 from components.settings.scan import SCANNER_IMAGE
 from tests.components.declaring import ROOT, configured, declare, parse
@@ -120,6 +121,23 @@ def test_the_service_is_told_what_is_not_its_own_default(keys, variable, told):
 def test_images_are_scanned_where_trivy_is_allowed_and_builds_where_somebody_asks(keys, image, of_builds):
     scan = parse(**keys).scan
     assert (scan.image, scan.of_builds) == (image, of_builds)
+
+
+@pytest.mark.parametrize(
+    ("said", "place"),
+    [
+        ("postgres.data.svc:25", {"service": ("data", "postgres")}),
+        ("postgres.data.svc.cluster.local:25", {"service": ("data", "postgres")}),
+        ("0.0.0.0/0:25", {"network": "0.0.0.0/0"}),
+        ("[2001:db8::/32]:25", {"network": "2001:db8::/32"}),
+        ("2001:db8::/32:25", {"network": "2001:db8::/32"}),
+        ({"to": "::/0:25", "thirdParties": ["acme"]}, {"network": "::/0", "third_parties": ("acme",)}),
+        ({"to": "::/0:25", "allFunctions": True}, {"network": "::/0", "all_functions": True}),
+    ],
+)
+def test_a_connection_leads_to_a_service_or_a_network(said, place):
+    places = parse(functionConnections=json.dumps({"one": said})).functions.places
+    assert places == (Connection(name="one", port=25, **place),)
 
 
 def test_keys_take_the_place_of_an_environments_numbers():

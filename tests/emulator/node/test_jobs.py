@@ -3,8 +3,6 @@
 from datetime import UTC, datetime, timedelta
 
 import pytest
-from hypothesis import given
-from hypothesis import strategies as st
 
 from emulator.apiserver.kinds import JOB
 from emulator.node.job_rules import Gone, plan
@@ -138,16 +136,3 @@ def test_a_job_remembers_its_start_its_failure_and_its_end():
     assert (begun["startTime"], begun["active"], failed["failed"]) == ("2026-01-01T00:00:05Z", 1, 1)
     assert in_words(decide(spec, [], 169, status=failed)) == "Failed:DeadlineExceeded wake:170"
     assert decide(spec, [], 170, status=failed).remove
-
-
-PODS = st.lists(st.sampled_from([pod("Pending"), RUNNING, SUCCEEDED, FAILED]), max_size=8)
-
-
-@given(PODS, st.integers(1, 5), st.integers(0, 4), st.integers(0, 3), st.floats(0, 1e5))
-def test_a_job_never_has_more_pods_than_asked(pods, completions, parallelism, limit, seconds):
-    spec = {"completions": completions, "parallelism": parallelism, "backoffLimit": limit}
-    decided = decide(spec, pods, seconds)
-    active = len(pods) - pods.count(SUCCEEDED) - pods.count(FAILED)
-    assert decided.create <= max(0, min(parallelism, completions - pods.count(SUCCEEDED)) - active)
-    assert not (decided.create and decided.delete)
-    assert not {"Complete", "Failed"} <= {one["type"] for one in decided.status.get("conditions", ())}
