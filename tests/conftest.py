@@ -16,7 +16,8 @@ import pytest
 import pytest_timeout
 import yaml
 from hypothesis import HealthCheck, settings
-from hypothesis.internal import conjecture
+from hypothesis.internal import charmap, conjecture
+from hypothesis.internal.intervalsets import IntervalSet
 
 from tests.searching import SEARCHING, examples
 
@@ -37,6 +38,10 @@ if not SEARCHING:
     # Hypothesis also draws constants of whichever modules are loaded, so examples would differ with the tests
     # that ran before; and it takes seconds to find them.
     conjecture.providers._get_local_constants = lambda: conjecture.providers._local_constants
+# In a new clone each process would spend four seconds on learning that UTF-8 has all but the surrogates.
+_UTF_8 = IntervalSet([(0, 0xD7FF), (0xE000, 0x10FFFF)]), IntervalSet([])
+_of_codec = charmap.intervals_from_codec
+charmap.intervals_from_codec = lambda name: _UTF_8 if name == "utf-8" else _of_codec(name)
 
 # Shells start background jobs so that they ignore Ctrl-C, and the programs under test would inherit it.
 if signal.getsignal(signal.SIGINT) is signal.SIG_IGN:

@@ -98,7 +98,9 @@ def test_every_example_of_data_is_taken_and_as_its_schema_says(event_type, data)
     body = json.dumps({**event, "data": data}).encode()
 
     assert accepted([("content-type", "application/cloudevents+json")], body).function.parser_id == "hello"
-    jsonschema.validate(data, schemas.document(event_type, TYPES[event_type].versions[0]))
+    jsonschema.Draft202012Validator(schemas.document(event_type, TYPES[event_type].versions[0])).validate(
+        data
+    )
 
 
 def test_examples_exist_for_both_modes():
