@@ -90,6 +90,14 @@ def test_what_another_release_does_not_understand_has_both_versions(code, why, v
     assert [one.target for one in server.seen[1:]] == ["/health"]
 
 
+def test_a_service_may_be_behind_a_path(server):
+    server.answers = [answer(503, {"retry-after": "10"}), DONE, END]
+    service = Service(Settings(server=f"{server.url}/lambda/"))
+    service.get("/functions", limit=1)
+    list(service.lines("/builds/b/logs"))
+    assert [one.target for one in server.seen[1:]] == ["/lambda/functions?limit=1", "/lambda/builds/b/logs"]
+
+
 @cases(None, socket.gaierror(socket.EAI_NONAME, "Name or service not known"), ConnectionResetError())
 def test_an_unreached_service_is_named_at_once_but_for_a_reset(error, cli, nobody, clock, monkeypatch):
     if error:

@@ -220,7 +220,7 @@ def test_another_cluster_is_asked_by_kubectl(secret, local_api, monkeypatch):
     assert secret("ls hello --kube-context CONTEXT") == (3, "", saying("kubectl is not installed"))
 
 
-def test_what_somebody_else_stores_meanwhile_is_kept(cli, server, home, monkeypatch):
+def test_a_local_cluster_gets_the_users_token_and_keeps_what_others_store(cli, server, home, monkeypatch):
     left_by_a_platform(home / "checkout/.local/run", server.url, server.url)
     monkeypatch.delenv("KN_LAMBDA_SERVER")
     first = answer(404, reason="NotFound"), answer(409, reason="AlreadyExists")
@@ -228,3 +228,6 @@ def test_what_somebody_else_stores_meanwhile_is_kept(cli, server, home, monkeypa
     third = answer(data={"C": "Yw=="}), answer()
     assert cli("secret set f A --namespace ns", *first, *second, *third, answer(404), piped=b"a").status == 0
     assert server.asked("PUT")[-1].json()["data"] == {"A": "YQ==", "C": "Yw=="}
+    assert {one.headers["Authorization"] for one in server.seen[:6]} == {"Bearer own"}
+    refusal = answer(403, reason="Forbidden", message="not yours")
+    assert cli("secret ls f --namespace ns", refusal).err == saying("the cluster refuses this: not yours")

@@ -114,7 +114,7 @@ QUESTION = "send 2 dead letters of cause timeout again? [y/N]"
     ("replay", None, Exit.DONE, "…", "replay", {"count": 2}),
     ("replay --cause timeout --yes", "", Exit.DONE, "…", "replay", {"filter": "cause=timeout", "count": 2}),
     ("replay --cause timeout", "y", Exit.DONE, QUESTION, "replay", {"filter": "cause=timeout", "count": 2}),
-    ("replay --cause timeout", "", Exit.MISUSED, QUESTION, "", {}),
+    *(("replay --cause timeout", no, Exit.MISUSED, QUESTION, "", {}) for no in ("", "n")),
 )
 def test_letters_are_taken_only_if_meant_and_agreed(words, typed, status, said, path, fields, cli, server):
     listed = answer(letters=[LETTER | {"id": id, "kept_at": None} for id in ("abc1", "abc2")], total=2)

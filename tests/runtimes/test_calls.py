@@ -26,10 +26,10 @@ NAME, TOKEN = "CheckpointToken", "c2Vj" * 20 + "%3D"
 class Rude(Exception):
     def __str__(self): raise ValueError("no")
 
-def like(*names, **more):
+def like(*names):
     kind = Exception
     for name in reversed(names):
-        kind = type(name, (kind,), more)
+        kind = type(name, (kind,), {})
     return kind
 
 def answered(status):
@@ -217,6 +217,7 @@ def test_values_that_json_would_empty_are_named_with_their_place(do, text, name)
         ("raise(like('MongoNetworkError'))", TRANSIENT, "bad"),
         ("raise(like('Error', 'Connection terminated unexpectedly'))", TRANSIENT, "terminated"),
         ("raise(like('ConnectionStringError'))", FOR_GOOD, "bad"),
+        ("raise(answered(404))", FOR_GOOD, "bad"),
         ("raise(answered(503))", TRANSIENT, "bad"),
         ("raise(lost)", FOR_GOOD, LOST),
     ],
@@ -420,11 +421,27 @@ def test_the_log_level_holds_for_the_parser_as_well(launch):
     assert (function.exit_status(), function.records()[0]["message"]) == (78, "loud")
 
 
+ALEMBIC = """
+[loggers]
+keys = root
+[handlers]
+keys = console
+[formatters]
+keys =
+[logger_root]
+level = WARNING
+handlers = console
+[handler_console]
+class = StreamHandler
+"""
+
+
 @only("python")
 @pytest.mark.parametrize(
     "configuring",
     [
-        "logging.config.dictConfig({'version': 1})",  # turns loggers off, as Alembic's fileConfig does
+        "logging.config.dictConfig({'version': 1})",
+        "logging.config.fileConfig('alembic.ini')",
         "logging.basicConfig(force=True, stream=sys.stdout, level='ERROR')",
         "logging.disable(), logging.getLogger().handlers.clear()",
     ],
@@ -432,7 +449,7 @@ def test_the_log_level_holds_for_the_parser_as_well(launch):
 def test_lines_of_context_and_platform_come_whatever_configures_logging(run, configuring):
     code = f"import logging.config, sys\n{configuring}\ndef handler(by, context):\n  {configuring}\n"
     code += "  context.logger.info('seen', extra={'order': 17})\n  return 1 / by"
-    function = run({"parser.py": code})
+    function = run({"parser.py": code, "alembic.ini": ALEMBIC})
     assert (function.send(0).status, function.send(1).status) == (422, 200)
     function.wait_for_record(message="the event was handled")
     assert "parser.py" in function.wait_for_record(message="the event was not handled")["stack"]

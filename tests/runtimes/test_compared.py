@@ -2,11 +2,13 @@
 
 import json
 import re
+from unittest.mock import ANY
 
 import pytest
 
-from tests.runtimes.compared import TABLES, Answer, structured
+from tests.runtimes.compared import TABLES, Answer
 from tests.runtimes.conftest import LANGUAGES
+from tests.runtimes.process import EVENT
 
 PASSING = frozenset({"ce-time", "connection", "content-length", "date", "keep-alive"})
 """Headers that are new each time, or about the connection."""
@@ -43,8 +45,29 @@ def test_the_same_request_gets_the_same_answer(shared, table) -> None:
     assert not wrong, "\n".join(wrong)
 
 
-def test_json_that_languages_read_in_ways_of_their_own_is_taken_or_refused_for_good(common):
-    function = common("whole", REPORT_REFUSED="true")
-    deep = '{"return": 1, "deep": ' + "[" * 1200 + "]" * 1200 + "}"
-    for data in ("1234567890123456789", "1e400", r'"a\ud800b"', deep):
-        assert answered(function.raw(structured(f'"data": {data}'), ends=False)).status in (200, 400, 422)
+def nested(levels):
+    return b'{"return": 1, "deep": %b}' % (b"[" * levels + b"]" * levels)
+
+
+AS_JSON, SHIFT_JIS = "application/json", "text/plain; charset=shift_jis"
+TEA = {"data": "茶", "event": ANY}
+
+
+@pytest.mark.parametrize(
+    ("kind", "body", "outcomes"),
+    [
+        (AS_JSON, b'{"return": 9007199254740993}', [2**53 + 1, 2**53, 2**53]),
+        (AS_JSON, b'{"return": {"statusCode": 202.0, "body": 1}}', [{"statusCode": 202, "body": 1}, 1, 1]),
+        (AS_JSON, b'{"return": 1, "far": 1e400}', [1, 1, "VALIDATION_ERROR"]),
+        (AS_JSON, nested(1200), ["VALIDATION_ERROR", 1, 1]),
+        (AS_JSON, nested(10_001), ["VALIDATION_ERROR", 1, "VALIDATION_ERROR"]),
+        (AS_JSON, rb'{"return": "a\ud800"}', ["a\ud800", "a\ud800", "a\ufffd"]),
+        (SHIFT_JIS, "茶".encode("shift_jis"), [TEA, TEA, "VALIDATION_ERROR"]),
+    ],
+    ids=lambda value: str(value)[:30],
+)
+def test_languages_differ_as_the_readme_says(shared, kind, body, outcomes):
+    """Outcomes are those of Python, JavaScript and Go."""
+    functions = [shared(language, "whole", REPORT_REFUSED="true") for language in LANGUAGES]
+    replies = [each.request("POST", "/", body, EVENT | {"content-type": kind}) for each in functions]
+    assert [reply.result if reply.status == 200 else reply.failure[1] for reply in replies] == outcomes

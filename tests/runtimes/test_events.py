@@ -6,7 +6,7 @@ import pytest
 
 from automation.calls import messages
 from automation.events.parser import parse
-from tests.runtimes.conftest import deliver, side_by_side
+from tests.runtimes.conftest import deliver, only, side_by_side
 from tests.runtimes.process import EVENT, JSON, SPAN, TRACE, TRACEPARENT
 
 ATTRIBUTES = {"id": "e-1", "type": "t.parser.start", "source": "network.notifi.acme"}
@@ -72,6 +72,14 @@ def test_a_refused_event_is_in_the_log_by_its_attributes(actions):
     for id, reply in replies.items():
         assert (reply.status, reply.headers["ce-causationid"]) == (400, id)
         actions.wait_for_record(message="the event was not handled", cloudevent=ATTRIBUTES | {"id": id})
+
+
+@only("python", "nodejs")
+def test_fields_that_the_data_lacks_are_missing_whatever_the_event_has(run):
+    """In Go a struct with the names of an event gets the whole one."""
+    function, nothing = run("optional"), dict.fromkeys(("source", "type", "subject", "data"))
+    for data in ({}, {"type": "order"}, {"source": "shop", "data": [1]}):
+        assert function.send(data, ce_subject="p1").result == nothing | data
 
 
 def test_older_functions_get_the_events_fields_where_the_data_lacks_them(run, language):

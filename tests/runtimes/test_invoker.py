@@ -5,7 +5,7 @@ import functools
 
 import pytest
 
-from tests.runtimes.conftest import side_by_side
+from tests.runtimes.conftest import only, side_by_side
 from tests.runtimes.process import PATIENCE_SECONDS
 from tests.waiting import wait_for
 
@@ -118,9 +118,9 @@ def test_calls_that_outlast_the_drain_time_are_cut_off_and_the_status_says_so(ru
 class Pod:
     """A function that starts again when it has ended, with the same temporary folder."""
 
-    def __init__(self, run):
-        self.before = self.function = run(TIMEOUT_SECONDS="3")
-        self._start = functools.partial(run, TIMEOUT_SECONDS="3", TMPDIR=str(self.function.tmp))
+    def __init__(self, run, **env):
+        self.before = self.function = run(TIMEOUT_SECONDS="3", **env)
+        self._start = functools.partial(run, TIMEOUT_SECONDS="3", TMPDIR=str(self.function.tmp), **env)
 
     def restart(self):
         self.function.exit_status()
@@ -144,15 +144,27 @@ def suspects(function):
 DIE, NOTHING = {"do": "die"}, {"do": "nothing"}
 
 
-@pytest.mark.long
-@side_by_side([{"one": DIE}], [{"one": DIE, "two": DIE}])
-def test_events_that_were_there_when_the_process_ended_are_handled(run, enders):
-    pod, others = Pod(run), {f"other-{n}": {"do": "late", "seconds": 0.2} for n in range(5)}
-    for _ in range(6):  # as the Broker tries
+def left_beside(enders, pod):
+    """Deliver five ordinary events with these, as often as the Broker does; return those never handled."""
+    others = {f"other-{n}": {"do": "late", "seconds": 0.2} for n in range(5)}
+    for _ in range(6):
         if others:
             handled = pod.deliver(enders | others)
             others = {id: data for id, data in others.items() if id not in handled}
-    assert others == {}
+    assert pod.function is not pod.before, "the process has ended"
+    return others
+
+
+@pytest.mark.long
+@side_by_side([{"one": DIE}], [{"one": DIE, "two": DIE}])
+def test_events_that_were_there_when_the_process_ended_are_handled(run, enders):
+    assert left_beside(enders, Pod(run)) == {}
+
+
+@pytest.mark.long
+@only("nodejs")
+def test_events_that_come_with_one_that_fills_the_heap_are_handled(run):
+    assert left_beside({"one": {"do": "fill"}}, Pod(run, NODE_OPTIONS="--max-old-space-size=40")) == {}
 
 
 @pytest.mark.long

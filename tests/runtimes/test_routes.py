@@ -53,6 +53,12 @@ def test_health_is_answered(plain, path):
     assert plain.raw(request({}, b"", f"HEAD {path} HTTP/1.1"), ends=False).endswith(b"\r\n\r\n")
 
 
+def test_a_connection_serves_many_requests_in_order(plain):
+    last = b"GET /health HTTP/1.1\r\nHost: f\r\n" + CLOSE + b"\r\n"
+    answers = plain.raw(HEAD + BODY + HEAD + chunked(b"{}") + HEAD + BODY + last)
+    assert (answers.count(b"HTTP/1.1 200 OK"), answers.endswith(b'{"status":"healthy"}')) == (4, True)
+
+
 def test_a_peer_that_asks_first_is_told_to_go_on(plain):
     with plain.connect() as peer:
         peer.sendall(HEAD + b"Expect: 100-continue\r\n" + BODY[:-2])
@@ -150,6 +156,14 @@ def test_what_is_no_call_of_a_plain_handler_is_a_request(common, method, path, k
     reply = common("url").request(method, path, body, {"content-type": kind})
     assert reply.data.get("rawPath") == (path if is_request else None)
     assert ("ce-id" in reply.headers) != is_request
+
+
+@only("python", "nodejs")
+def test_a_plain_handler_loads_the_web_at_its_first_request(run):
+    python = "import sys\ndef handler(event): return [*sys.modules]"
+    function = run({"parser.py": python, "parser.js": "exports.handler = () => Object.keys(require.cache)"})
+    answers = (function.send({}), function.request("GET", "/"))
+    assert [b"function_urls" in answer.body for answer in answers] == [False, True]
 
 
 @pytest.mark.parametrize("env", [WEB, {}], ids=["http", "plain"])

@@ -10,6 +10,7 @@ from pathlib import Path
 
 import pytest
 
+from service.event_signatures import signed_content
 from tests.service.clients import refusal
 from tests.service.messages import (
     KEY,
@@ -90,6 +91,12 @@ async def test_keys_are_replaced_without_a_restart_and_unreadable_ones_let_nobod
 
         assert [answer.status_code for answer in answers] == statuses, keys
         assert answers[0].headers.get("retry-after") == ("5" if 503 in statuses else None)
+
+
+def test_a_binary_event_is_signed_with_its_attributes_in_the_order_of_their_names():
+    """Senders make this text themselves; the other tests have the service's own code make it."""
+    headers = [("ce-type", "a:b"), ("content-type", "text/plain"), ("ce-id", " 1 "), ("x-ce-id", "2")]
+    assert signed_content(headers, b"tea") == b"ce-id:1\nce-type:a:b\n\ntea"
 
 
 async def test_the_shell_example_of_the_manual_signs(client, tmp_path):

@@ -13,11 +13,11 @@ import pytest
 from automation.adapters.http import keys_of
 from automation.errors import DependencyUnavailable
 from service import identity
-from service.errors import NotIdentified
+from service.errors import NotIdentified, Unauthorized
 from service.identity import Identities, IssuerKeys, holder_of
-from service.sessions import COOKIE
+from service.sessions import COOKIE, Sessions
 from service.sign_in_links import link
-from service.tokens import Holder
+from service.tokens import Holder, Tokens
 from tests.automation.tables import cases
 from tests.service.clients import Client, Clock, eventually
 from tests.service.console_world import PAGES, browser_of, shows, sign_in
@@ -84,6 +84,17 @@ async def test_a_session_ends_with_its_token_and_cannot_be_made_longer(reader, s
 
     empty.tokens.write_text("another-0123456789abcdef\n")
     assert await reader.status("/console") == 401
+
+
+def test_a_session_ends_after_twelve_hours(tokens):
+    sessions = Sessions(Tokens(tokens), clock := Clock())
+    cookie = sessions.begin(TOKEN)
+
+    clock.now += 12 * 3600 - 1
+    assert sessions.holder(cookie, "read")
+    clock.now += 1
+    with pytest.raises(Unauthorized, match="the session is over"):
+        sessions.holder(cookie, "read")
 
 
 async def test_forms_are_taken_from_the_consoles_own_pages_only(reader, stranger, browser, issuer):

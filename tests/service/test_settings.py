@@ -196,7 +196,7 @@ def test_every_variable_reaches_its_setting_and_secrets_are_not_shown():
     assert ("hush-hush" in repr(found), "open sesame" in repr(found)) == (False, False)
 
 
-def test_wrong_values_are_reported_together_with_the_allowed_ones_and_remedies():
+def test_wrong_and_missing_values_are_reported_together_with_the_allowed_ones_and_remedies():
     wrong = {row[0]: row[4] for row in VARIABLES if row[4]}
     wrong |= {"STORAGE_USE_IAM": "maybe", "IDENTITY_ISSUER": "http://a.test", "IDENTITY_SIGN_OUT": "//a.test"}
     remedy = r"\w+: .+ is not allowed; (allowed: .+; correct or unset it|.*give .+|set it to .+)"
@@ -205,6 +205,7 @@ def test_wrong_values_are_reported_together_with_the_allowed_ones_and_remedies()
 
     assert sorted(problem.partition(":")[0] for problem in found) == sorted(wrong)
     assert [problem for problem in found if not re.fullmatch(remedy, problem)] == []
+    assert sorted(problem.partition(": not set; ")[0] for problem in problems({})) == sorted(LEAST)
 
 
 @cases(

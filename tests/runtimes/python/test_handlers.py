@@ -1,5 +1,7 @@
 """What only Python has: handlers that need the main thread, child processes, signals and exit handlers."""
 
+import contextlib
+
 import pytest
 
 from tests.runtimes.conftest import side_by_side
@@ -93,6 +95,14 @@ def test_a_handler_whose_need_nothing_told_is_not_called_again_but_moves_to_the_
     assert (first := (function := run(code + CHARGE)).send(17)).failure == FOR_GOOD
     assert first.message.endswith("set spec.scaling.containerConcurrency to 1")
     assert function.send(18).result == [17, 18]
+
+
+def test_a_database_that_an_earlier_call_has_opened_says_what_helps(run):
+    top = "import functools, sqlite3\nstore = functools.cache(sqlite3.connect)\n"
+    function = run(top + "def handler(event): return store(':memory:').execute('select 1').fetchone()")
+    with contextlib.closing(function.begin({})) as first:  # keeps its thread
+        assert (first.getresponse().status, (second := function.send({})).failure) == (200, FOR_GOOD)
+    assert second.message.endswith("set spec.scaling.containerConcurrency to 1")
 
 
 SIGNALS = """

@@ -12,7 +12,7 @@ import pytest
 from automation.calls.messages import start_id
 from components.manifests.function import START_EVENT
 from service.sessions import COOKIE, SCHEME
-from tests.service.clients import Client
+from tests.service.clients import Client, refusal
 from tests.service.console_world import HOSTILE, follow, press, shows, signed_in, words
 from tests.service.rest_world import client_of
 from tests.service.shop_world import PRICES, ShopWorld
@@ -172,4 +172,5 @@ async def test_without_the_letters_program_the_page_has_the_calls_alone(reader, 
     world.fail_call(PRICES, 1, 2, 3)
 
     shows(await client_of(world).get(PATH), "did not answer", "order 1", status=503)
+    assert "did not answer" in refusal(await client_of(world).get("/api/dlq"), 503)
     assert await client_of(world).status("/console") == 200

@@ -14,6 +14,7 @@ from automation.logs.lines import PodLine
 from service import health
 from service.console_pages.failed_code import around, place_named
 from service.console_pages.functions import Listed
+from service.console_pages.responses import Shared
 from service.rest import environment
 from tests.automation.fakes import BEGAN
 from tests.automation.tables import cases
@@ -113,6 +114,14 @@ async def test_a_long_list_begins_with_what_is_wrong_and_folds_the_rest(summarie
     for others, query, is_folded in [(13, "", True), (12, "", False), (13, "?q=p", False)]:
         monkeypatch.setattr(Listed, "of", lambda *_, others=others, **__: lists[others])
         assert ('<details id="folded">' in (await author.get(f"/console{query}")).text) == is_folded
+
+
+async def test_a_query_is_made_once_for_many_tabs():
+    shared = Shared(read := AsyncMock(side_effect=lambda query: [query]))
+
+    found = await asyncio.gather(*map(shared.get, "a" * 100 + "b"))
+
+    assert (read.await_count, found[0] is found[99], found[100]) == (2, True, ["b"])
 
 
 async def test_a_check_for_drift_shows_objects_that_others_changed(author, hello):

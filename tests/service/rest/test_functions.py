@@ -9,7 +9,9 @@ from unittest.mock import AsyncMock, MagicMock
 import pytest
 
 from automation.events.model import FunctionId, Reply
+from automation.function_stacks import function_list
 from automation.functions.state import RolloutObserved
+from components import naming
 from service.rest import functions
 from tests.automation.calls.ended_pods import a_pod
 from tests.automation.fakes import BEGAN
@@ -25,15 +27,21 @@ LOGS, RESTORE = f"{PATH}/logs", f"{PATH}/restore"
 
 
 @pytest.fixture
+async def several(world):
+    """Functions of all NAMES are being built; the list of stacks that are read from now on."""
+    for name in NAMES:
+        world.turn_to(name)
+        await world.send(world.build_start())
+    return world.stacks_read()
+
+
+@pytest.fixture
 async def running(world):
     await world.deploy()
     world.ready()
 
 
-async def test_pages_of_any_length_hold_every_function_once_that_is_asked_for(client, world):
-    for name in NAMES:
-        world.turn_to(name)
-        await world.send(world.build_start())
+async def test_pages_of_any_length_hold_every_function_once_that_is_asked_for(client, several):
     first = (await client.json("/functions"))["functions"][0]
 
     assert (first["phase"], first["build_status"], first["revision"]) == ("building", "running", None)
@@ -54,6 +62,30 @@ async def test_pages_of_any_length_hold_every_function_once_that_is_asked_for(cl
     ]:
         assert sorted(await listed(client, "/functions", **query)) == sorted(names), query
     assert len(await pages_of(client, "/functions", limit=5)) == 1
+
+
+async def test_empty_pages_go_on_and_only_changed_stacks_are_read_again(client, world, several, monkeypatch):
+    with monkeypatch.context() as patch:
+        patch.setattr(function_list, "MAX_READ", 2)
+        assert await pages_of(client, "/functions", phase="ready") == [[], [], []]
+    world.cleanup.round()
+    await world.send(world.delete())
+    several.clear()
+
+    assert (await listed(client, "/functions", phase="deleted"), several) == (["acme/b"], ["fn-acme-b"])
+    assert sorted(await listed(client, "/functions", phase="building")) == sorted(NAMES[:-1])
+
+
+async def test_a_page_reads_its_own_stacks_and_a_removal_moves_no_other(client, world, several, monkeypatch):
+    monkeypatch.setattr(function_list, "_READERS", 1)
+    page = await client.json("/functions", limit=2)
+    first = [(one["third_party_id"], one["parser_id"]) for one in page["functions"]]
+    assert set(several) == {naming.stack_name(*ids) for ids in first}
+
+    world.engine.remove(several[0], expect=world.engine.outputs(several[0]).version)
+
+    rest = await listed(client, "/functions", limit=2, **{"continue": page["continue"]})
+    assert sorted([*map("/".join, first), *rest]) == sorted(NAMES)
 
 
 async def test_a_wait_for_a_function_ends_with_its_next_change_or_the_process(client, world, monkeypatch):

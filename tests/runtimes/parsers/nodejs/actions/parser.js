@@ -50,6 +50,9 @@ const actions = {
     console.log('hanging');
     for (;;) if (resting) Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 50);
   },
+  fill() {
+    for (const all = []; ; ) all.push(new Array(1e4).fill(all.length));
+  },
   die: () => process.kill(process.pid, 'SIGKILL'),
 };
 
