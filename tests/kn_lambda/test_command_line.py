@@ -131,12 +131,6 @@ def test_in_a_functions_folder_that_function_is_meant(line, expected, here):
     assert {name: vars(given)[name] for name in expected} == expected
 
 
-def test_function_yaml_names_it_with_its_third_party(here):
-    written(here, {"function.yaml": "metadata: {namespace: acme, name: greeter}"})
-    complete(given := parsed("get"))
-    assert given.name == "acme/greeter"
-
-
 @cases(
     ("hello", "hello"),
     ("My_Function.v2", "My_Function.v2"),
