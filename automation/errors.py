@@ -130,7 +130,7 @@ class ReplicaOutdated(PlatformError):
 
 
 class OutOfTurn(PlatformError):
-    """An earlier event of this function and batch failed, and would be carried out after this one."""
+    """Another event of this function and batch has to be sent again, and their order has to hold."""
 
     status = 409
     error_type = "conflict"

@@ -188,11 +188,8 @@ class EventQueues:
         """Carry out one event; if it fails or decides nothing, queue those again that it was to supersede."""
         batch, function = item.event.meta.batch, item.event.function
         if batch and batch.holds(function):
-            item.fail(
-                OutOfTurn(
-                    f"an earlier event of {function} in this batch was not carried out; send both again"
-                )
-            )
+            said = f"another event of {function} in this batch was not carried out; send the batch again"
+            item.fail(OutOfTurn(said))
             queue.extendleft(reversed(item.supersedes))
             return
         metas = tuple(older.event.meta for older in item.supersedes)

@@ -99,15 +99,15 @@ class FunctionId:
 class Batch:
     """Events that were sent in one request.
 
-    If an event of a function must be sent again, the function's later events must be, too. That keeps their
-    order.
+    If an event of a function must be sent again, those of its events that have not begun must be, too. That
+    keeps their order.
     """
 
     def __init__(self) -> None:
         self._held: set[FunctionId] = set()
 
     def hold(self, function: FunctionId) -> None:
-        """Refuse the function's later events in this batch."""
+        """Refuse the function's events in this batch that have not begun."""
         self._held.add(function)
 
     def holds(self, function: FunctionId) -> bool:
