@@ -122,7 +122,6 @@ async def test_equal_content_sent_to_two_replicas_at_once_makes_one_job(world):
     ((_, job),) = world.cluster.done_to("Job")
     assert {(reply.status, reply.fields["job_name"]) for reply in replies} == {("started", job)}
     assert len(world.contexts()) == 1
-    await other.automation.close(5)
 
 
 @cases(
