@@ -177,6 +177,12 @@ async def test_an_event_is_handled_and_its_repetitions_answered_though_senders_a
     assert queues.handled == ["a", "b"]
 
 
+async def test_functions_without_events_take_no_memory(queues):
+    await queues.told(await queues.put(*functions(5), A, B))
+    await asyncio.sleep(0)
+    assert [name for name, one in vars(queues).items() if isinstance(one, dict | set) and one] == ["contexts"]
+
+
 @cases((10, "done superseded done"), (0.01, f"{DOWN} {DOWN} {DOWN}"))
 async def test_a_shutdown_takes_no_new_events_and_finishes_the_others_within_its_grace(grace, told):
     answers = await (queues := Queues(threads=1)).put(delete("first"), A, B, running=1)

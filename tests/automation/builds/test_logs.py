@@ -121,3 +121,11 @@ def test_a_reader_gets_each_line_once_and_then_the_outcome(logs, looks, more, li
 def test_a_log_that_cannot_be_read_for_long_is_an_unavailable_dependency():
     with refused("the connection broke", DependencyUnavailable):
         list(told(follower([live(stream=Breaking)] * MAX_FAILURES, [RUNNING])))
+
+
+def test_a_log_that_is_closed_ends_its_stream():
+    stream = MemoryStream([b"one\n", b"two\n"])
+    reader = follower([LiveLog(stream, ended=False)], [RUNNING])
+    assert next(told(reader)) == "1 one"
+    reader.close()
+    assert (stream.closed, reader.read().lines) == (True, ())

@@ -1,9 +1,14 @@
 """How a new revision comes to its traffic, when it is given up, and how it begins again after a loss."""
 
+from hypothesis import given
+from hypothesis import strategies as st
+
+from automation.errors import InvalidEvent
 from automation.events.configuration import Configuration, FailureLimit, RolloutPolicy
 from automation.functions.drift import CHANGED, GONE, Drifted
 from automation.functions.rollouts import AGAIN
-from automation.functions.state import DriftHeal, DriftSeen, Phase
+from automation.functions.state import DriftHeal, DriftSeen, Phase, RolloutObserved
+from tests.automation import worlds
 from tests.automation.functions import stories
 from tests.automation.functions.rollouts import CANARY, sound
 from tests.automation.functions.stories import Function, built, code, crashing, image, promote, ready
@@ -180,3 +185,77 @@ def test_a_canary_gets_its_share_again_once_the_revision_beside_it_has_started()
 def test_a_newest_revision_that_does_not_start_again_gives_way_to_the_one_before():
     after = PLAIN.after(healed(), crashing(60, since=10))
     assert (after.revision.restored, after.share[0], after.state.given_up.failure) == (3, 100, "exit code 1")
+
+
+# Observations in any order.
+
+SOUND_FATES, BAD_FATES = ("works", "recovers"), ("breaks", "hangs", "errs")
+"""After some seconds a revision is ready; has failed for 20 s and is ready then; fails for good; is never
+ready; is ready, and fails its calls. The tag of its image has the fate and the seconds."""
+STRICT = FailureLimit(percent=20, min_calls=10, watch_seconds=100)
+POLICIES = (
+    RolloutPolicy(ready_within_seconds=120),
+    RolloutPolicy(steps=(10, 50), pause_seconds=30, ready_within_seconds=120, failures=STRICT),
+    RolloutPolicy(steps=(25,), ready_within_seconds=120),
+)
+HAPPENINGS = ("deploy", "configure", "promote", "rollback", *("look", "late look", "time") * 2)
+
+
+def fate_of(revision):
+    fate, _, seconds = revision.image.rpartition(":")[2].partition("-")
+    return (fate, int(seconds)) if seconds else ("works", 0)
+
+
+def look(function):
+    """Return how the newest revision stands now."""
+    revision, now = function.revision, at(function.seconds)
+    fate, seconds = fate_of(revision)
+    since = int((now - revision.deployed_at).total_seconds()) - seconds
+    fails = since >= 0 and (fate == "breaks" or (fate == "recovers" and since < 20))
+    is_ready = since >= 0 and fate != "hangs" and not fails
+    return RolloutObserved(
+        number=revision.number,
+        ready=is_ready,
+        revision=f"fn-{revision.number:05}" if is_ready else THIRD,
+        failed_since=at(function.seconds - since) if fails else None,
+        calls=since * is_ready,
+        failed_calls=since * (is_ready and fate == "errs"),
+        at=now,
+    )
+
+
+FATES = st.sampled_from(SOUND_FATES + BAD_FATES)
+HAPPENING = st.tuples(st.sampled_from(HAPPENINGS), FATES, st.integers(1, 60))
+
+
+@given(st.lists(HAPPENING, min_size=8, max_size=30), st.sampled_from(POLICIES))
+def test_working_revisions_keep_their_traffic_with_late_repeated_or_lost_observations(happenings, policy):
+    function, looks = SOUND, []
+    for index, (what, fate, number) in enumerate(happenings):
+        looks += [look(function)] * (what == "look")
+        step = {
+            "deploy": image(f"registry.test/i{index}:{fate}-{number}"),
+            "configure": stories.configure(max_scale=number),
+            "promote": promote(number),
+            "rollback": stories.rollback(),
+            "look": looks[-1:] if number > 15 else [],  # else nobody tells of it yet, or ever
+            "late look": looks and looks[number % len(looks)],
+            "time": function.seconds + number,
+        }[what]
+        twice = [worlds.with_meta(step, id=f"e-{index}")] * 2 if hasattr(step, "meta") else [step, []]
+        try:
+            function = function.after(twice[0], policy=policy)
+        except InvalidEvent:
+            assert what == "rollback"
+            continue
+        state = function.state
+        assert not twice[1] or function.after(twice[1], policy=policy).state == state
+        if state.rollout and state.rollout.percent < 100:
+            stable = state.numbered(state.rollout.stable)
+            assert (stable.revision or None, stable.failure) == (state.rollout.stable_revision, "")
+            assert fate_of(stable)[0] != "breaks"
+    state = function.after([lambda now: now.seconds + 40, look] * 20).state
+    assert all(fate_of(one)[0] in BAD_FATES for one in state.previous if one.failure)
+    assert fate_of(state.deployment)[0] in (*SOUND_FATES, "errs")
+    if (left := state.rollout) and not left.failure:
+        assert (left.steps, left.percent < 100, policy.pause_seconds) == ((), True, 0), "it ends, or waits"

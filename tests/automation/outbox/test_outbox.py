@@ -12,6 +12,7 @@ from automation.outbox import outbox
 from automation.outbox.cloudevents import source
 from automation.outbox.outbox import Breaker, BreakerPolicy, EventRefused, GuardedSink, retry_delay
 from tests.automation.conftest import CODE
+from tests.automation.tables import cases
 from tests.automation.telling import TellingWorld
 from tests.automation.worlds import approving, dry, with_meta
 from tests.waiting import wait_for
@@ -121,6 +122,15 @@ def test_a_refused_event_and_a_scheduler_that_is_down_delay_no_other_event(world
     assert world.outbox.numbers().counts["lifecycle", "refused"] == 1
     world.scheduler.failing = 0.0
     world.scheduler.wait_for(lambda got: got and got[0]["contextId"] == "ctx-1")
+
+
+@cases(taken=(True, 1), the_list_is_full=(False, 2))
+def test_deliveries_are_scheduled_once_for_updates_in_a_row(is_taken, visits, monkeypatch):
+    monkeypatch.setattr(outbox.OutboxSender, "schedule", schedule := Mock(return_value=is_taken))
+    box = outbox.Outbox(None, None)
+    for _ in range(2):
+        box.recorded("stack", Mock(outbox=("event",)))
+    assert [call.args[0] for call in schedule.call_args_list] == ["stack"] * visits
 
 
 def test_records_are_cleared_of_sent_events_one_after_the_other_with_a_pause(monkeypatch):

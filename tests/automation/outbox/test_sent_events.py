@@ -1,8 +1,12 @@
 """The events that a decision emits, from two states and the event between them."""
 
 import datetime
+import itertools
 import json
 from dataclasses import replace
+
+from hypothesis import given
+from hypothesis import strategies as st
 
 from automation.events.configuration import RolloutPolicy
 from automation.events.model import Kind, Sender
@@ -32,16 +36,16 @@ WAITING = replace(building(), build=QUEUED)
 class Told:
     """A decision: the state `after` it, and what it has `emitted`, which has to match its schemas."""
 
-    def __init__(self, state, cause, content="v1"):
+    def __init__(self, state, cause, content="v1", kinds=tuple(Kind), checked=True):
         event = cause if hasattr(cause, "meta") else None
         if event:
             cause = Requested(event=event)
             cause = worlds.ready(event, content) if code_request(state, cause, NOW) else cause
         self.after = decide(state, cause, NOW)[0]
-        config = OutboxConfig(kinds=frozenset(Kind), environment="dev", url_of="http://{}.test".format)
+        config = OutboxConfig(kinds=frozenset(kinds), environment="dev", url_of="http://{}.test".format)
         change = StateChange(before=state, after=self.after, event=event, now=NOW)
         self.emitted = outbox_events(change, config)
-        for kind in (Kind.LIFECYCLE, Kind.ALERTS, Kind.AUDIT):
+        for kind in (Kind.LIFECYCLE, Kind.ALERTS, Kind.AUDIT) if checked else ():
             for type, sent in self.sent(kind).items():
                 valid(sent)
                 assert sent["dataschema"] == f"io.knative.lambda:/schemas/{type}/{TYPES[type].latest}"
@@ -94,6 +98,44 @@ def test_events_have_the_cause_and_trace_of_their_command_and_stable_ids_and_a_r
     causes = {(one.causation_id, one.correlation_id, one.traceparent, one.tracestate) for one in told.emitted}
     assert causes == {("e7", "c-e7", "00-" + "a" * 32, "a=1")}
     assert Told(told.after, event).emitted == ()
+
+
+@cases(set(), {Kind.AUDIT}, {Kind.CDEVENTS}, {Kind.LIFECYCLE})
+def test_events_are_emitted_by_the_configured_kinds_only(kinds):
+    assert {one.kind for one in Told(running(), worlds.delete(), kinds=kinds).emitted} == kinds
+
+
+COMMANDS = {
+    "start": lambda id, state: worlds.start(id),
+    "force": lambda id, state: worlds.start(id, force=True),
+    "complete": lambda id, state: worlds.complete(id, state.build),
+    "fail": lambda id, state: worlds.failed(id, state.build),
+    "cancel": lambda id, state: worlds.cancel(id),
+    "roll back": lambda id, state: state.previous and worlds.rollback(id, str(state.previous[-1].number)),
+    "delete": lambda id, state: worlds.delete(id),
+    "again": lambda id, state: None,
+}
+STEPS = st.tuples(st.sampled_from(list(COMMANDS)), st.sampled_from(["v1", "v2"]))
+
+
+@given(st.lists(STEPS, min_size=8, max_size=25))
+def test_events_of_starts_and_ends_alternate_in_random_histories(history):
+    """An observer who counts never sees an end without a beginning, nor two beginnings without an end."""
+    state, event, seen, ids = absent(), worlds.start("first"), [], []
+    for number, (command, content) in enumerate(history):
+        told = Told(state, event := COMMANDS[command](f"e{number}", state) or event, content, checked=False)
+        state, seen, ids = told.after, seen + told.types().split(), ids + [one.id for one in told.emitted]
+    assert len(ids) == len(set(ids))
+    for begins, is_there in [
+        ("build.started", state.build),
+        ("service.created", state.deployment),
+        ("function.created", state.build or state.deployment),
+    ]:
+        own = [type for type in seen if type.startswith(begins[:6]) and not type.endswith("updated")]
+        assert own[:1] == [begins] or not (own or is_there)
+        for first, second in itertools.pairwise(own):
+            is_late_success = (first, second) == ("build.failed", "build.completed")
+            assert (first == begins) != (second == begins) or is_late_success
 
 
 @cases(BUILT, FAILED)

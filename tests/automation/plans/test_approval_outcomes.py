@@ -1,22 +1,27 @@
 """Gates: events whose plans wait for approval, who approves them, and how else they end."""
 
+import contextlib
 import datetime
 from dataclasses import replace
 
 import pytest
+from hypothesis import given, settings
+from hypothesis import strategies as st
 
 from automation.durable.journal import OpenRun
-from automation.errors import ApprovalDenied, PlanOutdated
+from automation.errors import ApprovalDenied, InvalidEvent, PlanOutdated
 from automation.events.configuration import Configuration, Durable
 from automation.events.model import Kind, Sender
 from automation.functions.approvals import Ending
 from automation.outbox.sent_events import OutboxConfig, StateChange, outbox_events
+from automation.pending_plans import Query
 from automation.planning import reject
 from components.settings.approval_rules import GateSettings, InvalidRules, parse
-from tests.automation.conftest import CODE, WRAPPERS
+from tests.automation.conftest import CODE, OTHER_DIGEST, WRAPPERS, World
 from tests.automation.fakes import away
 from tests.automation.tables import cases, refused
 from tests.automation.worlds import NOW, approving, dry, with_meta
+from tests.searching import examples
 
 DELETING = '[{"name": "no-deleting", "when": {"steps": ["replace", "delete"], "kinds": ["Service"]}}]'
 BUILDING = GateSettings(rules='[{"name": "building", "when": {"kinds": ["Job"]}}]')
@@ -139,6 +144,20 @@ def test_a_later_event_supersedes_a_parked_one_and_an_older_one_does_not(gated):
     assert gated.parts.plans.event_of(plan) is None, "its event is kept no longer"
 
 
+@cases("a result", "a request")
+def test_another_event_outdates_a_plan_whose_event_is_then_planned_anew(other, make_world):
+    world = make_world(gates=GateSettings(rules=DELETING))
+    world.roll_out()
+    started, deletion = world.start(force=True), world.delete("d1")
+    parked = world.do(deletion)
+    result = world.build_complete(started, image_digest=OTHER_DIGEST)
+    world.do(result if other == "a result" else world.function_deploy(code={"parser.py": CODE + b"#"}))
+    assert (world.describe()["parked"]["event_id"], world.describe()["parked"]["outdated"]) == ("d1", True)
+    with pytest.raises(PlanOutdated):
+        world.do(approving(deletion, parked))
+    assert world.do(approving(deletion, world.do(deletion))).status == "deleted"
+
+
 def test_an_event_that_no_rule_holds_any_more_is_carried_out_unplanned_and_replaces_nothing(gated):
     gated.reconfigure(gates=GateSettings())
     gated.engine.preview = None
@@ -189,6 +208,52 @@ def test_a_plan_that_nobody_approves_expires_once_whoever_finds_that(finder, gat
         gated.do(with_meta(gated.approval, id="d2"))
     assert (gated.describe()["parked"], ends(gated)[0][0]) == (None, "expired")
     assert finder == "approval" or (gated.cleanup.expire(), gated.parts.gates.counts()["expired"]) == (0, 1)
+
+
+TOUCHING = '[{"name": "touching", "when": {"steps": ["update", "replace", "delete"], "kinds": ["Service"]}}]'
+STEPS = ["build", "delete", "complete", "approve", "approve", "again", "lost", "time", "rounds", "restart"]
+
+
+@settings(max_examples=examples(8))
+@given(steps=st.lists(st.tuples(st.sampled_from(STEPS), st.integers(0, 90)), min_size=6, max_size=14))
+def test_events_in_any_order_pass_no_gate_without_approval(tmp_path_factory, steps):
+    def image():
+        return world.container()["image"] if "Service" in world.cluster.kinds() else None
+
+    world = World(tmp_path_factory.mktemp("state"), gates=GateSettings(rules=TOUCHING, expiry_seconds=HOUR))
+    sent, approvals, agreed, started = [], [], set(), None
+    for what, number in [("build", 0), ("complete", 0), ("build", 1), *steps]:
+        world.clock.forward(seconds=1, minutes=number * (what == "time"))
+        if what in ("build", "lost"):
+            world.put(CODE + b"#" * number)
+        if what == "restart":
+            world.restart()
+        if what == "rounds":
+            world.cleanup.expire()
+            world.cleanup.round()
+        events = {"approve": approvals, "again": sent, "build": [world.build_start(time=world.clock.now)]}
+        events["delete"] = [world.delete(time=world.clock.now)]
+        if what == "complete":
+            events[what] = [world.build_complete(started, image_digest=f"sha256:{number % 7:064}")]
+        before, objects, waited = image(), dict(world.cluster.objects), (world.describe() or {}).get("parked")
+        if choice := events.get(what):
+            event, reply = choice[number % len(choice)], None
+            with contextlib.suppress(PlanOutdated, InvalidEvent):
+                reply = world.do(event)
+                sent.append(event)
+            if reply is None or reply.status == "parked":
+                assert world.cluster.objects == objects
+                approvals += [approving(event, reply)] if reply else []
+            elif reply.status == "started":
+                started = reply
+                agreed |= {reply.fields["content_hash"]} if event.meta.plan_id else set()
+            if before and image() != before and getattr(event, "content_hash", None) not in agreed:
+                assert event in approvals
+                assert not (waited and waited["plan_id"] == event.meta.plan_id and waited["outdated"])
+        shown = [one for one in [world.describe()["parked"]] if one]
+        assert all(datetime.datetime.fromisoformat(one["expires_at"]) > world.clock.now for one in shown)
+        listed = world.parts.plans.page(Query()).plans
+        assert [one["plan_id"] for one in listed] == [one["plan_id"] for one in shown]
 
 
 @cases(("tp1/p1", "parked"), ("tp1/p1-too", "started"))
