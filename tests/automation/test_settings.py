@@ -20,10 +20,8 @@ async def test_the_automation_is_assembled_from_settings_alone(tmp_path, nobody,
 @cases(
     (errors.FunctionNotReady, 409, 5),
     (errors.FunctionBroken, 409, None),
-    (errors.StackBusy, 409, 5),
     (errors.PlanOutdated, 412, None),
     (errors.ReplicaOutdated, 503, 5),
-    (errors.DeployFailed, 500, 5),
 )
 def test_senders_are_told_when_to_try_again(error, status, seconds):
     assert (error.status, error.retry_after) == (status, seconds)

@@ -5,10 +5,10 @@ from unittest.mock import DEFAULT, Mock
 
 import pytest
 
-from automation.builds.queue import BuildStarter
+from automation.builds.queue import FRESH, RESERVED_FOR, BuildStarter
 from automation.errors import DeployFailed, Saturated, StackBusy
 from automation.events.model import FunctionId
-from automation.ports import Admissions
+from automation.ports import Admissions, Reservation
 from components.settings.builds import BuildSettings
 from tests.automation.conftest import CODE, World
 from tests.automation.fakes import away
@@ -157,6 +157,15 @@ def test_a_build_whose_function_is_busy_keeps_its_turn(world):
     admit = Mock(wraps=world.automation.admit_build, side_effect=chain([StackBusy("x")], repeat(DEFAULT)))
     starter = BuildStarter(world.observer, world.parts.build_queue, admit, world.clock)
     assert (starter.round(), len(world.observer.given.jobs), starter.round()) == (1, 2, 1)
+
+
+def test_the_queue_is_read_again_after_some_seconds_and_reservations_end(world):
+    counts = [len(world.parts.build_queue.read().jobs)]
+    world.observer.given = Admissions(reserved=(Reservation("a", "tp1", world.clock.now),))
+    for time in (0 * FRESH, FRESH, RESERVED_FOR - FRESH):
+        world.clock.now += time
+        counts.append(len(world.parts.build_queue.read().jobs))
+    assert counts == [0, 0, 1, 0]
 
 
 @cases(

@@ -66,7 +66,7 @@ def test_mistakes_in_rules_are_reported_together(text, problems):
     assert [one for one in problems if one not in "\n".join(error.value.problems)] == []
 
 
-def test_an_event_that_trips_a_gate_is_parked_once_and_can_be_rejected_with_no_object_changed(gated):
+def test_an_event_that_trips_a_gate_is_parked_once_and_is_rejected_with_no_object_changed(gated, caplog):
     parked, shown = gated.parked, gated.describe()["parked"]
     assert (parked.status, parked.kind, parked.fields["gates"]) == ("parked", "plan", ["no-deleting"])
     assert (parked.fields["changes"], shown["event_id"], shown["parked_by"]) == ({"delete": 5}, "d1", "ann")
@@ -74,6 +74,7 @@ def test_an_event_that_trips_a_gate_is_parked_once_and_can_be_rejected_with_no_o
     gated.clock.forward(minutes=5)
     gated.objects.put = away  # the list of plans is no reason to fail
     again = gated.do(gated.deletion)
+    assert "a plan that waits is not listed yet" in caplog.text
     assert (again.message, again.fields | {"steps": 0}) == (parked.message, parked.fields | {"steps": 0})
     assert sorted(map(str, again.fields["steps"])) == sorted(map(str, parked.fields["steps"]))
     assert gated.do(dry(gated.deletion)).fields["plan_id"] == shown["plan_id"] in parked.message
