@@ -17,7 +17,6 @@ from automation.source.image_layers import NOT_COMPILED, NOT_REPLACEABLE, NotRep
 from components.settings.builds import BuildSettings
 from components.settings.scan import ScanSettings
 from tests.automation.conftest import CODE, DIGEST, OTHER_DIGEST
-from tests.automation.fakes import away
 from tests.automation.tables import cases
 from tests.automation.worlds import NOW, dry
 
@@ -95,11 +94,6 @@ def test_an_image_is_reused_only_if_no_more_than_the_code_may_differ(hours, fiel
 def test_an_image_is_not_reused_without_a_known_digest_or_by_a_retry(digest, retry, deployed):
     assert change(world := deployed(digest=digest), retry=retry).status == "started"
     assert reused(world) is None
-
-
-def test_a_new_function_is_built_while_the_bucket_does_not_tell_of_earlier_images(deployed):
-    (world := deployed()).objects.get = away
-    assert REUSES not in change(world, function=FunctionId("tp1", "p2")).message
 
 
 def test_an_image_with_new_vulnerabilities_is_built_once(deployed):

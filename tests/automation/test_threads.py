@@ -1,6 +1,7 @@
 """Work beside the event loop: fair places, threads for questions, processes for long input, and rounds."""
 
 import asyncio
+import datetime
 import os
 import signal
 import subprocess
@@ -15,9 +16,11 @@ import pytest
 from automation import long_messages
 from automation.errors import DependencyUnavailable, Saturated, StackBusy
 from automation.functions.record import UnreadableRecord
-from automation.periodic_tasks import Isolated, PeriodicTask, PeriodicTasks
+from automation.periodic_tasks import Isolated, PeriodicTask, PeriodicTasks, ReplicaTurn
 from automation.threads import BoundedExecutor, FairSemaphore
 from state_storage.locks import birth
+from tests.automation.conftest import Clock
+from tests.automation.memory import MemoryScanCursor
 from tests.automation.tables import cases, refused
 from tests.waiting import wait_for
 
@@ -150,3 +153,13 @@ def test_an_error_with_one_object_of_a_round_is_logged_and_an_interruption_is_ra
     (line,) = caplog.records
     assert (line.levelname, line.getMessage(), line.kl_stack) == (level, "not swept", "fn-1")
     assert ("it is busy" in line.kl_error, bool(line.exc_info)) == (True, level == "ERROR")
+
+
+def test_another_replica_goes_on_for_one_that_is_silent():
+    cursor, clock = MemoryScanCursor(), Clock()
+    one, other = (ReplicaTurn(cursor, clock, datetime.timedelta(seconds=40)) for _ in range(2))
+    for seconds, holder, waiting in ((0, one, other), (0, one, other), (1, other, one)):
+        clock.forward(seconds=seconds)
+        assert holder.is_ours()
+        clock.forward(seconds=39)
+        assert not waiting.is_ours()

@@ -11,13 +11,14 @@ from automation.builds.history import Query
 from automation.errors import RevisionNotFound
 from automation.events.configuration import Configuration
 from automation.events.model import FunctionId
-from automation.functions.state import BuildStatus
+from automation.functions.state import BuildStatus, BuiltImage
 from automation.outbox import cloudevents
 from components.settings.storage import StorageSettings
 from tests.automation import worlds
 from tests.automation.conftest import CODE, DIGEST, World
 from tests.automation.environments import settings
 from tests.automation.fakes import away
+from tests.automation.memory import MemoryObjects
 from tests.automation.tables import cases, refused
 from tests.automation.worlds import NOW, at, dry
 
@@ -107,6 +108,16 @@ def test_entries_of_a_newer_release_are_read_and_other_texts_are_refused():
     assert archive.load_entry(newer.encode()) == entry
     with refused("this is no entry of a build", ValueError):
         archive.load_entry(b'{"build_id": "b1"}')
+
+
+def test_an_image_is_found_for_its_own_third_party_alone_and_while_the_bucket_answers():
+    objects, built = MemoryObjects(), BuiltImage(image=IMAGE, began_at=NOW, below_code="hash")
+    images = archive.BuiltImages(objects)
+    images.after(worlds.running(), replace(worlds.running(), built=built), None)
+    assert images.find("tp1", "hash").image == IMAGE
+    assert (images.find("other", "hash"), images.find("tp1", "another")) == (None, None)
+    objects.get = away
+    assert images.find("tp1", "hash") is None
 
 
 # Spans.

@@ -88,6 +88,13 @@ def test_a_plan_trips_a_rule_that_it_meets_in_all_conditions(when, planned, trip
     assert matching_rules(parse(f'[{{"name": "r", "when": {{{when}}}}}]'), planned) == ("r",) * trips
 
 
+def test_demand_is_that_of_all_containers_of_a_knative_service_at_its_maximum_scale():
+    found = plans.demand(service(4, "250m", "512Mi", least=1, containers=2))
+    assert (found.cores, found.gib, found.always) == (2, 4, 0.25)
+    assert found.as_json()["monthly_usd"] == round(found.monthly_usd, 2) > 0
+    assert plans.demand({"apiVersion": "v1", "kind": "Service", "spec": {}}) is None
+
+
 READS = {"rules": [{"verbs": ["get", "list"], "resources": ["pods"]}]}
 SECRET = {"apiGroups": [""], "resources": ["secrets"], "verbs": ["get"], "resourceNames": ["s"]}
 METRICS = {"nonResourceURLs": ["/metrics"], "verbs": ["get"]}
