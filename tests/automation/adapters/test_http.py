@@ -5,6 +5,7 @@ from functools import partial
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
 import pytest
+from urllib3 import HTTPHeaderDict
 
 from automation.adapters import http
 from automation.adapters.http import DeadLetterClient, HttpDeadLetterSink, HttpFunctions, HttpSink, keys_of
@@ -29,6 +30,8 @@ def test_an_event_or_a_letter_is_refused_for_good_unless_a_retry_may_help(status
     for status in statuses:
         with refused(str(status), error):
             events.send(MESSAGE)
+    sent = server.requests[0]
+    assert (sent.body, HTTPHeaderDict(sent.headers)["content-type"]) == ({"id": "1"}, MESSAGE.content_type)
     assert server.connections == 1
     with refused(str(status), error):
         letters.keep({}, b"")
@@ -44,6 +47,15 @@ def test_a_scheduler_that_fails_five_times_is_left_alone_for_a_minute(server, cl
             webhook.send(MESSAGE)
         tries.append(len(server.requests))
     assert tries == [1, 2, 3, 4, 5, 5, 5, 5, 5, 6]
+
+
+def test_a_letter_is_kept_as_it_is_and_answers_about_letters_are_passed_on(server, closed):
+    server.answers = [Answer(200), Answer(409, {"error": "in use"})]
+    closed(HttpDeadLetterSink(server.url, connections=1)).keep({"ce-id": "1"}, b"body")
+    answer = closed(DeadLetterClient(f"{server.url}/", connections=1)).ask("GET", "/dead?count=1", {}, b"")
+    assert (answer.status, answer.body) == (409, b'{"error": "in use"}')
+    asked = [(one.method, one.path, one.query, one.body) for one in server.requests]
+    assert asked == [("POST", "/", {}, "body"), ("GET", "/dead", {"count": "1"}, None)]
 
 
 NAME = "lambda-acme-greeter"

@@ -1,4 +1,4 @@
-"""Code, contexts and objects by the S3 API, and its failures."""
+"""Code, contexts and objects by the S3 API, as the stores in memory have them too; and its failures."""
 
 import contextlib
 import io
@@ -19,6 +19,7 @@ from components.settings.builds import BuildSettings
 from emulator.objectstore import ObjectStore
 from monitor.failures import Exit, Reason, classify
 from tests.automation.failing_proxy import proxy
+from tests.automation.memory import MemoryObjects, MemoryStore
 from tests.automation.storage import CONTEXTS, over_s3
 from tests.automation.tables import cases, refused
 from tests.emulator.objectstore.conftest import client as client_of
@@ -45,15 +46,21 @@ def url(running, buckets):
     return running[0]
 
 
-@pytest.fixture
-def store_with(url, buckets, closed):
+@pytest.fixture(params=["memory", "s3"])
+def store_with(request, url, buckets, closed):
     """Makes a store of some settings, and puts objects into the bucket `code`."""
+    objects = {}
 
     def make(files, **settings):
         for key, data in files.items():
             (buckets / "code" / key).parent.mkdir(parents=True, exist_ok=True)
             (buckets / "code" / key).write_bytes(data)
-        return closed(S3Store(over_s3(url, **settings)))
+            objects["code", key] = data
+        if request.param == "s3":
+            return closed(S3Store(over_s3(url, **settings)))
+        store = MemoryStore(CONTEXTS, over_s3(url, **settings).source_limits)
+        store.objects = objects
+        return store
 
     return make
 
@@ -96,8 +103,11 @@ def test_files_of_any_size_and_number_are_read_only_when_they_are_streamed(store
 
 
 @cases(10, 3_000_000)
-def test_a_file_that_is_replaced_while_it_is_read_is_a_retryable_error(size, store_with, buckets):
-    code = store_with({"p1/other.py": b"x", "p1/parser.py": bytes(size)}).read(source("p1/"))
+def test_a_file_that_is_replaced_while_it_is_read_is_a_retryable_error(size, url, buckets, closed):
+    (buckets / "code/p1").mkdir()
+    (buckets / "code/p1/other.py").write_bytes(b"x")
+    (buckets / "code/p1/parser.py").write_bytes(bytes(size))
+    code = closed(S3Store(over_s3(url))).read(source("p1/"))
     (buckets / "code/p1/parser.py").write_bytes(b"\x01" * (size + 1))
     with refused("changed while it was read", DependencyUnavailable):
         whole(code)
@@ -129,10 +139,11 @@ def test_storage_that_does_not_answer_or_lacks_its_bucket_is_a_retryable_error(n
         closed(S3Store(over_s3(url, context_bucket="missing"))).put_context("k", io.BytesIO())
 
 
-@cases("s3", "minio")
+@cases("memory", "s3", "minio")
 def test_a_key_has_its_last_body_and_keys_are_in_order_over_several_pages(kind, url, closed, request):
     endpoint = request.getfixturevalue("minio_server") if kind == "minio" else url
-    objects = closed(S3Objects(over_s3(endpoint, context_bucket="states")))
+    settings = over_s3(endpoint, context_bucket="states")
+    objects = closed(MemoryObjects() if kind == "memory" else S3Objects(settings))
     names = [f"index/{number:04}" for number in range(FIRST_KEYS + 5)]
     for key, body in (("a/b c", b"first"), ("a/b c", b"second"), *zip(names[::-1], itertools.repeat(b""))):
         objects.put(key, body, "text/plain")

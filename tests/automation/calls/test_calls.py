@@ -1,6 +1,7 @@
 """Calls of functions: their events, answers and refusals, why a process ended, and who is told of the end."""
 
 import asyncio
+import datetime
 import json
 import threading
 from dataclasses import replace
@@ -77,6 +78,13 @@ async def test_a_call_becomes_the_event_that_the_functions_trigger_wants_the_sam
     id = json.loads(event["invocation"])["invocationId"]
     assert (reply.status, reply.fields) == ("accepted", {"service_name": NAME, "invocation_id": id})
     assert (await world.take(kind, invocationId="its-own")).fields["invocation_id"] == "its-own"
+
+
+def test_the_handler_sees_the_original_event_and_a_schedule_as_such():
+    original = json.loads(json.loads(messages.start(call("async"), subject="order 7").body)["invocation"])
+    ping = worlds.with_meta(call("async"), type="dev.knative.sources.ping")
+    assert (original["id"], original["source"], original["subject"]) == ("e 1", "ci", "order 7")
+    assert json.loads(messages.request(ping, None).body)["type"] == f"{NEWER}invoke.scheduled"
 
 
 @cases(
@@ -203,6 +211,16 @@ async def test_a_payload_in_base64_reaches_the_handler_as_bytes(kind, world):
 
 
 @cases(
+    (200, b"{}", ("succeeded", "", "")),
+    (422, b'{"error": {"code": "RUNTIME_ERROR", "message": "no"}}', ("answered", "RUNTIME_ERROR", "no")),
+    (500, b"oh", ("answered", "", "the function answered 500")),
+)
+def test_an_answer_is_an_entry_of_its_run(status, body, entry):
+    found = messages.as_entry(call(), FunctionAnswer(status=status, headers={}, body=body), NOW)
+    assert (found.kind, found.code, found.message) == entry
+
+
+@cases(
     (503, b"no healthy upstream", DependencyUnavailable),
     (502, b"dial tcp 127.0.0.1:8080: connect: connection refused", DependencyUnavailable),
     (502, b"EOF", CallBrokenOff),
@@ -241,6 +259,19 @@ READY, SEGFAULT = logged("ready"), "Fatal Python error: Segmentation fault"
 def test_the_reason_of_the_latest_end_is_one_line(pods, why):
     end = last_end(pods, at(0.9))
     assert (end and end.why) == why
+
+
+def test_ends_are_known_for_a_day_although_their_pods_are_gone():
+    now = datetime.datetime.now(datetime.UTC)
+    old, new = now - datetime.timedelta(days=2), now - datetime.timedelta(seconds=5)
+    labels = {SERVICE: NAME, "serving.knative.dev/revision": "greeter-00001"}
+    ours = a_pod(3, at=new.isoformat(), labels=labels)
+    ends = ProcessEnds(Mock(side_effect=[[ours], [], [a_pod(at=old.isoformat(), labels={SERVICE: "other"})]]))
+    assert [ends.round(lambda: False) for _ in range(3)] == [1, 1, 1]
+    assert ends.before(NAME, now).why == "exit code 3"
+    assert ends.before(NAME, now, "greeter-00001").revision == "greeter-00001"
+    assert ends.before(NAME, now, "greeter-00002") is None
+    assert ends.before(NAME, old) is ends.before("other", now) is None
 
 
 def test_an_end_is_waited_for_until_kubernetes_knows_it(monkeypatch):
@@ -336,9 +367,7 @@ async def test_the_scheduler_gets_the_entries_or_the_error_of_a_run(end, data, e
     await scheduler.report(run(end, **data))
     told = {"contextId": "c-1", "succeeded": not why, "eventEntries": entries, "errorMessage": why}
     assert scheduler.sent == [told]
-    assert [run(end, **data, contextId=id) for id in (None, "", 1)] == [None] * 3, (
-        "it has not asked for these"
-    )
+    assert not any(run(end, **data, contextId=id) for id in (None, "", 1)), "it has not asked for these"
 
 
 async def test_a_refused_report_is_not_sent_again_and_a_scheduler_that_is_away_is_paused(scheduler):

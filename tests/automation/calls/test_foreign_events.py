@@ -59,6 +59,7 @@ async def test_functions_get_start_events_of_their_own_with_the_events_attribute
     assert (functions, second["subject"], first["id"] == second["id"]) == ([BILLING, MAIL], "mail", False)
     assert first.items() >= {"type": START, "source": "network.notifi.acme", "subject": "billing"}.items()
     assert first.items() >= {"urgent": "true", "hops": "100", "correlationid": "c-1"}.items()
+    assert first["traceparent"] == TRACE.traceparent
     assert (first["datacontenttype"], base64.b64decode(first["data_base64"])) == (kind, body)
     original = {"id": "1", "source": "shop", "type": "order.paid", "subject": None}
     assert json.loads(first["invocation"]) == original

@@ -133,6 +133,12 @@ def test_a_run_whose_node_is_silent_is_tried_again_when_its_pod_has_had_time_to_
     assert world.run.state == "running"
 
 
+def test_a_run_without_a_pod_has_the_clusters_refusal_as_its_obstacle(world):
+    world.round()
+    world.cluster.pods, world.cluster.refusals = {}, {FIRST: "the cluster refuses its pod"}
+    assert world.runs.obstacle(FIRST) == "the cluster refuses its pod"
+
+
 def test_runs_of_third_parties_take_turns_each_in_the_order_of_their_requests(idle):
     idle.cluster.jobs = listing = Mock(wraps=idle.cluster.jobs)
     for number, third_party in enumerate(["tp1"] * 6 + ["tp2"] * 3):

@@ -1,11 +1,16 @@
-"""Calls that are counted without Prometheus, over instances that come and go."""
+"""Calls that are counted without Prometheus, over instances that come and go; and many readers of counts."""
 
+import asyncio
 import math
+import threading
+from unittest.mock import Mock
 
 import pytest
 
 from automation.adapters.observability import durations
-from automation.calls.statistics import CallCounter, Instance, quantile
+from automation.calls import statistics
+from automation.calls.statistics import CallCounter, CallStatistics, Instance, quantile
+from automation.errors import DependencyUnavailable
 from automation.events.model import FunctionId
 from runtimes.python.wrapper.metrics import Metrics
 from tests.automation.tables import cases
@@ -82,3 +87,21 @@ def test_calls_move_back_through_an_hour_and_a_day_which_says_since_when_and_are
 def test_quantiles_are_those_of_prometheus(level, calls, expected):
     buckets = {("success", limit): count for limit, count in calls.items()}
     assert quantile(level, buckets) == pytest.approx(expected, nan_ok=True)
+
+
+async def test_an_answer_serves_all_readers_of_ten_seconds_and_none_waits_long(monkeypatch):
+    source, answers = Mock(history=Mock(side_effect=[1, 2])), threading.Event()
+    readers = CallStatistics(source)
+    monkeypatch.setattr(statistics, "PATIENCE_SECONDS", 60)
+    assert [await readers.of(HELLO) for _ in range(3)] == [1, 1, 1]
+    monkeypatch.setattr(statistics, "FRESH_SECONDS", -1)
+    assert await readers.of(HELLO) == 2
+    monkeypatch.setattr(statistics, "PATIENCE_SECONDS", 0.01)
+    source.history = lambda function: answers.wait(10)
+    with pytest.raises(DependencyUnavailable, match="look again in a few seconds"):
+        await readers.of(OTHER)
+    (question,) = asyncio.all_tasks() - {asyncio.current_task()}
+    question.cancel()  # as when the process ends
+    await asyncio.wait([question])
+    answers.set()
+    readers.close()

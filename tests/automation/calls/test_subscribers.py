@@ -8,7 +8,7 @@ from unittest.mock import Mock
 import pytest
 
 from automation.calls import subscribers as chains
-from automation.calls.subscribers import Link, Said, Subscribers, SubscriptionWatcher, link
+from automation.calls.subscribers import Link, Said, Subscribers, SubscriptionWatcher, Way, link
 from automation.errors import DependencyUnavailable
 from automation.events.model import FunctionId
 from tests.automation.tables import cases, refused
@@ -65,6 +65,11 @@ def test_functions_are_started_by_events_that_match_their_filters(entry, attribu
     found = subscribers({A: [{"type": "another"}, entry]})
     assert found.of(event(**attributes)) == [A] * wanted
     assert found.may_take(event(**attributes)["type"]) or not wanted
+
+
+def test_events_without_a_subscriber_are_found_by_their_type_alone():
+    others = [{"type": "order.*"}, {"filters": [{"prefix": {"type": "order."}}]}, {"type": f"{LONG}*"}]
+    assert not subscribers({A: others}).may_take("stock.low")
 
 
 @cases(
@@ -127,6 +132,15 @@ def test_a_plan_lists_other_subscribers_and_those_of_the_answers():
     assert link("spoilt", "") == link("", "[]") == link('[{"filters": [1]}]', "") == Link()
 
 
+def test_functions_before_and_after_a_function_are_found_by_event_type():
+    links = {A: Link((), ("order.paid",)), B: Link(("order.*", "refund"), ("invoice.made", "audit"))}
+    links |= {C: Link(("invoice.made",)), OTHERS: Link(("invoice.made",), ("refund",))}
+    before, after = chains.around(B, links)
+    assert before == [Way("order.*", (A,)), Way("refund", ())]
+    assert after == [Way("invoice.made", (C,)), Way("audit", ())]
+    assert chains.around(FunctionId("acme", "quiet"), links) == ([], [])
+
+
 CHAIN = {B: Link(("b",), ("c",)), C: Link(("c",), ("a.x",))}
 
 
@@ -141,3 +155,10 @@ CHAIN = {B: Link(("b",), ("c",)), C: Link(("c",), ("a.x",))}
 def test_a_circle_is_refused_with_its_functions_unless_one_allows_it(links, circle):
     with refused(circle):
         chains.refuse_circle(A, links)
+
+
+def test_functions_are_compared_once_each_for_a_circle(monkeypatch):
+    monkeypatch.setattr(chains, "_meet", compare := Mock(wraps=chains._meet))
+    many = {FunctionId("acme", f"f{number}"): Link(("y",), ("z",)) for number in range(50)}
+    chains.refuse_circle(A, {**many, A: Link(("w",), ("x",))})
+    assert compare.call_count == 51

@@ -3,7 +3,8 @@
     python -m tests.automation.durable.function PORT LOG LONG_SECONDS
 
 Its SDK finds the service by the environment. The log has a line for each step that was carried out, and for
-each callback that somebody has to answer. A call takes long after so many seconds.
+each callback that somebody has to answer. A call takes long after so many seconds; of runs whose names begin
+with `old` nothing is told, as by functions that were built before.
 """
 
 import json
@@ -77,7 +78,8 @@ def answer(request):
     try:
         if not platform.calls(request.body):  # a replica that stood still makes a call that others replaced
             return Answer(400, {})
-        return Answer(200, telling(request.body, context))
+        called = handler if "/old" in request.body["DurableExecutionArn"] else telling
+        return Answer(200, called(request.body, context))
     except OSError:
         return Answer(503)
     except Exception as error:

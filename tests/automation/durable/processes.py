@@ -165,16 +165,18 @@ class Processes:
         yield
         self.gate.ports["store"] = store
 
-    def begin(self, run, **event):
-        """Begin a run, as AWS's clients do."""
+    def begin(self, run, at="", **event):
+        """Begin a run, as AWS's clients do, at any replica or at one by its name."""
         headers = {"X-Amz-Invocation-Type": "Event", "X-Amz-Durable-Execution-Name": run}
-        self._post("2015-03-31/functions/f/invocations", {"run": run, **event}, (202, 409), headers)
+        url = f"http://127.0.0.1:{self.balancer.ports[at]}" if at else self.balancer.url
+        self._post(f"{url}/2015-03-31/functions/f/invocations", {"run": run, **event}, (202, 409), headers)
 
     def left(self, runs):
         """Answer some of what runs ask, and return them from the first on that has not ended."""
         for _, callback in self.told("callback"):
             if callback not in self._answered and random.random() < 0.5:
-                self._post(f"2025-12-01/durable-execution-callbacks/{callback}/succeed", "answer", (200, 400))
+                url = f"{self.balancer.url}/2025-12-01/durable-execution-callbacks/{callback}/succeed"
+                self._post(url, "answer", (200, 400))
                 self._answered.add(callback)
         ended = itertools.takewhile(lambda run: self.describe(run)["Status"] != "RUNNING", runs)
         return runs[len(list(ended)) :]
@@ -197,10 +199,8 @@ class Processes:
         self._http.clear()
         self._errors.close()
 
-    def _post(self, path, body, statuses, headers=None):
-        answer = self._http.request(
-            "POST", f"{self.balancer.url}/{path}", body=json.dumps(body), headers=headers
-        )
+    def _post(self, url, body, statuses, headers=None):
+        answer = self._http.request("POST", url, body=json.dumps(body), headers=headers)
         assert answer.status in statuses, answer.data
 
     def _start(self, name, module, *arguments):

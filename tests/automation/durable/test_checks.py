@@ -10,8 +10,9 @@ from aws_durable_execution_sdk_python.config import Duration, ParallelConfig
 from automation.calls.calls import MARGIN_SECONDS
 from automation.durable import checks
 from automation.durable.checks import Kind
-from automation.errors import FunctionNotReady
+from automation.errors import FunctionNotReady, FunctionUnknown
 from automation.events.configuration import PLAIN
+from automation.events.model import FunctionId
 from automation.runs.record import run_id
 from tests.automation.durable.entries import Life
 from tests.automation.durable.shop import DURABLE, SHIP, Shop, newer
@@ -101,6 +102,14 @@ def test_the_verdict_tells_how_the_run_ends_and_no_step_is_carried_out(first, ot
     assert life.end(other) == ("SUCCEEDED" if verdict[0] in (CONTINUES, SKIPS) else "FAILED")
 
 
+def test_branches_that_have_not_begun_are_not_begun():
+    life = Life().call_code(parallel(3))
+    ran.clear()
+    kind, following = life.judged(parallel(3, at_once=3))
+    assert (kind, following[:25], ran) == (CONTINUES, 'context "parallel-branch-', [])
+    assert life.end(parallel(3, at_once=3)) == "SUCCEEDED"
+
+
 def test_a_run_that_has_done_nothing_yet_goes_on_with_any_code_and_replays_are_silent(caplog):
     say = logging.getLogger("shop").error
     verdict = Life().judged(lambda event, context: (say("outside of steps"), ORDER(event, context)))
@@ -154,7 +163,7 @@ async def test_runs_with_the_same_steps_are_checked_by_a_sample_and_not_carried_
 
 async def test_runs_that_can_continue_move_to_the_code_and_time_limit_of_the_newest_revision(shop):
     shop.begin(a2={})
-    await shop.checks.move(SHIP, "ada")
+    assert (await shop.checks.move(SHIP, "ada"))["moved"] == 1
     assert [(one.revision, one.run) for one in shop.functions.open_runs.of(SHIP)] == [(1, "a2"), (2, "a1")]
     assert told(await shop.checks.check(SHIP)) == [("fails later", "KeyError: 'price'", 1, [1])]
     found = shop.store.find(run_id(SHIP, "shop", "a1")).as_json(whole=True)
@@ -194,5 +203,7 @@ async def test_requests_are_no_longer_than_functions_take(shop, monkeypatch):
 
 async def test_a_check_needs_a_ready_revision(shop):
     shop.revision = ""
+    with pytest.raises(FunctionUnknown):
+        await shop.checks.check(FunctionId("acme", "nope"))
     with pytest.raises(FunctionNotReady, match="not ready yet; ask again"):
         await shop.checks.check(SHIP)

@@ -59,6 +59,7 @@ def test_a_runs_result_is_emitted_unchanged_and_listed_for_its_time(result, body
     assert (told["causationid"], told["data"]["result"]["body"], "holdsevents" in told) == ("e1", body, False)
     assert (listed.id, listed.state, shop.functions.open_runs.of(SHIP)) == (run.id, "succeeded", [])
     shop.functions.forgotten(run)
+    assert shop.store.page(Query()).runs == ()
     assert [*shop.objects.keys("durable/latest"), *shop.objects.keys("durable/functions")] == []
     assert shop.store.find(run.id) is None
 

@@ -1,6 +1,7 @@
 """Replicas and the function are killed while runs are under way; `make bench-durable` does it for longer."""
 
 import signal
+import time
 
 import pytest
 
@@ -29,6 +30,21 @@ def test_runs_survive_the_end_of_their_function_and_of_all_replicas(tmp_path):
         running.start("replica-3")
         until(lambda: not running.left(RUNS), 200)
         assert anomalies(running, RUNS) == {}
+
+
+def test_a_step_under_way_outlasts_its_replica_that_ends_or_is_killed(tmp_path):
+    """A replica that ends gives its calls 6 seconds here, and one that was killed counts as gone after 3."""
+    runs = {"ended": "replica-0", "old": "replica-0", "killed": "replica-2"}
+    with processes(tmp_path, 3, silent=3) as running:
+        for run, replica in runs.items():
+            running.begin(run, at=replica, steps=1, seconds=10, waits=False)
+        until(lambda: len(running.told("step")) == len(runs))
+        time.sleep(2)  # the function tells of a long call after one
+        running.kill("replica-2")
+        running.kill("replica-0", signal.SIGTERM)
+        until(lambda: not running.left(list(runs)))
+        assert [running.describe(run)["Status"] for run in runs] == ["SUCCEEDED"] * len(runs)
+        assert len(running.told("step")) == len(runs)
 
 
 def test_runs_survive_each_fault_over_a_real_storage(tmp_path, minio_server):

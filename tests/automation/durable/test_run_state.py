@@ -149,6 +149,15 @@ def test_a_callback_is_answered_once_and_by_its_own_id_only():
     assert run_state.run_of_callback(first) == ("r1", "1")
 
 
+def test_the_end_of_a_called_function_wakes_the_run_though_replicas_tell_it_twice():
+    invoke = update("CHAINED_INVOKE", "START", options={"FunctionName": "g"}, Payload="5")
+    target = {"function_arn": "arn:g:1", "name": "child", "durable": True}
+    journal = Journal().call().checkpoint(invoke, targets={"1": target}).end_call()
+    for _ in range(2):
+        journal.add(run_state.INVOKED, operation="1", status="SUCCEEDED", payload="25")
+    assert (journal["1"].payload, journal.run.is_due(1000.0)) == ("25", True)
+
+
 @cases(
     ([{"Type": "STEP"}], "Id: a text"),
     ([7], "An update is an object"),

@@ -63,6 +63,13 @@ def test_steps_are_followed_by_their_parts_and_of_many_those_that_succeeded_are_
     assert names(outer[0], *items, *ends) == ["a", "i0", "i1", "i2"]
 
 
+def test_a_step_is_found_by_its_name_or_the_beginning_of_its_id():
+    run = working(wait(10, "abcdef01", Name="first"), wait(10, "12345678"), step(Name="second")).run
+    assert [runs.operation_of(run, text) for text in ("first", "1234")] == ["abcdef01", "12345678"]
+    with pytest.raises(Refused, match=r"no step 'third'; it has: first, .*second"):
+        runs.operation_of(run, "third")
+
+
 def test_a_callback_is_found_by_its_step_and_has_to_be_named_among_several():
     one, two = working(*ASKED).run, working(*ASKED, callback("d") | {"Name": "other"}).run
     assert {runs.callback_of(one, said).id for said in ("", "approval", "w", "c", ASKED[1]["Name"])} == {"c"}

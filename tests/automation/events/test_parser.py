@@ -65,6 +65,12 @@ def test_other_types_are_refused_as_the_platforms_own_or_with_the_known_ones(nam
     assert (len(error.value.message) < 2000, label(name)) == (True, name if is_own else "unknown")
 
 
+def test_attributes_are_kept_and_times_are_in_utc():
+    meta = read(START, IDS, subject="greeter", time="2026-01-31T12:00:00+02:00").meta
+    assert (meta.subject, meta.correlation_id, meta.traceparent) == ("greeter", "c-1", "t")
+    assert meta.time.isoformat() == "2026-01-31T10:00:00+00:00"
+
+
 @cases(
     *((name, ["", None, 1, "a\nb", "x" * 1025]) for name in ("id", "source", "type")),
     ("time", ["", "yesterday", "2026-01-31", "2026-01-31T12:00:00", "9999-12-31T23:59:59-23:59"]),
@@ -87,8 +93,17 @@ def test_data_that_is_no_object_with_the_ids_is_refused_but_in_notices(data):
 
 
 @cases(
-    (START, {"organizationId": "acme", "parser_id": "greeter"}, {}, ACME),
-    (START, {**IDS, "thirdPartyId": "acme", "parserId": None, "unknown": [1]}, {}, ACME),
+    IDS,
+    {"thirdPartyId": "acme", "parserId": "greeter"},
+    {"organizationId": "acme", "parserId": "greeter"},
+    {"organization_id": "acme", "parser_id": "greeter"},
+    {**IDS, "thirdPartyId": "acme", "parserId": None, "unknown": [1]},
+)
+def test_ids_are_read_in_every_spelling(data):
+    assert {read(kind, data).function for kind in (START, COMMAND, NOTICE)} == {ACME}
+
+
+@cases(
     (JOB, IDS, {"dataschema": "https://acme.example/job.json"}, ACME),
     (COMMAND, {"name": f"a.b_c-D/{'0' * 63}"}, {}, FunctionId("a.b_c-D", "0" * 63)),
     (COMMAND, {"name": "greeter", "namespace": "acme"}, {}, ACME),
@@ -257,6 +272,9 @@ def test_a_bad_field_is_refused_by_name_with_what_is_allowed(kind, field, values
     (COMPLETE, {"image_uri": f"f@{DIGEST}", "image_digest": SHA}, "contradicts image_uri"),
     *((COMPLETE, {"scan": one}, "is not allowed; allowed: an object") for one in (1, [])),
     (COMPLETE, scan(status="done"), 'status: "done" is not allowed; allowed: complete, failed'),
+    (COMPLETE, {"scan": {}}, "status: missing"),
+    (COMPLETE, scan(counts={"HIGH": -1}), "-1 is not allowed"),
+    (COMPLETE, scan(findings=[{}]), "id: missing"),
     (COMPLETE, scan(findings=[FINDING] * 21), "allowed: a list of at most 20 objects"),
     (COMPLETE, scan(findings=[None]), "scan.findings: null is not allowed; allowed: an object"),
     (CALL, {"payload": 1, "metadata": {"deadlineAt": "soon"}}, 'metadata.deadlineAt: "soon" is not allowed'),

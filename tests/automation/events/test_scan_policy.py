@@ -39,6 +39,7 @@ def test_a_refusal_has_counts_and_the_worst_finding_with_its_remedy_or_says_why_
     told = refusal(HIGH, replace(BAD, findings=(replace(CVE, fixed="3.1"),))).message
     assert told.startswith("1 CRITICAL, 2 HIGH: HIGH findings are not rolled out")
     assert told.endswith("such as CVE-1 in openssl 3.0 (fixed in 3.1)")
+    assert refusal(HIGH, BAD).message.endswith("openssl 3.0 (not fixed yet)")
     assert "no database" in refusal(HIGH, BROKEN).message
 
 

@@ -167,6 +167,7 @@ BAD, NO_NAMES = "is not allowed; allowed:", "is not allowed; allowed: a list of 
     ({"source": {"type": "ftp"}}, f'spec.source.type: "ftp" {BAD} s3, minio, inline'),
     ({"source": {**SPEC["source"], "inline": {}}}, "spec.source.inline: is not known; allowed: type, s3"),
     (source("git", url="x"), "spec.source.type: git is not served here; "),
+    (source("gcs", url="x"), "spec.source.type: gcs is not served here; "),
     ({"runtime": {"version": "3.13"}}, "spec.runtime.language: missing; send one of python, nodejs, go"),
     ({"runtime": {"language": "cobol", "version": "1"}}, 'language: "cobol" is not allowed'),
     ({"runtime": PYTHON | {"version": 3.1}}, "3.15; write it in quotes, as a number loses its last zero"),
@@ -233,6 +234,15 @@ def test_flags_win_over_the_file():
 def test_flags_take_back_only_settings_that_they_can_name(wrong):
     found = reading.problem(UPDATE, data({}) | {"layers": {"unset": ["env.A", wrong]}})
     assert found.endswith("allowed: scaling.minReplicas, scaling.maxReplicas, runtime.handler, env.NAME")
+
+
+def test_mistakes_are_reported_together_and_each_once():
+    wrong = {"scaling": {"minReplicas": -1}, "timeoutSeconds": 0, "env": {"1A": ""}}
+    assert len(reading.problems(DEPLOY, data(wrong))) == 4
+    assert [len(problems(one)) for one in (source("git"), handler(""), {"connections": 1})] == [1, 1, 1]
+    assert reading.problem(UPDATE, data({"runtime": {"version": "3.12"}})).startswith("spec.runtime.language")
+    half = data(SPEC) | {"metadata": {"organizationId": "acme"}}
+    assert reading.problem(DEPLOY, half).startswith("metadata.parserId: missing")
 
 
 @cases("a", "\u00e4", "\U0001f600")

@@ -151,6 +151,14 @@ def test_a_kept_line_without_a_revision_gets_that_of_its_pods_name(revisions, po
     assert [line.revision for part in parts for line in part.lines] == [revision]
 
 
+def test_a_log_that_takes_long_to_read_is_read_less_often(pods, monkeypatch):
+    pods.write("a", 1, "one")
+    following, times = log(pods, follow=True), iter([0.0, 0.0])
+    monkeypatch.setattr(queries, "time", Mock(wraps=time, monotonic=lambda: next(times, 0.1)))
+    following.read()
+    assert following._pause == pytest.approx(2)
+
+
 # Lines in a bucket.
 
 ORDERS, PRICES, OTHER = (FunctionId("shop", name) for name in ("orders", "prices", "other"))
@@ -171,6 +179,7 @@ def test_kept_lines_of_several_pods_are_in_order_and_as_they_were_written(kept):
     ordered = sorted(itertools.chain(*pods))
     for since in (0, SPAN):
         assert list(kept.lines(ORDERS, since, 0)) == [one for one in ordered if one.at > since]
+    assert kept.ends(ORDERS, 0) == {lines[-1].pod: lines[-1].at for lines in pods}
 
 
 def line(ago, text, pod="pod-a"):

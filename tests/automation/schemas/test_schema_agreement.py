@@ -14,12 +14,13 @@ from automation.errors import InvalidEvent
 from automation.events.field_readers import spellings
 from automation.events.parser import RULES as CALLS
 from automation.events.parser import SERVED, parse
-from automation.events.types import NEWER, TYPES
+from automation.events.types import LEGACY, NEWER, TYPES
 from tests.automation.tables import cases
 
 NOTICES = {name for name in SERVED if ".response." in name or ".parser." in name} | set(CALLS)
 """Types whose data is not checked: that of a call may be the payload itself."""
 CREATE, DEPLOY = NEWER + "command.service.create", NEWER + "command.function.deploy"
+JOB = LEGACY + "job.start"
 READ = [(name, one) for name in SERVED if name not in {*NOTICES, CREATE} for one in TYPES[name].versions]
 
 NOT_READ = {"startedAt", "completedAt", "started_at", "completed_at", "duration", "phase", "logsUrl", "type"}
@@ -183,6 +184,12 @@ def test_schema_and_parser_accept_the_same_random_texts(kind, draws):
     characters = st.characters(max_codepoint=0x2FFF)  # no halves of pairs, for which a schema has no words
     text = draws.draw(st.from_regex(ecma(pattern), alphabet=characters) | st.text(characters))
     assert disagreement(*kind, put(text)) is None
+
+
+@cases(({"job": ""}, True), ({"job": "", "payload": 1}, False), ({"job": {"tries": 2}, "payload": 1}, True))
+def test_the_limits_of_a_job_start_are_read_only_beside_a_payload(fields, is_taken):
+    data = {"third_party_id": "a", "parser_id": "b", **fields}
+    assert (disagreement(JOB, "v1.0", data), not problems(JOB, "v1.0", data)) == (None, is_taken)
 
 
 def test_creating_a_service_has_the_schema_of_deploying_a_function():

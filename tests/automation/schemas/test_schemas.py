@@ -35,6 +35,14 @@ def test_each_type_and_version_has_a_valid_schema_without_references_and_no_othe
         schemas.document("network.notifi.lambda.job.start", "v2.0")
 
 
+def test_definitions_are_all_used_and_their_examples_are_valid():
+    texts = "".join(path.read_text() for path in schemas.FOLDER.rglob("*.json"))
+    assert set(re.findall(r'"\$ref": "[^"]*/(\w+)"', texts)) == set(DEFINITIONS)
+    for definition in DEFINITIONS.values():
+        for example in definition.get("examples", ()):
+            Validator(definition).validate(example)
+
+
 def test_schemas_name_the_languages_versions_and_variables_of_the_code():
     assert DEFINITIONS["language"]["enum"] == list(LANGUAGES)
     assert DEFINITIONS["runtime"]["enum"] == [each for runtimes in RUNTIMES.values() for each in runtimes]

@@ -20,9 +20,12 @@ from automation.source.code import Code, Member
 from automation.source.image_layers import CodePlace, NotReplaceable, place_of_code
 from automation.source.language_versions import Toolchain
 from automation.source.languages import PYTHON, Detected
-from automation.source.limits import MAX_TEXT_BYTES, Limits
+from automation.source.limits import MAX_TEXT_BYTES, Limits, problems
 from automation.source.nodejs_project import Packages
 from components.manifests.kaniko import job
+from emulator.builder import arguments, dockerfile
+from emulator.builder.build_steps import Run, plan
+from emulator.images import Image, ImageConfig
 from service.console_pages.code import EDITED_BYTES, Texts, edited
 from tests.automation import worlds
 from tests.automation.environments import settings
@@ -122,6 +125,10 @@ def test_files_that_cannot_be_packed_are_refused(files, problem):
         context(files)
 
 
+def test_the_usual_limits_allow_200_megabytes_in_5000_files():
+    assert problems({f"f{number}": 40_000 for number in range(5000)}, Limits()) == []
+
+
 def assemble(sizes, read, *limits):
     """Pack files that a store lists with these sizes, and gives by `read`."""
     listed = Code({path: Member(size=size, place=path) for path, size in sizes.items()}, read)
@@ -218,15 +225,29 @@ def pod(secret):
     return job(args)["spec"]["template"]["spec"]
 
 
-def test_credentials_of_package_managers_are_files_of_the_executor_alone_in_the_folder_that_no_layer_gets():
-    """tests/emulator/builder/test_projects.py installs packages with such files."""
+@cases(*DOCKERFILES)
+def test_credentials_of_package_managers_are_files_for_the_build_and_not_in_the_image(make, tmp_path):
+    for file in ("code/m", "wrapper/install_packages.py", "generated/a"):
+        (tmp_path / file).parent.mkdir()
+        (tmp_path / file).touch()
+    parsed = dockerfile.parse(make(replace(TOOLS, private=True), "parser.handler"))
+    bases = [Image("sha256:0", ImageConfig(), tmp_path)] * len(parsed.stages)
+    given = arguments.parse(pod("credentials")["containers"][0]["args"]).build_args
+    planned = plan(parsed, bases, tmp_path, given)
+    actions = [step.action for stage in (planned, *planned.earlier) for step in stage.steps]
+    files = {"PIP_CONFIG_FILE": "pip.conf", "NPM_CONFIG_USERCONFIG": ".npmrc", "NETRC": ".netrc"}
+    for name, file in files.items():
+        assert {one.env[name] for one in actions if isinstance(one, Run)} == {f"/kaniko/packages/{file}"}
+        assert name not in planned.config.env
+    assert "ARG" not in make(TOOLS, "parser.handler")
+
+
+def test_their_secret_is_mounted_in_the_executor_alone_below_the_folder_that_no_layer_gets():
     found, name = pod("credentials"), "package-credentials"
     executor, *others = found["containers"]
     assert [one["secret"]["secretName"] for one in found["volumes"] if one["name"] == name] == ["credentials"]
     assert {"name": name, "mountPath": "/kaniko/packages", "readOnly": True} in executor["volumeMounts"]
     assert (name in str(others), "/kaniko/packages" in str(pod(""))) == (False, False)
-    files = {"PIP_CONFIG_FILE": "pip.conf", "NPM_CONFIG_USERCONFIG": ".npmrc", "NETRC": ".netrc"}
-    assert {f"--build-arg={name}=/kaniko/packages/{files[name]}" for name in files} <= {*executor["args"]}
 
 
 # Images whose code can be replaced without a build.

@@ -60,6 +60,15 @@ def test_modules_are_downloaded_and_compiled_before_the_code_is_copied_if_manife
     assert in_order(made(files).dockerfile, *steps)
 
 
+@cases("go.mod", "lib/go.mod", "go.work")
+def test_a_manifest_with_backslashes_and_a_byte_order_mark_is_rewritten(name):
+    files = {"go.mod": MOD, "lib/go.mod": MOD, "go.work": "go 1.24\nuse .\n"}
+    text = files[name] + "replace example.com/a => .\\lib\n"
+    found = made(files | {name: f"\ufeff{text}"})
+    assert found.files[f"modules/{name}"].decode() == text.replace("\\", "/")
+    assert in_order(found.dockerfile, f"{COPY}COPY modules ./code\n", "go build -ldflags")
+
+
 CALLS, NOT_BUILT = "wrapper.Main(parser.Handler)", ("ignore", "windows || darwin", "!linux", "linux && tools")
 ACCEPT, ORDERS = "package orders\nfunc Accept(e any) {}\n", '"example.com/orders'
 COMMENTED = "/*\npackage x\n*/\npackage main // y\n"

@@ -104,6 +104,17 @@ def test_prepare_runs_after_the_installation_and_may_fail():
     assert steps == ["manifests/unprepared", "npm", "manifests/own", "cp"]
 
 
+@cases(
+    ("dist/index.js dist/index.d.ts", "", "dist/index.handler"),
+    ("src/app.ts src/app.js", "", "src/app.ts.handler"),
+    ("app.js b.js", "app.orders", "app.orders"),
+)
+def test_handlers_have_the_path_of_their_file(paths, named, handler):
+    found, own = nodejs.files(code(paths), SLIM, paths.split()[0], named)
+    assert found == handler
+    assert f'ENV HANDLER="{handler}"' in own["Dockerfile"].decode()
+
+
 PLAIN = "export const handler = (event: { n: number }): number => event.n;"
 ENUM, SOURCE = f"enum A {{}}\n{PLAIN}", {"src/index.ts": PLAIN}
 TSC = {"main": "./dist/index.js", "scripts": {"build": "tsc"}, "devDependencies": {"typescript": "^5"}}
@@ -194,6 +205,12 @@ OF_THE_BUILD = "rm -rf dist && node --no-warnings ./build.js --minify"
 )
 def test_the_build_is_run_only_without_a_handler_in_the_sources(files, named, entry):
     assert detect(code(files), None, named).entry == entry
+
+
+@cases("src/indx.handler", "indx.handler")
+def test_a_misspelt_handler_is_refused_without_a_build(named):
+    with refused("its file is not there"):
+        context(compiled(), named=named)
 
 
 @cases(
