@@ -12,6 +12,8 @@ from automation.events.configuration import (
     RolloutPolicy,
     Schedule,
     SecretVariable,
+    cores,
+    octets,
 )
 from automation.functions.plan_summary import summary
 from automation.functions.plans import Plan
@@ -254,6 +256,11 @@ def test_variables_are_measured_in_bytes(character):
     for env in ({"A": most + character}, {"A": most, "B": character}):
         (found,) = problems({"env": env})
         assert found.startswith(f"spec.env: the values have {65536 + size} bytes in UTF-8; allowed: 65536")
+
+
+def test_quantities_are_numbers_of_cores_and_of_bytes():
+    assert [*map(cores, ["250m", "1.5", "2"])] == [0.25, 1.5, 2]
+    assert [*map(octets, ["512", "64Ki", "1G", "1Gi"])] == [512, 65_536, 10**9, 2**30]
 
 
 DAILY = {"schedules": [schedule()]}

@@ -46,6 +46,7 @@ def test_filters_accept_by_true_only_and_never_by_an_attribute_that_an_event_lac
 
 
 def test_the_types_of_an_entry_are_found_in_its_filters_too():
+    assert (types_of({"type": ["a", "b"]}), types_of({"source": "shop"})) == (("a", "b"), ())
     assert types_of({"filters": [{"all": [{"exact": {"type": "a"}}]}]}) == ("a",)
     assert types_of({"filters": [{"prefix": {"type": "a."}}]}) == ("a.*",)
 
@@ -99,6 +100,20 @@ def test_moments_follow_one_another_as_robfig_cron_v3_finds_them(text, zone, aft
 
 
 @cases(
+    *((text, "", "expected 5 to 6 fields") for text in ("", "* * * *", "@every 1h", "0 0 3 * * * 2026")),
+    ("60 * * * *", "", "not within 0 to 59"),
+    ("x * * * *", "", "not within 0 to 59"),
+    ("* * * * 7", "", "not within 0 to 6"),
+    ("5-1 * * * *", "", "not within"),
+    ("*/0 * * * *", "", "no number, name or range"),
+    ("* * * * *", "Europe/Nowhere", "unknown time zone Europe/Nowhere"),
+)
+def test_schedules_that_cannot_be_read_are_refused_with_the_reason(text, zone, why):
+    with refused(why, cron.CronError):
+        cron.parse(text, zone)
+
+
+@cases(
     (" 0\t3 * *  mon-fri ", "0 3 * * mon-fri"),
     (" @daily", "@daily"),
     ("0 3 * * 7", "0 3 * * 0"),
@@ -108,8 +123,6 @@ def test_moments_follow_one_another_as_robfig_cron_v3_finds_them(text, zone, aft
     ("0 3 * * fri-sun", "0 3 * * 5,6,0"),
     ("0 3 7 7 *", "0 3 7 7 *"),
     *((text, False) for text in ("0 3 * * 8", "0 3 * * 17", "0 3 * * tea-sun", "0 3 * * 8-7", "")),
-    *((text, False) for text in ("* * * *", "@every 1h", "60 * * * *", "x * * * *", "5-1 * * * *")),
-    *((text, False) for text in ("*/0 * * * *", "0 0 3 * * * 2026")),
 )
 def test_schedules_of_crontabs_become_those_of_ping_sources_or_are_none(written, taken):
     assert (is_schedule(written) and cron.plain(written)) == taken
