@@ -1,4 +1,4 @@
-"""What is kept of runs: entries, snapshots, which are open, and which replicas live."""
+"""What is kept of runs: entries, snapshots, when they are due, which are open, and which replicas live."""
 
 import json
 import time
@@ -7,7 +7,7 @@ from types import SimpleNamespace
 import pytest
 
 from automation.durable import journal as journals
-from automation.durable.journal import JOURNALS, Journal, OpenRun, OpenRuns, Replicas
+from automation.durable.journal import JOURNALS, Due, Journal, OpenRun, OpenRuns, Replicas
 from automation.durable.run_state import STOPPED_BY
 from automation.errors import DependencyUnavailable, Saturated
 from automation.events.model import FunctionId
@@ -99,6 +99,15 @@ def test_a_snapshot_of_another_version_or_run_does_not_count(change, journal, bu
     change(data := json.loads(bucket.objects[f"{JOURNALS}r1/snapshot"]))
     bucket.objects[f"{JOURNALS}r1/snapshot"] = json.dumps(data).encode()
     assert journal.read("r1").snapshot() == run.snapshot()
+
+
+def test_dues_come_in_the_order_of_their_moments(journal):
+    dues = [Due(moment, f"r{moment}", "a") for moment in (5, 3_599_999, 3_600_000, 9_000_000)]
+    for due in reversed(dues):
+        journal.put_due(due)
+    assert (list(journal.due(3600.0)), list(journal.due(9000.0, since=3600.0))) == (dues[:3], dues[2:])
+    journal.delete_due(dues[1])
+    assert [journal.has_due(due) for due in dues] == [True, False, True, True]
 
 
 def test_open_runs_are_limited_for_each_function(bucket, monkeypatch):

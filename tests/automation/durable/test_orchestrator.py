@@ -14,7 +14,7 @@ from aws_durable_execution_sdk_python.serdes import PassThroughSerDes
 from automation.durable import journal, orchestrator, run_state
 from automation.durable.journal import DUE, Due, Journal
 from automation.durable.operations import Refused, Update
-from automation.durable.orchestrator import Executions, Outcome
+from automation.durable.orchestrator import Executions, Outcome, Wakeups
 from automation.durable.run_state import ANSWERED, BEGUN, CALLED, Entry
 from automation.errors import DependencyUnavailable
 from tests.automation.durable.buckets import Bucket
@@ -484,3 +484,12 @@ def test_a_run_that_was_due_long_ago_is_found_once_the_storage_is_there(replica,
         executions.round()
     executions.bucket.is_away = False
     assert (executions.round(), executions.wait("r1", 60).result) == (1, "1")
+
+
+def test_things_are_done_in_the_order_of_their_moments():
+    wakeups, done, now = Wakeups(), [], time.time()
+    for seconds in (3600, 0.1, 0.05, -5):
+        wakeups.add(now + seconds, lambda seconds=seconds: done.append(seconds))
+    until(lambda: len(done) == 3)
+    assert (done, len(wakeups)) == ([-5, 0.05, 0.1], 1)
+    wakeups.close()
