@@ -12,6 +12,8 @@ from automation.events.configuration import (
     RolloutPolicy,
     Schedule,
     SecretVariable,
+    cores,
+    octets,
 )
 from automation.functions.plan_summary import summary
 from automation.functions.plans import Plan
@@ -167,6 +169,7 @@ BAD, NO_NAMES = "is not allowed; allowed:", "is not allowed; allowed: a list of 
     ({"source": {"type": "ftp"}}, f'spec.source.type: "ftp" {BAD} s3, minio, inline'),
     ({"source": {**SPEC["source"], "inline": {}}}, "spec.source.inline: is not known; allowed: type, s3"),
     (source("git", url="x"), "spec.source.type: git is not served here; "),
+    (source("gcs", url="x"), "spec.source.type: gcs is not served here; "),
     ({"runtime": {"version": "3.13"}}, "spec.runtime.language: missing; send one of python, nodejs, go"),
     ({"runtime": {"language": "cobol", "version": "1"}}, 'language: "cobol" is not allowed'),
     ({"runtime": PYTHON | {"version": 3.1}}, "3.15; write it in quotes, as a number loses its last zero"),
@@ -235,6 +238,15 @@ def test_flags_take_back_only_settings_that_they_can_name(wrong):
     assert found.endswith("allowed: scaling.minReplicas, scaling.maxReplicas, runtime.handler, env.NAME")
 
 
+def test_mistakes_are_reported_together_and_each_once():
+    wrong = {"scaling": {"minReplicas": -1}, "timeoutSeconds": 0, "env": {"1A": ""}}
+    assert len(reading.problems(DEPLOY, data(wrong))) == 4
+    assert [len(problems(one)) for one in (source("git"), handler(""), {"connections": 1})] == [1, 1, 1]
+    assert reading.problem(UPDATE, data({"runtime": {"version": "3.12"}})).startswith("spec.runtime.language")
+    half = data(SPEC) | {"metadata": {"organizationId": "acme"}}
+    assert reading.problem(DEPLOY, half).startswith("metadata.parserId: missing")
+
+
 @cases("a", "\u00e4", "\U0001f600")
 def test_variables_are_measured_in_bytes(character):
     """Linux starts no program with one of over 128 KiB, and counts its bytes."""
@@ -244,6 +256,11 @@ def test_variables_are_measured_in_bytes(character):
     for env in ({"A": most + character}, {"A": most, "B": character}):
         (found,) = problems({"env": env})
         assert found.startswith(f"spec.env: the values have {65536 + size} bytes in UTF-8; allowed: 65536")
+
+
+def test_quantities_are_numbers_of_cores_and_of_bytes():
+    assert [*map(cores, ["250m", "1.5", "2"])] == [0.25, 1.5, 2]
+    assert [*map(octets, ["512", "64Ki", "1G", "1Gi"])] == [512, 65_536, 10**9, 2**30]
 
 
 DAILY = {"schedules": [schedule()]}
