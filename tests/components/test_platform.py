@@ -159,6 +159,7 @@ print(json.dumps([spent, [*sys.modules]]))
 """
 
 
+@pytest.mark.long
 def test_importing_talks_to_nobody_and_only_an_environment_in_aws_loads_the_sdk_of_a_cloud():
     """The SDKs of Kubernetes and AWS take half a second and a whole one: declare objects by
     components.kubernetes_objects, and import pulumi_aws where an environment with AWS uses it."""

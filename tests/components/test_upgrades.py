@@ -110,14 +110,9 @@ def waits(monkeypatch):
     return asked
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
-    ("name", "commit"),
-    [
-        ("prd", "e2de68c"),
-        ("dev", "45d6c23"),
-        pytest.param("stg", "72505c2", marks=pytest.mark.long),
-        pytest.param("prd", "b5a4ad7e", marks=pytest.mark.long),
-    ],
+    ("name", "commit"), [("prd", "e2de68c"), ("dev", "45d6c23"), ("stg", "72505c2"), ("prd", "b5a4ad7e")]
 )
 def test_an_upgrade_changes_only_what_can_change(tmp_path, waits, request, name, commit):
     stack = request.getfixturevalue("existing") if name == "dev" else earlier(tmp_path, name, commit)
@@ -178,6 +173,7 @@ def test_other_keys_replace_no_queue(existing):
     assert [name for name in steps["replace"] | steps["delete"] if name.startswith(queues)] == []
 
 
+@pytest.mark.long
 def test_a_store_of_secrets_replaces_only_the_source_and_gives_rights_once_users_are_renamed(existing, waits):
     steps = existing.run("up", platform(secretsStore="vault"))
     permissions = [one["metadata"] for one in existing.objects().values() if one.get("kind") == "Permission"]
@@ -221,6 +217,7 @@ def service(passphrase, key, tokens):
     return program
 
 
+@pytest.mark.long
 def test_pods_of_the_service_are_replaced_for_what_they_read_at_their_start_alone(on_a_cluster, waits):
     def changed(command, *secrets):
         return set().union(*on_a_cluster.run(command, service(*secrets)).values())

@@ -37,6 +37,7 @@ def test_the_versions_are_those_that_the_operators_serve():
     assert served >= DOCUMENTED
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("delivery", ["triggers", "amqp"])
 @pytest.mark.parametrize("name", ["dev", "stg", "prd"])
 def test_the_room_that_an_environment_needs_is_what_its_manifests_ask_for(name: str, delivery: str) -> None:

@@ -65,6 +65,7 @@ def handler(event):
 """
 
 
+@pytest.mark.long
 async def test_a_function_gets_the_packages_beside_its_folder_secret_values_and_bytes(kn, session):
     written("libs", SHOP)
     written("apps/orders", {"requirements.txt": "-e ../../libs/shop\n", "main.py": ORDERS})
@@ -102,6 +103,7 @@ def handler(event, context):
 """
 
 
+@pytest.mark.long
 async def test_a_function_runs_as_a_job_and_what_failed_is_found_mended_and_tried_again(kn):
     written("report", {"parser.py": REPORT, "function.yaml": "spec: {jobs: {resources: {memory: 128Mi}}}"})
     await kn("deploy report")

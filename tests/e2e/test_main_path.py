@@ -98,6 +98,7 @@ async def test_equal_content_is_not_built_twice(function, client):
     assert len(await objects(client, JOBS, function.id)) == 1
 
 
+@pytest.mark.long
 async def test_a_service_that_dies_between_two_events_and_in_an_update_goes_on(
     tmp_path, client, recorder, session
 ):

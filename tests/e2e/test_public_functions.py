@@ -12,6 +12,7 @@ pytestmark = pytest.mark.asyncio(loop_scope="session")
 TOKEN = "a-token-of-the-tests"
 
 
+@pytest.mark.long
 async def test_a_function_is_public_as_its_file_says(kn, session, http, tmp_path):
     folder = tmp_path / "site"
     folder.mkdir()

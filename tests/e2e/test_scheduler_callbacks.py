@@ -34,6 +34,7 @@ def trigger(end, url):
     return {"apiVersion": "eventing.knative.dev/v1", "kind": "Trigger", "metadata": metadata, "spec": spec}
 
 
+@pytest.mark.long
 async def test_the_scheduler_hears_how_each_run_ended_also_when_it_was_away(
     function, client, scheduler, answers
 ):

@@ -70,5 +70,6 @@ def at_the_terminal(terminal, addresses, folder):
     assert json.loads(kn("get", "tried", "-o", "json")[1])["revision"] == 2
 
 
+@pytest.mark.long
 async def test_new_code_is_tried_without_effects_and_waits_for_a_word(kn, session, tmp_path):
     await asyncio.to_thread(at_the_terminal, kn, session.addresses, tmp_path)

@@ -100,6 +100,7 @@ runpy.run_module("kn_lambda", run_name="__main__")
 """Who started the tests may ignore these signals, and programs inherit that."""
 
 
+@pytest.mark.long
 @cases((signal.SIGINT, 130), (signal.SIGTERM, 143), (signal.SIGHUP, 129), (signal.SIGKILL, -9))
 def test_no_process_outlives_it(by, status, tmp_path):
     if by == signal.SIGKILL and sys.platform != "linux":

@@ -48,6 +48,7 @@ class Installed:
         return Ended(done.returncode, done.stdout, done.stderr)
 
 
+@pytest.mark.long
 def test_a_plain_install_is_small_and_takes_no_name_of_others(wheel, tmp_path):
     installed = Installed(tmp_path, str(wheel))
 

@@ -9,6 +9,7 @@ import re
 import time
 from pathlib import Path
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -114,6 +115,7 @@ def test_any_log_has_a_message_of_one_short_line_and_a_short_printable_end_witho
     assert all(char in "\n\t" or char.isprintable() or ord(char) > 0x9F for char in kept)
 
 
+@pytest.mark.long
 def test_a_log_that_is_made_to_be_slow_is_not():
     words = ["secret", "x", "token=", "eyJ", "://", "\x1b]", "/v2/", "a:b@", "s3 ", "go: "]
     words += ["-----BEGIN PRIVATE KEY-----"]

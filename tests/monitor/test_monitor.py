@@ -221,6 +221,7 @@ def test_an_event_is_sent_until_the_broker_takes_it(world):
     assert world.log[-1]["tries"] == 5
 
 
+@pytest.mark.long
 @cases((1, 0), (2, 1))
 def test_the_process_stays_within_40_mib_and_sigterm_ends_its_pause_for_one_last_try(failures, status, world):
     world.api.pod, world.api.log = FAILED, b"x" * (50 << 20) * status

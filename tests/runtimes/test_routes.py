@@ -75,6 +75,7 @@ def test_a_head_that_does_not_end_is_refused_in_time(run):
         assert any(b"HTTP/1.1 408 " in line for line in answers)
 
 
+@pytest.mark.long
 @only("nodejs")
 def test_a_body_in_many_small_chunks_costs_little_memory(run):
     """Node.js hands over each as an object of its own. A process that has grown already would hide that."""

@@ -7,6 +7,7 @@ import socket
 import threading
 import time
 
+import pytest
 from opentelemetry.proto.trace.v1.trace_pb2 import Span, Status
 
 from tests.runtimes.compared import request
@@ -161,6 +162,7 @@ class Hanging(http.server.BaseHTTPRequestHandler):
             self.wfile.write(b"\r\n\r\n")
 
 
+@pytest.mark.long
 @side_by_side()
 def test_a_collector_that_hangs_holds_up_no_call_and_costs_bounded_memory(run):
     with answering(http.server.ThreadingHTTPServer(("127.0.0.1", 0), Hanging)) as server:

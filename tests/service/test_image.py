@@ -6,6 +6,8 @@ import subprocess
 import sys
 from importlib.metadata import packages_distributions
 
+import pytest
+
 from tests.service.served import LEAST, ROOT
 
 ROOMS = set(re.findall(r"(?m)^COPY (\w+) /app/\1$", (ROOT / "Dockerfile").read_text()))
@@ -46,6 +48,7 @@ def test_imported_packages_are_in_the_image():
     assert packages - pinned("service").keys() == set()
 
 
+@pytest.mark.long
 def test_service_and_monitor_start_without_what_the_image_lacks_and_without_unused_exporters():
     """Whatever they need of themselves: what only some environments ask for may be missed later."""
     disabled = {"OTEL_EXPORTER_OTLP_ENDPOINT": "http://collector.test", "OTEL_SDK_DISABLED": "true"}

@@ -122,6 +122,7 @@ def filled(item):
     return "[" + ",".join([item] * (400_000 // len(item))) + "]"
 
 
+@pytest.mark.long
 async def test_the_loop_is_free_while_a_long_event_is_read(serve):
     client, result = serve(max_body_bytes=10**6), '"contextId":"c","result"'
     await client.tell(binary(body=PLAIN.ljust(100_000)))  # starts the process that reads

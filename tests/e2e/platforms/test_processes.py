@@ -79,6 +79,7 @@ def test_the_demo_prints_a_table_and_right_answers_and_leaves_no_process(tmp_pat
     assert wait_until_gone(children) == []
 
 
+@pytest.mark.long
 def test_killing_the_command_line_takes_its_processes_with_it(tmp_path):
     with start_demo(tmp_path) as demo:
         children = wait_for_children(demo, 2)

@@ -48,6 +48,7 @@ def test_kubectl_applies_compares_and_deletes(kubectl, local_api):
         assert re.match(told, said := kubectl(line, stdin)), (line, said)
 
 
+@pytest.mark.long
 @needs("kubectl")
 def test_kubectl_shows_explains_and_waits(kubectl, local_api):
     uid = local_api.post(JOBS, job())["metadata.uid"]
@@ -73,6 +74,7 @@ def test_kubectl_shows_explains_and_waits(kubectl, local_api):
         assert re.search(told, said := kubectl(line), re.DOTALL), (line, said)
 
 
+@pytest.mark.long
 @needs("kubectl")
 def test_kubectl_describes_a_pod_that_is_going_and_a_replica_set_without_a_number(kubectl, local_api):
     local_api.post("pods", POD | {"metadata": {"name": "a", "finalizers": ["example.com/hold"]}})
@@ -84,6 +86,7 @@ def test_kubectl_describes_a_pod_that_is_going_and_a_replica_set_without_a_numbe
     assert re.search("Status: Terminating.*0 current / 1 desired", said, re.DOTALL), said
 
 
+@pytest.mark.long
 @needs("kubectl")
 def test_kubectl_creates_small_kinds_by_protobuf_and_is_told_a_way_for_others(kubectl, local_api):
     rule = {"apiGroups": [""], "resources": ["pods"], "verbs": ["get", "list"]}

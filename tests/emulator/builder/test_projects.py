@@ -65,6 +65,7 @@ def handler(event):
 """
 
 
+@pytest.mark.long
 def test_python_has_editable_packages_with_commands_the_wrappers_bytecode_and_nothing_of_ours(shared_builder):
     monorepo = PROJECTS["a folder of a monorepo, with a package beside it"].files
     files = monorepo | {"shop/backend.py": BACKEND, "apps/orders/parser.py": SEES}
@@ -97,6 +98,7 @@ REPLACE = {"parser.go": PARSER, "go.mod": f"{REQUIRES}replace example.com/shared
 WINDOWS = {path: "\ufeff" + text.replace("\n", "\r\n") for path, text in REPLACE.items()}
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(("files", "folder"), [(VENDOR, "vendor/example.com/shared"), (WINDOWS, "lib")])
 def test_go_builds_a_project_with_what_lies_in_its_folder(shared_builder, files, folder):
     files = files | {f"{folder}/{name}": text for name, text in SHARED.items()} | {"tables/prices.json": "{}"}
@@ -173,17 +175,17 @@ globalFolder: "{folder}/yarn"  # its cache does not distinguish ports
 PIP_CONF = "[global]\nindex-url = http://{user}:{password}@{host}{index}\n"
 NPMRC = "@acme:registry=http://{host}\n//{host}/:_authToken={password}\n"
 NETRC = "machine {} login {{user}} password {{password}}\n"
-LONG = pytest.mark.long
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("files", "name", "settings", "mirror"),
     [
         (GREETING, ".netrc", NETRC.format("127.0.0.1"), "http://{host}{index}"),
         (private("npm@11.0.0"), ".npmrc", NPMRC, ""),
         (GO, ".netrc", NETRC.format("{host}"), "https://{host}"),
-        pytest.param(GREETING, "pip.conf", PIP_CONF, "", marks=LONG),
-        pytest.param(private("yarn@4.9.1"), ".yarnrc.yml", YARNRC, "", marks=LONG),
+        (GREETING, "pip.conf", PIP_CONF, ""),
+        (private("yarn@4.9.1"), ".yarnrc.yml", YARNRC, ""),
     ],
     ids=["pip by netrc", "npm", "go", "pip by its settings", "yarn"],
 )

@@ -22,6 +22,8 @@ from tests.projects import PROJECTS, Project
 ALL = {**PROJECTS, "a package from an index": Project(GREETING, "hello")}
 EDITABLE = ("an editable package with a command", "a folder of a monorepo, with a package beside it")
 """Projects in which something else than the code comes last. test_projects.py builds such a one."""
+COMPILED = ("a module of a monorepo in Go", "a Go module with a package and a file")
+LONG = dict.fromkeys((*COMPILED, "a package from an index"), pytest.mark.long)
 UNUSUAL = {"new/folder/ä file.txt": "new", "run.sh": "#!/bin/sh\n", "long/" * 30 + "name.txt": "long"}
 
 
@@ -82,7 +84,9 @@ def layers_of(archive, builder, folder):
     return [packed(builder.built(folder, "--cache").rootfs), code.getvalue()]
 
 
-@pytest.mark.parametrize("name", [name for name in ALL if name not in EDITABLE])
+@pytest.mark.parametrize(
+    "name", [pytest.param(name, marks=LONG.get(name, ())) for name in ALL if name not in EDITABLE]
+)
 def test_a_project_answers_and_changed_code_gives_the_image_of_a_build(shared_builder, tmp_path, name):
     builder, project = shared_builder, ALL[name]
     old, new = assemble(builder, earlier(project.files)), assemble(builder, project.files | UNUSUAL)

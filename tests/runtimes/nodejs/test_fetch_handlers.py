@@ -129,6 +129,7 @@ app.post('/', (req, res) => res.cookie('b', req.headers.cookie?.slice(2)).json(r
 FRAMEWORKS = [HONO + "module.exports = app", HONO + "require('@hono/node-server').serve(app)", EXPRESS]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("code", FRAMEWORKS, ids=["Hono", "Hono's own server", "Express"])
 def test_frameworks_answer_requests_and_events(functions, code):
     packages = npm("hono@5.0.5", "@hono/node-server@2.2.0", "express@5.3.0") / "node_modules"
