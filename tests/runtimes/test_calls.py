@@ -285,6 +285,22 @@ def test_a_response_has_to_end_within_the_calls_time(do):
     assert do("new Response(new ReadableStream())", TIMEOUT_SECONDS="0.2").status == 504
 
 
+THROTTLED = """
+const { prototype } = require('node:http').ServerResponse;
+const { end } = prototype;
+prototype.end = function (...given) {
+  for (const until = Date.now() + 1500; Date.now() < until; );
+  return end.apply(this, given);
+};
+exports.handler = () => new Promise(() => {});
+"""
+
+
+@only("nodejs")
+def test_the_watchdog_does_not_cut_off_a_slow_answer_for_a_late_handler(run):
+    assert run({"parser.js": THROTTLED}, TIMEOUT_SECONDS="0.2").send({}).status == 504
+
+
 @by_language(
     "text, result",
     python=[

@@ -18,6 +18,7 @@ const { Watchdog } = require('./watchdog');
 const LONG_MS = 100; // from which on a handler that holds up the event loop may outlast the callers of others
 const TURNS = 5; // of the event loop without a new call, after which it has heard of all; it accepts one connection in each
 const GRACE_MS = 500; // how long after its time a handler may still end without being taken for stuck
+const ANSWER_MS = 5000; // how long the watchdog leaves the answer for a late handler alone
 
 class Invoker {
   #handler;
@@ -166,7 +167,8 @@ class Invoker {
   }
 
   #late(call) {
-    answer(call, this.#timedOut(call));
+    this.#answerFor(call);
+    this.#watchdog.deadline = now(); // the signal's listeners are the handler's code
     call.context.abort(new DOMException('the time of the call is over', 'TimeoutError'));
     this.#reportDeadline();
     call.timer = setTimeout(() => this.#running.has(call) && this.#onStuck(), GRACE_MS);
@@ -177,11 +179,17 @@ class Invoker {
     const time = now();
     for (const call of this.#running) {
       if (call.due > time) continue;
-      answer(call, this.#timedOut(call));
+      this.#answerFor(call);
       this.#remove(call);
     }
     this.#reportDeadline();
     this.#onStuck();
+  }
+
+  /** Answer for a late handler. On a throttled CPU the watchdog would cut that off, and the caller would hear nothing. */
+  #answerFor(call) {
+    this.#watchdog.deadline = now() + ANSWER_MS;
+    answer(call, this.#timedOut(call));
   }
 
   #timedOut(call) {

@@ -58,15 +58,16 @@ function watch({ shared, timeoutMs, graceMs }) {
   const [seconds, nanoseconds] = process.hrtime();
   const now = seconds * 1000 + nanoseconds / 1e6;
   const due = shared[0] + graceMs;
-  if (now >= due) interrupt();
+  if (now >= due) interrupt(() => now >= shared[0] + graceMs);
   // A call that begins from now on has its deadline a whole timeout ahead.
   const next = now >= due ? graceMs : Math.min(due - now, timeoutMs + graceMs);
   clearTimeout(timer);
   timer = setTimeout(watch, Math.max(1, next), { shared, timeoutMs, graceMs });
 }
 
-function interrupt() {
+function interrupt(isStillDue) {
   const { Session } = require('node:inspector');
+  if (!isStillDue()) return; // loading takes time, in which the main thread may have gone on to its answer
   const session = new Session();
   session.connectToMainThread();
   session.post('Runtime.evaluate', { expression: `process._fatalException?.('${INTERRUPTION}')` });
