@@ -11,7 +11,7 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, replace
 from typing import Final
 
-from automation import planning
+from automation import planning, public_probe
 from automation.builds import history, preparation
 from automation.builds.preparation import Prepared
 from automation.errors import DependencyUnavailable, InvalidEvent, PlatformError, ReplicaOutdated
@@ -24,12 +24,14 @@ from automation.events.model import (
     FunctionDeploy,
     FunctionEvent,
     FunctionId,
+    FunctionRestart,
     FunctionRollback,
     Reply,
 )
 from automation.function_stacks import records
 from automation.function_stacks.records import Record
 from automation.functions import (
+    access,
     approvals,
     builds,
     public,
@@ -38,7 +40,7 @@ from automation.functions import (
     rollouts,
     state_machine,
 )
-from automation.functions.program import function_program, outputs, trial_job, with_url
+from automation.functions.program import ADDRESS_TYPE, function_program, outputs, trial_job, with_url
 from automation.functions.replies import Decision
 from automation.functions.state import (
     ApplyStack,
@@ -146,6 +148,8 @@ def apply(function: FunctionId, stimulus: InternalStimulus, parts: Parts, versio
     if version and record.version != version:
         return False
     before = approvals.with_expiry(record.state, now)
+    if isinstance(stimulus, RolloutObserved):
+        stimulus = public_probe.probed(stimulus, before, parts)
     state, commands = state_machine.decide(before, stimulus, now)
     if record.is_abandoned and not commands and isinstance(stimulus, RolloutObserved):
         _put_back(function, parts)
@@ -185,7 +189,8 @@ def _read(event: FunctionEvent, parts: Parts) -> Record:
     Before a new revision is rolled out, the status of the running one is recorded: a later rollback needs it.
     """
     record = records.read(parts.stacks, event.function)
-    rolls_out = isinstance(event, BuildComplete | FunctionDeploy) or parts.settings.pushes_images
+    rolls_out = isinstance(event, BuildComplete | FunctionDeploy | FunctionRestart)
+    rolls_out = rolls_out or parts.settings.pushes_images
     if rolls_out and not event.meta.dry_run and rollouts.wants_a_look(record.state):
         at, seen = parts.clock(), parts.rollouts.look(event.function)
         if seen and apply(event.function, replace(seen, at=at), parts):
@@ -420,6 +425,21 @@ def _carried_out(commands: Iterable[Command], change: _Change, parts: Parts) -> 
     return reply
 
 
+def _close_address_first(change: _Change, message: str, parts: Parts) -> str:
+    """Delete the DomainMapping if the change closes the public address. Return the stack's version.
+
+    The next revision may not protect the address, so no other object changes while the mapping exists. If
+    the function becomes private, that is recorded here: an interrupted update leaves the address closed.
+    """
+    record, settings = change.record, parts.settings
+    if not record.has_address or public.url(change.state, settings):
+        return record.version
+    stays_public = change.state.configuration.public is not None
+    recorded = outputs(record.state if stays_public else access.made_private(record.state), settings)
+    said = {"expect": record.version, "message": f"{message}; the public address is closed first"}
+    return parts.stacks.withdraw(record.stack, ADDRESS_TYPE, recorded, **said).version
+
+
 def _update(command: ApplyStack, change: _Change, parts: Parts) -> None:
     """Bring the function's stack to its next state, and tell those who keep something of that."""
     record, state, settings = change.record, change.state, parts.settings
@@ -431,6 +451,7 @@ def _update(command: ApplyStack, change: _Change, parts: Parts) -> None:
     if command.records:
         parts.stacks.record(record.stack, outputs(state, settings), **said)
     else:
+        said["expect"] = _close_address_first(change, command.message, parts)
         program = function_program(state, settings, record.state)
         try:
             parts.stacks.up(record.stack, program, **said, restore=command.restore)

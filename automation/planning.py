@@ -25,10 +25,11 @@ from automation.events.model import (
     FunctionDeploy,
     FunctionId,
     FunctionPromote,
+    FunctionRollback,
     Reply,
 )
 from automation.function_stacks import records
-from automation.functions import approvals, replies, rollouts
+from automation.functions import access, approvals, replies, rollouts
 from automation.functions.approvals import EXPIRED, REJECTED, Ending
 from automation.functions.description import rollout
 from automation.functions.plan_summary import Line, summary
@@ -41,6 +42,7 @@ from automation.functions.plans import (
     FileChange,
     PendingApproval,
     Plan,
+    Right,
     Step,
     demand,
 )
@@ -151,6 +153,8 @@ class Planned:
         self.then = after_build(state, request, now) if updates and not reply.repeated else state
         """The state after the build that it begins; without one, the state after the event."""
         steps = _preview(before, replace(self.then, build=state.build), parts) if updates else ()
+        self.why_tests_end = rollouts.why_tests_end(before, self.then, parts.settings.functions.keeping)
+        """Why replay tests cannot judge the function after the event; empty if that does not change."""
         self.plan = Plan(
             version=approvals.basis(before),
             steps=steps,
@@ -158,7 +162,8 @@ class Planned:
             jobs=(before.jobs, self.then.jobs),
             jobs_at_once=most_at_once(parts.settings),
             running=None if before.jobs == self.then.jobs else _running(before, parts.settings),
-            harmed=_harmed(before, state),
+            harmed=math.inf if self.why_tests_end else _harmed(before, state),
+            restored_rights=_restored_rights(request, before, self.then),
         )
 
     @property
@@ -199,6 +204,9 @@ class Planned:
 
     def _trial(self) -> list[Line]:
         event, trial = self.request.event, self.before.trial
+        if self.why_tests_end and self.request.differing_calls is not None:
+            text = f"replay tests can no longer judge the function: {self.why_tests_end}"
+            return [Line(about="calls", text=text, attention=True)]
         if isinstance(event, FunctionPromote) and event.trial and trial:
             text = trial.verdict.text if trial.verdict else "its trial has not ended"
             return [Line(about="calls", text=text, attention=self.plan.harmed > 0)]
@@ -242,6 +250,7 @@ class Planned:
             "reason": getattr(event, "reason", "") or None,
             "gates": list(self.gates),
             "can_be_tried": self.can_be_tried,
+            "widens_access": access.describe_widening(self.before, self.then) or None,
         }
         return replace(found, fields={**found.fields, **more})
 
@@ -366,6 +375,15 @@ def _harmed(before: FunctionState, after: FunctionState) -> float:
     if not (trial and trial.is_open and after.trial and after.trial.id == trial.id and after.trial.revision):
         return 0
     return trial.verdict.harmed if trial.verdict else math.inf
+
+
+def _restored_rights(request: Requested, before: FunctionState, after: FunctionState) -> tuple[Right, ...]:
+    """Return the permission that a rollback gains by accepting credentials that were replaced since."""
+    event = request.event
+    is_rollback = isinstance(event, FunctionRollback) or (isinstance(event, BuildStart) and event.revision)
+    if not (is_rollback and access.restores_credentials(before, after)):
+        return ()
+    return (Right(f"function {before.function}", "accept earlier tokens or signing keys", configured=True),)
 
 
 def _running(before: FunctionState, settings: AutomationSettings) -> Demand | None:

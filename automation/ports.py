@@ -40,6 +40,8 @@ class Snapshot:
     version: str = ""
     is_abandoned: bool = False
     """Whether an update began to touch resources minutes ago, and never recorded what became of them."""
+    resource_types: frozenset[str] = field(default=frozenset(), compare=False)
+    """Types of the resources that the stack has or may have created; empty if the engine does not tell."""
 
     def state(self) -> FunctionState | None:
         """Return the function's recorded state; None if there is none. Raises UnreadableRecord."""
@@ -79,6 +81,14 @@ class DeploymentEngine(Protocol):
 
     def record(self, stack: str, outputs: Mapping[str, str], *, expect: str, message: str) -> Snapshot:
         """Give the stack other outputs, and leave its resources as they are. Raises as `up`."""
+
+    def withdraw(
+        self, stack: str, resource_type: str, outputs: Mapping[str, str], *, expect: str, message: str
+    ) -> Snapshot:
+        """Delete the resources of one type, and give the stack other outputs. Raises as `up`.
+
+        `up` deletes resources last. This is for those that have to be gone before anything else changes.
+        """
 
     def preview(self, stack: str, program: Program) -> tuple[Step, ...]:
         """Return the changes that `up` would make, by resource; changes nothing itself. Raises as `up`."""

@@ -19,7 +19,7 @@ from typing import Final
 
 from automation.builds.unreported import lost
 from automation.events.model import FunctionId
-from automation.functions import approvals, deployments
+from automation.functions import access, approvals, deployments
 from automation.functions.program import START_EVENTS, start_events_url
 from automation.functions.state import DriftHeal, FunctionState, InternalStimulus, Phase, TombstoneExpired
 from automation.parts import Parts
@@ -98,7 +98,7 @@ class StackCleanup:
         parts.kept_code.settle(state, kept, forgotten=is_forgotten)
         if snapshot.outputs.get(START_EVENTS, "") != start_events_url(state, parts.settings):
             self._apply(state.function, DriftHeal(renew=True))
-        if state.rollout:
+        if state.rollout or access.needs_probe(state):
             parts.rollouts.doubted.add(state.function)
         unsent = parts.outbox is not None and parts.outbox.found(stack.name, state, now)
         if not unsent and _is_settled(state):

@@ -189,6 +189,7 @@ FLAGS: dict[str, tuple[Flag, ...]] = {
         _flag("--event", "the revision of this event", "ID"),
         *_CHANGES,
         *_WAITS,
+        _YES,
     ),
     "promote": (
         _HERE,

@@ -110,6 +110,7 @@ paths:
           may run at one time. GPUs are not counted
         - `changes`, `steps`: number of objects, and each object with its `differences`. The image that is yet to be built stands under its tag
         - `phase_before`, `phase_after`: the function's phase, now and right after the event
+        - `widens_access`: how the event lets more callers from the internet reach the function; null if it does not
         - `gates`: those at which the event would wait
       responses: *event_responses
       requestBody: *event_body

@@ -226,6 +226,12 @@ class FunctionClient(Protocol):
     def obstacle(self, name: str, path: str) -> str:
         """Return why no request reaches a function by its gateway; empty if they arrive. Calls no handler."""
 
+    def probe(self, name: str, headers: Mapping[str, str]) -> int:
+        """Return the status with which a function responds to `GET /`.
+
+        Raises DependencyUnavailable if only a gateway responds, or nothing does.
+        """
+
     def close(self) -> None:
         """Release connections; further calls fail."""
 

@@ -52,6 +52,7 @@ from automation.events.model import (
     FunctionDeploy,
     FunctionId,
     FunctionPromote,
+    FunctionRestart,
     FunctionRollback,
     JobStart,
     Notice,
@@ -449,9 +450,15 @@ def identify(meta: EventMeta, fields: Fields) -> FunctionId:
     return field_readers.from_name(meta, named)
 
 
-def deploy(reading: Reading) -> FunctionDeploy:
-    """Parse a complete specification; omitted fields get the environment's defaults."""
-    return _deploy(reading, whole=True)
+def deploy(reading: Reading) -> FunctionDeploy | FunctionRestart:
+    """Parse a restart, or a complete specification, whose omitted fields get the environment's defaults."""
+    fields = reading.fields
+    if not fields.flag("restart"):
+        return _deploy(reading, whole=True)
+    if fields.value("spec") not in (None, {}):
+        fields.note("spec", "a restart changes no settings; omit spec, or omit restart")
+    reason = fields.prose("reason", limit=MAX_REASON_CHARACTERS)
+    return FunctionRestart(meta=reading.meta, function=reading.required_function, reason=reason)
 
 
 def update(reading: Reading) -> FunctionDeploy:

@@ -339,6 +339,15 @@ class FunctionDeploy:
 
 
 @dataclass(frozen=True, kw_only=True)
+class FunctionRestart:
+    """Replace a function's instances, so that they read their Secrets again. Nothing is built."""
+
+    meta: EventMeta
+    function: FunctionId
+    reason: str = ""
+
+
+@dataclass(frozen=True, kw_only=True)
 class FunctionPromote:
     """Give the newest revision a larger share of the traffic, or all of it."""
 
@@ -429,6 +438,7 @@ FunctionEvent = (
     | BuildCancel
     | FunctionDeploy
     | FunctionPromote
+    | FunctionRestart
     | FunctionRollback
     | ServiceDelete
 )

@@ -4,7 +4,7 @@
   function's state as one line of JSON. The other outputs, such as phase, image and URL, are for people.
 - The record is replaced after the objects. So a failed creation or change leaves the old record. Deletions
   come last: if one fails, the record is new, the object is still in the state, and the next delivery of the
-  event finishes the work.
+  event finishes the work. Only a public address is deleted first.
 - A decision holds for the version of the stack that it was made on. If the stack has moved, the event is
   decided again.
 - Records stay small, since each update writes them: 10 earlier revisions and those that durable runs need, 32
@@ -21,7 +21,7 @@ from typing import Final, ParamSpec, TypeVar
 from automation.errors import DeployFailed, StackBusy
 from automation.events.model import FunctionId
 from automation.functions import record
-from automation.functions.program import outputs
+from automation.functions.program import ADDRESS_TYPE, PUBLIC_URL, outputs
 from automation.functions.state import FunctionState
 from automation.ports import DeploymentEngine, StackMoved
 from automation.settings import AutomationSettings
@@ -70,6 +70,8 @@ class Record:
     """Whether anything is recorded of the function."""
     is_abandoned: bool = False
     """Whether its objects may be ahead of it: an update was cut off, and none has followed for minutes."""
+    has_address: bool = False
+    """Whether the stack has a DomainMapping, or may have created one."""
 
 
 def read(stacks: DeploymentEngine, function: FunctionId) -> Record:
@@ -89,7 +91,8 @@ def read(stacks: DeploymentEngine, function: FunctionId) -> Record:
         return Record(stack, snapshot.version, FunctionState(function=function), is_known=False)
     if state.function != function:
         raise DeployFailed(f"{function} and {state.function} have the same stack name; rename one of them")
-    return Record(stack, snapshot.version, state, is_abandoned=snapshot.is_abandoned)
+    has_address = PUBLIC_URL in snapshot.outputs or ADDRESS_TYPE in snapshot.resource_types
+    return Record(stack, snapshot.version, state, is_abandoned=snapshot.is_abandoned, has_address=has_address)
 
 
 @retried

@@ -66,6 +66,7 @@ VERSIONS: Final = (3, 4)
 """Versions of checkpoints that can be read. A new one has the first."""
 CREATING: Final = "creating"
 UPDATING: Final = "updating"
+DELETING: Final = "deleting"
 _STACK: Final = "pulumi:pulumi:Stack"
 _PROVIDER: Final = "pulumi:providers:kubernetes"
 _PROGRAM: Final = "v3.272.0"
@@ -102,7 +103,7 @@ class Checkpoint:
             name_of(one["resource"]): (one["type"], one["resource"])
             for one in self._latest.get("pending_operations") or ()
         }
-        """Calls of the API server whose answers are not recorded: CREATING, UPDATING or another kind."""
+        """Requests to the API server whose responses are not recorded, each with its kind, such as CREATING."""
         self._components: dict[str, Json] = {}
         self._providers: list[Json] = []
         for one in found:
@@ -221,6 +222,23 @@ class Update:
     def record(self, outputs: Mapping[str, str]) -> str:
         """Replace the outputs alone, and return the state's new version."""
         self._state.outputs = outputs
+        return self._finish("succeeded")
+
+    def withdraw(self, resource_type: str, outputs: Mapping[str, str]) -> str:
+        """Delete the objects of one type, and return the state's new version. Raises ObjectRefused."""
+        state = self._state
+        try:
+            self._undo_creations()
+            names = [name for name, one in state.objects.items() if one["type"] == resource_type]
+            self._changes["delete"] = len(names)
+            self._allow_for_changes()
+            state.pending |= {name: (DELETING, state.objects[name]) for name in names}
+            self._delete(names)
+            state.pending = {name: one for name, one in state.pending.items() if name not in names}
+            state.outputs = outputs
+        except ObjectRefused:
+            self._finish("failed")
+            raise
         return self._finish("succeeded")
 
     def carry_out(self, program: Program, *, restore: bool = False) -> str:
@@ -384,7 +402,13 @@ class FunctionStacks:
         with translated(stack):
             state = self._read(ref := StackRef(self._project, stack))
             is_abandoned = bool(state.pending) and (self._storage.age(ref) or 0) >= ABANDONED_SECONDS
-        return Snapshot(outputs=state.outputs, version=state.version, is_abandoned=is_abandoned)
+        resources = (*state.objects.values(), *(one for _, one in state.pending.values()))
+        return Snapshot(
+            outputs=state.outputs,
+            version=state.version,
+            is_abandoned=is_abandoned,
+            resource_types=frozenset(one["type"] for one in resources),
+        )
 
     def up(
         self, stack: str, program: Program, *, expect: str, message: str, restore: bool = False
@@ -405,6 +429,15 @@ class FunctionStacks:
         def change(ref: StackRef) -> str:
             update = Update(self._storage, self._objects, ref, self._free(ref, expect), message)
             return update.record(outputs)
+
+        return Snapshot(outputs=outputs, version=self._in_turn(stack, change))
+
+    def withdraw(
+        self, stack: str, resource_type: str, outputs: Mapping[str, str], *, expect: str, message: str
+    ) -> Snapshot:
+        def change(ref: StackRef) -> str:
+            update = Update(self._storage, self._objects, ref, self._free(ref, expect), message)
+            return update.withdraw(resource_type, outputs)
 
         return Snapshot(outputs=outputs, version=self._in_turn(stack, change))
 

@@ -74,7 +74,11 @@ def start(transition: Transition) -> Decision:
     prepared = transition.request.build
     assert prepared is not None, "the code is read before the decision"
     state = replace(configured(transition, prepared.event), handler=prepared.named)
-    state = replace(state, wary=_wary(state, prepared.content_hash))
+    state = replace(
+        state,
+        wary=_with_hash(state.wary, prepared.content_hash, state),
+        strict_wrappers=_with_hash(state.strict_wrappers, prepared.content_hash, state),
+    )
     if isinstance(prepared.event, BuildStart) and (lost := state.numbered(prepared.event.revision)):
         state = replace(state, configuration=lost.configuration)
     build, running = state.build, state.deployment
@@ -224,10 +228,10 @@ def _failing_since(latest: Build | None) -> datetime.datetime | None:
     return latest.failing_since if latest and latest.status is not BuildStatus.SUCCEEDED else None
 
 
-def _wary(state: FunctionState, prepared: str) -> tuple[str, ...]:
-    """Return the hashes of images with a wrapper as of now, without those that cannot run any more."""
+def _with_hash(hashes: tuple[str, ...], prepared: str, state: FunctionState) -> tuple[str, ...]:
+    """Return content hashes with that of a new build context, without those that cannot run any more."""
     needed = state.content_hashes | ({state.build.content_hash} if state.build else set())
-    return (*(one for one in state.wary if one in needed and one != prepared), prepared)
+    return (*(one for one in hashes if one in needed and one != prepared), prepared)
 
 
 def _new_build(transition: Transition, prepared: PreparedBuild) -> Build:
@@ -510,6 +514,8 @@ def configured(transition: Transition, event: BuildRequest) -> FunctionState:
         configuration = MIXED
     if isinstance(event, FunctionDeploy) and event.layers:
         found = setting_layers.applied(state, configuration, event.layers)
+        if event.tries or transition.request.differing_calls is not None:
+            found = setting_layers.keeping_ownership(state, found, event.layers)
         configuration, state = found.configuration, setting_layers.without(state, found)
     elif isinstance(event, FunctionDeploy):
         configuration = configuration.changed(event.configuration, event.said)
@@ -539,19 +545,22 @@ def handler_of(event: BuildRequest, state: FunctionState) -> str | None:
 
 
 def reconfigured(
-    transition: Transition, state: FunctionState, running: Deployment, handler: str = ""
+    transition: Transition,
+    state: FunctionState,
+    running: Deployment,
+    handler: str = "",
+    configuration: Configuration | None = None,
 ) -> Decision:
-    """Roll out the running image with the desired configuration, and with the handler if given.
+    """Roll out the running image with the desired configuration, or with the given handler and configuration.
 
     The event's canary shares apply if that makes a new revision.
     """
-    wanted = replace(
-        running, configuration=state.configuration, handler=handler or running.handler, restored=0
-    )
+    configuration = configuration or state.configuration
+    wanted = replace(running, configuration=configuration, handler=handler or running.handler, restored=0)
     if wanted == replace(running, restored=0):
         return transition.commit(state, replies.already_runs(state))
     if wanted.runs_as(running):  # Schedules and rollout options apply without a new revision.
-        state = replace(state, deployment=replace(running, configuration=state.configuration))
+        state = replace(state, deployment=replace(running, configuration=configuration))
         return transition.commit(state, replies.updated(state))
     wanted = replace(wanted, reason=transition.reason)
     return rollouts.roll_out(transition, state, wanted, transition.canary, replies.updated)

@@ -5,8 +5,8 @@ from dataclasses import replace
 from typing import Final
 
 from automation.errors import InvalidEvent
-from automation.events.model import FunctionDeploy, FunctionRollback
-from automation.functions import builds, replies, revisions, rollouts
+from automation.events.model import FunctionDeploy, FunctionRollback, Reply
+from automation.functions import access, builds, replies, revisions, rollouts
 from automation.functions.builds import (
     DEFAULT_HANDLER,
     configured,
@@ -67,6 +67,11 @@ def _configuration(transition: Transition, event: FunctionDeploy) -> Decision:
     if build and build.is_live and event.handler:
         build = replace(build, handler=_named(event, build))
         state = replace(state, build=build)
+    if running and build and build.is_live and state.tries_build:
+        # The settings that came with the build wait for its replay test: only this event's apply now.
+        without_build = replace(transition.state, configuration=running.configuration)
+        own = configured(replace(transition, state=without_build), event).configuration
+        return reconfigured(transition, state, running, _named(event, running), own)
     if running:
         return reconfigured(transition, state, running, _named(event, running))
     if build and build.is_live:
@@ -75,6 +80,26 @@ def _configuration(transition: Transition, event: FunctionDeploy) -> Decision:
         f"{state.function} is {transition.state.phase}: there is nothing to configure; "
         "send spec.source with spec.runtime, or build it with build.start"
     )
+
+
+def restart(transition: Transition) -> Decision:
+    """Roll out the newest deployment again, so that all instances are new.
+
+    It leaves a build, a replay test and a pending approval as they are. During a canary rollout the stable
+    revision restarts first. Then the canary restarts, and gets the share that it had.
+    """
+    state, running, rollout = transition.state, transition.state.deployment, transition.state.rollout
+    if running is None:
+        raise InvalidEvent(f"{state.function} is {state.phase}: there is nothing to restart; deploy it first")
+    is_canary = rollout is not None and any(0 < share < 100 for share in (rollout.percent, *rollout.steps))
+    again = replace(running, restored=0, reason=transition.reason or "restart")
+    state = rollouts.deployed(transition, state, again, at_once=not is_canary)
+    if rollout and is_canary:
+        resumed = replace(rollout, stable_revision="", began_at=transition.now, step_at=None, failure="")
+        if not resumed.percent:
+            resumed = replace(resumed, percent=rollout.steps[0], steps=rollout.steps[1:])
+        state = replace(state, rollout=resumed)
+    return transition.commit(state, replies.restarted(state))
 
 
 # Deletions, and how long a deleted function is remembered.
@@ -91,7 +116,13 @@ def delete(transition: Transition) -> Decision:
     state = transition.state
     # Events stay known: one without a time counts as of now, and would bring the function back when repeated.
     ran = state.serving
-    was = ran and Removed(deployment=ran, jobs=state.jobs, from_file=state.from_file, wary=state.wary)
+    was = ran and Removed(
+        deployment=ran,
+        jobs=state.jobs,
+        from_file=state.from_file,
+        wary=state.wary,
+        strict_wrappers=state.strict_wrappers,
+    )
     gone = FunctionState(
         function=state.function,
         desired_at=transition.time,
@@ -137,10 +168,16 @@ def rollback(transition: Transition) -> Decision:
     wanted = replace(state, desired_at=transition.time, build=given_up(state.build, transition.now))
     wanted = revisions.specified(wanted, target)
     if original == state.original(running) and target.configuration == running.configuration:
-        return transition.commit(wanted, replies.already_deployed(state, original))
+        reply = replies.already_deployed(state, original)
+        return transition.commit(wanted, _with_access_warning(reply, state, wanted))
     again = replace(target, restored=original, reason=transition.reason)
     state = rollouts.deployed(transition, wanted, again, restoring=True)
-    return transition.commit(state, replies.rolled_back(state))
+    return transition.commit(state, _with_access_warning(replies.rolled_back(state), transition.state, state))
+
+
+def _with_access_warning(reply: Reply, before: FunctionState, after: FunctionState) -> Reply:
+    widening = access.describe_widening(before, after)
+    return reply.with_notes([f"this rollback widens access: {widening}"] if widening else [])
 
 
 def bring_back(transition: Transition) -> Decision:
@@ -158,10 +195,12 @@ def bring_back(transition: Transition) -> Decision:
             f"{state.function} is {state.phase}: there is no revision to roll back to; {remedy}"
         )
     there = replace(state, desired_at=transition.time, deleted_at=None, removed=None)
-    there = replace(there, jobs=was.jobs, from_file=was.from_file, wary=was.wary)
+    there = replace(
+        there, jobs=was.jobs, from_file=was.from_file, wary=was.wary, strict_wrappers=was.strict_wrappers
+    )
     again = replace(was.deployment, restored=0, reason=transition.reason or "brought back")
     state = rollouts.deployed(transition, revisions.specified(there, again), again)
-    return transition.commit(state, replies.rolled_back(state))
+    return transition.commit(state, _with_access_warning(replies.rolled_back(state), transition.state, state))
 
 
 # Transitions after a drift check.

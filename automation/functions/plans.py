@@ -228,6 +228,8 @@ class Plan:
     """Demand of the function's instances, where only the limits of Jobs change."""
     harmed: float = 0
     """Past calls that differ or fail with what the plan rolls out, as far as a trial has to tell."""
+    restored_rights: tuple[Right, ...] = ()
+    """Permissions that a rollback gains although no object shows them."""
 
     @property
     def counts(self) -> dict[str, int]:
@@ -265,6 +267,7 @@ class Plan:
         """Rights that are gained, and those that are lost, each sorted by its text."""
         before = {right for step in self.steps for right in granted(step.before)}
         after = {right for step in self.steps for right in granted(step.after)}
+        after.update(self.restored_rights)
         return tuple(sorted(after - before, key=str)), tuple(sorted(before - after, key=str))
 
     def as_json(self) -> dict[str, object]:

@@ -17,7 +17,7 @@ from automation.source.languages import DOCKERFILE
 from components import naming
 from components.declarations import Program, type_token
 from components.function_stack import build_component, function_component
-from components.manifests import trial
+from components.manifests import public_address, trial
 from components.manifests.function import SERVING, WEB, FunctionArgs
 from components.manifests.function_connections import FUNCTIONS
 from components.manifests.function_variables import RESERVED, RESERVED_IF_DURABLE, OwnOfDurable, OwnOfPublic
@@ -29,6 +29,10 @@ from components.settings.functions import SERVICE
 
 START_EVENTS: Final = "start_events"
 """Output of a stack: where the events go that name a durable function."""
+PUBLIC_URL: Final = "public_url"
+"""Output of a stack whose public address is open."""
+ADDRESS_TYPE: Final = type_token(public_address.API_VERSION, public_address.KIND)
+"""Type of the resource that is a function's public address."""
 
 
 def function_program(
@@ -67,7 +71,7 @@ def summary(state: FunctionState, settings: AutomationSettings) -> dict[str, str
         "image": state.deployment.image if state.deployment else "",
         "service_name": name if state.deployment else "",
         "url": settings.url_of(name) if state.deployment else "",
-        "public_url": public.url(state, settings),
+        PUBLIC_URL: public.url(state, settings),
         "job_name": state.build.job_name if state.build and state.has_job else "",
         START_EVENTS: start_events_url(state, settings),
     }
@@ -145,6 +149,7 @@ def function_args(state: FunctionState, deployment: Deployment, settings: Automa
         **{name: value for name, value in {**defaults, **others}.items() if name not in secrets},
         **{name: value for name, value in configuration.env if name not in taken},
     }
+    percent, stable_revision = _traffic_split(state)
     traced = telemetry.of_function(
         service=state.function.name,
         environment=settings.environment,
@@ -181,16 +186,29 @@ def function_args(state: FunctionState, deployment: Deployment, settings: Automa
         number=deployment.number,
         architecture=deployment.architecture,
         pending=rollout is not None,
-        percent=rollout.percent if rollout and not rollout.awaits_stable else 100,
+        restarted=state.restarted or 0,
+        percent=percent,
         kept=tuple(
             (one.number, one.revision)
             for one in state.deployments
             if one.configuration.durable and one.revision
         ),
-        stable_revision=rollout.stable_revision if rollout else "",
+        stable_revision=stable_revision,
         **_scale(configuration),
         **_resources(configuration),
     )
+
+
+def _traffic_split(state: FunctionState) -> tuple[int, str]:
+    """Return the share of the latest ready revision in percent, and the revision that gets the rest."""
+    rollout = state.rollout
+    if rollout is None:
+        return 100, ""
+    if not rollout.awaits_stable:
+        return rollout.percent, rollout.stable_revision
+    # While the stable revision restarts, the latest ready one is the canary, which must not get all traffic.
+    old_revision = state.applied.revision if state.applied else ""
+    return (0, old_revision) if old_revision else (100, "")
 
 
 def trial_job(state: FunctionState, settings: AutomationSettings) -> dict[str, Any]:
@@ -246,6 +264,8 @@ def _public(
         FUNCTION_TOKEN_FROM=callers.token_from,
         FUNCTION_SIGNATURE_FROM=callers.signature_from,
     )
+    if state.configuration.public is None:  # withdrawn while the revision still runs
+        return None, vars(own)
     asks, is_open = callers.token_from or callers.signature_from, public.url(state, settings)
     return PublicAddress(url=url, for_anybody=not asks, is_open=bool(is_open)), vars(own)
 

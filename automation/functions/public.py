@@ -5,6 +5,7 @@ from typing import Any, Final
 
 from automation.errors import InvalidEvent
 from automation.events.configuration import Configuration
+from automation.functions import access
 from automation.functions.state import Deployment, FunctionState
 from automation.settings import AutomationSettings
 from automation.source.languages import DOCKERFILE
@@ -17,15 +18,22 @@ INSTANCES: Final = "public_instances"
 def url(state: FunctionState, settings: AutomationSettings) -> str:
     """Return the address that leads to a function from outside now; empty: none.
 
-    Only the wrapper of a public revision guards it, so all revisions that may have traffic have to be public.
+    Only the wrapper of a public revision protects the address. So each revision that may get traffic has to
+    be public, and be known to have a wrapper.
     """
-    rollout, newest = state.rollout, state.deployment
-    if newest is None:
+    if access.current_policy(state).public is None:
         return ""
-    first = rollout.stable if rollout and not rollout.has_arrived else newest.number
-    if not all(is_guarded(one) for one in state.deployments if one.number >= first):
+    if not all(is_guarded(one) and access.is_verified(one, state) for one in access.routable(state)):
         return ""
     return settings.public_url_of(state.function.name)
+
+
+def has_outdated_wrapper(state: FunctionState) -> bool:
+    """Whether a public function runs an image that the platform built with a wrapper that can be bypassed."""
+    return access.current_policy(state).public is not None and any(
+        one.configuration.public and one.content_hash and one.content_hash not in state.strict_wrappers
+        for one in access.routable(state)
+    )
 
 
 def is_guarded(deployment: Deployment) -> bool:

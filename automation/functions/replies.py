@@ -250,6 +250,11 @@ def updated(state: FunctionState) -> Reply:
     return _of_deployment(state, "updated", said)
 
 
+def restarted(state: FunctionState) -> Reply:
+    """Answer that the function gets new instances."""
+    return _of_deployment(state, "updated", "is restarting with new instances; nothing had to be built")
+
+
 def configured(function: FunctionId, build: Build) -> Reply:
     """Answer that the configuration is recorded for the build in progress."""
     message = f"build {build.build_id} is under way and will be rolled out with this configuration"

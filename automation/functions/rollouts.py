@@ -6,7 +6,7 @@ from dataclasses import replace
 from typing import Final
 
 from automation.errors import InvalidEvent
-from automation.events.configuration import FailureLimit, RolloutPolicy
+from automation.events.configuration import Configuration, FailureLimit, RolloutPolicy
 from automation.events.model import (
     BuildComplete,
     FunctionDeploy,
@@ -14,7 +14,7 @@ from automation.events.model import (
     FunctionPromote,
     Reply,
 )
-from automation.functions import replies
+from automation.functions import access, held_settings, replies
 from automation.functions.replies import Decision
 from automation.functions.revisions import kept, specified
 from automation.functions.state import (
@@ -31,6 +31,7 @@ from automation.functions.verdicts import Verdict
 from automation.source.languages import DOCKERFILE
 from components import naming
 from components.manifests.function import WEB
+from components.manifests.kept_calls import Keeping
 
 # When a new revision is given up: it fails for a while, is late, or too many of its calls fail.
 
@@ -101,6 +102,10 @@ WHOLE: Final = 100
 AGAIN: Final = "begun again, as its Knative Service was gone"
 """Reason that a deployment gets if that happens during its rollout."""
 
+_WITHOUT_STEPS: Final = (
+    "the new revision gets all traffic without canary steps: the previous one admits callers that it rejects"
+)
+
 USUAL_START: Final = datetime.timedelta(seconds=5)
 """How long revisions usually take until they are ready."""
 
@@ -112,17 +117,21 @@ def deployed(
     *,
     steps: tuple[int, ...] = (),
     restoring: bool = False,
+    at_once: bool = False,
 ) -> FunctionState:
     """Return the state with a new deployment; the present one is remembered.
 
     `steps` are its shares of the traffic if they differ from the policy's. A restored deployment gets all of
     the traffic once it is ready. Until then the present one gets none if it has only a share.
+
+    There are no steps with `at_once`, or if the stable revision admits callers that the new one rejects.
     """
     stable, stable_revision = _stable(state)
     shared = state.rollout is not None and not state.rollout.has_arrived
     policy = deployment.configuration.rollout or transition.policy
     policy = replace(policy, failures=limit_of(deployment, transition.policy))
-    steps = () if restoring or not stable else steps or policy.steps
+    at_once = at_once or restoring or access.restricts_access(deployment, state.numbered(stable))
+    steps = () if at_once or not stable else steps or policy.steps
     rollout = Rollout(
         policy=policy,
         percent=0 if restoring and shared and stable_revision else (*steps, WHOLE)[0],
@@ -141,7 +150,23 @@ def deployed(
         failure="",
     )
     previous = kept(state.deployments, rollout, transition.awaited)
-    return replace(state, deployment=numbered, previous=previous, rollout=rollout)
+    # Knative makes no new revision of an unchanged template, and the old instances would keep their Secrets.
+    is_unchanged = state.deployment is not None and deployment.runs_as(state.deployment)
+    restarted = numbered.number if is_unchanged else state.restarted
+    state = replace(state, deployment=numbered, previous=previous, rollout=rollout, restarted=restarted)
+    if stable_revision and not _may_get_public_traffic(state):
+        return replace(state, rollout=replace(rollout, percent=0, steps=steps))
+    return state
+
+
+def _may_get_public_traffic(state: FunctionState) -> bool:
+    """Whether a public function's new revision may get traffic as soon as Knative finds it ready.
+
+    Otherwise it starts with 0 % until the service has seen it ready, and the address can stay open.
+    """
+    routable = access.routable(state)
+    is_open = all(one.configuration.public for one in routable)
+    return not is_open or all(access.is_verified(one, state) for one in routable)
 
 
 def roll_out(
@@ -154,11 +179,21 @@ def roll_out(
     """Roll out what an event leads to and answer by `reply`, unless it has to pass a trial first."""
     trial = _trial(transition, state, deployment, steps)
     if trial and not trial.passes:
-        return transition.commit(replace(state, trial=trial), replies.held(state.function, trial))
+        held = held_settings.withheld(replace(state, trial=trial), transition.state.configuration)
+        return transition.commit(held, replies.held(state.function, trial))
     state = (
         _tried(transition, state, trial) if trial else deployed(transition, state, deployment, steps=steps)
     )
-    return transition.commit(state, reply(state))
+    policy = deployment.configuration.rollout or transition.policy
+    skips_steps = (steps or policy.steps) and _restricts_access(state)
+    return transition.commit(state, reply(state).with_notes([_WITHOUT_STEPS] if skips_steps else []))
+
+
+def _restricts_access(state: FunctionState) -> bool:
+    """Whether the newest revision rejects callers that the stable one admits."""
+    if state.deployment is None or state.rollout is None:
+        return False
+    return access.restricts_access(state.deployment, state.numbered(state.rollout.stable))
 
 
 def end_trial(transition: Transition) -> Decision:
@@ -186,10 +221,21 @@ def _promote_tried(transition: Transition, event: FunctionPromote) -> Decision:
 def _tried(transition: Transition, state: FunctionState, trial: Trial) -> FunctionState:
     """Return the state with the deployment of a trial, which keeps the event that wanted it as its cause."""
     wanted = replace(state, configuration=trial.candidate.configuration)
+    if state.build and state.build.is_live and not trial.is_built:
+        wanted = replace(state, configuration=_with_changes(state, trial.candidate.configuration))
     state = deployed(transition, wanted, trial.candidate, steps=trial.canary)
     assert state.deployment is not None
     deployment = replace(state.deployment, cause=trial.candidate.cause)
     return replace(state, deployment=deployment, trial=replace(trial, revision=deployment.number))
+
+
+def _with_changes(state: FunctionState, tested: Configuration) -> Configuration:
+    """Return the configuration of a build in progress, with the settings that a replay test has released."""
+    assert state.deployment is not None
+    running = state.deployment.configuration
+    names = running.settings | tested.settings
+    changed = [name for name in names if running.having(tested, [name]) != running]
+    return state.configuration.having(tested, changed)
 
 
 def remade(transition: Transition) -> FunctionState:
@@ -243,6 +289,13 @@ def observe(transition: Transition) -> Decision:
     if seen.ready and not deployment.revision:
         deployment = replace(deployment, revision=seen.revision, ready_at=transition.now)
     after = replace(state, deployment=deployment)
+    if seen.ready and access.needs_probe(state):
+        after = replace(after, probed=deployment.number)
+    if seen.unprotected:
+        # An earlier release opened the address without a probe. Without `ready_at` it closes.
+        after = replace(after, deployment=replace(deployment, ready_at=None))
+        rollout = rollout or Rollout(policy=transition.policy, began_at=transition.now)
+        rollout = replace(rollout, step_at=None)
     if rollout is not None:
         at = min(seen.at or transition.now, transition.now)
         if rollout.step_at and at < rollout.step_at:
@@ -268,7 +321,7 @@ def promote(transition: Transition) -> Decision:
         return _promote_tried(transition, event)
     if state.deployment is None or state.rollout is None or state.rollout.has_arrived:
         return replies.nothing_to_promote(state, event.meta)
-    if event.percent < WHOLE and not state.rollout.stable_revision:
+    if event.percent < WHOLE and (not state.rollout.stable_revision or _restricts_access(state)):
         return replies.nothing_to_promote(state, event.meta)
     after = replace(_share(state, state.rollout, event.percent, transition.now), desired_at=transition.time)
     return transition.commit(after, replies.promoted(after, event.percent))
@@ -305,6 +358,13 @@ def _advanced(
     """Return the state after a status that was read at `at`."""
     if not ready:
         return state
+    assert state.deployment is not None
+    if rollout.percent == 0 and (rollout.steps or state.deployment.configuration.public):
+        # The rollout is complete only when Knative has moved the traffic as well.
+        released = replace(rollout, percent=(*rollout.steps, WHOLE)[0], steps=rollout.steps[1:])
+        return replace(state, rollout=replace(released, began_at=now, failure=""))
+    if rollout.percent < WHOLE and _restricts_access(state):  # begun by an earlier release
+        return replace(state, rollout=replace(rollout, percent=WHOLE, steps=(), step_at=None, began_at=now))
     if rollout.step_at is None:
         begun = replace(rollout, step_at=now, failure="")
         whole = rollout.percent in (0, WHOLE)
@@ -346,14 +406,23 @@ def _given_up(
     if target is None or again or seen.cut_off:
         stable = rollout.stable_revision or seen.revision
         return replace(state, rollout=replace(rollout, failure=reason, stable_revision=stable))
+    restored = replace(target, restored=state.original(target), reason="")
+    # The rollout did not complete: the stable revision keeps the traffic until the restored one is ready.
+    unfinished: Rollout | None = replace(rollout, step_at=None)
+    # An automatic rollback never widens access. Authentication that was never in effect is not kept:
+    # it may be what keeps the revision from starting.
+    policy = access.current_policy(state)
+    if access.admits_more(target.configuration, policy) and (policy.public is None or deployment.ready_at):
+        restricted = access.with_authentication_of(target.configuration, policy)
+        restored = replace(restored, configuration=restricted)
+        if policy.public:
+            unfinished = None  # the stable revision must not get traffic again
     building = state.build is not None and state.build.is_live
     failed = replace(
-        state if building else specified(state, target),
+        state if building else specified(state, restored),
         deployment=replace(deployment, failure=reason),
-        # The rollout did not complete: the stable revision keeps the traffic until the restored one is ready.
-        rollout=replace(rollout, step_at=None),
+        rollout=unfinished,
     )
-    restored = replace(target, restored=state.original(target), reason="")
     return deployed(transition, failed, restored, restoring=True)
 
 
@@ -369,6 +438,8 @@ def _progress_message(before: FunctionState, after: FunctionState) -> str:
         return f"revision {new.number} is ready and has all of the traffic"
     if after.rollout.failure:
         return f"revision {new.number} does not work: {after.rollout.failure}"
+    if after.rollout.step_at is None and new.revision:
+        return f"revision {new.number} is ready and gets {after.rollout.percent} % of the traffic"
     if after.rollout.step_at is None:
         return f"revision {after.rollout.stable} is ready again, and revision {new.number} starts beside it"
     return f"revision {new.number} is ready and has {after.rollout.percent} % of the traffic"
@@ -408,6 +479,28 @@ def may_differ(running: Deployment, candidate: Deployment) -> bool:
     """Whether a deployment may answer otherwise in a trial: scale and Secrets make no difference there."""
     one, other = ((each.image, each.handler, each.configuration.env) for each in (running, candidate))
     return one != other
+
+
+def why_tests_end(before: FunctionState, after: FunctionState, environment: Keeping) -> str:
+    """Return why replay tests can judge a function before a change and not after it; else nothing.
+
+    `environment` is what the environment records of all functions' invocations.
+    """
+    old, new = before.deployment, after.deployment
+    if old is None or new is None or before.serving is None:
+        return ""
+    kept_before, kept_after = (
+        (one.configuration.calls or Keeping()).within(environment) for one in (old, new)
+    )
+    if kept_before.off or why_untried(before.function, old, before.serving):
+        return ""
+    if kept_after.off:
+        return "its invocation history is deleted"
+    if not set(kept_after.mask) <= set(kept_before.mask):
+        return "a new mask deletes the data in its invocation history"
+    if kept_before.requests and not kept_after.requests:
+        return "its outgoing requests are no longer recorded"
+    return why_untried(before.function, new)
 
 
 def why_untried(function: FunctionId, *deployments: Deployment) -> str:

@@ -92,6 +92,16 @@ def applied(state: FunctionState, before: Configuration, layers: Layers) -> Appl
     return Applied(configuration.having(layers.flags, flags), from_file, gone, tuple(notes))
 
 
+def keeping_ownership(state: FunctionState, found: Applied, layers: Layers) -> Applied:
+    """Return the settings with function.yaml still recorded as the source of those that it has dropped.
+
+    If a replay test holds the change, the function keeps these settings. They would otherwise count as set
+    by hand, and the next deployment of the same file would not remove them.
+    """
+    dropped = (found.gone & frozenset(state.from_file)) - layers.unset
+    return replace(found, from_file=(*found.from_file, *sorted(dropped)))
+
+
 def without(state: FunctionState, found: Applied) -> FunctionState:
     """Return the state with where its settings come from, and without a handler or Jobs that are gone."""
     return replace(

@@ -386,6 +386,7 @@ class Removed:
     jobs: JobLimits | None = None
     from_file: tuple[str, ...] = ()
     wary: tuple[str, ...] = ()
+    strict_wrappers: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -448,6 +449,17 @@ class FunctionState:
 
     Those that were built before version 0.2.0 take a call's data at its word.
     """
+    strict_wrappers: tuple[str, ...] = ()
+    """Content hashes of images whose wrapper requires evidence that a request is internal.
+
+    In those that version 0.2.0 built, a request header can bypass the authentication of a public function.
+    """
+    probed: int | None = None
+    """Number of the latest deployment that has passed the probe of `automation.public_probe`."""
+    withdrawn: int | None = None
+    """Number of the deployment that ran when the public address was withdrawn, see `access.is_withdrawn`."""
+    restarted: int | None = None
+    """Number of the latest deployment that needed new instances although nothing else changed."""
 
     @property
     def phase(self) -> Phase:
@@ -683,6 +695,8 @@ class RolloutObserved:
     """Whether it has failed in a way that no restart mends."""
     cut_off: bool = False
     """Whether it is not ready only because nothing reaches it, which no other revision mends."""
+    unprotected: bool = False
+    """Whether it has failed the probe of its public address."""
     message: str = ""
     """Message from Knative about a revision that is not ready."""
     at: datetime.datetime | None = None

@@ -39,11 +39,12 @@ from automation.events.model import (
     BuildStart,
     FunctionDeploy,
     FunctionPromote,
+    FunctionRestart,
     FunctionRollback,
     ServiceDelete,
 )
 from automation.events.scan_policy import OPEN
-from automation.functions import builds, deployments, replies, rollouts, transition
+from automation.functions import builds, deployments, held_settings, replies, rollouts, transition
 from automation.functions.replies import Decision
 from automation.functions.state import (
     BuildAdmitted,
@@ -75,7 +76,7 @@ def code_request(state: FunctionState, request: Requested, now: datetime.datetim
     )
     if not needs_code or state.knows(event.meta):
         return None
-    return builds.code_request(Transition(state, request, now))
+    return builds.code_request(Transition(held_settings.migrated(state), request, now))
 
 
 def decide(state: FunctionState, stimulus: Stimulus, now: datetime.datetime) -> Decision:
@@ -84,8 +85,9 @@ def decide(state: FunctionState, stimulus: Stimulus, now: datetime.datetime) -> 
     if isinstance(stimulus, Requested):
         if state.knows(step.meta):
             return transition.repeated(state, step.meta)
-        if step.outdated and not isinstance(stimulus.event, BuildComplete | BuildFailed):
+        if step.outdated and not isinstance(stimulus.event, BuildComplete | BuildFailed | FunctionRestart):
             return replies.outdated(state, step.meta)
+        step = replace(step, state=held_settings.migrated(state))
     handler = TRANSITIONS.get((state.phase, kind(stimulus)))
     if handler is None:
         raise InvalidTransition(state, stimulus)
@@ -103,6 +105,7 @@ _IN_ANY_PHASE: Final[dict[type, _Handler]] = {
     BuildFailed: builds.late,
     ImageScanned: builds.see_scan,
     FunctionDeploy: deployments.deploy,
+    FunctionRestart: deployments.restart,
     FunctionRollback: deployments.bring_back,
     ServiceDelete: deployments.delete,
     DriftSeen: deployments.see_drift,

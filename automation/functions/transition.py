@@ -15,10 +15,11 @@ from automation.events.model import (
     EventMeta,
     FunctionDeploy,
     FunctionEvent,
+    FunctionRestart,
     FunctionRollback,
     Reply,
 )
-from automation.functions import setting_layers
+from automation.functions import access, setting_layers
 from automation.functions.replies import DELETED, STARTED, Decision, reply_command
 from automation.functions.state import (
     GIVEN_UP,
@@ -264,11 +265,10 @@ class Transition:
         The context of a build that ends by this is removed.
         """
         meta, reason = self.meta, self.reason
-        state = with_author(self.state, state, self.request)
+        state = with_author(self.state, access.with_withdrawal(state), self.request)
         event, trial = self.request.event, state.trial
-        decides = (
-            isinstance(event, BuildRequest | FunctionRollback) or state.deployment != self.state.deployment
-        )
+        deploys = state.deployment != self.state.deployment and not isinstance(event, FunctionRestart)
+        decides = deploys or isinstance(event, BuildRequest | FunctionRollback)
         if decides and trial and trial.is_open and trial is self.state.trial:
             state = replace(state, trial=replace(trial, is_dropped=True))
             answer = answer.with_notes([f"what waited in trial {trial.id} is not rolled out any more"])

@@ -1,9 +1,9 @@
 """The address of a function on the internet: a DomainMapping before its Service, which stays cluster-local.
 
 So the URLs of its tags stay inside, and Knative gets the certificate. The function's wrapper tells requests
-from outside by their host, which callers cannot choose: the mapping's ingress overwrites `K-Original-Host`,
-and queue-proxy makes that the host again (serving, pkg/reconciler/domainmapping/resources/ingress.go and
-pkg/queue/handler.go).
+from outside by their host, which callers cannot choose: the mapping's ingress overwrites `K-Original-Host`.
+queue-proxy makes that the host again, except in what it takes for a probe of the kubelet, so wrappers read
+both (serving, pkg/reconciler/domainmapping/resources/ingress.go and pkg/queue/handler.go).
 """
 
 from collections.abc import Iterator, Mapping
@@ -14,6 +14,9 @@ from urllib.parse import urlsplit
 from components.manifests.metadata import Manifest, manifest_of, object_meta
 
 API_VERSION: Final = "serving.knative.dev/v1beta1"
+KIND: Final = "DomainMapping"
+ORIGINAL_HOST: Final = "K-Original-Host"
+"""Header in which the mapping's ingress passes the public host to the function."""
 _URL: Final = "build.notifi.network/public-url"
 _CALLERS: Final = "build.notifi.network/public-callers"
 _ANYBODY: Final = "anybody"
@@ -52,4 +55,4 @@ def domain_mapping(address: PublicAddress, service: Manifest, labels: dict[str, 
     redirected = {"networking.knative.dev/http-protocol": "redirected"} if url.scheme == "https" else None
     spec = {"ref": {"apiVersion": service["apiVersion"], "kind": "Service", "name": metadata["name"]}}
     metadata = object_meta(str(url.hostname), metadata["namespace"], labels, redirected)
-    return manifest_of(API_VERSION, "DomainMapping", metadata, spec=spec)
+    return manifest_of(API_VERSION, KIND, metadata, spec=spec)

@@ -3,8 +3,9 @@
 import time
 from argparse import Namespace
 from collections import Counter
+from collections.abc import Mapping
 from http import HTTPStatus
-from typing import Final
+from typing import Any, Final
 
 from automation.functions.texts import next_share
 from kn_lambda import conditions, rollout
@@ -13,7 +14,7 @@ from kn_lambda.errors import CommandError, Exit
 from kn_lambda.function_names import name_of
 from kn_lambda.output import Output, shown, table
 from kn_lambda.plans import as_another, change, told
-from kn_lambda.prompts import confirmed
+from kn_lambda.prompts import can_ask, confirmed
 from kn_lambda.responses import refusal
 from kn_lambda.run_texts import RUN_CHARACTERS, event_of, how
 
@@ -112,8 +113,12 @@ def rollback(given: Namespace, output: Output) -> int:
         raise CommandError("give a revision or --event, not both", Exit.MISUSED)
     target, began = str(given.revision or given.event), time.monotonic()
     with service_of(given) as service:
-        name = _existing(service, given.name)
-        answer = change(service, "function.rollback", {"revision": target} if target else {}, given, name)
+        name, data = service.named(given.name), {"revision": target} if target else {}
+        may_widen = _may_become_public(service.get(function_path(name))) and not given.plan
+        warning = _confirm_wider_access(service, name, data, given, output) if may_widen else ""
+        answer = change(service, "function.rollback", data, given, name)
+        if warning and "notes" in answer:  # it was printed before the rollback
+            answer["notes"] = [note for note in answer["notes"] if note != warning]
         status = told(answer, output, [name], service)
         if answer["status"] in ("started", "queued"):
             output.say("  its image is gone: the code that ran then is built again")
@@ -123,6 +128,30 @@ def rollback(given: Namespace, output: Output) -> int:
                 found = rollout.wait(service, name, answer.get("revision"), deadline, output)
             rollout.report(name, found, output, time.monotonic() - began)
         return status
+
+
+def _may_become_public(function: Mapping[str, Any]) -> bool:
+    """Whether a rollback could restore a public revision. Those of a deleted function are not listed."""
+    configurations = (one["configuration"] for one in function.get("revisions", ()))
+    return bool(function.get("deleted_revision")) or any("public" in one for one in configurations)
+
+
+def _confirm_wider_access(
+    service: Service, name: str, data: dict[str, str], given: Namespace, output: Output
+) -> str:
+    """Warn if a rollback widens access from the internet, and ask on a terminal. Return the warning.
+
+    Scripts are warned and not stopped. Raises CommandError if the user declines.
+    """
+    dry_run = Namespace(**{**vars(given), "plan": True, "plan_id": ""})
+    widening = change(service, "function.rollback", data, dry_run, name).get("widens_access")
+    if not widening:
+        return ""
+    warning = f"this rollback widens access: {widening}"
+    output.say(shown(warning))
+    if can_ask(given, output):
+        confirmed(f"roll back {name}", given, output)
+    return warning
 
 
 def delete(given: Namespace, output: Output) -> int:

@@ -48,6 +48,7 @@ class Functions(Fake):
 
     def __init__(self):
         self.called, self.answer, self.held = [], ANSWER, None
+        self.probed = []
 
     def call(self, name, message, seconds, most_bytes=0):
         self.called.append((name, json.loads(message.body), seconds))
@@ -57,6 +58,11 @@ class Functions(Fake):
 
     def obstacle(self, name, path):
         return ""
+
+    def probe(self, name, headers):
+        """Respond as a wrapper does."""
+        self.probed.append((name, headers))
+        return 403 if "ce-type" in headers else 401
 
 
 class Pods(Fake):

@@ -39,6 +39,7 @@ def address(world):
 
 def test_a_public_function_gets_an_address_and_a_guard_and_stays_cluster_local(world):
     deploy(world, replace(WITH_TOKEN, env=(("FUNCTION_TOKEN_FROM", ""), *WITH_TOKEN.env)))
+    world.ready()
     service, mapping = world.cluster.the("Service"), world.cluster.the("DomainMapping")
     variables = {one["name"]: one["value"] for one in world.container()["env"]}
     assert address(world) == variables["FUNCTION_PUBLIC_URL"] == URL
@@ -53,6 +54,8 @@ def test_the_address_never_leads_to_a_revision_that_is_not_public(world):
         deploy(world, configuration, **fields)
         first = address(world)
         world.ready()
+        if world.recorded.rollout and world.recorded.rollout.is_starting:  # its traffic moves after the probe
+            world.ready()
         return first, address(world)
 
     assert while_it_starts_and_then(INSIDE) == (None, None)

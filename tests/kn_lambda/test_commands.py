@@ -250,3 +250,23 @@ def test_the_doctor_tells_what_the_service_finds(broker, unknown, status, said, 
 def test_a_new_folder_has_the_files_of_its_language_and_says_how_to_deploy_it(flags, files, cli, here):
     assert cli(f"init 'My Function' {flags}")[::2] == (0, saying("kn-lambda deploy 'My Function'"))
     assert sorted(path.name for path in here.glob("My Function/*")) == files.split()
+
+
+WIDENING = "this rollback widens access: the public address no longer requires authentication"
+
+
+@cases(
+    ("", None, Exit.DONE, WIDENING),
+    ("", "y", Exit.DONE, f"{WIDENING}\nroll back shop/a? [y/N]"),
+    ("", "n", Exit.MISUSED, f"{WIDENING}\nroll back shop/a? [y/N]…nothing was changed"),
+    ("--yes", "n", Exit.DONE, WIDENING),
+)
+def test_a_rollback_that_widens_access_warns_first_and_asks_on_a_terminal(
+    flags, typed, status, said, cli, server
+):
+    function = answer(revisions=[{"configuration": {"public": {}}}])
+    plan = answer(status="planned", widens_access=WIDENING.partition(": ")[2])
+    done = [answer(status="rolled_back", message="done", notes=[WIDENING])] if status == Exit.DONE else []
+    ended = cli(f"rollback a --no-wait {flags}", function, plan, *done, typed=typed)
+    assert (ended[0], ended[2], ended[2].count(WIDENING)) == (status, saying(said), 1)
+    assert [one.json().get("dryrun", False) for one in server.asked("POST")] == [True, *([False] * len(done))]

@@ -59,6 +59,16 @@ class AutomationApiStacks:
         program, options = Program(outputs=outputs), Options(excludes=_EVERYTHING)
         return self._up(stack, program, config=self._config, expect=expect, message=message, options=options)
 
+    def withdraw(
+        self, stack: str, resource_type: str, outputs: Mapping[str, str], *, expect: str, message: str
+    ) -> Snapshot:
+        options = Options(targets=(f"**{resource_type}::**",))
+        with _translated(stack):
+            result = self._in_turn(
+                self._engine.destroy, self._ref(stack), config=self._config, expect=expect, options=options
+            )
+        return self.record(stack, outputs, expect=result.version, message=message)
+
     def preview(self, stack: str, program: Program) -> tuple[Step, ...]:
         announced: list[Mapping[str, Any]] = []
 

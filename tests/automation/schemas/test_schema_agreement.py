@@ -71,11 +71,13 @@ Validator = jsonschema.validators.extend(jsonschema.Draft202012Validator, {"patt
 def properties(schema):
     """Return the schemas of the fields of an object."""
     inherited = {name: own for part in schema.get("allOf", ()) for name, own in properties(part).items()}
-    return inherited | schema.get("then", {}).get("properties", {}) | schema.get("properties", {})
+    fields = inherited | schema.get("then", {}).get("properties", {}) | schema.get("properties", {})
+    otherwise = schema.get("else", {}).get("properties", {})
+    return {name: field | otherwise.get(name, {}) for name, field in fields.items()}
 
 
 def required(schema):
-    parts = (*schema.get("allOf", ()), *schema.get("anyOf", ())[:1])
+    parts = (*schema.get("allOf", ()), *schema.get("anyOf", ())[:1], *filter(None, [schema.get("else")]))
     return {*schema.get("required", ()), *(name for part in parts for name in required(part))}
 
 

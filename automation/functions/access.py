@@ -1,0 +1,145 @@
+"""Who may call a function by its public address, and how a change of configuration affects that. Pure.
+
+Authentication is enforced by the wrapper of each revision, but it belongs to the address. The rules here keep
+the two consistent: traffic is never shared with a revision that admits more callers than the newest one, and
+nothing but a user's explicit event widens access.
+"""
+
+from dataclasses import replace
+from typing import Final
+
+from automation.events.configuration import PLAIN, VARIABLE, Configuration, SecretVariable
+from automation.functions.state import Deployment, FunctionState
+
+Credential = tuple[str, ...]
+"""A kind of authentication, followed by a literal value or by the name and key of a Secret."""
+
+_ANONYMOUS: Final[Credential] = ("anonymous",)
+
+
+def admits_more(configuration: Configuration, other: Configuration) -> bool:
+    """Whether a configuration admits callers from the internet that the other one rejects."""
+    accepted = _credentials(other)
+    return _ANONYMOUS not in accepted and not _credentials(configuration) <= accepted
+
+
+def _credentials(configuration: Configuration) -> frozenset[Credential]:
+    """Return the credentials that the public address accepts; none if the function is private."""
+    public = configuration.public
+    if public is None:
+        return frozenset()
+    if not (public.token_from or public.signature_from):
+        return frozenset([_ANONYMOUS])
+    credentials: set[Credential] = set()
+    for kind, variable in (("token", public.token_from), ("signature", public.signature_from)):
+        source = configuration.by_name.get(variable, "")
+        if isinstance(source, SecretVariable):
+            credentials.add((kind, source.secret, source.key))
+        else:
+            credentials.update((kind, value) for value in source.split())
+    return frozenset(credentials)
+
+
+def current_policy(state: FunctionState) -> Configuration:
+    """Return the configuration that says who may call the function now."""
+    return PLAIN if is_withdrawn(state) else _intended_policy(state)
+
+
+def _intended_policy(state: FunctionState) -> Configuration:
+    """Return the configuration that says who may call the function once its rollout is complete."""
+    if state.deployment is None or state.configuration.public is None:
+        return PLAIN
+    return state.deployment.configuration
+
+
+def is_withdrawn(state: FunctionState) -> bool:
+    """Whether the address is closed although a public revision may still run.
+
+    Removing `public` takes effect when the event is recorded, even if the next revision needs a build. If
+    a later event adds `public` with stricter authentication, the address does not open to the old revision.
+    """
+    return state.configuration.public is None or any(
+        one.number == state.withdrawn and admits_more(one.configuration, state.configuration)
+        for one in routable(state)
+    )
+
+
+def with_withdrawal(state: FunctionState) -> FunctionState:
+    """Return the state with `withdrawn` set as its configuration requires."""
+    running = state.serving
+    if running and running.configuration.public and state.configuration.public is None:
+        return replace(state, withdrawn=running.number)
+    return replace(state, withdrawn=None) if state.withdrawn and not is_withdrawn(state) else state
+
+
+def made_private(state: FunctionState) -> FunctionState:
+    """Return the state with the public address withdrawn, and nothing else changed."""
+    return with_withdrawal(replace(state, configuration=replace(state.configuration, public=None)))
+
+
+def with_authentication_of(configuration: Configuration, policy: Configuration) -> Configuration:
+    """Return a configuration with the `public` section of another one, and the variables that it names."""
+    named = (policy.public.token_from, policy.public.signature_from) if policy.public else ()
+    return configuration.having(policy, ["public", *(VARIABLE + name for name in named if name)])
+
+
+def describe_widening(before: FunctionState, after: FunctionState) -> str:
+    """Return how a change widens access from the internet; empty if it does not."""
+    old, new = current_policy(before), _intended_policy(after)
+    if new.public is None or not admits_more(new, old):
+        return ""
+    if old.public is None:
+        protection = "without" if _ANONYMOUS in _credentials(new) else "with"
+        return f"the function becomes public, {protection} authentication"
+    if _ANONYMOUS in _credentials(new):
+        return "the public address no longer requires authentication"
+    return "the public address accepts tokens or signing keys that it rejects now"
+
+
+def restores_credentials(before: FunctionState, after: FunctionState) -> bool:
+    """Whether an address that requires authentication before and after accepts additional credentials."""
+    old, new = current_policy(before), _intended_policy(after)
+    return old.public is not None and _ANONYMOUS not in _credentials(new) and admits_more(new, old)
+
+
+def restricts_access(deployment: Deployment, stable: Deployment | None) -> bool:
+    """Whether a public deployment rejects callers that the stable one admits."""
+    wanted = deployment.configuration
+    return stable is not None and wanted.public is not None and admits_more(stable.configuration, wanted)
+
+
+def routable(state: FunctionState) -> tuple[Deployment, ...]:
+    """Return the deployments to which Knative may send requests.
+
+    Until the newest revision is ready, its share goes to the latest ready one. That may be any revision
+    after the stable one.
+    """
+    rollout, newest = state.rollout, state.deployment
+    if newest is None:
+        return ()
+    if rollout is None or rollout.has_arrived:
+        return (newest,)
+    if rollout.percent == 0:
+        return tuple(one for one in state.deployments if one.number == rollout.stable)
+    if newest.revision:
+        return tuple(one for one in state.deployments if one.number in (rollout.stable, newest.number))
+    return tuple(one for one in state.deployments if one.number >= rollout.stable)
+
+
+def is_verified(deployment: Deployment, state: FunctionState) -> bool:
+    """Whether a public deployment is known to have a wrapper that enforces its authentication.
+
+    The platform adds the wrapper to the images that it builds. Any other image only becomes ready after it
+    has passed the probe, see `needs_probe`.
+    """
+    if deployment.content_hash or deployment.ready_at:
+        return True
+    return any(one.ready_at and one.runs_as(deployment) for one in routable(state))
+
+
+def needs_probe(state: FunctionState) -> bool:
+    """Whether the newest deployment is a public image from elsewhere that has not passed the probe."""
+    newest = state.deployment
+    if newest is None or newest.content_hash or newest.configuration.public is None:
+        return False
+    return state.probed != newest.number

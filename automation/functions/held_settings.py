@@ -1,0 +1,36 @@
+"""Keeps settings that wait for a replay test out of the function's own configuration. Pure.
+
+Later events build on the function's configuration. Settings that have not passed their replay test are
+therefore recorded with the test's candidate only, and disappear with it.
+"""
+
+from dataclasses import replace
+
+from automation.events.configuration import Configuration
+from automation.functions import access
+from automation.functions.state import FunctionState
+
+
+def withheld(state: FunctionState, before: Configuration | None = None) -> FunctionState:
+    """Return the state without the settings of the candidate that waits for its replay test.
+
+    `before` is the configuration from before the event. A build in progress keeps it.
+    """
+    assert state.trial is not None
+    assert state.deployment is not None
+    running, candidate = state.deployment, state.trial.candidate
+    is_building = state.build is not None and state.build.is_live
+    configuration = before if before and is_building else running.configuration
+    if access.is_withdrawn(state):  # withdrawn access is never restored implicitly
+        configuration = replace(configuration, public=None)
+    handler = state.handler if candidate.handler == running.handler else None
+    return replace(state, configuration=configuration, handler=handler)
+
+
+def migrated(state: FunctionState) -> FunctionState:
+    """Return the state without the held settings that version 0.2.0 recorded as the function's own."""
+    trial, running = state.trial, state.deployment
+    if trial is None or running is None or trial.revision or (state.build and state.build.is_live):
+        return state
+    is_held = state.configuration == trial.candidate.configuration != running.configuration
+    return withheld(state) if is_held and trial.is_open else state

@@ -1,0 +1,182 @@
+"""A change cannot get past its replay test, or past the gate that requires one."""
+
+import dataclasses
+import json
+
+import pytest
+
+from automation.events.configuration import Configuration, Durable
+from automation.events.parser import parse
+from automation.functions.state import TrialEnded
+from automation.functions.verdicts import Verdict, grouped
+from components.manifests.kept_calls import Keeping
+from components.settings.approval_rules import GateSettings
+from tests.automation.tables import cases
+
+IMAGE, OTHER_IMAGE = "registry.test/other:1", "registry.test/other:2"
+SOURCE = "global/parser/p1/"
+GATE = GateSettings(rules=json.dumps([{"name": "answers", "when": {"calls_differ_above": 0}}]))
+FAILS, PASSES = (Verdict(groups=grouped([(kind, "")])) for kind in ("fails", "same"))
+GOOD, BAD = (Configuration(env=(("RATE", rate),)) for rate in ("19", "0"))
+ENV = {"said": frozenset({"env", "secrets"})}
+SCALING = {"has_source": False, "configuration": Configuration(max_scale=5), "said": frozenset({"max_scale"})}
+
+
+@pytest.fixture
+def running(world):
+    world.specify(image=IMAGE, configuration=GOOD)
+    world.ready()
+    return world
+
+
+def end_test(world, verdict):
+    world.automation.apply(world.function, TrialEnded(id=world.recorded.trial.id, verdict=verdict))
+
+
+def variables(world):
+    return {one["name"]: one["value"] for one in world.container()["env"]}
+
+
+def hold_settings(world):
+    world.specify(has_source=False, configuration=BAD, tries=True, **ENV)
+
+
+def hold_build(world):
+    world.complete(world.specify(source_prefix=SOURCE, configuration=BAD, tries=True, **ENV))
+
+
+def hold_as_0_2_0(world):
+    hold_settings(world)
+    world.record(configuration=world.recorded.trial.candidate.configuration)
+
+
+@pytest.mark.parametrize("hold", [hold_settings, hold_build, hold_as_0_2_0])
+@cases(
+    scaling=lambda world: world.specify(**SCALING),
+    build=lambda world: world.complete(world.start(force=True)),
+    image=lambda world: world.specify(image=OTHER_IMAGE, said=frozenset()),
+)
+def test_settings_that_failed_do_not_go_live_with_a_later_change(change, hold, running):
+    hold(running)
+    end_test(running, FAILS)
+    change(running)
+    assert (running.describe()["revision"], variables(running)["RATE"]) == (2, "19")
+
+
+@cases(hold_settings, hold_build, hold_as_0_2_0)
+def test_settings_that_passed_stay_with_later_changes(hold, running):
+    hold(running)
+    end_test(running, PASSES)
+    running.specify(**SCALING)
+    assert (running.describe()["revision"], variables(running)["RATE"]) == (3, "0")
+
+
+def test_a_handler_that_failed_is_not_used_by_the_next_build(running):
+    running.specify(has_source=False, said=frozenset(), handler="parser.broken", tries=True)
+    end_test(running, FAILS)
+    running.complete(running.start())
+    assert variables(running)["HANDLER"] == "parser.handler"
+
+
+def test_settings_of_a_build_that_will_be_tested_do_not_go_live_meanwhile(running):
+    started = running.specify(source_prefix=SOURCE, configuration=BAD, tries=True, **ENV)
+    running.specify(**SCALING)
+    assert (variables(running)["RATE"], running.recorded.deployment.configuration.max_scale) == ("19", 5)
+    running.ready()
+    running.complete(started)
+    end_test(running, PASSES)
+    assert (variables(running)["RATE"], running.recorded.deployment.configuration.max_scale) == ("0", 5)
+
+
+@cases((FAILS, "19"), (PASSES, "0"))
+def test_a_build_in_progress_keeps_its_settings_and_gets_those_that_passed(verdict, rate, running):
+    started = running.specify(source_prefix=SOURCE, **SCALING | {"has_source": True})
+    hold_settings(running)
+    end_test(running, verdict)
+    running.complete(started)
+    assert (variables(running)["RATE"], running.recorded.deployment.configuration.max_scale) == (rate, 5)
+
+
+def test_a_setting_that_left_function_yaml_in_a_held_change_is_removed_later(running):
+    def deploy(id, env, **spec):
+        attributes = {"id": id, "source": "ci", "type": "io.knative.lambda.command.service.update"}
+        data = {
+            "metadata": {"namespace": "tp1", "name": "p1"},
+            "spec": spec,
+            "layers": {"file": {"env": env}},
+        }
+        running.do(parse(attributes, data, correlation_id="c", traceparent=None))
+
+    deploy("1", {"RATE": "19", "MODE": "fast"})
+    running.ready()
+    deploy("2", {"RATE": "19"}, **{"try": True})
+    end_test(running, FAILS)
+    assert "MODE" in variables(running)
+    deploy("3", {"RATE": "19"})
+    assert "MODE" not in variables(running)
+
+
+RECORDED = dataclasses.replace(GOOD, calls=Keeping(mask=("mail",), requests=True))
+WEB_APP = {"app.py": b"from flask import Flask\napp = Flask(__name__)\n", "requirements.txt": b"flask\n"}
+
+
+def changed(**settings):
+    return {"image": OTHER_IMAGE, "configuration": dataclasses.replace(RECORDED, **settings)}
+
+
+@pytest.fixture
+def gated(world):
+    world.specify(image=IMAGE, configuration=RECORDED)
+    world.ready()
+    world.reconfigure(gates=GATE)
+    return world
+
+
+@cases(
+    (changed(http=True), "web functions are not tried"),
+    (changed(durable=Durable()), "durable functions are not tried"),
+    (changed(calls=Keeping(off=True)), "its invocation history is deleted"),
+    (changed(calls=Keeping(mask=("mail",))), "its outgoing requests are no longer recorded"),
+    (changed(calls=Keeping(mask=("iban",), requests=True)) | {"image": IMAGE}, "a new mask deletes the data"),
+    ({"code": WEB_APP, "language": "python", "handler": "", "said": frozenset()}, "web functions are not"),
+    (
+        {"code": {"Dockerfile": b"FROM scratch\n"}, "handler": "", "said": frozenset()},
+        "servers of a function",
+    ),
+)
+def test_a_change_that_makes_a_function_untestable_needs_approval(fields, reason, gated):
+    event = gated.function_deploy(**fields)
+    pending = gated.do(event)
+    assert (pending.status, pending.fields["gates"], gated.describe()["revision"]) == (
+        "parked",
+        ["answers"],
+        1,
+    )
+    assert f"replay tests can no longer judge the function: {reason}" in pending.fields["summary"][-1]["text"]
+
+    approval = dataclasses.replace(event.meta, plan_id=pending.fields["plan_id"])
+    reply = gated.do(dataclasses.replace(event, meta=approval))
+    if reply.status == "started":
+        reply = gated.complete(reply)
+    if reply.status == "held":
+        end_test(gated, PASSES)
+    assert gated.describe()["revision"] == 2
+
+
+def test_a_rollback_to_an_untestable_revision_needs_approval(world):
+    for configuration in (Configuration(http=True), GOOD):
+        world.specify(image=IMAGE, configuration=configuration)
+        world.ready()
+    world.reconfigure(gates=GATE)
+    assert world.do(world.rollback()).status == "parked"
+
+
+def test_a_function_that_was_untestable_before_passes_the_gate(world):
+    world.specify(image=IMAGE, configuration=Configuration(http=True))
+    world.ready()
+    world.reconfigure(gates=GATE)
+    assert world.specify(image=OTHER_IMAGE, said=frozenset()).status == "service_created"
+
+
+def test_removing_a_mask_needs_no_approval(gated):
+    assert gated.specify(**changed(calls=Keeping(requests=True))).status == "held"

@@ -1,0 +1,312 @@
+"""Authentication belongs to a public address: it holds through canaries, rollbacks, failures and probes."""
+
+from dataclasses import replace
+
+import pytest
+
+from automation.errors import DependencyUnavailable, DeployFailed
+from automation.events.configuration import Configuration, Public, RolloutPolicy, SecretVariable
+from automation.events.model import FunctionPromote
+from automation.functions import public
+from automation.functions.state import Rollout, RolloutObserved
+from components.settings.approval_rules import GateSettings
+from components.settings.functions import FunctionSettings
+from tests.automation.conftest import World
+from tests.automation.tables import cases
+from tests.automation.worlds import dry
+
+HOST = "tp1-p1.fn.example.com"
+IMAGE = "registry.test/other:1"
+PRIVATE = Configuration(http=True)
+ANONYMOUS = Configuration(http=True, public=Public())
+SECRETS = tuple(SecretVariable(name=name, secret="function-keys", key=name) for name in ("A", "B"))
+TOKEN_A, TOKEN_B = (
+    Configuration(http=True, public=Public(token_from=name), secrets=SECRETS) for name in "AB"
+)
+SIGNED = replace(TOKEN_A, public=Public(signature_from="A"))
+RIGHTS_GATE = GateSettings(rules='[{"name": "rights", "when": {"rights": "widened"}}]')
+
+
+def literal(tokens):
+    return Configuration(http=True, public=Public(token_from="KEY"), env=(("KEY", tokens),))
+
+
+class Site(World):
+    """A function in an environment with a domain for public functions."""
+
+    def build(self, configuration, code=b"1", **fields):
+        """Start a build of a version of the code."""
+        files = {"parser.py": b"def handler(event):\n    return " + code + b"\n"}
+        return self.specify(code=files, language="python", configuration=configuration, **fields)
+
+    def run(self, configuration):
+        self.complete(self.build(configuration))
+        self.settle()
+
+    def configure(self, configuration, **fields):
+        return self.specify(has_source=False, configuration=configuration, **fields)
+
+    def settle(self):
+        """Let Knative report the newest revision as ready until it has its share of the traffic."""
+        while self.recorded.rollout and self.recorded.rollout.is_starting:
+            self.ready()
+
+    @property
+    def is_open(self):
+        has_mapping = "DomainMapping" in self.cluster.kinds()
+        assert has_mapping == ("public_url" in self.describe())
+        return has_mapping
+
+    @property
+    def traffic(self):
+        targets = self.cluster.the("Service")["spec"].get("traffic", [{"percent": 100}])
+        return {one.get("revisionName", "latest"): one["percent"] for one in targets if one["percent"]}
+
+    @property
+    def token_variable(self):
+        return {one["name"]: one.get("value") for one in self.container()["env"]}.get("FUNCTION_TOKEN_FROM")
+
+
+@pytest.fixture
+def site(make_world):
+    return make_world(Site, functions=FunctionSettings(domain="fn.example.com"))
+
+
+# Removing `public`.
+
+WITHDRAWALS = {
+    "setting": lambda site: site.configure(PRIVATE),
+    "with_new_code": lambda site: site.build(PRIVATE, b"2"),
+    "with_a_replay_test": lambda site: site.specify(image=IMAGE, configuration=PRIVATE, tries=True),
+    "rollback": lambda site: site.do(site.rollback("1")),
+    "deletion": lambda site: site.do(site.delete()),
+}
+
+
+@pytest.fixture
+def protected(site):
+    site.run(PRIVATE)
+    site.configure(TOKEN_A)
+    site.settle()
+    site.cluster.calls.clear()
+    return site
+
+
+@cases(**WITHDRAWALS)
+def test_the_address_closes_before_any_other_object_changes(withdraw, protected):
+    withdraw(protected)
+    assert protected.cluster.calls[0] == ("delete", "DomainMapping", HOST)
+    assert not protected.is_open
+
+
+@cases(**WITHDRAWALS)
+def test_nothing_changes_while_the_address_cannot_be_closed(withdraw, protected):
+    protected.cluster.refuse("delete", "DomainMapping")
+    for _ in range(2):
+        with pytest.raises(DeployFailed):
+            withdraw(protected)
+    assert set(protected.cluster.calls) == {("delete", "DomainMapping", HOST)}
+    assert protected.is_open
+
+
+def test_an_update_that_fails_after_closing_the_address_leaves_it_closed(protected):
+    protected.cluster.refuse("update", "Service")
+    with pytest.raises(DeployFailed):
+        protected.configure(PRIVATE)
+    protected.cluster.refusals.clear()
+    protected.configure(Configuration(max_scale=3), said=frozenset({"max_scale"}))
+    protected.settle()
+    assert not protected.is_open
+
+
+def test_a_withdrawn_address_does_not_reopen_to_a_revision_with_weaker_authentication(site):
+    site.run(ANONYMOUS)
+    site.fail_build(site.build(PRIVATE, b"2"))
+    started = site.build(TOKEN_A, b"3")
+    assert not site.is_open
+    site.complete(started)
+    assert not site.is_open
+    site.settle()
+    assert site.is_open
+
+
+# Canary steps.
+
+
+@cases(
+    (ANONYMOUS, TOKEN_A, False),
+    (ANONYMOUS, SIGNED, False),
+    (TOKEN_A, TOKEN_B, False),
+    (TOKEN_A, SIGNED, False),
+    (literal("old new"), literal("new"), False),
+    (literal("old"), literal("old new"), True),
+    (TOKEN_A, ANONYMOUS, True),
+    (TOKEN_A, replace(TOKEN_A, max_scale=3), True),
+)
+@pytest.mark.parametrize("source", ["event", "environment"])
+def test_traffic_is_not_shared_with_a_revision_that_admits_more(before, after, is_split, source, site):
+    site.run(before)
+    if source == "environment":
+        after = replace(after, rollout=RolloutPolicy(steps=(30,)))
+    reply = site.configure(after, canary=(30,) if source == "event" else ())
+    site.do(FunctionPromote(meta=site.meta("function.promote"), function=site.function, percent=30))
+    site.settle()
+    assert site.traffic == ({"lambda-00001": 70, "latest": 30} if is_split else {"latest": 100})
+    assert ("without canary steps" in str(reply.fields.get("notes"))) is not is_split
+    assert site.is_open
+
+
+def test_a_canary_that_an_earlier_release_began_with_a_new_token_gets_all_traffic(site):
+    site.run(ANONYMOUS)
+    site.configure(TOKEN_A)
+    site.record(rollout=replace(site.recorded.rollout, percent=30, step_at=site.clock()))
+    site.ready()
+    assert site.traffic == {"latest": 100}
+
+
+# Rollbacks.
+
+
+@cases(
+    (ANONYMOUS, TOKEN_A, "the public address no longer requires authentication"),
+    (ANONYMOUS, PRIVATE, "the function becomes public, without authentication"),
+    (TOKEN_A, PRIVATE, "the function becomes public, with authentication"),
+    (TOKEN_A, TOKEN_B, "the public address accepts tokens or signing keys that it rejects now"),
+    (literal("old"), literal("new"), "the public address accepts tokens or signing keys that it rejects now"),
+    (TOKEN_A, replace(TOKEN_A, max_scale=3), None),
+    (PRIVATE, ANONYMOUS, None),
+    (literal("old"), ANONYMOUS, None),
+)
+def test_a_rollback_that_widens_access_says_so_and_trips_a_gate(first, second, widening, site):
+    site.run(first)
+    site.configure(second)
+    site.settle()
+    plan = site.do(dry(site.rollback())).fields
+    assert plan["widens_access"] == widening
+    assert plan["reply"].get("notes") == (widening and [f"this rollback widens access: {widening}"])
+    site.reconfigure(gates=RIGHTS_GATE)
+    assert site.do(site.rollback()).status == ("parked" if widening else "rolled_back")
+
+
+def test_an_automatic_rollback_keeps_a_function_private(protected):
+    protected.configure(PRIVATE)
+    protected.fail("exit code 1")
+    protected.settle()
+    assert protected.describe()["given_up"]
+    assert not protected.is_open
+    assert protected.recorded.configuration.public is None
+
+
+def test_an_automatic_rollback_keeps_authentication_that_was_in_effect(site):
+    site.run(ANONYMOUS)
+    first_image = site.container()["image"]
+    site.complete(site.build(TOKEN_A, b"2"), image_digest="sha256:" + "2" * 64)
+    watched = site.recorded.rollout
+    site.settle()
+    site.record(rollout=replace(watched, step_at=site.clock()))
+    site.fail("exit code 1")
+    assert (site.container()["image"], site.token_variable) == (first_image, "A")
+    assert "lambda-00001" not in site.traffic
+    site.settle()
+    assert (site.is_open, site.recorded.configuration.secrets) == (True, SECRETS[:1])
+
+
+def test_a_token_that_keeps_its_revision_from_starting_is_rolled_back_with_it(site):
+    site.run(ANONYMOUS)
+    site.configure(literal("short"))
+    site.fail("KEY cannot guard the public address")
+    site.settle()
+    assert (site.is_open, site.token_variable) == (True, "")
+
+
+# Images that were built elsewhere.
+
+
+def respond(site, without_credentials, to_event):
+    site.functions.probe = lambda name, headers: to_event if "ce-type" in headers else without_credentials
+
+
+@cases(
+    (TOKEN_A, 401, 403, ""),
+    (ANONYMOUS, 200, 403, ""),
+    (TOKEN_A, 200, 200, "a request without credentials got 200 instead of 401"),
+    (SIGNED, 404, 403, "a request without credentials got 404 instead of 401"),
+    (TOKEN_A, 401, 401, "a CloudEvent from the internet got 401 instead of 403"),
+    (ANONYMOUS, 200, 200, "a CloudEvent from the internet got 200 instead of 403"),
+)
+def test_the_address_of_an_image_opens_only_after_the_probe(configuration, plain, event, problem, site):
+    respond(site, plain, event)
+    site.specify(image=IMAGE, configuration=configuration)
+    assert not site.is_open
+    site.settle()
+    described = site.describe()
+    assert (site.is_open, described["phase"]) == ((False, "failed") if problem else (True, "ready"))
+    assert problem in (described["rollout"]["failure"] if problem else "")
+
+
+def test_an_image_stays_closed_while_the_probe_gets_no_response(site):
+    def unreachable(name, headers):
+        raise DependencyUnavailable("its gateway says 503")
+
+    site.functions.probe = unreachable
+    site.specify(image=IMAGE, configuration=TOKEN_A)
+    site.automation.apply(site.function, RolloutObserved(number=1, ready=True, revision="lambda-00001"))
+    assert (site.is_open, site.describe()["phase"]) == (False, "updating")
+
+
+def test_a_new_image_gets_no_public_traffic_before_the_probe(site):
+    site.run(TOKEN_A)
+    site.specify(image=IMAGE, configuration=TOKEN_A, canary=(10,))
+    assert (site.is_open, site.traffic) == (True, {"lambda-00001": 100})
+    site.ready()
+    assert site.functions.probed[0] == ("canary-lambda-tp1-p1", {"K-Original-Host": HOST})
+    assert (site.is_open, site.traffic) == (True, {"lambda-00001": 90, "latest": 10})
+    assert site.describe()["phase"] == "updating"
+    site.ready()
+    assert (site.describe()["phase"], len(site.functions.probed)) == ("ready", 2)
+
+
+def test_an_image_that_fails_the_probe_is_rolled_back_without_having_had_traffic(site):
+    site.run(TOKEN_A)
+    respond(site, 200, 200)
+    site.specify(image=IMAGE, configuration=TOKEN_A)
+    site.ready()
+    assert "does not protect its public address" in site.describe()["given_up"]["failure"]
+    assert (site.is_open, site.traffic) == (True, {"lambda-00001": 100})
+
+
+def test_an_unprobed_image_gets_no_traffic_while_the_deployment_after_it_starts(site):
+    site.run(TOKEN_A)
+    site.specify(image=IMAGE, configuration=TOKEN_A)
+    site.complete(site.build(TOKEN_A, b"2"))
+    assert (site.is_open, site.traffic) == (True, {"lambda-00001": 100})
+    site.settle()
+    assert (site.is_open, site.traffic) == (True, {"latest": 100})
+
+
+@cases((401, 403, True), (200, 200, False))
+def test_an_image_that_an_earlier_release_made_public_is_probed_after_the_upgrade(plain, event, stays, site):
+    site.specify(image=IMAGE, configuration=TOKEN_A)
+    site.settle()
+    site.record(probed=None)
+    respond(site, plain, event)
+    site.cleanup.round()
+    assert site.parts.rollouts.doubted == {site.function}
+    site.ready()
+    assert site.is_open is stays
+    assert isinstance(site.recorded.rollout, Rollout) is not stays
+
+
+# Wrappers of earlier releases.
+
+
+@cases((TOKEN_A, True), (ANONYMOUS, True), (PRIVATE, False))
+def test_a_public_function_has_an_outdated_wrapper_until_its_next_build(configuration, is_outdated, site):
+    site.run(configuration)
+    assert not public.has_outdated_wrapper(site.recorded)
+    site.record(strict_wrappers=())
+    started = site.build(configuration, b"2")
+    assert public.has_outdated_wrapper(site.recorded) is is_outdated
+    site.complete(started)
+    site.settle()
+    assert not public.has_outdated_wrapper(site.recorded)

@@ -1,0 +1,82 @@
+"""A restart replaces a function's instances, and changes nothing else."""
+
+import pytest
+
+from automation.events.configuration import Configuration, RolloutPolicy
+from automation.events.parser import parse
+from automation.functions.state import RolloutObserved
+from tests.automation.tables import cases, refused
+
+IMAGE, OTHER_IMAGE = "registry.test/other:1", "registry.test/other:2"
+
+
+def restart(world, id="restart", **data):
+    attributes = {"id": id, "source": "ci", "type": "io.knative.lambda.command.function.deploy"}
+    data = {"metadata": {"namespace": "tp1", "name": "p1"}, "restart": True, **data}
+    return world.do(parse(attributes, data, correlation_id="c", traceparent=None))
+
+
+def template(world):
+    return world.cluster.the("Service")["spec"]["template"]
+
+
+def traffic(world):
+    targets = world.cluster.the("Service")["spec"].get("traffic", [{"percent": 100}])
+    return {one.get("revisionName", "latest"): one["percent"] for one in targets}
+
+
+@pytest.fixture
+def running(world):
+    world.specify(image=IMAGE, configuration=Configuration(rollout=RolloutPolicy(steps=(10, 50))))
+    world.ready()
+    return world
+
+
+def test_each_restart_makes_a_knative_revision_that_gets_all_traffic(running):
+    templates = [template(running)]
+    for id in ("first", "second"):
+        reply = restart(running, id)
+        running.ready()
+        assert template(running) not in templates
+        templates.append(template(running))
+    assert (reply.status, reply.fields["revision"], traffic(running)) == ("updated", 3, {"latest": 100})
+    assert [one["spec"] for one in templates] == [templates[0]["spec"]] * 3
+    assert "Job" not in running.cluster.kinds()
+
+
+def test_a_forced_deployment_of_the_same_image_makes_a_knative_revision(running):
+    before = template(running)
+    running.specify(image=IMAGE, said=frozenset(), force=True)
+    assert template(running) != before
+
+
+def test_during_a_canary_both_revisions_restart_and_keep_their_shares(running):
+    running.specify(image=OTHER_IMAGE, said=frozenset())
+    running.ready()
+    restart(running)
+    assert (running.container()["image"], traffic(running)) == (IMAGE, {"lambda-00001": 100, "latest": 0})
+    running.automation.apply(running.function, RolloutObserved(number=1, ready=True, revision="restarted"))
+    assert (running.container()["image"], traffic(running)) == (OTHER_IMAGE, {"restarted": 90, "latest": 10})
+    running.ready()
+    described = running.describe()
+    assert (described["phase"], described["rollout"]["steps"]) == ("ready", [50])
+
+
+def test_a_restart_leaves_a_build_and_its_settings_alone(running):
+    started = running.specify(source_prefix="global/parser/p1/", configuration=Configuration(max_scale=3))
+    restart(running)
+    assert running.recorded.deployment.configuration.max_scale is None
+    running.complete(started)
+    assert running.recorded.deployment.configuration.max_scale == 3
+
+
+def test_a_restart_leaves_a_replay_test_alone(running):
+    running.specify(image=OTHER_IMAGE, tries=True)
+    restart(running)
+    assert (running.container()["image"], running.describe()["trial"]["status"]) == (IMAGE, "running")
+
+
+@cases(({}, "tp1/p1 is absent: there is nothing to restart"), ({"spec": {"env": {}}}, "changes no settings"))
+def test_an_impossible_restart_is_rejected(data, problem, world):
+    with refused(problem):
+        restart(world, **data)
