@@ -18,7 +18,7 @@ import pytest_asyncio
 from automation.adapters.kubernetes import KubernetesBuilds
 from automation.app import Automation
 from automation.builds.unreported import finding
-from automation.events.configuration import Configuration, Schedule
+from automation.events.configuration import Configuration, Public, Schedule
 from automation.events.model import (
     BuildComplete,
     BuildStart,
@@ -29,9 +29,11 @@ from automation.events.model import (
     FunctionRollback,
     ServiceDelete,
 )
+from automation.functions.state import RolloutObserved
 from automation.ports import BuildObjects
 from automation.settings import AutomationSettings
 from components import naming
+from components.settings.functions import FunctionSettings
 from engine import Engine, FileBackend, StackRef
 from engine.kubernetes import KubernetesProviders
 from tests.automation.memory import MemoryStore
@@ -46,6 +48,7 @@ PULUMIS_OWN = pytest.param("automation-api", marks=needs("pulumi", "pulumi-resou
 PATHS = {
     "jobs": "/apis/batch/v1",
     "services": "/apis/serving.knative.dev/v1",
+    "domainmappings": "/apis/serving.knative.dev/v1beta1",
     "triggers": "/apis/eventing.knative.dev/v1",
     "pingsources": "/apis/sources.knative.dev/v1",
     "configmaps": "/api/v1",
@@ -116,6 +119,7 @@ async def automation(
         kubeconfig=cluster.as_account("knative-lambda-builder", tmp_path / "kubeconfig"),
         registry="registry.test",
         monitor_image="registry.test/monitor:1",
+        functions=FunctionSettings(domain="fn.example.com"),
     )
     store = MemoryStore(settings.context_bucket)
     code = b"def handler(event):\n    return {}\n"
@@ -222,6 +226,21 @@ async def test_a_functions_whole_life(automation: Automation, cluster: Cluster, 
     cluster.accepts(
         {key: source[key] for key in ("apiVersion", "kind", "spec")} | {"metadata": plain(source)}
     )
+
+    async def set_public(number: int, public: Public | None) -> None:
+        wanted, said = Configuration(public=public), frozenset({"public"})
+        await send(
+            FunctionDeploy(
+                meta=meta(number), function=FUNCTION, has_source=False, configuration=wanted, said=said
+            )
+        )
+
+    await set_public(41, Public())
+    ready = RolloutObserved(number=2, ready=True, revision="second")
+    await asyncio.to_thread(automation.apply, FUNCTION, ready)
+    assert len(cluster.of_function("domainmappings")) == 1
+    await set_public(42, None)
+    assert (cluster.of_function("domainmappings"), cluster.image()) == ([], built)
 
     other = "registry.test/other@sha256:" + "b" * 64
     changed = FunctionDeploy(meta=meta(5), function=FUNCTION, image=other, said=frozenset())

@@ -36,9 +36,65 @@ async def test_a_function_is_public_as_its_file_says(kn, session, http, tmp_path
 
     told = (await deploy("{public: true, tokenFrom: TOKEN}", "--env TOKEN=short", Exit.FAILED)).err
     assert "TOKEN cannot guard the public address" in told
-    await deploy("{public: true, tokenFrom: TOKEN}", f"--env TOKEN={TOKEN}")
-    assert [await status(), await status(Authorization=f"Bearer {TOKEN}")] == [401, 200]
+    await deploy("{public: true, tokenFrom: TOKEN}", f"--env TOKEN={TOKEN} --canary 30")
+    assert {await status() for _ in range(20)} == {401}
+    assert await status(Authorization=f"Bearer {TOKEN}") == 200
+
+    assert "this rollback widens access" in (await kn("rollback site")).err
+    assert await status() == 200
 
     await deploy("{}")
     assert await status() == 404
     await kn("delete site --yes")
+
+
+OWN_SERVER = """
+import os
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+
+class Page(BaseHTTPRequestHandler):
+    def do_GET(self):
+        self.send_response(200)
+        self.send_header("Content-Length", "0")
+        self.end_headers()
+
+ThreadingHTTPServer((os.environ.get("HOST", ""), int(os.environ["PORT"])), Page).serve_forever()
+"""
+DOCKERFILE = 'FROM python:3.11-slim\nWORKDIR /app\nCOPY server.py .\nUSER 1000\nCMD ["python", "server.py"]\n'
+
+
+@pytest.mark.long
+async def test_only_an_image_with_a_wrapper_gets_public_traffic(kn, session, http, tmp_path):
+    async def image_of(name, files):
+        (folder := tmp_path / name).mkdir()
+        for path, text in files.items():
+            (folder / path).write_text(text)
+        await kn(f"deploy {name}")
+        return json.loads((await kn(f"get {name} -o json"))[1])["revisions"][0]["image_uri"]
+
+    async def publish(image, status):
+        repository, _, digest = image.partition("@")
+        spec = {
+            "source": {"type": "image", "image": {"repository": repository, "digest": digest}},
+            "env": {"TOKEN": TOKEN},
+            "http": {"public": True, "tokenFrom": "TOKEN"},
+        }
+        (tmp_path / "published").mkdir(exist_ok=True)
+        (tmp_path / "published" / "function.yaml").write_text(json.dumps({"spec": spec}))
+        return await kn("deploy published", status)
+
+    async def anonymous_status():
+        host = f"demo-published.localhost:{urlsplit(session.addresses.gateway).port}"
+        async with http.get(session.addresses.gateway, headers={"Host": host}) as response:
+            return response.status
+
+    bare = await image_of("bare", {"server.py": OWN_SERVER, "Dockerfile": DOCKERFILE})
+    wrapped = await image_of("wrapped", {"parser.py": "def handler(event):\n    return {}\n"})
+
+    assert "got 200 instead of 401" in (await publish(bare, Exit.FAILED)).err
+    assert await anonymous_status() == 404
+    await publish(wrapped, Exit.DONE)
+    assert await anonymous_status() == 401
+    assert "got 200 instead of 401" in (await publish(bare, Exit.FAILED)).err
+    assert await anonymous_status() == 401
+    await kn("delete bare wrapped published --yes")

@@ -12,7 +12,7 @@ import pytest
 from components.manifests.containers import resources, restricted
 from components.manifests.knative import GATEWAY_LABELS
 from tests.cluster.server import Refused, Server, eventually
-from tests.node.conftest import FUNCTIONS, REGISTRY, Make
+from tests.node.conftest import Make
 from tests.node.images import Images
 
 pytestmark = pytest.mark.timeout(450)
@@ -57,12 +57,13 @@ def test_a_public_function_has_its_address_and_is_reached_by_the_gateway_alone(
         return list(eventually(said, seconds=120)["wrong"])
 
     with make(functionDomain="fn.example.com", ingressNamespace=spaces["ingress"]) as environment:
-        source = {"type": "image", "image": {"repository": f"{REGISTRY}/{FUNCTIONS}", "tag": "shop"}}
+        source = {"type": "inline", "inline": {"code": "def handler(event):\n    return {}\n"}}
         data = {
             "metadata": {"namespace": "acme", "name": "shop"},
-            "spec": {"source": source, "http": {"public": True}},
+            "spec": {"source": source, "runtime": {"language": "python"}, "http": {"public": True}},
         }
         name = environment.command("command.function.deploy", "shop", data)["service_name"]
+        eventually(lambda: environment.read("/functions/acme/shop").get("public_url"), seconds=180)
         assert environment.get(f"{MAPPINGS}/acme-shop.fn.example.com")["spec"]["ref"]["name"] == name
         assert environment.read("/functions/acme/shop")["public_url"] == "https://acme-shop.fn.example.com"
 

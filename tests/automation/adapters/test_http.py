@@ -124,6 +124,23 @@ def test_a_function_is_reached_if_its_gateway_passes_the_request_on(how, why, fa
     assert (bool(said), why in said) == (bool(why), True)
 
 
+@cases(
+    rejects=(lambda it: it.say(401, b"send a token"), 401),
+    has_no_such_page=(lambda it: it.say(404, b"not found"), 404),
+    has_no_route_yet=(lambda it: it.say(404, b""), None),
+    is_unavailable=(lambda it: it.say(503, b"upstream connect error"), None),
+    hangs_up=(lambda it: it.drop, None),
+)
+def test_a_probe_returns_only_a_status_of_the_function_itself(how, status, faults, closed):
+    faults.fail("GET", "/", how(faults))
+    probe = partial(closed(gateway(faults.url)).probe, NAME, {"K-Original-Host": "shop.example.com"})
+    if status:
+        assert probe() == status
+    else:
+        with refused("could not be reached", DependencyUnavailable):
+            probe()
+
+
 def test_keys_are_fetched_through_the_environments_proxy_unless_the_host_is_excepted(monkeypatch):
     class NoTunnel(BaseHTTPRequestHandler):
         def do_CONNECT(self):
