@@ -45,6 +45,7 @@ from automation.rollout_watcher import CallCounts, FunctionTriggers, RolloutObse
 from automation.runs.calls import KeptCalls
 from automation.runs.list import RunStore
 from automation.settings import AutomationSettings
+from state_storage.system import REAL, System
 
 STACKS_GRACE_SECONDS: Final = 5.0
 """Time for running updates to finish their present step, after the grace period of the workers."""
@@ -104,6 +105,8 @@ class Parts:
     calls: CallHistory | None = None
     collected_logs: CollectedLogs | None = None
     """Logs of functions' pods that others collect; None: their lines are kept here."""
+    system: System = REAL
+    """Clocks, sleep, threads and locks."""
     not_durable: Callable[[], str] = lambda: ""
     """Returns why the storage can hold no journals of durable runs; empty: it can."""
 

@@ -103,7 +103,7 @@ class Checkpoint:
             name_of(one["resource"]): (one["type"], one["resource"])
             for one in self._latest.get("pending_operations") or ()
         }
-        """Requests to the API server whose responses are not recorded, each with its kind, such as CREATING."""
+        """Requests to the API server whose responses are not recorded, each with its kind."""
         self._components: dict[str, Json] = {}
         self._providers: list[Json] = []
         for one in found:
