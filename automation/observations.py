@@ -17,11 +17,12 @@ from automation.events.model import FunctionId
 from automation.function_stacks import records
 from automation.function_stacks.function_list import Page, Query
 from automation.functions import approvals, public
+from automation.functions.address_status import AddressProblem
 from automation.functions.description import describe
 from automation.functions.failed_calls import was_refused
 from automation.functions.rollouts import USUAL_START
 from automation.functions.state import BuildStatus, FunctionState, Phase
-from automation.functions.status import Observed, Status, status_of
+from automation.functions.status import Observed, Status, add_address_problem, status_of
 from automation.parts import Parts
 from automation.runs.list import MAX_LIMIT, Failures, Runs
 from automation.runs.record import DURABLE, JOB, RUNNING, SUCCEEDED, WAITING, Run
@@ -58,6 +59,17 @@ class Observations:
 
     def described(self, function: FunctionId) -> Json | None:
         """Return the same as `describe`, in this thread."""
+        found = self._describe_without_address(function)
+        if found is None or "public_url" not in found:
+            return found
+        with contextlib.suppress(PlatformError):
+            problems = self._parts.addresses.find_problems({function}, self._parts.clock())
+            if function in problems:
+                problem = problems[function]
+                found["address_problem"] = problem.as_json() if problem else None
+        return found
+
+    def _describe_without_address(self, function: FunctionId) -> dict[str, Any] | None:
         parts = self._parts
         record, now = records.read(parts.stacks, function), parts.clock()
         if not record.is_known:
@@ -103,7 +115,7 @@ class Observations:
 
         async def look(name: FunctionId) -> None:
             async with turn:
-                if found := await _or(self.describe(name), None):
+                if found := await _or(self._readers.run(partial(self._describe_without_address, name)), None):
                     own = failures.get(name)
                     failed = await _or(self._runs.failed(own), ())
                     status = await self._judged(found, failed, own, asking.get(name, ()), name in doubted)
@@ -112,7 +124,18 @@ class Observations:
         odd = [name for name in listed if name in failures or name in asking or name in doubted]
         odd += [name for name, one in listed.items() if one["phase"] in _UNDER_WAY]
         await asyncio.gather(*map(look, islice(dict.fromkeys(odd), LOOKED_AT)))
+        for name, problem in (await self._find_address_problems(listed)).items():
+            if problem:
+                told[name]["status"] = add_address_problem(told[name]["status"], str(name), problem.as_json())
         return replace(page, functions=tuple(told.values()))
+
+    async def _find_address_problems(
+        self, summaries: Mapping[FunctionId, Json]
+    ) -> Mapping[FunctionId, AddressProblem | None]:
+        """Return the problems of a page's public addresses, with one request for all of them."""
+        functions = {function for function, summary in summaries.items() if public.INSTANCES in summary}
+        find = partial(self._parts.addresses.find_problems, functions, self._parts.clock())
+        return await _or(self._readers.run(find), {}) if functions else {}
 
     async def runs(self, runs: Sequence[Run], most: int = MAX_LIMIT) -> list[dict[str, Any]]:
         """Return runs as JSON; the first `most` that have begun with what they wait for."""

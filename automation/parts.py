@@ -41,6 +41,7 @@ from automation.ports import (
     Tracer,
 )
 from automation.provenance import ProvenanceRecorder
+from automation.public_addresses import AddressReader, PublicAddresses
 from automation.rollout_watcher import CallCounts, FunctionTriggers, RolloutObserver, ServiceObserver
 from automation.runs.calls import KeptCalls
 from automation.runs.list import RunStore
@@ -63,6 +64,10 @@ class Closed(Protocol):
         """Close them."""
 
 
+class ServingReader(ServiceObserver, AddressReader, Protocol):
+    """Reads functions' Knative Services and public addresses."""
+
+
 @dataclass(kw_only=True)
 class Parts:
     """Clients of outside systems, and what this process keeps in memory of them."""
@@ -81,7 +86,7 @@ class Parts:
     images: Destination
     builds: BuildObserver
     build_logs: LiveLogs
-    services: ServiceObserver
+    services: ServingReader
     pod_logs: PodLogs
     jobs: RunCluster
     """Jobs of runs and of trials."""
@@ -126,6 +131,7 @@ class Parts:
         self.kept_calls = KeptCalls(objects, self.pod_logs, self.runs, self.state, settings, clock)
         self.triggers = FunctionTriggers(self.services.trigger if settings.triggers else None)
         self.rollouts = RolloutObserver(self.services, self.triggers, self.functions.obstacle)
+        self.addresses = PublicAddresses(self.services)
         self._turns: list[ScanCursor] = []
         self.observers: tuple[UpdateObserver, ...] = (
             BuildRecorder(self.archive, self.build_logs, clock),

@@ -27,6 +27,8 @@ class AccessArgs:
     """Access key id for S3-compatible storage. Empty: IAM, and no Secret is created."""
     secret_access_key: pulumi.Input[str] | None = None
     """Secret access key for `access_key_id`."""
+    public_functions: bool = False
+    """Whether functions can have public addresses, whose certificates the service reports on."""
 
 
 class Access(BaseComponent):
@@ -46,7 +48,7 @@ class Access(BaseComponent):
                 "service",
                 manifests.SERVICE_ACCOUNT,
                 args.service_role_arn,
-                manifests.service_rules(args.engine),
+                manifests.service_rules(args.engine, public_functions=args.public_functions),
             ),
         ):
             identity = manifests.service_account(

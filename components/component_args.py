@@ -38,6 +38,7 @@ from components.service import ServiceArgs
 from components.settings import EVENT_TYPES, RESPONSES, PlatformSettings
 from components.settings.delivery import CDEVENTS
 from components.settings.fields import arguments
+from components.settings.functions import SHORTEN
 from components.settings.registry import ECR
 from components.settings.storage import AWS
 from components.storage import Storage, StorageArgs
@@ -112,6 +113,7 @@ def access(args: PlatformSettings, namespace: pulumi.Output[str], roles: RoleArn
         # A key from an external store needs no Secret from the stack.
         access_key_id="" if args.secrets.holds(STORAGE) else args.storage.access_key_id,
         secret_access_key=args.storage.secret_access_key,
+        public_functions=args.functions.needs_certificates,
     )
 
 
@@ -144,6 +146,8 @@ def service(
             **args.variables(),
             "EMIT_EVENTS": ",".join(_emits(args)),
             **_delivered_by(args),
+            # With this issuer Knative requests a certificate for each host, so a long host has never worked.
+            **({"FUNCTION_LONG_HOSTS": args.functions.long_hosts or SHORTEN} if args.knative.issuer else {}),
             **({"FUNCTION_REPORT_REFUSED": "true"} if keeps_refused(args) else {}),
             "CLOSED_URL": "" if args.joined_mesh else _management_url(args),
             "DEAD_LETTERS_URL": "" if args.delivery.dead_letter_uri else dead_letters_url(args.namespace),
@@ -370,4 +374,5 @@ def quotas(args: PlatformSettings, capacity: Capacity, namespace: pulumi.Output[
         scanned=args.scan.of_builds,
         rescanned=bool(args.scan.image),
         sidecars=bool(args.joined_mesh and args.joined_mesh.registries),
+        acme_solvers=args.functions.needs_certificates,
     )

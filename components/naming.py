@@ -7,6 +7,7 @@ id contains a hyphen, or if the text looks like one with a hash. Should two func
 the record in the stack names its owner, and the other function is refused.
 """
 
+import base64
 import hashlib
 import re
 from typing import Final
@@ -18,6 +19,10 @@ MAX_LABEL: Final = 63
 
 MAX_FUNCTION_NAME: Final = 50
 """Maximum length of a function's name. The name of its revision, `{name}-00001`, must be a label as well."""
+
+MAX_CERTIFICATE_HOST: Final = 63
+"""Maximum length of a host for which Knative requests a certificate. The host is its common name."""
+_HOST_HASH_DIGITS: Final = 12
 
 SHARED: Final = "shared"
 """A parser's code is in a place that all third parties build from, `source_prefix`."""
@@ -97,6 +102,22 @@ def function_name(third_party_id: str, parser_id: str) -> str:
     """Return the name of a function's Kubernetes objects, a DNS-1123 label of at most 50 characters."""
     prefix = "lambda-"
     return prefix + _function_part(third_party_id, parser_id, MAX_FUNCTION_NAME - len(prefix))
+
+
+def public_host(function: str, domain: str, *, shorten: bool = False) -> str:
+    """Return the public host of the function with this name.
+
+    `shorten` applies to a host above MAX_CERTIFICATE_HOST, if the domain leaves room for a hash. The hash has
+    60 bits and follows two hyphens, which no function name contains. So a tenant cannot pick a name that
+    results in the host of another function.
+    """
+    label, room = function.removeprefix(FUNCTION), MAX_CERTIFICATE_HOST - len(f".{domain}")
+    if not shorten or len(label) <= room or room < _HOST_HASH_DIGITS:
+        return f"{label}.{domain}"
+    hashed = base64.b32encode(hashlib.sha256(label.encode()).digest()).decode().lower()[:_HOST_HASH_DIGITS]
+    prefix = label[: max(0, room - len(f"--{hashed}"))].rstrip("-")
+    # Hyphens at the third and fourth position are reserved for internationalized names (RFC 5890, 2.3.1).
+    return f"{prefix}--{hashed}.{domain}" if len(prefix) > len("xn") else f"{hashed}.{domain}"
 
 
 def revision_pods(revision: str) -> str:

@@ -30,6 +30,8 @@ class QuotasArgs:
     """Whether images that run are scanned."""
     sidecars: bool = False
     """Whether each pod has a service mesh's sidecar."""
+    acme_solvers: bool = False
+    """Whether cert-manager may solve HTTP-01 challenges in the namespace."""
 
 
 class Quotas(BaseComponent):
@@ -49,6 +51,7 @@ class Quotas(BaseComponent):
             scanned=args.scanned,
             rescanned=args.rescanned,
             sidecars=args.sidecars,
+            acme_solvers=args.acme_solvers,
         )
         # With a quota alone, the API server would reject pods without limits.
         self._add("quota", quota, [limits])

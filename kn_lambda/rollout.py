@@ -100,21 +100,29 @@ def report(name: str, found: dict[str, Any], output: Output, seconds: float, sam
     `sample` is data for a first call, as it is typed.
     """
     from automation.events.configuration import callers, is_web, kind_of
+    from automation.functions.status import ADDRESS_REASONS
     from automation.functions.texts import share
 
     output.say(
         f"revision {found['revision']} of {name} is ready: it {share(found['rollout'])} ({seconds:.1f} s)"
     )
-    asks = (one for one in conditions.status_of(found)["conditions"] if one["reason"] == "PromotionNeeded")
+    current = conditions.status_of(found)["conditions"]
+    asks = (one for one in current if one["reason"] == "PromotionNeeded")
     commands, url = conditions.commands(asks)[:1], found.get("public_url") or found.get("url")
     if not commands and url and is_web(newest := found["revisions"][0]):
         where = ", inside of the cluster" if ".svc" in url else ""
         output.say(f"  it is {kind_of(newest)}")
         public, token = newest["configuration"].get("public"), ""
         if public is not None and "public_url" in found:
-            soon = "; a new address may still wait for its certificate" if url.startswith("https:") else ""
+            # The field is missing if the service is older, or could not read the DomainMapping.
+            is_unchecked = url.startswith("https:") and "address_problem" not in found
+            soon = "; a new address may still wait for its certificate" if is_unchecked else ""
             output.say(f"  it is public, {callers(public)}{soon}")
             token = f' -H "Authorization: Bearer ${held}"' if (held := public["token_from"]) else ""
-        output.say(f"  next{where}: curl -i{token} {shown(url)}/")
+        if pending := [one for one in current if one["reason"] in ADDRESS_REASONS]:
+            output.say(f"  {shown(pending[0]['line'])}")
+            conditions.advise(conditions.commands(pending), output)
+        else:
+            output.say(f"  next{where}: curl -i{token} {shown(url)}/")
     else:
         conditions.advise(commands or [f"invoke {name} {sample}"], output)

@@ -19,7 +19,7 @@ from automation.outbox.outbox import Breaker, BreakerPolicy
 from automation.periodic_tasks import Place
 from automation.ports import Admissions, BuildObjects, ByteStream, Json, LiveLog, Reservation
 from automation.settings import AutomationSettings
-from components.manifests import job_run, kaniko, scan, trial
+from components.manifests import job_run, kaniko, public_address, scan, trial
 from components.manifests.function import ANSWERS, CONTAINER, MIN_SCALE, NUMBER, ON, PENDING, ROLLOUT
 from components.manifests.metadata import platform_labels
 from components.manifests.rabbitmq_topology import KINDS
@@ -104,7 +104,7 @@ class InCluster:
 
 
 class KubernetesRollouts(InCluster):
-    """See ServiceObserver."""
+    """See ServiceObserver and AddressReader."""
 
     def pending(self) -> list[dict[str, Any]]:
         return self._all(self._services, f"{ROLLOUT}={PENDING},{IDENTIFIED}")
@@ -133,6 +133,16 @@ class KubernetesRollouts(InCluster):
 
     def trigger(self, name: str) -> dict[str, Any] | None:
         return self._find(self._path("/apis/eventing.knative.dev/v1", f"triggers/{name}"))
+
+    def list_domain_mappings(self, functions: Collection[FunctionId]) -> list[dict[str, Any]]:
+        path = self._path(f"/apis/{public_address.API_VERSION}", "domainmappings")
+        # A selector cannot express pairs of labels, so it may match functions of other tenants, too.
+        names = ",".join(sorted({function.parser_id for function in functions}))
+        mappings = self._all(path, f"{IDENTIFIED},parser-id in ({names})", limit=_PAGE)
+        return [mapping for mapping in mappings if FunctionId.labelled(mapping) in functions]
+
+    def list_objects(self, api_version: str, kind: str) -> list[dict[str, Any]]:
+        return self._all(self._path(f"/apis/{api_version}", f"{kind.lower()}s"), "", limit=_PAGE)
 
     def earlier_replica(self, port: str) -> str:
         labels = selector_text(platform_labels("service"))

@@ -17,7 +17,7 @@ from automation.functions import failed_calls, texts
 Json = Mapping[str, Any]
 
 FAILING: Final = "failing"
-"""State of a function that runs, while its calls fail or no events reach it."""
+"""State of a function that runs, while its calls fail, no events reach it, or its public address is down."""
 
 _SHORT: Final = 200
 """Characters of a cause in one line."""
@@ -40,6 +40,8 @@ class Reason(enum.StrEnum):
 
     REVISION_FAILED = "RevisionFailed"
     UNDELIVERED = "EventsUndelivered"
+    CERTIFICATE_PENDING = "CertificatePending"
+    ADDRESS_NOT_READY = "AddressNotReady"
     CALLS_FAILED = "CallsFailed"
     BUILD_FAILED = "BuildFailed"
     GIVEN_UP = "RevisionGivenUp"
@@ -61,6 +63,11 @@ class Reason(enum.StrEnum):
     BACKLOG = "EventsWaiting"
     DEAD_LETTERS = "DeadLetters"
     """These four are of an environment."""
+
+
+ADDRESS_REASONS: Final = (Reason.CERTIFICATE_PENDING, Reason.ADDRESS_NOT_READY)
+_UNAVAILABLE: Final = (Reason.UNDELIVERED, Reason.CALLS_FAILED, *ADDRESS_REASONS)
+"""Reasons that make a ready function FAILING, at the level FAILED."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -168,12 +175,45 @@ def status_of(found: Json, seen: Observed | None = None) -> Status:
     if found["phase"] == "deleted":
         return Status("deleted", tuple(_deleted(found)))
     kinds = _failures(found, seen), _questions(found, seen), _trial(found), _risks(found), _work(found)
-    conditions = tuple(
-        sorted((one for kind in kinds for one in kind), key=lambda one: [*Level].index(one.level))
+    conditions = [one for kind in kinds for one in kind]
+    if problem := found.get("address_problem"):
+        conditions.append(_address_condition(_name(found), problem))
+    conditions.sort(key=lambda one: [*Level].index(one.level))
+    return Status(_state(found["phase"], conditions), tuple(conditions))
+
+
+def add_address_problem(status: Json, name: str, problem: Json) -> dict[str, Any]:
+    """Return a status as JSON, as `status_of` would if the description had this `address_problem`.
+
+    Lists cache the status of each record, and read the addresses of a whole page afterwards.
+    """
+    added = _address_condition(name, problem)
+    conditions = sorted(
+        [*status["conditions"], added.as_json()], key=lambda one: [*Level].index(one["level"])
     )
-    of_calls = (one for one in conditions if one.reason in (Reason.UNDELIVERED, Reason.CALLS_FAILED))
-    fails = any(one.level is Level.FAILED for one in of_calls)
-    return Status(FAILING if fails and found["phase"] == "ready" else found["phase"], conditions)
+    return {"state": _state(status["state"], [added]), "conditions": conditions}
+
+
+def _state(phase: str, conditions: Sequence[Condition]) -> str:
+    fails = any(one.level is Level.FAILED and one.reason in _UNAVAILABLE for one in conditions)
+    return FAILING if fails and phase == "ready" else phase
+
+
+def _address_condition(name: str, problem: Json) -> Condition:
+    """Return that a public address is not ready. It is no fault of a revision, so `outcome` ignores it."""
+    waits_for_certificate = problem["waits_for_certificate"]
+    watch = Remedy(label="Watch the function", command=f"get {name} --watch")
+    check = Remedy(label="Check the environment", command="env doctor")
+    return Condition(
+        reason=Reason.CERTIFICATE_PENDING if waits_for_certificate else Reason.ADDRESS_NOT_READY,
+        level=Level.FAILED if problem["overdue"] else Level.WAITS,
+        title="Its public address "
+        + ("waits for its certificate" if waits_for_certificate else "is not ready"),
+        cause=problem["message"],
+        note="Events and requests from inside the cluster are not affected.",
+        since=problem["since"],
+        remedies=(check if problem["overdue"] else watch,),
+    )
 
 
 def outcome(found: Json, revision: int | None, build: str = "", trial: str = "") -> Condition | None:

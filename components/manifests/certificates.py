@@ -35,8 +35,8 @@ class Leaf:
     """Name of the ClusterIssuer."""
 
 
-def self_signed(name: str, namespace: str) -> Manifest:
-    """Return the Issuer that signs the CA's certificate."""
+def self_signed(name: str, namespace: Any) -> Manifest:
+    """Return an Issuer of self-signed certificates, such as the CA's."""
     return manifest_of(_API, "Issuer", platform_meta(name, namespace, "tls"), spec={"selfSigned": {}})
 
 
@@ -53,6 +53,21 @@ def authority(name: str, namespace: str, *, issuer: str) -> Manifest:
         "issuerRef": {"group": "cert-manager.io", "kind": "Issuer", "name": issuer},
     }
     return manifest_of(_API, "Certificate", platform_meta(name, namespace, "tls"), spec=spec)
+
+
+def placeholder(name: str, namespace: Any, *, issuer: str) -> Manifest:
+    """Return a self-signed certificate that is valid for no real host. Dependents wait until it is issued."""
+    spec = {
+        "commonName": "default.invalid",
+        "dnsNames": ["default.invalid"],
+        "secretName": name,
+        "duration": AUTHORITY_LIFETIME,
+        "renewBefore": RENEW_BEFORE,
+        "privateKey": {"algorithm": "ECDSA", "size": 256, "rotationPolicy": "Always"},
+        "issuerRef": {"group": "cert-manager.io", "kind": "Issuer", "name": issuer},
+    }
+    metadata = platform_meta(name, namespace, "tls", {"pulumi.com/waitFor": "condition=Ready"})
+    return manifest_of(_API, "Certificate", metadata, spec=spec)
 
 
 def cluster_issuer(name: str, *, secret: str) -> Manifest:

@@ -27,7 +27,7 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Final
 from urllib.parse import urlsplit
 
-from components.manifests import function_connections
+from components.manifests import acme_solver, function_connections
 from components.manifests.function_connections import Connection
 from components.manifests.mesh import Mesh
 from components.manifests.metadata import Manifest, manifest_of, platform_labels, platform_meta
@@ -175,6 +175,10 @@ def network_policies(args: NetworkArgs, pods: Mapping[str, Any] | None = None) -
         rules["broker-ingress"] = (_broker(args, ["ingress"]), _into_broker(args), [_rabbitmq(args)])
         rules["dispatchers"] = (_broker(args, _DISPATCHER_ROLES), scraped, _out_of_dispatchers(args))
         rules["source"] = (_source(args), scraped, [_rabbitmq(args), *_events(args)])
+    if args.gateway_labels:  # only an environment with public functions names its gateway's pods
+        gateway = _elsewhere(args.ingress_namespace, dict(args.gateway_labels))
+        solvers = {"matchLabels": dict(acme_solver.LABELS)}
+        rules["acme-solver"] = (solvers, [_from([gateway], acme_solver.PORT)], [])
     for each in args.connections:
         holders = function_connections.holders(each, _ours("function"))
         rules[f"connection-{each.name}"] = (holders, [], [_connected(each, (pods or {}).get(each.name))])

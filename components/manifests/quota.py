@@ -8,6 +8,7 @@ platform never uses the functions' share.
 from dataclasses import dataclass
 from typing import Any, Final
 
+from components.manifests import acme_solver
 from components.manifests.broker import INGRESS
 from components.manifests.build_monitor import MONITOR_COMPUTE as MONITOR
 from components.manifests.consumer import COMPUTE as CONSUMER
@@ -91,20 +92,23 @@ def resource_quota(
     scanned: bool = False,
     rescanned: bool = False,
     sidecars: bool = False,
+    acme_solvers: bool = False,
 ) -> Manifest:
     """Return the quota: the functions' share, all concurrent builds, and the platform's own pods.
 
     Services are not counted. Knative creates three for a function and two for each further revision, so
-    a useful limit would block updates. Functions are counted, and Services of type NodePort and
-    LoadBalancer are forbidden.
+    a useful limit would block updates. Functions are counted. Services of type LoadBalancer are forbidden,
+    and those of type NodePort are limited to what cert-manager's HTTP-01 solvers need.
     """
     platform = platform_compute(capacity, triggers, consumer=consumer)
     builds = (executor + MONITOR + COMPILER_CACHE).times(capacity.builds)
     further = scanned or rescanned  # the one for images that run
     scanners = SCANNER.times(scanned * capacity.builds + further)
-    pods = _pods(capacity, triggers, consumer=consumer) + further
+    solvers = acme_solver.CONCURRENT if acme_solvers else 0
+    pods = _pods(capacity, triggers, consumer=consumer) + further + solvers
     # A sidecar without resources of its own gets the LimitRange's.
     total = _functions(capacity) + builds + scanners + platform + QUEUE_PROXY.times(pods * sidecars)
+    total += acme_solver.COMPUTE.times(solvers)
     spec = {
         "hard": {
             "requests.cpu": f"{total.cpu_requests}m",
@@ -115,7 +119,7 @@ def resource_quota(
             "persistentvolumeclaims": str(capacity.volume_claims),
             "count/services.serving.knative.dev": str(capacity.functions),
             "services.loadbalancers": "0",
-            "services.nodeports": "0",
+            "services.nodeports": str(solvers),
         }
     }
     return manifest_of("v1", "ResourceQuota", platform_meta(QUOTA, namespace, "quota"), spec=spec)

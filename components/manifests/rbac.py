@@ -23,13 +23,18 @@ def build_rules() -> list[Manifest]:
     return [_rule("", ["pods", "pods/log"], ["get"])]
 
 
-def service_rules(engine: str) -> list[Manifest]:
+def service_rules(engine: str, *, public_functions: bool = False) -> list[Manifest]:
     """Return the rules of the automation service.
 
     It applies the objects of functions and builds. It reads Jobs, pods, their events and logs, and the
-    state of rollouts. `engine` is one of ENGINES.
+    state of rollouts. `engine` is one of ENGINES. With `public_functions` it also reads why cert-manager has
+    not issued a certificate; those objects hold no private keys.
     """
     verbs = _VERBS[engine]
+    issuance = [
+        _rule("cert-manager.io", ["certificates", "certificaterequests"], ["list"]),
+        _rule("acme.cert-manager.io", ["challenges"], ["list"]),
+    ]
     return [
         _rule("", ["configmaps", "serviceaccounts"], verbs),
         _rule("batch", ["jobs"], list(dict.fromkeys([*verbs, "list"]))),
@@ -37,10 +42,11 @@ def service_rules(engine: str) -> list[Manifest]:
         _rule("", ["pods/log"], ["get"]),
         _rule("serving.knative.dev", ["services"], list(dict.fromkeys([*verbs, "list"]))),
         _rule("serving.knative.dev", ["revisions"], ["list", "patch"]),
-        _rule("serving.knative.dev", ["domainmappings"], verbs),
+        _rule("serving.knative.dev", ["domainmappings"], list(dict.fromkeys([*verbs, "list"]))),
         _rule("eventing.knative.dev", ["triggers"], verbs),
         _rule("sources.knative.dev", ["pingsources"], verbs),
         _rule("rabbitmq.com", [*KINDS], ["list", "patch"]),
+        *(issuance if public_functions else ()),
     ]
 
 

@@ -20,6 +20,9 @@ ARCHITECTURES: Final = ("amd64", "arm64")
 SERVICE: Final = "service"
 FUNCTION: Final = "function"
 
+SHORTEN: Final = "shorten"
+KEEP: Final = "keep"
+
 _NONE: Final = "none"
 _OTHERS: Final = "*"
 _PUBLIC_INSTANCES: Final = 100
@@ -134,8 +137,15 @@ class FunctionSettings(Group):
     """Names of fields whose values are kept of no function."""
     domain: str = setting(_domain, "", variable="FUNCTION_DOMAIN")
     """Domain below which public functions have their addresses. Empty: none may be public."""
+    long_hosts: str = setting(values.choice(SHORTEN, KEEP), "", variable="FUNCTION_LONG_HOSTS")
+    """What happens to a host that is too long for a certificate. Empty: new ones are rejected."""
     public_instances: str = setting(values.checked(_instances), "", variable="FUNCTION_PUBLIC_INSTANCES")
     """Most instances of all public functions of a third party, see `public_instances_of`."""
+
+    @property
+    def needs_certificates(self) -> bool:
+        """Whether functions can have public addresses with TLS. The local platform uses plain HTTP."""
+        return self.domain not in ("", "localhost")
 
     @property
     def keeping(self) -> Keeping:

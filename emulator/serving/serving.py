@@ -3,26 +3,28 @@
 It departs from the real thing: revisions make their pods themselves (no Deployment, no PodAutoscaler
 object); no queue-proxy runs in the pods, the gateway does its work; of Configurations and Routes only those
 of Services count; `timeoutSeconds` bounds the whole exchange and holds for the waiting too; a request to a
-revision whose pods fail to start is answered with 503 at once instead of waiting; DomainMappings have
-neither a status nor a certificate.
+revision whose pods fail to start is answered with 503 at once instead of waiting; DomainMappings are
+ready at once, without a certificate.
 """
 
 import asyncio
+import contextlib
 import logging
 from collections.abc import Sequence
 
+from emulator.apiserver.errors import ApiError
 from emulator.apiserver.etcd import Event
 from emulator.apiserver.kinds import DOMAINMAPPING, KSERVICE, POD, REVISION
 from emulator.apiserver.store import Store
 from emulator.images import ImageStore
-from emulator.objects import Key, key, label
+from emulator.objects import Key, at, key, label
 from emulator.serving.autoscaling import ServingOptions
 from emulator.serving.controller import ServiceController
 from emulator.serving.gateway import Gateway
 from emulator.serving.manifests import REVISION_LABEL
 from emulator.serving.revision import RevisionRuntime
 from emulator.serving.routing import Routes
-from emulator.serving.statuses import Target
+from emulator.serving.statuses import Target, domain_mapping_status
 from emulator.tasks import Tasks
 
 _log = logging.getLogger(__name__)
@@ -81,8 +83,11 @@ class Serving:
         namespace, host = key(event.object)
         if event.type == "DELETED":
             self.gateway.mapped.pop(host, None)
-        else:
-            self.gateway.mapped[host] = namespace, event.object["spec"]["ref"]["name"]
+            return
+        self.gateway.mapped[host] = namespace, event.object["spec"]["ref"]["name"]
+        if at(event.object, "status.observedGeneration") != event.object["metadata"]["generation"]:
+            with contextlib.suppress(ApiError):  # it was deleted meanwhile
+                self._store.update_status(DOMAINMAPPING, namespace, host, domain_mapping_status(event.object))
 
     def _on_revision(self, event: Event) -> None:
         address = key(event.object)

@@ -203,3 +203,18 @@ def _active(facts: RevisionFacts) -> Condition:
         text = "Requests to the target are being buffered as resources are provisioned."
         return Condition("Active", "Unknown", "Queued", text, info=True)
     return Condition("Active", "False", "NoTraffic", "The target is not receiving traffic.", info=True)
+
+
+def domain_mapping_status(mapping: Json) -> Json:
+    """Return a DomainMapping's status, as Knative reports it where external-domain-tls is off."""
+    url = f"http://{mapping['metadata']['name']}"
+    parts = [Condition(name, "True") for name in ("DomainClaimed", "IngressReady", "ReferenceResolved")]
+    no_tls = Condition(
+        "CertificateProvisioned", "True", "TLSNotEnabled", "external-domain-tls is not enabled"
+    )
+    return {
+        "observedGeneration": mapping["metadata"]["generation"],
+        "url": url,
+        "address": {"url": url},
+        "conditions": conditions(mapping, no_tls, *parts),
+    }

@@ -197,6 +197,9 @@ class Services(Fake):
     def trigger(self, name):
         return {"status": {"conditions": [{"type": "Ready", "status": "True"}]}}
 
+    def list_domain_mappings(self, functions):
+        return []
+
     def earlier_replica(self, port):
         return "" if port in self.ports else self.earlier
 

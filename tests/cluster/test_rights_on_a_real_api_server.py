@@ -14,8 +14,8 @@ APPLIED = [
     ("eventing.knative.dev", "triggers"),
     ("sources.knative.dev", "pingsources"),
 ]
-LISTED = [("batch", "jobs"), ("serving.knative.dev", "services")]
-"""Builds that nobody reports, and rollouts that are watched, are looked for by their labels."""
+LISTED = [("batch", "jobs"), ("serving.knative.dev", "services"), ("serving.knative.dev", "domainmappings")]
+"""The service finds unreported builds, pending rollouts and public addresses by their labels."""
 MAY = [
     *((SERVICE, verb, *what) for what in APPLIED for verb in ("get", "create", "patch", "delete", "watch")),
     *((SERVICE, "list", *what) for what in LISTED),

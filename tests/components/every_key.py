@@ -69,6 +69,7 @@ TABLE = {
     "functionLokiUri": ("", "http://loki.monitoring.svc:3100"),
     "functionOwnSecrets": (False, "true"),
     "functionPrometheusUri": ("", "http://prometheus.monitoring.svc:9090"),
+    "functionLongHosts": ("", "keep"),
     "functionPublicInstances": ("", "20,acme=200"),
     "functionRolloutFailurePercent": (None, "5"),
     "functionRolloutMinCalls": (None, "50"),

@@ -172,7 +172,7 @@ def test_a_build_reads_pods_the_service_changes_what_functions_are_made_of_and_n
             - {{apiGroups: [""], resources: [pods/log], verbs: [get]}}
             - {{apiGroups: [serving.knative.dev], resources: [services], verbs: [{apply}, list]}}
             - {{apiGroups: [serving.knative.dev], resources: [revisions], verbs: [list, patch]}}
-            - {{apiGroups: [serving.knative.dev], resources: [domainmappings], verbs: [{apply}]}}
+            - {{apiGroups: [serving.knative.dev], resources: [domainmappings], verbs: [{apply}, list]}}
             - {{apiGroups: [eventing.knative.dev], resources: [triggers], verbs: [{apply}]}}
             - {{apiGroups: [sources.knative.dev], resources: [pingsources], verbs: [{apply}]}}
             - apiGroups: [rabbitmq.com]

@@ -35,6 +35,7 @@ KINDS = {
     "Event": ("api/v1", {}),
     "Job": ("apis/batch/v1", {"spec": {"suspend": True, "template": {"spec": POD}}}),
     "Service": ("apis/serving.knative.dev/v1", {"spec": {"template": {"spec": POD}}}),
+    "DomainMapping": ("apis/serving.knative.dev/v1beta1", {"spec": {"ref": {"name": "f"}}}),
     "Revision": ("apis/serving.knative.dev/v1", {"spec": POD}),
 }
 
@@ -70,6 +71,19 @@ def cluster():
 
 def of(parser, component="function"):
     return function_labels("acme", parser, component)
+
+
+def test_domain_mappings_are_listed_for_exactly_the_given_functions(cluster):
+    for tenant, name in (("acme", "a"), ("acme", "b"), ("acme", "c"), ("other", "a")):
+        cluster.put(
+            "DomainMapping", f"{tenant}-{name}.example.com", function_labels(tenant, name, "function")
+        )
+    cluster.put("DomainMapping", "foreign.example.com", {"parser-id": "a"})
+    reader = cluster.adapter(kubernetes.KubernetesRollouts)
+    mappings = reader.list_domain_mappings({FunctionId("acme", "a"), FunctionId("acme", "b")})
+    assert [one["metadata"]["name"] for one in mappings] == ["acme-a.example.com", "acme-b.example.com"]
+    with pytest.raises(DependencyUnavailable):  # this API server has no cert-manager
+        reader.list_objects("acme.cert-manager.io/v1", "Challenge")
 
 
 def test_a_build_has_no_log_before_it_begins_and_the_clusters_refusal_of_its_pod_is_its_obstacle(cluster):

@@ -1,0 +1,90 @@
+"""cert-manager can solve HTTP-01 challenges in an environment with public functions, and only there."""
+
+import pytest
+
+from components.manifests.knative import DEFAULT_CERTIFICATE
+from tests.components.declaring import environment
+from tests.components.netpol import OURS, Address, Pod, allows
+
+SOLVER = Pod(OURS, {"acme.cert-manager.io/http01-solver": "true", "acme.cert-manager.io/http-domain": "1"})
+GATEWAY = Pod("knative-serving", {"app": "3scale-kourier-gateway"})
+PUBLIC = {"functionDomain": "fn.example.com", "knativeIssuer": "letsencrypt"}
+SHARED_KNATIVE = {"functionDomain": "fn.example.com", "knativeManaged": "false"}
+
+
+def find(kind, **keys):
+    return list(environment("dev", **keys).of_kind(kind).values())
+
+
+def test_only_the_gateway_reaches_a_solver_and_a_solver_reaches_nothing():
+    policies = find("NetworkPolicy", **PUBLIC)
+    function = Pod(
+        OURS, {"app.kubernetes.io/name": "knative-lambda", "app.kubernetes.io/component": "function"}
+    )
+    assert allows(policies, GATEWAY, SOLVER, 8089)
+    assert not allows(policies, GATEWAY, SOLVER, 8080)
+    assert not allows(policies, function, SOLVER, 8089)
+    assert not allows(policies, Pod("knative-serving", {"app": "webhook"}), SOLVER, 8089)
+    assert not allows(policies, SOLVER, Address("192.0.2.1"), 443)
+    assert not allows(find("NetworkPolicy"), GATEWAY, SOLVER, 8089)
+
+
+def test_the_quota_adds_room_for_ten_solvers_and_their_node_ports():
+    (closed,), (opened,) = find("ResourceQuota"), find("ResourceQuota", **PUBLIC)
+    before, after = (
+        {key: int(text.rstrip("mMi")) for key, text in one["spec"]["hard"].items()}
+        for one in (closed, opened)
+    )
+    assert {key: after[key] - before[key] for key in after if after[key] != before[key]} == {
+        "pods": 10,
+        "services.nodeports": 10,
+        "requests.cpu": 100,
+        "requests.memory": 640,
+        "limits.cpu": 1000,
+        "limits.memory": 640,
+    }
+
+
+def test_kourier_gets_its_default_certificate_before_it_is_configured_to_use_it():
+    declared = environment("dev", **PUBLIC)
+    (serving,) = declared.of_kind("KnativeServing").values()
+    (certificate,) = (
+        one for one in find("Certificate", **PUBLIC) if one["metadata"]["name"] == DEFAULT_CERTIFICATE
+    )
+    assert serving["spec"]["config"]["kourier"] == {
+        "certs-secret-name": certificate["spec"]["secretName"],
+        "certs-secret-namespace": certificate["metadata"]["namespace"],
+    }
+    assert certificate["metadata"]["annotations"] == {"pulumi.com/waitFor": "condition=Ready"}
+    dependencies = declared.requests["platform-backing-knative-serving"].dependencies
+    assert any(urn.endswith("-default-certificate") for urn in dependencies)
+
+
+@pytest.mark.parametrize("keys", [{}, PUBLIC | {"knativeIngress": "contour"}])
+def test_other_gateways_get_no_default_certificate(keys):
+    assert DEFAULT_CERTIFICATE not in [one["metadata"]["name"] for one in find("Certificate", **keys)]
+
+
+@pytest.mark.parametrize(
+    ("keys", "expected"), [({}, []), (PUBLIC, ["certificates", "certificaterequests", "challenges"])]
+)
+def test_the_service_may_list_the_objects_that_explain_a_missing_certificate(keys, expected):
+    rules = [rule for role in find("Role", **keys) for rule in role["rules"]]
+    of_cert_manager = [rule for rule in rules if rule["apiGroups"][0].endswith("cert-manager.io")]
+    assert [name for rule in of_cert_manager for name in rule["resources"]] == expected
+    assert all(rule["verbs"] == ["list"] for rule in of_cert_manager)
+    assert not any("secrets" in rule["resources"] for rule in rules)
+
+
+@pytest.mark.parametrize(
+    ("keys", "expected"),
+    [(PUBLIC, "shorten"), (PUBLIC | {"functionLongHosts": "keep"}, "keep"), (SHARED_KNATIVE, None)],
+)
+def test_long_hosts_are_shortened_by_default_only_where_they_cannot_have_worked(keys, expected):
+    (service,) = (
+        one for one in find("Deployment", **keys) if one["metadata"]["name"] == "knative-lambda-builder"
+    )
+    variables = {
+        one["name"]: one.get("value") for one in service["spec"]["template"]["spec"]["containers"][0]["env"]
+    }
+    assert variables.get("FUNCTION_LONG_HOSTS") == expected
