@@ -83,6 +83,13 @@ def _seen(cluster: Cluster, beside: Manifest) -> str:
         return ""
 
 
+def find_function_domain(manifests: Sequence[Manifest]) -> str:
+    """Return the stack's `functionDomain`; empty if it has none."""
+    service = named(manifests, "Deployment", SERVICE)
+    variables = service["spec"]["template"]["spec"]["containers"][0]["env"] if service else ()
+    return next((one.get("value", "") for one in variables if one["name"] == "FUNCTION_DOMAIN"), "")
+
+
 def named(manifests: Sequence[Manifest], kind: str, name: str) -> Manifest | None:
     """Return one of the stack's objects; None if it has no such."""
     return next((one for one in manifests if (one["kind"], one["metadata"]["name"]) == (kind, name)), None)

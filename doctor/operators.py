@@ -6,21 +6,35 @@ definitions.
 """
 
 import re
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 from typing import Final
 
+from automation.functions.pods import last_termination
 from doctor.cluster import Cluster, Manifest
 from doctor.finding import Finding, State
+from doctor.network import find_function_domain
 from engine.kubernetes.objects.kinds import group_of, is_builtin
 
 _GITHUB: Final = "https://github.com/{}/releases/download/{}/{}"
+_APP: Final = "app.kubernetes.io/name"
 
 Needed = frozenset[tuple[str, str]]
 """Required objects by apiVersion and kind."""
 
 FUNCTIONS: Final = ("serving.knative.dev/v1", "Service")
 """Kinds of functions' objects. No environment contains them, but all environments need them."""
+
+FOR_PUBLIC_ADDRESSES: Final = frozenset(
+    {
+        *(
+            ("cert-manager.io/v1", kind)
+            for kind in ("Certificate", "CertificateRequest", "ClusterIssuer", "Issuer")
+        ),
+        ("acme.cert-manager.io/v1", "Challenge"),
+    }
+)
+"""With external-domain-tls, Knative's controller exits without these (serving, cmd/controller/main.go)."""
 
 KNATIVE_FIRST: Final = "python -m engine up " + " ".join(
     f"-t '**::platform{part}'" for part in ("", "-backing", "-backing-knative**")
@@ -82,7 +96,7 @@ _MONITORING: Final = (
 OPERATORS: Final[Sequence[Operator]] = (
     Operator(
         name="cert-manager",
-        kinds=r"cert-manager\.io/.*",
+        kinds=r"(acme\.)?cert-manager\.io/.*",
         deployment=r"/cert-manager |cert-manager-controller",
         release="v1.21.1",
         # Other operators' Certificates are rejected until the webhook responds.
@@ -210,9 +224,14 @@ OPERATORS: Final[Sequence[Operator]] = (
 """In installation order."""
 
 
-def needed(manifests: Iterable[Manifest]) -> Needed:
+def needed(manifests: Sequence[Manifest]) -> Needed:
     """Return the kinds that an environment requires, without Kubernetes' built-in ones."""
     declared = {(one["apiVersion"], one["kind"]) for one in manifests}
+    has_issuer = any(
+        "certmanager" in one["spec"]["config"] for one in manifests if one["kind"] == "KnativeServing"
+    )
+    if has_issuer or find_function_domain(manifests):
+        declared |= FOR_PUBLIC_ADDRESSES
     return frozenset({kind for kind in declared if not is_builtin(kind[0])} | {FUNCTIONS})
 
 
@@ -227,7 +246,7 @@ def look(cluster: Cluster, kinds: Needed) -> Iterator[Finding]:
         if one.operator.made_by in made and not one.works:
             yield one.left_to_the_stack(awaited=awaited)
         elif one.kinds or one.deployment or awaited:
-            finding = one.finding(cluster.minor)
+            finding = one.finding(cluster)
             if there and one.operator.unless and finding.state == State.MISSING:
                 other = f"with {one.operator.unless} the stack uses your {there[0]}"
                 finding = replace(finding, found=f"{finding.found}; {other}")
@@ -271,13 +290,17 @@ class _Seen:
             )
         return Finding(self.operator.name, State.OK, found)
 
-    def finding(self, minor: int) -> Finding:
+    def finding(self, cluster: Cluster) -> Finding:
         """Return the finding, with the installation command."""
-        name = self.operator.name
+        name, minor = self.operator.name, cluster.minor
         if self.deployment is None or self.unserved:
             return Finding(name, State.MISSING, self._lack(), self._remedy(minor))
         versions = ", ".join(dict.fromkeys(self.kinds)) or "this stack does not need it"
         found = f"{_version(self.deployment)} ({versions})"
+        # During a rollout an old pod keeps the Deployment available while the new one crashes.
+        if self.kinds and (crash := next(_find_crashes(cluster, self.deployment), None)):
+            problem, logs = crash
+            return Finding(name, State.MISSING, f"{found}, but {problem}", logs)
         if self.kinds and not self.deployment.get("status", {}).get("availableReplicas"):
             look = f"kubectl -n {self.deployment['metadata']['namespace']} get pods"
             return Finding(name, State.MISSING, f"{found}, and none of its pods is ready", look)
@@ -298,6 +321,27 @@ class _Seen:
         if minor < oldest:
             return f"an older release than {self.operator.release}, which needs Kubernetes 1.{oldest}"
         return self.operator.install
+
+
+def _find_crashes(cluster: Cluster, deployment: Manifest) -> Iterator[tuple[str, str]]:
+    """Yield a description and a log command for each crashing container of an operator.
+
+    Its pods are those of the Deployment, and those with the same application name, such as its webhook's.
+    """
+    namespace = deployment["metadata"]["namespace"]
+    application = {key: text for key, text in deployment["metadata"].get("labels", {}).items() if key == _APP}
+    selectors = [*filter(None, (deployment["spec"].get("selector", {}).get("matchLabels"), application))]
+    for pod in cluster.pods:
+        metadata, status = pod["metadata"], pod.get("status", {})
+        is_own = any(selector.items() <= metadata.get("labels", {}).items() for selector in selectors)
+        has_ended = "deletionTimestamp" in metadata or status.get("phase") in ("Succeeded", "Failed")
+        if metadata["namespace"] != namespace or not is_own or has_ended:
+            continue
+        for container in status.get("containerStatuses", ()):
+            exit_code = last_termination(container).get("exitCode")
+            if exit_code and container["restartCount"] and not container["ready"]:
+                logs = f"kubectl -n {namespace} logs {metadata['name']} -c {container['name']} --previous"
+                yield f"its pod {metadata['name']} crashes with exit code {exit_code}", logs
 
 
 def _described(deployment: Manifest) -> str:

@@ -1,23 +1,36 @@
 """Checks what public functions need: Knative's settings, an issuer, and a gateway on the internet."""
 
+import contextlib
+import datetime
+import functools
 import json
 import re
 from collections.abc import Iterator, Sequence
 from typing import Final
 
+from automation.functions.address_status import find_problem
 from components.manifests import public_address
-from components.manifests.knative import FOR_DOMAINS
+from components.manifests.knative import (
+    DEFAULT_CERTIFICATE,
+    FOR_DOMAINS,
+    INGRESSES,
+    default_certificate_config,
+)
 from components.manifests.service import NAME as SERVICE
+from components.naming import MAX_CERTIFICATE_HOST
 from doctor.cluster import Cluster, Manifest
 from doctor.finding import Finding, State
-from doctor.network import INTO_FUNCTIONS, let_in, named
+from doctor.network import INTO_FUNCTIONS, find_function_domain, let_in, named
 from engine.kubernetes.readiness.rules import condition
-from kubernetes_client.rest import NotFound
+from kubernetes_client.rest import ApiError, NotFound
 
 _SUBJECT: Final = "public addresses"
 _OUTSIDE: Final = r".*/(kourier|istio-ingressgateway)|contour-external/envoy"
 """Services, as `namespace/name`, of the gateways for the internet that Knative Serving can have."""
 _ISSUERS: Final = "/apis/cert-manager.io/v1/clusterissuers"
+_SHOWN: Final = 5
+_KOURIER_OVERRIDES: Final = frozenset({"CERTS_SECRET_NAME", "KOURIER_HTTPOPTION_DISABLED"})
+"""Variables of Kourier's controller that set a default certificate, or turn the redirect to HTTPS off."""
 
 
 def lacks(cluster: Cluster, manifests: Sequence[Manifest]) -> Iterator[Finding]:
@@ -26,11 +39,8 @@ def lacks(cluster: Cluster, manifests: Sequence[Manifest]) -> Iterator[Finding]:
         named(manifests, "Deployment", SERVICE),
         named(manifests, "NetworkPolicy", INTO_FUNCTIONS),
     )
-    if service is None or policy is None:
-        return
-    variables = service["spec"]["template"]["spec"]["containers"][0]["env"]
-    domain = next((one.get("value") for one in variables if one["name"] == "FUNCTION_DOMAIN"), "")
-    if not domain:
+    domain = find_function_domain(manifests)
+    if service is None or policy is None or not domain:
         return
     own = next((one for one in manifests if one["kind"] == "KnativeServing"), None)
     serving = let_in(policy)[0][0]
@@ -65,14 +75,53 @@ def _issuer(cluster: Cluster, config: Manifest, namespace: str) -> Iterator[Find
     if "ClusterIssuer" not in reference:  # an Issuer is in each function's namespace
         return
     try:
-        ready = condition(cluster.client.get(f"{_ISSUERS}/{name[1]}"), "Ready")
+        issuer = cluster.client.get(f"{_ISSUERS}/{name[1]}")
     except NotFound:
         remedy = "install cert-manager, and make it: https://cert-manager.io/docs/configuration/acme/"
         yield Finding(_SUBJECT, State.MISSING, f"there is no ClusterIssuer {name[1]}", remedy)
         return
-    if ready.get("status") != "True":
+    if (ready := condition(issuer, "Ready")).get("status") != "True":
         found = f"ClusterIssuer {name[1]} is not ready: {ready.get('message', 'it has no status')}"
         yield Finding(_SUBJECT, State.MISSING, found, f"kubectl describe clusterissuer {name[1]}")
+    solvers = issuer["spec"].get("acme", {}).get("solvers") or [{}]
+    if "http01" in solvers[0]:  # Knative routes challenges only if this is the first solver
+        yield from _check_http01(cluster, config, namespace, name[1])
+
+
+def _check_http01(cluster: Cluster, config: Manifest, namespace: str, issuer: str) -> Iterator[Finding]:
+    """Check that HTTP-01 challenges reach cert-manager's solver."""
+    if _lacks_default_certificate(cluster, config):
+        commands = (
+            "openssl req -x509 -newkey rsa:2048 -nodes -days 3650 -subj /CN=default.invalid"
+            " -keyout kourier-default.key -out kourier-default.crt",
+            f"kubectl -n {namespace} create secret tls {DEFAULT_CERTIFICATE}"
+            " --key kourier-default.key --cert kourier-default.crt",
+            _patch(namespace, "kourier", default_certificate_config(namespace)),
+        )
+        found = (
+            f"ClusterIssuer {issuer} uses HTTP-01; Kourier redirects challenges to HTTPS, and has no default "
+            "certificate to serve them with"
+        )
+        yield Finding(_SUBJECT, State.MISSING, found, " && ".join(commands))
+    # serving, pkg/reconciler/domainmapping/reconciler.go: a mapping has either its certificate or challenges.
+    found = (
+        f"ClusterIssuer {issuer} uses HTTP-01, so an address can be without a certificate during a renewal"
+    )
+    yield Finding(_SUBJECT, State.NOTE, found, "use a DNS-01 solver in production")
+
+
+def _lacks_default_certificate(cluster: Cluster, config: Manifest) -> bool:
+    network = config.get("network", {})
+    if network.get("ingress-class", network.get("ingress.class")) != INGRESSES["kourier"]:
+        return False
+    overrides = (
+        variable["name"]
+        for deployment in cluster.deployments
+        if deployment["metadata"]["name"] == "net-kourier-controller"
+        for variable in deployment["spec"]["template"]["spec"]["containers"][0].get("env", ())
+        if variable.get("value") or "valueFrom" in variable
+    )
+    return not config.get("kourier", {}).get("certs-secret-name") and _KOURIER_OVERRIDES.isdisjoint(overrides)
 
 
 def _gateway(cluster: Cluster, domain: str, *, is_coming: bool) -> Iterator[Finding]:
@@ -92,17 +141,35 @@ def _gateway(cluster: Cluster, domain: str, *, is_coming: bool) -> Iterator[Find
 
 
 def _mappings(cluster: Cluster, namespace: str) -> Iterator[Finding]:
-    """Name the first function whose address does not work, as for want of a certificate."""
-    if not (kind := cluster.kind(public_address.API_VERSION, "DomainMapping")):
-        return
-    for one in cluster.client.pages(kind.path(namespace)):
-        if (ready := condition(one, "Ready")).get("status") != "True":
-            name = one["metadata"]["name"]
-            found = f"{name} is not ready: {ready.get('message') or 'Knative has not looked at it'}"
-            yield Finding(
-                _SUBJECT, State.NOTE, found, f"kubectl -n {namespace} describe domainmapping {name}"
-            )
-            return
+    """Report the addresses that are not ready, those that have waited longest first."""
+    list_objects = functools.cache(functools.partial(_list_readable, cluster, namespace))
+    now = datetime.datetime.now(datetime.UTC)
+    checked = (find_problem(one, list_objects, now) for one in list_domain_mappings(cluster, namespace))
+    problems = sorted(filter(None, checked), key=lambda one: (not one.overdue, one.since))
+    for problem in problems[:_SHOWN]:
+        found = "waits for its certificate" if problem.waits_for_certificate else "is not ready"
+        remedy = f"kubectl -n {namespace} describe domainmapping {problem.host}"
+        if problem.waits_for_certificate and len(problem.host) <= MAX_CERTIFICATE_HOST:
+            remedy = f"kubectl -n {namespace} describe certificates.cert-manager.io {problem.host}"
+        found = ": ".join(filter(None, (f"{problem.host} {found}", problem.message)))
+        yield Finding(_SUBJECT, State.MISSING if problem.overdue else State.NOTE, found, remedy)
+    if others := problems[_SHOWN:]:
+        yield Finding(_SUBJECT, State.NOTE, f"{len(others)} more not ready", "kn-lambda ls")
+
+
+def list_domain_mappings(cluster: Cluster, namespace: str) -> list[Manifest]:
+    """Return the DomainMappings of a namespace; none if Knative Serving is not installed."""
+    kind = cluster.kind(public_address.API_VERSION, "DomainMapping")
+    mappings = cluster.client.pages(kind.path(namespace)) if kind else ()
+    return [one for one in mappings if "deletionTimestamp" not in one["metadata"]]
+
+
+def _list_readable(cluster: Cluster, namespace: str, api_version: str, kind: str) -> list[Manifest]:
+    """Return cert-manager's objects of a kind. They only add detail, so an error results in none."""
+    with contextlib.suppress(ApiError):
+        if served := cluster.kind(api_version, kind):
+            return list(cluster.client.pages(served.path(namespace)))
+    return []
 
 
 def _patch(namespace: str, config: str, data: Manifest) -> str:

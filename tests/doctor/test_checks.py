@@ -203,7 +203,6 @@ PUBLIC |= {ISSUER: ready("True"), "domainmappings": [ready("True")]}
     ({ISSUER: None}, OWN, ["missing: there is no ClusterIssuer letsencrypt", THERE]),
     ({ISSUER: ready("False")}, OWN, ["missing: ClusterIssuer letsencrypt is not ready: no account", THERE]),
     (kourier(), OWN, ["note: Knative's gateway has no address outside of the cluster"]),
-    ({"domainmappings": [ready("Unknown")]}, OWN, [THERE, "note: a.fn.example.com is not ready: no account"]),
     ({"configmaps": None}, [*OWN, serving(KnativeArgs(replicas=1, issuer="letsencrypt"))], [THERE]),
     ({"configmaps": None}, stack(domain=""), []),
 )

@@ -1,0 +1,128 @@
+"""The doctor's checks of certificates, HTTP-01 issuers, cert-manager and crashing controllers."""
+
+import datetime
+
+from components.manifests.knative import FOR_DOMAINS, INGRESSES, KnativeArgs, serving
+from doctor import operators, public_addresses
+from doctor.command import _CHECKS
+from tests.automation.tables import cases
+from tests.doctor.test_checks import (
+    FUNCTION,
+    ISSUER,
+    PUBLIC,
+    cluster,
+    configs,
+    made,
+    ready,
+    running,
+    stack,
+    told,
+)
+from tests.kn_lambda.world import Like
+from tests.public_addresses import HOST, SELF_CHECK, challenge, domain_mapping
+
+SERVED = [("serving.knative.dev/v1beta1", "DomainMapping"), ("acme.cert-manager.io/v1", "Challenge")]
+CONTROLLER = {"app": "controller", "app.kubernetes.io/name": "knative-serving"}
+
+
+def minutes_ago(minutes):
+    return datetime.datetime.now(datetime.UTC) - datetime.timedelta(minutes=minutes)
+
+
+def check(manifests=None, **objects):
+    """Return the findings about public addresses, without those that are in order."""
+    findings = public_addresses.lacks(cluster(*SERVED, **PUBLIC | objects), manifests or stack())
+    return told(one for one in findings if one.state != "ok")
+
+
+@cases(
+    ("issued", 60, ""),
+    ("downgraded", 3, f"note: {HOST} waits for its certificate: {SELF_CHECK} → kubectl …certificates…{HOST}"),
+    ("downgraded", 11, f"missing: {HOST} waits for its certificate: {SELF_CHECK} → …"),
+    ("redirected", 3, f"note: {HOST} waits for its certificate: {SELF_CHECK} → …"),
+    ("claimed", 3, f"note: {HOST} is not ready: The domain name is already in use → …domainmapping {HOST}"),
+)
+def test_an_address_that_is_not_ready_is_reported_with_its_reason(state, minutes, expected):
+    mappings = [domain_mapping(state, minutes_ago(minutes))]
+    assert check(domainmappings=mappings, challenges=[challenge()]) == Like(expected)
+
+
+def test_the_oldest_of_many_addresses_come_first():
+    mappings = [domain_mapping("downgraded", minutes_ago(age), f"f{age}.example.com") for age in range(1, 8)]
+    assert check(domainmappings=mappings) == Like("note: f7.example…f3.example…note: 2 more not ready → …")
+
+
+def acme(solver):
+    return {ISSUER: ready("True") | {"spec": {"acme": {"solvers": [{solver: {}}]}}}}
+
+
+def gateway(ingress="kourier", **kourier):
+    maps = configs(FOR_DOMAINS | {"ingress-class": INGRESSES[ingress]})["configmaps"]
+    return {"configmaps": [*maps, made("/config-kourier") | {"data": kourier}]}
+
+
+def kourier_controller(variable):
+    deployment = running("knative-serving/net-kourier-controller", "kourier")
+    deployment["spec"]["template"]["spec"]["containers"][0]["env"] = [{"name": variable, "value": "x"}]
+    return {"deployments": [deployment]}
+
+
+RENEWAL = "note: ClusterIssuer letsencrypt uses HTTP-01, so …during a renewal → use a DNS-01 solver…"
+NO_DEFAULT = "missing: …no default certificate… → openssl…create secret tls…patch configmap config-kourier…\n"
+
+
+@cases(
+    (acme("dns01") | gateway(), None, ""),
+    (acme("http01") | gateway(), None, NO_DEFAULT + RENEWAL),
+    (acme("http01") | gateway(**{"certs-secret-name": "wildcard"}), None, RENEWAL),
+    (acme("http01") | gateway() | kourier_controller("CERTS_SECRET_NAME"), None, RENEWAL),
+    (acme("http01") | gateway("contour"), None, RENEWAL),
+    (acme("http01"), [*stack(), serving(KnativeArgs(replicas=1, issuer="letsencrypt"))], RENEWAL),
+)
+def test_http01_behind_kourier_needs_a_default_certificate(objects, manifests, expected):
+    assert check(manifests, **objects) == Like(expected)
+
+
+def test_cert_manager_is_listed_before_the_restart_that_needs_it():
+    knative = [running("knative-serving/controller", "controller:1.23")]
+    without_cert_manager = cluster(FUNCTION, deployments=knative, **configs({}))
+    checks = (check for name, check in _CHECKS.items() if name in ("operators", "public addresses"))
+    report = told(one for check in checks for one in check(without_cert_manager, stack()))
+    assert report == Like("missing: not there → …cert-manager.yaml…external-domain-tls…rollout restart…")
+
+
+@cases(
+    (stack(domain=""), False),
+    (stack(), True),
+    ([serving(KnativeArgs(replicas=1))], False),
+    ([serving(KnativeArgs(replicas=1, issuer="letsencrypt"))], True),
+)
+def test_a_domain_or_an_issuer_needs_all_kinds_of_cert_manager(manifests, is_needed):
+    assert (("acme.cert-manager.io/v1", "Challenge") in operators.needed(manifests)) == is_needed
+
+
+def pod(place="knative-serving/new", labels=CONTROLLER, *, is_ready=False, restarts=3, **metadata):
+    container = {"name": "main", "ready": is_ready, "restartCount": restarts, "state": {}}
+    container["lastState"] = {"terminated": {"exitCode": 1}} if restarts else {}
+    return made(place, status={"containerStatuses": [container]}, labels=labels, **metadata)
+
+
+CRASHES = (
+    "missing: …, but its pod new crashes with exit code 1 → kubectl -n knative-serving logs new -c main…"
+)
+
+
+@cases(
+    (pod(), CRASHES),
+    (pod(labels=CONTROLLER | {"app": "webhook"}), CRASHES),
+    (pod(is_ready=True), "ok: …"),
+    (pod(restarts=0), "ok: …"),
+    (pod(deletionTimestamp="2026-01-01T00:00:00Z"), "ok: …"),
+    (pod(labels={"app": "other"}), "ok: …"),
+    (pod("elsewhere/new"), "ok: …"),
+)
+def test_an_operator_with_a_crashing_pod_is_not_ok_although_an_old_pod_runs(new, expected):
+    controller = running("knative-serving/controller", "controller:1.23", labels=CONTROLLER)
+    controller["spec"]["selector"] = {"matchLabels": {"app": "controller"}}
+    found = cluster(FUNCTION, deployments=[controller], pods=[new])
+    assert told(operators.look(found, frozenset({FUNCTION}))) == Like(expected)
