@@ -36,10 +36,17 @@ class Cluster:
             return "on this machine"
         return f"in the cluster {self._place.get('context') or 'of the current kubeconfig context'}"
 
-    def ask(self, verb: Verb, path: str, document: Mapping[str, Any] | None = None) -> Any:
-        """Return the object at a path; None if there is none. Raises Conflict and CommandError."""
+    def ask(
+        self, verb: Verb, path: str, document: Mapping[str, Any] | None = None, *, timeout: int | None = None
+    ) -> Any:
+        """Return the object at a path; None if there is none. Raises Conflict and CommandError.
+
+        Without a `timeout` in seconds, kubectl may wait for the user to sign in.
+        """
         body = b"" if document is None else json.dumps(document).encode()
-        reason, said = (self._directly if "api" in self._place else self._by_kubectl)(verb, path, body)
+        reason, said = (self._directly if "api" in self._place else self._by_kubectl)(
+            verb, path, body, timeout
+        )
         if reason == "NotFound" and verb == "get":
             return None
         if reason in ("Conflict", "AlreadyExists"):
@@ -48,28 +55,27 @@ class Cluster:
             raise CommandError(f"the cluster refuses this: {said}", Exit.UNREACHED)
         return json.loads(said)
 
-    def _by_kubectl(self, verb: Verb, path: str, body: bytes) -> tuple[str, str]:
+    def _by_kubectl(self, verb: Verb, path: str, body: bytes, timeout: int | None) -> tuple[str, str]:
         """Return the reason of a refusal, empty if there is none, and what was said."""
         if not shutil.which("kubectl"):
             raise CommandError("kubectl is not installed; it is needed to change Secrets", Exit.UNREACHED)
         where = [f"--context={self._place['context']}"] if self._place.get("context") else []
         # The body goes by the standard input: others can read the arguments of programs.
-        done = subprocess.run(
-            ["kubectl", *where, verb, "--raw", path, *(["-f", "-"] if body else [])],
-            input=body,
-            capture_output=True,
-            check=False,
-        )
+        command = ["kubectl", *where, verb, "--raw", path, *(["-f", "-"] if body else [])]
+        try:
+            done = subprocess.run(command, input=body, capture_output=True, check=False, timeout=timeout)
+        except subprocess.TimeoutExpired as error:
+            raise CommandError(f"the cluster did not respond within {timeout} s", Exit.UNREACHED) from error
         if not done.returncode:
             return "", done.stdout.decode()
         said = done.stderr.decode(errors="replace").strip()
         refused = _REFUSED.search(said)
         return refused[1] if refused else "Failed", said
 
-    def _directly(self, verb: Verb, path: str, body: bytes) -> tuple[str, str]:
+    def _directly(self, verb: Verb, path: str, body: bytes, timeout: int | None) -> tuple[str, str]:
         try:
             user = json.loads(Path(self._place["kubeconfig"]).read_text())["users"][0]["user"]
-            connection = Way.to(self._place["api"]).connection(_SECONDS)
+            connection = Way.to(self._place["api"]).connection(timeout or _SECONDS)
             headers = {"Authorization": f"Bearer {user['token']}", "Content-Type": "application/json"}
             connection.request(_METHODS[verb], path, body or None, headers)
             response = connection.getresponse()

@@ -191,6 +191,7 @@ FLAGS: dict[str, tuple[Flag, ...]] = {
         *_WAITS,
         _YES,
     ),
+    "restart": (_HERE, *_CHANGES, *_WAITS),
     "promote": (
         _HERE,
         _place("percent", "its share (default: the next step)", type=int, default=None),
@@ -248,7 +249,13 @@ FLAGS: dict[str, tuple[Flag, ...]] = {
         _flag("--code", "with the code in this folder, before it is deployed", "FOLDER"),
     ),
     "runs move": (_HERE, _switch("--plan", "say what becomes of them, and change nothing")),
-    "secret set": (_HERE, _KEY, *_CLUSTER),
+    "secret set": (
+        _HERE,
+        _KEY,
+        _switch("--no-restart", "do not restart the functions that use it"),
+        *_WAITS,
+        *_CLUSTER,
+    ),
     "secret ls": (_HERE, *_CLUSTER),
     "secret rm": (_HERE, _KEY, *_CLUSTER),
     "dead ls": (_CAUSE, _POISON),

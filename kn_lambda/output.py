@@ -94,6 +94,11 @@ class Output:
         if error.hint:
             loud.say(f"  {error.remedy}")
 
+    def warn(self, text: str) -> None:
+        """Print a warning, also with --quiet. It does not change the exit status."""
+        loud = Output(colour=self.colour, err=self.err)
+        loud.say(f"{loud.paint('yellow', 'warning')}: {shown_lines(text)}")
+
     def logged(self, message: "Message") -> str:
         """Return a function's log message, with further lines for an error's trace."""
         text = shown_lines("\n".join(filter(None, (message.text, message.stack))))

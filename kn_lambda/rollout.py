@@ -71,6 +71,8 @@ def wait(
             output.say(
                 f"  {shown(told)}" + (f"; {stands.note.lower().removesuffix('.')}" if stands.note else "")
             )
+            if stands.reason is Reason.STARTING:
+                conditions.advise(conditions.commands([stands.as_json()]), output)
         if not seen:  # A service without support for waiting.
             time.sleep(0.3)
 

@@ -16,7 +16,7 @@ from itertools import islice
 from typing import Any, Final
 
 from automation.events.model import FunctionId
-from automation.functions import approvals, public, record
+from automation.functions import approvals, public, record, texts
 from automation.functions.description import deployed, describe
 from automation.functions.state import FunctionState
 from automation.functions.status import status_of
@@ -159,6 +159,7 @@ def summary(state: FunctionState) -> dict[str, Any]:
         else None,
         "desired_at": state.desired_at.astimezone(datetime.UTC).isoformat() if state.desired_at else None,
         **({public.INSTANCES: instances} if (instances := public.instances(state)) else {}),
+        **({"secrets": secrets} if (secrets := texts.secret_references(found)) else {}),
     }
 
 

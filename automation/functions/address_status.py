@@ -64,7 +64,7 @@ def find_problem(mapping: Json, list_objects: ListObjects, now: datetime.datetim
         message = (
             f"the host has {len(host)} characters, and Knative issues certificates for at most "
             f"{MAX_CERTIFICATE_HOST}; with functionLongHosts set to shorten in the environment's stack, "
-            "`kn-lambda restart` gives the function a shorter one"
+            "a restart gives the function a shorter one"
         )
     elif lacks_certificate:
         message = next(filter(None, _issuance_messages(host, list_objects)), message)

@@ -23,6 +23,10 @@ _SHORT: Final = 200
 """Characters of a cause in one line."""
 _PLACE: Final = re.compile(r'(?:File "\S*/code/|\()([^\s"(),]+)"?, line (\d+)')
 """Where Python and Node.js say that a function's code cannot be loaded."""
+_MISSING_SECRET: Final = re.compile(
+    r'secret "(?P<secret>[^"]+)" not found'
+    r"|couldn't find key (?P<key>\S+) in Secret [^/\s]+/(?P<of_key>[a-z0-9.-]+)"
+)
 
 
 class Level(enum.StrEnum):
@@ -310,7 +314,9 @@ def _failures(found: Json, seen: Observed) -> Iterator[Condition]:
     if rollout.get("failure"):
         title, back = f"Revision {found['revision']} does not work", _back(found)
         failed = _of_revision(found, found["revision"], Reason.REVISION_FAILED, title, rollout["failure"])
-        yield replace(failed, remedies=(*back, *failed.remedies))
+        # A missing secret is the cause, so storing it comes before a rollback.
+        store = _secret_remedies(found, found["revision"], rollout["failure"])
+        yield replace(failed, remedies=(*store, *back) if store else (*back, *failed.remedies))
     if seen.undelivered:
         look = Remedy(label="Look at the environment", command="doctor", page="platform")
         title = "It runs, but no events reach it"
@@ -344,7 +350,21 @@ def _of_revision(found: Json, number: int, reason: Reason, title: str, failure: 
         revision=number,
         by=revision.get("by"),
         place={"revision": number, "file": places[0][0], "line": int(places[0][1])} if places else None,
-        remedies=(*([log] if was_started else []), _code(found)),
+        remedies=_secret_remedies(found, number, failure) or (*([log] if was_started else []), _code(found)),
+    )
+
+
+def _secret_remedies(found: Json, number: int, failure: str) -> tuple[Remedy, ...]:
+    """Return the commands that store what the kubelet reports as missing; the service cannot read Secrets."""
+    missing = _MISSING_SECRET.search(failure)
+    if missing is None:
+        return ()
+    secret, key = missing["secret"] or missing["of_key"], missing["key"]
+    variables = _revision(found, number).get("configuration", {}).get("secrets", ())
+    keys = [key] if key else dict.fromkeys(one["key"] for one in variables if one["secret"] == secret)
+    commands = {key: texts.secret_set_command(_name(found), secret, key) for key in keys}
+    return tuple(
+        Remedy(label=f"Store {key}", command=command) for key, command in commands.items() if command
     )
 
 
@@ -480,6 +500,7 @@ def _work(found: Json) -> Iterator[Condition]:
             since=rollout["began_at"],
             revision=found["revision"],
             by=newest.get("by"),
+            remedies=_secret_remedies(found, found["revision"], rollout.get("waits") or ""),
         )
 
 

@@ -1,8 +1,11 @@
 """Texts about functions, shared by the command line and the console: revisions, traffic, times."""
 
 import datetime
+import re
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, Final
+
+from components import naming
 
 # Texts about a function's state, shared by the command line and the console.
 #
@@ -10,11 +13,35 @@ from typing import Any, Final
 
 RUN_CHARACTERS: Final = 8
 """Beginning of a run's id that is printed; it is enough to name the run."""
+VARIABLE_NAME: Final = re.compile(r"[A-Za-z_][A-Za-z0-9_]*")
 _TYPES: Final = ("io.knative.lambda.", "network.notifi.lambda.")
 
 
 _BY_ITSELF: Final = "rollout-of-"
 """Beginning of the cause of a revision that the platform restored."""
+
+
+def secret_references(found: Mapping[str, Any]) -> list[str]:
+    """Return `SECRET/KEY` for the variables of the newest revision, and of one that still has traffic."""
+    if found["phase"] == "deleted":
+        return []
+    in_use = (
+        one for one in found["revisions"] if one["revision"] == found["revision"] or traffic(found, one)
+    )
+    variables = (variable for one in in_use for variable in one["configuration"].get("secrets", ()))
+    return sorted({f"{one['secret']}/{one['key']}" for one in variables})
+
+
+def secret_set_command(name: str, secret: str, key: str) -> str:
+    """Return the arguments of `kn-lambda` that store a key that a function references.
+
+    Empty: `secret set` cannot write this Secret or key.
+    """
+    tenant, function = name.split("/")
+    for owner in (function, secret.removeprefix(naming.secret_prefix(tenant))):
+        if naming.function_secret(tenant, owner) == secret and VARIABLE_NAME.fullmatch(key):
+            return f"secret set {tenant}/{owner} {key}"
+    return ""
 
 
 def share(rollout: Mapping[str, Any] | None) -> str:

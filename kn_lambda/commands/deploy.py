@@ -15,6 +15,7 @@ from kn_lambda.commands.secret import secret_of
 from kn_lambda.errors import CommandError, Exit
 from kn_lambda.function_yaml import manifest_of, variables_of
 from kn_lambda.gitignore import remedy_for_missing
+from kn_lambda.missing_secrets import require_secrets
 from kn_lambda.output import Output
 from kn_lambda.plans import change, told
 
@@ -188,6 +189,7 @@ def _with_code(
 ) -> tuple[str, dict[str, Any], Sequence[str]]:
     """Return the function's name, the event's data, and the names of the files that were left out."""
     name, data = specification(given, service, output)
+    require_secrets(given, service, name, data["layers"], output)
     if given.image:
         data["spec"]["source"] = {"type": "image", "image": _image(given.image)}
         return name, data, ()

@@ -6,12 +6,13 @@ from collections import Counter
 from collections.abc import Iterable
 from typing import Any, Final
 
+from automation.functions.texts import secret_set_command
 from kn_lambda import restoration
 from kn_lambda.client import Service, service_of, settings_of
 from kn_lambda.commands import env
-from kn_lambda.commands.secret import secret_of, secrets_of
 from kn_lambda.errors import CommandError, Exit, NotReached
 from kn_lambda.function_names import name_of
+from kn_lambda.missing_secrets import find_missing
 from kn_lambda.output import Output, shown, table
 from kn_lambda.restoration import Plan
 
@@ -139,13 +140,11 @@ def _add_secrets(given: Namespace, service: Service, planned: list[Plan], output
     if not needed:
         return
     try:
-        cluster, _, path = secrets_of(given, service)
-        kept = {name: cluster.ask("get", f"{path}/{name}") or {} for name in {name for name, _ in needed}}
+        missing = find_missing(given, service, needed)
     except CommandError as error:
         names = ", ".join(sorted({name for name, _ in needed}))
         output.say(f"nobody has looked whether these Secrets are there: {names}\n  {error.message}")
         return
-    missing = {(name, key) for name, key in needed if key not in (kept[name].get("data") or {})}
     for one in waiting:
         one["missing_secrets"] = [each for each in one["secrets"] if (each["secret"], each["key"]) in missing]
 
@@ -188,6 +187,6 @@ def _details(one: dict[str, Any]) -> Iterable[str]:
         yield f"{name_of(one)}: {one['why']}"
     for each in one.get("missing_secrets", ()):
         name, key = each["secret"], each["key"]
-        own = secret_of(name_of(one))
-        remedy = f": kn-lambda secret set {name_of(one)} {key}" if name == own else ""
+        command = secret_set_command(name_of(one), name, key)
+        remedy = f": kn-lambda {command}" if command else ""
         yield f"{name_of(one)} waits for {key} in the Secret {name}{remedy}"

@@ -4,20 +4,20 @@ They are in one Secret of the function, which the user's own account writes. The
 """
 
 import base64
-import re
 import shlex
 from argparse import Namespace
 from collections.abc import Callable
 from typing import Any, Final
 
-from kn_lambda import prompts
+from automation.functions.texts import VARIABLE_NAME
+from kn_lambda import conditions, prompts, rollout
 from kn_lambda.client import Service, function_path, path_of, service_of
 from kn_lambda.cluster import Cluster, Conflict
 from kn_lambda.errors import CommandError, Exit
 from kn_lambda.function_names import folder_of
 from kn_lambda.output import Output
+from kn_lambda.secret_rotation import Restart, find_consumers, restart_consumers
 
-_KEY: Final = re.compile(r"[A-Za-z_][A-Za-z0-9_]*")
 _TRIES: Final = 5
 
 
@@ -82,31 +82,48 @@ class _Secret:
 
 
 def set_value(given: Namespace, output: Output) -> None:
-    """Store a value, typed or from the standard input."""
+    """Store a value, typed or from the standard input, and restart the functions that use it.
+
+    The exit status only says whether the value was stored. A restart that did not succeed is a warning.
+    """
     if "=" in given.key:
         raise CommandError(
             "give the key alone: others can read arguments, and the shell keeps them",
             Exit.MISUSED,
             f"secret set {given.name} {given.key.partition('=')[0]}{_cluster_flags(given)}",
         )
-    if not _KEY.fullmatch(given.key):
+    if not VARIABLE_NAME.fullmatch(given.key):
         raise CommandError(
             f"{given.key!r} cannot be a variable; allowed are letters, digits and _", Exit.MISUSED
         )
+    rollout.deadline(given.timeout)  # rejects an invalid one before the value is stored
     with service_of(given) as service:
         secret = _Secret(given, service)
         value = prompts.hidden(f"value of {given.key}", may_ask=not given.no_input)
         if b"\0" in value:
             raise CommandError("variables cannot hold bytes of zero; store the value in base64", Exit.MISUSED)
         secret.change(lambda data: {**data, given.key: base64.b64encode(value).decode()})
-        uses = _uses(service, secret)
-    output.result({"secret": secret.name, "key": given.key}, "", [f"{secret.name}/{given.key}"])
-    output.say(f"{given.key} is in {secret}")
-    deploy = f"kn-lambda deploy {folder_of(given.name)}"
-    if given.key in uses:
-        output.say(f"  instances that start from now on get it; for new ones at once: {deploy} --force")
-    else:
-        output.say(f"  next: {deploy} --secret {given.key}")
+        output.say(f"{given.key} is in {secret}")
+        restarts = _apply_value(service, secret, given, output)
+    result = {"secret": secret.name, "key": given.key, "restarts": [one.as_json() for one in restarts]}
+    output.result(result, "", [f"{secret.name}/{given.key}"])
+
+
+def _apply_value(service: Service, secret: _Secret, given: Namespace, output: Output) -> list[Restart]:
+    """Restart the functions that use the stored key, or print how to make use of it."""
+    try:
+        names = find_consumers(service, secret.function, secret.name, given.key)
+    except CommandError as error:
+        message = f"the value is stored, but no function was restarted: {error.message}"
+        raise CommandError(message, error.status, f"restart {secret.function}") from error
+    if not names:
+        output.say(f"  next: kn-lambda deploy {folder_of(given.name)} --secret {given.key}")
+    elif given.no_restart:
+        output.say("  running instances keep the old value")
+        conditions.advise((f"restart {name}" for name in names), output)
+        return [Restart(name, "skipped") for name in names]
+    deadline = None if given.no_wait else rollout.deadline(given.timeout)
+    return restart_consumers(service, names, given.key, deadline, output)
 
 
 def list_keys(given: Namespace, output: Output) -> None:

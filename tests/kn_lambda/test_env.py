@@ -185,7 +185,11 @@ def secret(kubeconfig, local_api, home, cli, server, monkeypatch):
     monkeypatch.setenv("KUBECONFIG", str(kubeconfig.rename(data / "kubeconfig")))
     monkeypatch.delenv("KN_LAMBDA_SERVER")
     used = {"secrets": [{"name": "USED", "secret": SECRET, "key": "USED"}]}
-    server.handler = lambda request: answer(namespace=local_api.namespace, configuration=used)
+    function = {"phase": "ready", "revision": 1, "revisions": [{"revision": 1, "configuration": used}]}
+    listed = {"functions": [], "continue": None}
+    server.handler = lambda request: answer(
+        namespace=local_api.namespace, configuration=used, **function, **listed
+    )
     return lambda line, value=b"x": cli(f"secret {line.replace('CONTEXT', context)}", piped=value)
 
 
@@ -203,7 +207,7 @@ def test_values_are_stored_listed_and_deleted_but_for_one_that_the_function_need
     assert secret("ls hello")[:2] == (0, "ONE\nTWO\n")
     assert [secret(f"rm hello {key}").status for key in ("ONE", "TWO")] == [0, 0]
     assert local_api.get(f"secrets/{SECRET}").status == 404
-    assert secret("set hello USED")[::2] == (0, saying("instances that start from now on get it"))
+    assert secret("set hello USED --no-restart")[::2] == (0, saying("next: kn-lambda restart shop/hello"))
     assert secret("rm hello USED") == (Exit.MISUSED, "", saying("--unset USED"))
     assert stored(local_api) == {"USED": b"x"}
 
@@ -226,7 +230,8 @@ def test_a_local_cluster_gets_the_users_token_and_keeps_what_others_store(cli, s
     first = answer(404, reason="NotFound"), answer(409, reason="AlreadyExists")
     second = answer(data={"B": "Yg=="}), answer(409, reason="Conflict")
     third = answer(data={"C": "Yw=="}), answer()
-    assert cli("secret set f A --namespace ns", *first, *second, *third, answer(404), piped=b"a").status == 0
+    unused = answer(404), answer(functions=[], **{"continue": None})
+    assert cli("secret set f A --namespace ns", *first, *second, *third, *unused, piped=b"a").status == 0
     assert server.asked("PUT")[-1].json()["data"] == {"A": "YQ==", "C": "Yw=="}
     assert {one.headers["Authorization"] for one in server.seen[:6]} == {"Bearer own"}
     refusal = answer(403, reason="Forbidden", message="not yours")

@@ -1,0 +1,86 @@
+"""Finds references to Secrets or keys that do not exist, with the user's access to the cluster."""
+
+from argparse import Namespace
+from collections.abc import Collection, Mapping
+from typing import Any, Final
+
+from automation.functions.texts import secret_set_command
+from kn_lambda.client import Service, function_path, path_of
+from kn_lambda.commands.secret import secrets_of
+from kn_lambda.errors import CommandError, Exit
+from kn_lambda.function_yaml import variables_of
+from kn_lambda.output import Output
+
+Reference = tuple[str, str]
+"""The name of a Secret, and one of its keys."""
+
+_TIMEOUT_SECONDS: Final = 10
+"""Limit for each read. The check is optional, so an unreachable cluster must not block a deployment."""
+
+
+def find_missing(given: Namespace, service: Service, references: Collection[Reference]) -> set[Reference]:
+    """Return the references that do not exist. Raises CommandError if the Secrets cannot be read."""
+    cluster, _, path = secrets_of(given, service)
+    secrets = {
+        name: cluster.ask("get", path + path_of(name), timeout=_TIMEOUT_SECONDS) or {}
+        for name in {name for name, _ in references}
+    }
+    return {(name, key) for name, key in references if key not in (secrets[name].get("data") or {})}
+
+
+def require_secrets(
+    given: Namespace, service: Service, name: str, layers: Mapping[str, Any], output: Output
+) -> None:
+    """Raise CommandError if function.yaml or a flag references a missing secret; a plan only warns.
+
+    Nothing is checked without access to the cluster's Secrets. The rollout then reports the missing one.
+    """
+    from_flags = variables_of(layers["flags"].get("env"))
+    variables = variables_of(layers.get("file", {}).get("env")) | from_flags
+    references = {
+        variable: reference
+        for variable, value in variables.items()
+        if variable not in given.unset and (reference := _parse_reference(value))
+    }
+    try:
+        cluster_flags = Namespace(kube_context="", namespace="")
+        absent = find_missing(cluster_flags, service, references.values()) if references else set()
+    except CommandError:
+        return
+    missing = {variable: reference for variable, reference in references.items() if reference in absent}
+    if not missing:
+        return
+    message = "\n".join(_describe_missing(name, *reference) for reference in dict.fromkeys(missing.values()))
+    overridable = _find_overridable(service, name, missing) - from_flags.keys()
+    if given.plan or missing.keys() <= overridable:
+        output.warn(message)
+    else:
+        raise CommandError(f"{message}\nnothing was built or deployed", Exit.FAILED)
+
+
+def _parse_reference(value: Any) -> Reference | None:
+    """Return the reference in a variable's value. The service reports a malformed one."""
+    for spellings in (("valueFrom", "value_from"), ("secretKeyRef", "secret_key_ref")):
+        value = next(filter(None, map(value.get, spellings)), None) if isinstance(value, Mapping) else None
+    match value:
+        case {"name": str(secret), "key": str(key)} if secret and key:
+            return secret, key
+    return None
+
+
+def _find_overridable(service: Service, name: str, references: Mapping[str, Reference]) -> set[str]:
+    """Return the variables that have another source now. An earlier flag may override function.yaml there."""
+    configuration = service.find(function_path(name)).get("configuration", {})
+    current: dict[str, Reference | None] = dict.fromkeys(configuration.get("env", ()))
+    current |= {one["name"]: (one["secret"], one["key"]) for one in configuration.get("secrets", ())}
+    return {
+        variable
+        for variable, reference in references.items()
+        if current.get(variable, reference) != reference
+    }
+
+
+def _describe_missing(name: str, secret: str, key: str) -> str:
+    command = secret_set_command(name, secret, key)
+    remedy = f"to create it: kn-lambda {command}" if command else "create it with kubectl"
+    return f"{name} needs the key {key} of the Secret {secret}, which does not exist\n  {remedy}"

@@ -1,0 +1,110 @@
+"""Restarts the functions that use a secret value. Instances read their variables only when they start."""
+
+from argparse import Namespace
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from typing import Any
+
+from automation.functions.texts import secret_references
+from kn_lambda import rollout
+from kn_lambda.client import Service, function_path
+from kn_lambda.commands.restart import request_restart, wait_for_restart
+from kn_lambda.errors import CommandError, Exit
+from kn_lambda.function_names import name_of
+from kn_lambda.output import Output
+from kn_lambda.plans import as_another
+from kn_lambda.restoration import all_functions
+
+
+@dataclass
+class Restart:
+    """The restart of one function."""
+
+    name: str
+    result: str = "started"
+    """`started`, `ready`, `pending_approval`, `not_ready`, `failed` or `skipped`."""
+    message: str = ""
+    reply: dict[str, Any] = field(default_factory=dict)
+
+    def as_json(self) -> dict[str, Any]:
+        """Return an item of `restarts` in the output of `secret set`."""
+        details = {"revision": self.reply.get("revision"), "plan_id": self.reply.get("plan_id")}
+        return {"name": self.name, "result": self.result, "message": self.message or None, **details}
+
+
+def find_consumers(service: Service, owner: str, secret: str, key: str) -> list[str]:
+    """Return the functions that run with a key of the Secret of `owner`. Raises CommandError."""
+    reference = f"{secret}/{key}"
+    # An older service lists no references, but its description of the owner has them.
+    described = service.find(function_path(owner))
+    names = [owner] if described and reference in secret_references(described) else []
+    names += (name_of(one) for one in all_functions(service) if reference in one.get("secrets", ()))
+    return list(dict.fromkeys(names))
+
+
+def restart_consumers(
+    service: Service, names: list[str], key: str, deadline: float | None, output: Output
+) -> list[Restart]:
+    """Restart functions in parallel, and wait for them until the deadline, if there is one.
+
+    A failure affects only its function, and is printed as a warning with the next step.
+    """
+    restarts = [Restart(name) for name in names]
+    for restart in restarts:
+        _start(service, restart, key, output)
+    for restart in restarts:
+        if deadline is not None and restart.result == "started":
+            # Check each function at least once, even if an earlier one has used up the time.
+            _wait(service, restart, key, max(deadline, rollout.deadline("1s")), output)
+    return restarts
+
+
+def _start(service: Service, restart: Restart, key: str, output: Output) -> None:
+    flags = Namespace(reason=f"the secret {key} was changed", id="", plan=False, plan_id="")
+    try:
+        if _has_canary(service.get(function_path(restart.name))):
+            restart.result, restart.message = "skipped", "a restart would give its canary all the traffic"
+            _warn(
+                restart,
+                key,
+                f"promote or roll back the canary, then: kn-lambda restart {restart.name}",
+                output,
+            )
+            return
+        restart.reply = request_restart(service, restart.name, flags)
+    except CommandError as error:
+        restart.result, restart.message = "failed", error.message
+        remedy = (
+            error.remedy if error.hint.startswith("deploy ") else f"next: kn-lambda restart {restart.name}"
+        )
+        _warn(restart, key, remedy, output)
+        return
+    if restart.reply["status"] == "parked":
+        restart.result = "pending_approval"
+        restart.message = f"the restart needs approval ({', '.join(restart.reply['gates'])})"
+        approve = f"kn-lambda approve {restart.reply['plan_id']}{as_another(service)}"
+        _warn(restart, key, f"next, by somebody else: {approve}", output)
+    else:
+        output.say(f"restarting {restart.name}")
+
+
+def _has_canary(described: Mapping[str, Any]) -> bool:
+    progress = described["rollout"]
+    return bool(progress and progress["stable"] and progress["steps"] and progress["percent"] < 100)
+
+
+def _wait(service: Service, restart: Restart, key: str, deadline: float, output: Output) -> None:
+    try:
+        found = wait_for_restart(service, restart.name, restart.reply, deadline, output)
+    except CommandError as error:
+        restart.result = "not_ready" if error.status in (Exit.LATE, Exit.WAITS) else "failed"
+        restart.message = error.message
+        _warn(restart, key, error.remedy or f"see: kn-lambda get {restart.name}", output)
+        return
+    restart.result = "ready"
+    output.say(f"revision {found['revision']} of {restart.name} is ready, with the new value")
+
+
+def _warn(restart: Restart, key: str, remedy: str, output: Output) -> None:
+    problem = f"{restart.name} may still use the old value of {key}: {restart.message}"
+    output.warn(f"{problem}\n  {remedy}")

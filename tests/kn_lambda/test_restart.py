@@ -1,0 +1,231 @@
+"""`restart`, the restarts of `secret set`, and missing secrets in `deploy` and `get`."""
+
+import base64
+import json
+from argparse import Namespace
+from dataclasses import replace
+
+import pytest
+
+from automation.events.configuration import Configuration, Public, SecretVariable
+from automation.events.model import FunctionId
+from automation.function_stacks.function_list import summary
+from automation.functions.description import describe
+from automation.functions.texts import secret_set_command
+from kn_lambda import missing_secrets
+from kn_lambda.commands.secret import secret_of
+from kn_lambda.errors import Exit
+from tests.automation import worlds
+from tests.automation.functions.rollouts import run
+from tests.automation.tables import cases
+from tests.kn_lambda.world import answer, handlers, left_by_a_platform, page, refused, saying, written
+
+SECRET = "function-shop-hello"
+SECRETS = "/api/v1/namespaces/ns/secrets"
+USES_KEY = Configuration(secrets=(SecretVariable(name="TOKEN", secret=SECRET, key="KEY"),))
+RUNNING = run(worlds.absent(), "v1", 0)
+RESTARTED = answer(status="service_created", message="revision 1 is rolled out", revision=1)
+PARKED = answer(status="parked", message="it waits", plan_id="plan-1", gates=["production"], summary=[])
+OLD_SERVICE = answer(400, error="the event has 2 problems", details=["spec: missing", "spec.source: missing"])
+PENDING = {"waits_for_certificate": True, "message": "no such host", "since": None, "overdue": False}
+FORBIDDEN = answer(403, error="the token lacks the permission deploy")
+
+
+def running(name, configuration=USES_KEY):
+    deployment = replace(RUNNING.deployment, configuration=configuration)
+    return replace(
+        RUNNING, function=FunctionId("shop", name), configuration=configuration, deployment=deployment
+    )
+
+
+class Platform:
+    """A local platform's service and API server, both behind the scripted server."""
+
+    def __init__(self, server):
+        self.states = [running("hello"), running("other"), running("unrelated", Configuration())]
+        self.overrides, self.replies, self.restarted, self.data = {}, {}, [], {"KEY": "b2xk"}
+        self.secrets_error = None
+        server.handler = self.handle
+
+    def handle(self, request):
+        path = request.target.partition("?")[0]
+        if path.startswith(SECRETS):
+            return self.secrets_error or self.handle_secret(request, path)
+        if path == "/events":
+            self.restarted.append(name := request.json()["subject"])
+            return self.replies.get(name, RESTARTED)
+        if path == "/functions":
+            return page("functions", list(map(summary, self.states)))
+        for state in self.states:
+            if path == f"/functions/{state.function}":
+                return answer(**describe(state) | self.overrides.get(str(state.function), {}))
+        if request.method == "HEAD":
+            return answer(422, error="the upload has started")
+        return answer(namespace="ns") if path == "/whoami" else answer(404, error="there is no such function")
+
+    def handle_secret(self, request, path):
+        if request.method == "PUT":
+            self.data = request.json()["data"]
+        return answer(data=self.data) if path.endswith(SECRET) else answer(404, reason="NotFound")
+
+    @property
+    def value(self):
+        return base64.b64decode(self.data["KEY"])
+
+
+@pytest.fixture
+def platform(server, home, monkeypatch):
+    left_by_a_platform(home / "checkout/.local/run", server.url, server.url)
+    monkeypatch.delenv("KN_LAMBDA_SERVER")
+    return Platform(server)
+
+
+def rollout(**fields):
+    return {
+        "rollout": {"percent": 100, "steps": [], "pause_seconds": 0, "stable": None, "began_at": None}
+        | {"ready_at": None, "failure": None}
+        | fields
+    }
+
+
+def test_restart_sends_no_source_and_waits_for_the_revision(platform, cli, server):
+    status, _, err = cli("restart hello --reason leak")
+    (event,) = (one.json() for one in server.asked("POST"))
+    assert event["type"] == "io.knative.lambda.command.function.deploy"
+    assert event["data"] == {
+        "metadata": {"namespace": "shop", "name": "hello"},
+        "restart": True,
+        "reason": "leak",
+    }
+    assert (status, err) == (0, saying("revision 1 of shop/hello is ready"))
+
+
+@cases(
+    ("hello", RESTARTED, rollout(failure="it crashes"), Exit.FAILED, "it crashes"),
+    ("hello --timeout 5s", RESTARTED, rollout(), Exit.LATE, "not ready yet"),
+    ("hello --no-wait", RESTARTED, rollout(), Exit.DONE, ""),
+    ("hello", PARKED, {}, Exit.WAITS, "kn-lambda approve plan-1"),
+    ("hello", OLD_SERVICE, {}, Exit.UNREACHED, "too old to restart functions…--env restarted_at="),
+    ("nobody", None, {}, Exit.UNKNOWN, "there is no such function"),
+    ("hello --timeout soon", None, {}, Exit.MISUSED, "not a duration"),
+)
+def test_restart_has_the_exit_statuses_of_a_change(arguments, reply, state, status, message, platform, cli):
+    platform.replies["shop/hello"], platform.overrides["shop/hello"] = reply, state
+    assert cli(f"restart {arguments}")[::2] == (status, saying(message))
+    assert platform.restarted == (["shop/hello"] if reply else [])
+
+
+def set_secret(cli, flags=""):
+    status, out, err = cli(f"secret set hello KEY -o json {flags}", piped=b"new")
+    printed = json.loads(out)
+    assert (status, printed["secret"], printed["key"]) == (0, SECRET, "KEY")
+    return {one["name"]: one["result"] for one in printed["restarts"]}, err
+
+
+@cases(("", "ready", 2), ("--no-wait", "started", 2), ("--no-restart", "skipped", 0))
+def test_secret_set_restarts_every_function_that_references_the_key(flags, result, events, platform, cli):
+    assert set_secret(cli, flags)[0] == {"shop/hello": result, "shop/other": result}
+    assert (platform.value, len(platform.restarted)) == (b"new", events)
+
+
+def test_a_key_that_no_function_references_restarts_nothing(platform, cli):
+    assert cli("secret set hello OTHER", piped=b"x")[::2] == (0, saying("--secret OTHER"))
+    assert platform.restarted == []
+
+
+@cases(
+    (FORBIDDEN, {}, "failed", "lacks the permission…next: kn-lambda restart shop/hello"),
+    (OLD_SERVICE, {}, "failed", "too old…kn-lambda deploy . --name shop/hello --env restarted_at="),
+    (PARKED, {}, "pending_approval", "needs approval (production)…kn-lambda approve plan-1"),
+    (RESTARTED, rollout(failure="it crashes"), "failed", "it crashes…kn-lambda logs shop/hello"),
+    (RESTARTED, rollout(), "not_ready", "not ready yet…kn-lambda get shop/hello --watch"),
+    (None, rollout(percent=10, steps=[10], stable=1), "skipped", "canary…kn-lambda restart shop/hello"),
+)
+def test_a_restart_that_does_not_succeed_is_a_warning_and_affects_no_other(
+    reply, state, result, advice, platform, cli
+):
+    written(".", handlers("parser.py"))
+    platform.replies["shop/hello"], platform.overrides["shop/hello"] = reply, state
+    results, err = set_secret(cli, "--quiet --timeout 5s")
+    assert results == {"shop/hello": result, "shop/other": "ready"}
+    assert err == saying(f"warning: shop/hello may still use the old value of KEY: …{advice}")
+    assert platform.value == b"new"
+
+
+def test_an_invalid_timeout_stores_nothing(platform, cli):
+    assert (cli("secret set hello KEY --timeout soon", piped=b"new").status, platform.value) == (2, b"old")
+
+
+def reference(variable, secret, key):
+    return (
+        f"spec: {{env: [{{name: {variable}, valueFrom: {{secretKeyRef: {{name: {secret}, key: {key}}}}}}}]}}"
+    )
+
+
+@cases(
+    ("deploy --secret NEW", "", "error: …key NEW of the Secret…kn-lambda secret set shop/hello NEW\n", False),
+    ("deploy --secret A=function-shop-db/URL", "", "error: …kn-lambda secret set shop/db URL\n", False),
+    ("deploy", reference("A", SECRET, "api-key"), "error: …create it with kubectl", False),
+    ("deploy", reference("A", SECRET, "NEW"), "error: …secret set shop/hello NEW\n", False),
+    ("deploy --secret KEY", "", "", True),
+    ("deploy --unset A", reference("A", SECRET, "NEW"), "", True),
+    ("deploy --env A=plain", reference("A", SECRET, "NEW"), "", True),
+    ("deploy", reference("TOKEN", SECRET, "NEW"), "warning: …secret set shop/hello NEW\n", True),
+    ("deploy --plan --secret NEW", "", "warning: …secret set shop/hello NEW\n", True),
+    ("plan --secret NEW", "", "warning: …secret set shop/hello NEW\n", True),
+)
+def test_a_missing_secret_is_reported_before_the_upload(
+    line, file, message, continues, platform, cli, server
+):
+    written(".", handlers("parser.py"), {"function.yaml": file})
+    err = cli(line).err
+    assert bool(server.asked("HEAD")) == continues
+    assert err == saying(message) if message else "Secret" not in err
+
+
+def test_deploy_continues_if_secrets_may_not_be_read(platform, cli, server):
+    written(".", handlers("parser.py"))
+    platform.secrets_error = answer(403, reason="Forbidden", message="no")
+    cli("deploy --secret NEW")
+    assert server.asked("HEAD")
+
+
+def test_a_cluster_that_hangs_ends_the_check(service, kubectl, monkeypatch):
+    kubectl("#!/bin/sh\nexec sleep 30")
+    monkeypatch.setattr(missing_secrets, "_TIMEOUT_SECONDS", 0.05)
+    with refused("did not respond within"):
+        missing_secrets.find_missing(Namespace(kube_context="c", namespace="ns"), service, [(SECRET, "KEY")])
+
+
+@cases(f'secret "{SECRET}" not found', f"couldn't find key KEY in Secret ns/{SECRET}")
+def test_a_rollout_that_lacks_a_secret_names_the_command(kubelet_message, platform, cli):
+    failure = f"the container cannot be started: {kubelet_message}"
+    given_up = {"given_up": {"revision": 1, "restored": 1, "failure": failure}}
+    for state in (rollout(failure=failure), rollout(waits=failure), given_up):
+        platform.overrides["shop/hello"] = state
+        assert cli("get hello").err == saying("next: kn-lambda secret set shop/hello KEY\n")
+        assert cli("restart hello --timeout 5s").err == saying(": kn-lambda secret set shop/hello KEY\n")
+
+
+@cases(
+    ("a-b/My_fn", None, "KEY", "secret set a-b/My_fn KEY"),
+    ("shop/hello", "function-shop-db", "KEY", "secret set shop/db KEY"),
+    ("shop/hello", "function-bank-db", "KEY", ""),
+    ("shop/hello", SECRET, "tls.key", ""),
+)
+def test_the_command_is_named_only_if_it_writes_that_key(name, secret, key, expected):
+    assert secret_set_command(name, secret or secret_of(name), key) == expected
+
+
+@cases(
+    ({}, "may still wait for its certificate…next: curl"),
+    ({"address_problem": None}, "for anybody\n  next: curl"),
+    (
+        {"address_problem": PENDING},
+        "waits for its certificate: no such host\n  next: kn-lambda get shop/hello --watch",
+    ),
+)
+def test_a_rollout_succeeds_and_reports_a_missing_certificate(fields, expected, platform, cli):
+    platform.states = [running("hello", Configuration(http=True, public=Public()))]
+    platform.overrides["shop/hello"] = {"public_url": "https://shop-hello.fn.example.com", **fields}
+    assert cli("restart hello")[::2] == (0, saying(expected))
