@@ -1,7 +1,6 @@
 """Restarts the functions that use a secret value. Instances read their variables only when they start."""
 
 from argparse import Namespace
-from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
@@ -62,15 +61,6 @@ def restart_consumers(
 def _start(service: Service, restart: Restart, key: str, output: Output) -> None:
     flags = Namespace(reason=f"the secret {key} was changed", id="", plan=False, plan_id="")
     try:
-        if _has_canary(service.get(function_path(restart.name))):
-            restart.result, restart.message = "skipped", "a restart would give its canary all the traffic"
-            _warn(
-                restart,
-                key,
-                f"promote or roll back the canary, then: kn-lambda restart {restart.name}",
-                output,
-            )
-            return
         restart.reply = request_restart(service, restart.name, flags)
     except CommandError as error:
         restart.result, restart.message = "failed", error.message
@@ -86,11 +76,6 @@ def _start(service: Service, restart: Restart, key: str, output: Output) -> None
         _warn(restart, key, f"next, by somebody else: {approve}", output)
     else:
         output.say(f"restarting {restart.name}")
-
-
-def _has_canary(described: Mapping[str, Any]) -> bool:
-    progress = described["rollout"]
-    return bool(progress and progress["stable"] and progress["steps"] and progress["percent"] < 100)
 
 
 def _wait(service: Service, restart: Restart, key: str, deadline: float, output: Output) -> None:

@@ -139,7 +139,6 @@ def test_a_key_that_no_function_references_restarts_nothing(platform, cli):
     (PARKED, {}, "pending_approval", "needs approval (production)…kn-lambda approve plan-1"),
     (RESTARTED, rollout(failure="it crashes"), "failed", "it crashes…kn-lambda logs shop/hello"),
     (RESTARTED, rollout(), "not_ready", "not ready yet…kn-lambda get shop/hello --watch"),
-    (None, rollout(percent=10, steps=[10], stable=1), "skipped", "canary…kn-lambda restart shop/hello"),
 )
 def test_a_restart_that_does_not_succeed_is_a_warning_and_affects_no_other(
     reply, state, result, advice, platform, cli
