@@ -19,6 +19,7 @@ from doctor import (
     network,
     object_storage,
     operators,
+    outdated_wrappers,
     public_addresses,
     secrets_at_rest,
 )
@@ -45,6 +46,8 @@ _CHECKS: Final[Mapping[str, Callable[[Cluster, Sequence[Manifest]], Iterator[Fin
     "storage": object_storage.creations,
     "Secrets at rest": secrets_at_rest.encryption,
     "environment": environment.objects,
+    # Last, because it puts the storage's credentials into this process's environment.
+    "public functions": outdated_wrappers.check,
 }
 
 

@@ -7,7 +7,7 @@ from typing import Any
 
 from automation.events.configuration import Configuration
 from automation.events.scan_policy import Exposure
-from automation.functions import texts
+from automation.functions import public, texts
 from automation.functions.drift import Drift
 from automation.functions.state import Author, Build, Deployment, FunctionState, Handled, Rollout, Trial
 
@@ -33,6 +33,7 @@ def describe(state: FunctionState) -> dict[str, Any]:
         "healed_at": _time(state.healed_at),
         "exposure": _exposure(state.exposed) if state.exposed else None,
         "deceivable": state.is_deceivable,
+        "outdated_wrapper": public.has_outdated_wrapper(state),
         "events": [_event(one) for one in reversed(state.handled)],
     }
 

@@ -56,6 +56,7 @@ class Reason(enum.StrEnum):
     VULNERABLE = "ImageVulnerable"
     DRIFT = "Drifted"
     DECEIVABLE = "RebuildNeeded"
+    OUTDATED_WRAPPER = "WrapperOutdated"
     BUILDING = "Building"
     TRYING = "Trying"
     STARTING = "Starting"
@@ -464,6 +465,14 @@ def _risks(found: Json) -> Iterator[Condition]:
         title = "Others have changed its objects"
         yield Condition(
             reason=Reason.DRIFT, level=Level.ASKS, title=title, since=drift["found_at"], remedies=(see,)
+        )
+    if found.get("outdated_wrapper"):
+        yield Condition(
+            reason=Reason.OUTDATED_WRAPPER,
+            level=Level.ASKS,
+            title="It is public, and its runtime wrapper is outdated",
+            cause="callers can bypass its authentication until it is built again",
+            remedies=(again,),
         )
     if found.get("deceivable"):
         yield Condition(

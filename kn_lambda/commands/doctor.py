@@ -25,6 +25,7 @@ Hop = tuple[str, bool | None, str, str]
 """A check: subject, success, details and remedy. Without a success it is a note, which fails nothing."""
 
 _SIGNS: Final = {True: ("green", "ok  "), False: ("red", "fail"), None: ("yellow", "note")}
+_NEED_REBUILD: Final = ("RebuildNeeded", "WrapperOutdated")
 _ENVIRONMENT: Final = "platform"
 _LOOK: Final = "in the folder of the environment's program: kn-lambda env doctor"
 _OBJECTS: Final = "ksvc,domainmappings,triggers,pingsources,configmaps,serviceaccounts"
@@ -136,10 +137,10 @@ def _unknown(service: Service, namespace: str) -> Iterator[Hop]:
 
 
 def _functions(service: Service) -> Iterator[Hop]:
-    """Tell what the service has judged to need a person. Only what a direct call can deceive fails here."""
+    """Report the conditions that need a person. Only functions that need a security fix fail the check."""
     for function in all_functions(service):
         for one in conditions.for_people(function.get("status", {}).get("conditions", ())):
-            well = False if one["reason"] == "RebuildNeeded" else None
+            well = False if one["reason"] in _NEED_REBUILD else None
             yield "function", well, f"{name_of(function)}: {one['line']}", _next(one)
     for one in conditions.of_environment(service):
         if one["reason"] != "FunctionsUnknown":  # they are named one by one

@@ -1,0 +1,54 @@
+"""Finds public functions whose images lack the fixes of the current runtime wrapper."""
+
+from collections.abc import Iterator, Sequence
+from typing import Final
+
+from automation.adapters import function_stacks
+from automation.errors import PlatformError
+from automation.events.model import FunctionId
+from automation.function_stacks.function_list import states
+from automation.functions import public
+from automation.settings import AutomationSettings
+from components.manifests.metadata import function_labels
+from components.manifests.service import NAME as SERVICE
+from doctor.cluster import Cluster, Manifest
+from doctor.finding import Finding, State
+from doctor.lost_functions import settings_of
+from doctor.network import named
+from doctor.public_addresses import list_domain_mappings
+
+_SUBJECT: Final = "public functions"
+
+
+def check(cluster: Cluster, manifests: Sequence[Manifest]) -> Iterator[Finding]:
+    """Name each function to rebuild. The state bucket is read only if there are public functions."""
+    service = named(manifests, "Deployment", SERVICE)
+    mappings = list_domain_mappings(cluster, service["metadata"]["namespace"]) if service else []
+    stacks = sorted({FunctionId.labelled(one).stack for one in mappings if _belongs_to_function(one)})
+    if not stacks:
+        return
+    try:
+        outdated = find_outdated(settings_of(manifests), stacks)
+    except (PlatformError, ValueError) as error:
+        found = f"their runtime wrappers cannot be checked without access to the state bucket: {error}"
+        yield Finding(_SUBJECT, State.NOTE, found, "kn-lambda doctor")
+        return
+    for function in outdated:
+        remedy = f"kn-lambda deploy FOLDER --name {function} --force"
+        yield Finding(_SUBJECT, State.MISSING, f"{function} has an outdated runtime wrapper", remedy)
+    if not outdated:
+        yield Finding(_SUBJECT, State.OK, "none has an outdated runtime wrapper")
+
+
+def find_outdated(settings: AutomationSettings, stacks: Sequence[str]) -> list[FunctionId]:
+    """Return the functions of these stacks that need a new build. Raises PlatformError and ValueError."""
+    engine = function_stacks.create(settings)
+    try:
+        recorded = filter(None, states(engine, stacks, len(stacks)))
+        return [state.function for state in recorded if public.has_outdated_wrapper(state)]
+    finally:
+        engine.close(0)
+
+
+def _belongs_to_function(mapping: Manifest) -> bool:
+    return function_labels("", "", "function").keys() <= mapping["metadata"].get("labels", {}).keys()
