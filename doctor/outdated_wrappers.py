@@ -16,20 +16,28 @@ from doctor.finding import Finding, State
 from doctor.lost_functions import settings_of
 from doctor.network import named
 from doctor.public_addresses import list_domain_mappings
+from kubernetes_client.rest import NotFound
+from service.variables import SettingsError
 
 _SUBJECT: Final = "public functions"
 
 
 def check(cluster: Cluster, manifests: Sequence[Manifest]) -> Iterator[Finding]:
     """Name each function to rebuild. The state bucket is read only if there are public functions."""
-    service = named(manifests, "Deployment", SERVICE)
-    mappings = list_domain_mappings(cluster, service["metadata"]["namespace"]) if service else []
+    declared = named(manifests, "Deployment", SERVICE)
+    if declared is None:
+        return
+    namespace = declared["metadata"]["namespace"]
+    mappings = list_domain_mappings(cluster, namespace)
     stacks = sorted({FunctionId.labelled(one).stack for one in mappings if _belongs_to_function(one)})
     if not stacks:
         return
+    secrets = [one for one in manifests if one["kind"] == "Secret"]
     try:
-        outdated = find_outdated(settings_of(manifests), stacks)
-    except (PlatformError, ValueError) as error:
+        # A preview does not know the names of buckets that the stack creates, but the live Deployment does.
+        service = cluster.client.get(f"/apis/apps/v1/namespaces/{namespace}/deployments/{SERVICE}")
+        outdated = find_outdated(settings_of([*secrets, service]), stacks)
+    except (NotFound, PlatformError, SettingsError, ValueError) as error:
         found = f"their runtime wrappers cannot be checked without access to the state bucket: {error}"
         yield Finding(_SUBJECT, State.NOTE, found, "kn-lambda doctor")
         return

@@ -1,0 +1,57 @@
+"""On the local platform a rotated token takes effect, in every function that references it."""
+
+import json
+from urllib.parse import urlsplit
+
+import pytest
+
+from kn_lambda.errors import Exit
+
+pytestmark = pytest.mark.asyncio(loop_scope="session")
+
+OLD, NEW = "old-token-of-the-tests", "new-token-of-the-tests"
+HANDLER = "import os\n\ndef handler(event):\n    return os.environ['TOKEN']\n"
+
+
+@pytest.mark.long
+async def test_a_rotated_token_replaces_the_old_one_without_a_build(kn, session, http, tmp_path):
+    for name, spec in (("guarded", "http: {public: true, tokenFrom: TOKEN}"), ("consumer", "")):
+        (tmp_path / name).mkdir()
+        (tmp_path / name / "handler.py").write_text(HANDLER)
+        (tmp_path / name / "function.yaml").write_text(f"spec:\n  scaling: {{minReplicas: 1}}\n  {spec}\n")
+
+    async def statuses():
+        found = []
+        for token in (OLD, NEW):
+            headers = {"Host": host, "Authorization": f"Bearer {token}"}
+            async with http.get(session.addresses.gateway, headers=headers) as response:
+                found.append(response.status)
+        return found
+
+    assert "secret set demo/guarded TOKEN" in (await kn("deploy guarded --secret TOKEN", Exit.FAILED)).err
+    await kn("get guarded", Exit.UNKNOWN)
+    await kn("secret set guarded TOKEN", keys=OLD.encode())
+    host = urlsplit((await kn("deploy guarded --secret TOKEN")).out.strip()).netloc
+    await kn("deploy consumer --secret TOKEN=function-demo-guarded/TOKEN")
+    assert await statuses() == [200, 401]
+
+    await kn("secret set guarded TOKEN --no-restart", keys=f"{OLD} {NEW}".encode())
+    assert await statuses() == [200, 401]
+    await kn("restart guarded")
+    assert await statuses() == [200, 200]
+
+    restarts = json.loads((await kn("secret set guarded TOKEN -o json", keys=NEW.encode())).out)["restarts"]
+    assert {one["name"]: one["result"] for one in restarts} == {
+        "demo/guarded": "ready",
+        "demo/consumer": "ready",
+    }
+    assert await statuses() == [401, 200]
+    assert NEW in (await kn("invoke consumer {}")).out
+
+    await kn("rollback guarded 1")
+    assert await statuses() == [401, 200]
+    described = json.loads((await kn("get guarded -o json")).out)
+    assert len({one["build_id"] for one in described["revisions"]}) == 1
+    assert described["address_problem"] is None
+    await kn("delete guarded consumer --yes")
+    await kn("secret rm guarded TOKEN")
