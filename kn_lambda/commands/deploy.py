@@ -10,12 +10,12 @@ from typing import Any, Final
 from kn_lambda import function_names, git, rollout
 from kn_lambda.client import Service, function_path, service_of
 from kn_lambda.commands.build import follow_build
+from kn_lambda.commands.missing_secrets import require_secrets
 from kn_lambda.commands.runs_check import suggest_check, tell_waiting
 from kn_lambda.commands.secret import secret_of
 from kn_lambda.errors import CommandError, Exit
 from kn_lambda.function_yaml import manifest_of, variables_of
 from kn_lambda.gitignore import remedy_for_missing
-from kn_lambda.missing_secrets import require_secrets
 from kn_lambda.output import Output
 from kn_lambda.plans import change, told
 

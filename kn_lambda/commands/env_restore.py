@@ -10,9 +10,9 @@ from automation.functions.texts import secret_set_command
 from kn_lambda import restoration
 from kn_lambda.client import Service, service_of, settings_of
 from kn_lambda.commands import env
+from kn_lambda.commands.missing_secrets import find_missing
 from kn_lambda.errors import CommandError, Exit, NotReached
 from kn_lambda.function_names import name_of
-from kn_lambda.missing_secrets import find_missing
 from kn_lambda.output import Output, shown, table
 from kn_lambda.restoration import Plan
 

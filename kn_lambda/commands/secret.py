@@ -13,10 +13,10 @@ from automation.functions.texts import VARIABLE_NAME
 from kn_lambda import conditions, prompts, rollout
 from kn_lambda.client import Service, function_path, path_of, service_of
 from kn_lambda.cluster import Cluster, Conflict
+from kn_lambda.commands.secret_rotation import Restart, find_consumers, restart_consumers
 from kn_lambda.errors import CommandError, Exit
 from kn_lambda.function_names import folder_of
 from kn_lambda.output import Output
-from kn_lambda.secret_rotation import Restart, find_consumers, restart_consumers
 
 _TRIES: Final = 5
 

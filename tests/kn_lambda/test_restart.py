@@ -12,7 +12,7 @@ from automation.events.model import FunctionId
 from automation.function_stacks.function_list import summary
 from automation.functions.description import describe
 from automation.functions.texts import secret_set_command
-from kn_lambda import missing_secrets
+from kn_lambda.commands import missing_secrets
 from kn_lambda.commands.secret import secret_of
 from kn_lambda.errors import Exit
 from tests.automation import worlds
