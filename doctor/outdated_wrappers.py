@@ -5,11 +5,10 @@ from typing import Final
 
 from automation.adapters import function_stacks
 from automation.errors import PlatformError
-from automation.events.model import FunctionId
+from automation.events.model import IDENTIFIED, FunctionId
 from automation.function_stacks.function_list import states
 from automation.functions import public
 from automation.settings import AutomationSettings
-from components.manifests.metadata import function_labels
 from components.manifests.service import NAME as SERVICE
 from doctor.cluster import Cluster, Manifest
 from doctor.finding import Finding, State
@@ -59,4 +58,5 @@ def find_outdated(settings: AutomationSettings, stacks: Sequence[str]) -> list[F
 
 
 def _belongs_to_function(mapping: Manifest) -> bool:
-    return function_labels("", "", "function").keys() <= mapping["metadata"].get("labels", {}).keys()
+    labels = mapping["metadata"].get("labels", {})
+    return all(name in labels for name in IDENTIFIED.split(","))
