@@ -1229,6 +1229,19 @@ components:
           description: The last end of the function's process since the last change, for a day.
         url: {anyOf: [{type: string}, {type: 'null'}]}
         public_url: {type: string, description: 'Its address on the internet, while that leads to it.'}
+        address_problem:
+          description: Why `public_url` does not serve requests yet. Null if it is ready; absent if it was not checked.
+          anyOf:
+          - type: object
+            properties:
+              host: {type: string}
+              waits_for_certificate: {type: boolean}
+              message: {type: string, description: The reason that cert-manager or Knative reports; may be empty.}
+              since: {type: string, format: date-time}
+              overdue: {type: boolean, description: Whether waiting is unlikely to help.}
+            required: [host, waits_for_certificate, message, since, overdue]
+          - {type: 'null'}
+        outdated_wrapper: {type: boolean, description: Whether it is public and needs a new build to get the authentication fixes.}
         events: {type: array, items: {type: object}}
       required: [third_party_id, parser_id, phase, build, revision, revisions, events]
     Trial:
@@ -1258,7 +1271,7 @@ components:
       type: object
       description: How a function is. It is no part of the ETag.
       properties:
-        state: {type: string, description: 'Its phase; `failing` if it is ready while its calls fail, or no events reach it.'}
+        state: {type: string, description: 'Its phase; `failing` if it is ready while its calls fail, no events reach it, or its public address is down.'}
         conditions: &conditions {type: array, items: {$ref: '#/components/schemas/Condition'}, description: 'The worst first; none: all is well.'}
       required: [state, conditions]
       additionalProperties: false
@@ -1422,6 +1435,7 @@ components:
                 description: The plan that waits for approval.
               desired_at: {anyOf: [{type: string, format: date-time}, {type: 'null'}]}
               deceivable: *deceivable
+              secrets: {type: array, items: {type: string}, description: '`SECRET/KEY` of each secret that it references. Absent if there are none.'}
               public_instances: {type: integer, minimum: 1, description: 'Of a public function, the most instances that callers can start.'}
               status: {$ref: '#/components/schemas/Status'}
               failed_calls: {type: integer, minimum: 0, description: 'Failed calls of the last day, but for those that succeeded at last or never reached the handler.'}

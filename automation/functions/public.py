@@ -6,6 +6,7 @@ from typing import Any, Final
 from automation.errors import InvalidEvent
 from automation.events.configuration import Configuration
 from automation.functions import access
+from automation.functions.address_status import check_host_length
 from automation.functions.state import Deployment, FunctionState
 from automation.settings import AutomationSettings
 from automation.source.languages import DOCKERFILE
@@ -58,7 +59,7 @@ def require_guards(decided: FunctionState, settings: AutomationSettings) -> None
     wanted, build = decided.configuration, decided.build
     if wanted.public is None:
         return
-    problems = []
+    problems = check_host_length(decided, settings.functions)
     if not settings.functions.domain:
         problems.append(
             "spec.http.public: this environment has no domain for functions; write `http: {}`, or have "

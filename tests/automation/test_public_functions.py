@@ -84,6 +84,7 @@ def test_a_gate_holds_what_lets_more_callers_in(before, after, gained, world):
 @cases(
     ("", "", PUBLIC, "this environment has no domain for functions"),
     (DOMAIN, "", replace(WITH_TOKEN, env=()), "spec.http.tokenFrom: the function has no variable TOKEN"),
+    (f"{'d' * 54}.com", "", PUBLIC, "has 65 characters, and Knative issues certificates for at most 63"),
     (DOMAIN, "50,tp1=0", PUBLIC, "may have 0 instances together…take `public` away"),
     (DOMAIN, "4,tp2=50", PUBLIC, "wants 10, and its others have 0; set spec.scaling.maxReplicas to 4"),
 )
