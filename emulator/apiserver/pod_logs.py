@@ -7,7 +7,8 @@ import sys
 import time
 from array import array
 from collections import deque
-from collections.abc import AsyncIterator, Callable, Mapping
+from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Mapping
+from typing import NamedTuple
 
 from aiohttp import web
 
@@ -21,14 +22,51 @@ LogSource = Callable[[str, str, str, bool, bool], AsyncIterator[bytes]]
 
 _DEFAULT_CONTAINER = "kubectl.kubernetes.io/default-container"
 _MAX_LOGS = 1000
+RECORD_BYTES = 16 * 1024
+"""containerd stores a longer line as several records, each with its own time."""
+
+
+class _Record(NamedTuple):
+    """A line, or a part of a long one."""
+
+    time: int
+    text: bytes
+    starts_line: bool
+
+
+class _Times:
+    """The times of a log's records in nanoseconds. They are unique, and stay the same on every read."""
+
+    def __init__(self) -> None:
+        self._lines = array("q", [0])
+        self._continuations: dict[tuple[int, int], int] = {}
+        self._last = 0
+
+    def split(self, number: int, line: bytes) -> Iterator[_Record]:
+        """Yield the records of the line with this number."""
+        while number >= len(self._lines):
+            self._lines.append(self._next())
+        yield _Record(self._lines[number], line[:RECORD_BYTES], starts_line=True)
+        for start in range(RECORD_BYTES, len(line), RECORD_BYTES):
+            if (number, start) not in self._continuations:
+                self._continuations[number, start] = self._next()
+            text = line[start : start + RECORD_BYTES]
+            yield _Record(self._continuations[number, start], text, starts_line=False)
+
+    def _next(self) -> int:
+        self._last = max(time.time_ns(), self._last + 1)
+        return self._last
 
 
 class PodLogs:
-    """Sends logs. Their files contain no times, so a line carries the time at which it was first read."""
+    """Sends logs. Their files contain no times, so a record carries the time at which it was first read.
+
+    As in the kubelet, `sinceTime` and `tailLines` select records, not lines. A response may therefore start
+    with the rest of a long line.
+    """
 
     def __init__(self) -> None:
-        self._times: Callable[[str], array[int]] = functools.lru_cache(_MAX_LOGS)(lambda log: array("q", [0]))
-        """The time of each line of a log in nanoseconds, by its number."""
+        self._times: Callable[[str], _Times] = functools.lru_cache(_MAX_LOGS)(lambda log: _Times())
 
     async def send(self, request: web.BaseRequest, pod: Json, source: LogSource) -> web.StreamResponse:
         """Send a container's log as plain text. With `follow`, `tailLines` says nothing."""
@@ -90,16 +128,14 @@ def _since(query: Mapping[str, str]) -> int:
         raise bad_request(f"sinceSeconds or sinceTime: {error}") from None
 
 
-async def _timed(pieces: AsyncIterator[bytes], times: "array[int]") -> AsyncIterator[list[tuple[int, bytes]]]:
-    """Yield the lines of each piece with unique times, which stay the same from reading to reading."""
+async def _timed(pieces: AsyncIterator[bytes], times: _Times) -> AsyncIterator[list[_Record]]:
+    """Yield the records of each piece."""
     number = 0
     async for lines in _lines(pieces):
         left_out = LEFT_OUT.fullmatch(lines[0]) if number == 0 and lines else None
         first = int(left_out[1]) if left_out else number + 1
         number = first + len(lines) - 1
-        while number >= len(times):
-            times.append(max(time.time_ns(), times[-1] + 1))
-        yield list(zip(times[first : number + 1], lines, strict=True))
+        yield [record for each, line in enumerate(lines, first) for record in times.split(each, line)]
 
 
 async def _lines(pieces: AsyncIterator[bytes]) -> AsyncIterator[list[bytes]]:
@@ -112,15 +148,26 @@ async def _lines(pieces: AsyncIterator[bytes]) -> AsyncIterator[list[bytes]]:
 
 
 async def _chosen(
-    pieces: AsyncIterator[list[tuple[int, bytes]]], since: int, tail: int | None, *, stamped: bool
+    pieces: AsyncIterator[list[_Record]], since: int, tail: int | None, *, stamped: bool
 ) -> AsyncIterator[bytes]:
-    last: deque[bytes] = deque(maxlen=tail)
-    async for lines in pieces:
-        last += (_stamp(moment) + line if stamped else line for moment, line in lines if moment >= since)
+    """Yield the selected records. A record gets a timestamp if it starts a line, or the tail."""
+
+    def join(records: Iterable[_Record]) -> bytes:
+        return b"".join(
+            _stamp(record.time) + record.text if stamped and record.starts_line else record.text
+            for record in records
+            if record.time >= since
+        )
+
+    last: deque[_Record] = deque(maxlen=tail)
+    async for records in pieces:
         if tail is None:
-            yield b"".join(last)
-            last.clear()
-    yield b"".join(last)
+            yield join(records)
+        else:
+            last += records
+    if last:  # the kubelet seeks to the tail, and does not know what came before
+        last[0] = last[0]._replace(starts_line=True)
+    yield join(last)
 
 
 def _stamp(moment: int) -> bytes:

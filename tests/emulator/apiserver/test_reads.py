@@ -3,10 +3,11 @@
 import asyncio
 import itertools
 from dataclasses import replace
+from types import SimpleNamespace
 
 import pytest
 
-from emulator.apiserver import etcd
+from emulator.apiserver import etcd, pod_logs
 from emulator.apiserver.tokens import Tokens
 from tests.emulator.apiserver.client import JOBS, RBAC, SIDE, WEB, Api, binding, configmap, job, made
 from tests.emulator.apiserver.running import local_server
@@ -163,6 +164,20 @@ def test_lines_keep_the_time_of_their_first_reading_also_in_a_shortened_log(log)
     shortened = times(b"[2 earlier lines are left out]\n", b"three\nfour\n")
     assert (first, first["three"][4::6][:2]) == (again, "-T")
     assert first["one"] < first["two"] < first["three"] == shortened["three"] < shortened["four"]
+
+
+def test_a_log_may_start_with_the_rest_of_a_long_line_which_has_no_time(log, monkeypatch):
+    clock = itertools.count(1_769_860_800 * 10**9, 10**9)
+    monkeypatch.setattr(pod_logs, "time", SimpleNamespace(time_ns=lambda: next(clock)))
+    start = "x" * pod_logs.RECORD_BYTES
+    log.pieces = [f"{start}rest\ndone\n".encode()]
+    done = "2026-01-31T12:00:02.000000000Z done\n"
+    for query, text in [
+        ({}, f"2026-01-31T12:00:00.000000000Z {start}rest\n{done}"),
+        ({"sinceTime": "2026-01-31T12:00:01Z"}, f"rest\n{done}"),
+        ({"tailLines": 2}, f"2026-01-31T12:00:01.000000000Z rest\n{done}"),
+    ]:
+        assert log(timestamps="true", **query).body == text, query
 
 
 @pytest.fixture
