@@ -15,7 +15,6 @@ _CONTROL = re.compile(r"[\x00-\x08\x0b-\x1f\x7f-\x9f\u2028\u2029]")
 _SECRETS = (
     re.compile(r"-----BEGIN [A-Z ]*PRIVATE KEY-----.*?(?:-----END [A-Z ]*PRIVATE KEY-----|\Z)", re.DOTALL),
     re.compile(r"\b(?:AKIA|ASIA|AROA|AIDA)[A-Z0-9]{16}\b"),
-    re.compile(r"\beyJ[\w-]{8,}\.[\w-]{8,}\.[\w-]*"),
     re.compile(r"\b(?:gh[pousr]_|github_pat_|glpat-|npm_|pypi-|xox[abprs]-)[\w-]{16,}"),
     re.compile(r"(?<=://)[^\s/@:]*:[^\s/@]+(?=@)"),
     re.compile(r"(?i)(?<=bearer )\S+|(?<=basic )[A-Za-z0-9+/=]{8,}"),
@@ -23,6 +22,8 @@ _SECRETS = (
         r"(?i)(?<=x-amz-signature=)[^&\s]+|(?<=x-amz-credential=)[^&\s]+|(?<=x-amz-security-token=)[^&\s]+"
     ),
 )
+_JWT = re.compile(r"\beyJ[\w-]{8,}+(?P<rest>\.[\w-]{8,}+\.[\w-]*)?")
+"""Also matches a first segment that is no token, so that the search does not start again inside it."""
 _USAGE = re.compile(r"^Usage:\n +executor \[flags\]\n.*", re.DOTALL | re.MULTILINE)
 """Kaniko's usage message after some errors. Its 9 KiB would displace the error."""
 _NAMED_SECRET = re.compile(
@@ -37,6 +38,7 @@ def clean(text: str) -> str:
     text = _ANSI.sub("", text.replace("\r\n", "\n").replace("\r", "\n"))
     text = _USAGE.sub("", text)
     text = _CONTROL.sub("", text)
+    text = _JWT.sub(lambda found: MASK if found["rest"] else found[0], text)
     for pattern in _SECRETS:
         text = pattern.sub(MASK, text)
     return _NAMED_SECRET.sub(rf"\g<1>{MASK}", text)

@@ -9,7 +9,7 @@ import enum
 import re
 from dataclasses import dataclass
 
-from monitor.build_log import clean
+from monitor.build_log import READ_LINES, clean
 
 MAX_MESSAGE_CHARACTERS = 500
 MAX_LINE_CHARACTERS = 2000
@@ -53,26 +53,28 @@ class Diagnosis:
     message: str
 
 
-# Compiled only for failed builds: every build has a monitor, and most succeed.
+# Compiled only for failed builds: every build has a monitor, and most succeed. The service searches logs,
+# too, so atomic groups and bounded repetitions keep the time linear.
 _BUILDER = (
     (
         Reason.REGISTRY_ACCESS,
         r"push permission|push(?:ing)? image|failed to push|TOOMANYREQUESTS|no basic auth credentials"
         r"|\becr:|ecr\.[\w-]+\.amazonaws|getting credentials|retrieving (?:remote )?image|MANIFEST_UNKNOWN"
-        r"|/v2/.*(?:40[134]|429|50[0-4]|unauthorized|denied|EOF|refused|reset|timeout|no such host)"
+        r"|^(?>.*?/v2/).*(?:40[134]|429|50[0-4]|unauthorized|denied|EOF|refused|reset|timeout|no such host)"
         r"|(?:unexpected|unsupported) status code (?:401|403|429)"
         r"|\bUNAUTHORIZED\b|\bdenied: ",
     ),
     (
         Reason.S3_ACCESS,
         r"NoSuchKey|NoSuchBucket|InvalidAccessKeyId|SignatureDoesNotMatch|ExpiredToken|NoCredentialProviders"
-        r"|AccessDenied|\bs3\b.*(?:40[134]|forbidden|not found|denied|credential)"
-        r"|(?:getting|downloading|unpacking|retrieving)[^:]*context.*(?:fail|error|40[134]|forbidden|denied)",
+        r"|AccessDenied|^(?>.*?\bs3\b).*(?:40[134]|forbidden|not found|denied|credential)"
+        r"|^(?>.*?(?:getting|downloading|unpacking|retrieving)[^:]{0,200}?context)"
+        r".*(?:fail|error|40[134]|forbidden|denied)",
     ),
     (
         Reason.DOCKERFILE,
-        r"pars(?:e|ing)[^:]*dockerfile|dockerfile pars(?:e|ing)|resolving dockerfile|unknown instruction"
-        r"|dockerfile.*(?:no such file|not found)",
+        r"pars(?:e|ing)[^:]{0,200}dockerfile|dockerfile pars(?:e|ing)|resolving dockerfile"
+        r"|unknown instruction|^(?>.*?dockerfile).*(?:no such file|not found)",
     ),
 )
 """The builder's own messages, one per line. The last match counts."""
@@ -91,22 +93,22 @@ _INSTALLERS = (
     r"^((?:go: )?(?:\S+: )?verifying .+: checksum mismatch)",
     r"^(go: (?!downloading |finding |extracting ).+)(?:\n(server response: .+))?",
     # npm.
-    rf"{_NPM}(Found: .+)\n(?:.*\n)*?{_NPM}((?:Could not resolve|Conflicting peer) dependency:\n.+)",
+    rf"{_NPM}(Found: .+)\n(?:.*+\n){{0,300}}?{_NPM}((?:Could not resolve|Conflicting peer) dependency:\n.+)",
     rf"((?:{_NPM}(?:Missing|Invalid): .+\n)+)",
-    rf"({_NPM}404 .*'.+@.+' .+)",
-    r"^npm \S+ tarball tarball data for (\S+) .*\n(?:.*\n)*?npm \S+ \S+ (integrity checksum failed)",
+    rf"({_NPM}404 (?>.*?')(?>.+?@)(?>.+?' ).+)",
+    r"^npm \S+ tarball tarball data for (\S+) .*\n(?:.*+\n){0,300}?npm \S+ \S+ (integrity checksum failed)",
     rf"{_NPM}(notsup Not compatible .+\n.+ Required: .+\n.+ Actual: .+)",
-    rf"{_NPM}syscall (spawn .+)\n(?:{_NPM}.*\n)*?((?:{_NPM}enoent .+\n)+)",
+    rf"{_NPM}syscall (spawn .+)\n(?:{_NPM}.*+\n){{0,300}}?((?:{_NPM}enoent .+\n)+)",
     rf"({_NPM}Fetching packages .+\n{_NPM}Refusing .+)",
     r"^(\w{0,60}Error(?: \[\w+\])?: .+)\n(?:npm \S+ )?at ",
     rf"({_NPM}(?!code |errno |syscall |path |command |signal |engine |A complete log).+)",
     # yarn and pnpm.
-    r'^YN0028: │ \+"(.+)":\n(?:.*\n)*?YN0028: │ (The lockfile .+)',
+    r'^YN0028: │ \+"(.+)":\n(?:.*+\n){0,300}?YN0028: │ (The lockfile .+)',
     r"^YN0(?!000|002|007|009|013|019|060|085|086)\d{3}: │ (.+)",
     r"^(?!Failed$)(.+)\nFailed$",
-    r"^(error .+: Command failed\.)\n(?:.*\n)*?Output:\n(.+)",
+    r"^(error .+: Command failed\.)\n(?:.*+\n){0,300}?Output:\n(.+)",
     r"^(?:(?:ERR_PNPM_\w+|ENOENT|ERROR)\s{2}|\[(?:ERR_PNPM_\w+|ENOENT|ERROR)\] )(.+)"
-    r"(?:\n(?:.*\n)*?(specifiers in the lockfile .+(?:\n\* .+)*|Expected version: .+\nGot: .+))?",
+    r"(?:\n(?:.*+\n){0,300}?(specifiers in the lockfile .+(?:\n\* .+)*|Expected version: .+\nGot: .+))?",
     # uv.
     r"^cause: (Because .+(?:\nAnd because .+)?)",
     r"^(error: (?:Couldn't parse|Error parsing|The lockfile) .+)(?:\ncause: (.+))?",
@@ -141,9 +143,7 @@ _COMMAND_FAILED = re.compile(r"^(?:error building .*)?\bexit status \d+$")
 _INSTALLS = re.compile(
     r"\b(?:pip3?|uv|npm|yarn|pnpm|corepack) |\bgo (?:mod|build|get|install)\b|subprocess-exited"
 )
-_FRAME = re.compile(
-    r"^[\s│├╰─▶\u00d7➤·]*(?:YN0000: │ \S+ STD(?:OUT|ERR)\s+|\S+ (?:pre|post)?install:\s*)?|\s+$"
-)
+_FRAME = re.compile(r"^[\s│├╰─▶\u00d7➤·]*(?:YN0000: │ \S+ STD(?:OUT|ERR)\s+|\S+ (?:pre|post)?install:\s*)?")
 """Prefixes that tools add to lines."""
 _CAUSE = re.compile(r"^ *(?:╰─▶|Caused by:) (.+(?:\n {6}\S.*)*)", re.MULTILINE)
 """A sentence of uv or pnpm, which may span several lines."""
@@ -163,7 +163,8 @@ def classify(log: str, exit: Exit) -> Diagnosis:
     if exit.reason == "OOMKilled" or exit.code == OOM_EXIT_CODE:
         return Diagnosis(Reason.OOM, f"the build was killed with exit code {exit.code}: out of memory")
     text = _CAUSE.sub(lambda found: f"cause: {' '.join(found[1].split())}", clean(f"{log}\n{exit.message}"))
-    lines = [line for raw in text.split("\n") if (line := _FRAME.sub("", raw)[:MAX_LINE_CHARACTERS])]
+    unframed = (_FRAME.sub("", raw).rstrip()[:MAX_LINE_CHARACTERS] for raw in text.split("\n"))
+    lines = list(filter(None, unframed))[-READ_LINES:]
     # The builder logs more only after a successful command, so the failed command's output is after its last
     # line.
     start = max((number for number, line in enumerate(lines, 1) if _BUILDERS_LOG.match(line)), default=0)
@@ -189,7 +190,7 @@ def _joined(found: re.Match[str], said: str) -> str:
     """Join the lines of a message, and prepend the package unless they name it."""
     lines = _PREFIX.sub("", "\n".join(group.strip() for group in found.groups() if group))
     text = re.sub(r"(?<![.:;,])\n(?!\()", ", ", lines)
-    if version := re.search(r"==(\S+)$", text):
+    if version := re.search(r"==([^\s=]+)$", text):
         python = re.search(rf"(?<= ){re.escape(version[1])} (Requires-Python [^;\n]+)", said)
         return f"{text} ({python[1]})" if python else text
     where = _WHERE.search(said)

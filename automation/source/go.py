@@ -135,7 +135,7 @@ _VERSION: Final = re.compile(r"(?:go)?(\d+\.\d+)")
 
 _CONSTRAINT: Final = re.compile(r"^//go:build[ \t]+([^\r\n]+)", re.MULTILINE)
 _TRUE: Final = re.compile(r"linux|unix|amd64|arm64|gc|timetzdata|go1\.\d+")
-_IMPORT: Final = re.compile(r'^import\b[^"(\n]*(?:"([^"\n]+)"|\(([^)]*)\))', re.MULTILINE)
+_IMPORT: Final = re.compile(r'^import\b[^"(\n]*(?:"([^"\n]+)"|\(([^)]*)\)?)', re.MULTILINE)
 _IMPORTED: Final = re.compile(r'^[^"/\n]*"([^"\n]+)"', re.MULTILINE)
 _PACKAGE: Final = re.compile(r"^[ \t]*package[ \t]+([A-Za-z_][A-Za-z0-9_]*)", re.MULTILINE)
 

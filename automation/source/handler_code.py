@@ -49,7 +49,7 @@ _PYTHON_HANDLER: Final = re.compile(
 _PYTHON: Final = re.compile(
     r"""^(\w+)[ \t]*(?::[^=\n]+)?=[ \t]*(?:\w+\.)*
         (?:FastAPI|Flask|Starlette|Quart|Litestar|Bottle|get_[aw]sgi_application|(?<=falcon\.)App|(?<=asgi\.)App)\(
-    | ^def[ \t]+(\w+)\(\s*\w+[^,()]*,\s*start_response\b
+    | ^def[ \t]+(\w+)\(\s*\w[^,()]*+,\s*start_response\b
     | ^async[ \t]+def[ \t]+(\w+)\(\s*scope\b[^,()]*,\s*receive\b""",
     re.MULTILINE | re.VERBOSE,
 )
@@ -236,7 +236,7 @@ _CALLED: Final = "it is called with the event, or event and context"
 
 _EXPORT: Final = re.compile(
     r"""(?:\bexports\.(\w+)\s*=\s*|\bexport\s+const\s+(\w+)\s*=\s*|\bexport\s+(?=(?:async\s+)?function\s+(\w+)))
-    (?:async\b\s*)?(?:function\b\s*\w*\s*)?\(""",
+    (?:async\b\s*)?(?:function\b\s*+\w*+\s*+)?\(""",
     re.VERBOSE,
 )
 _BODY: Final = re.compile(r"\s*(?:=>|\{)")
@@ -339,7 +339,9 @@ def _arguments(text: str, start: int) -> _Arguments | None:
 _ATTRIBUTES: Final = "envelope|id|source|type|subject|time|data"
 _MAYBE: Final = re.compile(rf"source|envelope|\.(?:{_ATTRIBUTES})\b")
 _UNTYPED: Final = r"(?:[ \t]*:[ \t]*(?:dict|Dict|Mapping|Any|any|unknown|object)\b[^,)=]*)?"
-_COMMENT: Final = re.compile(r"/\*.*?\*/|(?<![:\\])//[^\n]*", re.DOTALL)
+_SLASH_COMMENT: Final = re.compile(r"(?<![:\\])//[^\n]*")
+_COMMENT: Final = re.compile(rf"/\*(?:.*?\*/|(?P<unclosed>.*))|{_SLASH_COMMENT.pattern}", re.DOTALL)
+"""Also matches a `/*` that is never closed, as in a glob, so that the search takes linear time."""
 
 
 def reads_envelope(code: Code, entry: str, handler: str) -> bool:
@@ -352,7 +354,11 @@ def reads_envelope(code: Code, entry: str, handler: str) -> bool:
         return False
     if entry.endswith(".py"):
         return _python_reads(text, name)
-    return _nodejs_reads(text, name) and _nodejs_reads(_COMMENT.sub("", text), name)
+    return _nodejs_reads(text, name) and _nodejs_reads(_COMMENT.sub(_drop_comment, text), name)
+
+
+def _drop_comment(found: re.Match[str]) -> str:
+    return "" if found["unclosed"] is None else _SLASH_COMMENT.sub("", found[0])
 
 
 def _python_reads(text: str, name: str) -> bool:
@@ -368,7 +374,7 @@ def _python_reads(text: str, name: str) -> bool:
 
 def _nodejs_reads(text: str, name: str) -> bool:
     """The argument is that of the function by its name, or of the default export."""
-    function = r"(?:async\b\s*)?(?:function\b\s*\w*\s*)?"
+    function = r"(?:async\b\s*)?(?:function\b\s*+\w*+\s*+)?"
     found = re.search(
         rf"\b(?:{name}\s*[=:]\s*{function}|function\s+{name}\s*|(?:export\s+default|exports\s*=)\s*{function})"
         rf"\(?\s*(\w+){_UNTYPED}\s*(?:[,)]|=>)",

@@ -106,11 +106,11 @@ FROM_ELSEWHERE: Final = re.compile(
 _LIST: Final = re.compile(r"\bexport[ \t]*\{|\bexports[ \t]*=")
 
 _PYTHON_TEXT: Final = re.compile(
-    r'''""".*?"""|\'\'\'.*?\'\'\'|"(?:\\.|[^"\\\n])*"|'(?:\\.|[^'\\\n])*'|#[^\n]*''', re.DOTALL
+    r'''""".*?"""|\'\'\'.*?\'\'\'|"(?:\\.|[^"\\\n])*+"?|'(?:\\.|[^'\\\n])*+'?|#[^\n]*''', re.DOTALL
 )
 """Strings and comments of Python."""
 GO_TEXT: Final = re.compile(
-    r'"(?:\\.|[^"\\\n])*"|`[^`]*`|\'(?:\\.|[^\'\\\n])+\'|//[^\n]*|/\*(?:.*?\*/|.*)', re.DOTALL
+    r'"(?:\\.|[^"\\\n])*+"?|`[^`]*`|\'(?:\\.|[^\'\\\n])++\'?|//[^\n]*|/\*(?:.*?\*/|.*)', re.DOTALL
 )
 """Strings and comments of Go."""
 

@@ -431,10 +431,11 @@ _SYNTAX: Final = re.compile(
 """Enumerations, namespaces, assigned imports and exports, decorators, and properties among arguments."""
 
 TYPES: Final = re.compile(
-    r"""\b(?:im|ex)port\s+type\s+(?:\w+\s*,?\s*)?(?:\{[^}]*\}|\*(?:\s*as\s+\w+)?)?\s*from\s*(['"])[^'"\n]*\1"""
+    r"\b(?:im|ex)port\s++type\s++(?:\w++\s*+,?\s*+)?(?:\{[^{}]*+\}|\*(?:\s*+as\s++\w++)?)?"
+    r"""\s*+from\s*+(['"])[^'"\n]*+\1"""
 )
 """Imports of TypeScript that are gone when the code runs."""
-_NAMES: Final = re.compile(r"""\b(?:im|ex)port\s*(?:\w+\s*,\s*)?\{([^}]*)\}\s*from\s*['"]\.""")
+_NAMES: Final = re.compile(r"""\b(?:im|ex)port\s*(?:\w+\s*,\s*)?\{([^{}]*+)\}\s*from\s*['"]\.""")
 _TYPE_NAMES: Final = re.compile(r"^[ \t]*export[ \t]+(?:interface|type)[ \t]+(\w+)", re.MULTILINE)
 _VALUE_NAMES: Final = re.compile(
     r"^[ \t]*export[ \t]+(?:const|let|var|class|function)[ \t]+(\w+)", re.MULTILINE
