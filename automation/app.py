@@ -3,7 +3,7 @@
 import asyncio
 import datetime
 import time
-from collections.abc import Coroutine, Mapping
+from collections.abc import Coroutine, Iterable, Mapping
 from dataclasses import replace
 from functools import partial
 from typing import Any, Final, cast
@@ -13,6 +13,7 @@ from automation.adapters.kubernetes import DRIFT
 from automation.background.checks import Dependencies
 from automation.background.drift import Action, DriftChecker, Restoration, Restorer
 from automation.background.log_collector import FunctionLogCollector
+from automation.background.task_failures import SharedTaskFailures
 from automation.background.troubles import Troubles
 from automation.builds.history import Builds
 from automation.builds.kept_code import CodeArchive
@@ -67,6 +68,7 @@ from automation.runs import list as run_list
 from automation.runs.calls import Filter
 from automation.runs.list import Runs
 from automation.runs.record import Run
+from automation.runs.redaction import find_masked
 from automation.threads import BoundedExecutor
 from components.manifests import function_connections
 from components.manifests.function_connections import FUNCTIONS
@@ -88,6 +90,7 @@ class Automation:
         settings, clock = parts.settings, parts.clock
         self.parts = parts
         self.periodic_tasks = PeriodicTasks()
+        self.task_failures = SharedTaskFailures(self.periodic_tasks, parts.objects, clock)
         self._events = EventQueues(
             self.carry_out, threads=settings.workers, limit=settings.queue_limit, tracer=parts.tracer
         )
@@ -365,6 +368,10 @@ class Automation:
         return await self._readers.run(
             lambda: self.parts.kept_calls.report(function, trial, with_data=with_data)
         )
+
+    async def find_masked(self, functions: Iterable[FunctionId]) -> frozenset[FunctionId]:
+        """Return the functions whose data needs the `data` permission everywhere. Raises Saturated."""
+        return await self._readers.run(lambda: find_masked(functions, self.state, self.parts.settings))
 
     async def list_plans(self, query: pending_plans.Query) -> pending_plans.Page:
         """Return one page of the plans that wait for approval. Raises PlatformError."""

@@ -22,6 +22,7 @@ from automation.background.checks import (
 from automation.background.drift import DRIFT_SECONDS
 from automation.background.image_scanner import SCAN_SECONDS, ImageScanner
 from automation.background.log_collector import LOCAL_LOG_SECONDS, LOG_SECONDS
+from automation.background.task_failures import SHARE_SECONDS
 from automation.background.troubles import SURVEY_SECONDS, TROUBLE_SECONDS
 from automation.builds.queue import BuildStarter
 from automation.builds.unreported import RECONCILE_SECONDS, UnreportedBuilds
@@ -144,6 +145,7 @@ def _periodic_tasks(automation: Automation, parts: Parts) -> list[PeriodicTask]:
         PeriodicTask("drift", automation.drift.round, DRIFT_SECONDS),
         PeriodicTask("failed calls", automation.troubles.count_calls, TROUBLE_SECONDS),
         PeriodicTask("survey", automation.troubles.survey, SURVEY_SECONDS, automation.troubles.pace),
+        PeriodicTask("task failures", automation.task_failures.round, SHARE_SECONDS),
     ]
     if settings.scans.image:
         tasks.append(PeriodicTask(SCANS, ImageScanner(parts, automation.apply).round, SCAN_SECONDS))

@@ -7,10 +7,11 @@ import logging
 import threading
 import uuid
 from collections.abc import Callable, Iterable
-from concurrent.futures import ThreadPoolExecutor
+from concurrent.futures import Executor, ThreadPoolExecutor
+from contextvars import ContextVar, copy_context
 from dataclasses import dataclass, field, replace
 from types import TracebackType
-from typing import Final, Protocol
+from typing import Final, Protocol, TypeVar
 
 from automation.errors import PlatformError
 from automation.functions.record import UnreadableRecord
@@ -27,7 +28,50 @@ TRIALS: Final = "trials"
 Ended = Callable[[], bool]
 """Returns whether a task should stop."""
 
+FAILING_RUNS: Final = 3
+FAILING_AFTER: Final = datetime.timedelta(minutes=1)
+"""A task keeps failing once it has failed so many runs in a row, for at least so long."""
+
+_ERROR_CHARACTERS: Final = 300
 _LOG: Final = logging.getLogger(__name__)
+_Item = TypeVar("_Item")
+_Result = TypeVar("_Result")
+
+_run_errors: Final = ContextVar[list[str]]("run_errors")
+"""Errors of the current run of a periodic task, including those that `Isolated` has suppressed."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class TaskFailure:
+    """A task that keeps failing."""
+
+    task: str
+    since: str
+    """Time of the first failed run, in RFC 3339."""
+    error: str
+    """The first error of the latest run."""
+
+
+class TaskHealth:
+    """Tracks the failed runs of one task."""
+
+    def __init__(self) -> None:
+        self.failed_runs = 0
+        self.failure: TaskFailure | None = None
+        """Set while the task keeps failing."""
+        self._streak: tuple[datetime.datetime, int] | None = None
+        """Time of the first of the consecutive failed runs, and their number."""
+
+    def record(self, task: str, error: str, now: datetime.datetime) -> None:
+        """Record the end of a run; `error` is empty if it succeeded."""
+        if not error:
+            self.failure = self._streak = None
+            return
+        since, runs = self._streak or (now, 0)
+        self._streak = since, runs + 1
+        self.failed_runs += 1
+        if runs + 1 >= FAILING_RUNS and now - since >= FAILING_AFTER:
+            self.failure = TaskFailure(task=task, since=since.isoformat(), error=error)
 
 
 @dataclass(frozen=True)
@@ -41,6 +85,7 @@ class PeriodicTask:
     """Returns a shorter interval in seconds for the next run; None: the usual one."""
     triggered: asyncio.Event = field(default_factory=asyncio.Event)
     """Set to run the task now."""
+    health: TaskHealth = field(default_factory=TaskHealth)
 
     async def run(self, ended: Ended) -> None:
         """Run the task periodically until cancelled; a failed run is logged.
@@ -56,19 +101,27 @@ class PeriodicTask:
     async def _run(self, thread: ThreadPoolExecutor, ended: Ended) -> None:
         loop = asyncio.get_running_loop()
         while True:
-            try:
-                count = await loop.run_in_executor(thread, self.run_once, ended)
-                _LOG.debug("a round ended", extra={"kl_rounds": self.name, "kl_count": count})
-            except PlatformError as error:
-                _LOG.warning("a round failed", extra={"kl_rounds": self.name, "kl_error": error.message})
-            except Exception:
-                # A defect in one object must not stop the periodic tasks.
-                _LOG.exception("a round failed", extra={"kl_rounds": self.name})
+            await loop.run_in_executor(thread, copy_context().run, self._run_and_record, ended)
             # Events within 0.1 seconds trigger one run.
             await asyncio.sleep(min(self.seconds, TOGETHER_SECONDS))
             with contextlib.suppress(TimeoutError):
                 await asyncio.wait_for(self.triggered.wait(), self.pace() or self.seconds)
             self.triggered.clear()
+
+    def _run_and_record(self, ended: Ended) -> None:
+        errors = list[str]()
+        _run_errors.set(errors)
+        try:
+            count = self.run_once(ended)
+            _LOG.debug("a round ended", extra={"kl_rounds": self.name, "kl_count": count})
+        except PlatformError as error:
+            _LOG.warning("a round failed", extra={"kl_rounds": self.name, "kl_error": error.message})
+            errors.append(_summarize(error))
+        except Exception as error:
+            # A defect in one object must not stop the periodic tasks.
+            _LOG.exception("a round failed", extra={"kl_rounds": self.name})
+            errors.append(_summarize(error))
+        self.health.record(self.name, errors[0] if errors else "", datetime.datetime.now(datetime.UTC))
 
 
 class PeriodicTasks:
@@ -95,6 +148,10 @@ class PeriodicTasks:
         """Do the same from another thread than the event loop's."""
         for task in self._tasks[:1]:
             task.get_loop().call_soon_threadsafe(self.trigger, name)
+
+    def failures(self) -> list[TaskFailure]:
+        """Return the tasks of this process that keep failing."""
+        return [failure for one in self.rounds if (failure := one.health.failure)]
 
     async def close(self) -> None:
         """Stop the tasks; a run in progress ends after its current step."""
@@ -164,7 +221,7 @@ class ReplicaTurn:
 class Isolated:
     """Logs an error with one object instead of raising it: the round goes on, and the next one tries again.
 
-    `about` are the log line's fields.
+    The error makes the current run of a periodic task count as failed. `about` are the log line's fields.
     """
 
     def __init__(self, message: str, **about: str) -> None:
@@ -180,4 +237,18 @@ class Isolated:
             _LOG.warning(self._message, extra={**self._about, "kl_error": str(error)})
         elif isinstance(error, Exception):  # an object that nobody foresaw, or a defect
             _LOG.error(self._message, extra={**self._about, "kl_error": str(error)}, exc_info=error)
+        if isinstance(error, Exception) and (errors := _run_errors.get(None)) is not None:
+            errors.append(_summarize(error, self._message, *self._about.values()))
         return error is None or isinstance(error, Exception)
+
+
+def map_in_context(pool: Executor, work: Callable[[_Item], _Result], items: Iterable[_Item]) -> list[_Result]:
+    """Process items in a thread pool as part of the current run, so that `Isolated` can report to it."""
+    futures = [pool.submit(copy_context().run, work, item) for item in items]
+    return [future.result() for future in futures]
+
+
+def _summarize(error: Exception, *context: str) -> str:
+    """Return an error for any reader. The text of an unexpected error may quote a tenant's data."""
+    text = str(error) if isinstance(error, PlatformError) else type(error).__name__
+    return ": ".join((*context, text))[:_ERROR_CHARACTERS]

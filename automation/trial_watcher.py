@@ -17,7 +17,7 @@ from automation.functions import pods
 from automation.functions.program import keeping_of, trial_job_name
 from automation.functions.state import FunctionState, TrialEnded
 from automation.functions.texts import subject_of
-from automation.functions.verdicts import Verdict, grouped
+from automation.functions.verdicts import Verdict, grouped, summarize_failure
 from automation.parts import Parts
 from automation.periodic_tasks import Isolated
 from automation.runs.calls import Call, odd_first
@@ -118,7 +118,7 @@ class TrialWatcher:
             why = pods.waits(pod) or pods.obstacle(pod["status"]) if pod else self._cluster.refusal(name)
         if not why and pods.job_end(job):
             why = f"it has not ended within {manifests.DEADLINE_SECONDS // 60} minutes"
-        return Verdict(failure=f"the trial could not be made: {why}") if why else None
+        return Verdict(failure=summarize_failure(f"the trial could not be made: {why}")) if why else None
 
     def _reported(self, report: Json | None, state: FunctionState) -> Verdict:
         """Keep what `monitor.trial.caller` has found, and return its verdict."""

@@ -17,7 +17,15 @@ from starlette.applications import Starlette
 from automation.assembly import create
 from automation.ports import OFF, Tracer
 from service.app import create_app
-from service.collectors import Scraped, of_drift, of_durable_runs, of_gates, of_outbox, of_troubles
+from service.collectors import (
+    Scraped,
+    of_drift,
+    of_durable_runs,
+    of_gates,
+    of_outbox,
+    of_periodic_tasks,
+    of_troubles,
+)
 from service.server import run
 from service.settings import Settings, TracingSettings, read
 from service.variables import SettingsError
@@ -44,6 +52,7 @@ def application(settings: Settings) -> Starlette:
     metrics = app.state.metrics
     metrics.watch_state(automation.parts.stacks.is_unsafe)
     metrics.named.register(Scraped(of_troubles, lambda: automation.troubles))
+    metrics.registry.register(Scraped(of_periodic_tasks, lambda: automation.periodic_tasks.rounds))
     if automation.parts.outbox:
         metrics.registry.register(Scraped(of_outbox, automation.parts.outbox.numbers))
     metrics.registry.register(Scraped(of_durable_runs, automation.durable_runs.numbers))

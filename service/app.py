@@ -63,7 +63,7 @@ def create_app(automation: Automation, settings: AppSettings, tracer: Tracer = O
         settings=settings,
         automation=automation,
         cloud_events=CloudEventHandler(automation, metrics, settings, tracer),
-        letters=DeadLetters(settings.dead_letters_url, automation.ends),
+        letters=DeadLetters(settings.dead_letters_url, automation),
         health=health,
         metrics=metrics,
         read=functools.partial(
@@ -93,7 +93,7 @@ def create_app(automation: Automation, settings: AppSettings, tracer: Tracer = O
         endpoints += console_pages.endpoints(console, sessions, rate)
     ports = routing.Ports(functions=settings.durable_port, broker=settings.broker_port)
     read_runs = functools.partial(service.read, limit_bytes=durable_sdk_api.MAX_BYTES)
-    of_aws = durable_sdk_api.endpoints(lambda: automation.durable_runs, read_runs)
+    of_aws = durable_sdk_api.endpoints(automation, read_runs)
     routes = [
         *routing.routes(SERVICE, endpoints, Guard(tokens, rate, sessions, identities).admit, ports),
         *routing.routes(SERVICE, of_aws, durable_sdk_api.admitting(tokens), ports),

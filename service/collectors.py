@@ -1,4 +1,4 @@
-"""Metrics that are read at each scrape: of the outbox, durable runs, plans, drift and functions' troubles."""
+"""Metrics that are read at each scrape: outbox, durable runs, plans, drift, tasks and failing functions."""
 
 import time
 from collections import Counter, OrderedDict
@@ -15,6 +15,7 @@ from automation.durable.runs import Numbers
 from automation.events.model import FunctionId
 from automation.events.model import Kind as EventKind
 from automation.outbox.outbox import OUTCOMES, OutboxStats
+from automation.periodic_tasks import PeriodicTask
 
 MAX_NAMED: Final = 200
 """Series of one metric. Where more functions are in trouble, it is not their own."""
@@ -71,6 +72,19 @@ def of_drift(counts: Mapping[str, int]) -> Iterable[Metric]:
     """Yield the number of drift checks."""
     text = "Drift checks of functions, by outcome: clean, drifted, healed (after drifted), failed."
     yield _by_outcome("knative_lambda_drift_checks", text, counts)
+
+
+def of_periodic_tasks(tasks: Iterable[PeriodicTask]) -> Iterable[Metric]:
+    """Yield the failures of this replica's background tasks; every task has its series from the start."""
+    text = "Runs of a background task that failed, entirely or for some objects."
+    runs = CounterMetricFamily("knative_lambda_background_task_failures", text, labels=("task",))
+    text = "1: the last runs of a background task have all failed, three at least, for a minute or more."
+    failing = GaugeMetricFamily("knative_lambda_background_task_failing", text, labels=("task",))
+    for task in tasks:
+        runs.add_metric((task.name,), task.health.failed_runs)
+        failing.add_metric((task.name,), task.health.failure is not None)
+    yield runs
+    yield failing
 
 
 def of_troubles(found: Troubles) -> Iterable[Metric]:

@@ -11,15 +11,18 @@ from starlette.requests import Request
 from starlette.responses import Response
 
 from automation.adapters.http import DeadLetterClient, DeadLetterResponse
-from automation.calls.calls import ProcessEnds
+from automation.app import Automation
 from automation.calls.messages import start_id
 from automation.dead_letters.letters import SUBSCRIBER_DOWN, DeadLetterQueue
+from automation.dead_letters.redaction import redact_letter
 from automation.errors import DependencyUnavailable, PlatformError
 from automation.runs.record import CALL, Run
 from automation.threads import BoundedExecutor
+from service.data_access import DataAccess
 from service.errors import AccessDenied, NotFound, StateConflict
 from service.request_body import read_body
 from service.request_context import CORRELATION_HEADER
+from service.responses import JSONResponse
 from service.routing import Endpoint
 from service.sessions import RIGHTS_HEADER
 
@@ -46,11 +49,12 @@ _LETTERS: Final = "/api/dlq/letters"
 class DeadLetters:
     """Client of the dead letter service; without a URL there are no dead letters. For one event loop.
 
-    `ends` are those of functions' processes: the dead letter service has no access to the cluster.
+    The dead letter service has no access to the cluster or to functions' records. So this client adds how
+    processes ended, and removes the data that masks protect.
     """
 
-    def __init__(self, url: str, ends: ProcessEnds) -> None:
-        self._ends = ends
+    def __init__(self, url: str, automation: Automation) -> None:
+        self._automation = automation
         self._client = DeadLetterClient(url, connections=_AT_ONCE) if url else None
         self._readers = BoundedExecutor(_AT_ONCE, _WAITING, "requests for dead letters are being answered")
 
@@ -80,9 +84,10 @@ class DeadLetters:
             RIGHTS_HEADER: ",".join(request.state.holder.sorted_rights),
         }
         answer = await self._readers.run(lambda: client.ask(method, target, asked, body))
-        if method == "GET" and answer.status == 200 and target.startswith(f"{_LETTERS}/"):
-            return replace(answer, body=self._explained(answer.body))
-        return answer
+        if method != "GET" or answer.status != 200:
+            return answer
+        visible = await DataAccess.of(self._automation, request).dead_letters(self._explained(answer.body))
+        return replace(answer, body=bytes(JSONResponse(visible).body))
 
     async def probe(self, path: str) -> bytes:
         """Return what the dead letter service tells everybody at a path. Raises PlatformError."""
@@ -96,22 +101,22 @@ class DeadLetters:
             )
         return self._client
 
-    def _explained(self, body: bytes) -> bytes:
+    def _explained(self, body: bytes) -> dict[str, Any]:
         """Return a letter with the reason if its function's process ended over its last delivery.
 
         A proxy answered instead of the function, and knows only that the connection broke off.
         """
-        letter = json.loads(body)
+        letter: dict[str, Any] = json.loads(body)
         receiver, kept_at = letter.get("error_destination"), letter.get("kept_at")
         if letter.get("cause") != SUBSCRIBER_DOWN or not (receiver and kept_at):
-            return body
+            return letter
         name = (urlsplit(receiver).hostname or "").partition(".")[0]
         died = datetime.datetime.fromisoformat(kept_at)
-        end = self._ends.before(name, died)
+        end = self._automation.ends.before(name, died)
         if end is None or died - end.at > _LATEST:
-            return body
+            return letter
         letter["error_data"] = f"the function ended during this call: {end.why}"
-        return json.dumps(letter).encode()
+        return letter
 
     async def _forward(self, request: Request) -> Response:
         body = await read_body(request, limit_bytes=_MAX_BODY_BYTES, timeout_seconds=_BODY_SECONDS)
@@ -145,7 +150,10 @@ async def letter_of(letters: DeadLetters, request: Request, run: Run) -> dict[st
         answer = await letters.ask(request, "GET", target)
     except PlatformError:  # a run is worth showing without its data
         return None
-    return {**json.loads(answer.body), "place": place} if answer.status == 200 else None
+    if answer.status != 200:
+        return None
+    found = json.loads(answer.body)
+    return {**(redact_letter(found) if run.is_redacted else found), "place": place}
 
 
 async def replay(letters: DeadLetters, request: Request, run: Run) -> None:

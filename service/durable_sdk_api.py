@@ -12,14 +12,18 @@ from collections.abc import Awaitable, Callable
 from typing import Any, Final
 
 from starlette.requests import Request
-from starlette.responses import JSONResponse, Response
+from starlette.responses import Response
 
+from automation.app import Automation
 from automation.durable.operations import Refused
 from automation.durable.runs import DurableRuns
 from automation.errors import PlatformError
+from automation.runs.redaction import WITHHELD
+from service.data_access import DataAccess
 from service.doors import Door
 from service.errors import error_body, error_headers
 from service.request_body import ReadBody
+from service.responses import JSONResponse
 from service.routing import Admit, Endpoint
 from service.tokens import RIGHTS, Tokens
 
@@ -35,8 +39,15 @@ _SIGNED: Final = re.compile(r"AWS4-HMAC-SHA256 +Credential=(.+?)/[0-9]{8}/")
 Do = Callable[[Request, bytes], Awaitable[Response]]
 
 
-def endpoints(runs: Callable[[], DurableRuns], read: ReadBody) -> list[Endpoint]:
+def endpoints(automation: Automation, read: ReadBody) -> list[Endpoint]:
     """Return the endpoints."""
+
+    def runs() -> DurableRuns:
+        return automation.durable_runs
+
+    async def is_restricted(request: Request) -> bool:
+        access = DataAccess.of(automation, request)
+        return not access.sees_data and await access.is_restricted(await runs().function_of(_run(request)))
 
     def endpoint(method: str, path: str, do: Do) -> Endpoint:
         async def answer(request: Request) -> Response:
@@ -66,14 +77,15 @@ def endpoints(runs: Callable[[], DurableRuns], read: ReadBody) -> list[Endpoint]
         return JSONResponse(await runs().state(str(request.path_params["arn"]), token, *_page(request)))
 
     async def describe(request: Request, raw: bytes) -> Response:
-        return JSONResponse(await runs().describe(_run(request)))
+        found = await runs().describe(_run(request))
+        return JSONResponse(_redact_execution(found) if await is_restricted(request) else found)
 
     async def history(request: Request, raw: bytes) -> Response:
         asked = request.query_params
         events = await runs().history(_run(request))
         if asked.get("ReverseOrder") == "true":
             events.reverse()
-        if asked.get("IncludeExecutionData") == "false":
+        if asked.get("IncludeExecutionData") == "false" or await is_restricted(request):
             events = [_without_data(event) for event in events]
         first, most = _page(request)
         most = most or 1000
@@ -162,11 +174,19 @@ def _page(request: Request) -> tuple[int, int]:
 def _object(raw: bytes) -> dict[str, Any]:
     try:
         body = json.loads(raw or b"{}")
-    except ValueError as error:
+    except (ValueError, RecursionError) as error:
         raise Refused(f"The body is no JSON: {error}") from error
     if not isinstance(body, dict):
         raise Refused("The body is no JSON object.")
     return body
+
+
+def _redact_execution(execution: dict[str, Any]) -> dict[str, Any]:
+    """Return the description of a run without its input, result and error text."""
+    redacted = {name: value for name, value in execution.items() if name not in ("InputPayload", "Result")}
+    if "Error" in execution:
+        redacted["Error"] = {"ErrorType": execution["Error"].get("ErrorType"), "ErrorMessage": WITHHELD}
+    return redacted
 
 
 def _without_data(event: dict[str, Any]) -> dict[str, Any]:

@@ -6,11 +6,11 @@ from typing import Any, ClassVar, NoReturn
 
 from starlette.exceptions import HTTPException
 from starlette.requests import Request
-from starlette.responses import JSONResponse
 
 from automation.errors import DependencyUnavailable, Fault, PlatformError
 from service.rate_limits import RateLimited
 from service.request_context import RequestContext
+from service.responses import JSONResponse
 
 
 class Unauthorized(PlatformError):

@@ -3,7 +3,7 @@
 from typing import Final
 
 from starlette.requests import Request
-from starlette.responses import JSONResponse, Response
+from starlette.responses import Response
 
 from automation import long_messages, schemas
 from automation.errors import InvalidEvent
@@ -13,6 +13,7 @@ from automation.events.types import BUILD_START, TYPES, convert
 from service import asyncapi, openapi, strict_json
 from service.errors import NotFound
 from service.parts import Service
+from service.responses import JSONResponse
 from service.routing import Endpoint
 
 DOCUMENT_PATH: Final = schemas.PATH + "/{event_type}/{version}"

@@ -7,9 +7,9 @@ from collections.abc import Awaitable, Callable, Mapping
 from typing import Final
 
 from starlette.requests import Request
-from starlette.responses import JSONResponse
 
 from service import VERSION
+from service.responses import JSONResponse
 from service.routing import Endpoint, Handle
 
 REUSE_SECONDS: Final = 10.0

@@ -1515,7 +1515,7 @@ components:
         event: {type: object}
         has_data: {type: boolean, description: Whether the event is kept with the run.}
         data_preview: {anyOf: [{type: string}, {type: 'null'}], description: The beginning of the data of a kept call.}
-        data_withheld: {type: boolean, description: 'Whether it is kept with its data, which needs the right `data`.'}
+        data_withheld: {type: boolean, description: 'Whether its event, result or error text is left out, because it needs the `data` permission.'}
         error: {type: object}
         correlation_id: {anyOf: [{type: string}, {type: 'null'}]}
         trace_id: {anyOf: [{type: string}, {type: 'null'}]}

@@ -4,6 +4,8 @@ import json
 import math
 from typing import Any, Final, NoReturn
 
+from automation.untrusted_json import is_deeper_than
+
 MAX_DEPTH: Final = 64
 """Deepest nesting of objects and lists; far below the interpreter's recursion limit, which varies."""
 
@@ -26,26 +28,12 @@ def loads(text: bytes | str) -> Any:
         raise InvalidJson(_TOO_DEEP) from None
     except ValueError:
         raise InvalidJson("a number has too many digits") from None
-    _check_depth(value)
+    if is_deeper_than(value, MAX_DEPTH):
+        raise InvalidJson(_TOO_DEEP)
     return value
 
 
 _TOO_DEEP: Final = f"nested too deeply; allowed: {MAX_DEPTH} levels"
-
-
-def _check_depth(value: Any) -> None:
-    level: list[Any] = [(value,)]
-    for _ in range(MAX_DEPTH + 1):
-        # Exact types are faster than isinstance: with many small objects, most of the time is spent here.
-        level = [
-            item
-            for parent in level
-            for item in (parent.values() if type(parent) is dict else parent)
-            if type(item) is dict or type(item) is list
-        ]
-        if not level:
-            return
-    raise InvalidJson(_TOO_DEEP)
 
 
 def _unique(pairs: list[tuple[str, Any]]) -> dict[str, Any]:

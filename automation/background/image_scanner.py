@@ -13,14 +13,13 @@ from dataclasses import replace
 from typing import Final
 
 from automation import provenance
-from automation.errors import PlatformError
 from automation.events.model import FunctionId
 from automation.events.scan_policy import COMPLETE, FAILED, Finding, Scan, counted
 from automation.function_stacks.function_list import state_in
 from automation.functions.pods import obstacle
 from automation.functions.state import ImageScanned
 from automation.parts import Parts
-from automation.periodic_tasks import SCANS
+from automation.periodic_tasks import SCANS, Isolated
 from components.manifests import rescan
 from components.manifests.kaniko import as_pods_know
 from monitor import trivy
@@ -71,7 +70,8 @@ class ImageScanner:
         stacks = pod["metadata"]["annotations"][rescan.STACKS].split()
         found = self._reports()
         for stack in stacks:
-            self._record(stack, found)
+            with Isolated("what a scan has found is not recorded", kl_stack=stack):
+                self._record(stack, found)
         self._parts.jobs.delete(rescan.NAME)
         return len(stacks)
 
@@ -153,14 +153,9 @@ class ImageScanner:
             _LOG.warning("an image that runs was not scanned", extra={**extra, "kl_error": scan.message})
             return
         findings = counted(self._policy, scan.findings)
-        try:
-            news = self._apply(state.function, ImageScanned(image=image, findings=findings))
-            if news and findings:
-                extra["kl_findings"] = ", ".join(map(str, findings))
-                _LOG.warning("an image that runs has vulnerabilities", extra=extra)
-        except PlatformError as error:
-            extra["kl_error"] = error.message
-            _LOG.warning("what a scan has found is not recorded", extra=extra)
+        if self._apply(state.function, ImageScanned(image=image, findings=findings)) and findings:
+            extra["kl_findings"] = ", ".join(map(str, findings))
+            _LOG.warning("an image that runs has vulnerabilities", extra=extra)
 
 
 def reports(log: str) -> dict[str, Scan]:

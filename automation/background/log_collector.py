@@ -5,11 +5,12 @@ lines are read, too. A call costs nothing here, a pod that writes one request fo
 another replica had read and not yet stored is read again, as long as the pod exists.
 """
 
+import contextlib
 import datetime
 import threading
 import time
 from collections import defaultdict
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 from typing import Any, Final
@@ -20,7 +21,7 @@ from automation.functions.pods import last_end
 from automation.functions.state import FunctionState
 from automation.logs.lines import SECOND, PodLine
 from automation.logs.sources import DAY, HOUR, KeptLogs, PodLogs, PodReader, restarts_of, revision_of
-from automation.periodic_tasks import ReplicaTurn, ScanCursor
+from automation.periodic_tasks import Isolated, ReplicaTurn, ScanCursor, map_in_context
 from automation.runs.calls import Call, PodCalls, is_durable, tells_calls
 from automation.runs.list import PROCESS_ENDED, FailedCalls, OpenEvents, fewer
 from automation.runs.record import FAILED, Entry
@@ -79,20 +80,22 @@ class FunctionLogCollector:
         self._lock = threading.Lock()
 
     def round(self, ended: Callable[[], bool] = lambda: False) -> int:
-        """Read the new lines of all pods, and return the number of pods. Raises DependencyUnavailable."""
+        """Read the new lines of all pods, and return the number of pods.
+
+        An error with one pod or function affects no other. Raises DependencyUnavailable if pods cannot be
+        listed.
+        """
         with self._lock:
             if not self._turn.is_ours():
                 self._pods.clear()
                 return 0
             present = {pod["metadata"]["name"]: pod for pod in self._logs.pods(None)}
-            errors = self._meet([pod for name, pod in present.items() if name not in self._pods])
-            errors += self._readers.map(lambda pod: pod.read(present, ended), self._pods.values())
-            errors += self._record_failures()
-            errors += self._keep_calls()
-            errors += self._readers.map(lambda pod: pod.flush(self._store), self._pods.values())
+            self._meet([pod for name, pod in present.items() if name not in self._pods])
+            map_in_context(self._readers, lambda pod: pod.read(present, ended), self._pods.values())
+            self._record_failures()
+            self._keep_calls()
+            map_in_context(self._readers, lambda pod: pod.flush(self._store), self._pods.values())
             self._pods = {name: pod for name, pod in self._pods.items() if name in present or pod.waits}
-            if error := next(filter(None, errors), None):
-                raise error
             return len(present)
 
     def close(self) -> None:
@@ -103,23 +106,19 @@ class FunctionLogCollector:
             self._keep_calls(now=True)
             self._readers.shutdown(wait=False, cancel_futures=True)
 
-    def _meet(self, pods: Iterable[Json]) -> list[PlatformError | None]:
-        """Begin to read pods, each behind its last kept line; return the errors of functions to try later."""
-        errors: list[PlatformError | None] = []
+    def _meet(self, pods: Iterable[Json]) -> None:
+        """Begin to read pods, each behind its last kept line. After an error the next round tries again."""
         by_function = defaultdict[FunctionId, list[Json]](list)
         for pod in pods:
-            by_function[FunctionId.labelled(pod)].append(pod)
+            with Isolated("a pod's log cannot be read", kl_pod=pod["metadata"]["name"]):
+                by_function[FunctionId.labelled(pod)].append(pod)
         for function, own in by_function.items():
-            try:
+            with Isolated("a pod's log cannot be read", kl_function=str(function)):
                 state, ends = self._find(function), self._ends(function, own)
-            except PlatformError as error:
-                errors.append(error)
-                continue
-            for pod in own:
-                name = pod["metadata"]["name"]
-                reader = PodReader(self._logs, name, revision_of(state, pod), ends.get(name, 0))
-                self._pods[name] = _Pod(name, function, self._events[function], reader)
-        return errors
+                for pod in own:
+                    name = pod["metadata"]["name"]
+                    reader = PodReader(self._logs, name, revision_of(state, pod), ends.get(name, 0))
+                    self._pods[name] = _Pod(name, function, self._events[function], reader)
 
     def _ends(self, function: FunctionId, pods: Sequence[Json]) -> Mapping[str, int]:
         """Return the time of the last kept line by pod; most have written in the last hour, or are new."""
@@ -134,42 +133,51 @@ class FunctionLogCollector:
                 break
         return ends
 
-    def _keep_calls(self, *, now: bool = False) -> list[PlatformError | None]:
-        """Store the calls of functions whose time has come; those that cannot be stored wait."""
+    def _keep_calls(self, *, now: bool = False) -> None:
+        """Store the calls of functions whose time has come."""
         recent = time.monotonic() - CALLS_SECONDS
         self._kept_at = {function: at for function, at in self._kept_at.items() if at > recent}
         by_function = defaultdict[FunctionId, list[_Pod]](list)
         for pod in (pod for pod in self._pods.values() if pod.calls):
             by_function[pod.function].append(pod)
 
-        def keep(function: FunctionId, pods: Sequence[_Pod]) -> PlatformError | None:
+        def keep(function: FunctionId) -> None:
+            pods = by_function[function]
             if now or function not in self._kept_at or any(pod.is_leaving for pod in pods):
-                try:
+                with _storing("invocations", function, [pod.calls.clear for pod in pods]):
                     self._keep(function, [call for pod in pods for call in pod.calls.calls()])
-                except PlatformError as error:
-                    return error
-                self._kept_at[function] = time.monotonic()
-                for pod in pods:
-                    pod.calls.clear()
-            return None
+                    self._kept_at[function] = time.monotonic()
 
-        return list(self._readers.map(keep, by_function, by_function.values()))
+        map_in_context(self._readers, keep, by_function)
 
-    def _record_failures(self) -> list[PlatformError | None]:
-        """Record the failed calls of this round; those that cannot be recorded wait for the next one."""
+    def _record_failures(self) -> None:
+        """Record the failed calls of this round."""
         by_function = defaultdict[FunctionId, list[_Pod]](list)
         for pod in self._pods.values():
             if pod.failed:
                 by_function[pod.function].append(pod)
-        errors: list[PlatformError | None] = []
-        for pods in by_function.values():
-            try:
+        for function, pods in by_function.items():
+            with _storing("failed invocations", function, [pod.failed.clear for pod in pods]):
                 self._record(fewer(entry for pod in pods for entry in pod.failed))
-                for pod in pods:
-                    pod.failed.clear()
-            except PlatformError as error:
-                errors.append(error)
-        return errors
+
+
+@contextlib.contextmanager
+def _storing(what: str, function: FunctionId, clear: Iterable[Callable[[], None]]) -> Iterator[None]:
+    """Isolate the storing of one function's buffers, and clear them afterwards.
+
+    While storage is unavailable, the buffers wait for the next round. After any other error they are
+    discarded, because the same content would fail again and block all that follows it.
+    """
+    should_retry = False
+    with Isolated(f"{what} cannot be stored", kl_function=str(function)):
+        try:
+            yield
+        except PlatformError:
+            should_retry = True
+            raise
+    if not should_retry:
+        for clear_buffer in clear:
+            clear_buffer()
 
 
 class _Pod:
@@ -194,49 +202,50 @@ class _Pod:
         """Whether something is still to be stored."""
         return bool(self._lines or self.failed or self.calls)
 
-    def read(self, present: Mapping[str, Json], ended: Callable[[], bool]) -> PlatformError | None:
-        """Read new lines; return the error if that fails."""
+    def read(self, present: Mapping[str, Json], ended: Callable[[], bool]) -> None:
+        """Read new lines. After an error the next round continues from the last line that was read."""
         pod = present.get(self._name)
         self.is_leaving = pod is None or "deletionTimestamp" in pod["metadata"]
         if pod is None:
-            return None
+            return
         self._allowed = min(self._allowed + ROUND_CHARACTERS, BURST_CHARACTERS)
-        restarts = restarts_of(pod)
-        self.is_leaving |= restarts > self._restarts
-        self._restarts = restarts
-        try:
+        with Isolated("a pod's log cannot be read", kl_pod=self._name):
+            restarts = restarts_of(pod)
+            self.is_leaving |= restarts > self._restarts
+            self._restarts = restarts
             more = True
             while more and self._allowed > 0 and self._characters <= MAX_CHARACTERS and not ended():
                 lines, more = self._reader.read(restarts)
                 self._add(lines, pod)
-        except PlatformError as error:
-            return error
-        return None
 
-    def flush(self, store: KeptLogs | None, *, now: bool = False) -> PlatformError | None:
-        """Store the lines if it is time; return the error if that fails."""
+    def flush(self, store: KeptLogs | None, *, now: bool = False) -> None:
+        """Store the lines if it is time."""
         due = self._lines and self._lines[0].at <= time.time_ns() - FLUSH_SECONDS * SECOND
         if self._lines and (now or due or self.is_leaving or self._characters > FLUSH_CHARACTERS):
-            try:
+            with _storing("log lines", self.function, [self._clear_lines]):
                 if store:
                     store.put(self.function, self._lines)
-            except PlatformError as error:
-                return error
-            self._lines, self._characters = [], 0
-        return None
+
+    def _clear_lines(self) -> None:
+        self._lines, self._characters = [], 0
 
     def _add(self, lines: Sequence[PodLine], pod: Json) -> None:
-        for entry in self._failures.feed(lines):
-            end = last_end([pod], _EPOCH) if entry.message == PROCESS_ENDED else None
-            message = f"{entry.message}: {end.why}" if end else entry.message
-            is_attempt = entry.kind == FAILED and is_durable(pod)
-            self.failed.append(replace(entry, message=message, is_attempt=is_attempt))
+        self._lines += lines
+        self._characters += sum(len(line.text) + 1 for line in lines)
+        self._allowed -= self._reader.new_bytes
         if tells_calls(pod):
             self.calls.feed(lines, self._reader.kept_calls)
-        self._lines += lines
-        characters = sum(len(line.text) + 1 for line in lines)
-        self._characters += characters
-        self._allowed -= characters + sum(map(len, self._reader.kept_calls))
+        entries = list(self._failures.feed(lines))
+        end = None
+        if any(entry.message == PROCESS_ENDED for entry in entries):
+            with Isolated("a pod's status cannot be parsed", kl_pod=self._name):
+                end = last_end([pod], _EPOCH)
+        for entry in entries:
+            message = (
+                f"{entry.message}: {end.why}" if end and entry.message == PROCESS_ENDED else entry.message
+            )
+            is_attempt = entry.kind == FAILED and is_durable(pod)
+            self.failed.append(replace(entry, message=message, is_attempt=is_attempt))
 
 
 def _nanoseconds(stamp: str) -> int:

@@ -7,6 +7,7 @@ counts although the function's own counters have died with its process.
 import datetime
 import sys
 from collections.abc import Callable, Mapping
+from itertools import takewhile
 from typing import Any, Final, NamedTuple, Self
 
 from automation.calls.calls import ProcessEnds
@@ -15,6 +16,7 @@ from automation.functions.failed_calls import may_go_on
 from automation.functions.state import Phase
 from automation.functions.status import Reason
 from automation.parts import Parts
+from automation.periodic_tasks import Isolated
 from automation.runs.list import Failures
 from automation.runs.record import FAILED
 from components.declarations import Program
@@ -68,10 +70,10 @@ class Troubles:
     def count_calls(self, ended: Callable[[], bool] = lambda: False) -> int:
         """Count failed calls; return of how many functions."""
         found = sorted(self._parts.runs.failures(within=RECENT).items(), key=lambda each: -each[1].count)
-        counts = {
-            function: failures.count if place >= _LOOKED_UP or ended() else self._unmended(function, failures)
-            for place, (function, failures) in enumerate(found)
-        }
+        counts = {function: failures.count for function, failures in found}
+        for function, failures in takewhile(lambda _: not ended(), found[:_LOOKED_UP]):
+            with Isolated("failed invocations cannot be read", kl_function=str(function)):
+                counts[function] = self._unmended(function, failures)
         self.failed_calls = {function: count for function, count in counts.items() if count}
         return len(self.failed_calls)
 

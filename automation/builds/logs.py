@@ -26,8 +26,11 @@ from monitor.build_log import MASK, clean
 MAX_LINE_BYTES: Final = 16 * 1024
 """Most bytes in a line; longer lines are split."""
 
+MAX_KEY_LINES: Final = 256
+"""Lines that are masked after the start of a private key that never ends. An 8192-bit RSA key has 100."""
+
 _BREAK: Final = re.compile(rb"\r\n|\r|\n")
-_OPENS: Final = re.compile(r"-----BEGIN [A-Z ]*PRIVATE KEY-----(?!.*-----END [A-Z ]*PRIVATE KEY-----)")
+_OPENS: Final = re.compile(r"-----BEGIN [A-Z ]*PRIVATE KEY-----")
 _CLOSES: Final = re.compile(r"-----END [A-Z ]*PRIVATE KEY-----")
 _OMITTED: Final = re.compile(r"\[(\d{1,12}) earlier lines are left out\]")
 
@@ -47,7 +50,12 @@ class Lines:
 
     _rest: bytes = b""
     _count: int = 0
-    _in_key: bool = False
+    _key_lines_left: int = 0
+
+    @property
+    def is_in_key(self) -> bool:
+        """Whether the next line continues a private key."""
+        return self._key_lines_left > 0
 
     def feed(self, piece: bytes) -> Iterator[Line]:
         """Add bytes, and yield the lines that are complete."""
@@ -55,8 +63,9 @@ class Lines:
         # The next piece may begin with the line feed that belongs to this carriage return.
         held = data[-1:] if data.endswith(b"\r") else b""
         *whole, rest = _BREAK.split(data[: len(data) - len(held)])
-        while len(rest) > MAX_LINE_BYTES:
-            whole, rest = [*whole, rest[:MAX_LINE_BYTES]], rest[MAX_LINE_BYTES:]
+        if len(rest) > MAX_LINE_BYTES:
+            cut = (len(rest) - 1) // MAX_LINE_BYTES * MAX_LINE_BYTES
+            whole, rest = [*whole, rest[:cut]], rest[cut:]
         self._rest = rest + held
         for raw in whole:
             yield from self._lines(raw)
@@ -76,10 +85,11 @@ class Lines:
 
     def _cleaned(self, text: str) -> str:
         """Return a line with secrets masked, also within a private key of several lines."""
-        if self._in_key:
-            self._in_key = _CLOSES.search(text) is None
+        if self.is_in_key:
+            self._key_lines_left = 0 if _CLOSES.search(text) else self._key_lines_left - 1
             return MASK
-        self._in_key = _OPENS.search(text) is not None
+        if _OPENS.search(_CLOSES.split(text)[-1]):
+            self._key_lines_left = MAX_KEY_LINES
         return clean(text)
 
 

@@ -19,6 +19,7 @@ from automation.errors import DependencyUnavailable, PlatformError, StackBusy
 from automation.events.model import FunctionId, Priority
 from automation.functions.build_queue import BuildJob, BuildQueue
 from automation.functions.pods import job_end
+from automation.periodic_tasks import Isolated
 from automation.ports import Admissions, BuildObserver, Reservation
 from automation.settings import Limits
 from components.manifests import kaniko
@@ -295,6 +296,11 @@ class BuildStarter:
 
     def _started(self, function: FunctionId, job_name: str) -> bool | None:
         """Start a build; return False if it is not queued any more, None to retry it in the next run."""
+        with Isolated("a build cannot begin", kl_function=str(function), kl_job=job_name):
+            return self._start(function, job_name)
+        return False
+
+    def _start(self, function: FunctionId, job_name: str) -> bool | None:
         extra = {"kl_function": str(function), "kl_job": job_name}
         try:
             started = self._admit(function, job_name)

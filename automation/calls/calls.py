@@ -30,6 +30,7 @@ from automation.functions.replies import ACCEPTED, nothing_planned
 from automation.functions.state import Deployment, FunctionState
 from automation.outbox.cloudevents import Message
 from automation.outbox.outbox import EventRefused, EventSink
+from automation.periodic_tasks import Isolated
 from automation.ports import Objects
 from automation.threads import BoundedExecutor
 
@@ -192,10 +193,11 @@ class ProcessEnds:
         with self._lock:
             for pod in pods:
                 name = pod["metadata"].get("labels", {}).get(_SERVICE, "")
-                for end in ends(pod):
-                    known = self._ends.setdefault(name, deque(maxlen=_EACH))
-                    if end.at not in [one.at for one in known]:
-                        known.append(end)
+                with Isolated("a pod's status cannot be parsed", kl_pod=pod["metadata"].get("name", "")):
+                    for end in ends(pod):
+                        known = self._ends.setdefault(name, deque(maxlen=_EACH))
+                        if end.at not in [one.at for one in known]:
+                            known.append(end)
 
 
 # Calls functions: through the Broker, or directly if the sender waits for the response.

@@ -6,6 +6,7 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import replace
 from typing import Any, Final, NamedTuple, Protocol
 
+from automation import untrusted_json
 from automation.calls.calls import require_deployment
 from automation.calls.messages import FAILS, request
 from automation.errors import FunctionNotReady, InvalidEvent, Saturated
@@ -405,14 +406,13 @@ def end_of(job: Json, pod: Json | None, answer: Json | None) -> End:
     assert found is not None
     at = datetime.datetime.fromisoformat(found["lastTransitionTime"])
     if answer:
-        try:
-            told = json.loads(answer["body"])
-        except ValueError:
-            told = {}
+        body = untrusted_json.loads_or_text(answer["body"])
+        told = body if isinstance(body, dict) else {}
         if answer["status"] < FAILS:
-            result = told.get("result", told)
-            return End(at, "", result=json.dumps(result.get("body") if "body" in result else result))
-        error = told.get("error") or {}
+            result = told.get("result", body)
+            is_wrapped = isinstance(result, dict) and "body" in result
+            return End(at, "", result=json.dumps(result["body"] if is_wrapped else result))
+        error = told["error"] if isinstance(told.get("error"), dict) else {}
         message = str(error.get("message") or f"the function answered {answer['status']}")
         # The runtime does not know that it runs in a Job, whose limit is another.
         message = message.replace("(spec.timeoutSeconds)", "(spec.jobs.timeoutSeconds)")

@@ -183,7 +183,7 @@ def _content(body: bytes) -> Any:
     """Return a body as JSON, or as text if it is no JSON."""
     try:
         return json.loads(body) if body else None
-    except ValueError:
+    except (ValueError, RecursionError):
         return body.decode("utf-8", "replace")
 
 

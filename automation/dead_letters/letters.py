@@ -75,6 +75,7 @@ _BY_NAME: Final[Mapping[str, str]] = {
     "not_found": NOT_FOUND,
 }
 """Causes by a function's `error.code`, and by the service's `error_type` where its status says less."""
+_STATUS: Final = re.compile(r"-?[0-9]{1,9}")
 _ERROR: Final = re.compile(rb'"error" ?: ?{"code" ?: ?"(\w+)"|"error_type" ?: ?"(\w+)"')
 """Quotes inside of texts are escaped, so no text of a sender fits."""
 
@@ -100,7 +101,7 @@ def cause_of(attributes: Mapping[str, str]) -> str:
     if named := _named(attributes.get("knativeerrordata", "")):
         return named
     code = attributes.get("knativeerrorcode", "")
-    if not code.lstrip("-").isdecimal() or len(code) > 9:
+    if not _STATUS.fullmatch(code):
         return UNKNOWN
     status = int(code)
     if status < 100:
@@ -168,7 +169,7 @@ class Letter:
     def reason(self) -> str:
         """Reason, one of REASONS, from the HTTP status of the last delivery."""
         code = self.attributes.get("knativeerrorcode", "")
-        if not code.lstrip("-").isdecimal():
+        if not _STATUS.fullmatch(code):
             return UNDELIVERED
         status = int(code)
         return RETRIES_EXHAUSTED if is_worth_a_retry(status) else REJECTED

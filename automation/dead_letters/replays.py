@@ -23,6 +23,7 @@ from automation.dead_letters.letters import (
 )
 from automation.dead_letters.views import (
     CATEGORIES,
+    MAX_NAMED,
     TRANSIENT,
     NotReplayable,
     Query,
@@ -34,8 +35,6 @@ from automation.dead_letters.views import (
 
 MAX_HELD_BYTES: Final = 16 * 1024 * 1024
 """Maximum size of the bodies in memory at one time; further letters wait for the next call."""
-_NAMED: Final = 6
-"""Maximum number of subjects, and of types, listed for a group: a queue may hold thousands."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -128,7 +127,7 @@ class Group:
         if kept.kept_at:
             self.times = [min([*self.times, kept.kept_at]), max([*self.times, kept.kept_at])]
         for names, name in ((self.subjects, "subject"), (self.types, "type")):
-            if len(names) < _NAMED and kept.attributes.get(name, "") not in ("", *names):
+            if len(names) < MAX_NAMED and kept.attributes.get(name, "") not in ("", *names):
                 names.append(kept.attributes[name])
 
     def document(self) -> dict[str, Any]:

@@ -9,6 +9,7 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from typing import Any, Final
 
+from automation import untrusted_json
 from automation.dead_letters import letters
 from automation.dead_letters.letters import (
     EXPLANATIONS,
@@ -55,6 +56,9 @@ WORDS: Final[Mapping[str, str]] = {
 }
 """Each cause in people's words."""
 CAUSES: Final = tuple(WORDS)
+
+MAX_NAMED: Final = 6
+"""Maximum number of subjects, and of types, listed for a cause: a queue may hold thousands."""
 
 _ADDED: Final = EXPLANATIONS | {REFUSAL}
 """Attributes that a replay removes. A replayed function response must not bring the event in it here
@@ -230,7 +234,8 @@ def _identity(attributes: Mapping[str, str], message: Message) -> str:
 
 def _restored(body: bytes, added: Mapping[str, str]) -> bytes:
     document = {name: value for name, value in json.loads(body).items() if name not in _ADDED}
-    return json.dumps({**document, **added}, ensure_ascii=False, separators=(",", ":")).encode()
+    text = json.dumps({**document, **added}, ensure_ascii=False, separators=(",", ":"))
+    return text.encode("utf-8", "backslashreplace")  # an unpaired surrogate stays the JSON escape that it was
 
 
 def _explained(encoded: str) -> str | None:
@@ -419,7 +424,4 @@ def _decoded(encoded: Any) -> Any:
 
 
 def _parsed(text: str) -> Any:
-    try:
-        return json.loads(text)
-    except (ValueError, RecursionError):
-        return text or None
+    return untrusted_json.loads_or_text(text) if text else None

@@ -38,6 +38,7 @@ from automation.errors import FunctionNotReady
 from automation.events.model import EventMeta, FunctionId, Invocation, JsonText
 from automation.events.types import NEWER
 from automation.functions.state import Deployment, FunctionState
+from automation.runs.redaction import redact_error
 from automation.threads import BoundedExecutor
 
 # What other code makes of a run, by replays of it without effects.
@@ -53,9 +54,11 @@ _OVER: Final = {(WAIT, STARTED): SUCCEEDED, (STEP, PENDING): READY}
 _NEVER: Final = 4_102_444_800.0
 """When that is for the SDK, in the year 2100: it would ask again for what is due."""
 _OTHER: Final = re.compile(
-    r"""\b(type|name) (?:checkpoint=)?(?:'.*?'|".*?"|None),?(?: but got| current=) ?('.*?'|".*?"|None)"""
+    r"""\b(type|name) (?:checkpoint=)?(?:'.{0,256}?'|".{0,256}?"|None),?"""
+    r"""(?: but got| current=) ?('.{0,256}?'|".{0,256}?"|None)"""
 )
 """How the SDKs for Python and JavaScript say that there is another operation than before."""
+_MESSAGE_CHARACTERS: Final = 2000
 _UNNAMED: Final = ("None", '"undefined"')
 _PLACE: Final = re.compile(r"""\b(?:id=|step )['"]([0-9a-f-]+)['"]""")
 
@@ -111,6 +114,18 @@ def judge(run: Execution, replays: Sequence[Mapping[str, Any]]) -> Verdict:
     return Verdict(Kind.CONTINUES, _named(following[0]["type"], following[0]["name"]) if following else "")
 
 
+def redact_report(report: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the report of a check without the error texts of its replays, which may quote event data."""
+
+    def redact(row: Mapping[str, Any]) -> Mapping[str, Any]:
+        kind, why = row["verdict"], row["why"]
+        if kind in (Kind.CONTINUES, Kind.SKIPS) or Verdict(kind, why) in _OWN or _RENAMED.fullmatch(why):
+            return row
+        return {**row, "why": redact_error(why)}
+
+    return {**report, "verdicts": list(map(redact, report["verdicts"]))}
+
+
 def _outcome(replay: Mapping[str, Any]) -> tuple[Any, ...]:
     """Return how a replay ended; branches reach what is next in any order."""
     return replay["status"], replay["error"], sorted((one["type"], one["name"]) for one in replay["next"])
@@ -153,7 +168,7 @@ def _replayed_call(run: Execution, changes: Mapping[str, Mapping[str, Any]]) -> 
 
 def _told(run: Execution, error: Mapping[str, Any]) -> str:
     """Return an error for people; if operations do not fit, both of them."""
-    message = str(error.get("ErrorMessage") or "")
+    message = str(error.get("ErrorMessage") or "")[:_MESSAGE_CHARACTERS]
     now = {kind: "" if text in _UNNAMED else text[1:-1] for kind, text in _OTHER.findall(message)}
     place = _PLACE.search(message)
     if not (now and place):
@@ -190,6 +205,12 @@ _TOO_LONG: Final = Verdict(Kind.UNCHECKED, "what it has recorded is too long for
 _NOT_DURABLE: Final = Verdict(Kind.UNCHECKED, "the newest revision is not durable")
 _OTHERS_DIFFER: Final = Verdict(Kind.UNCHECKED, "others with the same steps differ")
 _CHANGED: Final = Verdict(Kind.UNCHECKED, "something has happened to it meanwhile")
+
+_NO_TIME: Final = Verdict(Kind.UNCHECKED, "there was no time left")
+_OWN: Final = (_TOO_LONG, _NOT_DURABLE, _OTHERS_DIFFER, _CHANGED, _NO_TIME)
+_OPERATION: Final = r'(?:[a-z ]{1,20} "[^"]*"|a [a-z ]{1,40})'
+_RENAMED: Final = re.compile(f"{_OPERATION} is {_OPERATION} now")
+"""The platform's own description of a changed step."""
 
 
 class _Waiting(NamedTuple):
@@ -393,6 +414,6 @@ def _listed(found: Sequence[_Checked], left: int) -> list[dict[str, Any]]:
         for verdict, runs in sorted(alike.items(), key=lambda item: -len(item[1]))
     ]
     if left:
-        rest = {"verdict": Kind.UNCHECKED, "why": "there was no time left", "count": left}
+        rest = {"verdict": _NO_TIME.kind, "why": _NO_TIME.why, "count": left}
         rows.append({**rest, "revisions": [], "runs": [], "mixed_up": False})
     return rows

@@ -351,7 +351,7 @@ def _value(result: str | None) -> Any:
     """Return a result, which is JSON unless the handler serializes it in its own way."""
     try:
         return json.loads(result or "null")
-    except ValueError:
+    except (ValueError, RecursionError):
         return result
 
 
@@ -371,14 +371,16 @@ def _outcome(answered: FunctionResponse, *, durable: bool) -> Outcome:
         return Outcome(is_unreached=True)
     try:
         told = json.loads(answered.body)
-    except ValueError:
+    except (ValueError, RecursionError):
         told = {}
-    error = told.get("error") if isinstance(told, dict) else None
+    if not isinstance(told, dict):
+        told = {"result": told}
+    error = told.get("error")
     if answered.status >= 300 or error:
-        error = error or {"message": f"the function answered {answered.status}"}
+        error = error if isinstance(error, dict) else {"message": error}
         problem = {
             "ErrorType": str(error.get("code", "RUNTIME_ERROR")),
-            "ErrorMessage": str(error["message"]),
+            "ErrorMessage": str(error.get("message") or f"the function answered {answered.status}"),
         }
         return Outcome(error=problem) if durable else Outcome({"Status": FAILED, "Error": problem})
     result = told.get("result", told)

@@ -8,6 +8,8 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field, fields
 from typing import Any, Final, Self
 
+from automation import untrusted_json
+
 # Limits of durable runs: their operations, what these return, and how long they wait.
 
 MOST_OPERATIONS: Final = 30_000
@@ -197,7 +199,7 @@ class Update:
         kind, action, payload = data.get("Type"), data.get("Action"), data.get("Payload")
         if not isinstance(data.get("Id"), str) or not 1 <= len(data["Id"]) <= 64:
             raise Refused("Id: a text of 1 to 64 characters is required.")
-        if kind not in _ACTIONS or action not in _ACTIONS[kind]:
+        if not (isinstance(kind, str) and isinstance(action, str) and action in _ACTIONS.get(kind, ())):
             raise Refused(f"Invalid action {action!r} for an operation of type {kind!r}.")
         if payload is not None and not isinstance(payload, str):
             raise Refused("Payload is a text.")
@@ -231,6 +233,8 @@ def checked_error(error: Any) -> Json | None:
     """Return an error as AWS's API has it. Raises Refused."""
     if error is not None and not isinstance(error, dict):
         raise Refused("An error is an object with ErrorType and ErrorMessage.")
+    if untrusted_json.is_deeper_than(error, untrusted_json.MAX_DEPTH):
+        raise Refused(f"An error is nested too deeply; allowed: {untrusted_json.MAX_DEPTH} levels.")
     if error and len(json.dumps(error)) > MAX_PAYLOAD_BYTES:
         raise Refused(f"Error object size must be less than {MAX_PAYLOAD_BYTES} bytes.")
     return error
@@ -262,8 +266,8 @@ def _seconds(options: Json, name: str, least: int) -> int:
 def plain(text: str | None) -> Any:
     """Return the value of a recorded text: JSON, as the SDKs write it; else the text."""
     try:
-        return _value(json.loads(text or "null"))
-    except (ValueError, RecursionError):
+        return _value(untrusted_json.loads(text or "null"))
+    except ValueError:
         return text
 
 

@@ -11,6 +11,7 @@ from dataclasses import dataclass
 from functools import partial
 from typing import Any, Final, NamedTuple, Protocol, TypeVar
 
+from automation import untrusted_json
 from automation.durable.journal import OpenRun, OpenRuns
 from automation.durable.operations import (
     CALLBACK,
@@ -140,7 +141,7 @@ class Step:
 def describe_steps(run: Execution) -> dict[str, Any]:
     """Return a run's data and steps as JSON, how long it may take and is kept, and where it stands."""
     return {
-        "data": json.loads(run.operations[run.id].input or "null"),
+        "data": untrusted_json.loads_or_text(run.operations[run.id].input or "null"),
         "steps": list(map(vars, steps_of(run))),
         "ends_at": _time(run.ends_at),
         "retention_days": run.origin["retention_days"],
@@ -372,7 +373,7 @@ class DurableRuns:
         elif outcome == "fail":
             try:
                 error = checked_error(json.loads(body or b"{}"))
-            except ValueError as problem:
+            except (ValueError, RecursionError) as problem:
                 raise Refused(f"The error is no JSON: {problem}") from problem
         await self._handlers.run(lambda: self._runs.answer(callback, outcome, payload, error))
 
@@ -450,6 +451,11 @@ class DurableRuns:
     async def describe(self, run: str) -> dict[str, Any]:
         """Return a run as AWS's GetDurableExecution has it."""
         return await self._handlers.run(lambda: self._runs.read(run, _described))
+
+    async def function_of(self, run: str) -> FunctionId:
+        """Return the function of a run."""
+        origin = await self._readers.run(lambda: self._runs.read(run, lambda found: found.origin))
+        return FunctionId(*origin["function"])
 
     async def history(self, run: str) -> list[dict[str, Any]]:
         """Return the events of a run as AWS's GetDurableExecutionHistory has them."""

@@ -1,11 +1,13 @@
 """What a trial has found, as a function's record has it: numbers and places, but no values of calls. Pure."""
 
 import math
+import re
 from collections import Counter
 from collections.abc import Iterable
 from dataclasses import dataclass
 from typing import Any, Final
 
+from automation.functions.error_texts import error_class
 from monitor.trial.comparison import DIFFERS, FAILS, MENDED, SAME, UNJUDGED
 
 _SAYS: Final = {
@@ -18,6 +20,16 @@ _SAYS: Final = {
 _GROUPS: Final = 4
 """Ways to differ or to fail that are recorded, of each kind; the report has all."""
 _CHARACTERS: Final = 300
+_ANY_ERROR: Final = "an error"
+_OWN_ERRORS: Final = ("the function's process ended", "ENDED")
+"""Errors that `monitor.trial.caller` reports in place of a function."""
+_NOT_MADE: Final = "the trial could not be made: "
+_PLACE: Final = re.compile(r" in (?P<file>[\w./@-]{1,200}\.(?:py|go|[cm]?[jt]sx?)), line \d{1,9}\Z")
+_URL_PATH: Final = re.compile(r"(://)(?:[^/\s@]*+@)?([^/?\s]*+).*", re.DOTALL)
+_FIELD: Final = re.compile(r"(?:[A-Za-z_$][A-Za-z_$-]{0,40}+\d{0,3}+[A-Za-z_]{0,20}+|\[\])(?:\[\])*+")
+"""A key that looks like a field name. Addresses, ids and numbers that a response uses as keys do not."""
+_SECTION: Final = re.compile(r"(\b(?:\d+|call) (?:differs? \(|fails?: |(?:is|are) not judged: ))")
+_SECTION_END: Final = re.compile(r"\)?(?:, and others)?(?:, |; it is slower: \d+ ms instead of \d+ ms)?\Z")
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -28,7 +40,10 @@ class Group:
     """One of the kinds of `monitor.trial.comparison`."""
     calls: int
     what: str = ""
-    """Fields that differ, or an error with its place; empty: nothing, or several things."""
+    """Fields that differ, or an error's class and place; empty: nothing, or several things.
+
+    Records of 0.2.0 have the error's text here, so it is shown only through `summarize`.
+    """
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -57,7 +72,7 @@ class Verdict:
     def text(self) -> str:
         """All of it in one sentence."""
         if not self.groups:
-            return self.failure or f"not judged: {self.unjudged}"
+            return summarize_failure(self.failure) or f"not judged: {self.unjudged}"
         calls = sum(one.calls for one in self.groups)
         said = ", ".join(self._of(kind) for kind in _SAYS if self._count(kind))
         whole = (
@@ -73,7 +88,8 @@ class Verdict:
         return sum(one.calls for one in self.groups if one.kind == kind)
 
     def _of(self, kind: str) -> str:
-        count, whats = self._count(kind), [one.what for one in self.groups if one.kind == kind]
+        count = self._count(kind)
+        whats = list(dict.fromkeys(summarize(kind, one.what) for one in self.groups if one.kind == kind))
         said = f"{count} {_SAYS[kind][count > 1]}"
         if kind in (SAME, MENDED):
             return said
@@ -86,7 +102,51 @@ class Verdict:
 def grouped(findings: Iterable[tuple[str, str]]) -> tuple[Group, ...]:
     """Return the groups of calls, each of which is given by its kind and `what`; the largest first."""
     groups, seen = Counter[tuple[str, str]](), Counter[str]()
-    for (kind, what), calls in Counter(findings).most_common():
+    summaries = ((kind, summarize(kind, what)) for kind, what in findings)
+    for (kind, what), calls in Counter(summaries).most_common():
         seen[kind] += 1
         groups[kind, what[:_CHARACTERS] if seen[kind] <= _GROUPS else ""] += calls
     return tuple(Group(kind=kind, what=what, calls=calls) for (kind, what), calls in groups.items())
+
+
+def summarize(kind: str, what: str) -> str:
+    """Return a finding without event data: field names, or an error's class and place. Idempotent."""
+    if not what:
+        return ""
+    if kind == DIFFERS:
+        return ", ".join(dict.fromkeys(map(_summarize_field, what.split(", "))))
+    if kind == UNJUDGED:
+        # The reason is the platform's own text. It ends with a URL, or is followed by an error.
+        reason, _, message = what.partition(": ")
+        name = error_class(message)
+        return _URL_PATH.sub(r"\1\2", reason) + (f": {name}" if name else "")
+    place = _PLACE.search(what)
+    message, file = (what[: place.start()], place["file"]) if place else (what, "")
+    name = message if message in _OWN_ERRORS else error_class(message, file) or _ANY_ERROR
+    return name + (place[0] if place else "")
+
+
+def summarize_failure(failure: str) -> str:
+    """Return why a trial failed, without the text of an exception in the program that replays the calls."""
+    name = error_class(failure.removeprefix(_NOT_MADE)) if failure.startswith(_NOT_MADE) else ""
+    return _NOT_MADE + name if name else failure
+
+
+def summarize_plan_line(line: str) -> str:
+    """Return a line of a pending plan without error texts: 0.2.0 stored whole verdicts in these lines."""
+    about, separator, verdict = line.partition(": ")
+    if about != "calls":
+        return line
+    start, *sections = _SECTION.split(verdict)
+    parts = [about, separator, summarize_failure(start)]
+    for heading, text in zip(sections[::2], sections[1::2], strict=True):
+        kind = DIFFERS if heading.endswith("(") else UNJUDGED if "judged" in heading else FAILS
+        end = _SECTION_END.search(text)
+        assert end is not None  # the pattern also matches nothing
+        ending = end[0] if kind == DIFFERS else end[0].removeprefix(")")
+        parts += [heading, summarize(kind, text[: len(text) - len(ending)]), ending]
+    return "".join(parts)
+
+
+def _summarize_field(path: str) -> str:
+    return path if path == "the answer" or all(map(_FIELD.fullmatch, path.split("."))) else "…"

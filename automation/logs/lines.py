@@ -7,8 +7,10 @@ import re
 from collections import defaultdict, deque
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
+from functools import cached_property
 from typing import Any, Final, NamedTuple
 
+from automation import untrusted_json
 from automation.functions import texts
 
 # What a line says to people, for terminal, console and runs alike.
@@ -16,7 +18,7 @@ from automation.functions import texts
 _HANDLED: Final = "the event was handled"
 _NOT_HANDLED: Final = "the event was not handled"
 """A runtime's last line for a call has one of these."""
-_OF_A_RUNTIME: Final = '{"timestamp":'
+RECORD_START: Final = '{"timestamp":'
 """How all lines of the runtimes begin."""
 QUIET: Final = ("", "debug", "info")
 """Levels that report no error."""
@@ -67,10 +69,10 @@ def parts_of(raw: str) -> tuple[str, Mapping[str, Any] | None]:
 
     Code that prints without a line end, as progress bars do, has the runtime's next line follow in the same.
     """
-    for start in dict.fromkeys((0, raw.rfind(_OF_A_RUNTIME))):
+    for start in dict.fromkeys((0, raw.rfind(RECORD_START))):
         if start >= 0 and raw.startswith("{", start):
-            with contextlib.suppress(ValueError, RecursionError):
-                return raw[:start], json.loads(raw[start:])
+            with contextlib.suppress(ValueError):
+                return raw[:start], untrusted_json.loads(raw[start:])
     return raw, None
 
 
@@ -107,8 +109,8 @@ def _call(told: Mapping[str, Any]) -> str:
         name = str(event.get("id") or "")
     name = _UUID.sub(r"\1", name)[:_NAME_CHARACTERS]
     what = f"{texts.call_kind(str(event.get('type') or 'parser.start'))} {name}".strip()
-    ms = call.get("duration_ms") if isinstance(call, dict) else None
-    took = texts.seconds(ms / 1000) if isinstance(ms, int | float) else ""
+    ms: Any = call.get("duration_ms") if isinstance(call, dict) else None
+    took = texts.seconds(ms / 1000) if _is_duration(ms) else ""
     done = "was handled"
     if request := request_of(told):
         what, done = request, f"was answered with {told['http'].get('status')}"
@@ -165,28 +167,40 @@ _LATE: Final = datetime.timedelta(milliseconds=50)
 """How much later than its time a runtime may write the line of a call that went well."""
 
 
+class _RecentLine:
+    """A line that is parsed at most once, however many calls overlap it."""
+
+    def __init__(self, line: PodLine) -> None:
+        self.line = line
+
+    @cached_property
+    def origin(self) -> tuple[datetime.datetime, object]:
+        """Its time, and the id of its call; None if it names no call."""
+        record = told_in(self.line.text)
+        return moment_of(self.line, record), _call_in(record).get("id")
+
+
 class RecentLines:
     """The latest lines of one pod, to which each further one is added."""
 
     def __init__(self) -> None:
-        self._lines: deque[PodLine] = deque(maxlen=_RECENT)
+        self._lines: deque[_RecentLine] = deque(maxlen=_RECENT)
 
     def append(self, line: PodLine) -> None:
         """Add a line."""
-        self._lines.append(line)
+        self._lines.append(_RecentLine(line))
 
     def of_call(self, end: PodLine, said: Mapping[str, Any], most: int = MAX_LINES) -> list[PodLine]:
         """Return the last lines, in their order, of the call that ends now with a line that says this."""
         call, took = str(_call_in(said).get("id", "")), _call_in(said).get("duration_ms") or 0
-        began = moment_of(end, said) - datetime.timedelta(milliseconds=took)
+        earliest = moment_of(end, said) - datetime.timedelta(milliseconds=took) - _LATE
         found = list[PodLine]()
-        for line in reversed(self._lines):
-            told = told_in(line.text)
-            moment = moment_of(line, told)
-            if moment + _LATE < began or len(found) == most:
+        for recent in reversed(self._lines):
+            moment, owner = recent.origin
+            if moment < earliest or len(found) == most:
                 break
-            if _call_in(told).get("id", call) == call and moment >= began - _LATE:
-                found.append(line)
+            if owner is None or owner == call:
+                found.append(recent.line)
         return found[::-1]
 
 

@@ -1,18 +1,21 @@
 """Where the lines of functions' logs are read: in their pods, and in the bucket that keeps them."""
 
 import bisect
+import contextlib
 import datetime
 import gzip
+import re
 import time
 from collections.abc import Iterator, Mapping, Sequence
 from itertools import groupby, takewhile
 from typing import Any, Final, NamedTuple, Protocol, Self
 
-from automation.builds.logs import Lines
+from automation.builds.logs import MAX_LINE_BYTES
 from automation.events.model import FunctionId
 from automation.functions.pods import KEPT_CALLS
 from automation.functions.state import FunctionState
 from automation.logs.lines import SECOND, PodLine
+from automation.logs.records import LineCleaner, is_record_fragment
 from automation.ports import Objects
 from components.manifests.function import NUMBER
 
@@ -27,6 +30,8 @@ BURST_BYTES: Final = 16 * 1024 * 1024
 
 _REVISION: Final = "serving.knative.dev/revision"
 _TAILS: Final = 8
+_TIMESTAMP: Final = re.compile(rb"(\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d)(?:\.(\d{1,9}))?(Z|[+-]\d\d:\d\d) ")
+_CLOCK_SKEW: Final = 60 * SECOND
 _CALLS_END: Final = f"{KEPT_CALLS}\n".encode()
 
 Json = Mapping[str, Any]
@@ -59,9 +64,11 @@ class PodReader:
         self.last = last
         self._restarts = 0
         self._limit = PIECE_BYTES
-        self._lines = Lines()
+        self._cleaner = LineCleaner()
         self.kept_calls: list[str] = []
         """What the last reading had of `KEPT_CALLS`, which is not among its lines."""
+        self.new_bytes = 0
+        """Size of the new lines in the last reading, before they were cleaned and truncated."""
 
     def read(self, restarts: int, tail: int = 0) -> tuple[list[PodLine], bool]:
         """Return the next lines, and whether there are more already. Raises DependencyUnavailable.
@@ -69,7 +76,7 @@ class PodReader:
         `restarts` is the present number of the container's restarts.
         """
         found: list[PodLine] = []
-        self.kept_calls = []
+        self.kept_calls, self.new_bytes = [], 0
         if restarts > self._restarts and self._read(found, tail, previous=True):
             return found, True
         self._restarts = restarts
@@ -86,12 +93,18 @@ class PodReader:
             if not 0 < data.count(b"\n") == asked < needed:
                 break
             asked = needed
-        for at, text in _stamped(data):
+        full, stamped = len(data) >= limit, list(_stamped(data))
+        # A tail counts records, so it may start inside a long error report, where no mask would be applied.
+        records = sum(1 + len(text) // MAX_LINE_BYTES for _, text in stamped)
+        is_cut = tail and (full or records >= asked)
+        if is_cut and stamped and is_record_fragment(stamped[0][1][:-1]):
+            del stamped[0]
+        for at, text in stamped:
             if at > before:
+                self.new_bytes += len(text)
                 self.last = max(self.last, at)
-                lines = self._lines.feed(self._without_calls(text) if text.endswith(_CALLS_END) else text)
-                found += [PodLine(at, self._name, self.revision, line.text) for line in lines]
-        full = len(data) >= limit
+                lines = self._cleaner.feed(self._without_calls(text) if text.endswith(_CALLS_END) else text)
+                found += [PodLine(at, self._name, self.revision, line) for line in lines]
         if not full:
             self._limit = PIECE_BYTES
         elif self.last > before:
@@ -132,17 +145,27 @@ def revision_named(state: FunctionState, name: str | None) -> int | None:
 
 
 def _stamped(data: bytes) -> Iterator[tuple[int, bytes]]:
-    """Yield complete lines with their times; an incomplete last line is left for the next read."""
-    for line in data.split(b"\n")[:-1]:
-        stamp, _, text = line.partition(b" ")
-        yield _nanoseconds(stamp.decode()), text + b"\n"
+    """Yield complete lines with their times; an incomplete last line is left for the next read.
+
+    The container runtime stores a long line as several records. The kubelet selects records, not lines, and
+    adds a timestamp only to the first record of a line. So a response may start with the rest of a line that
+    began before the requested time. That rest is dropped, also if its text starts like a later timestamp.
+    """
+    lines = [_split_timestamp(line) for line in data.split(b"\n")[:-1]]
+    if lines and lines[0]:
+        following = lines[1] if len(lines) > 1 else None
+        if lines[0][0] > (following[0] + SECOND if following else time.time_ns() + _CLOCK_SKEW):
+            del lines[0]
+    return filter(None, lines)
 
 
-def _nanoseconds(stamp: str) -> int:
-    """Return an RFC 3339 time, with any number of decimals, in nanoseconds since 1970."""
-    moment = datetime.datetime.fromisoformat(stamp)
-    fraction = stamp.partition(".")[2].rstrip("Z").partition("+")[0].partition("-")[0]
-    return int(moment.replace(microsecond=0).timestamp()) * SECOND + int(fraction.ljust(9, "0") or 0)
+def _split_timestamp(line: bytes) -> tuple[int, bytes] | None:
+    """Return a line's time in nanoseconds since 1970, and its text; None if it has no timestamp."""
+    if found := _TIMESTAMP.match(line):
+        with contextlib.suppress(ValueError):
+            seconds = int(datetime.datetime.fromisoformat((found[1] + found[3]).decode()).timestamp())
+            return seconds * SECOND + int((found[2] or b"").ljust(9, b"0")), line[found.end() :] + b"\n"
+    return None
 
 
 # Keeps the lines of functions' logs in a bucket, whose lifecycle deletes them.

@@ -19,16 +19,19 @@ from dataclasses import dataclass, replace
 from itertools import islice
 from typing import Any, Final
 
+from automation import untrusted_json
 from automation.errors import PlatformError
 from automation.events.model import Event, FunctionId
 from automation.functions.program import keeping_of
 from automation.functions.state import FunctionState
+from automation.functions.verdicts import summarize
 from automation.logs.lines import HANDLED, NOT_HANDLED, PodLine, last_of_call, moment_of, request_of
 from automation.logs.sources import PodLogs, PodReader, restarts_of, revision_of
 from automation.ports import Objects
 from automation.runs import record
 from automation.runs.list import MAX_LIMIT, MAX_SCANNED, Page, Query, RunStore
 from automation.runs.record import FAILED, SUCCEEDED, Cause, Entry, Run, milliseconds, run_id
+from automation.runs.redaction import find_masked, redact_run
 from automation.settings import AutomationSettings
 from components import naming
 from components.manifests import job_run
@@ -149,10 +152,10 @@ class PodCalls:
         """Return the calls so far."""
         found, left = [call for line in self._lines for call in _of_line(line)], _UNPACKED_BYTES
         for packed in reversed(self._samples):
-            with contextlib.suppress(ValueError, KeyError, TypeError, RecursionError, zlib.error):
+            with contextlib.suppress(ValueError, KeyError, TypeError, zlib.error):
                 text = zlib.decompressobj().decompress(base64.b64decode(packed), max(1, left))
                 left -= len(text)
-                told = json.loads(text)
+                told = untrusted_json.loads(text)
                 found += (call for one in told["calls"] for call in _of_sample(one, told, self._revision))
         return found
 
@@ -210,7 +213,7 @@ def _of_line(line: PodLine) -> Iterator[Call]:
         subject = request and f"{request} {told['http'].get('status')}"
         yield Call(
             at=milliseconds(moment_of(line, told)),
-            ms=float(told.get("invocation", {}).get("duration_ms") or 0),
+            ms=float((told.get("invocation") or {}).get("duration_ms") or 0),
             event=Cause.of({"subject": subject, **told["cloudevent"]}),
             revision=line.revision,
             code=_text(told.get("error_code", "")),
@@ -222,7 +225,7 @@ def _of_line(line: PodLine) -> Iterator[Call]:
 def _of_sample(one: Json, told: Json, revision: int | None) -> Iterator[Call]:
     with contextlib.suppress(ValueError, KeyError, TypeError, AttributeError, OverflowError):
         sample = {name: one[name] for name, kind in _SAMPLE.items() if isinstance(one.get(name), kind)}
-        json.loads(sample.get("answer", "null"), parse_constant=int)  # which raises for NaN
+        untrusted_json.loads(sample.get("answer", "null"))
         error = one.get("error", {})
         yield Call(
             at=int(one["at"]),
@@ -245,8 +248,8 @@ def _data(sample: Json) -> str:
     if body is None:
         return ""
     try:
-        data, kind = json.loads(body, parse_constant=int), headers.get("ce-type")
-    except (ValueError, TypeError, RecursionError):
+        data, kind = untrusted_json.loads(body if isinstance(body, str) else ""), headers.get("ce-type")
+    except ValueError:
         return json.dumps(body)
     if isinstance(data, dict) and "cloudevents" in str(headers.get("content-type")):
         kind, data = data.get("type"), data.get("data", data.get("data_base64"))
@@ -343,8 +346,12 @@ class KeptCalls:
         for call in self._calls(query, with_data=wanted.with_data):
             run = runs.get(call.entry.run_id)
             runs[call.entry.run_id] = replace(run, data=run.data or call.data) if run else call
+        searched = (run.function for run in runs.values() if wanted.text and not wanted.with_data)
+        masked = find_masked(searched, self._state, self._settings)
         places = {
-            record.place(run, of_one=query.is_of_one): run for run in runs.values() if wanted.takes(run)
+            record.place(run, of_one=query.is_of_one): run
+            for run in runs.values()
+            if wanted.takes(redact_run(run) if run.function in masked else run)
         }
         if wanted.slowest:
             found = sorted(places.values(), key=lambda run: -(run.entry.duration_ms or 0))
@@ -368,8 +375,13 @@ class KeptCalls:
     def report(self, function: FunctionId, trial: str, *, with_data: bool) -> list[Json]:
         """Return how each call fared in a trial; nothing if another one came since, or none was made."""
         found = json.loads(self._objects.get(f"{_TRIALS}{function}") or "{}")
-        hidden = {} if with_data else {"example": None, "data": None}
-        return [{**one, **hidden} for one in found["calls"]] if found.get("id") == trial else []
+        calls: list[Json] = found["calls"] if found.get("id") == trial else []
+        if with_data:
+            return calls
+        return [
+            {**one, "what": summarize(one["kind"], one["what"]), "example": None, "data": None}
+            for one in calls
+        ]
 
     def before(self, old: FunctionState, new: FunctionState) -> None:
         """See UpdateObserver."""
@@ -399,6 +411,16 @@ class KeptCalls:
     def _merged(self, state: FunctionState, found: Iterable[Call]) -> list[Call]:
         return merged(found, keeping_of(state.deployment, self._settings), self._now())
 
+    def _list_safely(self, function: FunctionId) -> list[Call]:
+        """Return a function's calls for a shared list; none if its own data cannot be read."""
+        try:
+            return self.of(function)
+        except PlatformError:
+            raise
+        except Exception:
+            _LOG.exception("invocations of a function are not listed", extra={"kl_function": str(function)})
+            return []
+
     def _in_pods(self, state: FunctionState) -> Iterator[Call]:
         pods = sorted(filter(tells_calls, self._logs.pods(state.function)), key=_created, reverse=True)
         for pod in pods[:_PODS]:
@@ -417,7 +439,7 @@ class KeptCalls:
         with ThreadPoolExecutor(4, thread_name_prefix="calls") as threads:
             return [
                 one.run(function, with_data=with_data)
-                for function, found in zip(functions, threads.map(self.of, functions), strict=True)
+                for function, found in zip(functions, threads.map(self._list_safely, functions), strict=True)
                 for one in found
                 if query.correlation_id in ("", one.correlation_id)
             ]

@@ -14,7 +14,17 @@ from typing import Any, Final
 from automation.errors import PlatformError
 from automation.events import model
 from automation.events.model import FunctionId
-from automation.logs.lines import NOT_HANDLED, PodLine, RecentLines, last_of_call, moment_of, request_of
+from automation.logs.lines import (
+    NOT_HANDLED,
+    PodLine,
+    RecentLines,
+    last_of_call,
+    moment_of,
+    request_of,
+    told_in,
+)
+from automation.logs.records import MAX_STACK_CHARACTERS, truncate
+from automation.periodic_tasks import Isolated
 from automation.ports import Objects
 from automation.runs import record
 from automation.runs.record import FAILED, SUCCEEDED, Cause, Entry, Listed, Run, milliseconds, own_frames
@@ -28,7 +38,6 @@ MAX_RECORDED: Final = 20
 """Failed calls of one function that are recorded of one reading."""
 MAX_CHARACTERS: Final = 2000
 """Longest recorded line."""
-MAX_STACK_CHARACTERS: Final = 16 * 1024
 MAX_EVENT_BYTES: Final = 256 * 1024
 """Largest event that is kept with a failed call, and can be sent again."""
 
@@ -70,16 +79,33 @@ class FailedCalls:
         self._recent = RecentLines()
 
     def feed(self, lines: Iterable[PodLine]) -> Iterator[Entry]:
-        """Yield the failed calls of further lines, and the events that were handled after all."""
-        for line in lines:
-            failed = NOT_HANDLED in line.text
-            if told := last_of_call(line) if failed or self._events else None:
+        """Yield the failed calls of further lines, and the events that were handled after all.
+
+        Only calls that `fewer` selects get their log lines: finding these costs far more than a line does.
+        """
+        parsed = [(line, self._parse(line)) for line in lines]
+        selected = {id(entry.event) for entry in fewer(entry for _, entry in parsed if entry)}
+        for line, entry in parsed:
+            if entry and entry.kind == FAILED and id(entry.event) in selected:
+                own = self._recent.of_call(line, told_in(line.text))
+                yield replace(entry, lines=tuple((one.at, one.text[:MAX_CHARACTERS]) for one in own))
+            elif entry:
+                yield entry
+            self._recent.append(line)
+
+    def _parse(self, line: PodLine) -> Entry | None:
+        """Return the entry for a line that ends a failed call, or the successful retry of one."""
+        failed = NOT_HANDLED in line.text
+        if not (failed or self._events):
+            return None
+        with Isolated("a log line cannot be parsed", kl_function=str(self._function)):
+            if told := last_of_call(line):
                 event = Cause.of({"subject": request_of(told), **told["cloudevent"]})
                 if failed:
-                    yield replace(self._failed(line, told, event), is_repetition=self._events.add(event))
-                elif self._events.close(event):
-                    yield self._entry(line, told, event, SUCCEEDED)
-            self._recent.append(line)
+                    return replace(self._failed(line, told, event), is_repetition=self._events.add(event))
+                if self._events.close(event):
+                    return self._entry(line, told, event, SUCCEEDED)
+        return None
 
     def _entry(self, line: PodLine, told: Mapping[str, Any], event: Cause, kind: str) -> Entry:
         call = told.get("invocation") or {}
@@ -100,8 +126,7 @@ class FailedCalls:
             self._entry(line, told, event, FAILED),
             code=str(told.get("error_code", "")),
             message=str(told.get("error", "")),
-            stack=str(told.get("stack", ""))[-MAX_STACK_CHARACTERS:],
-            lines=tuple((one.at, one.text[:MAX_CHARACTERS]) for one in self._recent.of_call(line, told)),
+            stack=truncate(str(told.get("stack", "")), MAX_STACK_CHARACTERS),
         )
 
 

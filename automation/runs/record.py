@@ -20,8 +20,10 @@ import json
 import re
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field, replace
+from functools import cached_property
 from typing import Any, Final, NamedTuple, Self
 
+from automation import untrusted_json
 from automation.events import model
 from automation.events.model import FunctionId
 from automation.logs import lines
@@ -35,13 +37,18 @@ MAX_FRAMES: Final = 20
 CODE: Final = "/app/code/"
 """Folder of the function's code in its image."""
 
-_PYTHON: Final = re.compile(r'^\s*File "(?P<file>[^"\n]+)", line (?P<line>\d+), in (?P<function>.+)$', re.M)
+# Stack traces contain error texts, which callers can choose. Every pattern takes linear time, and line
+# numbers have few digits.
+_PYTHON: Final = re.compile(
+    r'^[ \t]*+File "(?P<file>[^"\n]++)", line (?P<line>\d{1,9}), in (?P<function>.+)$', re.M
+)
 _NODEJS: Final = re.compile(
-    r"^\s*at (?:async )?(?:(?P<function>[^\n(]+) \()?(?:file://)?(?P<file>/[^\n()]+?):(?P<line>\d+):\d+\)?$",
+    r"^[ \t]*+at (?:async )?(?:(?P<function>[^\n(]+) \()?"
+    r"(?:file://)?(?P<file>/[^\n()]+?):(?P<line>\d{1,9}):\d{1,9}\)?$",
     re.M,
 )
-_GO: Final = re.compile(r"^(?P<function>\S+)\(.*\)\n\t(?P<file>\S+):(?P<line>\d+)", re.M)
-_GO_MODULE: Final = re.compile(r"^\t(\S+)/knative_lambda/", re.M)
+_GO: Final = re.compile(r"^(?P<function>\S+)\([^\n(]*\)\n\t(?P<file>\S+):(?P<line>\d{1,9})\b", re.M)
+_GO_MODULE: Final = re.compile(r"^\t(\S{1,300})/knative_lambda/", re.M)
 """Stacks of Go name files by their modules. The runtime is a package of the function's own."""
 
 
@@ -274,7 +281,19 @@ class Run:
     data: str = ""
     """What the handler got, as JSON text, if the call is kept with that."""
     withholds_data: bool = False
-    """Whether it is, and the reader may not see it."""
+    """Whether it may have data that the reader may not see."""
+    known_frames: tuple[Frame, ...] | None = None
+    """Frames of a stack trace that was removed."""
+
+    @cached_property
+    def frames(self) -> tuple[Frame, ...]:
+        """Where in the function's own code it failed, the innermost frame last."""
+        return own_frames(self.entry.stack) if self.known_frames is None else self.known_frames
+
+    @property
+    def is_redacted(self) -> bool:
+        """Whether its event, result and error text were removed: see `automation.runs.redaction`."""
+        return self.known_frames is not None
 
     @property
     def first_revision(self) -> int | None:
@@ -301,7 +320,7 @@ class Run:
     def as_json(self, *, whole: bool = False) -> dict[str, Any]:
         """Return it as JSON; with `whole` also stack, log lines and history."""
         last = self.entry
-        frames = [frame._asdict() for frame in own_frames(last.stack)]
+        frames = [frame._asdict() for frame in self.frames]
         error: dict[str, Any] = {"code": last.code, "message": last.message, "frames": frames}
         found: dict[str, Any] = {
             "id": self.id,
@@ -331,7 +350,7 @@ class Run:
         if whole:
             error["stack"] = last.stack
             result = next((one.result for one in reversed(self.history) if one.result), "")
-            found["result"] = json.loads(result) if result else None
+            found["result"] = untrusted_json.loads_or_text(result) if result else None
             found["lines"] = [_line(at, text) for at, text in last.lines]
             found["history"] = [
                 {"at": one.at.isoformat(), "what": one.kind, "revision": one.revision, "by": one.by or None}

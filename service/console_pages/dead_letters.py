@@ -25,6 +25,7 @@ from automation.functions.texts import with_subject
 from automation.runs.list import MAX_LIMIT, Query
 from automation.runs.record import CALL, FAILED
 from service.console_pages.responses import Console, redirect_to
+from service.data_access import DataAccess
 from service.errors import AccessDenied, NotFound
 from service.routing import Endpoint
 from service.sessions import SCHEME
@@ -98,14 +99,15 @@ def endpoints(console: Console) -> list[Endpoint]:
         }
         return console.page(request, template, place="failed", **own, **values)
 
-    async def failed_runs() -> list[Json]:
+    async def failed_runs(request: Request) -> list[Json]:
         found = await console.automation.runs.list(Query(limit=MAX_LIMIT))
-        return [run.as_json() for run in found.runs if run.state == FAILED]
+        failed = [run for run in found.runs if run.state == FAILED]
+        return [run.as_json() for run in await DataAccess.of(console.automation, request).runs(failed)]
 
     async def look(request: Request) -> Response:
         if request.query_params.get("cause"):
             return await of_cause(request)
-        runs, problem = await failed_runs(), None
+        runs, problem = await failed_runs(request), None
         found: dict[DeadLetterQueue, Json] = {}
         try:
             for where in DeadLetterQueue if console.letters.are_kept else ():
@@ -129,7 +131,7 @@ def endpoints(console: Console) -> list[Endpoint]:
         asked = request.query_params
         where, (_, cause), after = _place(asked), _filter_of(asked), asked.get("after", "")
         found = await _letters(console, request, where, filter=f"cause={cause}", after=after)
-        rows = [row for row in rows_of(await failed_runs(), found["letters"]) if row.letter]
+        rows = [row for row in rows_of(await failed_runs(request), found["letters"]) if row.letter]
         return page(request, "dead_letters_of_cause", where, cause=cause, found=found, rows=rows, after=after)
 
     async def show(request: Request) -> Response:

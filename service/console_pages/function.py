@@ -26,6 +26,7 @@ from service.console_pages.function_log import RecentLines
 from service.console_pages.functions import day_of
 from service.console_pages.responses import Console, redirect_to
 from service.console_pages.runs import SHOWN, runs_of
+from service.data_access import DataAccess
 from service.rest.builds import the_build
 from service.rest.functions import described, trial_of
 from service.rest.parameters import function_of
@@ -47,13 +48,14 @@ def endpoints(console: Console) -> list[Endpoint]:
 
     async def function(request: Request) -> Response:
         asked, text = function_of(request), request.query_params.get("log", "").strip()[:MAX_LOG_TEXT]
-        found, is_day = await described(asked, automation.describe), "day" in request.query_params
+        access, is_day = DataAccess.of(automation, request), "day" in request.query_params
+        found = await access.description(await described(asked, automation.describe))
         status, calls, chain, log, (runs, instead) = await asyncio.gather(
-            automation.status(found),
+            access.status(found),
             (drawn_day if is_day else drawn)(automation, asked, found),
             chain_of(automation, asked),
-            logs.of(asked, text),
-            runs_of(automation, asked),
+            logs.of(asked, text, access),
+            runs_of(automation, request, asked),
         )
         place = status.conditions[0].place if status.conditions else None
         return console.page(

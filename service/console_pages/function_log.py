@@ -13,6 +13,7 @@ from automation.logs.lines import SECOND, PodLine, read
 from automation.logs.queries import Query
 from automation.runs.record import run_id
 from service.console_pages.responses import Shared
+from service.data_access import DataAccess
 
 SHOWN: Final = 100
 """Lines on a page; `kn-lambda logs` has all."""
@@ -58,10 +59,11 @@ class RecentLines:
         self._known: dict[FunctionId, list[PodLine]] = {}
         self._reading = Shared(self._read)
 
-    async def of(self, function: FunctionId, text: str) -> Shown:
+    async def of(self, function: FunctionId, text: str, access: DataAccess) -> Shown:
         """Return the newest lines that contain a text. Raises nothing, for the page's sake."""
         try:
-            found, unread = await self._reading.get(function)
+            every, unread = await self._reading.get(function)
+            found = await access.lines(function, every)
         except PlatformError as error:
             return Shown(instead=f"Not known: {error.message}")
         lines = [(line_of(function, one), one.text) for one in reversed(found)]

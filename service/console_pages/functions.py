@@ -16,6 +16,7 @@ from automation.function_stacks.function_list import Query
 from automation.functions.status import Level
 from components import naming
 from service.console_pages.responses import Console, Shared, filled, page_after
+from service.data_access import DataAccess
 from service.rest import functions
 from service.routing import Endpoint
 
@@ -132,6 +133,7 @@ def endpoints(console: Console) -> list[Endpoint]:
             day_of(automation),
             console.conditions(),
         )
+        summaries = await DataAccess.of(automation, request).summaries(summaries)
         found = Listed.of(
             summaries, text=asked.text, after=after, limit=asked.limit if "limit" in given else SHOWN
         )

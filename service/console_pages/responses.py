@@ -9,13 +9,14 @@ from typing import Any, Final, Generic, TypeVar
 
 from starlette.datastructures import QueryParams
 from starlette.requests import Request
-from starlette.responses import HTMLResponse, RedirectResponse, Response
+from starlette.responses import RedirectResponse, Response
 
 from automation.errors import PlatformError
 from automation.functions.status import Condition
 from console.rendering import render
 from service.errors import NotIdentified, Unauthorized, error_headers
 from service.parts import Service
+from service.responses import HTMLResponse
 
 _LOCAL: Final = ("localhost", "127.0.0.1", "::1")
 _TITLES: Final = {403: "Not allowed", 404: "Not found", 429: "Too many requests"}

@@ -28,6 +28,7 @@ from service.console_pages import dead_letters
 from service.console_pages.failed_code import failed_lines, named_lines
 from service.console_pages.function_log import LogLine, line_of
 from service.console_pages.responses import Console, is_opened, page_after, redirect_to
+from service.data_access import DataAccess
 from service.dead_letter_client import letter_of
 from service.errors import NotFound, StateConflict
 from service.rest.functions import described
@@ -68,13 +69,14 @@ def endpoints(console: Console) -> list[Endpoint]:
         wanted = {name: given[name] for name in ("all", "slowest", "text") if given.get(name)}
         after = {"continue": given["continue"]} if given.get("continue") else {}
         asked = QueryParams({**vars(function), **wanted, **after, "limit": LISTED})
-        page = await listed(automation, asked, with_data=request.state.holder.sees_data)
+        access = DataAccess.of(automation, request)
+        page = await listed(automation, asked, with_data=access.sees_data)
         address = request.url.path
         return console.page(
             request,
             "runs",
             name=str(function),
-            runs=await automation.observations.runs(page.runs),
+            runs=await access.describe_runs(page.runs),
             wanted=wanted,
             first=after and page_after(address, wanted, ""),
             following=page.after and page_after(address, wanted, page.after),
@@ -99,13 +101,13 @@ def endpoints(console: Console) -> list[Endpoint]:
             running=described["revision"],
             revisions=described["revisions"],
             deployed=numbers.index(run["revision"]) if run["revision"] in numbers else None,
-            **await (_of_durable(found, run) if is_durable else _of_call(request, found, run)),
+            **await (_of_durable(request, found, run) if is_durable else _of_call(request, found, run)),
         )
 
     async def _of_call(request: Request, found: Run, run: dict[str, Any]) -> dict[str, Any]:
         if run["history"][-1]["what"] == ANSWERED:
             run["state"] = FAILED  # the service knows before the function's log tells
-        runs, _ = await runs_of(automation, found.function)
+        runs, _ = await runs_of(automation, request, found.function)
         (own,) = grouped([run], states=(run["state"],))
         fresh = (
             found.state in (WAITING, RUNNING)
@@ -128,8 +130,8 @@ def endpoints(console: Console) -> list[Endpoint]:
             "log": list(map(_line, run["lines"])) or await _job_lines(automation, found),
         }
 
-    async def _of_durable(found: Run, run: dict[str, Any]) -> dict[str, Any]:
-        runs, _ = await runs_of(automation, found.function)
+    async def _of_durable(request: Request, found: Run, run: dict[str, Any]) -> dict[str, Any]:
+        runs, _ = await runs_of(automation, request, found.function)
         asked = awaited_answer(run)
         failed = [one for one in run["steps"] if one["state"] == FAILED and one["parent"] is None]
         broke = failed[-1] if failed and run["state"] == FAILED else None
@@ -177,7 +179,8 @@ def endpoints(console: Console) -> list[Endpoint]:
             raise NotFound("no correlation id is known of this run")
         times = (found.began_at - _BEFORE, found.ended_at + _AFTER)
         since, until = (int(time.timestamp()) * SECOND for time in times)
-        passed = await automation.event_ways.find(found.entry.correlation_id, since, until)
+        access = DataAccess.of(automation, request)
+        passed = await access.correlated_lines(found.entry.correlation_id, since, until)
         lines = [line_of(function, line) for function, line in passed.steps]
         hours = math.ceil((datetime.datetime.now(datetime.UTC) - times[0]) / datetime.timedelta(hours=1))
         return console.page(
@@ -187,7 +190,7 @@ def endpoints(console: Console) -> list[Endpoint]:
     async def confirm_all(request: Request) -> Response:
         function, like = function_of(request), request.query_params.get("like", "")
         found, looked = await described(function, automation.describe), int(time.time() * 1000)
-        calls = await failed_calls(automation, function, looked, like)
+        calls = await failed_calls(automation, request, function, looked, like)
         return console.page(
             request,
             "failed_calls_confirmation",
@@ -205,7 +208,7 @@ def endpoints(console: Console) -> list[Endpoint]:
         looked = given.get("looked", "")
         before = int(looked) if looked.isdecimal() else 0
         report = await send_all(
-            console, request, await failed_calls(automation, function, before, given.get("like", ""))
+            console, request, await failed_calls(automation, request, function, before, given.get("like", ""))
         )
         return console.page(request, "failed_calls_report", name=str(function), report=report)
 
@@ -239,14 +242,16 @@ async def _job_lines(automation: Automation, run: Run) -> list[LogLine]:
     return [line_of(run.function, line) for line in lines[-_JOB_LINES:]]
 
 
-async def runs_of(automation: Automation, function: FunctionId) -> tuple[list[dict[str, Any]], str]:
+async def runs_of(
+    automation: Automation, request: Request, function: FunctionId
+) -> tuple[list[dict[str, Any]], str]:
     """Return a function's runs, the latest first, or the reason why they are not known. Raises nothing."""
     query = Query(third_party_id=function.third_party_id, parser_id=function.parser_id)
     try:
         page = await automation.runs.list(query)
     except PlatformError as error:
         return [], f"Not known: {error.message}"
-    return await automation.observations.runs(page.runs, SHOWN), ""
+    return await DataAccess.of(automation, request).describe_runs(page.runs, SHOWN), ""
 
 
 @dataclass
@@ -263,7 +268,7 @@ class Report:
 
 
 async def failed_calls(
-    automation: Automation, function: FunctionId, before: int, like: str = ""
+    automation: Automation, request: Request, function: FunctionId, before: int, like: str = ""
 ) -> Sequence[Run]:
     """Return a function's latest failed calls until a time in milliseconds, the oldest first.
 
@@ -282,6 +287,7 @@ async def failed_calls(
         if len(found) >= MOST or not page.after:
             break
         query = replace(query, after=page.after)
+    found = await DataAccess.of(automation, request).runs(found)
     if like:
         groups = grouped(run.as_json() for run in found)
         same = {one["id"] for group in groups for one in group.runs if group.has(like)}

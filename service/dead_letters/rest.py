@@ -18,7 +18,7 @@ from typing import Any, Final
 from urllib.parse import quote
 
 from starlette.requests import Request
-from starlette.responses import JSONResponse, Response
+from starlette.responses import Response
 
 from automation.dead_letters.letters import DeadLetterQueue, Message, inside
 from automation.dead_letters.replays import Admit, DeadLetterManager, NotAllowed, Report
@@ -34,6 +34,7 @@ from service.doors import Door
 from service.errors import AccessDenied, NotFound
 from service.request_body import read_object
 from service.request_context import begin
+from service.responses import JSONResponse
 from service.routing import Endpoint
 from service.sessions import RIGHTS_HEADER, Sessions
 from service.tokens import RIGHTS, Holder

@@ -8,7 +8,7 @@ from typing import Any, Final
 
 from starlette.datastructures import QueryParams
 from starlette.requests import Request
-from starlette.responses import JSONResponse, Response
+from starlette.responses import Response
 
 from automation.app import Automation
 from automation.builds.archive import STATUSES, Entry
@@ -21,6 +21,7 @@ from automation.provenance import PAYLOAD_TYPE, hex_of
 from service.cloudevents import Received, answer_body, parse_received
 from service.errors import NotFound, StateConflict
 from service.parts import Service
+from service.responses import JSONResponse
 from service.rest import parameters
 from service.rest.logs import END, EVENTS, LogResponse, event, form_of, last_of
 from service.rest.parameters import function_of, problems_of, revision_of

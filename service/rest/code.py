@@ -8,7 +8,7 @@ from collections.abc import AsyncIterator
 from typing import IO, Final
 
 from starlette.requests import Request
-from starlette.responses import JSONResponse, Response, StreamingResponse
+from starlette.responses import Response, StreamingResponse
 
 from automation.builds.kept_code import MOVED
 from automation.errors import DependencyUnavailable, InvalidEvent, Saturated
@@ -17,6 +17,7 @@ from automation.ports import Source
 from automation.source import archives
 from service.errors import BodyTimeout, NotFound, PayloadTooLarge
 from service.parts import Service
+from service.responses import JSONResponse
 from service.rest.parameters import function_of, revision_of
 from service.routing import Endpoint
 

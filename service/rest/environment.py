@@ -11,12 +11,13 @@ from typing import Final, TypeVar
 
 from prometheus_client.parser import text_string_to_metric_families
 from starlette.requests import Request
-from starlette.responses import JSONResponse, Response
+from starlette.responses import Response
 
 from automation.errors import PlatformError
 from automation.functions.status import Condition, Surroundings, conditions_of
 from service import VERSION
 from service.parts import Service
+from service.responses import JSONResponse
 from service.routing import Endpoint
 
 FRESH_SECONDS: Final = 5.0

@@ -9,7 +9,7 @@ from typing import Any, Final
 
 from starlette.datastructures import QueryParams
 from starlette.requests import Request
-from starlette.responses import JSONResponse, Response
+from starlette.responses import Response
 
 from automation.app import Automation
 from automation.background.drift import Restoration
@@ -17,8 +17,10 @@ from automation.events.field_readers import NAME, OBJECT_NAME, Syntax
 from automation.events.model import EventMeta, FunctionId
 from automation.function_stacks.function_list import DEFAULT_LIMIT, MAX_LIMIT, Query
 from automation.functions.state import Phase
+from service.data_access import DataAccess
 from service.errors import NotFound
 from service.parts import Service
+from service.responses import JSONResponse
 from service.rest import parameters
 from service.rest.parameters import function_of
 from service.routing import Endpoint
@@ -57,7 +59,8 @@ def endpoints(service: Service) -> list[Endpoint]:
 
     async def functions(request: Request) -> Response:
         page = await automation.list_functions(query_of(request.query_params))
-        return parameters.page("functions", page.functions, page.after)
+        summaries = await DataAccess.of(automation, request).summaries(page.functions)
+        return parameters.page("functions", summaries, page.after)
 
     async def function(request: Request) -> Response:
         # Other parameters have always been ignored; clients may use them to bypass a cache.
@@ -71,18 +74,19 @@ def endpoints(service: Service) -> list[Endpoint]:
         found = await waiting.changed(function_of(request), known, seconds)
         if _etag(found) in known:
             return Response(status_code=304, headers={"etag": _etag(found)})
-        return await with_status(found)
+        return await with_status(request, found)
 
     async def drift(request: Request) -> Response:
-        return await with_status(await described(function_of(request), automation.check_drift))
+        return await with_status(request, await described(function_of(request), automation.check_drift))
 
     async def trial(request: Request) -> Response:
         found = await described(function_of(request), automation.describe)
         return JSONResponse(await trial_of(automation, request, found))
 
-    async def with_status(found: Mapping[str, Any]) -> Response:
-        status = await automation.status(found)
-        return JSONResponse({**found, "status": status.as_json()}, headers={"etag": _etag(found)})
+    async def with_status(request: Request, found: Mapping[str, Any]) -> Response:
+        access = DataAccess.of(automation, request)
+        visible, status = await access.description(found), await access.status(found)
+        return JSONResponse({**visible, "status": status.as_json()}, headers={"etag": _etag(found)})
 
     async def unknown(request: Request) -> Response:
         """Name the functions that are in the cluster, while the state does not know them."""

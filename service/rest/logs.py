@@ -15,7 +15,7 @@ from dataclasses import replace
 from typing import Final, Protocol, TypeVar
 
 from starlette.requests import ClientDisconnect, Request
-from starlette.responses import JSONResponse, Response, StreamingResponse
+from starlette.responses import Response, StreamingResponse
 from starlette.types import Message, Receive, Scope, Send
 
 from automation.builds.logs import Log
@@ -25,9 +25,11 @@ from automation.events.http_binding import media_type
 from automation.events.model import FunctionId
 from automation.logs.lines import SECOND, PodLine
 from automation.logs.queries import Part, Query
+from service.data_access import DataAccess
 from service.errors import NotAcceptable, NotFound
 from service.health import Health
 from service.parts import Service
+from service.responses import JSONResponse
 from service.rest import parameters
 from service.rest.parameters import MAX_REVISION, function_of
 from service.routing import Endpoint
@@ -84,7 +86,8 @@ def endpoints(service: Service) -> list[Endpoint]:
         if "correlation_id" not in given:
             raise InvalidEvent("the query is wrong: correlation_id: missing")
         now, seconds = time.time_ns(), int(given.get("since", _USUAL_SECONDS))
-        found = await automation.event_ways.find(given["correlation_id"], now - seconds * SECOND, now)
+        access = DataAccess.of(automation, request)
+        found = await access.correlated_lines(given["correlation_id"], now - seconds * SECOND, now)
         lines = [
             {**_shown(line), "third_party_id": of.third_party_id, "parser_id": of.parser_id}
             for of, line in found.steps
@@ -119,8 +122,25 @@ def log_of(
         revision=int(given.get("revision", 0)),
         after=after,
     )
-    log = service.automation.function_logs.open(function, query)
+    access = DataAccess.of(service.automation, request)
+    log = _VisibleLog(service.automation.function_logs.open(function, query), function, access)
     return LogResponse(log, form, _events if form == EVENTS else _text, service.health)
+
+
+class _VisibleLog:
+    """A function's log as one reader may see it. Masks are checked for each part: a log may be followed."""
+
+    def __init__(self, log: Log[Part], function: FunctionId, access: DataAccess) -> None:
+        self._log = log
+        self._function = function
+        self._access = access
+
+    async def read(self, patience_seconds: float) -> Part | None:
+        part = await self._log.read(patience_seconds)
+        return part and replace(part, lines=tuple(await self._access.lines(self._function, part.lines)))
+
+    def close(self) -> None:
+        self._log.close()
 
 
 def _events(part: Part) -> str:
@@ -163,12 +183,25 @@ class Piece(Protocol):
 
 
 _Piece = TypeVar("_Piece", bound=Piece)
+_Piece_co = TypeVar("_Piece_co", bound=Piece, covariant=True)
+
+
+class OpenLog(Protocol[_Piece_co]):
+    """A log that is being read."""
+
+    async def read(self, patience_seconds: float) -> _Piece_co | None:
+        """Return the next part; None if none arrives in time. Raises PlatformError."""
+
+    def close(self) -> None:
+        """Stop reading."""
 
 
 class LogResponse(StreamingResponse):
     """A log stream that ends when its client disconnects or stalls; `write` formats a piece."""
 
-    def __init__(self, log: Log[_Piece], form: str, write: Callable[[_Piece], str], health: Health) -> None:
+    def __init__(
+        self, log: OpenLog[_Piece], form: str, write: Callable[[_Piece], str], health: Health
+    ) -> None:
         content = _written(log, form, write, health)
         super().__init__(content, media_type=form, headers={"x-accel-buffering": "no"})
         self._close_log = log.close
@@ -195,7 +228,7 @@ class LogResponse(StreamingResponse):
 
 
 async def _written(
-    log: Log[_Piece], form: str, write: Callable[[_Piece], str], health: Health
+    log: OpenLog[_Piece], form: str, write: Callable[[_Piece], str], health: Health
 ) -> AsyncIterator[str]:
     """Yield the formatted log, piece by piece, until its end."""
     spoke = time.monotonic()

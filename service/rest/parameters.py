@@ -5,13 +5,13 @@ from typing import Any, Final
 
 from starlette.datastructures import QueryParams
 from starlette.requests import Request
-from starlette.responses import JSONResponse
 
 from automation.errors import InvalidEvent
 from automation.events.field_readers import NAME, Syntax, shown
 from automation.events.model import FunctionId
 from service.errors import NotFound
 from service.request_context import correlation_id
+from service.responses import JSONResponse
 
 CORRELATION_ID: Final = Syntax(
     "1 to 128 printable ASCII characters without spaces", lambda text: correlation_id(text) is not None

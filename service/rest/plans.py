@@ -6,7 +6,7 @@ from typing import Any, Final
 
 from starlette.datastructures import QueryParams
 from starlette.requests import Request
-from starlette.responses import JSONResponse, Response
+from starlette.responses import Response
 
 from automation import long_messages
 from automation.app import Automation
@@ -20,6 +20,7 @@ from service.errors import NotFound
 from service.parts import Service
 from service.request_body import read_object
 from service.request_context import RequestContext
+from service.responses import JSONResponse
 from service.rest import parameters
 from service.routing import Endpoint
 

@@ -11,13 +11,13 @@ from typing import Any, Final, TypeVar
 
 from starlette.datastructures import QueryParams
 from starlette.requests import Request
-from starlette.responses import JSONResponse, Response
+from starlette.responses import Response
 
-from automation import long_messages
+from automation import long_messages, untrusted_json
 from automation.app import Automation
 from automation.calls.messages import FAILS, as_entry, shown
 from automation.dead_letters import views
-from automation.durable.checks import MAX_BYTES, REPLAYS, Replays
+from automation.durable.checks import MAX_BYTES, REPLAYS, Replays, redact_report
 from automation.durable.operations import Refused
 from automation.errors import InvalidEvent, PlatformError
 from automation.events.field_readers import NAME, Syntax
@@ -27,12 +27,15 @@ from automation.logs.queries import Query as LogQuery
 from automation.runs.calls import Filter
 from automation.runs.list import DEFAULT_LIMIT, MAX_LIMIT, Page, Query
 from automation.runs.record import DURABLE, JOB, RUNNING, SENT_AGAIN, WAITING, Run
+from automation.runs.redaction import redact_lines, redact_response, redact_steps
 from service import dead_letter_client
 from service.cloudevents import AS_STRUCTURED, read
+from service.data_access import DataAccess
 from service.errors import NotFound, StateConflict
 from service.parts import Service
 from service.request_body import read_object
 from service.request_context import RequestContext
+from service.responses import JSONResponse
 from service.rest import parameters
 from service.rest.logs import log_of
 from service.rest.parameters import function_of
@@ -74,8 +77,9 @@ def endpoints(service: Service) -> list[Endpoint]:
     automation = service.automation
 
     async def runs(request: Request) -> Response:
-        page = await listed(automation, request.query_params, with_data=request.state.holder.sees_data)
-        return parameters.page("runs", await automation.observations.runs(page.runs), page.after)
+        access = DataAccess.of(automation, request)
+        page = await listed(automation, request.query_params, with_data=access.sees_data)
+        return parameters.page("runs", await access.describe_runs(page.runs), page.after)
 
     async def run(request: Request) -> Response:
         found = await the_run(automation, request)
@@ -105,15 +109,22 @@ def endpoints(service: Service) -> list[Endpoint]:
         return JSONResponse({"count": len(runs), "revisions": Counter(one.revision for one in runs)})
 
     async def check(request: Request) -> Response:
-        return JSONResponse(await automation.durable_checks.check(function_of(request)))
+        return await report_of(request, await automation.durable_checks.check(function_of(request)))
 
     async def move(request: Request) -> Response:
         by = request.state.holder.name
-        return JSONResponse(await automation.durable_checks.move(function_of(request), by))
+        return await report_of(request, await automation.durable_checks.move(function_of(request), by))
+
+    async def report_of(request: Request, report: Mapping[str, Any]) -> Response:
+        is_restricted = await DataAccess.of(automation, request).is_restricted(function_of(request))
+        return JSONResponse(redact_report(report) if is_restricted else report)
 
     async def questions(request: Request) -> Response:
         """For code that is not deployed: whoever has it is asked what it would do."""
-        return JSONResponse({"questions": await automation.durable_checks.questions(function_of(request))})
+        found = await automation.durable_checks.questions(function_of(request))
+        if found:  # they hold whole journals, and a replay of redacted ones would give wrong verdicts
+            await DataAccess.of(automation, request).require(function_of(request))
+        return JSONResponse({"questions": found})
 
     async def answers(request: Request) -> Response:
         replays = _replays(await read_object(request, _ANSWERS, MAX_BYTES))
@@ -145,7 +156,10 @@ async def listed(automation: Automation, asked: QueryParams, *, with_data: bool)
 
 
 async def the_run(automation: Automation, request: Request) -> Run:
-    """Return the run of the path, by its id or the beginning of it. Raises PlatformError."""
+    """Return the run whose id, or its beginning, is in the path, as the sender may see it.
+
+    Raises PlatformError.
+    """
     run_id = request.path_params["run_id"]
     found = None
     if _ID.fullmatch(run_id):
@@ -153,7 +167,8 @@ async def the_run(automation: Automation, request: Request) -> Run:
         found = await automation.runs.find(run_id) or await automation.find_call(run_id, with_data=with_data)
     if found is None:
         raise NotFound("there is no such run, it has expired, or several begin so; GET /runs lists all")
-    return found
+    (visible,) = await DataAccess.of(automation, request).runs([found])
+    return visible
 
 
 async def whole(automation: Automation, run: Run) -> dict[str, Any]:
@@ -166,9 +181,17 @@ async def whole(automation: Automation, run: Run) -> dict[str, Any]:
 
 
 async def data_of(automation: Automation, run: Run) -> Any:
-    """Return what the handler got, as JSON; None if the event is not kept."""
+    """Return what the handler got, as JSON; None if the event is not kept, or withheld."""
+    if run.is_redacted:
+        return None
     message = await automation.runs.event(run.id) if run.has_event else None
-    return json.loads(message)["data"].get("payload") if message else json.loads(run.data or "null")
+    return _payload_of(message) if message else untrusted_json.loads_or_text(run.data or "null")
+
+
+def _payload_of(message: bytes) -> Any:
+    """Return the payload of a stored invocation; its text if it is nested too deeply to be shown."""
+    event = untrusted_json.loads_or_text(message.decode("utf-8", "replace"))
+    return event["data"].get("payload") if isinstance(event, dict) else event
 
 
 async def progress_of(automation: Automation, run: Run) -> dict[str, Any] | None:
@@ -188,7 +211,7 @@ async def latest_lines(automation: Automation, run: Run) -> list[PodLine]:
                 lines += part.lines
                 if part.ended:
                     break
-    return lines
+    return list(redact_lines(lines)) if run.is_redacted else lines
 
 
 def log_query(run: Run) -> LogQuery:
@@ -252,7 +275,8 @@ async def send_again(
         return {"run_id": run.id, "status": "accepted", "message": reply.message, "result": None}
     await automation.runs.add(as_entry(event, reply.answer, datetime.datetime.now(datetime.UTC)))
     status = "failed" if reply.answer.status >= FAILS else "succeeded"
-    return {"run_id": run.id, "status": status, "message": reply.message, "result": shown(reply.answer)}
+    result = redact_response(shown(reply.answer)) if run.is_redacted else shown(reply.answer)
+    return {"run_id": run.id, "status": status, "message": reply.message, "result": result}
 
 
 def _replays(said: Mapping[str, Any]) -> dict[str, Replays]:
@@ -289,6 +313,7 @@ async def _steps_of(automation: Automation, run: Run) -> Mapping[str, Any]:
         found = await automation.durable_runs.describe_steps(run.id)
     except Refused:  # its steps were deleted, some days after its end
         return {"data": None, "steps": []}
+    found = redact_steps(found) if run.is_redacted else found
     return {name: value for name, value in found.items() if run.state == RUNNING or name not in _ENDS}
 
 

@@ -52,6 +52,9 @@ class Recorder:
 
     check_drift = describe
 
+    async def find_masked(self, functions):
+        return frozenset()
+
     async def ready(self):
         return self.dependencies
 

@@ -98,10 +98,7 @@ GOOD = {"at": 1, "ms": 1, "event": {"id": "a"}, "subject": ""}
 
 @cases(
     ({"mask": [], "calls": [GOOD, {**GOOD, "body": 1, "headers": []}]}, 2),
-    *(
-        ({"mask": [], "calls": [GOOD | bad, GOOD]}, 1)
-        for bad in ({"at": "x"}, {"answer": "NaN"}, {"error": 1})
-    ),
+    *(({"mask": [], "calls": [GOOD | bad, GOOD]}, 1) for bad in ({"at": "x"}, {"answer": "{"}, {"error": 1})),
     ({"mask": [], "calls": [1, GOOD]}, 1),
     ({"calls": [GOOD]}, 0),
     ([1], 0),

@@ -8,6 +8,7 @@ import pytest
 from automation.background import log_collector
 from automation.background.log_collector import TURN, FunctionLogCollector
 from automation.errors import DependencyUnavailable
+from automation.events.model import FunctionId
 from automation.logs import sources
 from automation.logs.sources import KeptLogs
 from automation.runs.list import Query, RunStore
@@ -100,7 +101,7 @@ def test_lines_and_failed_calls_outlive_their_pod_and_a_storage_that_was_away(is
     world.write("a", 5, failed(5).text)
     if is_away:
         away = DependencyUnavailable("the storage is away")
-        with patch.object(world.objects, "put", side_effect=away), pytest.raises(DependencyUnavailable):
+        with patch.object(world.objects, "put", side_effect=away):
             world.collector.round()
     else:
         world.collector.round()
@@ -118,3 +119,44 @@ def test_failed_calls_of_durable_functions_are_left_to_their_runs(world):
     world.write("a", 5, failed(5).text)
     world.collector.round()
     assert (world.runs.failures(), world.stored("runs/entries/")) == ({}, 1)
+
+
+OTHER = FunctionId("other", "function")
+
+
+@cases("read", "put", "add", "keep", "find")
+def test_an_unexpected_error_with_one_function_costs_no_other_and_does_not_repeat(broken, world):
+    parts = {"read": world.read, "put": world.kept.put, "add": world.runs.add, "keep": Mock(), "find": state}
+    intact, errors = parts[broken], []
+
+    def fail_for_other(subject, *more, **options):
+        subject = list(subject) if broken == "add" else subject
+        if (subject[0].function if broken == "add" else subject) in (OTHER, "bad"):
+            errors.append(subject)
+            raise ValueError("nobody expected this")
+        return intact(subject, *more, **options)
+
+    parts[broken] = fail_for_other
+    logs, store = Mock(pods=world.pods, read=parts["read"]), Mock(ends=world.kept.ends, put=parts["put"])
+    collector = FunctionLogCollector(
+        logs, store, parts["add"], parts["find"], world.cursor, world.clock, parts["keep"]
+    )
+    world.write("bad", 1, failed(1).text, function=OTHER)
+    for second in (2, 3):
+        world.write("a", second, failed(second, str(second)).text)
+        collector.round()
+
+    assert (len(world.lines()), world.runs.failures()[FUNCTION].count) == (2, 2)
+    assert len(errors) == (2 if broken in ("read", "find") else 1), (
+        "only content that cannot be stored is dropped"
+    )
+
+
+@cases(b"\r100%|##########| 1000/1000", b"\xff\xfe binary", b"2999-01-01T00:00:00Z looks like a time", b"")
+def test_the_rest_of_a_long_line_at_the_start_of_a_response_is_dropped(rest, world):
+    read = world.read
+    world.read = lambda pod, **options: rest + b"\n" + read(pod, **options)
+    for second, text in enumerate(["one", "two"], 1):
+        world.write("a", second, text)
+        world.collector.round()
+    assert world.lines() == ["one", "two"]

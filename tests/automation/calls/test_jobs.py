@@ -233,3 +233,16 @@ def test_an_event_takes_no_more_than_gates_have_let_pass(job, said, idle):
     with refused(said):
         idle.start(**job)
     assert len(idle.cluster.all) == (not said)
+
+
+@cases(
+    (200, "[1]", "[1]", ""),
+    (200, '{"result": 7}', "7", ""),
+    (200, '{"result": {"body": NaN}}', "null", ""),
+    (500, '{"error": "text"}', "", "the function answered 500"),
+    (500, "[" * 5000, "", "the function answered 500"),
+)
+def test_a_job_ends_whatever_its_function_responds(status, body, result, message):
+    complete = {"type": "Complete", "status": "True", "lastTransitionTime": "2026-01-31T12:00:00Z"}
+    end = jobs.end_of({"status": {"conditions": [complete]}}, None, {"status": status, "body": body})
+    assert (end.result, end.message) == (result, message)

@@ -29,7 +29,7 @@ def world(program, make):
     program.keep("e-1", code="504", knativeerrordata=encoded(HOSTILE))
     program.keep("e-2", code="504", subject="acme/resize", at="2026-01-31T12:01:00+00:00")
     program.keep("e-3", code="400", type="com.example.other", subject="order 17")
-    return make(ShopWorld, console=True, dead_letters_url=program.url)
+    return make(ShopWorld, console=True, holder="rights=operate,data", dead_letters_url=program.url)
 
 
 @pytest.fixture
@@ -167,7 +167,12 @@ async def test_the_letters_program_takes_a_session_in_a_header_only(client, prog
 
 
 async def test_without_the_letters_program_the_page_has_the_calls_alone(reader, make, unused_tcp_port):
-    world = make(ShopWorld, console=True, dead_letters_url=f"http://127.0.0.1:{unused_tcp_port}")
+    world = make(
+        ShopWorld,
+        console=True,
+        holder="rights=operate,data",
+        dead_letters_url=f"http://127.0.0.1:{unused_tcp_port}",
+    )
     shows(await reader.get(PATH), "Nothing has failed lately")
     world.fail_call(PRICES, 1, 2, 3)
 

@@ -130,6 +130,13 @@ def alerts(scope: Scope) -> Iterator[Alert]:
         command=scope.kubectl("describe pod {{ $labels.pod }}"),
     )
     yield Alert(
+        name="BackgroundTaskFailing",
+        when=f"max by (task) ({scope.service('knative_lambda_background_task_failing')}) > 0",
+        lasts="5m",
+        summary="The background task {{ $labels.task }} keeps failing.",
+        command="kn-lambda ls",
+    )
+    yield Alert(
         name="OutboxStuck",
         when=f"max({scope.service('knative_lambda_outbox_age_seconds')}) > 300",
         lasts="5m",

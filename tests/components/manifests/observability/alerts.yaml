@@ -144,6 +144,15 @@
   at: 5m
   labels: {pod: knative-lambda-builder-1}
   fires: ["knative-lambda-builder-1 uses 81% of its memory limit."]
+- alert: BackgroundTaskFailing
+  case: one replica collects logs and keeps failing; another task has recovered
+  series:
+    knative_lambda_background_task_failing{$service,pod="a",task="logs"}: 1x20
+    knative_lambda_background_task_failing{$service,pod="b",task="logs"}: 0x20
+    knative_lambda_background_task_failing{$service,pod="a",task="drift"}: 1 1 1 0x17
+  at: 6m
+  labels: {task: logs}
+  fires: ["The background task logs keeps failing."]
 - alert: OutboxStuck
   case: an event waits for more than five minutes, and goes on
   series:

@@ -19,8 +19,17 @@ from automation.errors import DependencyUnavailable, DeployFailed, InvalidEvent,
 from automation.events.model import FunctionId, Reply
 from automation.events.parser import FAILURE_REASONS, SERVED
 from automation.outbox.outbox import OutboxStats
+from automation.periodic_tasks import PeriodicTask
 from service.app import AppSettings, create_app
-from service.collectors import Scraped, of_drift, of_durable_runs, of_gates, of_outbox, of_troubles
+from service.collectors import (
+    Scraped,
+    of_drift,
+    of_durable_runs,
+    of_gates,
+    of_outbox,
+    of_periodic_tasks,
+    of_troubles,
+)
 from service.rate_limits import Rate
 from tests.components.manifests.observability.exposed import series
 from tests.runtimes.python.wrapper_process import Function
@@ -74,6 +83,7 @@ def application(automation: Recorder) -> Starlette:
     metrics.registry.register(Scraped(of_gates, lambda: dict.fromkeys(("parked", "approved", "expired"), 0)))
     metrics.registry.register(Scraped(of_durable_runs, lambda: Numbers({"begun": 0}, 0)))
     metrics.registry.register(Scraped(of_drift, lambda: dict.fromkeys(OUTCOMES, 0)))
+    metrics.registry.register(Scraped(of_periodic_tasks, lambda: [PeriodicTask("logs", lambda ended: 0, 1)]))
     metrics.named.register(Scraped(of_troubles, lambda: troubles))
     metrics.watch_state(lambda: False)
     metrics.count_withheld("order.paid", has_third_party=False)
