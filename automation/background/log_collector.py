@@ -144,7 +144,10 @@ class FunctionLogCollector:
         def keep(function: FunctionId) -> None:
             pods = by_function[function]
             if now or function not in self._kept_at or any(pod.is_leaving for pod in pods):
-                with _storing("invocations", function, [pod.calls.clear for pod in pods]):
+                with (
+                    Isolated("invocations cannot be stored", kl_function=str(function)),
+                    _clearing([pod.calls.clear for pod in pods]),
+                ):
                     self._keep(function, [call for pod in pods for call in pod.calls.calls()])
                     self._kept_at[function] = time.monotonic()
 
@@ -157,26 +160,28 @@ class FunctionLogCollector:
             if pod.failed:
                 by_function[pod.function].append(pod)
         for function, pods in by_function.items():
-            with _storing("failed invocations", function, [pod.failed.clear for pod in pods]):
+            with (
+                Isolated("failed invocations cannot be stored", kl_function=str(function)),
+                _clearing([pod.failed.clear for pod in pods]),
+            ):
                 self._record(fewer(entry for pod in pods for entry in pod.failed))
 
 
 @contextlib.contextmanager
-def _storing(what: str, function: FunctionId, clear: Iterable[Callable[[], None]]) -> Iterator[None]:
-    """Isolate the storing of one function's buffers, and clear them afterwards.
+def _clearing(clear: Iterable[Callable[[], None]]) -> Iterator[None]:
+    """Clear buffers after an attempt to store them, unless storage is unavailable.
 
-    While storage is unavailable, the buffers wait for the next round. After any other error they are
-    discarded, because the same content would fail again and block all that follows it.
+    After any other error they are discarded, because the same content would fail again and block all that
+    follows it.
     """
     should_retry = False
-    with Isolated(f"{what} cannot be stored", kl_function=str(function)):
-        try:
-            yield
-        except PlatformError:
-            should_retry = True
-            raise
-    if not should_retry:
-        for clear_buffer in clear:
+    try:
+        yield
+    except PlatformError:
+        should_retry = True
+        raise
+    finally:
+        for clear_buffer in () if should_retry else clear:
             clear_buffer()
 
 
@@ -222,7 +227,10 @@ class _Pod:
         """Store the lines if it is time."""
         due = self._lines and self._lines[0].at <= time.time_ns() - FLUSH_SECONDS * SECOND
         if self._lines and (now or due or self.is_leaving or self._characters > FLUSH_CHARACTERS):
-            with _storing("log lines", self.function, [self._clear_lines]):
+            with (
+                Isolated("log lines cannot be stored", kl_function=str(self.function)),
+                _clearing([self._clear_lines]),
+            ):
                 if store:
                     store.put(self.function, self._lines)
 

@@ -150,9 +150,15 @@
     knative_lambda_background_task_failing{$service,pod="a",task="logs"}: 1x20
     knative_lambda_background_task_failing{$service,pod="b",task="logs"}: 0x20
     knative_lambda_background_task_failing{$service,pod="a",task="drift"}: 1 1 1 0x17
-  at: 6m
+  at: 5m
   labels: {task: logs}
   fires: ["The background task logs keeps failing."]
+- alert: BackgroundTaskFailing
+  case: a task recovers within five minutes
+  series:
+    knative_lambda_background_task_failing{$service,pod="a",task="logs"}: 1 1 1 1 0x16
+  at: 5m
+  fires: []
 - alert: OutboxStuck
   case: an event waits for more than five minutes, and goes on
   series:
