@@ -8,10 +8,12 @@ import contextlib
 import datetime
 import gzip
 import json
+import logging
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any, Final
 from urllib.parse import quote, unquote
 
+from automation.errors import PlatformError
 from automation.events.model import FunctionId
 from automation.functions import pods
 from automation.functions.program import keeping_of, trial_job_name
@@ -35,6 +37,7 @@ _PATIENCE: Final = datetime.timedelta(minutes=2)
 """Time in which a new Job gets into its function's record, and its pod gets a place and its images."""
 _MOST_BYTES: Final = 900 * 1024
 """A ConfigMap has room for a little more."""
+_LOG: Final = logging.getLogger(__name__)
 
 Json = Mapping[str, Any]
 
@@ -76,13 +79,23 @@ class TrialWatcher:
         if trial is None and _waits(job) and not self._is_overdue(job["metadata"]["creationTimestamp"]):
             return  # it is made before it is recorded
         if trial and trial.is_running:
-            verdict = self._begin(job, state) if _waits(job) else self._verdict(job, state)
+            verdict = self._advance(job, state)
             if verdict is None:
                 return
             self._apply(
                 state.function, TrialEnded(id=trial.id, verdict=verdict, policy=self._parts.settings.rollout)
             )
         self._cluster.delete(name)
+
+    def _advance(self, job: Json, state: FunctionState) -> Verdict | None:
+        """Start a Job or read its verdict. An unexpected error fails the trial, so that it frees its slot."""
+        try:
+            return self._begin(job, state) if _waits(job) else self._verdict(job, state)
+        except PlatformError:
+            raise
+        except Exception as error:
+            _LOG.exception("a replay test cannot be evaluated", extra={"kl_function": str(state.function)})
+            return Verdict(failure=f"the trial could not be made: {type(error).__name__}")
 
     def _begin(self, job: Json, state: FunctionState) -> Verdict | None:
         """Let a Job begin with its calls; return the verdict if there are none."""

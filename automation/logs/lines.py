@@ -161,6 +161,8 @@ _LONGEST: Final = 10**9
 """Milliseconds that no call takes."""
 _YEARS: Final = range(1971, 2200)
 """Of times that can be reckoned with, and that keys of lists can hold."""
+_AHEAD: Final = datetime.timedelta(minutes=1)
+"""How much later than a line's own time the time in its JSON may be."""
 _RECENT: Final = 1000
 """Lines of a pod that are looked through for those of a call."""
 _LATE: Final = datetime.timedelta(milliseconds=50)
@@ -265,12 +267,16 @@ def _call_in(told: Mapping[str, Any]) -> Mapping[str, Any]:
 
 
 def moment_of(line: PodLine, told: Mapping[str, Any]) -> datetime.datetime:
-    """Return the time in a line's JSON if it can be one, else that of the line."""
+    """Return the time in a line's JSON if it can be one, else that of the line.
+
+    A time in the future would keep a run at the top of the lists that all tenants share.
+    """
+    written = datetime.datetime.fromtimestamp(line.at / SECOND, datetime.UTC)
     with contextlib.suppress(KeyError, ValueError, TypeError):
         found = datetime.datetime.fromisoformat(told["timestamp"])
-        if found.tzinfo and found.year in _YEARS:
+        if found.tzinfo and found.year in _YEARS and found <= written + _AHEAD:
             return found
-    return datetime.datetime.fromtimestamp(line.at / SECOND, datetime.UTC)
+    return written
 
 
 # Finds in a function's log how far it is: the latest structured line with a field `progress`.

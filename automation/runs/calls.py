@@ -9,6 +9,7 @@ import base64
 import contextlib
 import datetime
 import gzip
+import io
 import json
 import logging
 import zlib
@@ -132,7 +133,8 @@ class PodCalls:
         self._revision = revision
         self._lines: deque[PodLine] = deque(maxlen=MOST)
         self._samples: deque[str] = deque()
-        self._begun, self._characters = "", 0
+        self._begun = io.StringIO()
+        self._characters = 0
 
     def __bool__(self) -> bool:
         return bool(self._lines or self._samples)
@@ -141,10 +143,10 @@ class PodCalls:
         """Take further lines, and what `PodReader.kept_calls` had beside them."""
         self._lines += (line for line in lines if HANDLED in line.text or NOT_HANDLED in line.text)
         for piece in samples:
-            self._begun = (self._begun + piece.removesuffix(_GOES_ON))[:_WAITING_CHARACTERS]
+            self._begun.write(piece.removesuffix(_GOES_ON)[: _WAITING_CHARACTERS - self._begun.tell()])
             if not piece.endswith(_GOES_ON):
-                self._samples.append(self._begun)
-                self._begun, self._characters = "", self._characters + len(self._begun)
+                self._samples.append(self._begun.getvalue())
+                self._begun, self._characters = io.StringIO(), self._characters + self._begun.tell()
             while self._characters > _WAITING_CHARACTERS:
                 self._characters -= len(self._samples.popleft())
 

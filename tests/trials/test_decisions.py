@@ -209,6 +209,11 @@ NO_START = "not judged: the running code does not start without network and Secr
         {"calls": [FAILED], "slower": ""},
         "the last call fails: KeyError in a.py, line 8",
     ),
+    (
+        {"caller": ended(0)},
+        {"calls": [FAILED | {"stack": 5}], "slower": ""},
+        "the trial could not be made: TypeError",
+    ),
 )
 async def test_the_pod_of_a_trial_tells_its_verdict(containers, report, text, world):
     await world.begin()
