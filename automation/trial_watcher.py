@@ -8,16 +8,18 @@ import contextlib
 import datetime
 import gzip
 import json
+import logging
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any, Final
 from urllib.parse import quote, unquote
 
+from automation.errors import PlatformError
 from automation.events.model import FunctionId
 from automation.functions import pods
 from automation.functions.program import keeping_of, trial_job_name
 from automation.functions.state import FunctionState, TrialEnded
 from automation.functions.texts import subject_of
-from automation.functions.verdicts import Verdict, grouped
+from automation.functions.verdicts import Verdict, grouped, summarize_failure
 from automation.parts import Parts
 from automation.periodic_tasks import Isolated
 from automation.runs.calls import Call, odd_first
@@ -35,6 +37,7 @@ _PATIENCE: Final = datetime.timedelta(minutes=2)
 """Time in which a new Job gets into its function's record, and its pod gets a place and its images."""
 _MOST_BYTES: Final = 900 * 1024
 """A ConfigMap has room for a little more."""
+_LOG: Final = logging.getLogger(__name__)
 
 Json = Mapping[str, Any]
 
@@ -76,13 +79,23 @@ class TrialWatcher:
         if trial is None and _waits(job) and not self._is_overdue(job["metadata"]["creationTimestamp"]):
             return  # it is made before it is recorded
         if trial and trial.is_running:
-            verdict = self._begin(job, state) if _waits(job) else self._verdict(job, state)
+            verdict = self._advance(job, state)
             if verdict is None:
                 return
             self._apply(
                 state.function, TrialEnded(id=trial.id, verdict=verdict, policy=self._parts.settings.rollout)
             )
         self._cluster.delete(name)
+
+    def _advance(self, job: Json, state: FunctionState) -> Verdict | None:
+        """Start a Job or read its verdict. An unexpected error fails the trial, so that it frees its slot."""
+        try:
+            return self._begin(job, state) if _waits(job) else self._verdict(job, state)
+        except PlatformError:
+            raise
+        except Exception as error:
+            _LOG.exception("a replay test cannot be evaluated", extra={"kl_function": str(state.function)})
+            return Verdict(failure=f"the trial could not be made: {type(error).__name__}")
 
     def _begin(self, job: Json, state: FunctionState) -> Verdict | None:
         """Let a Job begin with its calls; return the verdict if there are none."""
@@ -118,7 +131,7 @@ class TrialWatcher:
             why = pods.waits(pod) or pods.obstacle(pod["status"]) if pod else self._cluster.refusal(name)
         if not why and pods.job_end(job):
             why = f"it has not ended within {manifests.DEADLINE_SECONDS // 60} minutes"
-        return Verdict(failure=f"the trial could not be made: {why}") if why else None
+        return Verdict(failure=summarize_failure(f"the trial could not be made: {why}")) if why else None
 
     def _reported(self, report: Json | None, state: FunctionState) -> Verdict:
         """Keep what `monitor.trial.caller` has found, and return its verdict."""
