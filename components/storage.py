@@ -31,6 +31,8 @@ In the bucket of contexts:
   `automation/runs/record.py`. Deleted: after `storageContextDays`.
 - `runs/signed/{message}/{try}`: answers of signed calls, for repetitions: `automation/calls/calls.py`.
   Deleted: after `storageContextDays`.
+- `runs/failing-tasks`: background tasks that keep failing, by replica:
+  `automation/background/task_failures.py`. Deleted: after `storageContextDays`.
 - `logs/{third party}/{parser}/…`: functions' logs by pod: `automation/logs/sources.py`. Deleted: after
   `storageContextDays`.
 - `provenance/{image,source,event}/{digest}/{third party}/{parser}/…`: which event, code and Job led to a

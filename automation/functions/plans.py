@@ -12,6 +12,7 @@ from itertools import product
 from typing import Any, Final
 
 from automation.events.configuration import JobLimits, cores, octets
+from automation.functions.verdicts import summarize_plan_line
 from components.manifests import function_connections, public_address
 from components.prices import CORE_HOUR, GIB_HOUR, HOURS_IN_A_MONTH
 
@@ -390,7 +391,7 @@ class PendingApproval:
             "changes": dict(self.changes),
             "steps": list(self.steps),
             "rights_gained": list(self.rights_gained),
-            "summary": list(self.summary),
+            "summary": list(map(summarize_plan_line, self.summary)),
             "approve": self.approval,
         }
 

@@ -206,10 +206,10 @@ def _last_words(log: str) -> str:
             said = str(told["message"])
             if told.get("logger") == "wrapper" and (told["level"] == "info" or said == _OF_A_CALL):
                 said = ""
-        except (ValueError, KeyError, TypeError, AttributeError):
+        except (ValueError, KeyError, TypeError, AttributeError, RecursionError):
             said = line
         if said.strip():
-            return said.strip()[:_LONGEST]
+            return said.strip()[:_LONGEST].encode("utf-8", "replace").decode()
     return ""
 
 

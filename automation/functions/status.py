@@ -67,7 +67,8 @@ class Reason(enum.StrEnum):
     UNKNOWN = "FunctionsUnknown"
     BACKLOG = "EventsWaiting"
     DEAD_LETTERS = "DeadLetters"
-    """These four are of an environment."""
+    TASK_FAILING = "BackgroundTaskFailing"
+    """These five are of an environment."""
 
 
 ADDRESS_REASONS: Final = (Reason.CERTIFICATE_PENDING, Reason.ADDRESS_NOT_READY)
@@ -577,6 +578,8 @@ class Surroundings:
     """Events that wait, where they are many: by function, or by Trigger if that is no function's."""
     unknown: Sequence[str] = ()
     """Functions that are in the cluster, and not in the state."""
+    failing_tasks: Sequence[Json] = ()
+    """Background tasks that keep failing, each with `task`, `since` and `error`."""
     dead_letters: int = 0
     poison: int = 0
     """Dead letters that are not sent again by themselves."""
@@ -604,6 +607,17 @@ def conditions_of(seen: Surroundings) -> tuple[Condition, ...]:
         found += [
             Condition(reason=Reason.UNKNOWN, title=title, cause=", ".join(seen.unknown), remedies=doctor)
         ]
+    found += [
+        Condition(
+            reason=Reason.TASK_FAILING,
+            title=f'The background task "{failure["task"]}" keeps failing',
+            cause=failure["error"],
+            note="The log of the automation service has the details.",
+            since=failure["since"],
+            remedies=doctor,
+        )
+        for failure in seen.failing_tasks
+    ]
     for name, count in sorted(seen.backlog.items(), key=lambda one: -one[1]):
         get = (Remedy(label="See the function", command=f"get {name}", page=f"functions/{name}"),)
         title = f"{texts.counted(count, 'event')} wait for {name}"

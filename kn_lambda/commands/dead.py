@@ -81,6 +81,8 @@ def show(given: Namespace, output: Output) -> None:
         "run": run if has_run else None,
     }
     output.result(_released(found), pairs(told), [found["id"]])
+    if found.get("data_withheld"):
+        output.say("  its data and its error text need the `data` permission")
     if has_run:
         output.say(f"  next: kn-lambda runs show {run}")
     output.say(f"  to send it again: kn-lambda dead replay {found['id'][:12]}{poison}")

@@ -144,7 +144,8 @@ def _functions(service: Service) -> Iterator[Hop]:
             yield "function", well, f"{name_of(function)}: {one['line']}", _next(one)
     for one in conditions.of_environment(service):
         if one["reason"] != "FunctionsUnknown":  # they are named one by one
-            yield _ENVIRONMENT, None, one["line"], _LOOK if one["reason"] == "DependencyAway" else _next(one)
+            is_in_log = one["reason"] in ("DependencyAway", "BackgroundTaskFailing")
+            yield _ENVIRONMENT, None, one["line"], _LOOK if is_in_log else _next(one)
 
 
 def _next(condition: conditions.Json) -> str:

@@ -67,6 +67,7 @@ class Environment:
                 broker=broker,
                 backlog=backlog,
                 unknown=sorted(map(str, self._automation.troubles.unknown)),
+                failing_tasks=list(map(vars, self._automation.task_failures.current())),
                 dead_letters=letters,
                 poison=poison,
             )

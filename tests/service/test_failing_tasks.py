@@ -1,0 +1,29 @@
+"""A background task that keeps failing is shown by `kn-lambda ls` and the console."""
+
+from unittest.mock import Mock
+
+from automation.errors import DependencyUnavailable
+from automation.periodic_tasks import PeriodicTask
+from tests.automation.worlds import at
+from tests.service.console_world import shows
+from tests.service.rest_world import client_of
+
+ERROR = "a pod's log cannot be read: pod-a: no route to host"
+
+
+async def test_a_task_that_keeps_failing_is_a_condition_of_the_environment(make, terminal):
+    world, task = (
+        make(console=True),
+        PeriodicTask("logs", Mock(side_effect=DependencyUnavailable(ERROR)), 3600),
+    )
+    await world.deploy()
+    for second in (0, 30, 60):
+        task.health.record(task.name, ERROR, at(second))
+    world.automation.periodic_tasks.rounds = (task,)
+
+    (condition,) = (await client_of(world).json("/status"))["conditions"]
+    _, *printed = await (await terminal(world))("ls")
+
+    assert (condition["reason"], condition["since"]) == ("BackgroundTaskFailing", at(0).isoformat())
+    assert f'the background task "logs" keeps failing: {ERROR}' in "".join(printed)
+    shows(await client_of(world).get("/console"), '"logs" keeps failing')
