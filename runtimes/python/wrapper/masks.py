@@ -1,80 +1,156 @@
-"""Takes the values of named fields out of a call before it is kept. Pure.
+"""Removes the values of named fields from an invocation before it is stored. Pure, and linear in time.
 
-A value keeps its type, so that code can still be tried on the call. A text that was masked at one place is
-masked wherever else the call has it: in a greeting, an address or an error.
+A value keeps its type, so that the invocation can still be replayed. A string that is masked in one place is
+masked wherever else the invocation has it: in a greeting, a URL, an error or a key.
 """
 
+import contextlib
+import functools
 import json
 import re
 from collections.abc import Collection, Iterable
 from typing import Any
 from urllib.parse import quote
 
+from .text_search import Replacer
+
 MASKED = "masked"
-"""Stands for a text. In a trial the variables from Secrets have it, too."""
+"""Stands for a string. In a replay test the variables from Secrets have it, too."""
 _SHORTEST = 4
-"""Shorter texts are parts of too many others to be looked for."""
+"""Shorter strings are parts of too many others to be looked for."""
+_MAX_NESTING = 4
+"""Levels of JSON inside strings. Each level doubles the escapes, so deeper strings are masked whole."""
 _PARAMETER = re.compile(r"(^|[?&])([\w.-]+)=([^&]*)")
 _ENCODED = "data_base64"
 
 
 def masked(call: dict[str, Any], names: Collection[str], secrets: Iterable[str]) -> dict[str, Any]:
-    """Return a call without these fields' values and these texts. With names, only JSON is kept of bodies."""
+    """Return a call without these fields' values and these strings. With names, only JSON bodies are kept."""
+    requests = call.get("requests", ())
+    texts = [(call, "subject", "subject")] if call["subject"] else []
+    texts += [(call["headers"], name, name.removeprefix("ce-")) for name in call["headers"]]
+    texts += [(call["error"], "message", "")] if "error" in call else []
+    texts += [(request, key, "") for request in requests for key in ("url", "body")]
+    bodies = [(call, "body"), (call, "answer"), *((request, "answer") for request in requests)]
+    bodies = [(holder, key) for holder, key in bodies if holder.get(key)]
+
     mask = _Mask(names, secrets)
-    for _ in range(2):  # the first time finds the texts
-        call["subject"] = call["subject"] and mask.of(call["subject"], "subject")
-        call["headers"] = {
-            name: mask.of(text, name.removeprefix("ce-")) for name, text in call["headers"].items()
-        }
-        if "error" in call:
-            call["error"]["message"] = mask.of(call["error"]["message"])
-        for request in call.get("requests", ()):
-            request["url"], request["body"] = mask.of(request["url"]), mask.of(request["body"])
-            mask.bodies(request, "answer")
-        mask.bodies(call, "body", "answer")
+    for holder, key, name in texts:
+        mask.collect(holder[key], hides=mask.hides(name))
+    for holder, key in bodies:
+        with contextlib.suppress(ValueError, TypeError, RecursionError):
+            mask.collect(json.loads(holder[key]))
+    for holder, key, name in texts:
+        holder[key] = mask.apply(holder[key], hides=mask.hides(name))
+    for holder, key in bodies:
+        mask.apply_to_body(holder, key)
     return call
 
 
 class _Mask:
+    """Collect from every part of an invocation first, then apply."""
+
     def __init__(self, names: Collection[str], secrets: Iterable[str]) -> None:
         self._names = {*names, _ENCODED} if names else set[str]()
-        self._texts = set(secrets)
+        self._values = set(secrets)
+        self._replaced: dict[str, str] = {}
+        """Results by string: keys repeat in every row."""
 
-    def bodies(self, holder: dict[str, Any], *keys: str) -> None:
-        """Mask bodies in their place; one in which no field can be found goes."""
-        for key in holder.keys() & keys:
-            try:
-                value = self.of(json.loads(holder[key] or "null"))
-                holder[key] = holder[key] and json.dumps(value, ensure_ascii=False)
-            except (ValueError, TypeError, RecursionError):
-                if self._names:
-                    del holder[key]
-                elif isinstance(holder[key], str):
-                    holder[key] = self._text(holder[key])
+    def hides(self, name: str) -> bool:
+        """Return whether the values of a field are masked."""
+        return name.lower() in self._names
 
-    def of(self, value: Any, name: str = "", *, hides: bool = False) -> Any:
-        """Return a value that has this name, masked."""
-        hides = hides or name.lower() in self._names
-        if isinstance(value, dict):
-            return {key: self.of(each, key, hides=hides) for key, each in value.items()}
-        if isinstance(value, list):
-            return [self.of(each, hides=hides) for each in value]
+    def collect(self, value: Any, *, hides: bool = False, nesting: int = 0) -> None:
+        """Remember the strings of masked fields."""
         if isinstance(value, str):
-            self._texts.update([value] * hides)
-            return MASKED if hides else self._text(value)
+            if hides:
+                self._values.add(value)
+            elif value.startswith(("{", "[")) and nesting < _MAX_NESTING:
+                with contextlib.suppress(ValueError, RecursionError):
+                    self.collect(json.loads(value), nesting=nesting + 1)
+        elif isinstance(value, dict):
+            for key, each in value.items():
+                self.collect(each, hides=hides or key.lower() in self._names, nesting=nesting)
+        elif isinstance(value, list):
+            for each in value:
+                self.collect(each, hides=hides, nesting=nesting)
+
+    def apply_to_body(self, holder: dict[str, Any], key: str) -> None:
+        """Mask a body in its place; remove one in which fields cannot be found."""
+        try:
+            holder[key] = json.dumps(self.apply(json.loads(holder[key])), ensure_ascii=False)
+        except (ValueError, TypeError, RecursionError):
+            if self._names:
+                del holder[key]
+            elif isinstance(holder[key], str):
+                holder[key] = self._replace(holder[key])
+
+    def apply(self, value: Any, *, hides: bool = False, nesting: int = 0) -> Any:
+        """Return a value masked."""
+        if isinstance(value, str):
+            if hides:
+                return MASKED
+            return (
+                self._apply_to_json(value, nesting) if value.startswith(("{", "[")) else self._replace(value)
+            )
+        if isinstance(value, dict):
+            members = {
+                key: self.apply(each, hides=hides or key.lower() in self._names, nesting=nesting)
+                for key, each in value.items()
+            }
+            return self._mask_keys(members)
+        if isinstance(value, list):
+            return [self.apply(each, hides=hides, nesting=nesting) for each in value]
         return 0 if hides and type(value) in (int, float) else value
 
-    def _text(self, text: str) -> str:
-        if text.startswith(("{", "[")):  # JSON in a text, as the `body` of answers for a gateway is
-            try:
-                inner = json.loads(text)
-                return text if (hidden := self.of(inner)) == inner else json.dumps(hidden, ensure_ascii=False)
-            except (ValueError, RecursionError):
-                pass
-        for each in sorted(self._texts - {MASKED}, key=len, reverse=True):
-            if len(each) >= _SHORTEST:
-                text = text.replace(each, MASKED).replace(quote(each, safe="", errors="replace"), MASKED)
-        return _PARAMETER.sub(
-            lambda found: f"{found[1]}{found[2]}={MASKED}" if found[2].lower() in self._names else found[0],
-            text,
-        )
+    def _apply_to_json(self, text: str, nesting: int) -> str:
+        """Mask a string that may hold JSON, as the `body` of a response for a gateway does."""
+        if nesting == _MAX_NESTING or (len(text) >= _SHORTEST and text in self._values):
+            return MASKED
+        try:
+            inner = json.loads(text)
+            hidden = self.apply(inner, nesting=nesting + 1)
+            return text if hidden == inner else json.dumps(hidden, ensure_ascii=False)
+        except ValueError:
+            return self._replace(text)
+        except RecursionError:
+            return MASKED
+
+    def _mask_keys(self, members: dict[str, Any]) -> dict[str, Any]:
+        """Return an object with its keys masked. Keys that would collide are numbered: masked, masked-2."""
+        renamed = {key: new for key in members if (new := self._replace(key)) != key and not self.hides(key)}
+        if not renamed:
+            return members
+        taken, counts = members.keys() - renamed.keys(), dict[str, int]()
+        for key, base in renamed.items():
+            while renamed[key] in taken:
+                counts[base] = counts.get(base, 1) + 1
+                renamed[key] = f"{base}-{counts[base]}"
+            taken.add(renamed[key])
+        return {renamed.get(key, key): each for key, each in members.items()}
+
+    def _replace(self, text: str) -> str:
+        """Return a string without the collected values, and without the values of masked query parameters."""
+        if (result := self._replaced.get(text)) is None:
+            result = self._replacer.replace(text) if len(text) >= self._shortest else text
+            if "=" in result:
+                result = _PARAMETER.sub(self._mask_parameter, result)
+            self._replaced[text] = result
+        return result
+
+    def _mask_parameter(self, found: re.Match[str]) -> str:
+        return f"{found[1]}{found[2]}={MASKED}" if self.hides(found[2]) else found[0]
+
+    @functools.cached_property
+    def _searched(self) -> set[str]:
+        return {each for each in self._values - {MASKED} if len(each) >= _SHORTEST}
+
+    @functools.cached_property
+    def _shortest(self) -> float:
+        return min(map(len, self._searched), default=float("inf"))
+
+    @functools.cached_property
+    def _replacer(self) -> Replacer:
+        in_urls = {quote(each, safe="", errors="replace") for each in self._searched}
+        in_forms = {each.replace("%20", "+") for each in in_urls}
+        return Replacer(self._searched | in_urls | in_forms, MASKED)

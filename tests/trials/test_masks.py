@@ -1,0 +1,102 @@
+"""Masks give the same result in all three runtimes, also for data that is made to be slow."""
+
+import json
+import random
+
+import pytest
+
+from components.manifests.kept_calls import Keeping
+from runtimes.python.wrapper.text_search import Replacer
+from tests.trials.test_kept_calls import ORDER
+
+MAIL, OTHER = "one@example.org", "two@example.org"
+
+
+@pytest.fixture(params=["shop", "shop-js", "shop-go"])
+def mask(request, workbench):
+    """Return values as a runtime stores them when it masks `mail`."""
+    if missing := workbench.missing(request.param):
+        pytest.skip(missing)
+
+    def stored(*values):
+        events = [{**ORDER, "extra": each} for each in values]
+        calls = workbench.kept(request.param, events, Keeping(mask=("mail",)))
+        return [json.loads(call.sample["body"])["extra"] for call in calls]
+
+    return stored
+
+
+def replace_slowly(text, strings):
+    """Do what Replacer does, by comparing every string at every position."""
+    spans = sorted(
+        (at, at + len(each)) for each in strings for at in range(len(text)) if text.startswith(each, at)
+    )
+    result, position = "", 0
+    for start, end in spans:
+        if start >= position:
+            result += text[position:start] + "masked"
+        position = max(position, end)
+    return result + text[position:]
+
+
+def random_cases(count):
+    chance = random.Random(1)
+
+    def word(shortest, longest):
+        return "".join(chance.choices("xy", k=chance.randint(shortest, longest)))
+
+    return [([word(4, 9) for _ in range(chance.randint(1, 6))], word(0, 60)) for _ in range(count)]
+
+
+def test_the_replacer_finds_every_occurrence():
+    for strings, text in random_cases(2000):
+        replacer = Replacer(strings, "masked")
+        assert [replacer.replace(text), replacer.replace(text[::-1])] == [
+            replace_slowly(text, strings),
+            replace_slowly(text[::-1], strings),
+        ]
+
+
+def test_all_runtimes_find_every_occurrence(mask):
+    cases = random_cases(60)
+    found = mask(*({"text": text, "mail": strings} for strings, text in cases))
+    assert [each["text"] for each in found] == [replace_slowly(text, strings) for strings, text in cases]
+
+
+def test_masked_values_are_masked_in_keys_and_no_entry_is_lost(mask):
+    keys = {MAIL: 1, OTHER: 2, "masked": 3, "masked-2": 4, f"to {MAIL}": 5}
+    plain, nested, own_name = mask(
+        {"orders": keys, "mail": [MAIL, OTHER]},
+        {"body": json.dumps({MAIL: 1}), "mail": {MAIL: MAIL}},
+        {"mail": "mail"},
+    )
+    assert plain["orders"] == {"masked-3": 1, "masked-4": 2, "masked": 3, "masked-2": 4, "to masked": 5}
+    assert (json.loads(nested["body"]), nested["mail"]) == ({"masked": 1}, {"masked": "masked"})
+    assert own_name == {"mail": "masked"}
+
+
+def test_masked_values_are_found_in_urls_and_as_json(mask):
+    values = ["Ada L@ve", '{"key": 1}', "mask"]
+    (found,) = mask({"mail": values, "copies": ["/Ada%20L%40ve?q=Ada+L%40ve&MAIL=x", '{"key": 1}', "a mask"]})
+    assert found["copies"] == ["/masked?q=masked&MAIL=masked", "masked", "a masked"]
+
+
+def test_many_values_in_many_keys_and_strings_are_all_masked(mask):
+    mails = [f"u{number}@ex.org" for number in range(480)]
+    (found,) = mask({"mail": mails, "notes": [f"to {each}" for each in mails], "by": dict.fromkeys(mails, 1)})
+    assert (set(found["notes"]), len(found["by"])) == ({"to masked"}, 480)
+    assert "@" not in json.dumps(found)
+
+
+def test_deeply_nested_json_does_not_grow_exponentially(mask):
+    text = json.dumps({"mail": MAIL})
+    for _ in range(40):  # these escapes grow slowly; the usual ones double with each level
+        text = '["' + text.replace("\\", "\\u005c").replace('"', "\\u0022") + '"]'
+    (found,) = mask(text)
+    assert len(found) < 200
+    assert "masked" in found
+
+
+def test_half_a_surrogate_pair_is_masked_like_other_characters(mask):
+    (found,) = mask({"mail": "one\ud83d", "note": "to one\ud83d"})
+    assert found == {"mail": "masked", "note": "to masked"}
