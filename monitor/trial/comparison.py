@@ -133,6 +133,10 @@ def _by_errors(tries: Sequence[Try], *, has_failed: bool) -> Finding | None:
         return Finding(
             UNJUDGED, f"the running code fails by chance: {old.message or again.message}".strip(": ")
         )
+    if old.error and new.needs:
+        # A fix may get as far as a database. An invocation that succeeded with the old code is judged below:
+        # otherwise a change could pass an approval gate by making every invocation need something.
+        return Finding(UNJUDGED, f"needs {new.needs}")
     if old.error and old.error == new.error:
         return Finding(SAME) if has_failed else Finding(UNJUDGED, f"fails in a trial only: {old.message}")
     if new.error:

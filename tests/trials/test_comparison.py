@@ -1,0 +1,27 @@
+"""How an invocation is judged when only the new code needs something that a replay test lacks."""
+
+import pytest
+
+from monitor.trial.comparison import FAILS, MENDED, UNJUDGED, Answer, Comparison, Try
+
+SUCCESS, BUG = Answer({"rate": 1}), Answer(error="KeyError", message="KeyError: 'GBP'")
+NO_DATABASE = Answer(error="ConnectionError", message="ConnectionError: refused", needs="a database")
+FALLBACK = Answer({"rate": 0}, needs="an answer to GET /rate")
+
+
+@pytest.mark.parametrize(
+    ("old", "new", "expected"),
+    [
+        (BUG, NO_DATABASE, (UNJUDGED, "needs a database")),
+        (BUG, FALLBACK, (UNJUDGED, "needs an answer to GET /rate")),
+        (BUG, SUCCESS, (MENDED, "KeyError")),
+        (BUG, Answer(error="TypeError", message="TypeError: no"), (FAILS, "TypeError: no")),
+        (NO_DATABASE, NO_DATABASE, (UNJUDGED, "needs a database")),
+        # Otherwise a change would pass an approval gate by opening a connection in every invocation.
+        (SUCCESS, NO_DATABASE, (FAILS, "ConnectionError: refused")),
+    ],
+)
+def test_needs_of_the_new_code_excuse_only_invocations_that_failed_before(old, new, expected):
+    comparison = Comparison([bool(old.error)])
+    comparison.add(0, Try(old, old, new))
+    assert comparison.findings()[0][:2] == expected
