@@ -7,6 +7,7 @@ from aiohttp import web
 from multidict import CIMultiDict, MultiMapping
 from yarl import URL
 
+from emulator.objects import Key
 from emulator.serving.load_balancing import Backend
 
 BUFFERED_BYTES = 64 * 1024
@@ -14,6 +15,7 @@ BUFFERED_BYTES = 64 * 1024
 _IDLE_CONNECTION_SECONDS = 3.0
 """Shorter than servers keep idle connections open, so that none is used just as its pod closes it."""
 _FORWARDED = "X-Forwarded-For"
+_ORIGINAL_HOST = "K-Original-Host"
 _HOP_BY_HOP = frozenset(
     [
         "connection",
@@ -62,17 +64,13 @@ class Proxy:
         await self._session.close()
 
     async def send(
-        self, request: web.BaseRequest, body: bytes | None, backend: Backend
+        self, request: web.BaseRequest, headers: CIMultiDict[str], body: bytes | None, backend: Backend
     ) -> aiohttp.ClientResponse:
         """Send the request, with the body given or else the request's own stream; return the response's head.
 
         Raises NotSent or BadResponse. The response has to be released by `pass_back`.
         """
         data = body if body is not None else request.content
-        headers = end_to_end(request.headers)
-        # As queue-proxy does. Wrappers know by it what has passed the gateway.
-        headers[_FORWARDED] = ", ".join([*headers.getall(_FORWARDED, ()), request.remote or "unknown"])
-        headers["Host"] = request.host
         try:
             return await self._session.request(
                 request.method,
@@ -85,6 +83,25 @@ class Proxy:
             raise NotSent(str(error)) from error
         except (aiohttp.ClientError, ConnectionError) as error:
             raise BadResponse(f"{type(error).__name__}: {error}") from error
+
+
+def headers_for_pod(request: web.BaseRequest, mapped: Key | None) -> CIMultiDict[str]:
+    """Return the headers as a DomainMapping's ingress and queue-proxy pass them on.
+
+    `mapped` is the Service that a DomainMapping leads the request to, if any. Wrappers decide by these
+    headers whether a request is internal.
+    """
+    headers = end_to_end(request.headers)
+    headers["Host"] = request.host
+    if mapped:
+        namespace, name = mapped
+        # Knative sets the mapping's name. The port is kept here, because local addresses need it.
+        headers[_ORIGINAL_HOST], headers["Host"] = request.host, f"{name}.{namespace}.svc.cluster.local"
+    is_probe = headers.get("K-Kubelet-Probe") or headers.get("User-Agent", "").startswith("kube-probe/")
+    if headers.get(_ORIGINAL_HOST) and not is_probe:
+        headers["Host"] = headers.popall(_ORIGINAL_HOST)[0]
+    headers[_FORWARDED] = ", ".join([*headers.getall(_FORWARDED, ()), request.remote or "unknown"])
+    return headers
 
 
 def _target(request: web.BaseRequest, backend: Backend) -> URL:

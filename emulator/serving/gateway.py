@@ -10,10 +10,18 @@ from collections.abc import Callable
 
 import aiohttp
 from aiohttp import web
+from multidict import CIMultiDict
 
 from emulator.http_server import HttpServer, ask_for_body
 from emulator.objects import Json, Key
-from emulator.serving.forwarding import BUFFERED_BYTES, BadResponse, NotSent, Proxy, pass_back
+from emulator.serving.forwarding import (
+    BUFFERED_BYTES,
+    BadResponse,
+    NotSent,
+    Proxy,
+    headers_for_pod,
+    pass_back,
+)
 from emulator.serving.load_balancing import Unavailable
 from emulator.serving.revision import RevisionRuntime
 from emulator.serving.routing import host_name, parse_host
@@ -46,13 +54,14 @@ class Gateway(HttpServer):
         self.requests += 1
         if not request.rel_url.raw_path.startswith("/"):
             return _error(400, f"the target {request.raw_path!r} is no path; expected one that begins with /")
-        address = self.mapped.get(host_name(request.host)) or parse_host(request.host)
+        mapped = self.mapped.get(host_name(request.host))
+        address = mapped or parse_host(request.host)
         revision = self._find(address) if address is not None else None
         if revision is None:
             return _error(404, f"no Service with traffic has the host {request.host!r}")
         try:
             async with asyncio.timeout(revision.timeout_seconds):
-                return await self._serve(request, revision)
+                return await self._serve(request, headers_for_pod(request, mapped), revision)
         except TimeoutError:
             return self._broken(request, 504, f"no response within {revision.timeout_seconds:g} s")
         except Unavailable as error:
@@ -60,7 +69,9 @@ class Gateway(HttpServer):
         except BadResponse as error:
             return self._broken(request, 502, f"the pod broke off the response: {error}")
 
-    async def _serve(self, request: web.BaseRequest, revision: RevisionRuntime) -> web.StreamResponse:
+    async def _serve(
+        self, request: web.BaseRequest, headers: CIMultiDict[str], revision: RevisionRuntime
+    ) -> web.StreamResponse:
         await ask_for_body(request)
         length = request.content_length
         body = await request.read() if length is not None and length <= BUFFERED_BYTES else None
@@ -68,7 +79,7 @@ class Gateway(HttpServer):
             backend = await revision.throttler.acquire()
             try:
                 with contextlib.suppress(NotSent):
-                    return await _answer(await self._proxy.send(request, body, backend), request)
+                    return await _answer(await self._proxy.send(request, headers, body, backend), request)
             except BadResponse:
                 revision.doubt(backend)
                 raise

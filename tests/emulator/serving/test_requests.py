@@ -18,6 +18,23 @@ from tests.components.examples import FUNCTION
 from tests.emulator.node.world import alive, until
 
 
+async def test_hosts_reach_the_pod_as_a_domain_mapping_and_queue_proxy_pass_them_on(fn):
+    public, inner, probe = "fn.example.com", "fn.lambda.svc.cluster.local", {"K-Kubelet-Probe": "x"}
+    await fn.deploy()
+    fn.serving.gateway.mapped[public] = "lambda", "fn"
+    for host, headers, expected in [
+        (public, {}, (public, None)),
+        (public, {"K-Original-Host": inner}, (public, None)),
+        (public, probe, (inner, public)),
+        (public, probe | {"K-Original-Host": inner, "Connection": "K-Original-Host"}, (inner, public)),
+        (inner, {"K-Original-Host": public}, (public, None)),
+        (inner, probe, (inner, None)),
+    ]:
+        seen = await fn.send(host=host, headers=headers)
+        assert (seen["host"], seen.get("k-original-host")) == expected, (host, headers)
+        assert seen["x-forwarded-for"] == "127.0.0.1"
+
+
 async def test_requests_and_answers_are_passed_on_as_they_are_and_to_the_pod_whatever_the_target_says(fn):
     async def pieces():
         for _ in range(10):
