@@ -75,6 +75,7 @@ def serving(
         "TIMEOUT_SECONDS": str(spec.get("timeoutSeconds") or ""),
         "FUNCTION_NAME": folder.name,
         "FUNCTION_NAMESPACE": "dev",
+        "FUNCTION_EXTRA_HOSTS": "*",  # tunnels and local proxies send hosts of their own
         "HANDLER": handler,
         "HOST": LOCAL,
         "PORT": str(port),

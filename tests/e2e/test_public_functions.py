@@ -38,6 +38,7 @@ async def test_a_function_is_public_as_its_file_says(kn, session, http, tmp_path
     assert "TOKEN cannot guard the public address" in told
     await deploy("{public: true, tokenFrom: TOKEN}", f"--env TOKEN={TOKEN} --canary 30")
     assert {await status() for _ in range(20)} == {401}
+    assert await status(**{"K-Kubelet-Probe": "x"}) == 401
     assert await status(Authorization=f"Bearer {TOKEN}") == 200
 
     assert "this rollback widens access" in (await kn("rollback site")).err

@@ -1,13 +1,17 @@
 """What passes the gateway: never the platform's paths, and from outside no events and no strangers."""
 
 import base64
+import contextlib
 import hmac
+import select
 import time
 
 import pytest
 
 from components.manifests.function import OWN_PATHS
-from tests.runtimes.process import EVENT, JSON
+from tests.runtimes.conftest import side_by_side
+from tests.runtimes.process import EVENT, JSON, PATIENCE_SECONDS
+from tests.waiting import wait_for
 
 OWN = "lambda-acme-p1.knative-lambda-local"
 INSIDE = {"x-forwarded-for": "10.0.0.1", "host": f"{OWN}.svc.cluster.local"}
@@ -36,11 +40,7 @@ ANYBODY = {
     "a whole event": (OUTSIDE | {"content-type": "Application/CloudEvents+json"}, 403),
     "one attribute": (OUTSIDE | {"ce-type": "t"}, 403),
     "one as CGI spells it": (OUTSIDE | {"ce_type": "t"}, 403),
-    "a host that begins as its own": (EVENT | INSIDE | {"host": f"{OWN}.example.com"}, 403),
     "the Broker": (INSIDE | EVENT, 200),
-    "in capitals": (EVENT | INSIDE | {"host": OWN.upper()}, 200),
-    "by a tag": (EVENT | INSIDE | {"host": f"canary-{OWN}.svc"}, 200),
-    "the local platform": (EVENT | INSIDE | {"host": f"{OWN}.localhost:8080"}, 200),
     "a Job": (EVENT, 200),
 }
 
@@ -90,3 +90,87 @@ def test_a_function_does_not_start_with_a_guard_that_keeps_nobody_out(launch, na
     ended, why = launch("web", **WEB, **PUBLIC, **GUARDS | {name: text}).last_words()
     assert ended == 78
     assert why.startswith(f"{name} cannot guard the public address; allowed: ")
+
+
+def send_head(function, headers, length, method="POST"):
+    """Open a connection and send the head of a request with a body of this length; None: chunked."""
+    framing = {"transfer-encoding": "chunked"} if length is None else {"content-length": length}
+    lines = [f"{method} / HTTP/1.1", *(f"{name}: {value}" for name, value in (headers | framing).items())]
+    peer = function.connect()
+    peer.sendall("\r\n".join([*lines, "\r\n"]).encode())
+    return peer
+
+
+def read_status(peer):
+    with peer.makefile("rb") as stream:
+        return int(stream.readline().split()[1])
+
+
+def test_requests_are_rejected_before_their_body_arrives_and_their_connections_end(common):
+    function = common("web", **WEB, **PUBLIC, **GUARDS)
+    for method, headers, length, expected in [
+        ("POST", {}, 1_000_000, 401),
+        ("POST", {}, None, 401),
+        ("HEAD", {}, 10, 401),
+        ("POST", {"expect": "100-continue"}, 10, 401),
+        ("POST", {"authorization": "Bearer wrong"}, 10, 401),
+        ("POST", signed(age=400), 10, 401),
+        ("POST", signed() | {"webhook-signature": "v1,short"}, 10, 401),
+        ("POST", BEARER | EVENT, 10, 403),
+        ("POST", BEARER | {"host": "other.example.com", "expect": "100-continue"}, 10, 403),
+    ]:
+        with send_head(function, OUTSIDE | headers, length, method) as peer, peer.makefile("rb") as stream:
+            assert stream.read().startswith(b"HTTP/1.1 %d" % expected), (method, headers)
+
+
+def test_a_caller_with_credentials_is_asked_for_its_body(common):
+    function = common("web", **WEB, **PUBLIC, **GUARDS)
+    for credentials in (BEARER, signed()):
+        with send_head(function, OUTSIDE | credentials | {"expect": "100-continue"}, len(BODY)) as peer:
+            assert read_status(peer) == 100
+            peer.sendall(BODY)
+            assert read_status(peer) == 200
+
+
+def test_a_rejection_reaches_a_caller_that_sends_a_large_body_first(common):
+    function = common("web", **WEB, **PUBLIC, **GUARDS)
+    assert function.request("POST", "/", bytes(5_000_000), OUTSIDE).status == 401
+
+
+def test_a_connection_is_reused_after_rejections_that_leave_nothing_unread(common):
+    with common("web", **WEB, **PUBLIC, **GUARDS).http() as connection:
+        for body, headers, expected in [(None, {}, 401), (b"[]", signed(), 401), (BODY, signed(), 200)]:
+            connection.request("PUT", "/", body, OUTSIDE | headers)
+            response = connection.getresponse()
+            response.read()
+            assert (response.status, response.will_close) == (expected, False)
+
+
+@side_by_side()
+def test_unverified_bodies_take_no_invocation_slot_and_time_out_even_if_they_trickle(run):
+    function = run("web", **WEB, **PUBLIC, **GUARDS, MAX_CONCURRENCY="1")
+    with send_head(function, OUTSIDE | signed(), 1000) as peer:
+        assert status(function, OUTSIDE | BEARER) == 200
+        deadline = time.monotonic() + PATIENCE_SECONDS
+        while not select.select([peer], [], [], 0.5)[0]:
+            assert time.monotonic() < deadline
+            peer.sendall(b"x")
+        assert read_status(peer) == 408
+
+
+def test_unverified_bodies_share_a_memory_limit_that_spares_small_ones(run):
+    size = 1_000_000
+    function, body = run("web", **WEB, **PUBLIC, **GUARDS, MAX_BODY_BYTES=str(size)), b"x" * size
+    with contextlib.ExitStack() as stack:
+        peers = [stack.enter_context(send_head(function, OUTSIDE | signed(), size)) for _ in range(5)]
+        for peer in peers:
+            peer.sendall(body[:-1])
+        assert read_status(select.select(peers, [], [], PATIENCE_SECONDS)[0][0]) == 503
+        assert status(function, OUTSIDE | signed()) == 200
+        assert function.request("PUT", "/", body, OUTSIDE | BEARER).status == 200
+
+    def accepts_large_body():
+        return function.request("PUT", "/", body, OUTSIDE | signed(body=body)).status == 200
+
+    wait_for(accepts_large_body)
+    assert all(accepts_large_body() for _ in range(5))

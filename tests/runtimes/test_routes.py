@@ -170,7 +170,7 @@ def test_a_plain_handler_loads_the_web_at_its_first_request(run):
 @pytest.mark.parametrize("env", [WEB, {}], ids=["http", "plain"])
 def test_a_request_to_a_url_is_an_event_of_version_2_and_an_event_stays_as_it_is(common, env):
     url = common("url", **env)
-    headers = {"host": "f.here", "user-agent": "me", "accept-encoding": "gzip"}
+    headers = {"host": "f.svc", "user-agent": "me", "accept-encoding": "gzip"}
     event = url.request("GET", "/a%20b?x=1&x=%26&y=", headers=headers | {"Cookie": "a=1; b=2"}).data
     about = event.pop("requestContext")
     assert event == {
@@ -185,7 +185,7 @@ def test_a_request_to_a_url_is_an_event_of_version_2_and_an_event_stays_as_it_is
     }
     asked = {"method": "GET", "path": "/a b", "protocol": "HTTP/1.1", "sourceIp": "127.0.0.1"}
     assert about["http"] == asked | {"userAgent": "me"}
-    assert (about["domainName"], about["domainPrefix"]) == ("f.here", "f")
+    assert (about["domainName"], about["domainPrefix"]) == ("f.svc", "f")
     assert re.fullmatch(r"\d\d/[A-Z][a-z]{2}/\d{4}(:\d\d){3} \+0000", about["time"])
     url.wait_for_record(http={"method": "GET", "path": "/a%20b", "status": 200})
     assert url.send({"a": 1}).data["result"] == {"statusCode": 200, "body": {"a": 1}}

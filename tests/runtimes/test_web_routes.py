@@ -20,6 +20,7 @@ INTERFACES = {
     "go": ("go", "app"),
 }
 FORM = {"content-type": "application/x-www-form-urlencoded"}
+FORWARDED = {"x-forwarded-for": "10.0.0.1", "host": "lambda-acme-p1.knative-lambda-local"}
 LONG = "x" * 300_000
 NOT_BY_GATEWAY = f"paths below {OWN_PATHS}/ are the platform's, and not served by the gateway"
 REQUESTS = [
@@ -33,7 +34,7 @@ REQUESTS = [
     ("GET", "/health", "", {}, 200, ["GET", "/health", "", "", ""]),
     ("GET", "/metrics", "", {}, 200, ["GET", "/metrics", "", "", ""]),
     ("GET", f"{OWN_PATHS}/health", "", {}, 200, {"status": "healthy"}),
-    ("GET", f"{OWN_PATHS}/metrics", "", {"x-forwarded-for": "10.0.0.1"}, 403, {"error": NOT_BY_GATEWAY}),
+    ("GET", f"{OWN_PATHS}/metrics", "", FORWARDED, 403, {"error": NOT_BY_GATEWAY}),
     ("HEAD", "/", "", {}, 200, b""),
     ("GET", "/status?204", "", {}, 204, b""),
     ("GET", "/status?404", "", {}, 404, b"so"),

@@ -67,7 +67,8 @@ func (e *exchange) WriteHeader(status int) {
 		panic(fmt.Sprintf("the answer's status is %d; 200 to 599 are allowed", status))
 	}
 	e.head = e.header.Clone()
-	e.hasBody = e.request.method != http.MethodHead && status != http.StatusNoContent && status != http.StatusNotModified
+	isHeadOnly := e.request.method == http.MethodHead || e.request.admitted.isPreflight
+	e.hasBody = !isHeadOnly && status != http.StatusNoContent && status != http.StatusNotModified
 	e.lock.Lock()
 	defer e.lock.Unlock()
 	e.status = status
@@ -166,6 +167,7 @@ func (e *exchange) watch(peer *connection) {
 
 // framedHead returns the head; last says that the body is whole.
 func (e *exchange) framedHead(last bool) []byte {
+	filterHeaders(e.head, e.request.admitted)
 	e.length = -1
 	if said := e.head["Content-Length"]; len(said) > 0 {
 		if length, err := strconv.ParseInt(said[0], 10, 64); err == nil && length >= 0 {

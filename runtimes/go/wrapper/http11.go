@@ -24,7 +24,7 @@ const maxHeadBytes = 32 << 10
 // headEnds are the ends of a head; some write lines without CR.
 var headEnds = [][]byte{[]byte("\r\n\r\n"), []byte("\n\n")}
 
-// request is one that has arrived whole.
+// request has no body until readBody.
 type request struct {
 	method, path string
 	header       http.Header
@@ -33,7 +33,18 @@ type request struct {
 	last bool
 	peer *connection
 	// head is the request as net/http has read it.
-	head *http.Request
+	head     *http.Request
+	admitted admission
+}
+
+// admission holds the conditions on which a request is served, decided on its headers.
+type admission struct {
+	// sharedDomain is the domain that the response must not set cookies for; empty: none.
+	sharedDomain string
+	// isPreflight marks an unauthenticated CORS preflight: only the status and CORS headers of the response are sent.
+	isPreflight bool
+	// verify checks the body, and returns the rejection if it is not authentic; nil: no check is needed.
+	verify func(body []byte) *response
 }
 
 // rawPath returns the path as it was sent.
@@ -138,8 +149,8 @@ func (c *connection) extendReading() {
 	}
 }
 
-// read returns the request that has begun. The error is a *badRequest unless the peer is gone.
-func (c *connection) read(maxBody int64) (*request, error) {
+// readHead returns the request that has begun, without its body. The error is a *badRequest unless the peer is gone.
+func (c *connection) readHead(maxBody int64) (*request, error) {
 	c.inHead = true
 	for next, _ := c.reader.Peek(2); string(next) == "\r\n"; next, _ = c.reader.Peek(2) { // so some clients end a body
 		_, _ = c.reader.Discard(2)
@@ -157,18 +168,50 @@ func (c *connection) read(maxBody int64) (*request, error) {
 	if err := checkHead(head, came, maxBody); err != nil {
 		return nil, err
 	}
+	last := head.Close || !head.ProtoAtLeast(1, 1) || head.ContentLength < 0 && came == nil
+	return &request{method: head.Method, path: cmp.Or(head.URL.Path, "/"), header: head.Header, last: last, peer: c, head: head}, nil
+}
+
+// readBody completes a request. `unverified` counts the bytes of all bodies whose signature is not checked yet.
+// The error is as for readHead.
+func (c *connection) readBody(request *request, maxBody int64, unverified *atomic.Int64) (err error) {
+	head := request.head
 	if head.Header["Expect"] != nil && head.ContentLength != 0 && head.ProtoAtLeast(1, 1) {
 		if _, err := c.TCPConn.Write([]byte("HTTP/1.1 100 Continue\r\n\r\n")); err != nil {
-			return nil, err
+			return err
 		}
 	}
-	body, err := bodyOf(head, maxBody)
-	if err != nil {
-		return nil, unread(err)
+	source, length := io.Reader(head.Body), head.ContentLength
+	if request.admitted.verify != nil {
+		c.readBy = time.Time{}
+		_ = c.SetReadDeadline(time.Now().Add(unverifiedBodyTimeout))
+		counted := &unverifiedBody{source: source, total: unverified, limit: unverifiedBodies * maxBody}
+		defer counted.release()
+		source, length = counted, -1 // an announced length must not reserve memory
 	}
-	last := head.Close || !head.ProtoAtLeast(1, 1) || head.ContentLength < 0 && came == nil
-	return &request{head.Method, cmp.Or(head.URL.Path, "/"), head.Header, body, last, c, head}, nil
+	if request.body, err = bodyOf(source, length, maxBody); err != nil {
+		return unread(err)
+	}
+	return nil
 }
+
+// unverifiedBody counts what is read from a body, and fails when all such bodies take too much memory.
+type unverifiedBody struct {
+	source      io.Reader
+	total       *atomic.Int64
+	size, limit int64
+}
+
+func (u *unverifiedBody) Read(into []byte) (int, error) {
+	count, err := u.source.Read(into)
+	u.size += int64(count)
+	if total := u.total.Add(int64(count)); total > u.limit && u.size > smallBodyBytes {
+		return count, &badRequest{http.StatusServiceUnavailable, "too many large signed requests are arriving; retry later"}
+	}
+	return count, err
+}
+
+func (u *unverifiedBody) release() { u.total.Add(-u.size) }
 
 // awaitHead returns the bytes of a request's head before they are read, nil if the reader's buffer cannot hold them all.
 func (c *connection) awaitHead() []byte {
@@ -245,13 +288,14 @@ func tooLarge(maxBody int64) error {
 	return &badRequest{http.StatusRequestEntityTooLarge, fmt.Sprintf("the body is larger than %d bytes", maxBody)}
 }
 
-func bodyOf(head *http.Request, limit int64) ([]byte, error) {
-	if head.ContentLength >= 0 {
-		body := make([]byte, head.ContentLength)
-		_, err := io.ReadFull(head.Body, body)
+// bodyOf reads a body; length is -1 if it is not known.
+func bodyOf(source io.Reader, length, limit int64) ([]byte, error) {
+	if length >= 0 {
+		body := make([]byte, length)
+		_, err := io.ReadFull(source, body)
 		return body, err
 	}
-	body, err := io.ReadAll(io.LimitReader(head.Body, limit+1))
+	body, err := io.ReadAll(io.LimitReader(source, limit+1))
 	if int64(len(body)) > limit {
 		err = tooLarge(limit)
 	}
@@ -309,9 +353,15 @@ func (c *connection) refuse(err error) {
 		return
 	}
 	logger("wrapper.server").Info("a request was refused", "status", why.status, "error", why.message)
-	answer := &response{status: why.status, body: []byte(why.message + "\n"), last: true}
+	answer := &response{status: why.status, body: []byte(why.message + "\n")}
 	answer.set("Content-Type", "text/plain; charset=utf-8")
-	if c.write(answer, true) != nil || c.CloseWrite() != nil {
+	c.reject(answer, true)
+}
+
+// reject sends the last response, and discards what the peer still sends so that it gets to read it.
+func (c *connection) reject(answer *response, withBody bool) {
+	answer.last = true
+	if c.write(answer, withBody) != nil || c.CloseWrite() != nil {
 		return
 	}
 	rest := make([]byte, 32<<10)

@@ -10,9 +10,10 @@
 // error classes, pure), handlers (fitting the parser's function), crashes (events that may end the process), results
 // (what handlers return, as JSON), invoker (running the function within its time), replies (outcomes to responses, pure),
 // dead_letters (events that are refused for good), metrics, memory (its limit), tracing (spans), kept_calls (a sample of
-// them) with masks and outgoing_requests, routes, http11 (requests and answers), server, shutdown.
+// them) with masks, text_search and outgoing_requests, routes, http11 (requests and answers), request_origins (internal or
+// public, pure), public_requests (admission on the headers), server, shutdown.
 // The web adds exchanges (answers in pieces), function_urls (requests as AWS's events), applications (an http.Handler
-// as a handler), public_requests (guards) and web_routes. Files of the same name do the same in all languages.
+// as a handler), response_headers (cookies and preflights) and web_routes. Files of the same name do the same in all languages.
 package wrapper
 
 import (
@@ -64,13 +65,13 @@ func run(handler any) int {
 	stop := make(chan struct{}, 1)
 	app := newApp(settings, call, func() { stop <- struct{}{} })
 	app.tracer = newTracer(os.Getenv, &settings)
+	guard, err := newGuard(settings, os.Getenv, application != nil)
+	if err != nil {
+		return fail(neverStarts, err.Error())
+	}
 	respond := app.respond
 	if settings.web {
-		guard, err := guardOf(settings, os.Getenv)
-		if err != nil {
-			return fail(neverStarts, err.Error())
-		}
-		respond = webApp{app, application != nil, guard}.respond
+		respond = webApp{app, application != nil}.respond
 	} else { // requests of the web hold cookies and keys
 		app.kept = newKeptCalls(os.Getenv)
 	}
@@ -81,7 +82,7 @@ func run(handler any) int {
 		}
 		respond = trial.around(respond)
 	}
-	server, err := listen(settings, respond)
+	server, err := listen(settings, guard.admit, respond)
 	if err != nil {
 		return fail(1, "the port cannot be served: "+err.Error())
 	}

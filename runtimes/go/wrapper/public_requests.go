@@ -16,31 +16,31 @@ import (
 	"time"
 )
 
-// Guards a public function: requests from outside are no events, and may need a token or a signature.
+// Admits or rejects each request on its headers, before the body is read.
 //
-// Such a request has passed the gateway for another host than the function's own in the cluster. Signatures are those of
+// Requests by a public address are never events, and may need a token or a signature. Signatures are those of
 // https://www.standardwebhooks.com, as for the platform's events.
 
 const (
 	tokenForm        = `^[!-~]{16,}$`
 	keyForm          = `^whsec_(?:[A-Za-z0-9+/]{4}){6,}(?:[A-Za-z0-9+/]{2}==|[A-Za-z0-9+/]{3}=)?$`
 	toleranceSeconds = 300
+	unknownHost      = "this function does not serve this host; list your own domains in FUNCTION_EXTRA_HOSTS"
 )
 
+var methodOverrides = []string{"X-Http-Method", "X-Http-Method-Override", "X-Method-Override"}
+
 type guard struct {
-	// own is in every host that inside matches, and quicker to look for.
-	own          string
-	inside       *regexp.Regexp
-	tokens, keys []string
+	origins origins
+	isWeb   bool
+	// isApplication says that the handler is a web application, which answers CORS preflights itself.
+	isApplication bool
+	tokens, keys  []string
 }
 
-// guardOf returns nil for a function that is not public; the error is for tokens or keys that are missing or would be guessed.
-func guardOf(settings settings, getenv func(string) string) (made *guard, err error) {
-	if getenv("FUNCTION_PUBLIC_URL") == "" {
-		return nil, nil
-	}
-	made = &guard{own: strings.ToLower(settings.functionName + "." + settings.functionNamespace)}
-	made.inside = regexp.MustCompile(`^(?:\w+-)?` + regexp.QuoteMeta(made.own) + `(?:\.svc(?:\.[\w.-]*)?|\.localhost)?(?::\d+)?$`)
+// newGuard fails for tokens or keys that are missing or easy to guess.
+func newGuard(settings settings, getenv func(string) string, isApplication bool) (made *guard, err error) {
+	made = &guard{origins: newOrigins(settings, getenv), isWeb: settings.web, isApplication: isApplication}
 	if made.tokens, err = secrets(getenv, "FUNCTION_TOKEN_FROM", tokenForm, "tokens of 16 characters or more"); err != nil {
 		return nil, err
 	}
@@ -48,21 +48,50 @@ func guardOf(settings settings, getenv func(string) string) (made *guard, err er
 	return made, err
 }
 
-// refusal returns the answer to a request by the gateway that must not go on; nil: it may.
-func (g *guard) refusal(request *request) *response {
-	if host := strings.ToLower(request.head.Host); g == nil || strings.Contains(host, g.own) && g.inside.MatchString(host) {
+// admit sets the conditions on which a request is served and returns nil, or returns the response that ends it.
+func (g *guard) admit(request *request) *response {
+	header, from := request.header, g.origins.classify(request.head)
+	request.admitted.sharedDomain = g.origins.sharedDomain
+	isDirect := from == internalOrigin && header["X-Forwarded-For"] == nil
+	switch path := request.path; {
+	case from == unknownOrigin:
+		return problem(http.StatusForbidden, unknownHost, "")
+	case g.isWeb && !isDirect && strings.HasPrefix(path, ownPaths+"/") && path != ownPaths+"/":
+		// Not 404, which the service would take for the gateway's own response.
+		return problem(http.StatusForbidden, "paths below "+ownPaths+"/ are the platform's, and not served by the gateway", "")
+	case from == internalOrigin:
 		return nil
-	}
-	isEvent := strings.HasPrefix(strings.ToLower(request.header.Get("Content-Type")), "application/cloudevents")
-	for name := range request.header {
-		isEvent = isEvent || strings.HasPrefix(name, "Ce-") || strings.HasPrefix(name, "Ce_")
-	}
-	if isEvent {
+	case !g.isWeb && isHealthOrMetrics(path):
+		return problem(http.StatusForbidden, "health and metrics are not served by a public address", "")
+	case hasEventHeaders(header):
 		return problem(http.StatusForbidden, "CloudEvents do not come by a public address; send them to the platform", "")
 	}
-	if len(g.tokens)+len(g.keys) == 0 || g.hasToken(request) || g.isSigned(request) {
+	if original := header[originalHost]; original != nil { // the application must not see the cluster-local host either
+		request.head.Host = original[0]
+	}
+	return g.authenticate(request)
+}
+
+func (g *guard) authenticate(request *request) *response {
+	header := request.header
+	switch {
+	case len(g.tokens)+len(g.keys) == 0 || g.hasToken(header):
+		return nil
+	case isPreflight(request.head) && g.isApplication:
+		// The response ends with its headers, but the application may go on: no request must wait for that.
+		request.admitted.isPreflight, request.last = true, true
+		return nil
+	case isPreflight(request.head):
+		return allowPreflight(header)
+	}
+	if signatures := offeredSignatures(header); len(g.keys) > 0 && len(signatures) > 0 {
+		request.admitted.verify = func(body []byte) *response { return g.verify(header, signatures, body) }
 		return nil
 	}
+	return g.unauthorized()
+}
+
+func (g *guard) unauthorized() *response {
 	if len(g.tokens) == 0 {
 		return problem(http.StatusUnauthorized, "sign the request as Standard Webhooks do, at most 5 minutes before", "")
 	}
@@ -71,25 +100,62 @@ func (g *guard) refusal(request *request) *response {
 	return answer
 }
 
-func (g *guard) hasToken(request *request) bool {
-	scheme, shown, _ := strings.Cut(request.header.Get("Authorization"), " ")
+func (g *guard) hasToken(header http.Header) bool {
+	scheme, shown, _ := strings.Cut(header.Get("Authorization"), " ")
 	return strings.EqualFold(scheme, "bearer") && hasEqual(g.tokens, shown)
 }
 
-func (g *guard) isSigned(request *request) bool {
-	id, at := request.header.Get("Webhook-Id"), request.header.Get("Webhook-Timestamp")
-	seconds, err := strconv.ParseUint(at, 10, 63)
-	if id == "" || err != nil || math.Abs(float64(time.Now().Unix())-float64(seconds)) > toleranceSeconds {
-		return false
-	}
-	return slices.ContainsFunc(g.keys, func(text string) bool {
+// verify returns the rejection of a body that none of the signatures is valid for.
+func (g *guard) verify(header http.Header, signatures []string, body []byte) *response {
+	for _, text := range g.keys {
 		key, _ := base64.StdEncoding.DecodeString(strings.TrimPrefix(text, "whsec_")) // it has keyForm
 		signer := hmac.New(sha256.New, key)
-		signer.Write([]byte(id + "." + at + "."))
-		signer.Write(request.body)
-		right := "v1," + base64.StdEncoding.EncodeToString(signer.Sum(nil))
-		return hasEqual(strings.Fields(request.header.Get("Webhook-Signature")), right)
+		signer.Write([]byte(header.Get("Webhook-Id") + "." + header.Get("Webhook-Timestamp") + "."))
+		signer.Write(body)
+		if hasEqual(signatures, "v1,"+base64.StdEncoding.EncodeToString(signer.Sum(nil))) {
+			return nil
+		}
+	}
+	return g.unauthorized()
+}
+
+func hasEventHeaders(header http.Header) bool {
+	for name := range header {
+		if strings.HasPrefix(name, "Ce-") || strings.HasPrefix(name, "Ce_") {
+			return true
+		}
+	}
+	return strings.HasPrefix(strings.ToLower(header.Get("Content-Type")), "application/cloudevents")
+}
+
+// offeredSignatures returns the signatures that may be valid, as far as the headers show.
+func offeredSignatures(header http.Header) []string {
+	seconds, err := strconv.ParseUint(header.Get("Webhook-Timestamp"), 10, 63)
+	if header.Get("Webhook-Id") == "" || err != nil || math.Abs(float64(time.Now().Unix())-float64(seconds)) > toleranceSeconds {
+		return nil
+	}
+	return slices.DeleteFunc(strings.Fields(header.Get("Webhook-Signature")), func(signature string) bool {
+		encoded, isKnownVersion := strings.CutPrefix(signature, "v1,")
+		digest, err := base64.StdEncoding.DecodeString(encoded)
+		return !isKnownVersion || err != nil || len(digest) != sha256.Size
 	})
+}
+
+func isPreflight(head *http.Request) bool {
+	header := head.Header
+	return head.Method == http.MethodOptions && head.ContentLength == 0 &&
+		header.Get("Origin") != "" && header.Get("Access-Control-Request-Method") != "" &&
+		!slices.ContainsFunc(methodOverrides, func(name string) bool { return header[name] != nil })
+}
+
+// allowPreflight answers a preflight for a handler, which may ignore the method and so must not run.
+// This grants nothing: the request that follows needs its token, and its response the handler's CORS headers.
+func allowPreflight(header http.Header) *response {
+	answer := &response{status: http.StatusOK}
+	answer.set("Access-Control-Allow-Origin", "*")
+	answer.set("Access-Control-Allow-Methods", header.Get("Access-Control-Request-Method"))
+	answer.set("Access-Control-Allow-Headers", header.Get("Access-Control-Request-Headers"))
+	return answer
 }
 
 // hasEqual takes as long however much of a text is right.

@@ -50,12 +50,10 @@ func (a *app) fail(onStuck func()) {
 func (a *app) respond(request *request, early func(*response)) *response {
 	method, path := request.method, request.path
 	reading := method == http.MethodGet || method == http.MethodHead
-	switch path {
-	case "/":
-		if method == http.MethodPost && !isForm(request.header, request.body) {
-			return a.event(request, early)
-		}
-	case "/health", "/healthz", "/ready", "/readyz", "/metrics":
+	switch {
+	case path == "/" && method == http.MethodPost && !isForm(request.header, request.body):
+		return a.event(request, early)
+	case isHealthOrMetrics(path):
 		switch {
 		case !reading:
 			return problem(http.StatusMethodNotAllowed, method+" "+path+" is not served", "GET, HEAD")
@@ -69,6 +67,10 @@ func (a *app) respond(request *request, early func(*response)) *response {
 		return problem(http.StatusNotFound, "this path is not served", "")
 	}
 	return webApp{app: a}.request(request, early)
+}
+
+func isHealthOrMetrics(path string) bool {
+	return path == "/health" || path == "/healthz" || path == "/ready" || path == "/readyz" || path == "/metrics"
 }
 
 func (a *app) health() *response {

@@ -25,6 +25,12 @@ const (
 	// the answer: in all, and while nothing comes.
 	lingerTimeout = 30 * time.Second
 	lingerIdle    = time.Second
+	// unverifiedBodyTimeout is for a body whose signature can be checked only at its end.
+	unverifiedBodyTimeout = 10 * time.Second
+	// unverifiedBodies: all such bodies together may take as much memory as this many of the largest size.
+	unverifiedBodies = 4
+	// smallBodyBytes are read even when that memory is used up, so that large bodies cannot block small ones.
+	smallBodyBytes = 64 << 10
 )
 
 // fullHouse is the answer to peers beyond the limit of connections.
@@ -39,11 +45,15 @@ type application func(request *request, early func(*response)) *response
 // Requests are read by net/http, whose own server would cost a call more than all else here: for each one it watches the
 // connection from another goroutine, sets three timers and sorts the headers.
 type server struct {
-	application application
-	maxBody     int64
-	listener    net.Listener
-	port        int
-	draining    atomic.Bool
+	// admit sees each request before its body is read, and returns the response that ends it, or nil.
+	admit func(*request) *response
+	// unverifiedBytes counts the bodies whose signature is not checked yet.
+	unverifiedBytes atomic.Int64
+	application     application
+	maxBody         int64
+	listener        net.Listener
+	port            int
+	draining        atomic.Bool
 	// running counts connections, and the goroutine that accepts them.
 	running     sync.WaitGroup
 	lock        sync.Mutex
@@ -51,12 +61,13 @@ type server struct {
 }
 
 // listen serves the application until drain is called.
-func listen(settings settings, application application) (*server, error) {
+func listen(settings settings, admit func(*request) *response, application application) (*server, error) {
 	listener, err := net.Listen("tcp", net.JoinHostPort(settings.host, strconv.Itoa(settings.port)))
 	if err != nil {
 		return nil, err
 	}
 	made := &server{
+		admit:       admit,
 		application: application,
 		maxBody:     settings.maxBodyBytes,
 		listener:    listener,
@@ -141,12 +152,26 @@ func (s *server) serve(peer *connection) {
 		s.end(peer)
 	}
 	for peer.awaitRequest(&s.draining) {
-		request, err := peer.read(s.maxBody)
+		request, err := peer.readHead(s.maxBody)
 		if err != nil {
 			peer.refuse(err)
 			break
 		}
-		answer := s.application(request, early)
+		answer := s.admit(request)
+		if answer != nil && request.head.ContentLength != 0 {
+			peer.reject(answer, request.method != "HEAD")
+			break
+		}
+		if err := peer.readBody(request, s.maxBody, &s.unverifiedBytes); err != nil {
+			peer.refuse(err)
+			break
+		}
+		if verify := request.admitted.verify; verify != nil {
+			answer = verify(request.body)
+		}
+		if answer == nil {
+			answer = s.application(request, early)
+		}
 		if answer == nil {
 			return
 		}

@@ -24,24 +24,13 @@ type webApp struct {
 	*app
 	// isApplication says that its handler answers by itself; else it is one as for AWS's function URLs.
 	isApplication bool
-	// guard is nil unless it is public.
-	guard *guard
 }
 
 // respond answers a request.
 func (w webApp) respond(request *request, early func(*response)) *response {
-	byGateway := request.header["X-Forwarded-For"] != nil // Knative's queue-proxy adds it to every request
 	if path, isOwn := strings.CutPrefix(request.path, ownPaths+"/"); isOwn && path != "" {
-		if byGateway { // not 404, which the service would take for the gateway's own answer
-			return problem(http.StatusForbidden, "paths below "+ownPaths+"/ are the platform's, and not served by the gateway", "")
-		}
 		request.path = "/" + path
 		return w.app.respond(request, early)
-	}
-	if byGateway {
-		if refused := w.guard.refusal(request); refused != nil {
-			return refused
-		}
 	}
 	isEvent := request.header["Ce-Specversion"] != nil ||
 		strings.HasPrefix(strings.ToLower(request.header.Get("Content-Type")), structuredAs)

@@ -13,6 +13,7 @@ const { App } = require('./routes');
 const handlers = require('./handlers');
 const { KeptCalls, keepingFrom } = require('./kept_calls');
 const logs = require('./logs');
+const { Guard } = require('./public_requests');
 const { Server } = require('./server');
 const { InvalidSettings, settingsFrom } = require('./settings');
 const { finish, onSignals, refuseExit } = require('./shutdown');
@@ -51,7 +52,8 @@ async function main() {
   app.kept = keeping && new KeptCalls(keeping);
   if (isPlain) app.web = (request, send) => require('./web_routes').answer(app, request, send); // not loaded for nothing
   const handle = (request, send) => app.handle(request, send);
-  const server = new Server(replayed ? replayed.around(handle) : handle, settings.maxBodyBytes);
+  const guard = new Guard(settings, process.env, Boolean(handler.isApplication));
+  const server = new Server(replayed ? replayed.around(handle) : handle, guard, settings.maxBodyBytes);
   const port = await server.listen(settings.host, settings.port);
   const finished = onSignals(stop, () => app.isCalling());
   process.off('SIGTERM', leave);

@@ -1,55 +1,119 @@
 'use strict';
-// Guards a public function: requests from outside are no events, and may need a token or a signature.
+// Admits or rejects each request on its headers, before the body is read.
 //
-// Such a request has passed the gateway for another host than the function's own in the cluster. Signatures are those of
+// Requests by a public address are never events, and may need a token or a signature. Signatures are those of
 // https://www.standardwebhooks.com, as for the platform's events.
 
 const { createHmac, timingSafeEqual } = require('node:crypto');
-const { problem } = require('./routes');
+const { ORIGINAL_HOST, Origin, Origins } = require('./request_origins');
+const { HEALTH, OWN, problem } = require('./routes');
+const { hasBody } = require('./server');
 const { InvalidSettings } = require('./settings');
 
 const TOKEN = /^[!-~]{16,}$/;
 const KEY = /^whsec_(?:[A-Za-z0-9+/]{4}){6,}(?:[A-Za-z0-9+/]{2}==|[A-Za-z0-9+/]{3}=)?$/;
+const SIGNATURE = /^v1,[A-Za-z0-9+/]{43}=$/;
 const TOLERANCE_SECONDS = 300;
+const METHOD_OVERRIDES = ['x-http-method', 'x-http-method-override', 'x-method-override'];
+const UNKNOWN_HOST = 'this function does not serve this host; list your own domains in FUNCTION_EXTRA_HOSTS';
 
-/** Throws InvalidSettings for tokens or keys that are missing or would be guessed. */
+/**
+ * Throws InvalidSettings for tokens or keys that are missing or easy to guess.
+ * `isApplication`: the handler is a web application, which answers CORS preflights itself.
+ */
 class Guard {
-  #inside;
+  #origins;
+  #isWeb;
+  #isApplication;
   #tokens;
   #keys;
+  #admitted;
 
-  constructor({ functionName, functionNamespace }, env) {
-    this.#inside = new RegExp(`^(?:\\w+-)?${functionName}\\.${functionNamespace}(?:\\.svc(?:\\.[\\w.-]*)?|\\.localhost)?(?::\\d+)?$`, 'i');
+  constructor(settings, env, isApplication) {
+    this.#origins = new Origins(settings, env);
+    this.#isWeb = settings.web;
+    this.#isApplication = isApplication;
     this.#tokens = secrets(env, 'FUNCTION_TOKEN_FROM', TOKEN, 'tokens of 16 characters or more');
     const keys = secrets(env, 'FUNCTION_SIGNATURE_FROM', KEY, 'whsec_ and base64 of 18 bytes or more');
     this.#keys = keys.map((each) => Buffer.from(each.slice('whsec_'.length), 'base64'));
+    this.#admitted = { sharedDomain: this.#origins.sharedDomain };
   }
 
-  /** Return the answer to a request by the gateway that must not go on; undefined: it may. */
-  refusal({ headers, body }) {
-    if (this.#inside.test(headers.host ?? '')) return undefined;
+  /** Return the conditions on which a request is served, or the response that ends it; see Server. */
+  admit(request, path) {
+    const { headers } = request;
+    const origin = this.#origins.classify(headers);
+    if (origin === Origin.UNKNOWN) return problem(403, UNKNOWN_HOST);
+    const isDirect = origin === Origin.INTERNAL && !('x-forwarded-for' in headers);
+    if (this.#isWeb && !isDirect && path.startsWith(`${OWN}/`) && path !== `${OWN}/`) {
+      // Not 404, which the service would take for the gateway's own response.
+      return problem(403, `paths below ${OWN}/ are the platform's, and not served by the gateway`);
+    }
+    if (origin === Origin.INTERNAL) return this.#admitted;
+    if (!this.#isWeb && (HEALTH.has(path) || path === '/metrics')) return problem(403, 'health and metrics are not served by a public address');
     if (/^application\/cloudevents/i.test(headers['content-type']) || Object.keys(headers).some((name) => /^ce[-_]/.test(name))) {
       return problem(403, 'CloudEvents do not come by a public address; send them to the platform');
     }
-    if (!(this.#tokens.length || this.#keys.length) || this.#hasToken(headers) || this.#isSigned(headers, body)) return undefined;
+    if (ORIGINAL_HOST in headers) restoreHost(request);
+    return this.#authenticate(request);
+  }
+
+  #authenticate(request) {
+    const { headers } = request;
+    if (!(this.#tokens.length || this.#keys.length) || this.#hasToken(headers)) return this.#admitted;
+    if (isPreflight(request)) return this.#isApplication ? { ...this.#admitted, isPreflight: true } : allowPreflight(headers);
+    const signatures = this.#keys.length ? offeredSignatures(headers) : [];
+    if (signatures.length) return { ...this.#admitted, verify: (body) => this.#verify(headers, signatures, body) };
+    return this.#unauthorized();
+  }
+
+  #unauthorized() {
     if (this.#tokens.length) return problem(401, 'send a valid token, as `Authorization: Bearer`', 'WWW-Authenticate', 'Bearer');
     return problem(401, 'sign the request as Standard Webhooks do, at most 5 minutes before');
   }
 
   #hasToken({ authorization = '' }) {
-    const shown = /^bearer (.*)$/i.exec(authorization)?.[1] ?? '';
-    return this.#tokens.some((each) => isEqual(shown, each));
+    return contains(this.#tokens, /^bearer (.*)$/i.exec(authorization)?.[1] ?? '');
   }
 
-  #isSigned({ 'webhook-id': id, 'webhook-timestamp': at = '', 'webhook-signature': signatures = '' }, body) {
-    if (!(id && /^\d+$/.test(at) && Math.abs(at - Date.now() / 1000) <= TOLERANCE_SECONDS)) return false;
-    const right = this.#keys.map((key) => createHmac('sha256', key).update(`${id}.${at}.`, 'latin1').update(body).digest('base64'));
-    return signatures.split(' ').some((shown) => right.some((each) => isEqual(shown, `v1,${each}`)));
+  /** Return the rejection of a body that none of the signatures is valid for. */
+  #verify({ 'webhook-id': id, 'webhook-timestamp': timestamp }, signatures, body) {
+    const sign = (key) => createHmac('sha256', key).update(`${id}.${timestamp}.`, 'latin1').update(body).digest('base64');
+    return this.#keys.some((key) => contains(signatures, `v1,${sign(key)}`)) ? undefined : this.#unauthorized();
   }
 }
 
-function isEqual(shown, right) {
-  return shown.length === right.length && timingSafeEqual(Buffer.from(shown, 'latin1'), Buffer.from(right, 'latin1'));
+/** Compare in constant time. */
+function contains(candidates, text) {
+  return candidates.some((each) => each.length === text.length && timingSafeEqual(Buffer.from(each, 'latin1'), Buffer.from(text, 'latin1')));
+}
+
+/** Do what queue-proxy has left out: the application must not see the cluster-local host either. */
+function restoreHost({ headers, rawHeaders }) {
+  headers.host = headers[ORIGINAL_HOST];
+  for (let index = 0; index < rawHeaders.length; index += 2) {
+    if (rawHeaders[index].toLowerCase() === 'host') rawHeaders[index + 1] = headers.host;
+  }
+}
+
+/** Return the signatures that may be valid, as far as the headers show. */
+function offeredSignatures({ 'webhook-id': id, 'webhook-timestamp': timestamp = '', 'webhook-signature': signatures = '' }) {
+  const isRecent = /^\d+$/.test(timestamp) && Math.abs(timestamp - Date.now() / 1000) <= TOLERANCE_SECONDS;
+  return id && isRecent ? signatures.split(/\s/).filter((each) => SIGNATURE.test(each)) : [];
+}
+
+function isPreflight({ method, headers }) {
+  const isAsking = method === 'OPTIONS' && headers.origin && headers['access-control-request-method'];
+  return isAsking && !hasBody(headers) && !METHOD_OVERRIDES.some((name) => name in headers);
+}
+
+/**
+ * Answer a preflight for a handler, which may ignore the method and so must not run.
+ * This grants nothing: the request that follows needs its token, and its response the handler's CORS headers.
+ */
+function allowPreflight({ 'access-control-request-method': method, 'access-control-request-headers': names = '' }) {
+  const headers = ['Access-Control-Allow-Origin', '*', 'Access-Control-Allow-Methods', method, 'Access-Control-Allow-Headers', names];
+  return { status: 200, headers, body: '' };
 }
 
 /** Return the words of the variable that a setting names. */

@@ -233,4 +233,4 @@ function problem(status, message, ...headers) {
   return { status, headers: ['Content-Type', 'application/json', ...headers], body: JSON.stringify({ error: message }) };
 }
 
-module.exports = { App, OWN, logOutcome, problem };
+module.exports = { App, HEALTH, OWN, logOutcome, problem };

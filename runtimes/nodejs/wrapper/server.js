@@ -3,10 +3,15 @@
 
 const http = require('node:http');
 const logs = require('./logs');
+const { filterHeaders } = require('./response_headers');
 
 const MAX_CONNECTIONS = 512;
 // Pieces of a body that are joined before its end: a million small ones would take a hundred times its memory.
 const JOINED_PIECES = 1024;
+const UNVERIFIED_BODY_MS = 10_000; // for a body whose signature can be checked only at its end
+const UNVERIFIED_BODIES = 4; // all such bodies together may take as much memory as this many of the largest size
+const SMALL_BODY_BYTES = 64 * 1024; // read even when that memory is used up, so that large bodies cannot block small ones
+const LINGER_IDLE_MS = 1000; // how long the rest of a rejected body is awaited while nothing comes
 const SINGLE = new Set([
   'authorization', 'content-encoding', 'content-length', 'content-type', 'expect', 'host',
   'transfer-encoding', 'x-correlation-id',
@@ -37,6 +42,7 @@ class Incoming extends http.IncomingMessage {
   // would keep its garbage until the next full collection, which doubles the memory.
   receiver = null;
   response = null;
+  admission = null;
   pieces = [];
   joined = 0; // how many of them are joined ones
   size = 0;
@@ -73,21 +79,33 @@ class Incoming extends http.IncomingMessage {
 /**
  * Serves one application: a function of { method, path, headers, body, caller } and a callback that takes
  * { status, headers, body } with headers as a flat array of names and values. `caller.destroyed` says whether it has gone.
+ *
+ * `guard.admit(request, path)` sees each request before its body is read. It returns a response, or these conditions:
+ * - sharedDomain: the domain that the response must not set cookies for; empty: none.
+ * - isPreflight: it is an unauthenticated CORS preflight; only the status and CORS headers of the response are sent.
+ * - verify: checks the body, and returns the rejection if it is not authentic.
  */
 class Server {
   #application;
+  #guard;
   #maxBodyBytes;
   #server;
   #sockets = new Set();
   #draining = false;
+  #unverified = new Map(); // the timers of requests whose signature is not checked yet
 
-  constructor(application, maxBodyBytes) {
+  constructor(application, guard, maxBodyBytes) {
     this.#application = application;
+    this.#guard = guard;
     this.#maxBodyBytes = maxBodyBytes;
     this.#server = http.createServer({ ...OPTIONS, IncomingMessage: Incoming }, (request, response) => {
       this.#read(request, response);
     });
     this.#server.maxHeadersCount = 0; // their length is limited; beyond this number they would be dropped
+    this.#server.on('checkContinue', (request, response) => {
+      this.#read(request, response);
+      if (request.receiver === this) response.writeContinue();
+    });
     this.#server.on('connection', (socket) => this.#connected(socket));
     this.#server.on('clientError', refuse);
   }
@@ -131,10 +149,37 @@ class Server {
     const { headers, problem } = request;
     request.response = response;
     const coding = headers['transfer-encoding'] ?? 'chunked';
-    if (problem) this.#refuse(response, 400, problem);
-    else if (!/^chunked$/i.test(coding)) this.#refuse(response, 501, 'the only transfer coding that is understood is chunked');
+    if (problem) this.#send(response, refusal(400, problem));
+    else if (!/^chunked$/i.test(coding)) this.#send(response, refusal(501, 'the only transfer coding that is understood is chunked'));
     else if (Number(headers['content-length'] ?? 0) > this.#maxBodyBytes) this.#refuseBody(request);
-    else request.receiver = this;
+    else this.#admit(request);
+  }
+
+  #admit(request) {
+    const admission = this.#guard.admit(request, pathOf(request.url));
+    if (admission.status) {
+      if (hasBody(request.headers)) this.#rejectUnread(request, admission);
+      else this.#send(request.response, admission);
+      return;
+    }
+    request.admission = admission;
+    request.receiver = this;
+    if (!admission.verify) return;
+    const expire = () => this.#rejectUnread(request, refusal(408, "the request's body did not arrive in time"));
+    this.#unverified.set(request, setTimeout(expire, UNVERIFIED_BODY_MS));
+    request.response.once('close', () => this.#release(request));
+  }
+
+  /** Stop counting and timing a request's body. */
+  #release(request) {
+    clearTimeout(this.#unverified.get(request));
+    this.#unverified.delete(request);
+  }
+
+  #hasTooManyUnverifiedBytes() {
+    let total = 0;
+    for (const { size } of this.#unverified.keys()) total += size;
+    return total > UNVERIFIED_BODIES * this.#maxBodyBytes;
   }
 
   /** Take a piece of a request's body, null at its end. */
@@ -146,41 +191,70 @@ class Server {
     }
     const { pieces } = request;
     request.size += piece.length;
-    if (request.size > this.#maxBodyBytes) this.#refuseBody(request);
-    else if (pieces.push(piece) === request.joined + JOINED_PIECES) {
+    if (request.size > this.#maxBodyBytes) {
+      this.#refuseBody(request);
+    } else if (request.admission.verify && request.size > SMALL_BODY_BYTES && this.#hasTooManyUnverifiedBytes()) {
+      this.#rejectUnread(request, refusal(503, 'too many large signed requests are arriving; retry later'));
+    } else if (pieces.push(piece) === request.joined + JOINED_PIECES) {
       pieces.push(Buffer.concat(pieces.splice(request.joined++)));
     }
   }
 
   #serve(request) {
-    const { method, url, headers, pieces, response } = request;
+    const { method, url, headers, pieces, response, admission } = request;
     const body = pieces.length === 1 ? pieces[0] : Buffer.concat(pieces);
-    const path = (url[0] === '/' ? url : url.replace(AUTHORITY, '/')).split('?', 1)[0];
-    this.#application({ method, path, headers, body, caller: request }, (reply) => this.#send(response, reply));
+    if (admission.verify) {
+      this.#release(request);
+      const rejection = admission.verify(body);
+      if (rejection) {
+        this.#send(response, rejection);
+        return;
+      }
+    }
+    if (admission.sharedDomain || admission.isPreflight) filterHeaders(response, admission);
+    this.#application({ method, path: pathOf(url), headers, body, caller: request }, (reply) => this.#send(response, reply));
   }
 
   #send(response, { status, headers, body }, ends = true) {
-    if (this.#draining) headers.push('Connection', 'close');
+    if (this.#draining || !ends) headers.push('Connection', 'close');
     headers.push('Content-Length', String(Buffer.byteLength(body)));
     response.writeHead(status, headers);
     if (ends) response.end(body);
     else response.write(body);
   }
 
-  /**
-   * Say why; the answer ends with the request, for as long as that may take: most peers write all before they read, and
-   * one that asked for the connection's end would be cut off.
-   */
   #refuseBody(request) {
-    request.receiver = LAST;
-    this.#refuse(request.response, 413, `the body is larger than ${this.#maxBodyBytes} bytes`, false);
+    this.#rejectUnread(request, refusal(413, `the body is larger than ${this.#maxBodyBytes} bytes`));
   }
 
-  #refuse(response, status, message, ends = true) {
-    logs.write('info', 'wrapper.server', 'a request was refused', { status, error: message });
-    const headers = ['Content-Type', 'text/plain; charset=utf-8'];
-    this.#send(response, { status, headers, body: `${message}\n` }, ends);
+  /**
+   * Send a response at once and discard the body. The connection ends with the request, or when the peer falls silent: most
+   * peers write all before they read, and would not get the response otherwise.
+   */
+  #rejectUnread(request, rejection) {
+    const { response } = request;
+    this.#release(request);
+    request.receiver = LAST;
+    request.pieces = [];
+    this.#send(response, rejection, false);
+    response.flushHeaders(); // nothing was written if the method is HEAD
+    response.setTimeout(LINGER_IDLE_MS);
   }
+}
+
+/** Say whether the headers of a request announce a body. */
+function hasBody(headers) {
+  return 'transfer-encoding' in headers || Number(headers['content-length'] ?? 0) > 0;
+}
+
+function pathOf(url) {
+  return (url[0] === '/' ? url : url.replace(AUTHORITY, '/')).split('?', 1)[0];
+}
+
+/** Log why a request cannot be read, and return the response that says so. */
+function refusal(status, message) {
+  logs.write('info', 'wrapper.server', 'a request was refused', { status, error: message });
+  return { status, headers: ['Content-Type', 'text/plain; charset=utf-8'], body: `${message}\n` };
 }
 
 /** Reads the rest of a request's body away and ends its answer. */
@@ -198,4 +272,4 @@ function refuse(error, socket) {
   socket.end(`${head}Content-Length: ${Buffer.byteLength(text) + 1}\r\n\r\n${text}\n`);
 }
 
-module.exports = { Server };
+module.exports = { Server, hasBody };

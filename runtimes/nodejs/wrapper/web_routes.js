@@ -16,23 +16,10 @@ const STRUCTURED = /^application\/cloudevents\+json/i;
 
 /** One web function. */
 class WebApp extends App {
-  #guard;
-
-  constructor(settings, ...others) {
-    super(settings, ...others);
-    if (process.env.FUNCTION_PUBLIC_URL) this.#guard = new (require('./public_requests').Guard)(settings, process.env);
-  }
-
   handle(request, send) {
     const { method, path, headers } = request;
-    const byGateway = 'x-forwarded-for' in headers; // Knative's queue-proxy adds it to every request
-    const refused = byGateway && this.#guard?.refusal(request);
     if (path.startsWith(`${OWN}/`) && path !== `${OWN}/`) {
-      // Not 404, which the service would take for the gateway's own answer.
-      if (byGateway) send(problem(403, `paths below ${OWN}/ are the platform's, and not served by the gateway`));
-      else super.handle({ ...request, path: path.slice(OWN.length) }, send);
-    } else if (refused) {
-      send(refused);
+      super.handle({ ...request, path: path.slice(OWN.length) }, send);
     } else if (path === '/' && method === 'POST' && ('ce-specversion' in headers || STRUCTURED.test(headers['content-type']))) {
       super.handle(request, send);
     } else {

@@ -13,11 +13,12 @@ first argument of older functions), `crashes` (events that may end the process),
 `results` (what handlers return, as JSON, pure), `invoker` (running the function within its time), `replies`
 (outcomes to responses, pure), `dead_letters` (events that are refused for good, pure), `durable` (events for
 durable functions, pure), `durable_checks` (their runs replayed without effects), `metrics`, `tracing`
-(spans), `kept_calls` (a sample of them) with `masks` and `outgoing_requests`, `routes`, `shutdown`, `main`.
-Modules of the same name do the same in all languages.
+(spans), `kept_calls` (a sample of them) with `masks`, `text_search` and `outgoing_requests`, `routes`,
+`request_origins` (internal or public, pure), `public_requests` (admission on the headers), `shutdown`,
+`main`. Modules of the same name do the same in all languages.
 Web functions add `exchanges` (answers in pieces), `function_urls` (requests as AWS's events), `wsgi`, `asgi`,
-`applications` (these as handlers), `own_server` (a Procfile's as one), `public_requests` (guards) and
-`web_routes`. `install_packages` is a program for the image's build.
+`applications` (these as handlers), `own_server` (a Procfile's as one), `response_headers` (cookies and
+preflights) and `web_routes`. `install_packages` is a program for the image's build.
 
 Imports are relative, so that the package works under any name; heavy modules (asyncio, http.server, email,
 uuid) stay out of the start, which every cold start pays for.

@@ -7,6 +7,7 @@ from collections.abc import Iterable
 from http import HTTPStatus
 
 from .http11 import CLOSE, NAME, Request, date
+from .response_headers import filter_headers
 from .server import Connection
 
 _HEADER = re.compile(rf"{NAME}: [\t\x20-\x7e\x80-\xff]*")
@@ -74,6 +75,7 @@ class Connected(Exchange):
         super().__init__(request)
         self.peer = connection.peer
         self._connection = connection
+        self._admission = connection.admission
         self._lock = threading.Lock()
         self._has_body = self._chunked = False
         self._left: int | None = None
@@ -105,8 +107,10 @@ class Connected(Exchange):
 
     def _head(self, length: int | None) -> bytes:
         """Return the head; `length` is that of the whole body, if it is known."""
+        self.headers = filter_headers(self.headers, self._admission)
         lines = [f"{name}: {value}" for name, value in self.headers]
-        self._has_body = self.request.method != "HEAD" and self.status not in (204, 304)
+        is_head_only = self.request.method == "HEAD" or self._admission.is_preflight
+        self._has_body = not is_head_only and self.status not in (204, 304)
         said = self.header("content-length")
         self._left = int(said) if said else length
         # Without chunks, which HTTP/1.0 does not have, the end of the connection is that of the body.

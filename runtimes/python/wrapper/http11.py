@@ -8,6 +8,7 @@ limited in bytes, as a security limit. The shell around it is `server.py`.
 import functools
 import re
 import time
+from collections.abc import Mapping
 from typing import NamedTuple
 
 MAX_HEAD_BYTES = 32 * 1024
@@ -19,6 +20,8 @@ REASONS = {
     100: "Continue",
     200: "OK",
     400: "Bad Request",
+    401: "Unauthorized",
+    403: "Forbidden",
     404: "Not Found",
     405: "Method Not Allowed",
     408: "Request Timeout",
@@ -40,7 +43,7 @@ NAME = r"[!#$%&'*+\-.^_`|~0-9A-Za-z]+"
 _REQUEST_LINE = re.compile(rf"({NAME}) (/[\x21-\x7e]*|\*) HTTP/([0-9])\.([0-9])")
 _AUTHORITY = re.compile(r" https?://[^/? ]+/?", re.IGNORECASE)
 """What stands before the path in a target as for a proxy."""
-_HEADER = re.compile(rf"^({NAME}):[ \t]*([\t\x20-\x7e\x80-\xff]*)\r\n", re.MULTILINE)
+_HEADER = re.compile(rf"^({NAME}):([\t\x20-\x7e\x80-\xff]*)\r\n", re.MULTILINE)
 _LENGTH = re.compile(r"[0-9]{1,15}", re.ASCII)
 _CHUNK_SIZE = re.compile(rb"([0-9A-Fa-f]{1,16})(?:[ \t]*;[^\r\n]*)?")
 _SINGLE = frozenset(
@@ -60,7 +63,7 @@ class BadRequest(Exception):
 
 
 class Request(NamedTuple):
-    """One whole request. Header names are lower case; repeated headers are joined by `, `."""
+    """One request. Header names are lower case; repeated headers are joined by `, `."""
 
     method: str
     path: str
@@ -84,6 +87,11 @@ class Response(NamedTuple):
 
 SENT = Response(0)
 """Stands for an answer that the application has sent by itself, and whole."""
+
+
+def has_body(headers: Mapping[str, str]) -> bool:
+    """Return whether the headers of a request announce a body."""
+    return "transfer-encoding" in headers or bool(headers.get("content-length", "").strip("0"))
 
 
 def encode(response: Response, *, keep_alive: bool, head_only: bool = False) -> bytes:
@@ -137,24 +145,26 @@ class RequestReader:
         """A request has begun and its head is not complete."""
         return self._head is None and bool(self._buffer)
 
-    @property
-    def in_body(self) -> bool:
-        """A request's head is complete and its body is not."""
-        return self._head is not None
-
     def receive(self, data: bytes) -> None:
         """Take bytes from the peer."""
         self._buffer += data
 
-    def next_request(self) -> Request | None:
-        """Return the next whole request, or None when more bytes are needed. Raises BadRequest."""
+    def discard(self) -> None:
+        """Free the bytes of a request that is rejected."""
+        self._buffer, self._body = bytearray(), _FixedBody(0)
+
+    def next_head(self) -> Request | None:
+        """Return the next request without its body, or None when more bytes are needed. Raises BadRequest."""
         if self._head is None:
             self._head = self._take_head()
             if self._head is None:
                 return None
-            self._body = _body_of(self._head, self._max_body_bytes)
-        head, body = self._head, self._body.take(self._buffer)
-        if body is None:
+            self._body = _body_of(self._head.request, self._max_body_bytes)
+        return self._head.request
+
+    def next_request(self) -> Request | None:
+        """Return the next whole request, or None when more bytes are needed. Raises BadRequest."""
+        if (head := self.next_head()) is None or (body := self._body.take(self._buffer)) is None:
             return None
         self._head = None
         return Request(head.method, head.path, head.headers, body, head.keep_alive, head.query)
@@ -180,11 +190,8 @@ class RequestReader:
 
 
 class _Head(NamedTuple):
-    method: str
-    path: str
-    query: str
-    headers: dict[str, str]
-    keep_alive: bool
+    request: Request
+    """Without its body."""
     expects_continue: bool
 
 
@@ -273,9 +280,8 @@ def _parse_head(line: str, lines: str) -> _Head:
     if not modern and "transfer-encoding" in headers:
         raise BadRequest(400, "HTTP/1.0 has no Transfer-Encoding")
     path, _, query = target.partition("?")
-    return _Head(
-        method, path, query, headers, _keep_alive(headers, modern), _expects_continue(headers, modern)
-    )
+    request = Request(method, path, headers, b"", _keep_alive(headers, modern), query)
+    return _Head(request, _expects_continue(headers, modern))
 
 
 def _parse_headers(lines: str) -> dict[str, str]:
@@ -285,7 +291,7 @@ def _parse_headers(lines: str) -> dict[str, str]:
         raise BadRequest(400, "a header is not `name: value`")
     headers: dict[str, str] = {}
     for name, value in found:
-        name, value = name.lower(), value.rstrip(" \t")
+        name, value = name.lower(), value.strip(" \t")
         if name in headers:
             if name in _SINGLE or name.startswith("ce-"):
                 raise BadRequest(400, f"the header {name} is given twice")
@@ -309,7 +315,7 @@ def _expects_continue(headers: dict[str, str], modern: bool) -> bool:
     return True
 
 
-def _body_of(head: _Head, max_bytes: int) -> _FixedBody | _ChunkedBody:
+def _body_of(head: Request, max_bytes: int) -> _FixedBody | _ChunkedBody:
     length, encoding = head.headers.get("content-length"), head.headers.get("transfer-encoding")
     if encoding is not None:
         if length is not None:

@@ -17,6 +17,7 @@ from . import handlers, logs, shutdown
 from .http11 import Request, Response
 from .kept_calls import KeptCalls, keeping_from
 from .main_thread import MainThread
+from .public_requests import Guard
 from .routes import App
 from .server import Connection, Limits, Server
 from .settings import InvalidSettings, Settings, sends_spans, settings_from
@@ -106,11 +107,13 @@ def _serve(
 ) -> int:
     tracer = _tracer(settings) if sends_spans(os.environ) else None
     main_thread = MainThread()
-    routes = App
+    routes, is_application = App, False
     if settings.web:
-        from .web_routes import WebApp  # not loaded for nothing
+        from .applications import Application  # not loaded for nothing
+        from .web_routes import WebApp
 
-        routes = WebApp
+        routes, is_application = WebApp, isinstance(handler, Application)
+    guard = Guard(settings, os.environ, is_application=is_application)
     app = routes(
         settings,
         handler,
@@ -124,7 +127,7 @@ def _serve(
     app.begin()
     limits = Limits(max_body_bytes=settings.max_body_bytes)
     served = replayed.around(app) if replayed else app
-    server = Server(served, host=settings.host, port=settings.port, limits=limits)
+    server = Server(served, host=settings.host, port=settings.port, limits=limits, admit=guard.admit)
     own = {number: shutdown.own_handler(number) for number in (signal.SIGTERM, signal.SIGINT)}
     server.stop_on(own)
     app.metrics.ready(_age_seconds())

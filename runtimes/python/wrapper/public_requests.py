@@ -1,64 +1,139 @@
-"""Guards a public function: requests from outside are no events, and may need a token or a signature.
+"""Admits or rejects each request on its headers, before the body is read.
 
-Such a request has passed the gateway for another host than the function's own in the cluster. Signatures are
-those of https://www.standardwebhooks.com, as for the platform's events.
+Requests by a public address are never events, and may need a token or a signature. Signatures are those of
+https://www.standardwebhooks.com, as for the platform's events.
 """
 
 import base64
-import hmac
+import functools
 import re
 import time
 from collections.abc import Mapping
 
 from .handlers import HandlerError
-from .http11 import Request, Response
-from .routes import problem
+from .http11 import Request, Response, has_body
+from .request_origins import ORIGINAL_HOST, Origin, Origins
+from .routes import HEALTH_PATHS, OWN, problem
+from .server import Admission
 from .settings import Settings
 
 _TOKEN = re.compile(r"[!-~]{16,}")
 _KEY = re.compile(r"whsec_(?:[A-Za-z0-9+/]{4}){6,}(?:[A-Za-z0-9+/]{2}==|[A-Za-z0-9+/]{3}=)?")
+_SIGNATURE = re.compile(r"v1,[A-Za-z0-9+/]{43}=")
+_TIMESTAMP = re.compile(r"[0-9]{1,15}")
 _TOLERANCE_SECONDS = 300
+_METHOD_OVERRIDES = ("x-http-method", "x-http-method-override", "x-method-override")
+_UNKNOWN_HOST = "this function does not serve this host; list your own domains in FUNCTION_EXTRA_HOSTS"
 
 
 class Guard:
-    """Raises HandlerError for tokens or keys that are missing or would be guessed."""
+    """Raises HandlerError for tokens or keys that are missing or easy to guess.
 
-    def __init__(self, settings: Settings, environ: Mapping[str, str]) -> None:
-        own = re.escape(f"{settings.function_name}.{settings.function_namespace}")
-        self._inside = re.compile(rf"(?:\w+-)?{own}(?:\.svc(?:\.[\w.-]*)?|\.localhost)?(?::\d+)?", re.I)
-        tokens = _secrets(environ, "FUNCTION_TOKEN_FROM", _TOKEN, "tokens of 16 characters or more")
-        keys = _secrets(environ, "FUNCTION_SIGNATURE_FROM", _KEY, "whsec_ and base64 of 18 bytes or more")
-        self._tokens = [each.encode() for each in tokens]
-        self._keys = [base64.b64decode(each.removeprefix("whsec_")) for each in keys]
+    `is_application`: the handler is a web application, which answers CORS preflights itself.
+    """
 
-    def refusal(self, request: Request) -> Response | None:
-        """Return the answer to a request by the gateway that must not go on; None: it may."""
-        if self._inside.fullmatch(request.headers.get("host", "")):
-            return None
-        is_whole = request.headers.get("content-type", "").lower().startswith("application/cloudevents")
-        if is_whole or any(name.startswith(("ce-", "ce_")) for name in request.headers):
+    def __init__(self, settings: Settings, environ: Mapping[str, str], *, is_application: bool) -> None:
+        self._origins = Origins(settings, environ)
+        self._is_web, self._is_application = settings.web, is_application
+        self._tokens = _secrets(environ, "FUNCTION_TOKEN_FROM", _TOKEN, "tokens of 16 characters or more")
+        self._keys = _secrets(
+            environ, "FUNCTION_SIGNATURE_FROM", _KEY, "whsec_ and base64 of 18 bytes or more"
+        )
+        self._admitted = Admission(shared_domain=self._origins.shared_domain)
+
+    def admit(self, head: Request) -> Admission | Response:
+        """Return the conditions on which a request is served, or the response that ends it."""
+        headers = head.headers
+        origin = self._origins.classify(headers)
+        if origin is Origin.UNKNOWN:
+            return problem(403, _UNKNOWN_HOST)
+        is_direct = origin is Origin.INTERNAL and "x-forwarded-for" not in headers
+        if self._is_web and not is_direct and head.path.startswith(f"{OWN}/") and head.path != f"{OWN}/":
+            # Not 404, which the service would take for the gateway's own response.
+            return problem(403, f"paths below {OWN}/ are the platform's, and not served by the gateway")
+        if origin is Origin.INTERNAL:
+            return self._admitted
+        if not self._is_web and (head.path in HEALTH_PATHS or head.path == "/metrics"):
+            return problem(403, "health and metrics are not served by a public address")
+        is_structured = headers.get("content-type", "").lower().startswith("application/cloudevents")
+        if is_structured or any(name.startswith(("ce-", "ce_")) for name in headers):
             return problem(403, "CloudEvents do not come by a public address; send them to the platform")
-        if not (self._tokens or self._keys) or self._has_token(request) or self._is_signed(request):
-            return None
+        if ORIGINAL_HOST in headers:  # the application must not see the cluster-local host either
+            headers["host"] = headers[ORIGINAL_HOST]
+        return self._authenticate(head)
+
+    def _authenticate(self, head: Request) -> Admission | Response:
+        headers = head.headers
+        if not (self._tokens or self._keys) or self._has_token(headers):
+            return self._admitted
+        if _is_preflight(head):
+            if self._is_application:
+                return self._admitted._replace(is_preflight=True)
+            return _allow_preflight(headers)
+        if self._keys and (signatures := _offered_signatures(headers)):
+            return self._admitted._replace(verify=functools.partial(self._verify, headers, signatures))
+        return self._unauthorized()
+
+    def _unauthorized(self) -> Response:
         if self._tokens:
             return problem(401, "send a valid token, as `Authorization: Bearer`", "WWW-Authenticate: Bearer")
         return problem(401, "sign the request as Standard Webhooks do, at most 5 minutes before")
 
-    def _has_token(self, request: Request) -> bool:
-        scheme, _, token = request.headers.get("authorization", "").partition(" ")
-        shown = token.encode("latin-1", "replace")
-        return scheme.lower() == "bearer" and any(hmac.compare_digest(shown, each) for each in self._tokens)
+    def _has_token(self, headers: Mapping[str, str]) -> bool:
+        scheme, _, token = headers.get("authorization", "").partition(" ")
+        return scheme.lower() == "bearer" and _contains(self._tokens, token)
 
-    def _is_signed(self, request: Request) -> bool:
-        id_, at, signatures = (
-            request.headers.get(f"webhook-{name}", "").encode("latin-1", "replace")
-            for name in ("id", "timestamp", "signature")
-        )
-        if not (id_ and at.isdigit() and abs(float(at) - time.time()) <= _TOLERANCE_SECONDS):
-            return False
-        signed = b".".join((id_, at, request.body))
-        right = [b"v1," + base64.b64encode(hmac.digest(key, signed, "sha256")) for key in self._keys]
-        return any(hmac.compare_digest(shown, each) for shown in signatures.split() for each in right)
+    def _verify(self, headers: Mapping[str, str], signatures: list[str], body: bytes) -> Response | None:
+        """Return the rejection of a body that none of the signatures is valid for."""
+        import hmac  # private functions start without it
+
+        signed = f"{headers['webhook-id']}.{headers['webhook-timestamp']}.".encode("latin-1") + body
+        for key in self._keys:
+            digest = hmac.digest(base64.b64decode(key.removeprefix("whsec_")), signed, "sha256")
+            if _contains(signatures, f"v1,{base64.b64encode(digest).decode()}"):
+                return None
+        return self._unauthorized()
+
+
+def _contains(candidates: list[str], text: str) -> bool:
+    """Compare in constant time. The candidates are ASCII."""
+    import hmac  # private functions start without it
+
+    return text.isascii() and any(hmac.compare_digest(text, each) for each in candidates)
+
+
+def _offered_signatures(headers: Mapping[str, str]) -> list[str]:
+    """Return the signatures that may be valid, as far as the headers show."""
+    timestamp = headers.get("webhook-timestamp", "")
+    is_recent = _TIMESTAMP.fullmatch(timestamp) and abs(int(timestamp) - time.time()) <= _TOLERANCE_SECONDS
+    if not (is_recent and headers.get("webhook-id")):
+        return []
+    return list(filter(_SIGNATURE.fullmatch, headers.get("webhook-signature", "").split()))
+
+
+def _is_preflight(head: Request) -> bool:
+    headers = head.headers
+    return (
+        head.method == "OPTIONS"
+        and bool(headers.get("origin") and headers.get("access-control-request-method"))
+        and not has_body(headers)
+        and not any(name in headers for name in _METHOD_OVERRIDES)
+    )
+
+
+def _allow_preflight(headers: Mapping[str, str]) -> Response:
+    """Answer a preflight for a handler, which may ignore the method and so must not run.
+
+    This grants nothing: the request that follows needs its token, and the handler's CORS headers.
+    """
+    return Response(
+        200,
+        (
+            "Access-Control-Allow-Origin: *",
+            f"Access-Control-Allow-Methods: {headers['access-control-request-method']}",
+            f"Access-Control-Allow-Headers: {headers.get('access-control-request-headers', '')}",
+        ),
+    )
 
 
 def _secrets(environ: Mapping[str, str], setting: str, form: re.Pattern[str], allowed: str) -> list[str]:

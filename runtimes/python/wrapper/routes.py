@@ -28,7 +28,7 @@ OWN = "/_knative-lambda"
 """Before the paths of health and metrics in a web function."""
 _log = logging.getLogger("wrapper")
 _JSON = "Content-Type: application/json"
-_HEALTH_PATHS = frozenset({"/health", "/healthz", "/ready", "/readyz"})
+HEALTH_PATHS = frozenset({"/health", "/healthz", "/ready", "/readyz"})
 
 
 class App:
@@ -87,7 +87,7 @@ class App:
             if response is None or not self._settings.report_refused:
                 return response
             return dead_letters.with_event(response, request)
-        if path not in _HEALTH_PATHS and path != "/metrics":
+        if path not in HEALTH_PATHS and path != "/metrics":
             # Browsers ask for an icon unbidden, and the platform for OWN while a function changes its kind.
             if web and path != "/favicon.ico" and not path.startswith(f"{OWN}/"):
                 return web(self, request, connection)

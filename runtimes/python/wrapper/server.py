@@ -18,7 +18,7 @@ from collections.abc import Callable, Mapping
 from types import FrameType
 from typing import Any, NamedTuple
 
-from .http11 import CONTINUE, SENT, BadRequest, Request, RequestReader, Response, encode
+from .http11 import CONTINUE, SENT, BadRequest, Request, RequestReader, Response, encode, has_body
 
 _log = logging.getLogger("wrapper.server")
 
@@ -26,6 +26,10 @@ Application = Callable[[Request, "Connection"], Response | None]
 
 _STOP = b"\0"
 """On the wake-up pipe; other bytes are numbers of signals, whose handlers have their own say."""
+_UNVERIFIED_BODIES = 4
+"""All unverified bodies together may take as much memory as this many of the largest size."""
+_SMALL_BODY_BYTES = 64 * 1024
+"""Bodies up to this size are read even when that memory is used up, so large ones cannot block them."""
 
 
 class Limits(NamedTuple):
@@ -35,6 +39,8 @@ class Limits(NamedTuple):
     """Between two requests of a connection."""
     head_seconds: float = 10.0
     body_seconds: float = 60.0
+    unverified_body_seconds: float = 10.0
+    """For a body whose signature can be checked only at its end."""
     write_seconds: float = 30.0
     linger_seconds: float = 30.0
     linger_idle_seconds: float = 1.0
@@ -44,12 +50,27 @@ class Limits(NamedTuple):
     max_connections: int = 512
 
 
+class Admission(NamedTuple):
+    """The conditions on which a request is served, decided on its headers."""
+
+    shared_domain: str = ""
+    """The domain that the response must not set cookies for; empty: none."""
+    is_preflight: bool = False
+    """It is an unauthenticated CORS preflight: only the status and CORS headers of the response are sent."""
+    verify: Callable[[bytes], Response | None] | None = None
+    """Checks the body, and returns the rejection if it is not authentic."""
+
+
 class Connection:
     """One peer. An application may answer its request from another thread, while its own is held up."""
 
     def __init__(self, sock: socket.socket, limits: Limits, on_end: "Callable[[Connection], None]") -> None:
         self.socket = sock
         self.idle = True
+        self.admission = Admission()
+        """That of the request that is being served."""
+        self.unverified_bytes = 0
+        """Received bytes of a body whose signature is not checked yet."""
         self._on_end = on_end
         sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         # The kernel's own limits: with Python's, each call of the socket would be two or three.
@@ -88,11 +109,20 @@ class Server:
     """Serves one application on one address until `stop`; then lets the requests in flight finish.
 
     The application is called from many threads at once and must not raise. It gets the connection for
-    `answer_early`; when it used that, it returns None.
+    `answer_early`; when it used that, it returns None. `admit` sees each request before its body is read.
     """
 
-    def __init__(self, application: Application, *, host: str, port: int, limits: Limits) -> None:
+    def __init__(
+        self,
+        application: Application,
+        *,
+        host: str,
+        port: int,
+        limits: Limits,
+        admit: Callable[[Request], Admission | Response] = lambda _head: Admission(),
+    ) -> None:
         self._application = application
+        self._admit = admit
         self._limits = limits
         self._wake_reader, self._wake_writer = os.pipe()
         os.set_blocking(self._wake_writer, False)
@@ -201,7 +231,8 @@ class Server:
             self._converse(connection)
         except BadRequest as error:
             _log.info("a request was refused", extra={"status": error.status, "error": error.message})
-            self._refuse(sock, error)
+            headers = ("Content-Type: text/plain; charset=utf-8",)
+            self._refuse(sock, Response(error.status, headers, f"{error.message}\n".encode()))
         except OSError as error:
             _log.debug("a connection ended early", extra={"error": str(error)})
         finally:
@@ -215,60 +246,114 @@ class Server:
 
     def _converse(self, connection: Connection) -> None:
         reader = RequestReader(max_body_bytes=self._limits.max_body_bytes)
-        while (request := self._read(connection, reader)) is not None:
-            response = self._application(request, connection)
+        while (head := self._read_head(connection, reader)) is not None:
+            head_only, admission = head.method == "HEAD", self._admit(head)
+            if isinstance(admission, Admission):
+                response = self._respond(connection, reader, admission)
+            elif has_body(head.headers):
+                self._refuse(connection.socket, admission, head_only=head_only)
+                return
+            else:
+                reader.next_request()
+                response = admission
             if response is None:
                 return
-            keep_alive = request.keep_alive and not self._draining
+            keep_alive = head.keep_alive and not self._draining
             if response is not SENT:
-                connection.socket.sendall(
-                    encode(response, keep_alive=keep_alive, head_only=request.method == "HEAD")
-                )
+                connection.socket.sendall(encode(response, keep_alive=keep_alive, head_only=head_only))
             # `serve` sets `_draining` first and then reads `idle`: one of the two threads ends the peer.
             connection.idle = True
             if not keep_alive or self._draining:
                 return
 
-    def _read(self, connection: Connection, reader: RequestReader) -> Request | None:
-        """Return the next request, None when the peer has ended or stays silent."""
+    def _respond(
+        self, connection: Connection, reader: RequestReader, admission: Admission
+    ) -> Response | None:
+        """Read the body of an admitted request, and return the response; None ends the connection."""
+        connection.admission = admission
+        request = reader.next_request() or self._read_body(connection, reader)
+        if request is None:
+            return None
+        if admission.verify and (rejection := admission.verify(request.body)):
+            return rejection
+        if not admission.is_preflight:
+            return self._application(request, connection)
+        # The response ends with its headers, but the application may go on: no request must wait for that.
+        response = self._application(request._replace(keep_alive=False), connection)
+        if response is not None and response is not SENT:
+            _send_quietly(connection.socket, response)
+        return None
+
+    def _read_head(self, connection: Connection, reader: RequestReader) -> Request | None:
+        """Return the next request without its body, None when the peer has ended or stays silent."""
+        sock = connection.socket
         if not reader.in_head:  # else the peer did not wait for its answer
             try:
-                data = connection.socket.recv(65536)
+                data = sock.recv(65536)
             except BlockingIOError:  # its idle time is over
                 return None
             if not data:
                 return None
             reader.receive(data)
         connection.idle = False
-        return reader.next_request() or self._read_rest(connection.socket, reader)
-
-    def _read_rest(self, sock: socket.socket, reader: RequestReader) -> Request | None:
-        """Wait for the pieces of a request that comes in several, each phase in its own time."""
-        phase, deadline = "", 0.0
-        while (request := reader.next_request()) is None:
-            if reader.take_continue():
-                sock.sendall(CONTINUE)
-            if (now_in := "body" if reader.in_body else "head") != phase:
-                seconds = self._limits.body_seconds if reader.in_body else self._limits.head_seconds
-                phase, deadline = now_in, time.monotonic() + seconds
-            data = _receive_until(sock, deadline)
-            if data is None:
-                raise BadRequest(408, f"the request's {phase} did not arrive in time")
-            if not data:
+        if head := reader.next_head():
+            return head
+        deadline = time.monotonic() + self._limits.head_seconds
+        while (head := reader.next_head()) is None:
+            if not _receive_piece(sock, reader, deadline, "head"):
                 return None
-            reader.receive(data)
+        sock.settimeout(None)
+        return head
+
+    def _read_body(self, connection: Connection, reader: RequestReader) -> Request | None:
+        """Wait for the rest of a request; None when the peer has ended."""
+        sock, limits, is_unverified = connection.socket, self._limits, bool(connection.admission.verify)
+        deadline = time.monotonic() + (
+            limits.unverified_body_seconds if is_unverified else limits.body_seconds
+        )
+        if reader.take_continue():
+            sock.sendall(CONTINUE)
+        try:
+            while (request := reader.next_request()) is None:
+                if not (size := _receive_piece(sock, reader, deadline, "body")):
+                    return None
+                if is_unverified:
+                    self._count_unverified(connection, size)
+        except BadRequest:
+            reader.discard()  # the connection lingers, and its bytes are no longer counted
+            raise
+        finally:
+            connection.unverified_bytes = 0
         sock.settimeout(None)
         return request
 
-    def _refuse(self, sock: socket.socket, error: BadRequest) -> None:
-        headers = ("Content-Type: text/plain; charset=utf-8",)
+    def _count_unverified(self, connection: Connection, size: int) -> None:
+        """Raise BadRequest if unverified bodies take too much memory."""
+        connection.unverified_bytes += size
+        if connection.unverified_bytes > _SMALL_BODY_BYTES:
+            with self._lock:
+                total = sum(each.unverified_bytes for each in self._connections)
+            if total > _UNVERIFIED_BODIES * self._limits.max_body_bytes:
+                raise BadRequest(503, "too many large signed requests are arriving; retry later")
+
+    def _refuse(self, sock: socket.socket, response: Response, *, head_only: bool = False) -> None:
+        """Send the last response, and discard what the peer still sends so that it gets to read it."""
         idle, deadline = self._limits.linger_idle_seconds, time.monotonic() + self._limits.linger_seconds
         sock.settimeout(self._limits.linger_seconds)
-        if _send_quietly(sock, Response(error.status, headers, f"{error.message}\n".encode())):
+        if _send_quietly(sock, response, head_only=head_only):
             _shut(sock, socket.SHUT_WR)
             with contextlib.suppress(OSError):
                 while _receive_until(sock, min(deadline, time.monotonic() + idle)):
                     pass
+
+
+def _receive_piece(sock: socket.socket, reader: RequestReader, deadline: float, part: str) -> int:
+    """Pass the next bytes to the reader and return their number, 0 at the peer's end. Raises BadRequest."""
+    data = _receive_until(sock, deadline)
+    if data is None:
+        raise BadRequest(408, f"the request's {part} did not arrive in time")
+    reader.receive(data)
+    return len(data)
 
 
 def _listen(host: str, port: int) -> socket.socket:
@@ -303,9 +388,9 @@ def _receive_until(sock: socket.socket, deadline: float) -> bytes | None:
         return None
 
 
-def _send_quietly(sock: socket.socket, response: Response) -> bool:
+def _send_quietly(sock: socket.socket, response: Response, *, head_only: bool = False) -> bool:
     try:
-        sock.sendall(encode(response, keep_alive=False))
+        sock.sendall(encode(response, keep_alive=False, head_only=head_only))
     except OSError:
         return False
     return True

@@ -5,7 +5,6 @@ not kept, as it holds cookies and keys. Other functions load this at their first
 """
 
 import logging
-import os
 import time
 from functools import cached_property
 from typing import TYPE_CHECKING
@@ -23,7 +22,6 @@ from .server import Connection
 
 if TYPE_CHECKING:
     from .asgi import Asgi
-    from .public_requests import Guard
 
 _GONE = 499
 """Status in the log of a request whose caller did not wait for one, as nginx has it."""
@@ -33,18 +31,12 @@ _log = logging.getLogger("wrapper")
 class WebApp(App):
     """One web function."""
 
-    _guard: "Guard | None" = None
-
     @cached_property
     def _lifespan(self) -> "Asgi | None":
         return self.handler.lifespan if isinstance(self.handler, Application) else None
 
     def begin(self) -> None:
         """See App."""
-        if os.environ.get("FUNCTION_PUBLIC_URL"):
-            from .public_requests import Guard  # not loaded for nothing
-
-            self._guard = Guard(self._settings, os.environ)
         try:
             if self._lifespan:
                 self.invoker.wait_for(self._lifespan.begin())
@@ -65,13 +57,8 @@ class WebApp(App):
 
     def __call__(self, request: Request, connection: Connection) -> Response | None:
         """See App."""
-        by_gateway = "x-forwarded-for" in request.headers  # Knative's queue-proxy adds it to every request
         if request.path.startswith(f"{OWN}/") and request.path != f"{OWN}/":
-            if by_gateway:  # not 404, which the service would take for the gateway's own answer
-                return problem(403, f"paths below {OWN}/ are the platform's, and not served by the gateway")
             return super().__call__(request._replace(path=request.path.removeprefix(OWN)), connection)
-        if by_gateway and self._guard and (refusal := self._guard.refusal(request)):
-            return refusal
         if request.path == "/" and request.method == "POST" and _is_event(request):
             return super().__call__(request, connection)
         return answer(self, request, connection)

@@ -1,10 +1,12 @@
 package main
 
 import (
+	"cmp"
 	"encoding/json"
 	"io"
 	"log"
 	"net/http"
+	"net/url"
 	"strconv"
 	"time"
 )
@@ -23,7 +25,9 @@ func answer(w http.ResponseWriter, r *http.Request) {
 		w.WriteHeader(status)
 		io.WriteString(w, "so")
 	case path == "/cookies":
-		w.Header()["Set-Cookie"] = []string{"a=1", "b=2"}
+		w.Header()["Set-Cookie"] = []string{"a=1"}
+		cookie, _ := url.PathUnescape(r.URL.RawQuery)
+		w.Header()["set-cookie"] = []string{cmp.Or(cookie, "b=2")}
 		http.Redirect(w, r, "/there", http.StatusFound)
 	case path == "/raise":
 		panic("a secret")

@@ -7,7 +7,8 @@ require('node:http')
   .createServer(async (request, response) => {
     const body = await text(request);
     if (request.url === '/exit') process.exit(3);
-    response.writeHead(request.url === '/fail' ? 502 : 200, { 'content-type': 'application/json', 'set-cookie': ['a=1', 'b=2'] });
+    const cookie = decodeURIComponent(request.url.split('/cookies?')[1] ?? 'b=2');
+    response.writeHead(request.url === '/fail' ? 502 : 200, { 'content-type': 'application/json', 'set-cookie': ['a=1', cookie] });
     if (request.url === '/endless') setInterval(() => response.write('tick\n'), 20);
     else response.end(JSON.stringify([request.method, request.url, body, request.headers.host]));
   })

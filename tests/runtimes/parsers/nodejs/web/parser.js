@@ -17,7 +17,7 @@ async function* pieces(path) {
 function answer(method, url, body, event) {
   const [path, query] = [decodeURIComponent(url.pathname), url.search.slice(1)];
   if (path === '/status') return [Number(query), TEXT, query === '204' ? null : 'so'];
-  if (path === '/cookies') return [302, [['location', '/there'], ['set-cookie', 'a=1'], ['set-cookie', 'b=2']], null];
+  if (path === '/cookies') return [302, [['location', '/there'], ['set-cookie', 'a=1'], ['SET-COOKIE', decodeURIComponent(query) || 'b=2']], null];
   if (path === '/raise') throw new Error('a secret');
   if (['/endless', '/stream', '/broken'].includes(path)) return [200, TEXT, pieces(path)];
   if (path === '/' && /^\d+$/.test(body)) return [Number(body), TEXT, 'so'];

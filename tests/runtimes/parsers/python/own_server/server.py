@@ -6,6 +6,7 @@ import signal
 import sys
 import time
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from urllib.parse import unquote
 
 
 class Answers(BaseHTTPRequestHandler):
@@ -16,14 +17,14 @@ class Answers(BaseHTTPRequestHandler):
         self.send_response(502 if self.path == "/fail" else 200)
         self.send_header("Content-Type", "application/json")
         self.send_header("Set-Cookie", "a=1")
-        self.send_header("Set-Cookie", "b=2")
+        self.send_header("Set-Cookie", unquote(self.path.partition("/cookies?")[2]) or "b=2")
         self.end_headers()
         while self.path == "/endless":
             self.wfile.write(b"tick\n")
             time.sleep(0.02)
         self.wfile.write(json.dumps([self.command, self.path, body, self.headers["host"]]).encode())
 
-    do_GET = do_POST
+    do_GET = do_OPTIONS = do_POST
 
 
 def end(*_):

@@ -4,6 +4,7 @@ import asyncio
 import itertools
 import json
 import time
+from urllib.parse import unquote
 
 TEXT = [("Content-Type", "text/plain")]
 
@@ -14,7 +15,11 @@ def _answer(method, path, query, body, event):
         case "/status":
             return int(query), TEXT, [b"" if query == "204" else b"so"]
         case "/cookies":
-            return 302, [("Location", "/there"), ("Set-Cookie", "a=1"), ("Set-Cookie", "b=2")], [b""]
+            return (
+                302,
+                [("Location", "/there"), ("Set-Cookie", "a=1"), ("SET-COOKIE", unquote(query) or "b=2")],
+                [b""],
+            )
         case "/raise":
             raise RuntimeError("a secret")
         case "/endless":
