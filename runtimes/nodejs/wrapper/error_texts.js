@@ -3,6 +3,9 @@
 
 const { isNativeError } = require('node:util/types');
 
+// Each cause is looked for in the text so far, and an AggregateError may have one for each row of an event.
+const NAMED_CAUSES = 20;
+
 /** Say whether a value is an error, also one of another realm, as of a VM. */
 function isError(value) {
   return value instanceof Error || isNativeError(value);
@@ -13,11 +16,15 @@ function isObject(value) {
 }
 
 /** Return an error and all that led to it: fetch wraps the reason in a TypeError, several attempts are an AggregateError. */
-function causesOf(error, found = []) {
-  if (!isObject(error) || found.includes(error)) return found;
-  found.push(error);
-  for (const each of [error.cause, ...(Array.isArray(error.errors) ? error.errors : [])]) causesOf(each, found);
-  return found;
+function causesOf(error) {
+  const found = new Set();
+  const visit = (each) => {
+    if (!isObject(each) || found.has(each)) return;
+    found.add(each);
+    for (const cause of [each.cause, ...(Array.isArray(each.errors) ? each.errors : [])]) visit(cause);
+  };
+  visit(error);
+  return [...found];
 }
 
 function nameOf(error) {
@@ -30,7 +37,7 @@ function textOf(error) {
   try {
     if (!isObject(error) || !('message' in error)) return `thrown: ${String(error)}`;
     let text = `${nameOf(error)}: ${error.message}`;
-    for (const each of causesOf(error).slice(1)) {
+    for (const each of causesOf(error).slice(1, 1 + NAMED_CAUSES)) {
       if (each.message && !text.includes(each.message)) text += `; cause: ${nameOf(each)}: ${each.message}`;
     }
     return text;

@@ -24,7 +24,7 @@ const FORM_TYPE = /^\s*(?:multipart\/[^;]|application\/x-www-form-urlencoded\s*(
 const MEDIA_TYPE = /.\/./;
 const QUOTED = /^"((?:[^"\\]|\\.)*)"$/;
 const RFC_3339 = /^\d{4}-\d\d-\d\dT(?!24)\d\d:\d\d:\d\d(?:\.\d+)?(?:Z|[+-]\d\d:\d\d)$/i;
-const BASE64 = /^(?:[A-Za-z0-9+/]{4})*(?:[A-Za-z0-9+/]{2}==|[A-Za-z0-9+/]{3}=)?$/;
+const BASE64 = /^[A-Za-z0-9+/]*={0,2}$/; // a repeated group of four would overflow the stack for large data
 
 /** The request holds no event; the message lists every problem. The sender's fault, never worth a retry. */
 class InvalidEvent extends Error {
@@ -231,7 +231,7 @@ function envelopeOf(attributes, place) {
 }
 
 function base64(encoded, refusal) {
-  if (typeof encoded !== 'string' || !BASE64.test(encoded)) throw new InvalidEvent(refusal);
+  if (typeof encoded !== 'string' || encoded.length % 4 || !BASE64.test(encoded)) throw new InvalidEvent(refusal);
   return Buffer.from(encoded, 'base64');
 }
 

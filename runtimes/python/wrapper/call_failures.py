@@ -165,15 +165,14 @@ def bad_answer(message: str) -> Failure:
 
 def _causes(error: BaseException) -> list[BaseException]:
     """Return an exception and all that it was raised from; not what was being handled when it was raised."""
-    found: list[BaseException] = []
+    found: dict[int, BaseException] = {}
     waiting: list[object] = [error]
-    while waiting:
-        each = waiting.pop(0)
-        if isinstance(each, BaseException) and not any(each is other for other in found):
-            found.append(each)
+    for each in waiting:
+        if isinstance(each, BaseException) and id(each) not in found:
+            found[id(each)] = each
             waiting += [each.__cause__, _said(each, "reason")]  # the latter is urllib's and urllib3's
             waiting += each.exceptions if isinstance(each, BaseExceptionGroup) else ()
-    return found
+    return list(found.values())
 
 
 def _classify(error: BaseException, causes: list[BaseException]) -> tuple[Code, str]:

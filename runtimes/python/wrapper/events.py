@@ -35,7 +35,7 @@ _PERCENT = re.compile(r"%([0-9A-Fa-f]{2})")
 _QUOTED = re.compile(r'"((?:[^"\\]|\\.)*)"')
 _ESCAPED = re.compile(r"\\(.)")
 _FORM_TYPE = re.compile(r"\s*(?:multipart/[^;]|application/x-www-form-urlencoded\s*(?:;|$))", re.IGNORECASE)
-_MEDIA_TYPE = re.compile(r".+/.+")
+_MEDIA_TYPE = re.compile(r".[^/\n]*/.+")
 _JSON_TYPE = re.compile(r"[\w.!#$&^+-]+/(?:[\w.!#$&^-]+\+)?json", re.ASCII)
 
 
@@ -134,7 +134,7 @@ def described(headers: Mapping[str, str], body: bytes, *, new_id: Callable[[], s
 
 def _restored(envelope: Envelope, payload: Any) -> Call:
     """Return the call that an event stands for which had to take its function's address to get here."""
-    said = _json(envelope.extensions["invocation"].encode())
+    said = _json(envelope.extensions["invocation"].encode(errors="backslashreplace"))
     if not isinstance(said, dict):
         raise InvalidEvent("the attribute invocation is no JSON object")
     own = {name: said[name] for name in ("id", "source", "type") if isinstance(said.get(name), str)}
