@@ -47,7 +47,8 @@ def app(environ, start_response):
     },
     "nodejs": {
         "parser.js": """
-exports.app = (req, res) => res.writeHead(200, { 'Access-Control-Allow-Origin': req.headers.origin, 'X-Orders': 3 }).end('orders');
+exports.app = (req, res) =>
+  res.writeHead(200, { 'Access-Control-Allow-Origin': req.headers.origin, 'X-Orders': 3 }).end('orders');
 """
     },
     "go": {
@@ -70,8 +71,10 @@ const forms = {
   '/object': (res) => res.writeHead(200, { 'Set-Cookie': ['a=1', shared, 'b=2'] }),
   '/reason': (res) => res.writeHead(200, 'Fine', { 'Set-Cookie': ['a=1', 'b=2'], 'set-cookie': shared }),
   '/flat': (res) => res.writeHead(200, ['Set-Cookie', 'a=1', 'Set-Cookie', shared, 'Set-Cookie', 'b=2']),
-  '/pairs': (res) => res.writeHead(200, [['Set-Cookie', 'a=1'], ['Set-Cookie', shared], ['Set-Cookie', 'b=2']]),
-  '/replaced': (res) => res.setHeader('set-cookie', 'c=3').writeHead(200, { 'set-cookie': ['a=1', 'b=2', shared] }),
+  '/pairs': (res) =>
+    res.writeHead(200, [['Set-Cookie', 'a=1'], ['Set-Cookie', shared], ['Set-Cookie', 'b=2']]),
+  '/replaced': (res) =>
+    res.setHeader('set-cookie', 'c=3').writeHead(200, { 'set-cookie': ['a=1', 'b=2', shared] }),
   '/prototype': (res) => {
     Object.setPrototypeOf(res, Object.create(require('node:http').ServerResponse.prototype));
     return res.setHeader('set-cookie', [shared, 'a=1', 'b=2']);

@@ -15,7 +15,7 @@ MANY_CAUSES = {
     },
     "nodejs": {
         "parser.js": "exports.handler = (n) => { Error.stackTraceLimit = 0;"
-        "throw new AggregateError(Array.from({ length: 4 * n }, (_, i) => new Error(`row ${i};`)), 'rows'); };"
+        "throw new AggregateError(Array.from({ length: 4 * n }, (_, i) => new Error(`row ${i};`))); };"
     },
 }
 

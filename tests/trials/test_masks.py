@@ -68,11 +68,11 @@ def test_masked_values_are_masked_in_keys_and_no_entry_is_lost(mask):
     plain, nested, own_name = mask(
         {"orders": keys, "mail": [MAIL, OTHER]},
         {"body": json.dumps({MAIL: 1}), "mail": {MAIL: MAIL}},
-        {"mail": "mail"},
+        {"mail": "mail", "__proto__": {"note": "mail"}},
     )
     assert plain["orders"] == {"masked-3": 1, "masked-4": 2, "masked": 3, "masked-2": 4, "to masked": 5}
     assert (json.loads(nested["body"]), nested["mail"]) == ({"masked": 1}, {"masked": "masked"})
-    assert own_name == {"mail": "masked"}
+    assert own_name == {"mail": "masked", "__proto__": {"note": "masked"}}
 
 
 def test_masked_values_are_found_in_urls_and_as_json(mask):

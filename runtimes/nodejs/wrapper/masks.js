@@ -34,7 +34,6 @@ class Mask {
   #values;
   #shortest = Infinity;
   #replacer = null;
-  #replaced = new Map(); // results by string: keys repeat in every row
 
   constructor(names, secrets) {
     this.#names = new Set(names.length ? [...names, 'data_base64'] : []);
@@ -78,7 +77,7 @@ class Mask {
     }
   }
 
-  /** Return a value masked. */
+  /** Return a value masked. Objects are changed in their place. */
   apply(value, hides, nesting) {
     if (typeof value === 'string') {
       if (hides) return MASKED;
@@ -87,8 +86,13 @@ class Mask {
     if (Array.isArray(value)) return value.map((each) => this.apply(each, hides, nesting));
     if (typeof value !== 'object' || !value) return hides && typeof value === 'number' ? 0 : value;
     const keys = Object.keys(value);
-    const maskedKeys = this.#maskKeys(keys);
-    return Object.fromEntries(keys.map((key, index) => [maskedKeys[index], this.apply(value[key], hides || this.hides(key), nesting)]));
+    let hasMaskedKey = false;
+    for (let index = 0; index < keys.length; index++) {
+      const key = keys[index];
+      value[key] = this.apply(value[key], hides || this.hides(key), nesting);
+      hasMaskedKey ||= this.#replace(key) !== key;
+    }
+    return hasMaskedKey ? Object.fromEntries(this.#maskKeys(keys).map((key, index) => [key, value[keys[index]]])) : value;
   }
 
   #add(value) {
@@ -102,8 +106,9 @@ class Mask {
     if (nesting === MAX_NESTING || this.#values.has(text)) return MASKED;
     try {
       const inner = JSON.parse(text);
+      const before = JSON.stringify(inner);
       const hidden = JSON.stringify(this.apply(inner, false, nesting + 1));
-      return hidden === JSON.stringify(inner) ? text : hidden;
+      return hidden === before ? text : hidden;
     } catch (error) {
       return error instanceof SyntaxError ? this.#replace(text) : MASKED; // else it is too deep for the stack
     }
@@ -111,8 +116,7 @@ class Mask {
 
   /** Return an object's keys masked. Keys that would collide are numbered: masked, masked-2. */
   #maskKeys(keys) {
-    const renamed = keys.map((key) => (this.#replace(key) === key || this.hides(key) ? key : this.#replace(key)));
-    if (renamed.every((key, index) => key === keys[index])) return keys;
+    const renamed = keys.map((key) => (this.hides(key) ? key : this.#replace(key)));
     const taken = new Set(keys.filter((key, index) => key === renamed[index]));
     const counts = new Map();
     return renamed.map((base, index) => {
@@ -129,12 +133,9 @@ class Mask {
 
   /** Return a string without the collected values, and without the values of masked query parameters. */
   #replace(text) {
-    let result = this.#replaced.get(text);
-    if (result !== undefined) return result;
-    result = text.length < this.#shortest ? text : (this.#replacer ??= this.#makeReplacer()).replace(text);
-    if (result.includes('=')) result = result.replace(PARAMETER, (found, before, name) => (this.hides(name) ? `${before}${name}=${MASKED}` : found));
-    this.#replaced.set(text, result);
-    return result;
+    const result = text.length < this.#shortest ? text : (this.#replacer ??= this.#makeReplacer()).replace(text);
+    if (!result.includes('=')) return result;
+    return result.replace(PARAMETER, (found, before, name) => (this.hides(name) ? `${before}${name}=${MASKED}` : found));
   }
 
   #makeReplacer() {

@@ -53,8 +53,8 @@ class _Mask:
     def __init__(self, names: Collection[str], secrets: Iterable[str]) -> None:
         self._names = {*names, _ENCODED} if names else set[str]()
         self._values = set(secrets)
-        self._replaced: dict[str, str] = {}
-        """Results by string: keys repeat in every row."""
+        self._masked_keys: dict[tuple[str, ...], list[str]] = {}
+        """Results by the keys of an object, which repeat in every row."""
 
     def hides(self, name: str) -> bool:
         """Return whether the values of a field are masked."""
@@ -70,7 +70,10 @@ class _Mask:
                     self.collect(json.loads(value), nesting=nesting + 1)
         elif isinstance(value, dict):
             for key, each in value.items():
-                self.collect(each, hides=hides or key.lower() in self._names, nesting=nesting)
+                if hides or key.lower() in self._names:
+                    self.collect(each, hides=True)
+                elif type(each) is not str or each[:1] in "{[":  # most strings need no call
+                    self.collect(each, nesting=nesting)
         elif isinstance(value, list):
             for each in value:
                 self.collect(each, hides=hides, nesting=nesting)
@@ -94,11 +97,14 @@ class _Mask:
                 self._apply_to_json(value, nesting) if value.startswith(("{", "[")) else self._replace(value)
             )
         if isinstance(value, dict):
-            members = {
-                key: self.apply(each, hides=hides or key.lower() in self._names, nesting=nesting)
-                for key, each in value.items()
+            keys, names = tuple(value), self._names
+            masked_keys = self._masked_keys.get(keys) or self._masked_keys.setdefault(
+                keys, self._mask_keys(keys)
+            )
+            return {
+                masked_key: self.apply(value[key], hides=hides or key.lower() in names, nesting=nesting)
+                for key, masked_key in zip(keys, masked_keys, strict=True)
             }
-            return self._mask_keys(members)
         if isinstance(value, list):
             return [self.apply(each, hides=hides, nesting=nesting) for each in value]
         return 0 if hides and type(value) in (int, float) else value
@@ -116,27 +122,22 @@ class _Mask:
         except RecursionError:
             return MASKED
 
-    def _mask_keys(self, members: dict[str, Any]) -> dict[str, Any]:
-        """Return an object with its keys masked. Keys that would collide are numbered: masked, masked-2."""
-        renamed = {key: new for key in members if (new := self._replace(key)) != key and not self.hides(key)}
-        if not renamed:
-            return members
-        taken, counts = members.keys() - renamed.keys(), dict[str, int]()
+    def _mask_keys(self, keys: tuple[str, ...]) -> list[str]:
+        """Return an object's keys masked. Keys that would collide are numbered: masked, masked-2."""
+        renamed = {key: new for key in keys if (new := self._replace(key)) != key and not self.hides(key)}
+        taken, counts = set(keys) - renamed.keys(), dict[str, int]()
         for key, base in renamed.items():
             while renamed[key] in taken:
                 counts[base] = counts.get(base, 1) + 1
                 renamed[key] = f"{base}-{counts[base]}"
             taken.add(renamed[key])
-        return {renamed.get(key, key): each for key, each in members.items()}
+        return [renamed.get(key, key) for key in keys]
 
     def _replace(self, text: str) -> str:
         """Return a string without the collected values, and without the values of masked query parameters."""
-        if (result := self._replaced.get(text)) is None:
-            result = self._replacer.replace(text) if len(text) >= self._shortest else text
-            if "=" in result:
-                result = _PARAMETER.sub(self._mask_parameter, result)
-            self._replaced[text] = result
-        return result
+        if len(text) >= self._shortest:
+            text = self._replacer.replace(text)
+        return _PARAMETER.sub(self._mask_parameter, text) if "=" in text else text
 
     def _mask_parameter(self, found: re.Match[str]) -> str:
         return f"{found[1]}{found[2]}={MASKED}" if self.hides(found[2]) else found[0]
