@@ -68,6 +68,22 @@ def test_a_function_runs_as_a_new_deployment_of_it_would(files, spec, expected, 
     assert dev(files | {"function.yaml": spec and f"spec: {{{spec}}}"})[0] == [expected]
 
 
+TUNNEL = """
+import os, urllib.request
+
+def handler(event):
+    if "rawPath" in event:
+        return event["headers"]["host"]
+    headers = {"Host": "tunnel.example", "X-Forwarded-For": "192.0.2.1"}
+    request = urllib.request.Request(f"http://127.0.0.1:{os.environ['PORT']}/hook", headers=headers)
+    return urllib.request.build_opener(urllib.request.ProxyHandler({})).open(request).read().decode()
+"""
+
+
+def test_requests_through_a_tunnel_are_served(dev):
+    assert dev({"parser.py": TUNNEL})[0] == ["tunnel.example"]
+
+
 def test_the_saved_code_runs_each_time_with_the_paths_of_the_project_and_a_mistake_ends_nothing(dev, here):
     mistake, mended = {"function.yaml": "["}, {"function.yaml": ""} | returning(2)
     said = saying(f"{here}/parser.py\n…function.yaml is no YAML")

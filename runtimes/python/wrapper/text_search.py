@@ -23,7 +23,7 @@ class _Node:
 
     def expand(self) -> "dict[str, _Node]":
         """Make the children."""
-        self.children = children = {}
+        self.children = children = dict[str, _Node]()
         for string in self.strings:
             character = string[self.depth]
             child = children.get(character) or children.setdefault(character, _Node(self.depth + 1))
