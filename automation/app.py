@@ -438,4 +438,6 @@ class Automation:
             return replace(state, outbox=())
 
         settings, stacks = self.parts.settings, self.parts.stacks
-        records.rewrite(stacks, settings, stack, without_events, lambda _: "its events are sent")
+        records.rewrite(
+            stacks, settings, stack, without_events, lambda _: "its events are sent", self.parts.system
+        )

@@ -1,13 +1,14 @@
 """Puts the parts of automation together; nothing else knows all of them.
 
 Every replica does all background work, but for the logs of functions, which one at a time reads and keeps;
-the module of each task says how often. It gives waiting builds their turn, gives runs as Jobs theirs and
-records how they end, moves canaries on or back, compares objects with what was applied, has images that run
-scanned again, rejects expired plans, tries whether network policies are enforced, and reports builds whose
-monitor did not, by the same rules and with the same event id. It remembers for a day how functions' processes
-ended (`automation/calls/calls.py`). Every hour it removes the stacks of functions that were deleted 24 hours
-ago, reports builds as `lost` 5 minutes after their deadline, has the code of revisions kept that is missing,
-and finds unsent events. Its first hourly round reads all stacks, later ones those that have changed.
+the module of each task says how often. It finishes interrupted updates, gives waiting builds their turn,
+gives runs as Jobs theirs and records how they end, moves canaries on or back, compares objects with what was
+applied, has images that run scanned again, rejects expired plans, tries whether network policies are
+enforced, and reports builds whose monitor did not, by the same rules and with the same event id. It remembers
+for a day how functions' processes ended (`automation/calls/calls.py`). Every hour it removes the stacks of
+functions that were deleted 24 hours ago, reports builds as `lost` 5 minutes after their deadline, has the
+code of revisions kept that is missing, and finds unsent events. Its first hourly round reads all stacks,
+later ones those that have changed.
 """
 
 from automation.app import Automation
@@ -36,6 +37,7 @@ from automation.function_stacks import records
 from automation.parts import Parts
 from automation.periodic_tasks import BUILDS, LOGS, ROLLOUTS, RUNS, SCANS, TRIALS, PeriodicTask
 from automation.ports import OFF, Tracer
+from automation.reconciler import RECONCILER_SECONDS, Reconciler
 from automation.rollout_watcher import ROLLOUT_SECONDS, RolloutWatcher
 from automation.settings import AutomationSettings
 from automation.stack_cleanup import CLEANUP_SECONDS, EXPIRY_SECONDS, StackCleanup
@@ -125,7 +127,7 @@ def _periodic_tasks(automation: Automation, parts: Parts) -> list[PeriodicTask]:
     settings, clock = parts.settings, parts.clock
     cleanup = StackCleanup(parts, automation.apply, automation.expire)
     reconciler = UnreportedBuilds(parts.builds, lambda function: automation.state(function).build, clock)
-    watcher = RolloutWatcher(parts.rollouts, automation.apply, clock, parts.call_counts)
+    watcher = RolloutWatcher(parts.rollouts, automation.apply, clock, parts.call_counts, parts.system)
     starter = BuildStarter(parts.builds, parts.build_queue, automation.admit_build, clock)
     cluster = parts.jobs, parts.runs, automation.state, automation.job_runs.limits
     jobs = JobRunWatcher(*cluster, parts.turn(RUNS), clock)
@@ -133,6 +135,7 @@ def _periodic_tasks(automation: Automation, parts: Parts) -> list[PeriodicTask]:
     log_seconds = LOCAL_LOG_SECONDS if settings.environment == "local" else LOG_SECONDS
     tasks = [
         PeriodicTask("sweep", cleanup.round, CLEANUP_SECONDS),
+        PeriodicTask("interrupted updates", Reconciler(parts, automation.apply).round, RECONCILER_SECONDS),
         PeriodicTask("reconciliation", reconciler.round, RECONCILE_SECONDS),
         PeriodicTask(ROLLOUTS, watcher.round, ROLLOUT_SECONDS, watcher.pace),
         PeriodicTask(BUILDS, starter.round, RECONCILE_SECONDS, starter.pace),

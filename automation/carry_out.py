@@ -7,8 +7,9 @@ import contextlib
 import datetime
 import io
 import logging
-from collections.abc import Iterable, Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
+from functools import partial
 from typing import Final
 
 from automation import planning, public_probe
@@ -48,6 +49,7 @@ from automation.functions.state import (
     Command,
     FunctionState,
     InternalStimulus,
+    Reconcile,
     RemoveContexts,
     RemoveStack,
     Requested,
@@ -58,7 +60,7 @@ from automation.functions.state import (
 )
 from automation.functions.state_machine import ended
 from automation.parts import Parts
-from automation.ports import ResourceGone
+from automation.ports import ResourceGone, Source
 from automation.source.image_layers import NotReplaceable, Pushed
 from components import naming
 from components.manifests.function import WEB
@@ -78,19 +80,22 @@ _NEWER: Final = {
 _LOG: Final = logging.getLogger(__name__)
 
 
-@records.retried
 def carry_out(event: FunctionEvent, superseded: tuple[EventMeta, ...], parts: Parts) -> Reply:
     """Carry out an event; once this returns, its result is recorded. Raises PlatformError.
 
     A dry run goes the same way up to the first effect. If the function's stack has changed meanwhile, the way
     begins again. `superseded` are earlier events that this one has replaced in the queue.
     """
+    return records.retry(partial(_process, event, superseded, parts), parts.system)
+
+
+def _process(event: FunctionEvent, superseded: tuple[EventMeta, ...], parts: Parts) -> Reply:
     now, meta = parts.clock(), event.meta
     with contextlib.ExitStack() as held:
         # Read the function's record, and what the event's sender cannot know.
         with parts.tracer.span("read stack"):
             record = _read(event, parts)
-        before = approvals.with_expiry(record.state, now)
+        before = _present_state(record, now)
         is_new, waiting = not before.knows(meta), before.parked
         request = Requested(event=event, superseded=superseded)
         if is_new:
@@ -138,21 +143,25 @@ def carry_out(event: FunctionEvent, superseded: tuple[EventMeta, ...], parts: Pa
         return reply.with_notes([replaced.replaced_note] if replaced else [])
 
 
-@records.retried
 def apply(function: FunctionId, stimulus: InternalStimulus, parts: Parts, version: str = "") -> bool:
     """Apply what the service has seen itself; return whether the state has changed. Raises PlatformError.
 
     With `version`, nothing is applied unless the stack has this version.
     """
+    return records.retry(partial(_apply, function, stimulus, parts, version), parts.system)
+
+
+def _apply(function: FunctionId, stimulus: InternalStimulus, parts: Parts, version: str) -> bool:
     record, now = records.read(parts.stacks, function), parts.clock()
     if version and record.version != version:
         return False
-    before = approvals.with_expiry(record.state, now)
+    before = _present_state(record, now)
     if isinstance(stimulus, RolloutObserved):
         stimulus = public_probe.probed(stimulus, before, parts)
     state, commands = state_machine.decide(before, stimulus, now)
-    if record.is_abandoned and not commands and isinstance(stimulus, RolloutObserved):
-        _put_back(function, parts)
+    if record.is_behind and not commands and isinstance(stimulus, RolloutObserved):
+        # The Service may have a revision that the record does not know, and no observation of that counts.
+        state, commands = state_machine.decide(before, Reconcile(), now)
     state = approvals.after(before, approvals.with_approval(state, ""), now)
     state = _with_events(before, state, None, now, parts)
     _carried_out(commands, _Change(record, state, None, now, None), parts)
@@ -160,16 +169,10 @@ def apply(function: FunctionId, stimulus: InternalStimulus, parts: Parts, versio
     return replace(state, outbox=before.outbox) != before
 
 
-@records.retried
-def _put_back(function: FunctionId, parts: Parts) -> None:
-    """Bring a function's objects back to its record, after an update that was cut off.
-
-    Else its Service may have a revision that the record does not know, and no look at that would ever count.
-    It is not done at once: each try makes a Knative revision, and what has cut the update off may last.
-    """
-    record = records.read(parts.stacks, function)
-    command = ApplyStack(message="what an update that was cut off has left is put back")
-    _update(command, _Change(record, record.state, None, parts.clock(), None), parts)
+def _present_state(record: Record, now: datetime.datetime) -> FunctionState:
+    """Return the state to decide on: the recorded one, allowing for time and for an unfinished update."""
+    state = approvals.with_expiry(record.state, now)
+    return rollouts.after_interruption(state, now) if record.is_behind else state
 
 
 @dataclass(frozen=True)
@@ -401,9 +404,12 @@ def _with_events(
     return parts.outbox.note(before, after, event, now) if parts.outbox else after
 
 
-def _carried_out(commands: Iterable[Command], change: _Change, parts: Parts) -> Reply | None:
+def _carried_out(commands: Sequence[Command], change: _Change, parts: Parts) -> Reply | None:
     """Carry out commands in order; return the reply if there is one."""
     function, reply = change.state.function, None
+    # Listed before the deletion is recorded: after that, another replica may store the context of a new
+    # build.
+    contexts = _stored_contexts(function, parts) if RemoveContexts() in commands else []
     for command in commands:
         if isinstance(command, SendReply):
             reply = with_url(command.reply, change.state, parts.settings)
@@ -420,9 +426,27 @@ def _carried_out(commands: Iterable[Command], change: _Change, parts: Parts) -> 
             elif command.key:
                 parts.store.remove_context(command.key)
             else:
-                folder = naming.context_folder(function.third_party_id, function.parser_id)
-                parts.store.remove_contexts(folder)
+                _remove_contexts(contexts, function, parts)
     return reply
+
+
+def _stored_contexts(function: FunctionId, parts: Parts) -> list[str] | DependencyUnavailable:
+    """Return the keys of a function's build contexts, or the error: it must not hold up the deletion."""
+    folder = naming.context_folder(function.third_party_id, function.parser_id)
+    try:
+        return parts.store.keys(Source(bucket=parts.settings.context_bucket, key=folder))
+    except DependencyUnavailable as error:
+        return error
+
+
+def _remove_contexts(keys: list[str] | DependencyUnavailable, function: FunctionId, parts: Parts) -> None:
+    """Remove a deleted function's build contexts, except one that a new build of the same code uses."""
+    if isinstance(keys, DependencyUnavailable):
+        raise keys
+    for key in keys:
+        build = parts.state(function).build
+        if build is None or build.context_key != key:
+            parts.store.remove_context(key)
 
 
 def _close_address_first(change: _Change, message: str, parts: Parts) -> str:

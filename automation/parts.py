@@ -124,7 +124,7 @@ class Parts:
         self.open_runs = OpenRuns(objects)
         self.runs = RunStore(objects, clock)
         self.kept_calls = KeptCalls(objects, self.pod_logs, self.runs, self.state, settings, clock)
-        self.triggers = FunctionTriggers(self.services.trigger if settings.triggers else None)
+        self.triggers = FunctionTriggers(self.services.trigger if settings.triggers else None, self.system)
         self.rollouts = RolloutObserver(self.services, self.triggers, self.functions.obstacle)
         self._turns: list[ScanCursor] = []
         self.observers: tuple[UpdateObserver, ...] = (

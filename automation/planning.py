@@ -323,7 +323,7 @@ def _end_waiting(
     def message(state: FunctionState) -> str:
         return f"{state.parked.type} {state.parked.id}: {outcome}" if state.parked else outcome
 
-    done = records.rewrite(parts.stacks, parts.settings, function.stack, changed, message)
+    done = records.rewrite(parts.stacks, parts.settings, function.stack, changed, message, parts.system)
     if done is None:
         return None
     parts.gates.after(*done, None)

@@ -38,10 +38,12 @@ class Snapshot:
 
     outputs: Mapping[str, Any] = field(default_factory=dict)
     version: str = ""
-    is_abandoned: bool = False
-    """Whether an update began to touch resources minutes ago, and never recorded what became of them."""
-    resource_types: frozenset[str] = field(default=frozenset(), compare=False)
-    """Types of the resources that the stack has or may have created; empty if the engine does not tell."""
+    is_unfinished: bool = field(default=False, compare=False)
+    """Whether an update is in progress, or has left work for the next `up`."""
+    is_ahead: bool = field(default=False, compare=False)
+    """Whether such an update may have created or changed resources that the outputs do not describe."""
+    resources: Mapping[str, str] = field(default_factory=dict, compare=False)
+    """Type of each resource that the stack has or may have created, by name. Only `outputs` sets it."""
 
     def state(self) -> FunctionState | None:
         """Return the function's recorded state; None if there is none. Raises UnreadableRecord."""
@@ -75,8 +77,7 @@ class DeploymentEngine(Protocol):
         failed update keeps its finished steps in the state, and the next update continues from there.
         `restore` refreshes the resources first, except builds' Jobs, and undoes changes that others made.
         Raises StackMoved (nothing was changed), StackBusy (another process holds the lock), ResourceGone,
-        DeployFailed, DependencyUnavailable. The Automation API tells of neither lost resources nor abandoned
-        updates.
+        DeployFailed, DependencyUnavailable. The Automation API does not report lost resources.
         """
 
     def record(self, stack: str, outputs: Mapping[str, str], *, expect: str, message: str) -> Snapshot:
@@ -159,9 +160,6 @@ class SourceStore(Protocol):
 
     def remove_context(self, key: str) -> None:
         """Remove one context; a missing one is a success. Raises DependencyUnavailable."""
-
-    def remove_contexts(self, prefix: str) -> None:
-        """Remove all contexts under a prefix; having none is a success. Raises DependencyUnavailable."""
 
     def check(self) -> None:
         """Check whether the store answers. Raises DependencyUnavailable."""

@@ -7,9 +7,7 @@ would be reached no better.
 
 import datetime
 import logging
-import time
 from collections.abc import Callable, Collection, Mapping, Sequence
-from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from contextvars import Context, copy_context
 from dataclasses import dataclass, replace
@@ -22,6 +20,7 @@ from automation.functions.state import RolloutObserved
 from automation.periodic_tasks import Isolated
 from components import naming
 from components.manifests.function import NUMBER, ON, ROLLOUT
+from state_storage.system import REAL, System
 
 # Tells whether events reach functions: the Broker loses those that come before a Trigger is ready.
 
@@ -32,7 +31,8 @@ KNOWN_SECONDS: Final = 600.0
 class FunctionTriggers:
     """Thread-safe. `find` returns a Trigger by its name; without it events come without Triggers."""
 
-    def __init__(self, find: Callable[[str], Mapping[str, Any] | None] | None) -> None:
+    def __init__(self, find: Callable[[str], Mapping[str, Any] | None] | None, system: System = REAL) -> None:
+        self._system = system
         self._find = find
         self._ready: dict[FunctionId, float] = {}
         """When functions' Triggers were ready."""
@@ -46,7 +46,7 @@ class FunctionTriggers:
         """
         names = [function.name]
         names += [naming.FOREIGN_EVENTS_TRIGGER] if takes_others else []
-        now = datetime.datetime.now(datetime.UTC)
+        now = self._system.now()
         each = (undelivered(name, self._find(name), now) for name in names if self._find)
         found = next(filter(None, each), None)
         (self.doubted.add if found else self.doubted.discard)(function)
@@ -54,7 +54,7 @@ class FunctionTriggers:
 
     def held(self, function: FunctionId) -> Undelivered | None:
         """Return why a function's events must not be sent now; None if they may."""
-        now = time.monotonic()
+        now = self._system.monotonic()
         if now - self._ready.get(function, -KNOWN_SECONDS) < KNOWN_SECONDS:
             return None
         try:
@@ -219,7 +219,9 @@ class RolloutWatcher:
         observe: Observe,
         clock: Callable[[], datetime.datetime],
         counts: CallCounts | None = None,
+        system: System = REAL,
     ) -> None:
+        self._system = system
         self._rollouts = rollouts
         self._observe = observe
         self._clock = clock
@@ -231,7 +233,7 @@ class RolloutWatcher:
 
     def pace(self) -> float | None:
         """Return the seconds until the next run if a rollout has just started; None: the usual interval."""
-        young = any(time.monotonic() - at < _EARLY_SECONDS for at in self._begun.values())
+        young = any(self._system.monotonic() - at < _EARLY_SECONDS for at in self._begun.values())
         return _OFTEN_SECONDS if young else None
 
     def round(self, ended: Callable[[], bool] = lambda: False) -> int:
@@ -243,20 +245,24 @@ class RolloutWatcher:
         at = self._clock()
         pending = self._rollouts.services.pending()
         services = [*pending, *self._unlisted(pending)]
-        known, now = self._begun, time.monotonic()
+        known, now = self._begun, self._system.monotonic()
         self._begun = {key: known.get(key, now) for key in map(_rollout, pending)}
         self._resting = {key: names for key, names in self._resting.items() if key in self._begun}
 
         def carry_on(context: Context, service: Json) -> bool:
             return not ended() and context.run(self._carry_on, service, at)
 
-        with ThreadPoolExecutor(_TOGETHER, thread_name_prefix="rollout") as pool:
+        with self._system.executor(_TOGETHER, "rollout") as pool:
             return sum(pool.map(carry_on, [copy_context() for _ in services], services))
 
     def _unlisted(self, pending: Sequence[Json]) -> list[Json]:
         """Return the Services of doubted functions that are not among the pending ones."""
         doubted, names = self._rollouts.doubted, {service["metadata"]["name"] for service in pending}
-        found = {one: self._rollouts.services.service(one) for one in doubted.copy() if one.name not in names}
+        found = {
+            one: self._rollouts.services.service(one)
+            for one in sorted(doubted.copy(), key=str)
+            if one.name not in names
+        }
         own = {one: service for one, service in found.items() if service and _is_of(one, service)}
         doubted -= found.keys() - own.keys()
         return [*own.values()]

@@ -45,6 +45,8 @@ class Program:
     """Known once all resources exist."""
     must_exist: tuple[str, ...] = ()
     """Types of resources that the declaration follows from: one that is gone is not just created again."""
+    observed: tuple[str, ...] = ()
+    """Those of `must_exist` whose status the outputs record. They are checked even if they do not change."""
 
 
 def kubernetes_resource(

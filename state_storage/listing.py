@@ -5,14 +5,13 @@ page, the stack is looked up by name.
 """
 
 import re
-import threading
-import time
 from collections.abc import Iterator
 from typing import Final, NamedTuple
 
 from state_storage.backend import Backend
 from state_storage.compression import EXTENSIONS
 from state_storage.stack_names import StackRef, is_name
+from state_storage.system import REAL, System
 
 STACKS: Final = ".pulumi/stacks"
 CHECKPOINT: Final = re.compile(r"(?P<stack>.+)\.json(\.gz|\.zst)?")
@@ -83,13 +82,14 @@ class Seen:
     key.
     """
 
-    def __init__(self) -> None:
+    def __init__(self, system: System = REAL) -> None:
+        self._system = system
         self._keys: dict[StackRef, tuple[float, str]] = {}
-        self._lock = threading.Lock()
+        self._lock = system.lock()
 
     def note(self, stack: StackRef, key: str) -> None:
         """Remember a key."""
-        now = time.monotonic()
+        now = self._system.monotonic()
         with self._lock:
             self._keys.pop(stack, None)
             self._keys[stack] = now, key
@@ -99,4 +99,4 @@ class Seen:
     def key(self, stack: StackRef) -> str:
         """Return the key. Empty if it is unknown or too old."""
         at, key = self._keys.get(stack, (0.0, ""))
-        return key if time.monotonic() - at <= KEY_SECONDS else ""
+        return key if self._system.monotonic() - at <= KEY_SECONDS else ""

@@ -15,7 +15,6 @@ import math
 import os
 import random
 import socket
-import threading
 import time
 import uuid
 from collections.abc import Callable, Iterator, Mapping
@@ -27,6 +26,7 @@ from state_storage.errors import BackendError, ConcurrentUpdateError, WaitCancel
 from state_storage.folder import BESIDE
 from state_storage.lock_leases import LEASE_SECONDS, Lease, LeaseRenewer
 from state_storage.stack_names import ORGANIZATION, StackRef
+from state_storage.system import REAL, System
 
 _OURS: Final = LeaseRenewer()
 """Locks that this process holds or is about to take, in any backend, by file name."""
@@ -52,9 +52,10 @@ class StackMutexes:
     Lock files alone would also work, but with them two contenders may both fail.
     """
 
-    def __init__(self) -> None:
+    def __init__(self, system: System = REAL) -> None:
+        self._system = system
         self._busy: set[StackRef] = set()
-        self._changed = threading.Condition()
+        self._changed = system.condition()
 
     @contextlib.contextmanager
     def taken(
@@ -64,12 +65,12 @@ class StackMutexes:
 
         Raises WaitCanceled as soon as `given_up` returns True while waiting.
         """
-        deadline = time.monotonic() + timeout
+        deadline = self._system.monotonic() + timeout
         with self._changed:
             while stack in self._busy:
                 if given_up():
                     raise _canceled(stack)
-                remaining = deadline - time.monotonic()
+                remaining = deadline - self._system.monotonic()
                 if remaining <= 0:
                     raise ConcurrentUpdateError(
                         f"the stack is currently locked by 1 lock(s): another operation on {stack} is "

@@ -2,8 +2,10 @@
 
 import contextlib
 from collections.abc import Callable
-from concurrent.futures import Future, ThreadPoolExecutor
+from concurrent.futures import Future
 from typing import Final
+
+from state_storage.system import REAL, System
 
 _THREADS: Final = 32
 
@@ -14,9 +16,9 @@ class ParallelRequests:
     A request to a bucket takes 20 to 50 ms, one to a folder less than handing it to a thread.
     """
 
-    def __init__(self, *, is_parallel: bool) -> None:
+    def __init__(self, *, is_parallel: bool, system: System = REAL) -> None:
         self.is_parallel = is_parallel
-        self._threads = ThreadPoolExecutor(_THREADS, "engine-storage") if is_parallel else None
+        self._threads = system.executor(_THREADS, "engine-storage") if is_parallel else None
 
     def begin(self, request: Callable[[], object]) -> Future[object]:
         """Begin a request beside those that follow, or carry it out if requests are not parallel.

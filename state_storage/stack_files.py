@@ -7,9 +7,8 @@ each write of a checkpoint replaces only the one that was read: the storage deci
 
 import contextlib
 import hashlib
-import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from concurrent.futures import Future, wait
+from concurrent.futures import Future
 from dataclasses import dataclass, field
 from functools import partial
 from typing import Any, Final
@@ -24,6 +23,7 @@ from state_storage.lock_leases import Lease
 from state_storage.pages import oldest_first
 from state_storage.parallel_requests import ParallelRequests
 from state_storage.stack_names import StackRef, is_name
+from state_storage.system import REAL, System
 
 _META_KEY: Final = ".pulumi/meta.yaml"
 _META: Final = b"version: 1\n"
@@ -75,14 +75,23 @@ class _Held:
     backup: Future[object] | None = None
     """The write of the checkpoint before the operation to `.bak`."""
 
+    def wait_for_backup(self) -> None:
+        """Return when the backup has ended, whether or not it has succeeded."""
+        if self.backup:
+            with contextlib.suppress(Exception):
+                self.backup.result()
+
 
 class Storage:
     """The stacks of one backend. Operations on different stacks never wait for each other. Thread-safe."""
 
-    def __init__(self, backend: Backend, options: StorageOptions = PULUMI_DEFAULTS) -> None:
+    def __init__(
+        self, backend: Backend, options: StorageOptions = PULUMI_DEFAULTS, system: System = REAL
+    ) -> None:
         self.backend = backend
+        self.system = system
         self._remote = backend if isinstance(backend, RemoteBackend) else None
-        self._requests = ParallelRequests(is_parallel=self._remote is not None)
+        self._requests = ParallelRequests(is_parallel=self._remote is not None, system=system)
         self.history = History(
             backend,
             options.compression,
@@ -92,7 +101,8 @@ class Storage:
             requests=self._requests,
         )
         self._options = options
-        self._seen = Seen()
+        self._seen = Seen(system)
+        self._first_read = system.lock()
         self._checked = False
         self._held: dict[StackRef, _Held] = {}
 
@@ -111,8 +121,7 @@ class Storage:
                 yield
             finally:
                 del self._held[stack]
-                if held.backup:
-                    wait([held.backup])
+                held.wait_for_backup()
             if held.backup:
                 held.backup.result()  # raises its error
 
@@ -135,8 +144,7 @@ class Storage:
             yield
         finally:
             del self._held[stack]
-            if held.backup:
-                wait([held.backup])
+            held.wait_for_backup()
         if held.backup:
             held.backup.result()
             look()
@@ -211,7 +219,7 @@ class Storage:
         self.backend.replace(key, packed, known, forced=forced)
         self._stored(stack, held, key, packed)
         if self._options.retain_checkpoints:
-            self.backend.write(f"{key}.{time.time_ns()}", packed)
+            self.backend.write(f"{key}.{int(self.system.time() * 1e9)}", packed)
 
     def _stored(self, stack: StackRef, held: _Held, key: str, packed: bytes) -> None:
         """Note the checkpoint that was written, and begin to back up the one before the operation."""
@@ -263,12 +271,12 @@ class Storage:
         folder = locks.folder_of(project)
         return {name for name in self.backend.list(folder) if self.backend.list(f"{folder}/{name}")}
 
-    def remove(self, stack: StackRef, *, backups: bool = False) -> None:
+    def remove(self, stack: StackRef, *, backups: bool = False, last_write: bytes | None = None) -> None:
         """Delete checkpoint, tags and history. Raises StackNotFound.
 
-        `.bak` files and backups are deleted only with `backups`.
+        `.bak` files and backups are deleted only with `backups`. `last_write` is as in `retire`.
         """
-        if not self.retire(stack):
+        if not self.retire(stack, last_write):
             raise StackNotFound(f"no stack named {stack.name!r} found in project {stack.project!r}")
         self.backend.delete(stack.tags_key)
         self.history.remove(stack, backups=backups)
@@ -276,17 +284,25 @@ class Storage:
             for extension in EXTENSIONS.values():
                 self.backend.delete(f"{stack.checkpoint_key}{extension}.bak")
 
-    def retire(self, stack: StackRef) -> bool:
-        """Delete the stack's checkpoint, but keep a copy as `.bak`. Return whether there was one."""
+    def retire(self, stack: StackRef, last_write: bytes | None = None) -> bool:
+        """Delete the stack's checkpoint, but keep a copy as `.bak`. Return whether there was one.
+
+        A holder without a lock passes `last_write`: a checkpoint that keeps others from writing until it is
+        deleted.
+        """
         held = self._known(stack)
         if not held.present or held.content is None:
             return False
         if held.look:
             held.look.result()
-        # Storage deletes without a condition. This write has one, and fails if the checkpoint has changed.
+        # Storage copies and deletes without a condition. These writes fail if the checkpoint has changed.
         self.backend.replace(held.present[-1], held.content, held.content)
         for key in held.present:
             self.backend.copy(key, f"{key}.bak")
+        if last_write:
+            packed = compression.pack(last_write, self._options.compression)
+            self.backend.replace(held.present[-1], packed, held.content)
+        for key in held.present:
             self.backend.delete(key)
         held.present, held.content = [], None
         return True
@@ -295,7 +311,12 @@ class Storage:
         """Return what is known of the stack's files, after reading them if nothing is."""
         held = self._held.get(stack) or _Held()
         if held.present is None:
-            held.present, held.content = self._latest(stack)
+            latest = self._latest(stack)
+            # Readers share the holder's knowledge. Only the first result counts: the holder may have decided
+            # on it, and a newer one would let its conditional write replace another process's update.
+            with self._first_read:
+                if held.present is None:
+                    held.content, held.present = latest[1], latest[0]
         return held
 
     def _latest(self, stack: StackRef) -> tuple[Sequence[str], bytes | None]:

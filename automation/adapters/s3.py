@@ -147,12 +147,6 @@ class S3Store:
     def remove_context(self, key: str) -> None:
         self.remove(Source(bucket=self._context_bucket, key=key))
 
-    def remove_contexts(self, prefix: str) -> None:
-        # One by one: many stores require a Content-MD5 to delete several at once, and the client never sends
-        # it.
-        for key in self.keys(Source(bucket=self._context_bucket, key=prefix)):
-            self.remove_context(key)
-
     def check(self) -> None:
         with translated(f"s3://{self._context_bucket}", ours=True):
             self._s3.client.head_bucket(Bucket=self._context_bucket)

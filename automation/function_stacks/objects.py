@@ -2,8 +2,7 @@
 
 import contextlib
 import re
-import time
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import replace
 from typing import Any, Final, NamedTuple
 
@@ -11,6 +10,7 @@ from automation.functions.plans import Difference, Step
 from components.declarations import Component, Resource
 from kubernetes_client.kubeconfig import ConfigError
 from kubernetes_client.rest import AlreadyExists, ApiError, Client, Conflict, Invalid, NotFound, Unreachable
+from state_storage.system import REAL, System
 
 Json = dict[str, Any]
 
@@ -153,80 +153,126 @@ _MANAGER: Final = "pulumi-kubernetes"
 """Field manager of all changes. Pulumi's provider and the engine take over what it has."""
 
 
+_CHANGE_ATTEMPTS: Final = 8
+"""Attempts to change an object whose controller keeps writing its status."""
+UPDATE_ID: Final = "build.notifi.network/update-id"
+"""Annotation with the id of the update that has created or last changed an object."""
+_PENDING_ID: Final = "__updateId"
+"""Output of a pending resource with the same id."""
+
+
 class ObjectRefused(Exception):
     """A call of the API server has failed. The text says what it was for, and why."""
 
-    def __init__(self, text: str, *, is_unanswered: bool = False) -> None:
+    def __init__(self, text: str, *, is_unanswered: bool = False, is_unavailable: bool = False) -> None:
         super().__init__(text)
         self.is_unanswered = is_unanswered
         """Whether the call may have had its effect all the same."""
+        self.is_unavailable = is_unavailable or is_unanswered
+        """Whether the cause is the cluster's condition, and not the object."""
 
 
 class ObjectGone(ObjectRefused):
     """An object that must exist does not."""
 
 
+class Writer(NamedTuple):
+    """The update on whose behalf objects are written."""
+
+    update_id: str
+    confirm: Callable[[], None]
+    """Called right before each write. Raises an error if the update has lost its lease."""
+
+
+def marked(resource: Json, writer: Writer) -> Json:
+    """Return the record of a pending resource, with the id by which its object is recognised."""
+    return {**resource, "outputs": {**resource["outputs"], _PENDING_ID: writer.update_id}}
+
+
+def is_written_by(live: Json, pending: Json) -> bool:
+    """Whether an object is the result of a pending request."""
+    if update_id := (pending.get("outputs") or {}).get(_PENDING_ID):
+        return bool((live["metadata"].get("annotations") or {}).get(UPDATE_ID) == update_id)
+    return _is_made_from(live["metadata"], pending["inputs"]["metadata"])  # recorded by an earlier release
+
+
+def uid_of(recorded: Json) -> str:
+    """Return the uid of a recorded object; empty if it is not known."""
+    return str(_precondition(recorded).get("uid", ""))
+
+
+def _with_annotations(manifest: Mapping[str, Any]) -> Json:
+    """Return a manifest that has the map of annotations, so that a patch removes its keys one by one."""
+    return {**manifest, "metadata": {"annotations": {}, **manifest["metadata"]}}
+
+
+def _signed(body: Mapping[str, Any], writer: Writer, **metadata: str) -> Json:
+    """Return a manifest or a patch with the id of its update, and with further metadata."""
+    own = body.get("metadata", {})
+    annotations = {**(own.get("annotations") or {}), UPDATE_ID: writer.update_id}
+    return {**body, "metadata": {**own, **metadata, "annotations": annotations}}
+
+
 class Objects:
     """Objects by their manifests. Methods raise ObjectRefused."""
 
-    def __init__(self, client: Client) -> None:
+    def __init__(self, client: Client, system: System = REAL) -> None:
         self._client = client
+        self._system = system
 
-    def create(self, manifest: Mapping[str, Any]) -> Json:
+    def create(self, manifest: Mapping[str, Any], writer: Writer) -> Json:
         """Create an object. One of the same name that is being deleted is waited for."""
         with _calling("create", manifest):
             for pause in (*_GONE_PAUSES, None):
+                writer.confirm()
                 try:
-                    return self._client.create(_folder(manifest), {**manifest}, fieldManager=_MANAGER)
+                    return self._client.create(
+                        _folder(manifest), _signed(manifest, writer), fieldManager=_MANAGER
+                    )
                 except AlreadyExists:
                     live = self._live(manifest)
                     if pause is None or (live and "deletionTimestamp" not in live["metadata"]):
                         raise
-                    time.sleep(pause)
+                    self._system.sleep(pause)
         raise AssertionError("the last try raises")
 
-    def change(self, recorded: Json, manifest: Mapping[str, Any], *, must_exist: bool = False) -> Json:
+    def change(
+        self, recorded: Json, manifest: Mapping[str, Any], writer: Writer, *, must_exist: bool = False
+    ) -> Json:
         """Change a recorded object. One that is gone is created, unless it must exist.
 
         A merge patch knows no managers: what others have changed of the declared fields is undone, and what
-        they have added stays.
+        they have added stays. The patch names the resource version that was read while the lease held.
         """
-        patch = merge_patch(recorded["inputs"], manifest, whole=recorded["type"] != JOB)
-        patch["metadata"] = {**patch.get("metadata", {}), **_precondition(recorded)}
+        patch = merge_patch(
+            _with_annotations(recorded["inputs"]), _with_annotations(manifest), whole=recorded["type"] != JOB
+        )
         with _calling("change", manifest), contextlib.suppress(NotFound):
-            try:
-                live = self._client.patch(_path(manifest), patch, "merge", fieldManager=_MANAGER)
-            except (Conflict, Invalid):
-                if not self.is_another(recorded):
-                    raise
-            else:
-                if "deletionTimestamp" not in live["metadata"]:
-                    return live
+            for attempts_left in reversed(range(_CHANGE_ATTEMPTS)):
+                live = self._client.get(_path(manifest))["metadata"]
+                if "deletionTimestamp" in live or uid_of(recorded) not in ("", live["uid"]):
+                    break
+                writer.confirm()
+                fenced = _signed(patch, writer, uid=live["uid"], resourceVersion=live["resourceVersion"])
+                try:
+                    return self._client.patch(_path(manifest), fenced, "merge", fieldManager=_MANAGER)
+                except (Conflict, Invalid) as error:
+                    if not attempts_left or (isinstance(error, Invalid) and not self.is_another(recorded)):
+                        raise
         if must_exist:
             raise ObjectGone(f"{manifest['kind']} {recorded['id']} is gone")
-        return self.create(manifest)
+        return self.create(manifest, writer)
 
-    def delete(self, recorded: Json) -> None:
+    def delete(self, recorded: Json, writer: Writer) -> None:
         """Delete a recorded object, and no other one that somebody has made under its name."""
         options = {"propagationPolicy": "Background", "preconditions": _precondition(recorded)}
+        writer.confirm()
         with _calling("delete", recorded["inputs"]), contextlib.suppress(NotFound):
             try:
                 self._client.delete(_path(recorded["inputs"]), options)
             except Conflict:
                 if not self.is_another(recorded):
                     raise
-
-    def undo(self, pending: Json, but: Json | None) -> None:
-        """Delete what an unanswered creation may have left, but not the recorded object that it replaces.
-
-        Nothing is taken over, since a Job may have ended meanwhile.
-        """
-        manifest = pending["inputs"]
-        live = self.live(manifest)
-        if not live or (but and _precondition(but) == {"uid": live["metadata"]["uid"]}):
-            return
-        if _is_made_from(live["metadata"], manifest["metadata"]):
-            self.delete({**pending, "outputs": live})
 
     def is_there(self, recorded: Json) -> bool:
         """Return whether a recorded object exists, and not another one in its place."""
@@ -283,7 +329,9 @@ def _calling(doing: str, manifest: Mapping[str, Any]) -> Iterator[None]:
         raise ObjectRefused(f"cannot {doing} {place}: {advice}") from error
     except ApiError as error:
         raise ObjectRefused(
-            f"cannot {doing} {place}: {error.message}", is_unanswered=error.code >= 500
+            f"cannot {doing} {place}: {error.message}",
+            is_unanswered=error.code >= 500,
+            is_unavailable=error.code in (409, 429),
         ) from error
     except (Unreachable, ConfigError) as error:
         raise ObjectRefused(f"cannot {doing} {place}: {error}", is_unanswered=True) from error

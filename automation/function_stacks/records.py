@@ -3,20 +3,17 @@
 - The stack `fn-{third party}-{parser}` of the project `knative-lambda-functions` has an output `record`: the
   function's state as one line of JSON. The other outputs, such as phase, image and URL, are for people.
 - The record is replaced after the objects. So a failed creation or change leaves the old record. Deletions
-  come last: if one fails, the record is new, the object is still in the state, and the next delivery of the
-  event finishes the work. Only a public address is deleted first.
+  come last: if one fails, the record is new, the object is still in the state, and the deletion is
+  pending. Only a public address is deleted first. `automation/reconciler.py` finishes what is left.
 - A decision holds for the version of the stack that it was made on. If the stack has moved, the event is
   decided again.
 - Records stay small, since each update writes them: 10 earlier revisions and those that durable runs need, 32
   events with their answers, 4,096 characters of a failed log.
 """
 
-import functools
-import random
-import time
 from collections.abc import Callable
 from dataclasses import dataclass
-from typing import Final, ParamSpec, TypeVar
+from typing import Final, TypeVar
 
 from automation.errors import DeployFailed, StackBusy
 from automation.events.model import FunctionId
@@ -25,37 +22,31 @@ from automation.functions.program import ADDRESS_TYPE, PUBLIC_URL, outputs
 from automation.functions.state import FunctionState
 from automation.ports import DeploymentEngine, StackMoved
 from automation.settings import AutomationSettings
+from state_storage.system import REAL, System
 
 _MOVED_PAUSES: Final = (0.005, 0.01, 0.02, 0.04, 0.08, 0.16, 0.32)
 """Seconds between tries if another update has finished: the event is decided again at once."""
 _BUSY_PAUSES: Final = (0.1, 0.2, 0.4)
 """The same if another update is in progress, which is waited for."""
-_JITTER: Final = random.Random()  # noqa: S311 - spreads retries, guards nothing
 
-_Arguments = ParamSpec("_Arguments")
 _Result = TypeVar("_Result")
 
 
-def retried(work: Callable[_Arguments, _Result]) -> Callable[_Arguments, _Result]:
-    """Have work on a stack begin again, from its reading, when the stack has changed or is busy.
+def retry(work: Callable[[], _Result], system: System) -> _Result:
+    """Do work on a stack, and begin again from its reading when the stack has changed or is busy.
 
     All other errors go back to the sender: the broker delivers again, with its own back-off.
     """
-
-    @functools.wraps(work)
-    def tried(*args: _Arguments.args, **kwargs: _Arguments.kwargs) -> _Result:
-        retries = 0
-        while True:
-            try:
-                return work(*args, **kwargs)
-            except StackBusy as error:
-                pauses = _MOVED_PAUSES if isinstance(error, StackMoved) else _BUSY_PAUSES
-                if retries >= len(pauses):
-                    raise
-            time.sleep(pauses[retries] * _JITTER.uniform(1.0, 1.5))
-            retries += 1
-
-    return tried
+    retries = 0
+    while True:
+        try:
+            return work()
+        except StackBusy as error:
+            pauses = _MOVED_PAUSES if isinstance(error, StackMoved) else _BUSY_PAUSES
+            if retries >= len(pauses):
+                raise
+        system.sleep(pauses[retries] * system.random.uniform(1.0, 1.5))
+        retries += 1
 
 
 @dataclass(frozen=True)
@@ -68,8 +59,8 @@ class Record:
     state: FunctionState
     is_known: bool = True
     """Whether anything is recorded of the function."""
-    is_abandoned: bool = False
-    """Whether its objects may be ahead of it: an update was cut off, and none has followed for minutes."""
+    is_behind: bool = False
+    """Whether its objects may be ahead of it: an update is in progress, has failed or was interrupted."""
     has_address: bool = False
     """Whether the stack has a DomainMapping, or may have created one."""
 
@@ -91,26 +82,30 @@ def read(stacks: DeploymentEngine, function: FunctionId) -> Record:
         return Record(stack, snapshot.version, FunctionState(function=function), is_known=False)
     if state.function != function:
         raise DeployFailed(f"{function} and {state.function} have the same stack name; rename one of them")
-    has_address = PUBLIC_URL in snapshot.outputs or ADDRESS_TYPE in snapshot.resource_types
-    return Record(stack, snapshot.version, state, is_abandoned=snapshot.is_abandoned, has_address=has_address)
+    has_address = PUBLIC_URL in snapshot.outputs or ADDRESS_TYPE in snapshot.resources.values()
+    return Record(stack, snapshot.version, state, is_behind=snapshot.is_ahead, has_address=has_address)
 
 
-@retried
 def rewrite(
     stacks: DeploymentEngine,
     settings: AutomationSettings,
     stack: str,
     changed: Callable[[FunctionState], FunctionState],
     message: Callable[[FunctionState], str],
+    system: System = REAL,
 ) -> tuple[FunctionState, FunctionState] | None:
     """Record another state of a function and leave its objects as they are; return both states.
 
     None: nothing is recorded, or `changed` has returned the state as it was. Raises PlatformError,
     UnreadableRecord.
     """
-    snapshot = stacks.outputs(stack)
-    before = snapshot.state()
-    if before is None or (after := changed(before)) is before:
-        return None
-    stacks.record(stack, outputs(after, settings), expect=snapshot.version, message=message(before))
-    return before, after
+
+    def attempt() -> tuple[FunctionState, FunctionState] | None:
+        snapshot = stacks.outputs(stack)
+        before = snapshot.state()
+        if before is None or (after := changed(before)) is before:
+            return None
+        stacks.record(stack, outputs(after, settings), expect=snapshot.version, message=message(before))
+        return before, after
+
+    return retry(attempt, system)

@@ -130,8 +130,11 @@ def is_verified(deployment: Deployment, state: FunctionState) -> bool:
     """Whether a public deployment is known to have a wrapper that enforces its authentication.
 
     The platform adds the wrapper to the images that it builds. Any other image only becomes ready after it
-    has passed the probe, see `needs_probe`.
+    has passed the probe, see `needs_probe`. If an update was interrupted before any revision was ready,
+    its unrecorded revision may get the traffic, and nothing is known about that one.
     """
+    if deployment.number == state.interrupted and not deployment.ready_at:
+        return False
     if deployment.content_hash or deployment.ready_at:
         return True
     return any(one.ready_at and one.runs_as(deployment) for one in routable(state))

@@ -203,7 +203,12 @@ def bring_back(transition: Transition) -> Decision:
     return transition.commit(state, _with_access_warning(replies.rolled_back(state), transition.state, state))
 
 
-# Transitions after a drift check.
+# Transitions after a check of the function's objects.
+
+
+def reconcile(transition: Transition) -> Decision:
+    """Apply the recorded state again."""
+    return transition.state, (ApplyStack(message="the objects are reconciled with the record"),)
 
 
 def see_drift(transition: Transition) -> Decision:

@@ -53,7 +53,17 @@ def function_program(
         components.append(function_component("function", function))
     # Knative's revisions go with their Service.
     must_exist = (type_token(SERVING, "Service"),) if state.names_revisions else ()
-    return Program(components=tuple(components), outputs=outputs(state, settings), must_exist=must_exist)
+    observed = must_exist if before and _ready_revision(state) not in ("", _ready_revision(before)) else ()
+    return Program(
+        components=tuple(components),
+        outputs=outputs(state, settings),
+        must_exist=must_exist,
+        observed=observed,
+    )
+
+
+def _ready_revision(state: FunctionState) -> str:
+    return state.deployment.revision if state.deployment else ""
 
 
 def outputs(state: FunctionState, settings: AutomationSettings) -> dict[str, str]:

@@ -6,7 +6,7 @@ from dataclasses import replace
 from typing import Final
 
 from automation.errors import InvalidEvent
-from automation.events.configuration import Configuration, FailureLimit, RolloutPolicy
+from automation.events.configuration import AT_ONCE, Configuration, FailureLimit, RolloutPolicy
 from automation.events.model import (
     BuildComplete,
     FunctionDeploy,
@@ -152,9 +152,14 @@ def deployed(
     previous = kept(state.deployments, rollout, transition.awaited)
     # Knative makes no new revision of an unchanged template, and the old instances would keep their Secrets.
     is_unchanged = state.deployment is not None and deployment.runs_as(state.deployment)
+    is_held = shared and state.rollout is not None and state.rollout.percent == 0
     restarted = numbered.number if is_unchanged else state.restarted
     state = replace(state, deployment=numbered, previous=previous, rollout=rollout, restarted=restarted)
-    if stable_revision and not _may_get_public_traffic(state):
+    if (
+        stable_revision
+        and deployment.configuration.public
+        and (is_held or not _may_get_public_traffic(state))
+    ):
         return replace(state, rollout=replace(rollout, percent=0, steps=steps))
     return state
 
@@ -266,6 +271,28 @@ def remade(transition: Transition) -> FunctionState:
         previous=tuple(replace(one, revision="") for one in state.previous),
         rollout=again,
     )
+
+
+def after_interruption(state: FunctionState, now: datetime.datetime) -> FunctionState:
+    """Return the state that is safe to apply after an update that did not finish.
+
+    That update may have left a revision that the record does not know, and Knative sends traffic to the
+    latest ready revision. For a public function, traffic therefore stays with a recorded revision until the
+    newest deployment is ready again.
+    """
+    deployment, rollout = state.deployment, state.rollout
+    if deployment is None or deployment.configuration.public is None:
+        return state
+    if rollout and rollout.awaits_stable:
+        return state
+    if rollout is None or rollout.has_arrived:
+        rollout = Rollout(policy=AT_ONCE, stable=deployment.number, began_at=now)
+        rollout = replace(rollout, stable_revision=deployment.revision)
+    if not rollout.stable_revision:
+        return replace(state, interrupted=deployment.number)
+    steps = (rollout.percent, *rollout.steps) if 0 < rollout.percent < WHOLE else rollout.steps
+    held = replace(rollout, percent=0, steps=steps, step_at=None, began_at=now)
+    return replace(state, deployment=replace(deployment, revision=""), rollout=held)
 
 
 def lose_service(transition: Transition) -> Decision:

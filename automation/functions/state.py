@@ -458,6 +458,8 @@ class FunctionState:
     """Number of the latest deployment that has passed the probe of `automation.public_probe`."""
     withdrawn: int | None = None
     """Number of the deployment that ran when the public address was withdrawn, see `access.is_withdrawn`."""
+    interrupted: int | None = None
+    """Number of a public deployment after which an update was interrupted, see `access.is_verified`."""
     restarted: int | None = None
     """Number of the latest deployment that needed new instances although nothing else changed."""
 
@@ -713,6 +715,11 @@ class ServiceLost:
 
 
 @dataclass(frozen=True, kw_only=True)
+class Reconcile:
+    """The function's objects may differ from its record, or from what the environment's settings require."""
+
+
+@dataclass(frozen=True, kw_only=True)
 class DriftSeen:
     """Result of a drift check of the function's objects."""
 
@@ -755,6 +762,7 @@ InternalStimulus = (
     | RolloutObserved
     | TombstoneExpired
     | ServiceLost
+    | Reconcile
     | DriftSeen
     | DriftHeal
     | ImageScanned

@@ -3,8 +3,6 @@
 import datetime
 import heapq
 import logging
-import threading
-import time
 import zlib
 from collections import OrderedDict
 from collections.abc import Callable, Iterable, Mapping
@@ -17,6 +15,7 @@ from automation.functions.state import FunctionState
 from automation.outbox.cloudevents import Message, message
 from automation.outbox.sent_events import OutboxConfig, StateChange, outbox_events
 from automation.threads import Counts
+from state_storage.system import REAL, System, Thread
 
 _LOG: Final = logging.getLogger(__name__)
 
@@ -56,10 +55,10 @@ class Breaker:
     Its state is not stored: a restart costs a few failed requests.
     """
 
-    def __init__(self, patience: BreakerPolicy, clock: Callable[[], float] = time.monotonic) -> None:
+    def __init__(self, patience: BreakerPolicy, clock: Callable[[], float] = REAL.monotonic) -> None:
         self._patience = patience
         self._clock = clock
-        self._lock = threading.Lock()
+        self._lock = REAL.lock()  # never held during a request
         self._failures = 0
         self._tried_again_at = 0.0
 
@@ -198,15 +197,16 @@ Raises PlatformError for a retry.
 class OutboxSender:
     """Processes stacks one at a time when they are due, on a thread that starts on first use."""
 
-    def __init__(self, name: str, attend: Attend) -> None:
+    def __init__(self, name: str, attend: Attend, system: System = REAL) -> None:
+        self._system = system
         self._name = name
         self._attend = attend
-        self._changed = threading.Condition()
+        self._changed = system.condition()
         self._due: dict[str, float] = {}
         self._heap: list[tuple[float, str]] = []
         self._tries: dict[str, int] = {}
         self._closing = False
-        self._thread: threading.Thread | None = None
+        self._thread: Thread | None = None
 
     def schedule(self, stack: str, seconds: float) -> bool:
         """Process a stack in `seconds`, or earlier if that is scheduled already.
@@ -218,19 +218,18 @@ class OutboxSender:
                 return False
             if self._thread is None:
                 # A daemon thread: a sink that does not answer must not keep the process running.
-                self._thread = threading.Thread(target=self._run, name=self._name, daemon=True)
-                self._thread.start()
-            due = min(time.monotonic() + seconds, self._due.get(stack, float("inf")))
+                self._thread = self._system.spawn(self._run, self._name)
+            due = min(self._system.monotonic() + seconds, self._due.get(stack, float("inf")))
             self._due[stack] = due
             heapq.heappush(self._heap, (due, stack))
-            self._changed.notify()
+            self._changed.notify_all()
             return True
 
     def close(self, seconds: float) -> None:
         """Process the stacks that are due, for at most `seconds`, and stop."""
         with self._changed:
             self._closing = True
-            self._changed.notify()
+            self._changed.notify_all()
         if self._thread is not None:
             self._thread.join(seconds)
 
@@ -255,7 +254,7 @@ class OutboxSender:
         """Drop entries that were scheduled again; return the seconds until the first one, if any."""
         while self._heap and self._due.get(self._heap[0][1]) != self._heap[0][0]:
             heapq.heappop(self._heap)
-        return self._heap[0][0] - time.monotonic() if self._heap else None
+        return self._heap[0][0] - self._system.monotonic() if self._heap else None
 
     def _attend_to(self, stack: str) -> None:
         delay: float | None = None
@@ -312,17 +311,18 @@ class Outbox:
     Its memory only saves work: the functions' records have all unsent events.
     """
 
-    def __init__(self, config: OutboxConfig, sinks: Sinks) -> None:
+    def __init__(self, config: OutboxConfig, sinks: Sinks, system: System = REAL) -> None:
+        self._system = system
         self._config = config
         self._sinks = sinks
         self._settle: Settle = lambda stack: None
-        self._lock = threading.Lock()
+        self._lock = system.lock()
         self._sent: OrderedDict[str, None] = OrderedDict()
         self._handed: dict[str, FunctionState] = {}
         self._waiting: dict[str, datetime.datetime] = {}
         self._slots: dict[str, float] = {}
         self._next_slot = 0.0
-        self._lanes = [OutboxSender(f"outbox-{number}", self._attend) for number in range(_LANES)]
+        self._lanes = [OutboxSender(f"outbox-{number}", self._attend, system) for number in range(_LANES)]
 
     def start(self, settle: Settle) -> None:
         """Set the function that sends and removes a record's events: once, before anything is sent."""
@@ -424,7 +424,7 @@ class Outbox:
         with self._lock:
             if self._slots.pop(stack, None) is not None:
                 return None
-            now = time.monotonic()
+            now = self._system.monotonic()
             slot = max(now, self._next_slot)
             self._next_slot = slot + PACE_SECONDS
             if slot <= now:

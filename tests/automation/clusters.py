@@ -1,16 +1,17 @@
 """An API server's client over objects in memory."""
 
 import pickle
-import uuid
 
 from kubernetes_client.rest import AlreadyExists, ApiError, Conflict, NotFound
+from state_storage.system import REAL
 from tests.automation.fakes import Fake
 
 
 class Cluster(Fake):
     """Open to be looked at and broken: `refuse` makes calls of a verb on a kind fail."""
 
-    def __init__(self):
+    def __init__(self, system=REAL):
+        self.system = system
         self.objects = {}
         self.calls = []
         self.refusals = set()
@@ -39,7 +40,7 @@ class Cluster(Fake):
         if _key(body) in self.objects:
             raise AlreadyExists(409, "AlreadyExists", f"{_key(body)} exists")
         made = _copy(body)
-        made["metadata"]["uid"] = str(uuid.uuid4())
+        made["metadata"] |= {"uid": str(self.system.uuid()), "resourceVersion": "1"}
         made["metadata"]["managedFields"] = [{"manager": query["fieldManager"], "operation": "Update"}]
         self.objects[_key(body)] = made
         return _copy(made)
@@ -47,7 +48,11 @@ class Cluster(Fake):
     def patch(self, path, body, kind, **query):
         assert kind == "merge"
         key, found = self._at(path, body["metadata"].get("uid"))
+        version = found["metadata"]["resourceVersion"]
+        if body["metadata"].get("resourceVersion", version) != version:
+            raise Conflict(409, "Conflict", "the object has been modified")
         changed = _merged(found, _copy(body))
+        changed["metadata"]["resourceVersion"] = str(int(version) + (changed != found))
         if "dryRun" not in query:
             self._did("update", found)
             self.objects[key] = changed

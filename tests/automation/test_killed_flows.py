@@ -12,6 +12,7 @@ import pytest
 
 from automation.events.configuration import Configuration
 from automation.events.model import Kind
+from automation.function_stacks.objects import UPDATE_ID
 from automation.functions import record
 from automation.functions.state import RolloutObserved
 from components.settings.approval_rules import GateSettings
@@ -40,7 +41,7 @@ class MortalWorld(TellingWorld):
 
     def restart(self):
         self.keep(self.cluster, "objects", "create", "patch", "delete")
-        self.keep(self.store, "objects", "copy", "remove", "put_context", "remove_contexts")
+        self.keep(self.store, "objects", "copy", "remove", "put_context", "remove_context")
         self.keep(self.observer, "given", "record_admissions")
         self.broker.send = lambda message: self.note("told", json.loads(message.body))
         super().restart()
@@ -138,7 +139,11 @@ def end_of(folder, flow, **settings):
     code = world.parts.kept_code
     code.settle(state, code.hashes(STACK), forgotten=False)  # as the hourly sweep does
     for one in world.cluster.objects.values():
-        del one["metadata"]["uid"]
+        del (
+            one["metadata"]["uid"],
+            one["metadata"]["resourceVersion"],
+            one["metadata"]["annotations"][UPDATE_ID],
+        )
     text = record.dumps(replace(state, outbox=()))
     return {
         # Whether a build had to wait when it was asked for depends on the death.

@@ -46,7 +46,7 @@ def test_a_public_function_gets_an_address_and_a_guard_and_stays_cluster_local(w
     assert variables["FUNCTION_TOKEN_FROM"] == "TOKEN"
     assert service["metadata"]["labels"]["networking.knative.dev/visibility"] == "cluster-local"
     assert mapping["spec"]["ref"]["name"] == service["metadata"]["name"]
-    assert mapping["metadata"]["annotations"] == {"networking.knative.dev/http-protocol": "redirected"}
+    assert mapping["metadata"]["annotations"]["networking.knative.dev/http-protocol"] == "redirected"
 
 
 def test_the_address_never_leads_to_a_revision_that_is_not_public(world):

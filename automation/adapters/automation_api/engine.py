@@ -232,6 +232,10 @@ class AutomationApiEngine:
     def outputs(self, stack: StackRef) -> StackOutputs:
         return self._reader.outputs(stack)
 
+    def checkpoint(self, stack: StackRef) -> bytes | None:
+        """Return the stack's checkpoint as it is stored; None if there is none."""
+        return self._storage.load(stack)
+
     def resources(self, stack: StackRef) -> list[ResourceRecord]:
         return self._reader.resources(stack)
 

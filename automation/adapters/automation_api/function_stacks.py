@@ -3,11 +3,13 @@
 import contextlib
 import logging
 from collections.abc import Callable, Iterator, Mapping
+from dataclasses import replace
 from functools import partial
 from typing import Any, Concatenate, Final, ParamSpec
 
 from automation.adapters.automation_api.engine import AutomationApiEngine
 from automation.errors import DeployFailed
+from automation.function_stacks.checkpoint import Checkpoint
 from automation.function_stacks.stacks import ABANDONED_LOCK_SECONDS, translated
 from automation.functions.plans import Difference, Step
 from automation.ports import Listed, Snapshot, StackMoved
@@ -45,8 +47,10 @@ class AutomationApiStacks:
 
     def outputs(self, stack: str) -> Snapshot:
         with _translated(stack):
-            found = self._engine.outputs(self._ref(stack))
-        return Snapshot(outputs=found.values, version=found.version)
+            ref = self._ref(stack)
+            snapshot = Checkpoint(ref, self._config, self._engine.checkpoint(ref)).snapshot()
+        # Pulumi's `up` does not clear what marks an update as unfinished, so repeating it would never end.
+        return replace(snapshot, is_unfinished=False, is_ahead=False)
 
     def up(
         self, stack: str, program: Program, *, expect: str, message: str, restore: bool = False

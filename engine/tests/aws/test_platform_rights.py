@@ -125,7 +125,7 @@ def test_the_services_own_storage_and_states_need_no_more_than_its_role(
         storage=StorageSettings(region=REGION, endpoint=cloud.address),
     )
     # Left out is what the emulated AWS asks other rights for than AWS: `check` (one named HeadBucket) and
-    # `remove_contexts` (deletion of the bucket's own ARN).
+    # `remove_context` (deletion of the bucket's own ARN).
     store = S3Store(settings)
     states = open_backend(f"s3://{STATES}?region={REGION}&endpoint={cloud.address}&s3ForcePathStyle=true")
 

@@ -113,14 +113,13 @@ def test_a_file_that_is_replaced_while_it_is_read_is_a_retryable_error(size, url
         whole(code)
 
 
-def test_contexts_are_stored_copied_and_removed_alone_or_by_folder_however_often(store_with):
+def test_contexts_are_stored_copied_and_removed_however_often(store_with):
     store = store_with({"a": b"code"})
-    for key in ("c/p1/a", "c/p1/b", "c/p12/a", "c/p12/a2", "c/p12/a2"):
+    for key in ("c/p12/a", "c/p12/a2", "c/p12/a2"):
         store.put_context(key, io.BytesIO(b"archive"))
     for name, to in ("a1", "a2", "b3"):
         assert store.copy(source(name), source(f"c/a b/{to}", CONTEXTS)) is (name == "a")
     for _ in range(2):
-        store.remove_contexts("c/p1/")
         store.remove_context("c/p12/a")
         store.remove(source("c/a b/1", CONTEXTS))
     assert store.keys(source("c/a b/", CONTEXTS)) == ["c/a b/2"]
@@ -130,7 +129,7 @@ def test_contexts_are_stored_copied_and_removed_alone_or_by_folder_however_often
 def test_storage_that_does_not_answer_or_lacks_its_bucket_is_a_retryable_error(nobody, url, closed):
     store, objects = closed(S3Store(over_s3(nobody))), closed(S3Objects(over_s3(nobody)))
     calls = {store.read: [source("x/")], store.put_context: ["k", io.BytesIO()], store.check: []}
-    for call, arguments in (calls | {store.remove_contexts: ["k"], store.remove_context: ["k"]}).items():
+    for call, arguments in (calls | {store.remove_context: ["k"]}).items():
         with pytest.raises(DependencyUnavailable):
             call(*arguments)
     with refused("storage failed at key", DependencyUnavailable):

@@ -5,15 +5,13 @@ import json
 import uuid
 from dataclasses import replace
 from functools import partial
-from types import SimpleNamespace
 from unittest.mock import Mock, patch
 
 import pytest
 
 from automation.adapters import function_stacks
-from automation.errors import DeployFailed
+from automation.errors import DependencyUnavailable
 from automation.events.configuration import Configuration
-from automation.function_stacks import objects
 from automation.functions.program import function_program
 from automation.functions.state import BuildStatus
 from automation.ports import ResourceGone
@@ -21,6 +19,7 @@ from components.kubernetes_objects import declare
 from engine import Engine, FileBackend, StackRef, UpdateFailed
 from engine.kubernetes import KubernetesProviders
 from kubernetes_client.rest import Client, Unreachable
+from state_storage.system import REAL
 from tests.automation.environments import settings
 from tests.automation.functions.test_function_program import BUILD, DEPLOYMENT, STATE
 from tests.automation.tables import cases
@@ -110,7 +109,7 @@ def unanswered(part):
             raise Unreachable("the connection broke off")
         return answer
 
-    with patch.object(Client, "create", create), pytest.raises((DeployFailed, UpdateFailed)):
+    with patch.object(Client, "create", create), pytest.raises((DependencyUnavailable, UpdateFailed)):
         yield
 
 
@@ -152,7 +151,7 @@ def test_an_object_that_is_still_being_deleted_is_waited_for(site, monkeypatch):
     site.stacks.remove(STACK, expect=site.stacks.outputs(STACK).version)
     old = site.uid("triggers")
     release = Mock(side_effect=lambda _: site.server.merge(path, {"metadata": {"finalizers": None}}))
-    monkeypatch.setattr(objects, "time", SimpleNamespace(sleep=release))
+    monkeypatch.setattr(REAL, "sleep", release)
     site.up(running())
     assert release.called
     assert site.uid("triggers") != old

@@ -14,7 +14,7 @@ from automation.errors import DependencyUnavailable, DeployFailed, InvalidEvent,
 from automation.events.model import FunctionId
 from automation.function_stacks.function_list import FunctionList
 from automation.function_stacks.objects import Objects, differences
-from automation.function_stacks.records import retried
+from automation.function_stacks.records import retry
 from automation.function_stacks.stacks import FunctionStacks
 from automation.ports import StackMoved
 from components.declarations import Component, Program, kubernetes_resource
@@ -22,6 +22,7 @@ from kubernetes_client.rest import Unreachable
 from state_storage.folder import FileBackend
 from state_storage.stack_files import Storage, StorageOptions
 from state_storage.stack_names import StackRef
+from state_storage.system import REAL
 from tests.automation.clusters import Cluster
 from tests.automation.fakes import Killed
 from tests.automation.tables import cases, refused
@@ -112,7 +113,9 @@ WRITES = {
     though_the_old_value_is_wanted=("patch", {"a": "2"}, {"a": "1"}),
     a_deletion_is_finished=("delete", {}, {}),
 )
-@pytest.mark.parametrize(("error", "told"), [(Unreachable("it broke off"), DeployFailed), (Killed(), Killed)])
+@pytest.mark.parametrize(
+    ("error", "told"), [(Unreachable("it broke off"), DependencyUnavailable), (Killed(), Killed)]
+)
 def test_a_call_without_an_answer_is_settled_by_the_next_update(verb, first, then, error, told, site):
     site.once(verb, after=Mock(side_effect=error))
     with pytest.raises(told):
@@ -175,14 +178,39 @@ def test_what_is_as_declared_costs_no_call_and_no_write_and_a_record_changes_no_
 
 
 @cases(**WRITES)
-def test_a_process_that_died_elsewhere_at_work_has_its_stack_for_two_minutes(write, site, monkeypatch):
+@pytest.mark.parametrize(("lease", "held", "expired"), [(None, 8, 13), ({"host": "pod", "pid": 1}, 110, 130)])
+def test_a_process_that_died_at_work_has_its_stack_until_its_lease_expires(write, lease, held, expired, site):
     site.die_before("patch", maps(a="2"))
-    monkeypatch.setattr("socket.gethostname", lambda: "another")
-    site.age(110)
+    if lease:  # as version 0.2.0 wrote it
+        document = json.loads(site.storage.backend.read(REF.checkpoint_key))
+        document["checkpoint"]["latest"]["metadata"]["knative-lambda-worker"] = lease
+        site.storage.backend.write(REF.checkpoint_key, json.dumps(document).encode())
+    other = Site(site.folder)
+    other.cluster.objects = site.cluster.objects
+    site.age(held)
     with pytest.raises(StackBusy):
-        write(site)
-    site.age(130)
-    write(site)
+        write(other)
+    site.age(expired)
+    write(other)
+
+
+def test_an_object_that_another_program_created_alike_survives_an_unanswered_creation(site):
+    site.cluster.create("", config_map("b", "theirs"), fieldManager="pulumi-kubernetes")
+    site.die_before("create", maps(a="1", b="1"))
+    site.up(a="1")
+    assert site.live == {"a": "1", "b": "theirs"}
+
+
+def test_a_creation_that_arrives_after_the_next_update_is_deleted_by_a_later_one(site):
+    site.cluster.create = request = Mock(side_effect=Unreachable("timed out"))
+    with pytest.raises(DependencyUnavailable, match="timed out"):
+        site.up(a="1", b="1")
+    del site.cluster.create
+    site.up(a="1")
+    site.cluster.create(*request.call_args.args, **request.call_args.kwargs)
+    assert (site.now.is_unfinished, "b" in site.live) == (True, True)
+    site.up(a="1")
+    assert site.live == {"a": "1"}
 
 
 @cases(the_engines=({"leaseSeconds": 60}, 20, 70), pulumis=({}, 14 * 60, 16 * 60))
@@ -212,15 +240,24 @@ def test_a_lock_that_is_taken_during_an_update_has_the_event_decided_again(tmp_p
 
 
 @cases(**WRITES)
-def test_a_process_that_was_cut_off_overwrites_nothing_and_puts_its_late_call_right(write, tmp_path):
+def test_a_process_that_was_paused_overwrites_neither_the_record_nor_an_object(write, tmp_path, monkeypatch):
     late, other = Site(tmp_path), Site(tmp_path)
     late.up(a="1")
     other.cluster.objects, newer = late.cluster.objects, []
-    late.once("patch", before=lambda: (late.age(130), write(other), newer.append(other.now.outputs)))
+
+    def pause():
+        late.age(130)
+        monkeypatch.setattr(REAL, "time", lambda: time.time() + 130)
+        write(other)
+        newer.append(other.now.outputs)
+
+    late.once("patch", before=pause)
     with pytest.raises(StackMoved):
         late.up(a="late")
     assert [late.now.outputs] == newer
-    assert not newer[0] or late.up(**newer[0]).outputs == late.live
+    if write is WRITES["record"]:  # it changes no object, and leaves the request pending
+        late.up(**newer[0])
+    assert late.live == newer[0]
 
 
 class Overtaken(FileBackend):
@@ -345,7 +382,7 @@ def test_a_change_is_made_in_place_where_the_cluster_allows_it(version, kind, fi
 )
 def test_contention_alone_is_tried_again_after_pauses_with_up_to_half_added_by_chance(error, least, pauses):
     with pytest.raises(error):
-        retried(Mock(side_effect=error("x"), __name__="work"))()
+        retry(Mock(side_effect=error("x")), REAL)
     assert all(one < pause <= 1.5 * one for one, pause in zip(least, pauses, strict=True))
 
 

@@ -346,8 +346,6 @@ def test_a_revision_gets_the_traffic_that_an_unrecorded_rollback_has_taken_from_
     with losing_records():
         knative.round(after=60)
     knative.is_mended = True
-    assert (knative.round(after=10), knative.tag) == (0, "a"), "for two minutes the update may still end"
-    knative.world.age_locks()
     assert [knative.round(after=10) for _ in range(2)] == [0, 1]
     assert (knative.tag, knative.traffic, knative.world.recorded.rollout) == ("broken", [], None)
 

@@ -1,0 +1,277 @@
+"""One update of a function's stack: it records its intent, changes objects, and records the result.
+
+The outputs are replaced after objects are created and changed, so a failure leaves the old ones. Deletions
+come last. Whatever an update leaves undone is recorded, and the next update finishes it.
+
+An update holds a lease of a few seconds, which is part of the checkpoint. It renews the lease with a
+conditional write. A process that was paused can still have one request under way after it has lost the lease.
+The next update makes each kind of late request harmless:
+
+- A late change names a resource version that is outdated, because pending objects are changed again.
+- A late deletion names a uid that is gone, because pending deletions are completed first.
+- A late creation cannot be prevented. Its object carries the id of its update, and is deleted when it
+  appears.
+"""
+
+import contextlib
+import math
+from collections import Counter
+from collections.abc import Iterator, Mapping, Sequence
+from typing import Final
+
+from automation.function_stacks.checkpoint import CREATING, DELETING, UPDATING, Checkpoint, Json
+from automation.function_stacks.objects import (
+    JOB,
+    ObjectGone,
+    ObjectRefused,
+    Objects,
+    Planned,
+    Writer,
+    is_written_by,
+    marked,
+    planned,
+    uid_of,
+    with_fields_of,
+)
+from components.declarations import Program, Resource
+from state_storage.stack_files import Storage, version_of
+from state_storage.stack_names import StackRef
+from state_storage.system import System
+
+LEASE_SECONDS: Final = 12
+"""Time after its last write for which an update keeps other processes from changing the stack."""
+_RENEWAL_SECONDS: Final = 4.0
+"""Age at which the lease is renewed before the next request."""
+_LATE_SECONDS: Final = 600.0
+"""Time for which other processes watch for the object of a creation that got no response."""
+
+
+class Update:
+    """An update of a stack that no other process holds. `holder` identifies this process in the lease."""
+
+    def __init__(
+        self,
+        storage: Storage,
+        objects: Objects,
+        stack: StackRef,
+        state: Checkpoint,
+        message: str,
+        holder: str,
+        system: System,
+    ) -> None:
+        self._storage = storage
+        self._objects = objects
+        self._stack = stack
+        self._state = state
+        self._message = message
+        self._holder = holder
+        self._system = system
+        self._writer = Writer(update_id=system.uuid().hex[:16], confirm=self._confirm_lease)
+        self._started = system.time()
+        self._program = Program()
+        self._changes: Counter[str] = Counter()
+        self._renewed_at = -math.inf, -math.inf
+        self.unrecorded: list[Json] = []
+        """Objects that this update has created since its last write of the checkpoint."""
+
+    def record(self, outputs: Mapping[str, str]) -> str:
+        """Replace the outputs alone, and return the state's new version."""
+        self._state.outputs = outputs
+        return self._finish("succeeded")
+
+    def apply(self, program: Program, *, restore: bool = False) -> str:
+        """Bring about the program's components and outputs, and return the state's version.
+
+        With `restore` changes by others are undone. Raises ObjectRefused.
+        """
+        state, self._program = self._state, program
+        was_settled, unconfirmed = not state.is_unfinished, state.unconfirmed
+        with self._recording_failure():
+            self._settle_pending()
+            steps = [*planned(state.objects, program.components, unsure=state.pending, restore=restore)]
+            is_unchanged = state.outputs == program.outputs and state.unconfirmed == unconfirmed
+            if was_settled and is_unchanged and not (steps or state.worker):
+                return state.version
+            self._changes = Counter(one.step.op for one in steps)
+            self._require_unchanged({one.step.name for one in steps})
+            self._write([one for one in steps if one.declared])
+            state.outputs, state.pending, state.has_unrecorded_changes = program.outputs, {}, False
+            self._delete([one.step.name for one in steps if not one.declared])
+        return self._finish("succeeded")
+
+    def withdraw(self, resource_type: str, outputs: Mapping[str, str]) -> str:
+        """Delete the objects of one type, and return the state's new version. Raises ObjectRefused."""
+        state = self._state
+        with self._recording_failure():
+            self._settle_pending()
+            names = [name for name, one in state.objects.items() if one["type"] == resource_type]
+            self._changes["delete"] = len(names)
+            try:
+                self._delete(names)
+            except ObjectRefused as error:
+                if not error.is_unanswered:  # the outputs still need the objects, and they are intact
+                    state.pending = {name: one for name, one in state.pending.items() if name not in names}
+                raise
+            state.outputs, state.has_unrecorded_changes = outputs, True
+        return self._finish("succeeded")
+
+    def discard(self, resources: Sequence[Json]) -> str:
+        """Delete the objects that an earlier update of this process has created after losing its lease."""
+        self._watch(resources)
+        with self._recording_failure():
+            self._confirm_lease()
+            self._delete_unrecorded()
+        return self._finish("succeeded")
+
+    def _settle_pending(self) -> None:
+        """Make the state safe to plan from, whatever became of the requests that got no response."""
+        state = self._state
+        self._watch([one for kind, one in state.pending.values() if kind != DELETING])
+        self._delete_unrecorded()
+        declared = {one.name: one for part in self._program.components for one in part.resources}
+        for name, (kind, sent) in list(state.pending.items()):
+            old = state.objects.get(name)
+            if old is None or (kind == UPDATING and old["type"] == JOB):  # of a Job only `suspend` changes
+                del state.pending[name]
+            elif kind == UPDATING:
+                # A patch removes only the fields that the record has.
+                state.objects[name] = {**old, "inputs": with_fields_of(old["inputs"], sent["inputs"])}
+            elif name in declared:
+                self._complete_deletion(declared[name])
+
+    def _complete_deletion(self, resource: Resource) -> None:
+        """Delete an object that may be gone or about to go, so that it is created anew."""
+        state = self._state
+        # A Job that has finished stays recorded even if it is gone: a new one would build again.
+        if "spec" not in resource.ignore_changes:
+            self._objects.delete(state.objects[resource.name], self._writer)
+            del state.objects[resource.name]
+        del state.pending[resource.name]
+
+    def _watch(self, resources: Sequence[Json]) -> None:
+        until, known = (
+            self._system.time() + _LATE_SECONDS,
+            [one["resource"] for one in self._state.unconfirmed],
+        )
+        added = [{"resource": one, "until": until} for one in resources if one not in known]
+        self._state.unconfirmed = [*self._state.unconfirmed, *added]
+
+    def _delete_unrecorded(self) -> None:
+        """Delete the objects that requests without a response have created.
+
+        They are not adopted: a Job may have ended meanwhile, and its result was taken for that of an unknown
+        build.
+        """
+        state, now = self._state, self._system.time()
+        recorded = set(map(uid_of, state.objects.values()))
+        for resource in (one["resource"] for one in state.unconfirmed):
+            live = self._objects.live(resource["inputs"])
+            if live and live["metadata"]["uid"] not in recorded and is_written_by(live, resource):
+                self._objects.delete({**resource, "outputs": live}, self._writer)
+        state.unconfirmed = [one for one in state.unconfirmed if one["until"] > now]
+
+    def _require_unchanged(self, changed: set[str]) -> None:
+        """Raise ObjectGone if the outputs describe an object that is gone, and that no step would miss."""
+        for name, one in self._state.objects.items():
+            if one["type"] in self._program.observed and name not in changed:
+                self._confirm_lease()
+                if not self._objects.is_there(one):
+                    raise ObjectGone(f"{one['inputs']['kind']} {one['id']} is gone")
+
+    def _write(self, steps: Sequence[Planned]) -> None:
+        """Create and change objects. A request is recorded as pending until it has a response."""
+        if not steps:
+            return
+        state, earlier = self._state, dict(self._state.pending)
+        for step, new in steps:
+            assert new
+            if step.op == "update":
+                kind, resource = UPDATING, {**state.objects[new.name], "inputs": step.after}
+            else:
+                kind, resource = CREATING, state.resource(new, step.after)
+            state.pending[new.name] = kind, marked(resource, self._writer)
+        self._renew_lease()
+        for number, one in enumerate(steps):
+            try:
+                self._write_object(one)
+            except ObjectRefused as error:
+                may_have_effect = error.is_unanswered or (
+                    one.step.op == "replace" and state.has_unrecorded_changes
+                )
+                for step, _ in steps[number + may_have_effect :]:
+                    del state.pending[step.name]
+                    state.pending |= {step.name: earlier[step.name]} if step.name in earlier else {}
+                raise
+
+    def _write_object(self, planned_step: Planned) -> None:
+        state, (step, new) = self._state, planned_step
+        assert new
+        old = state.objects.get(new.name)
+        if old and step.op == "update":
+            must_exist = new.type in self._program.must_exist
+            live = self._objects.change(old, step.after, self._writer, must_exist=must_exist)
+        else:
+            if old:
+                self._objects.delete(old, self._writer)
+                state.has_unrecorded_changes = True
+            live = self._objects.create(step.after, self._writer)
+        _, sent = state.pending.pop(new.name)
+        state.objects[new.name], state.has_unrecorded_changes = state.resource(new, step.after, live), True
+        if not old or uid_of(old) != live["metadata"]["uid"]:
+            self.unrecorded.append(sent)
+
+    def _delete(self, names: Sequence[str]) -> None:
+        if not names:
+            return
+        state = self._state
+        state.pending |= {name: (DELETING, state.objects[name]) for name in names}
+        self._renew_lease()
+        for name in names:
+            self._objects.delete(state.objects[name], self._writer)
+            del state.objects[name], state.pending[name]
+
+    def _confirm_lease(self) -> None:
+        """Return if no other process can have taken the stack so far. Raises Replaced if one has."""
+        # A monotonic clock stands still while a machine is suspended, and the wall clock can be set back.
+        monotonic, wall = self._renewed_at
+        if max(self._system.monotonic() - monotonic, self._system.time() - wall) > _RENEWAL_SECONDS:
+            self._renew_lease()
+
+    def _renew_lease(self) -> None:
+        began = self._system.monotonic(), self._system.time()
+        # Version 0.2.0 reads `host`, and waits two minutes for any other host than its own.
+        self._state.worker = {"host": self._holder, "leaseSeconds": LEASE_SECONDS}
+        self._save(forced=False)
+        self._renewed_at = began
+
+    def _save(self, *, forced: bool = True) -> bytes:
+        data = self._state.encode(self._program.components, self._message)
+        self._storage.save(self._stack, data, forced=forced)
+        self.unrecorded = []
+        return data
+
+    @contextlib.contextmanager
+    def _recording_failure(self) -> Iterator[None]:
+        try:
+            yield
+        except ObjectRefused:
+            self._finish("failed")
+            raise
+
+    def _finish(self, result: str) -> str:
+        """Release the lease, and add an entry to the stack's history."""
+        self._state.worker = None
+        data = self._save()
+        entry = {
+            "kind": "update",
+            "startTime": int(self._started),
+            "message": self._message,
+            "environment": {},
+            "config": {},
+            "version": 0,
+            "result": result,
+            "endTime": int(self._system.time()),
+            "resourceChanges": dict(self._changes),
+        }
+        self._storage.record(self._stack, entry, data)
+        return version_of(data)

@@ -1,0 +1,79 @@
+"""Brings a function's objects in line with its record, without an event from its sender.
+
+That is needed after an update that failed or was interrupted, and when the environment's settings require
+other objects than the stack has, such as a Trigger.
+
+Every replica lists all stacks twice a minute, and reads those that have changed. It updates a stack that
+needs it and is unchanged in two rounds, so that it does not get in the way of a sender that is retrying.
+"""
+
+from collections.abc import Callable
+from typing import Final
+
+from automation.events.model import FunctionId
+from automation.function_stacks.objects import JOB
+from automation.functions.program import function_program
+from automation.functions.state import FunctionState, InternalStimulus, Reconcile
+from automation.parts import Parts
+from automation.periodic_tasks import Isolated
+from automation.ports import Listed, Snapshot
+from components.declarations import Program
+
+RECONCILER_SECONDS: Final = 30.0
+"""Interval of the rounds."""
+
+
+class Reconciler:
+    """One round at a time, in one thread."""
+
+    def __init__(self, parts: Parts, apply: Callable[[FunctionId, InternalStimulus, str], bool]) -> None:
+        self._parts = parts
+        self._apply = apply
+        self._settled: dict[str, str] = {}
+        """Stacks that needed nothing, with their marks at that time."""
+        self._behind: dict[str, str] = {}
+        """Stacks that needed an update in the last round, with their versions."""
+
+    def round(self, ended: Callable[[], bool] = lambda: False) -> int:
+        """Return how many stacks were updated. Raises DependencyUnavailable if they cannot be listed."""
+        settled, behind = dict[str, str](), dict[str, str]()
+        for stack in self._parts.stacks.listed():
+            if ended():
+                return 0
+            if stack.mark and self._settled.get(stack.name) == stack.mark:
+                settled[stack.name] = stack.mark
+                continue
+            with Isolated("a function could not be reconciled", kl_stack=stack.name):
+                if version := self._check(stack):
+                    behind[stack.name] = version
+                else:
+                    settled[stack.name] = stack.mark
+        updated = len(behind.items() & self._behind.items())
+        self._settled, self._behind = settled, behind
+        return updated
+
+    def _check(self, stack: Listed) -> str:
+        """Return the version of a stack that needs an update, else nothing. Update it if it has waited."""
+        parts = self._parts
+        snapshot = parts.stacks.outputs(stack.name)
+        state = snapshot.state()
+        if state and parts.outbox:  # the replica that recorded the events may have died before sending them
+            parts.outbox.found(stack.name, state, parts.clock())
+        if not (snapshot.is_unfinished or self._differs(state, snapshot)):
+            return ""
+        if self._behind.get(stack.name) != snapshot.version:
+            return snapshot.version
+        if state:
+            self._apply(state.function, Reconcile(), snapshot.version)
+        else:
+            message = "the objects of a first update that did not finish are deleted"
+            parts.stacks.up(stack.name, Program(), expect=snapshot.version, message=message)
+        return snapshot.version
+
+    def _differs(self, state: FunctionState | None, snapshot: Snapshot) -> bool:
+        """Whether the stack lacks an object that the function needs, or has one too many."""
+        program = function_program(state, self._parts.settings) if state else Program()
+        needed = {one.name: one.type for component in program.components for one in component.resources}
+        # A Job that has finished and is gone must not run again.
+        missing = {name for name, kind in needed.items() if kind != JOB} - snapshot.resources.keys()
+        return bool(missing or snapshot.resources.keys() - needed.keys())
