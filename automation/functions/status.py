@@ -17,12 +17,16 @@ from automation.functions import failed_calls, texts
 Json = Mapping[str, Any]
 
 FAILING: Final = "failing"
-"""State of a function that runs, while its calls fail or no events reach it."""
+"""State of a function that runs, while its calls fail, no events reach it, or its public address is down."""
 
 _SHORT: Final = 200
 """Characters of a cause in one line."""
 _PLACE: Final = re.compile(r'(?:File "\S*/code/|\()([^\s"(),]+)"?, line (\d+)')
 """Where Python and Node.js say that a function's code cannot be loaded."""
+_MISSING_SECRET: Final = re.compile(
+    r'secret "(?P<secret>[^"]+)" not found'
+    r"|couldn't find key (?P<key>\S+) in Secret [^/\s]+/(?P<of_key>[a-z0-9.-]+)"
+)
 
 
 class Level(enum.StrEnum):
@@ -40,6 +44,8 @@ class Reason(enum.StrEnum):
 
     REVISION_FAILED = "RevisionFailed"
     UNDELIVERED = "EventsUndelivered"
+    CERTIFICATE_PENDING = "CertificatePending"
+    ADDRESS_NOT_READY = "AddressNotReady"
     CALLS_FAILED = "CallsFailed"
     BUILD_FAILED = "BuildFailed"
     GIVEN_UP = "RevisionGivenUp"
@@ -50,6 +56,7 @@ class Reason(enum.StrEnum):
     VULNERABLE = "ImageVulnerable"
     DRIFT = "Drifted"
     DECEIVABLE = "RebuildNeeded"
+    OUTDATED_WRAPPER = "WrapperOutdated"
     BUILDING = "Building"
     TRYING = "Trying"
     STARTING = "Starting"
@@ -60,7 +67,13 @@ class Reason(enum.StrEnum):
     UNKNOWN = "FunctionsUnknown"
     BACKLOG = "EventsWaiting"
     DEAD_LETTERS = "DeadLetters"
-    """These four are of an environment."""
+    TASK_FAILING = "BackgroundTaskFailing"
+    """These five are of an environment."""
+
+
+ADDRESS_REASONS: Final = (Reason.CERTIFICATE_PENDING, Reason.ADDRESS_NOT_READY)
+_UNAVAILABLE: Final = (Reason.UNDELIVERED, Reason.CALLS_FAILED, *ADDRESS_REASONS)
+"""Reasons that make a ready function FAILING, at the level FAILED."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -168,12 +181,45 @@ def status_of(found: Json, seen: Observed | None = None) -> Status:
     if found["phase"] == "deleted":
         return Status("deleted", tuple(_deleted(found)))
     kinds = _failures(found, seen), _questions(found, seen), _trial(found), _risks(found), _work(found)
-    conditions = tuple(
-        sorted((one for kind in kinds for one in kind), key=lambda one: [*Level].index(one.level))
+    conditions = [one for kind in kinds for one in kind]
+    if problem := found.get("address_problem"):
+        conditions.append(_address_condition(_name(found), problem))
+    conditions.sort(key=lambda one: [*Level].index(one.level))
+    return Status(_state(found["phase"], conditions), tuple(conditions))
+
+
+def add_address_problem(status: Json, name: str, problem: Json) -> dict[str, Any]:
+    """Return a status as JSON, as `status_of` would if the description had this `address_problem`.
+
+    Lists cache the status of each record, and read the addresses of a whole page afterwards.
+    """
+    added = _address_condition(name, problem)
+    conditions = sorted(
+        [*status["conditions"], added.as_json()], key=lambda one: [*Level].index(one["level"])
     )
-    of_calls = (one for one in conditions if one.reason in (Reason.UNDELIVERED, Reason.CALLS_FAILED))
-    fails = any(one.level is Level.FAILED for one in of_calls)
-    return Status(FAILING if fails and found["phase"] == "ready" else found["phase"], conditions)
+    return {"state": _state(status["state"], [added]), "conditions": conditions}
+
+
+def _state(phase: str, conditions: Sequence[Condition]) -> str:
+    fails = any(one.level is Level.FAILED and one.reason in _UNAVAILABLE for one in conditions)
+    return FAILING if fails and phase == "ready" else phase
+
+
+def _address_condition(name: str, problem: Json) -> Condition:
+    """Return that a public address is not ready. It is no fault of a revision, so `outcome` ignores it."""
+    waits_for_certificate = problem["waits_for_certificate"]
+    watch = Remedy(label="Watch the function", command=f"get {name} --watch")
+    check = Remedy(label="Check the environment", command="env doctor")
+    return Condition(
+        reason=Reason.CERTIFICATE_PENDING if waits_for_certificate else Reason.ADDRESS_NOT_READY,
+        level=Level.FAILED if problem["overdue"] else Level.WAITS,
+        title="Its public address "
+        + ("waits for its certificate" if waits_for_certificate else "is not ready"),
+        cause=problem["message"],
+        note="Events and requests from inside the cluster are not affected.",
+        since=problem["since"],
+        remedies=(check if problem["overdue"] else watch,),
+    )
 
 
 def outcome(found: Json, revision: int | None, build: str = "", trial: str = "") -> Condition | None:
@@ -270,7 +316,9 @@ def _failures(found: Json, seen: Observed) -> Iterator[Condition]:
     if rollout.get("failure"):
         title, back = f"Revision {found['revision']} does not work", _back(found)
         failed = _of_revision(found, found["revision"], Reason.REVISION_FAILED, title, rollout["failure"])
-        yield replace(failed, remedies=(*back, *failed.remedies))
+        # A missing secret is the cause, so storing it comes before a rollback.
+        store = _secret_remedies(found, found["revision"], rollout["failure"])
+        yield replace(failed, remedies=(*store, *back) if store else (*back, *failed.remedies))
     if seen.undelivered:
         look = Remedy(label="Look at the environment", command="doctor", page="platform")
         title = "It runs, but no events reach it"
@@ -304,7 +352,21 @@ def _of_revision(found: Json, number: int, reason: Reason, title: str, failure: 
         revision=number,
         by=revision.get("by"),
         place={"revision": number, "file": places[0][0], "line": int(places[0][1])} if places else None,
-        remedies=(*([log] if was_started else []), _code(found)),
+        remedies=_secret_remedies(found, number, failure) or (*([log] if was_started else []), _code(found)),
+    )
+
+
+def _secret_remedies(found: Json, number: int, failure: str) -> tuple[Remedy, ...]:
+    """Return the commands that store what the kubelet reports as missing; the service cannot read Secrets."""
+    missing = _MISSING_SECRET.search(failure)
+    if missing is None:
+        return ()
+    secret, key = missing["secret"] or missing["of_key"], missing["key"]
+    variables = _revision(found, number).get("configuration", {}).get("secrets", ())
+    keys = [key] if key else dict.fromkeys(one["key"] for one in variables if one["secret"] == secret)
+    commands = {key: texts.secret_set_command(_name(found), secret, key) for key in keys}
+    return tuple(
+        Remedy(label=f"Store {key}", command=command) for key, command in commands.items() if command
     )
 
 
@@ -405,6 +467,14 @@ def _risks(found: Json) -> Iterator[Condition]:
         yield Condition(
             reason=Reason.DRIFT, level=Level.ASKS, title=title, since=drift["found_at"], remedies=(see,)
         )
+    if found.get("outdated_wrapper"):
+        yield Condition(
+            reason=Reason.OUTDATED_WRAPPER,
+            level=Level.ASKS,
+            title="It is public, and its runtime wrapper is outdated",
+            cause="callers can bypass its authentication until it is built again",
+            remedies=(again,),
+        )
     if found.get("deceivable"):
         yield Condition(
             reason=Reason.DECEIVABLE,
@@ -440,6 +510,7 @@ def _work(found: Json) -> Iterator[Condition]:
             since=rollout["began_at"],
             revision=found["revision"],
             by=newest.get("by"),
+            remedies=_secret_remedies(found, found["revision"], rollout.get("waits") or ""),
         )
 
 
@@ -507,6 +578,8 @@ class Surroundings:
     """Events that wait, where they are many: by function, or by Trigger if that is no function's."""
     unknown: Sequence[str] = ()
     """Functions that are in the cluster, and not in the state."""
+    failing_tasks: Sequence[Json] = ()
+    """Background tasks that keep failing, each with `task`, `since` and `error`."""
     dead_letters: int = 0
     poison: int = 0
     """Dead letters that are not sent again by themselves."""
@@ -534,6 +607,17 @@ def conditions_of(seen: Surroundings) -> tuple[Condition, ...]:
         found += [
             Condition(reason=Reason.UNKNOWN, title=title, cause=", ".join(seen.unknown), remedies=doctor)
         ]
+    found += [
+        Condition(
+            reason=Reason.TASK_FAILING,
+            title=f'The background task "{failure["task"]}" keeps failing',
+            cause=failure["error"],
+            note="The log of the automation service has the details.",
+            since=failure["since"],
+            remedies=doctor,
+        )
+        for failure in seen.failing_tasks
+    ]
     for name, count in sorted(seen.backlog.items(), key=lambda one: -one[1]):
         get = (Remedy(label="See the function", command=f"get {name}", page=f"functions/{name}"),)
         title = f"{texts.counted(count, 'event')} wait for {name}"

@@ -10,6 +10,7 @@ from typing import Any, Final
 from kn_lambda import function_names, git, rollout
 from kn_lambda.client import Service, function_path, service_of
 from kn_lambda.commands.build import follow_build
+from kn_lambda.commands.missing_secrets import require_secrets
 from kn_lambda.commands.runs_check import suggest_check, tell_waiting
 from kn_lambda.commands.secret import secret_of
 from kn_lambda.errors import CommandError, Exit
@@ -188,6 +189,7 @@ def _with_code(
 ) -> tuple[str, dict[str, Any], Sequence[str]]:
     """Return the function's name, the event's data, and the names of the files that were left out."""
     name, data = specification(given, service, output)
+    require_secrets(given, service, name, data["layers"], output)
     if given.image:
         data["spec"]["source"] = {"type": "image", "image": _image(given.image)}
         return name, data, ()
