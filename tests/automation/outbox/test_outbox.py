@@ -134,7 +134,7 @@ def test_deliveries_are_scheduled_once_for_updates_in_a_row(is_taken, visits, mo
 
 
 def test_records_are_cleared_of_sent_events_one_after_the_other_with_a_pause(monkeypatch):
-    monkeypatch.setattr(outbox, "time", Mock(monotonic=lambda: 100))
+    monkeypatch.setattr(outbox.REAL, "monotonic", lambda: 100)
     (box := outbox.Outbox(None, None)).start((settled := []).append)
     assert [box._attend(stack) for stack in "abcb"] == [None, pytest.approx(0.2), pytest.approx(0.4), None]
     assert settled == ["a", "b"]
