@@ -1,8 +1,6 @@
 """The facade that the service uses; `automation.assembly` creates its parts."""
 
 import asyncio
-import datetime
-import time
 from collections.abc import Coroutine, Iterable, Mapping
 from dataclasses import replace
 from functools import partial
@@ -87,26 +85,30 @@ class Automation:
     """
 
     def __init__(self, parts: Parts) -> None:
-        settings, clock = parts.settings, parts.clock
+        settings, clock, system = parts.settings, parts.clock, parts.system
         self.parts = parts
-        self.periodic_tasks = PeriodicTasks()
-        self.task_failures = SharedTaskFailures(self.periodic_tasks, parts.objects, clock)
+        self.periodic_tasks = PeriodicTasks(system=system)
+        self.task_failures = SharedTaskFailures(self.periodic_tasks, parts.objects, clock, system)
         self._events = EventQueues(
-            self.carry_out, threads=settings.workers, limit=settings.queue_limit, tracer=parts.tracer
+            self.carry_out,
+            threads=settings.workers,
+            limit=settings.queue_limit,
+            tracer=parts.tracer,
+            system=system,
         )
-        self._readers = BoundedExecutor()
-        self._dependencies = Dependencies({"storage": parts.store.check, "state": parts.stacks.check})
+        self._readers = BoundedExecutor(system=system)
+        self._dependencies = Dependencies({"storage": parts.store.check, "state": parts.stacks.check}, system)
         self._unfinished: set[asyncio.Task[None]] = set()
         """What follows from calls that are answered."""
 
-        kept = None if parts.collected_logs else KeptLogs(parts.objects)
-        lines = parts.collected_logs or KeptLogs(parts.objects)
-        self.builds = Builds(parts.archive, parts.build_logs, self.state)
-        self.code = CodeArchive(parts.store, self.state, settings)
+        kept = None if parts.collected_logs else KeptLogs(parts.objects, system)
+        lines = parts.collected_logs or KeptLogs(parts.objects, system)
+        self.builds = Builds(parts.archive, parts.build_logs, self.state, system=system)
+        self.code = CodeArchive(parts.store, self.state, settings, system)
         self.ends = ProcessEnds(parts.pod_logs.pods)
-        self.event_ways = CorrelatedLogs(parts.pod_logs, lines, parts.directory)
-        self.evidence = ProvenanceQueries(parts.objects, self.state)
-        self.function_logs = FunctionLogs(parts.pod_logs, self.state, lines)
+        self.event_ways = CorrelatedLogs(parts.pod_logs, lines, parts.directory, system)
+        self.evidence = ProvenanceQueries(parts.objects, self.state, system)
+        self.function_logs = FunctionLogs(parts.pod_logs, self.state, lines, system)
         self.runs = Runs(parts.runs)
         self.troubles = Troubles(parts, self.ends)
         self._calls = CallStatistics(parts.calls) if parts.calls else None
@@ -128,7 +130,7 @@ class Automation:
         self.observations = Observations(parts, self.runs, self.durable_runs, self.job_runs, self.ends)
 
         readers = parts.runs.add, self.state, parts.turn(LOGS), clock, parts.kept_calls.add
-        self.collector = FunctionLogCollector(parts.pod_logs, kept, *readers)
+        self.collector = FunctionLogCollector(parts.pod_logs, kept, *readers, system)
         if parts.outbox:
             parts.outbox.start(self._settle)
 
@@ -300,12 +302,12 @@ class Automation:
         except PlatformError as error:
             name = call.function.name
             why = f"the events of its answer started nobody: {error.message}"
-            await self._keep_failed_call(call, withheld(call, name, why, datetime.datetime.now(datetime.UTC)))
+            await self._keep_failed_call(call, withheld(call, name, why, self.parts.system.now()))
 
     async def _keep_failed_call(self, call: Invocation, answer: FunctionAnswer) -> None:
         """Record a failed call with its event."""
         self.periodic_tasks.trigger(LOGS)
-        entry = as_entry(call, answer, datetime.datetime.now(datetime.UTC))
+        entry = as_entry(call, answer, self.parts.system.now())
         await self.runs.add(entry, None if call.is_bytes else request(call, None).body)
 
     async def try_broker(self) -> str:
@@ -421,12 +423,12 @@ class Automation:
         for part in (self.foreign_events, self._caller, self.parts.scheduler, self.durable_checks, *readers):
             if part:
                 part.close()
-        began = time.monotonic()
+        began = self.parts.system.monotonic()
         durable = asyncio.to_thread(self.durable_runs.close, grace_seconds)
         await asyncio.gather(self._events.close(grace_seconds), durable)
         self.runs.close()
         if self.parts.outbox:
-            left = max(MIN_OUTBOX_SECONDS, grace_seconds - (time.monotonic() - began))
+            left = max(MIN_OUTBOX_SECONDS, grace_seconds - (self.parts.system.monotonic() - began))
             await asyncio.to_thread(self.parts.outbox.close, left)
         await asyncio.to_thread(self.collector.close)
         self._readers.close()

@@ -14,10 +14,7 @@ import dataclasses
 import datetime
 import itertools
 import logging
-import random
-import time
 from collections.abc import Awaitable, Callable, Iterator, Mapping
-from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from functools import partial
 from typing import Any, Final, NamedTuple, Protocol, TypeVar
@@ -46,6 +43,7 @@ from automation.events.http_binding import PREFIX, TRACE, UNQUOTED, is_structure
 from components.event_paths import FOREIGN_EVENTS_PATH
 from components.manifests.function import START_EVENT
 from components.naming import function_name
+from state_storage.system import REAL, System
 
 PREFIXES: Final = ("cloudEvents:", "cloudEvents_", PREFIX)
 """Of attributes in messages: by the CloudEvents AMQP binding 1.0.2, and by eventing-rabbitmq."""
@@ -140,13 +138,14 @@ def _text(value: Any) -> str:
 class Ingress:
     """Publishes events to a topic exchange, with their type as routing key. For one event loop."""
 
-    def __init__(self, link: Link, exchange: str) -> None:
+    def __init__(self, link: Link, exchange: str, system: System = REAL) -> None:
+        self._system = system
         self._link = link
         self._exchange = exchange
 
     async def take(self, event: Letter) -> None:
         """Return once the event is stored, or no queue accepts its type. Raises DependencyUnavailable."""
-        message = published(event, _now())
+        message = published(event, self._system.now())
         key = message.routing_key.encode()[:255].decode(errors="ignore")
         try:
             await self._link.publish(amqp(message), self._exchange, key, mandatory=False)
@@ -276,7 +275,10 @@ class Counts(Protocol):
 class Dispatcher:
     """Delivers the events of one queue until it is stopped."""
 
-    def __init__(self, server: Server, letters: Letters, route: DispatcherConfig, counts: Counts) -> None:
+    def __init__(
+        self, server: Server, letters: Letters, route: DispatcherConfig, counts: Counts, system: System = REAL
+    ) -> None:
+        self._system = system
         self._server = server
         self._counts = counts
         self._replies = Link(server)
@@ -284,7 +286,7 @@ class Dispatcher:
         self._route = route
         self._http = urllib3.PoolManager(maxsize=route.prefetch, retries=False)
         # The default pool has a thread for each CPU and four more: fewer than events under way.
-        self._threads = ThreadPoolExecutor(route.prefetch)
+        self._threads = system.executor(route.prefetch, "delivery")
         self._ending = asyncio.Event()
         self.consuming = False
         """Whether RabbitMQ sends events at the moment."""
@@ -370,7 +372,7 @@ class Dispatcher:
         await incoming.ack()
 
     async def _hand_over(self, message: Message, destination: Destination) -> None:
-        began = time.monotonic()
+        began = self._system.monotonic()
         answer = await self._post_with_retries(message, destination)
         if is_taken := 200 <= answer.status < 300:
             await self._publish_reply(answer)
@@ -382,7 +384,7 @@ class Dispatcher:
                 lambda why: logger.warning("a dead letter cannot be kept yet: %s", why),
             )
         outcome = DELIVERED if is_taken else DEAD
-        self._counts.count_delivery(destination.receiver, outcome, time.monotonic() - began)
+        self._counts.count_delivery(destination.receiver, outcome, self._system.monotonic() - began)
 
     async def _post_with_retries(self, message: Message, destination: Destination) -> SubscriberResponse:
         for wait in itertools.islice(self._waits(), self._route.retries):
@@ -390,7 +392,7 @@ class Dispatcher:
             if 200 <= answer.status < 300 or not is_worth_a_retry(answer.status):
                 return answer
             self._counts.count_retry(destination.receiver)
-            await asyncio.sleep(wait * random.uniform(1, _SPREAD))  # noqa: S311 - no secret
+            await asyncio.sleep(wait * self._system.random.uniform(1, _SPREAD))
         return await self._attempt(message, destination)
 
     async def _attempt(self, message: Message, destination: Destination) -> SubscriberResponse:
@@ -415,7 +417,9 @@ class Dispatcher:
         return SubscriberResponse(answered.status, headers, answered.data)
 
     async def _publish_reply(self, answer: SubscriberResponse) -> None:
-        replied = reply(answer.headers, answer.body, _now()) if self._route.reply_exchange else None
+        replied = (
+            reply(answer.headers, answer.body, self._system.now()) if self._route.reply_exchange else None
+        )
         if replied is None:
             return
         exchange, key = self._route.reply_exchange, replied.routing_key
@@ -438,11 +442,11 @@ class Dispatcher:
             why = {"x-death-reason": REJECTED, "x-original-routing-key": message.routing_key}
             headers = {name: value for name, value in message.headers.items() if not name.startswith("x-")}
             return dataclasses.replace(
-                message, routing_key=_UNREADABLE_KEY, headers={**headers, **why}, timestamp=_now()
+                message, routing_key=_UNREADABLE_KEY, headers={**headers, **why}, timestamp=self._system.now()
             )
         letter = with_failure(letter, told)
         route = self._route
-        return keep(letter, retries=route.retries, most_replays=route.most_replays, now=_now())
+        return keep(letter, retries=route.retries, most_replays=route.most_replays, now=self._system.now())
 
     async def _read(self, message: Message, function: Callable[..., _T], *given: Any) -> _T:
         """Return a function's result for a message, which may be long."""
@@ -470,7 +474,3 @@ class Dispatcher:
         with contextlib.suppress(TimeoutError):
             async with asyncio.timeout(seconds):
                 await self._ending.wait()
-
-
-def _now() -> datetime.datetime:
-    return datetime.datetime.now(datetime.UTC)

@@ -13,10 +13,8 @@ thread at a time, so a replica uses one core and a little more.
 
 import asyncio
 import logging
-import time
 from collections import deque
 from collections.abc import Callable, Iterable
-from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field, replace
 from typing import Final
 
@@ -26,6 +24,7 @@ from automation.functions import replies
 from automation.functions.transition import KNOWN_SECONDS
 from automation.ports import OFF, Tracer
 from automation.threads import FairSemaphore
+from state_storage.system import REAL, System
 
 _LOG: Final = logging.getLogger(__name__)
 
@@ -59,8 +58,8 @@ class _QueuedEvent:
     answer: asyncio.Future[Reply]
     batches: list[Batch | None]
     """Batches of the event and of its copies."""
+    queued_ns: int
     supersedes: "list[_QueuedEvent]" = field(default_factory=list)
-    queued_ns: int = field(default_factory=time.time_ns)
 
     def resolve(self, reply: Reply) -> None:
         """Set the reply, unless the caller has gone."""
@@ -77,15 +76,18 @@ class _QueuedEvent:
 class EventQueues:
     """Runs events in worker threads, in order for each function, and returns their replies."""
 
-    def __init__(self, handle: Handle, *, threads: int, limit: int, tracer: Tracer = OFF) -> None:
+    def __init__(
+        self, handle: Handle, *, threads: int, limit: int, tracer: Tracer = OFF, system: System = REAL
+    ) -> None:
+        self._system = system
         self._handle = handle
         self._tracer = tracer
         self._limit = limit
-        self._pool = ThreadPoolExecutor(2 * threads, thread_name_prefix="function")
+        self._pool = system.executor(2 * threads, "function")
         self._threads = threads
-        self._turns = FairSemaphore[asyncio.Future[None]](2 * threads)
-        self._places = FairSemaphore[None](2 * limit)
-        self._places_of_copies = FairSemaphore[None](2 * _COPIES * limit)
+        self._turns = FairSemaphore[asyncio.Future[None]](2 * threads, system)
+        self._places = FairSemaphore[None](2 * limit, system)
+        self._places_of_copies = FairSemaphore[None](2 * _COPIES * limit, system)
         self._queues: dict[FunctionId, deque[_QueuedEvent]] = {}
         self._drains: set[asyncio.Task[None]] = set()
         self._open: set[_QueuedEvent] = set()
@@ -139,7 +141,7 @@ class EventQueues:
 
     def _queue(self, event: FunctionEvent) -> _QueuedEvent:
         loop, function = asyncio.get_running_loop(), event.function
-        item = _QueuedEvent(event, loop.create_future(), [event.meta.batch])
+        item = _QueuedEvent(event, loop.create_future(), [event.meta.batch], int(self._system.time() * 1e9))
         self._open.add(item)
         self._latest[_key(event)] = item
         item.answer.add_done_callback(lambda _: self._forget(item))

@@ -13,13 +13,13 @@ import gc
 import multiprocessing
 import os
 import signal
-import threading
 from collections.abc import Callable
 from concurrent.futures import Future, ProcessPoolExecutor
 from concurrent.futures.process import BrokenProcessPool
 from typing import Final, ParamSpec, TypeVar
 
 from automation.errors import DependencyUnavailable, Saturated
+from state_storage.system import REAL
 
 SHORT_BYTES: Final = 8 * 1024
 """Input up to this length is processed in this process. That takes some milliseconds at worst."""
@@ -83,9 +83,9 @@ class _Process:
 
     def __init__(self) -> None:
         self._pool: ProcessPoolExecutor | None = None
-        self._lock = threading.Lock()
+        self._lock = REAL.lock()
         # Not the same: a pool calls back while it holds a lock of its own that `submit` may be waiting for.
-        self._counting = threading.Lock()
+        self._counting = REAL.lock()
         self.waiting_bytes = 0
         """Size of the waiting input."""
 
@@ -126,7 +126,7 @@ def _begin() -> None:
     """Prepare the process. Only its parent ends it: it ignores signals, which a terminal sends to both."""
     for ignored in (signal.SIGINT, signal.SIGTERM):
         signal.signal(ignored, signal.SIG_IGN)
-    threading.Thread(target=_end_with_parent, daemon=True).start()
+    REAL.spawn(_end_with_parent, "parent")
     gc.set_threshold(_FEW_COLLECTIONS)
 
 

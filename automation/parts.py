@@ -53,8 +53,8 @@ STACKS_GRACE_SECONDS: Final = 5.0
 
 
 def utc_now() -> datetime.datetime:
-    """Return the system's time in UTC."""
-    return datetime.datetime.now(datetime.UTC)
+    """Return the operating system's time in UTC."""
+    return REAL.now()
 
 
 class Closed(Protocol):
@@ -75,7 +75,7 @@ class Parts:
     settings: AutomationSettings
     wrappers: Wrappers
     clock: Callable[[], datetime.datetime] = utc_now
-    """Returns the current time, with a time zone."""
+    """Returns the current time, with a time zone. The default is replaced by `system.now`."""
     tracer: Tracer = OFF
 
     stacks: DeploymentEngine
@@ -117,13 +117,15 @@ class Parts:
 
     def __post_init__(self) -> None:
         """Make what is kept in memory."""
-        settings, clock, objects = self.settings, self.clock, self.objects
-        self.archive = Archive(objects)
+        if self.clock is utc_now:
+            self.clock = self.system.now
+        settings, clock, objects, system = self.settings, self.clock, self.objects, self.system
+        self.archive = Archive(objects, system)
         self.build_queue = BuildQueueReader(self.builds, settings.build_limits, clock)
-        self.build_slots = BuildSlots(self.builds, self.build_queue, clock)
+        self.build_slots = BuildSlots(self.builds, self.build_queue, clock, system)
         self.built_images = BuiltImages(objects)
-        self.directory = FunctionList(self.stacks, clock)
-        self.plans = PendingPlans(objects, self.stacks, clock)
+        self.directory = FunctionList(self.stacks, clock, system)
+        self.plans = PendingPlans(objects, self.stacks, clock, system)
         self.gates = ApprovalGates(settings.gates, self.plans)
         self.kept_code = KeptCode(self.store, settings)
         self.open_runs = OpenRuns(objects)
@@ -134,8 +136,8 @@ class Parts:
         self.addresses = PublicAddresses(self.services)
         self._turns: list[ScanCursor] = []
         self.observers: tuple[UpdateObserver, ...] = (
-            BuildRecorder(self.archive, self.build_logs, clock),
-            ProvenanceRecorder(self.archive, self.build_logs, settings),
+            BuildRecorder(self.archive, self.build_logs, clock, system),
+            ProvenanceRecorder(self.archive, self.build_logs, settings, system),
             self.kept_code,
             self.kept_calls,
             self.built_images,

@@ -24,6 +24,7 @@ from automation.functions.plans import PendingApproval
 from automation.functions.state import FunctionState
 from automation.functions.transition import SUPERSEDED
 from automation.ports import DeploymentEngine, Objects
+from state_storage.system import REAL, System
 
 DEFAULT_LIMIT: Final = function_list.DEFAULT_LIMIT
 MAX_LIMIT: Final = function_list.MAX_LIMIT
@@ -76,8 +77,13 @@ class PendingPlans:
     """Maintains and reads the list of pending plans. Thread-safe."""
 
     def __init__(
-        self, objects: Objects, engine: DeploymentEngine, clock: Callable[[], datetime.datetime]
+        self,
+        objects: Objects,
+        engine: DeploymentEngine,
+        clock: Callable[[], datetime.datetime],
+        system: System = REAL,
     ) -> None:
+        self._system = system
         self._objects = objects
         self._engine = engine
         self._clock = clock
@@ -103,7 +109,7 @@ class PendingPlans:
         noted = list(islice(wanted, function_list.MAX_READ + 1))
         stacks = [one.function.stack for one in noted[: function_list.MAX_READ]]
         found, read = list[dict[str, Any]](), 0
-        for state in function_list.states(self._engine, stacks, query.limit):
+        for state in function_list.states(self._engine, stacks, query.limit, self._system):
             if state and (shown := _shown(noted[read], state, now)):
                 found.append(shown)
             read += 1

@@ -4,10 +4,8 @@ import asyncio
 import contextlib
 import datetime
 import logging
-import threading
-import uuid
 from collections.abc import Callable, Iterable
-from concurrent.futures import Executor, ThreadPoolExecutor
+from concurrent.futures import Executor
 from contextvars import ContextVar, copy_context
 from dataclasses import dataclass, field, replace
 from types import TracebackType
@@ -15,6 +13,7 @@ from typing import Final, Protocol, TypeVar
 
 from automation.errors import PlatformError
 from automation.functions.record import UnreadableRecord
+from state_storage.system import REAL, System
 
 TOGETHER_SECONDS: Final = 0.1
 ROLLOUTS: Final = "rollouts"
@@ -87,28 +86,28 @@ class PeriodicTask:
     """Set to run the task now."""
     health: TaskHealth = field(default_factory=TaskHealth)
 
-    async def run(self, ended: Ended) -> None:
+    async def run(self, ended: Ended, system: System = REAL) -> None:
         """Run the task periodically until cancelled; a failed run is logged.
 
         It has a thread of its own: one that waits for a slow server holds up neither the others nor `/ready`.
         """
-        thread = ThreadPoolExecutor(1, thread_name_prefix=self.name)
+        thread = system.executor(1, self.name)
         try:
-            await self._run(thread, ended)
+            await self._run(thread, ended, system)
         finally:  # what runs there at the end is not waited for
             thread.shutdown(wait=False, cancel_futures=True)
 
-    async def _run(self, thread: ThreadPoolExecutor, ended: Ended) -> None:
+    async def _run(self, thread: Executor, ended: Ended, system: System) -> None:
         loop = asyncio.get_running_loop()
         while True:
-            await loop.run_in_executor(thread, copy_context().run, self._run_and_record, ended)
+            await loop.run_in_executor(thread, copy_context().run, self._run_and_record, ended, system)
             # Events within 0.1 seconds trigger one run.
             await asyncio.sleep(min(self.seconds, TOGETHER_SECONDS))
             with contextlib.suppress(TimeoutError):
                 await asyncio.wait_for(self.triggered.wait(), self.pace() or self.seconds)
             self.triggered.clear()
 
-    def _run_and_record(self, ended: Ended) -> None:
+    def _run_and_record(self, ended: Ended, system: System) -> None:
         errors = list[str]()
         _run_errors.set(errors)
         try:
@@ -121,22 +120,25 @@ class PeriodicTask:
             # A defect in one object must not stop the periodic tasks.
             _LOG.exception("a round failed", extra={"kl_rounds": self.name})
             errors.append(_summarize(error))
-        self.health.record(self.name, errors[0] if errors else "", datetime.datetime.now(datetime.UTC))
+        self.health.record(self.name, errors[0] if errors else "", system.now())
 
 
 class PeriodicTasks:
     """All periodic tasks of a process."""
 
-    def __init__(self, rounds: Iterable[PeriodicTask] = ()) -> None:
+    def __init__(self, rounds: Iterable[PeriodicTask] = (), system: System = REAL) -> None:
+        self._system = system
         self.rounds = tuple(rounds)
         self._tasks: list[asyncio.Task[None]] = []
-        self._closing = threading.Event()
+        self._closing = system.event()
 
     def begin(self) -> None:
         """Start the tasks, unless they run."""
         if not self._tasks:
             loop = asyncio.get_running_loop()
-            self._tasks = [loop.create_task(one.run(self._closing.is_set)) for one in self.rounds]
+            self._tasks = [
+                loop.create_task(one.run(self._closing.is_set, self._system)) for one in self.rounds
+            ]
 
     def trigger(self, name: str) -> None:
         """Run the task of this name now, if there is one."""
@@ -200,12 +202,16 @@ class ReplicaTurn:
     """Has one replica at a time do a task. Another one goes on once it has been silent for `length`."""
 
     def __init__(
-        self, cursor: ScanCursor, now: Callable[[], datetime.datetime], length: datetime.timedelta
+        self,
+        cursor: ScanCursor,
+        now: Callable[[], datetime.datetime],
+        length: datetime.timedelta,
+        system: System = REAL,
     ) -> None:
         self._cursor = cursor
         self._now = now
         self._length = length
-        self._name = str(uuid.uuid4())
+        self._name = str(system.uuid())
 
     def is_ours(self) -> bool:
         """Take or keep the turn, and return whether this replica has it. Raises DependencyUnavailable."""

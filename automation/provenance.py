@@ -7,7 +7,6 @@ import hashlib
 import json
 import logging
 import re
-import time
 from collections.abc import Callable, Iterator, Mapping
 from itertools import islice
 from pathlib import Path
@@ -21,6 +20,7 @@ from automation.functions.state import Build, Deployment, FunctionState, Reuse
 from automation.ports import ByteStream, LiveLogs, Objects
 from automation.settings import AutomationSettings
 from automation.threads import BoundedExecutor
+from state_storage.system import REAL, System
 
 # The provenance chain of a revision, and the keys that it is stored under.
 #
@@ -253,16 +253,16 @@ SECONDS: Final = 15.0
 """Time limit for reading an SBOM: the function's other events wait meanwhile."""
 
 
-def whole(log: ByteStream) -> bytes:
+def whole(log: ByteStream, system: System = REAL) -> bytes:
     """Return a scanner's log, and close it.
 
     Raises ValueError if it is too long or comes too slowly, and DependencyUnavailable.
     """
-    body, deadline = bytearray(), time.monotonic() + SECONDS
+    body, deadline = bytearray(), system.monotonic() + SECONDS
     try:
         while piece := log.read():
             body += piece
-            if len(body) > MAX_BYTES or time.monotonic() > deadline:
+            if len(body) > MAX_BYTES or system.monotonic() > deadline:
                 raise ValueError(f"the scanner's log is longer than {MAX_BYTES} bytes, or comes too slowly")
     finally:
         log.close()
@@ -299,7 +299,10 @@ Chain = Mapping[str, Any]
 class ProvenanceRecorder:
     """An UpdateObserver. Without a key in the settings, attestations are statements without an envelope."""
 
-    def __init__(self, archive: Archive, live: LiveLogs, settings: AutomationSettings) -> None:
+    def __init__(
+        self, archive: Archive, live: LiveLogs, settings: AutomationSettings, system: System = REAL
+    ) -> None:
+        self._system = system
         self._archive = archive
         self._objects = archive.objects
         self._live = live
@@ -311,7 +314,7 @@ class ProvenanceRecorder:
         if build and build.scan and build.scan.status == COMPLETE and build != old.build:
             with _tried("sbom", new):
                 if log := self._live.scanned(build.job_name):
-                    self._objects.put(_key("sboms", build), checked_sbom(whole(log)), _JSON)
+                    self._objects.put(_key("sboms", build), checked_sbom(whole(log, self._system)), _JSON)
 
     def after(self, old: FunctionState, new: FunctionState, event: Event | None) -> None:
         """See UpdateObserver."""
@@ -357,10 +360,12 @@ class ProvenanceQueries:
     Every method but `close` raises DependencyUnavailable or Saturated.
     """
 
-    def __init__(self, objects: Objects, state_of: Callable[[FunctionId], FunctionState]) -> None:
+    def __init__(
+        self, objects: Objects, state_of: Callable[[FunctionId], FunctionState], system: System = REAL
+    ) -> None:
         self._objects = objects
         self._state_of = state_of
-        self._readers = BoundedExecutor()
+        self._readers = BoundedExecutor(system=system)
 
     async def of_revision(self, function: FunctionId, revision: int) -> Chain | None:
         """Return the chain of a revision; None if the function's record does not have it."""

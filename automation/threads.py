@@ -1,13 +1,12 @@
 """Threads and places in them, shared fairly among third parties, and counts that threads share."""
 
 import asyncio
-import threading
 from collections import Counter
 from collections.abc import Callable, Hashable, Iterable
-from concurrent.futures import ThreadPoolExecutor
 from typing import Final, Generic, TypeVar
 
 from automation.errors import DependencyUnavailable, Saturated
+from state_storage.system import REAL, System
 
 # Places for the work of third parties. Each gets at most half of what is free, and holds up nobody else.
 
@@ -17,12 +16,12 @@ _Place = TypeVar("_Place", bound=Hashable)
 class FairSemaphore(Generic[_Place]):
     """Who waits for a place gets it from who leaves one. Thread-safe."""
 
-    def __init__(self, places: int) -> None:
+    def __init__(self, places: int, system: System = REAL) -> None:
         self._places = places
         self._taken = Counter[str]()
         self._waiting: dict[str, dict[_Place, None]] = {}
         """Who waits, by third party; the first came first."""
-        self._lock = threading.Lock()
+        self._lock = system.lock()
 
     def __contains__(self, waiting: _Place) -> bool:
         """Return whether somebody waits."""
@@ -76,9 +75,9 @@ class FairSemaphore(Generic[_Place]):
 class Counts(Generic[_Place]):
     """Counts from any thread; those of `known` are there from the start."""
 
-    def __init__(self, known: Iterable[_Place] = ()) -> None:
+    def __init__(self, known: Iterable[_Place] = (), system: System = REAL) -> None:
         self._counts = Counter(dict.fromkeys(known, 0))
-        self._lock = threading.Lock()
+        self._lock = system.lock()
 
     def add(self, what: _Place) -> None:
         """Count one more."""
@@ -111,12 +110,16 @@ class BoundedExecutor:
     """
 
     def __init__(
-        self, threads: int = READERS, limit: int = MAX_WAITING, what: str = "questions are being answered"
+        self,
+        threads: int = READERS,
+        limit: int = MAX_WAITING,
+        what: str = "questions are being answered",
+        system: System = REAL,
     ) -> None:
-        self._pool = ThreadPoolExecutor(threads, thread_name_prefix="reader")
+        self._pool = system.executor(threads, "reader")
         self._limit = limit
         self._what = what
-        self._places = FairSemaphore[None](2 * limit)
+        self._places = FairSemaphore[None](2 * limit, system)
         self._is_closed = False
 
     async def run(self, call: Callable[[], _T], third_party: str = "") -> _T:

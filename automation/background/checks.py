@@ -4,9 +4,7 @@ import asyncio
 import datetime
 import logging
 import socket
-import time
 from collections.abc import Callable, Mapping
-from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 from typing import Final
 from urllib.parse import urlsplit
@@ -14,6 +12,7 @@ from urllib.parse import urlsplit
 from automation.errors import PlatformError
 from automation.periodic_tasks import ScanCursor
 from automation.ports import Topology
+from state_storage.system import REAL, System
 
 # Tells of each dependency whether it answers.
 
@@ -26,9 +25,9 @@ _HANGING: Final = 3
 class Dependencies:
     """Each check has threads and a time limit of its own: one that hangs is not blamed on the others."""
 
-    def __init__(self, checks: Mapping[str, Callable[[], object]]) -> None:
+    def __init__(self, checks: Mapping[str, Callable[[], object]], system: System = REAL) -> None:
         self._checks = checks
-        self._threads = {name: ThreadPoolExecutor(_HANGING, thread_name_prefix=name) for name in checks}
+        self._threads = {name: system.executor(_HANGING, name) for name in checks}
 
     async def states(self) -> dict[str, str]:
         """Return `ok` or the problem for each dependency, in time."""
@@ -67,11 +66,14 @@ _PATIENCE_SECONDS: Final = 5.0
 class PolicyCheck:
     """Tries a closed address, and stores what it sees for all replicas."""
 
-    def __init__(self, url: str, cursor: ScanCursor, now: Callable[[], datetime.datetime]) -> None:
+    def __init__(
+        self, url: str, cursor: ScanCursor, now: Callable[[], datetime.datetime], system: System = REAL
+    ) -> None:
+        self._system = system
         self._address = urlsplit(url)
         self._cursor = cursor
         self._now = now
-        self._since = time.monotonic()
+        self._since = system.monotonic()
         self._is_known = False
 
     def pace(self) -> float | None:
@@ -80,7 +82,7 @@ class PolicyCheck:
 
     def round(self, ended: Callable[[], bool] = lambda: False) -> int:
         """Try once; return 1 if that tells anything. Raises DependencyUnavailable."""
-        if time.monotonic() - self._since < _HELD_AFTER_SECONDS or not (seen := self._seen()):
+        if self._system.monotonic() - self._since < _HELD_AFTER_SECONDS or not (seen := self._seen()):
             return 0
         self._cursor.move(replace(self._cursor.place(), last=seen, at=self._now()))
         self._is_known = True

@@ -62,7 +62,7 @@ class DriftChecker:
         self._parts = parts
         self._cursor = cursor
         self._apply = apply
-        self.counts = Counts(OUTCOMES)
+        self.counts = Counts(OUTCOMES, parts.system)
         """Number of checks of this process by outcome."""
 
     def round(self, ended: Callable[[], bool] = lambda: False) -> int:

@@ -78,7 +78,9 @@ class ImageScanner:
     def _reports(self) -> Mapping[str, Scan]:
         log = self._parts.build_logs.scanned(rescan.NAME)
         try:
-            return reports(provenance.whole(log).decode("utf-8", "replace")) if log else {}
+            return (
+                reports(provenance.whole(log, self._parts.system).decode("utf-8", "replace")) if log else {}
+            )
         except ValueError as error:
             _LOG.warning("the reports of a scan cannot be read", extra={"kl_error": str(error)})
             return {}

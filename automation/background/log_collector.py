@@ -7,11 +7,8 @@ another replica had read and not yet stored is read again, as long as the pod ex
 
 import contextlib
 import datetime
-import threading
-import time
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 from typing import Any, Final
 
@@ -20,11 +17,12 @@ from automation.events.model import FunctionId
 from automation.functions.pods import last_end
 from automation.functions.state import FunctionState
 from automation.logs.lines import SECOND, PodLine
-from automation.logs.sources import DAY, HOUR, KeptLogs, PodLogs, PodReader, restarts_of, revision_of
+from automation.logs.sources import DAY, HOUR, KeptLogs, PodLogs, PodReader, now_ns, restarts_of, revision_of
 from automation.periodic_tasks import Isolated, ReplicaTurn, ScanCursor, map_in_context
 from automation.runs.calls import Call, PodCalls, is_durable, tells_calls
 from automation.runs.list import PROCESS_ENDED, FailedCalls, OpenEvents, fewer
 from automation.runs.record import FAILED, Entry
+from state_storage.system import REAL, System
 
 LOG_SECONDS: Final = 10.0
 LOCAL_LOG_SECONDS: Final = 1.0
@@ -66,18 +64,20 @@ class FunctionLogCollector:
         cursor: ScanCursor,
         now: Callable[[], datetime.datetime],
         keep: Callable[[FunctionId, Iterable[Call]], None],
+        system: System = REAL,
     ) -> None:
+        self._system = system
         self._keep = keep
         self._kept_at: dict[FunctionId, float] = {}
         self._logs = logs
         self._store = store
         self._record = record
         self._find = find
-        self._turn = ReplicaTurn(cursor, now, TURN)
+        self._turn = ReplicaTurn(cursor, now, TURN, system)
         self._pods: dict[str, _Pod] = {}
         self._events = defaultdict[FunctionId, OpenEvents](OpenEvents)
-        self._readers = ThreadPoolExecutor(_READERS, thread_name_prefix="pod-log")
-        self._lock = threading.Lock()
+        self._readers = system.executor(_READERS, "pod-log")
+        self._lock = system.lock()
 
     def round(self, ended: Callable[[], bool] = lambda: False) -> int:
         """Read the new lines of all pods, and return the number of pods.
@@ -117,12 +117,14 @@ class FunctionLogCollector:
                 state, ends = self._find(function), self._ends(function, own)
                 for pod in own:
                     name = pod["metadata"]["name"]
-                    reader = PodReader(self._logs, name, revision_of(state, pod), ends.get(name, 0))
-                    self._pods[name] = _Pod(name, function, self._events[function], reader)
+                    reader = PodReader(
+                        self._logs, name, revision_of(state, pod), ends.get(name, 0), self._system
+                    )
+                    self._pods[name] = _Pod(name, function, self._events[function], reader, self._system)
 
     def _ends(self, function: FunctionId, pods: Sequence[Json]) -> Mapping[str, int]:
         """Return the time of the last kept line by pod; most have written in the last hour, or are new."""
-        now = time.time_ns()
+        now = now_ns(self._system)
         begun = min(_nanoseconds(pod["metadata"]["creationTimestamp"]) for pod in pods)
         ends: Mapping[str, int] = {}
         if self._store is None:
@@ -135,7 +137,7 @@ class FunctionLogCollector:
 
     def _keep_calls(self, *, now: bool = False) -> None:
         """Store the calls of functions whose time has come."""
-        recent = time.monotonic() - CALLS_SECONDS
+        recent = self._system.monotonic() - CALLS_SECONDS
         self._kept_at = {function: at for function, at in self._kept_at.items() if at > recent}
         by_function = defaultdict[FunctionId, list[_Pod]](list)
         for pod in (pod for pod in self._pods.values() if pod.calls):
@@ -149,7 +151,7 @@ class FunctionLogCollector:
                     _clearing([pod.calls.clear for pod in pods]),
                 ):
                     self._keep(function, [call for pod in pods for call in pod.calls.calls()])
-                    self._kept_at[function] = time.monotonic()
+                    self._kept_at[function] = self._system.monotonic()
 
         map_in_context(self._readers, keep, by_function)
 
@@ -188,7 +190,10 @@ def _clearing(clear: Iterable[Callable[[], None]]) -> Iterator[None]:
 class _Pod:
     """What was read of a pod's log, and waits to be stored."""
 
-    def __init__(self, name: str, function: FunctionId, events: OpenEvents, reader: PodReader) -> None:
+    def __init__(
+        self, name: str, function: FunctionId, events: OpenEvents, reader: PodReader, system: System
+    ) -> None:
+        self._system = system
         self.function = function
         self.failed: list[Entry] = []
         self.calls = PodCalls(reader.revision)
@@ -225,7 +230,7 @@ class _Pod:
 
     def flush(self, store: KeptLogs | None, *, now: bool = False) -> None:
         """Store the lines if it is time."""
-        due = self._lines and self._lines[0].at <= time.time_ns() - FLUSH_SECONDS * SECOND
+        due = self._lines and self._lines[0].at <= now_ns(self._system) - FLUSH_SECONDS * SECOND
         if self._lines and (now or due or self.is_leaving or self._characters > FLUSH_CHARACTERS):
             with (
                 Isolated("log lines cannot be stored", kl_function=str(self.function)),

@@ -4,7 +4,6 @@ import datetime
 import json
 import logging
 from collections.abc import Iterable, Iterator
-from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, fields, replace
 from itertools import groupby, islice
 from typing import Any, Final, NamedTuple
@@ -14,6 +13,7 @@ from automation.events import model
 from automation.events.model import Event, FunctionId
 from automation.functions.state import Build, BuildStatus, BuiltImage, FunctionState
 from automation.ports import ByteStream, Objects
+from state_storage.system import REAL, System
 
 # Statuses of builds, as lists and the REST API have them.
 
@@ -240,9 +240,9 @@ _THREADS: Final = 8
 class Archive:
     """Archive of builds. Every method but `close` raises DependencyUnavailable."""
 
-    def __init__(self, objects: Objects) -> None:
+    def __init__(self, objects: Objects, system: System = REAL) -> None:
         self.objects = objects
-        self._threads = ThreadPoolExecutor(_THREADS, thread_name_prefix="entries")
+        self._threads = system.executor(_THREADS, "entries")
 
     def put(self, *kept: Entry) -> None:
         """Store entries and their index keys."""

@@ -26,6 +26,7 @@ from automation.functions.state import Build, BuildStatus, FunctionState
 from automation.ports import LiveLogs, Tracer
 from automation.source import image_layers
 from automation.threads import BoundedExecutor
+from state_storage.system import REAL, System
 
 _LOG: Final = logging.getLogger(__name__)
 
@@ -52,7 +53,10 @@ class UpdateObserver(Protocol):
 class BuildRecorder:
     """Archives builds and their logs; `clock` returns the time with a time zone."""
 
-    def __init__(self, archive: Archive, live: LiveLogs, clock: Callable[[], datetime.datetime]) -> None:
+    def __init__(
+        self, archive: Archive, live: LiveLogs, clock: Callable[[], datetime.datetime], system: System = REAL
+    ) -> None:
+        self._system = system
         self._archive = archive
         self._live = live
         self._clock = clock
@@ -92,7 +96,11 @@ class BuildRecorder:
     def _keep_log(self, entry: Entry, state: FunctionState) -> None:
         found = self._live.open(entry.job_name, follow=False)
         # A Job that only replaces code may end before its node has told of its begin, and has no log yet.
-        log = read_tail(found.stream, MAX_LOG_BYTES, seconds=LOG_SECONDS).body() if found else b""
+        log = (
+            read_tail(found.stream, MAX_LOG_BYTES, seconds=LOG_SECONDS, system=self._system).body()
+            if found
+            else b""
+        )
         if found or state.reuse:
             self._archive.put_log(entry, log or _told(state))
 
@@ -261,12 +269,14 @@ class Builds:
         state_of: Callable[[FunctionId], FunctionState],
         *,
         max_followers: int = MAX_FOLLOWERS,
+        system: System = REAL,
     ) -> None:
+        self._system = system
         self._archive = archive
         self._live = live
         self._state_of = state_of
-        self._readers = BoundedExecutor()
-        self._logs = OpenLogs(max_followers)
+        self._readers = BoundedExecutor(system=system)
+        self._logs = OpenLogs(max_followers, system)
 
     async def list(self, query: Query) -> list[Entry]:
         """Return builds, latest request first."""
@@ -287,7 +297,9 @@ class Builds:
             kept = self._archive.reload(entry)  # by its Job, because ids may repeat
             return self._present(kept) if kept else None
 
-        return self._logs.open(LogFollower(entry, self._archive, self._live, look, after=after))
+        return self._logs.open(
+            LogFollower(entry, self._archive, self._live, look, after=after, system=self._system)
+        )
 
     def close(self) -> None:
         """Close all open logs; the archive and the clients for live logs stay open."""
@@ -329,7 +341,7 @@ class Builds:
         stream = kept or (live.stream if live else None)
         if stream is None:
             return ""
-        return read_tail(stream, PREVIEW_BYTES, seconds=PREVIEW_SECONDS).text()
+        return read_tail(stream, PREVIEW_BYTES, seconds=PREVIEW_SECONDS, system=self._system).text()
 
 
 def _may_match(build: Listed | Entry, query: Query) -> bool:

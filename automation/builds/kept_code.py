@@ -16,6 +16,7 @@ from automation.source.build_context import SPOOL_BYTES
 from automation.source.code import Code
 from automation.threads import BoundedExecutor
 from components import naming
+from state_storage.system import REAL, System
 
 _SUFFIX: Final = ".tar.gz"
 _LOG: Final = logging.getLogger(__name__)
@@ -140,13 +141,14 @@ class CodeArchive:
         store: SourceStore,
         recorded: Callable[[FunctionId], FunctionState],
         settings: AutomationSettings,
+        system: System = REAL,
     ) -> None:
         self._store = store
         self._recorded = recorded
         self._settings = settings
         self.limit_bytes = settings.source_limits.archive_bytes
         """Largest size of an archive."""
-        self._readers = BoundedExecutor(MOVED, _WAITING, "archives are being moved")
+        self._readers = BoundedExecutor(MOVED, _WAITING, "archives are being moved", system)
 
     def place(self, function: FunctionId, sha256: str) -> Source:
         """Return the location for an archive with this digest, stored or not."""

@@ -5,10 +5,9 @@ Each call reads one piece, so a slow client needs no more memory than a fast one
 
 import asyncio
 import re
-import time
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator
-from concurrent.futures import Future, ThreadPoolExecutor
+from concurrent.futures import Executor, Future
 from dataclasses import dataclass, field
 from typing import Final, Generic, NamedTuple, Protocol, TypeVar
 
@@ -16,6 +15,7 @@ from automation.builds.archive import Archive, Entry
 from automation.errors import DependencyUnavailable, PlatformError, Saturated
 from automation.ports import ByteStream, LiveLogs
 from monitor.build_log import MASK, clean
+from state_storage.system import REAL, System
 
 # Splits a build's log into numbered lines, and masks secrets.
 #
@@ -130,14 +130,14 @@ class LogFollower:
         look: Callable[[], Entry | None],
         *,
         after: int = 0,
-        sleep: Callable[[float], None] = time.sleep,
+        system: System = REAL,
     ) -> None:
         self._entry = entry
         self._archive = archive
         self._live = live
         self._look = look
         self._last = after
-        self._sleep = sleep
+        self._system = system
         self._stream: ByteStream | None = None
         self._lines = Lines()
         self._complete = False
@@ -214,14 +214,14 @@ class LogFollower:
         return self._nothing()
 
     def _await_outcome(self) -> Piece:
-        now = time.monotonic()
+        now = self._system.monotonic()
         self._ended_at = self._ended_at or now
         if now - self._ended_at > OUTCOME_SECONDS:
             return Piece(ended=self._entry)
         return self._nothing()
 
     def _nothing(self) -> Piece:
-        self._sleep(PAUSE_SECONDS)
+        self._system.sleep(PAUSE_SECONDS)
         return Piece()
 
     def _let_go(self) -> None:
@@ -249,7 +249,7 @@ class Reading(Protocol[_Part_co]):
 class Log(Generic[_T]):
     """An open log. For one event loop; the caller must call `close`."""
 
-    def __init__(self, following: Reading[_T], pool: ThreadPoolExecutor, release: Callable[[], None]) -> None:
+    def __init__(self, following: Reading[_T], pool: Executor, release: Callable[[], None]) -> None:
         self._following = following
         self._pool = pool
         self._release = release
@@ -278,9 +278,9 @@ class Log(Generic[_T]):
 class OpenLogs:
     """The logs that are being read, each in a thread. For one event loop."""
 
-    def __init__(self, most: int = MAX_FOLLOWERS) -> None:
+    def __init__(self, most: int = MAX_FOLLOWERS, system: System = REAL) -> None:
         self._most = most
-        self._threads = ThreadPoolExecutor(most, thread_name_prefix="follower")
+        self._threads = system.executor(most, "follower")
         self._open: set[Reading[object]] = set()
 
     def open(self, reading: Reading[_T]) -> Log[_T]:
@@ -336,15 +336,15 @@ def _size(line: Line) -> int:
     return len(line.text.encode()) + 1
 
 
-def read_tail(stream: ByteStream, limit: int, *, seconds: float) -> Tail:
+def read_tail(stream: ByteStream, limit: int, *, seconds: float, system: System = REAL) -> Tail:
     """Read a log for at most `seconds`, close it, and return its last `limit` bytes.
 
     Raises DependencyUnavailable.
     """
     lines, tail = Lines(), Tail(limit=limit)
-    deadline = time.monotonic() + seconds
+    deadline = system.monotonic() + seconds
     try:
-        while (piece := stream.read()) and time.monotonic() < deadline:
+        while (piece := stream.read()) and system.monotonic() < deadline:
             tail.add(lines.feed(piece))
     finally:
         stream.close()

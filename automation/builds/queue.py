@@ -10,7 +10,6 @@ began.
 import contextlib
 import datetime
 import logging
-import threading
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass, replace
 from typing import Any, Final
@@ -23,6 +22,7 @@ from automation.periodic_tasks import Isolated
 from automation.ports import Admissions, BuildObserver, Reservation
 from automation.settings import Limits
 from components.manifests import kaniko
+from state_storage.system import REAL, System
 
 # Reads the environment's build queue from the Jobs in the cluster.
 #
@@ -175,12 +175,16 @@ class BuildSlots:
     """
 
     def __init__(
-        self, observer: BuildObserver, queue: BuildQueueReader, clock: Callable[[], datetime.datetime]
+        self,
+        observer: BuildObserver,
+        queue: BuildQueueReader,
+        clock: Callable[[], datetime.datetime],
+        system: System = REAL,
     ) -> None:
         self._observer = observer
         self._queue = queue
         self._clock = clock
-        self._lock = threading.Lock()
+        self._lock = system.lock()
 
     @contextlib.contextmanager
     def reserved(

@@ -6,7 +6,6 @@ import dataclasses
 import datetime
 import fcntl
 import json
-import uuid
 from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager
 from dataclasses import dataclass
@@ -36,6 +35,7 @@ from automation.dead_letters.letters import (
 )
 from automation.errors import InvalidEvent
 from automation.events.http_binding import STRUCTURED, TRACE, is_structured
+from state_storage.system import REAL, System
 
 # Dead letters as files in one folder: the store of the local platform.
 #
@@ -62,13 +62,14 @@ class FolderSettings:
 class FolderLetters:
     """See Letters. A letter is stored once its file exists."""
 
-    def __init__(self, settings: FolderSettings) -> None:
+    def __init__(self, settings: FolderSettings, system: System = REAL) -> None:
         self._settings = settings
+        self._system = system
 
     async def put(self, message: Message) -> None:
-        now = datetime.datetime.now(datetime.UTC)
+        now = self._system.now()
         document = {"received": now.isoformat(), "event": _event(message)}
-        name = f"{now:%Y%m%dT%H%M%S.%f}-{uuid.uuid4().hex[:8]}.json"
+        name = f"{now:%Y%m%dT%H%M%S.%f}-{self._system.uuid().hex[:8]}.json"
         staging = self._settings.folder / f".{name}"
         try:
             staging.write_text(json.dumps(document))

@@ -32,6 +32,7 @@ from automation.dead_letters.views import (
     detail,
     replay,
 )
+from state_storage.system import REAL, System
 
 MAX_HELD_BYTES: Final = 16 * 1024 * 1024
 """Maximum size of the bodies in memory at one time; further letters wait for the next call."""
@@ -140,7 +141,8 @@ class Group:
 class DeadLetterManager:
     """Manages dead letters. Only one call at a time has access to them, across all processes."""
 
-    def __init__(self, sessions: QueueSessions, rules: Rules, counts: Counts) -> None:
+    def __init__(self, sessions: QueueSessions, rules: Rules, counts: Counts, system: System = REAL) -> None:
+        self._system = system
         self._sessions = sessions
         self._rules = rules
         self._counts = counts
@@ -173,7 +175,7 @@ class DeadLetterManager:
 
     async def list(self, place: DeadLetterQueue, query: Query, *, after: str = "") -> dict[str, Any]:
         """Return a page of letters as JSON, oldest first; `after` is `next` of the previous page."""
-        now = _now()
+        now = self._system.now()
         found: builtins.list[StoredLetter] = []
 
         def note(message: Message) -> Visit:
@@ -201,7 +203,7 @@ class DeadLetterManager:
             held, _ = await session.look(self._picking(Query(wanted={"letter": letter}, count=1)))
         if not held:
             return None
-        return detail(held[0].message, self._describe(held[0].message), _now())
+        return detail(held[0].message, self._describe(held[0].message), self._system.now())
 
     async def replay(
         self, place: DeadLetterQueue, query: Query, *, admit: Admit = _admit_all, force: bool = False
@@ -224,7 +226,7 @@ class DeadLetterManager:
         One event may have ended its receiver during the others. So of letters whose receiver broke off, each
         receiver gets one at a time.
         """
-        now = _now()
+        now = self._system.now()
         broken_off: set[str] = set()
 
         def is_due(kept: StoredLetter) -> bool:
@@ -290,7 +292,7 @@ class DeadLetterManager:
         return None
 
     def _picking(self, query: Query) -> Callable[[Message], Visit]:
-        now = _now()
+        now = self._system.now()
         return self._holding(lambda kept: query.matches(kept, now), query.count)
 
     def _holding(self, wanted: Callable[[StoredLetter], bool], count: int) -> Callable[[Message], Visit]:
@@ -315,7 +317,3 @@ class DeadLetterManager:
 def _position(kept: StoredLetter) -> str:
     """Return the sort key of a letter: reading a queue may change its order."""
     return f"{kept.kept_at.astimezone(datetime.UTC).isoformat() if kept.kept_at else ''}_{kept.id}"
-
-
-def _now() -> datetime.datetime:
-    return datetime.datetime.now(datetime.UTC)

@@ -8,9 +8,7 @@ replicas return equal lists.
 import datetime
 import json
 import logging
-import threading
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, replace
 from itertools import islice
 from typing import Any, Final
@@ -22,6 +20,7 @@ from automation.functions.state import FunctionState
 from automation.functions.status import status_of
 from automation.ports import DeploymentEngine, Listed
 from components import naming
+from state_storage.system import REAL, System
 
 DEFAULT_LIMIT: Final = 30
 MAX_LIMIT: Final = 100
@@ -67,19 +66,22 @@ class Page:
 class FunctionList:
     """Lists functions. Thread-safe."""
 
-    def __init__(self, engine: DeploymentEngine, clock: Callable[[], datetime.datetime]) -> None:
+    def __init__(
+        self, engine: DeploymentEngine, clock: Callable[[], datetime.datetime], system: System = REAL
+    ) -> None:
+        self._system = system
         self._engine = engine
         self._clock = clock
         self._known: dict[str, tuple[str, str]] = {}
         """Version mark and JSON summary by stack."""
-        self._lock = threading.Lock()
+        self._lock = system.lock()
 
     def page(self, query: Query) -> Page:
         """Return one page. Raises DependencyUnavailable."""
         stacks = self._engine.listed(naming.stack_prefix(query.third_party_id), query.after)
         found: list[dict[str, Any]] = []
         listed, read, last = 0, 0, ""
-        with ThreadPoolExecutor(_READERS, thread_name_prefix="directory") as pool:
+        with self._system.executor(_READERS, "directory") as pool:
             while part := list(islice(stacks, min(max(query.limit, _READERS), MAX_READ))):
                 known = [self._remembered(stack) for stack in part]
                 read += known.count(None)
@@ -163,10 +165,12 @@ def summary(state: FunctionState) -> dict[str, Any]:
     }
 
 
-def states(engine: DeploymentEngine, names: Sequence[str], wanted: int) -> Iterator[FunctionState | None]:
+def states(
+    engine: DeploymentEngine, names: Sequence[str], wanted: int, system: System = REAL
+) -> Iterator[FunctionState | None]:
     """Yield the `state_in` each stack; about as many as are `wanted` are read at a time."""
     together = max(wanted, _READERS)
-    with ThreadPoolExecutor(_READERS, thread_name_prefix="directory") as pool:
+    with system.executor(_READERS, "directory") as pool:
         for begin in range(0, len(names), together):
             yield from pool.map(lambda name: state_in(engine, name), names[begin : begin + together])
 

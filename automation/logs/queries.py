@@ -1,10 +1,7 @@
 """Logs of functions: of one over all its pods, and of an event's way through several."""
 
-import threading
-import time
 from collections import defaultdict
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, replace
 from itertools import islice
 from typing import Any, Final, NamedTuple
@@ -20,12 +17,14 @@ from automation.logs.sources import (
     KeptLines,
     PodLogs,
     PodReader,
+    now_ns,
     restarts_of,
     revision_named,
     revision_of,
 )
 from automation.threads import BoundedExecutor
 from components import naming
+from state_storage.system import REAL, System
 
 # Merges the logs of a function's pods, also of those that are gone, and with `follow` of those to come.
 #
@@ -90,12 +89,14 @@ class FunctionLog:
         recorded: Callable[[FunctionId], FunctionState],
         query: Query,
         kept: KeptLines | None = None,
+        system: System = REAL,
     ) -> None:
+        self._system = system
         self._logs = logs
         self._function = function
         self._recorded = recorded
         self._query = query
-        began = time.time_ns() - query.since_seconds * SECOND if query.since_seconds else 0
+        began = now_ns(self._system) - query.since_seconds * SECOND if query.since_seconds else 0
         self._since = query.after or began
         self._tail = 0 if query.after else query.tail
         self._kept = kept
@@ -112,7 +113,7 @@ class FunctionLog:
         self._any: bool | None = None
         self._pause = 0.0
         self._failures = 0
-        self._closed = threading.Event()
+        self._closed = system.event()
 
     def read(self) -> Part:
         """Wait for the next part and return it. Raises DependencyUnavailable."""
@@ -141,7 +142,7 @@ class FunctionLog:
             return
         since = max((self._since, *self._ends.values()))
         tail = 0 if self._ends else self._tail or (0 if self._since else USUAL_LINES)
-        latest = time.time_ns() - UNKEPT_SECONDS * SECOND
+        latest = now_ns(self._system) - UNKEPT_SECONDS * SECOND
         for line in self._kept.lines(self._function, since, tail):
             self._ends[line.pod] = line.at
             if line.revision is None:
@@ -169,14 +170,14 @@ class FunctionLog:
 
     def _state(self) -> FunctionState | None:
         """Return the function's record; while it cannot be read, lines come without their revision."""
-        if time.monotonic() < self._no_state_until:
+        if self._system.monotonic() < self._no_state_until:
             return None
         try:
             return self._recorded(self._function)
         except PlatformError:
             if self._query.revision:
                 raise
-            self._no_state_until = time.monotonic() + UNREAD_SECONDS
+            self._no_state_until = self._system.monotonic() + UNREAD_SECONDS
             return None
 
     def _round(self) -> Part:
@@ -188,13 +189,13 @@ class FunctionLog:
             missing = f"earlier ones: {error.message}"  # the iterator has ended with that
         if piece:
             return Part(lines=tuple(piece), unread=missing)
-        began, pods = time.monotonic(), self._present()
+        began, pods = self._system.monotonic(), self._present()
         complete, more, unread = self._read_pods(pods)
         ended = not (self._query.follow or more)
         self._held.sort(key=lambda line: (line.at, line.pod))
         told = [line for line in self._held if ended or line.at <= complete]
         self._held = self._held[len(told) :]
-        took = time.monotonic() - began
+        took = self._system.monotonic() - began
         self._pause = (
             0.0 if more else max(PAUSE_SECONDS * max(1.0, len(pods) / 2), min(REST * took, LONGEST_PAUSE))
         )
@@ -209,7 +210,7 @@ class FunctionLog:
         Return the time up to which they are complete, whether there are more already, and which pods cannot
         be read, once. Raises DependencyUnavailable if none can.
         """
-        complete, more, now = time.time_ns(), False, time.monotonic()
+        complete, more, now = now_ns(self._system), False, self._system.monotonic()
         errors: dict[str, PlatformError] = {}
         for name, restarts in pods.items():
             if self._unread.get(name, now) > now:
@@ -227,7 +228,7 @@ class FunctionLog:
         self._tail = 0
         new = [f"{name}: {error.message}" for name, error in errors.items() if name not in self._unread]
         waiting = {name: at for name, at in self._unread.items() if name in pods and at > now}
-        self._unread = {**waiting, **dict.fromkeys(errors, time.monotonic() + UNREAD_SECONDS)}
+        self._unread = {**waiting, **dict.fromkeys(errors, self._system.monotonic() + UNREAD_SECONDS)}
         return complete, more, "; ".join(new)
 
     def _present(self) -> dict[str, int]:
@@ -244,7 +245,7 @@ class FunctionLog:
             if self._is_wanted(name, revision):
                 found[name] = restarts_of(pod)
                 since = max(self._since, self._ends.get(name, 0))
-                self._pods.setdefault(name, PodReader(self._logs, name, revision, since))
+                self._pods.setdefault(name, PodReader(self._logs, name, revision, since, self._system))
         self._pods = {name: self._pods[name] for name in found}
         return found
 
@@ -282,16 +283,21 @@ class FunctionLogs:
     """Opens logs of functions, for at most MAX_FOLLOWERS readers at a time. For one event loop."""
 
     def __init__(
-        self, logs: PodLogs, recorded: Callable[[FunctionId], FunctionState], kept: KeptLines
+        self,
+        logs: PodLogs,
+        recorded: Callable[[FunctionId], FunctionState],
+        kept: KeptLines,
+        system: System = REAL,
     ) -> None:
+        self._system = system
         self._logs = logs
         self._recorded = recorded
         self._kept = kept
-        self._open = OpenLogs()
+        self._open = OpenLogs(system=system)
 
     def open(self, function: FunctionId, query: Query) -> Log[Part]:
         """Return a function's log, which the caller closes. Raises Saturated."""
-        log = FunctionLog(self._logs, function, self._recorded, query, self._kept)
+        log = FunctionLog(self._logs, function, self._recorded, query, self._kept, self._system)
         return self._open.open(EventLog(log, query.event, query.until) if query.event else log)
 
     def close(self) -> None:
@@ -336,11 +342,14 @@ class CorrelatedLines:
 class CorrelatedLogs:
     """Searches logs. For one event loop."""
 
-    def __init__(self, logs: PodLogs, kept: KeptLines, directory: FunctionList) -> None:
+    def __init__(
+        self, logs: PodLogs, kept: KeptLines, directory: FunctionList, system: System = REAL
+    ) -> None:
+        self._system = system
         self._logs = logs
         self._kept = kept
         self._directory = directory
-        self._searches = BoundedExecutor(_SEARCHES, _MAX_WAITING, "searches in logs are under way")
+        self._searches = BoundedExecutor(_SEARCHES, _MAX_WAITING, "searches in logs are under way", system)
 
     async def find(self, correlation_id: str, since: int, until: int) -> CorrelatedLines:
         """Return the lines between two times in nanoseconds. Raises DependencyUnavailable, Saturated."""
@@ -351,7 +360,7 @@ class CorrelatedLogs:
         self._searches.close()
 
     def _find(self, correlation_id: str, since: int, until: int) -> CorrelatedLines:
-        end, unkept = time.monotonic() + SECONDS, time.time_ns() - UNKEPT_SECONDS * SECOND
+        end, unkept = self._system.monotonic() + SECONDS, now_ns(self._system) - UNKEPT_SECONDS * SECOND
         pods = defaultdict[FunctionId, list[Mapping[str, Any]]](list)
         for pod in self._logs.pods(None) if until > unkept else ():
             pods[FunctionId.labelled(pod)].append(pod)
@@ -367,11 +376,11 @@ class CorrelatedLogs:
 
         def search(one: FunctionId) -> tuple[list[Step], bool]:
             near = dict[tuple[int, str, str], PodLine]()
-            complete = time.monotonic() < end
+            complete = self._system.monotonic() < end
             try:
                 for piece in pieces(one) if complete else ():
                     near |= {(line.at, line.pod, line.text): line for line in piece}
-                    complete = time.monotonic() < end
+                    complete = self._system.monotonic() < end
                     if not complete:
                         break
             except PlatformError as error:
@@ -380,7 +389,7 @@ class CorrelatedLogs:
             lines = correlated((near[key] for key in sorted(near)), correlation_id)
             return [Step(one, line) for line in lines], complete
 
-        with ThreadPoolExecutor(_READERS, thread_name_prefix="event-way") as pool:
+        with self._system.executor(_READERS, "event-way") as pool:
             found = list(pool.map(search, {*self._directory.ids(), *pods}))
         if errors and not any(part for part, _ in found):
             raise errors[0]
@@ -390,7 +399,10 @@ class CorrelatedLogs:
 
     def _present(self, pod: Mapping[str, Any], since: int) -> list[PodLine]:
         """Return the lines of a pod after a time."""
-        reader, found = PodReader(self._logs, pod["metadata"]["name"], None, since), list[PodLine]()
+        reader, found = (
+            PodReader(self._logs, pod["metadata"]["name"], None, since, self._system),
+            list[PodLine](),
+        )
         for _ in range(_PIECES):
             lines, more = reader.read(restarts_of(pod))
             found += lines

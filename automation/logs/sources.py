@@ -5,7 +5,6 @@ import contextlib
 import datetime
 import gzip
 import re
-import time
 from collections.abc import Iterator, Mapping, Sequence
 from itertools import groupby, takewhile
 from typing import Any, Final, NamedTuple, Protocol, Self
@@ -18,6 +17,7 @@ from automation.logs.lines import SECOND, PodLine
 from automation.logs.records import LineCleaner, is_record_fragment
 from automation.ports import Objects
 from components.manifests.function import NUMBER
+from state_storage.system import REAL, System
 
 # Reads the log of a pod, piece by piece and over restarts of its container.
 
@@ -57,7 +57,10 @@ class PodLogs(Protocol):
 class PodReader:
     """Read position in a pod's log; it begins after the time `last`, in nanoseconds since 1970."""
 
-    def __init__(self, logs: PodLogs, name: str, revision: int | None, last: int) -> None:
+    def __init__(
+        self, logs: PodLogs, name: str, revision: int | None, last: int, system: System = REAL
+    ) -> None:
+        self._system = system
         self._logs = logs
         self._name = name
         self.revision = revision
@@ -93,7 +96,7 @@ class PodReader:
             if not 0 < data.count(b"\n") == asked < needed:
                 break
             asked = needed
-        full, stamped = len(data) >= limit, list(_stamped(data))
+        full, stamped = len(data) >= limit, list(_stamped(data, now_ns(self._system)))
         # A tail counts records, so it may start inside a long error report, where no mask would be applied.
         records = sum(1 + len(text) // MAX_LINE_BYTES for _, text in stamped)
         is_cut = tail and (full or records >= asked)
@@ -122,6 +125,11 @@ class PodReader:
         return printed and printed + b"\n"
 
 
+def now_ns(system: System) -> int:
+    """Return the current time in nanoseconds since 1970, as log lines have it."""
+    return int(system.time() * SECOND)
+
+
 def restarts_of(pod: Json) -> int:
     """Return the number of restarts of a pod's container."""
     status = pod.get("status", {})
@@ -144,7 +152,7 @@ def revision_named(state: FunctionState, name: str | None) -> int | None:
     return next(known, None if newest.revision else newest.number)
 
 
-def _stamped(data: bytes) -> Iterator[tuple[int, bytes]]:
+def _stamped(data: bytes, now: int) -> Iterator[tuple[int, bytes]]:
     """Yield complete lines with their times; an incomplete last line is left for the next read.
 
     The container runtime stores a long line as several records. The kubelet selects records, not lines, and
@@ -154,7 +162,7 @@ def _stamped(data: bytes) -> Iterator[tuple[int, bytes]]:
     lines = [_split_timestamp(line) for line in data.split(b"\n")[:-1]]
     if lines and lines[0]:
         following = lines[1] if len(lines) > 1 else None
-        if lines[0][0] > (following[0] + SECOND if following else time.time_ns() + _CLOCK_SKEW):
+        if lines[0][0] > (following[0] + SECOND if following else now + _CLOCK_SKEW):
             del lines[0]
     return filter(None, lines)
 
@@ -228,7 +236,8 @@ class _Chunk(NamedTuple):
 class KeptLogs:
     """See KeptLines."""
 
-    def __init__(self, objects: Objects) -> None:
+    def __init__(self, objects: Objects, system: System = REAL) -> None:
+        self._system = system
         self._objects = objects
 
     def put(self, function: FunctionId, lines: Sequence[PodLine]) -> None:
@@ -271,7 +280,7 @@ class KeptLogs:
         return {chunk.pod: chunk.last for chunk in self._chunks(function, since)}
 
     def _last(self, function: FunctionId, since: int, count: int) -> list[PodLine]:
-        now, found = time.time_ns(), list[PodLine]()
+        now, found = now_ns(self._system), list[PodLine]()
         for back in (HOUR, DAY, now):  # a listing begins with the oldest, and most readers want the newest
             chunks = list(self._chunks(function, max(since, now - back)))
             if len(chunks) >= _ENOUGH or now - back <= since:

@@ -2,6 +2,7 @@
 
 from dataclasses import replace
 from itertools import pairwise
+from unittest.mock import Mock
 
 from hypothesis import given
 from hypothesis import strategies as st
@@ -10,6 +11,7 @@ from automation.builds.archive import Archive, entry_of
 from automation.builds.logs import LOOKS, MAX_FAILURES, MAX_LINE_BYTES, Lines, LogFollower, Tail
 from automation.errors import DependencyUnavailable
 from automation.ports import LiveLog
+from state_storage.system import REAL
 from tests.automation import worlds
 from tests.automation.memory import MemoryLogs, MemoryObjects, MemoryStream
 from tests.automation.tables import cases, refused
@@ -84,7 +86,7 @@ def follower(logs, looks, stored=None, after=0, obstacle=""):
         archive.put_log(looks[-1], stored)
     archive.close()
     look = lambda: looks.pop(0) if looks[1:] else looks[0]  # noqa: E731
-    return LogFollower(RUNNING, archive, pods, look, after=after, sleep=lambda seconds: None)
+    return LogFollower(RUNNING, archive, pods, look, after=after, system=Mock(wraps=REAL, sleep=Mock()))
 
 
 def told(reader):

@@ -16,6 +16,7 @@ from automation.logs import queries, sources
 from automation.logs.lines import SECOND, PodLine
 from automation.logs.queries import CorrelatedLogs, FunctionLog, Query
 from automation.logs.sources import HOUR, MINUTE, SPAN, KeptLogs
+from state_storage.system import REAL
 from tests.automation import worlds
 from tests.automation.fakes import BEGAN, KNATIVE, Pods, away
 from tests.automation.logs.test_lines import logged
@@ -126,7 +127,7 @@ def test_a_lost_node_leaves_out_the_lines_of_its_pods_only(pods, monkeypatch):
     assert (texts(first, second), first.unread, second.unread) == (["one", "two"], "a: no route to host", "")
     assert pods.reads["a"] == 1, "it may take long to find out that there is no answer"
     pods.lost.clear()
-    monkeypatch.setattr(queries, "time", Mock(wraps=time, monotonic=lambda: time.monotonic() + 31))
+    monkeypatch.setattr(REAL, "monotonic", lambda: time.monotonic() + 31)
     assert texts(following.read()) == ["lost"]
 
 
@@ -151,10 +152,10 @@ def test_a_kept_line_without_a_revision_gets_that_of_its_pods_name(revisions, po
     assert [line.revision for part in parts for line in part.lines] == [revision]
 
 
-def test_a_log_that_takes_long_to_read_is_read_less_often(pods, monkeypatch):
+def test_a_log_that_takes_long_to_read_is_read_less_often(pods):
     pods.write("a", 1, "one")
     following, times = log(pods, follow=True), iter([0.0, 0.0])
-    monkeypatch.setattr(queries, "time", Mock(wraps=time, monotonic=lambda: next(times, 0.1)))
+    following._system = Mock(wraps=REAL, monotonic=lambda: next(times, 0.1))
     following.read()
     assert following._pause == pytest.approx(2)
 
