@@ -16,7 +16,7 @@ from typing import Any, Final, Protocol
 from automation.errors import DependencyUnavailable, PlatformError
 from automation.events.model import FunctionId
 from automation.functions.pods import Undelivered, failure, undelivered, without_node
-from automation.functions.state import RolloutObserved
+from automation.functions.state import BlockedRoute, RolloutObserved
 from automation.periodic_tasks import Isolated
 from components import naming
 from components.manifests.function import NUMBER, ON, ROLLOUT
@@ -187,7 +187,7 @@ class RolloutObserver:
         if seen.ready:
             return self._reachable(service, seen)
         created = service["status"].get("latestCreatedRevisionName")
-        return _corrected(seen, self.services.pods(created)) if created else seen
+        return _corrected(seen, self.services.pods(created)) if created and not seen.blocked else seen
 
     def _reachable(self, service: Json, seen: RolloutObserved) -> RolloutObserved:
         """Return the status of a revision that Knative calls ready, corrected if nothing reaches it."""
@@ -348,6 +348,25 @@ def observed(service: Json) -> RolloutObserved | None:
         revision=serving,
         failed_since=datetime.datetime.fromisoformat(since) if since else None,
         message=(made if failed else whole).get("message", ""),
+        blocked=_find_blocked_route(service, conditions),
+    )
+
+
+def _find_blocked_route(service: Json, conditions: Mapping[str, Json]) -> BlockedRoute | None:
+    """Return the older revision that keeps traffic from a ready newest one; None if there is none.
+
+    Knative does not update a Route that names a failed or missing revision, even at 0 %. The condition's
+    message quotes one such revision (serving, pkg/reconciler/route/traffic/errors.go).
+    """
+    routes, status = conditions.get("RoutesReady") or {}, service["status"]
+    if routes.get("status") != "False" or conditions.get("ConfigurationsReady", {}).get("status") != "True":
+        return None
+    newest = status.get("latestReadyRevisionName", "")
+    names = (target.get("revisionName", newest) for target in service["spec"].get("traffic") or ())
+    failed = next((name for name in names if name != newest and f'"{name}"' in routes.get("message", "")), "")
+    shares = (one.get("percent") or 0 for one in status.get("traffic") or () if one["revisionName"] == newest)
+    return (
+        BlockedRoute(failed_revision=failed, ready_revision=newest, percent=sum(shares)) if failed else None
     )
 
 

@@ -198,11 +198,7 @@ def function_args(state: FunctionState, deployment: Deployment, settings: Automa
         pending=rollout is not None,
         restarted=state.restarted or 0,
         percent=percent,
-        kept=tuple(
-            (one.number, one.revision)
-            for one in state.deployments
-            if one.configuration.durable and one.revision
-        ),
+        kept=tuple((one.number, one.revision) for one in state.deployments if one.is_tagged),
         stable_revision=stable_revision,
         **_scale(configuration),
         **_resources(configuration),

@@ -18,7 +18,9 @@ from automation.functions import access, held_settings, replies
 from automation.functions.replies import Decision
 from automation.functions.revisions import kept, specified
 from automation.functions.state import (
+    TOO_MANY_FAILED_CALLS,
     ApplyStack,
+    BlockedRoute,
     Deployment,
     FunctionState,
     Rollout,
@@ -79,7 +81,7 @@ def _failing(rollout: Rollout, seen: RolloutObserved) -> str:
         return ""
     if seen.failed_calls * 100 <= limit.percent * seen.calls:
         return ""
-    return f"{seen.failed_calls} of {seen.calls} calls failed, more than {limit.percent} %"
+    return f"{seen.failed_calls} of {seen.calls} {TOO_MANY_FAILED_CALLS} {limit.percent} %"
 
 
 def watched_until(rollout: Rollout) -> datetime.datetime | None:
@@ -124,14 +126,16 @@ def deployed(
     `steps` are its shares of the traffic if they differ from the policy's. A restored deployment gets all of
     the traffic once it is ready. Until then the present one gets none if it has only a share.
 
-    There are no steps with `at_once`, or if the stable revision admits callers that the new one rejects.
+    There are no steps with `at_once`, if the stable revision admits callers that the new one rejects, or if
+    it has failed to start again.
     """
     stable, stable_revision = _stable(state)
     shared = state.rollout is not None and not state.rollout.has_arrived
     policy = deployment.configuration.rollout or transition.policy
     policy = replace(policy, failures=limit_of(deployment, transition.policy))
     at_once = at_once or restoring or access.restricts_access(deployment, state.numbered(stable))
-    steps = () if at_once or not stable else steps or policy.steps
+    is_stable_down = bool(state.rollout and state.rollout.failure and not stable_revision)
+    steps = () if at_once or is_stable_down or not stable else steps or policy.steps
     rollout = Rollout(
         policy=policy,
         percent=0 if restoring and shared and stable_revision else (*steps, WHOLE)[0],
@@ -311,9 +315,12 @@ def observe(transition: Transition) -> Decision:
         return state, ()
     if rollout is not None and seen.at and seen.at < rollout.began_at:
         return state, ()  # of the Service that was there before it was lost, and made again
+    if seen.blocked and (unblocked := _unblock_route(state, seen.blocked, transition.now)) != state:
+        message = f"{seen.blocked.failed_revision} has failed, and is removed from the Route"
+        return unblocked, (ApplyStack(message=message),)
     if rollout is not None and rollout.awaits_stable:
         return _applied(state, _joined(state, rollout, seen, transition.now))
-    if seen.ready and not deployment.revision:
+    if seen.ready and not (deployment.revision and deployment.ready_at):
         deployment = replace(deployment, revision=seen.revision, ready_at=transition.now)
     after = replace(state, deployment=deployment)
     if seen.ready and access.needs_probe(state):
@@ -334,6 +341,31 @@ def observe(transition: Transition) -> Decision:
             else _advanced(after, rollout, seen.ready, at, transition.now)
         )
     return _applied(state, after)
+
+
+def _unblock_route(state: FunctionState, blocked: BlockedRoute, now: datetime.datetime) -> FunctionState:
+    """Return the state whose Route does not name a failed revision.
+
+    If that is the stable revision, the newest one gets all traffic, and there is nothing to roll back to.
+    `public.url` closes a public address until that revision has passed its probe.
+    """
+    deployment, rollout, failed = state.deployment, state.rollout, blocked.failed_revision
+    assert deployment is not None
+    previous = tuple(replace(one, revision="") if one.revision == failed else one for one in state.previous)
+    if rollout is None:
+        return replace(state, previous=previous)
+    # A canary that has its share and waits for a person is not promoted without them.
+    awaits_promotion = (
+        rollout.step_at and not rollout.policy.pause_seconds and blocked.percent == rollout.percent
+    )
+    if rollout.stable_revision != failed or awaits_promotion:
+        return replace(state, previous=previous)
+    return replace(
+        state,
+        previous=previous,
+        deployment=replace(deployment, revision=blocked.ready_revision),
+        rollout=Rollout(policy=rollout.policy, began_at=now),
+    )
 
 
 def _applied(before: FunctionState, after: FunctionState) -> Decision:

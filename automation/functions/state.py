@@ -199,6 +199,10 @@ class Author:
     commit: Commit | None = None
 
 
+TOO_MANY_FAILED_CALLS: Final = "calls failed, more than"
+"""Part of the `failure` of a deployment that was abandoned although its instances run."""
+
+
 @dataclass(frozen=True, kw_only=True)
 class Deployment:
     """One deployment of a function."""
@@ -220,7 +224,7 @@ class Deployment:
     """Reason that the sender gave; empty: none."""
     configuration: Configuration = PLAIN
     revision: str = ""
-    """Name of the Knative revision; empty: not ready yet."""
+    """Name of the Knative revision; empty: not ready yet, or Knative reports it as failed."""
     ready_at: datetime.datetime | None = None
     """Time when the revision was first observed ready."""
     failure: str = ""
@@ -229,6 +233,15 @@ class Deployment:
     """Origin of the image; None: recorded by an older version."""
     architecture: str = ""
     """CPU architecture of the function's nodes; empty: any."""
+
+    @property
+    def is_tagged(self) -> bool:
+        """Whether the Route names its revision, so that durable runs can finish on it.
+
+        A revision whose instances do not start is left out, because it would block all updates of the Route.
+        """
+        is_running = not self.failure or TOO_MANY_FAILED_CALLS in self.failure
+        return bool(self.configuration.durable and self.revision and is_running)
 
     def runs_as(self, other: "Deployment") -> bool:
         """Whether both run the same: image, handler and configuration.
@@ -682,6 +695,17 @@ class TombstoneExpired:
 
 
 @dataclass(frozen=True, kw_only=True)
+class BlockedRoute:
+    """A Route that Knative does not update, because it names an older revision that has failed."""
+
+    failed_revision: str
+    ready_revision: str
+    """Name of the newest revision, which is ready."""
+    percent: int
+    """Share of the traffic that the newest revision has."""
+
+
+@dataclass(frozen=True, kw_only=True)
 class RolloutObserved:
     """Observed status of a function's Knative Service, once Knative has processed the deployment."""
 
@@ -697,6 +721,7 @@ class RolloutObserved:
     """Whether it has failed in a way that no restart mends."""
     cut_off: bool = False
     """Whether it is not ready only because nothing reaches it, which no other revision mends."""
+    blocked: BlockedRoute | None = None
     unprotected: bool = False
     """Whether it has failed the probe of its public address."""
     message: str = ""

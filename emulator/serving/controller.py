@@ -81,7 +81,13 @@ class ServiceController:
     def _configuration(self, ksvc: Json, revisions: dict[str, Json]) -> Json:
         configuration = self._ensure(CONFIGURATION, configuration_of(ksvc))
         latest, error = self._latest(configuration, revisions)
-        ready = [name for name, revision in _by_generation(revisions) if is_true(revision, "Ready")]
+        # As in Knative, the latest ready revision never goes back to an older one, even if it fails.
+        current = configuration.get("status", {}).get("latestReadyRevisionName")
+        ready = [
+            name
+            for name, revision in _by_generation(revisions)
+            if name == current or is_true(revision, "Ready")
+        ]
         status = configuration_status(configuration, latest, ready[-1] if ready else None, error=error)
         return self._store.update_status(CONFIGURATION, *key(configuration), status)
 
@@ -109,13 +115,13 @@ class ServiceController:
     ) -> tuple[Json, Sequence[Target]]:
         route = self._ensure(ROUTE, route_of(ksvc))
         namespace, name = key(route)
-        ready = {revision: is_true(obj, "Ready") for revision, obj in revisions.items()}
+        ready = {each: condition(obj, "Ready").get("status", "Unknown") for each, obj in revisions.items()}
         latest_ready = configuration["status"].get("latestReadyRevisionName")
         failed = condition(configuration, "Ready").get("status") == "False"
         targets, assigned = resolve_targets(route["spec"]["traffic"], latest_ready, ready, failed=failed)
         if assigned.status != "True":
             # As in Knative, traffic stays on the old targets until the new ones are ready.
-            targets = _routed(route, ready)
+            targets = _routed(route, revisions)
         traffic = [self._traffic(target, namespace, name) for target in targets]
         status = route_status(route, traffic, assigned, self._url_of(name, namespace))
         return self._store.update_status(ROUTE, namespace, name, status), targets
@@ -150,12 +156,12 @@ class ServiceController:
                 self._store.delete(REVISION, configuration["metadata"]["namespace"], name)
 
 
-def _routed(route: Json, ready: Mapping[str, bool]) -> list[Target]:
+def _routed(route: Json, revisions: Mapping[str, Json]) -> list[Target]:
     """Return the last traffic targets that still exist."""
     return [
         Target(entry["revisionName"], entry["percent"], entry["latestRevision"], entry.get("tag", ""))
         for entry in route.get("status", {}).get("traffic", ())
-        if ready.get(entry["revisionName"])
+        if entry["revisionName"] in revisions
     ]
 
 

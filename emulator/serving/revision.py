@@ -11,7 +11,7 @@ from emulator.apiserver.store import Store
 from emulator.images import ImageError, ImageStore, Reference
 from emulator.node.pod_addresses import real_port
 from emulator.node.pod_status import is_ready
-from emulator.objects import Json, is_going, is_true, key, label
+from emulator.objects import Json, condition, is_going, is_true, key, label
 from emulator.serving.autoscaling import Autoscaler, Scaling, ServingOptions
 from emulator.serving.load_balancing import Backend, Throttler, Unavailable
 from emulator.serving.manifests import SERVICE_LABEL, pod_of, serving_port
@@ -56,7 +56,11 @@ class RevisionRuntime:
         self._autoscaler = Autoscaler(self.scaling)
         self._pods: dict[str, _Pod] = {}
         self._digests: dict[str, str] = {}
-        self._healthy = is_true(revision, "ContainerHealthy")
+        # ResourcesAvailable stays true when a revision that was healthy crashes.
+        self._healthy = is_true(revision, "ResourcesAvailable")
+        health = condition(revision, "ContainerHealthy")
+        has_crashed = self._healthy and health.get("status") == "False"
+        self._crash = (health.get("reason", ""), health.get("message", "")) if has_crashed else None
         self._failure: tuple[str, str] | None = None
         self._wanted = 0 if self._healthy else self.scaling.initial_scale
         self._begun = asyncio.get_running_loop().time()
@@ -123,6 +127,7 @@ class RevisionRuntime:
             digests=self._digests,
             healthy=self._healthy,
             failure=self._failure,
+            crash=self._crash,
             timed_out=self._timed_out(asyncio.get_running_loop().time()),
             wanted=self._wanted,
             ready=sum(entry.backend.ready for entry in self._pods.values()),
@@ -154,13 +159,16 @@ class RevisionRuntime:
         """Derive the revision's health from its pods."""
         ready = sum(entry.backend.ready for entry in self._pods.values())
         if ready:
-            self._failure = None
+            self._failure = self._crash = None
             if not self._healthy and ready >= self.scaling.initial_scale:
                 self._healthy = True
                 self._autoscaler.want(asyncio.get_running_loop().time(), self.scaling.initial_scale)
             return
         failures = (failure_of(entry.object) for entry in self._pods.values() if not entry.has_served)
         self._failure = next((failure for failure in failures if failure is not None), None)
+        if self._healthy:
+            crashes = (failure_of(entry.object) for entry in self._pods.values())
+            self._crash = next(filter(None, crashes), self._crash)
         self._reject_waiting()
 
     def _reject_waiting(self) -> None:

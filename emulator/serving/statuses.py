@@ -83,20 +83,24 @@ class Target:
 
 
 def resolve_targets(
-    traffic: Sequence[Json], latest_ready: str | None, ready: Mapping[str, bool], *, failed: bool
+    traffic: Sequence[Json], latest_ready: str | None, ready: Mapping[str, Status], *, failed: bool
 ) -> tuple[list[Target], Condition]:
     """Return the traffic targets, and the condition AllTrafficAssigned.
 
     `ready` maps every revision of the service to its readiness. `failed` means that the newest cannot become
     ready: without a ready revision the condition is then False instead of Unknown.
     """
+    # A failed or missing revision is reported before one that may still become ready.
+    for name in (entry.get("revisionName") or latest_ready for entry in traffic):
+        if name and ready.get(name) in (None, "False"):
+            return [], _not_ready(name, ready.get(name))
     targets: list[Target] = []
     for entry in traffic:
         name = entry.get("revisionName") or latest_ready
         if name is None:
             return [], _no_revision(entry.get("configurationName", ""), failed)
-        if not ready.get(name):
-            return [], _not_ready(name, missing=name not in ready)
+        if ready[name] != "True":
+            return [], _not_ready(name, ready[name])
         latest = not entry.get("revisionName")
         targets.append(Target(name, int(entry.get("percent") or 0), latest, entry.get("tag", "")))
     return targets, Condition("AllTrafficAssigned", "True")
@@ -110,8 +114,11 @@ def _no_revision(configuration: str, failed: bool) -> Condition:
     return Condition("AllTrafficAssigned", "Unknown", "RevisionMissing", text)
 
 
-def _not_ready(revision: str, *, missing: bool) -> Condition:
-    if missing:
+def _not_ready(revision: str, status: Status | None) -> Condition:
+    if status == "False":
+        text = f'Revision "{revision}" failed to become ready.'
+        return Condition("AllTrafficAssigned", "False", "RevisionMissing", text)
+    if status is None:
         text = f'Revision "{revision}" referenced in traffic not found.'
         return Condition("AllTrafficAssigned", "False", "RevisionMissing", text)
     text = f'Revision "{revision}" is not yet ready.'
@@ -162,6 +169,8 @@ class RevisionFacts:
     """Whether its pods have been ready once."""
     failure: tuple[str, str] | None = None
     """Reason and message of the error that keeps its pods from becoming ready."""
+    crash: tuple[str, str] | None = None
+    """Reason and message of a failure after it was healthy. Only a ready pod clears it."""
     timed_out: bool = False
     wanted: int = 0
     ready: int = 0
@@ -180,6 +189,8 @@ def revision_status(revision: Json, facts: RevisionFacts) -> Json:
 
 
 def _healthy(facts: RevisionFacts) -> Condition:
+    if facts.crash is not None:
+        return Condition("ContainerHealthy", "False", *facts.crash)
     if facts.healthy:
         return Condition("ContainerHealthy", "True")
     if facts.failure is not None:

@@ -42,7 +42,7 @@ def serve(connection):
 
 if __name__ == "__main__":
     wait_for("start")
-    if os.environ["VERSION"] == "broken":
+    if os.environ["VERSION"] == "broken" or os.path.exists(f"{os.environ['GATES']}/{os.environ['VERSION']}"):
         sys.exit("cannot import the parser")
     server = socket.create_server((os.environ["HOST"], int(os.environ["PORT"])))
     while True:

@@ -150,3 +150,19 @@ async def test_the_name_of_a_pod_tells_its_revision_however_long_that_is(fn):
     revision, name = (await fn.deploy()).get(), f"{'f' * 50}-00001"
     pod = pod_of(revision | {"metadata": revision["metadata"] | {"name": name}}, {"user-container": "x:1"})
     assert pod["metadata"]["name"].rpartition("-deployment-")[0] == name
+
+
+async def test_a_revision_that_was_ready_fails_and_blocks_the_route_until_it_is_left_out(fn):
+    old = await fn.deploy("one")
+    with fn.closed("one"):  # this version exits at every start
+        await fn.send("/crash")
+        await old.has("conditions.ContainerHealthy.status", "False")
+        fn.apply(
+            "two", traffic=[{"latestRevision": True, "percent": 100}, {"revisionName": old.name, "tag": "a"}]
+        )
+        await fn.has("latestReadyRevisionName", "fn-00002")
+        assert fn["conditions.RoutesReady.message"] == 'Revision "fn-00001" failed to become ready.'
+        assert [one["revisionName"] for one in fn["traffic"]] == [old.name]
+
+        await fn.deploy("two")
+        assert await fn.versions(2) == {"two": 2}
