@@ -12,7 +12,7 @@ from typing import Final
 
 from automation.events.model import FunctionId
 from automation.function_stacks.objects import JOB
-from automation.functions.program import function_program
+from automation.functions.program import function_program, trial_job
 from automation.functions.state import FunctionState, InternalStimulus, Reconcile
 from automation.parts import Parts
 from automation.periodic_tasks import Isolated
@@ -35,7 +35,7 @@ class Reconciler:
         """Stacks that needed an update in the last round, with their versions."""
 
     def round(self, ended: Callable[[], bool] = lambda: False) -> int:
-        """Return how many stacks were updated. Raises DependencyUnavailable if they cannot be listed."""
+        """Return how many stacks were attended to. Raises DependencyUnavailable if they cannot be listed."""
         settled, behind = dict[str, str](), dict[str, str]()
         for stack in self._parts.stacks.listed():
             if ended():
@@ -59,13 +59,18 @@ class Reconciler:
         state = snapshot.state()
         if state and parts.outbox:  # the replica that recorded the events may have died before sending them
             parts.outbox.found(stack.name, state, parts.clock())
-        if not (snapshot.is_unfinished or self._differs(state, snapshot)):
+        needs_update = snapshot.is_unfinished or self._differs(state, snapshot)
+        is_testing = state is not None and state.trial is not None and state.trial.is_running
+        if not (needs_update or is_testing):
             return ""
         if self._behind.get(stack.name) != snapshot.version:
             return snapshot.version
-        if state:
+        if state and is_testing:
+            # The Job is created before it is recorded, and is deleted if the record takes minutes to follow.
+            parts.jobs.create(trial_job(state, parts.settings))
+        if state and needs_update:
             self._apply(state.function, Reconcile(), snapshot.version)
-        else:
+        elif needs_update:
             message = "the objects of a first update that did not finish are deleted"
             parts.stacks.up(stack.name, Program(), expect=snapshot.version, message=message)
         return snapshot.version

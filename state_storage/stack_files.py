@@ -161,10 +161,14 @@ class Storage:
         """Delete the locks of operations that no longer run, and return their number."""
         return locks.break_abandoned(self.backend, stack, older_than_seconds)
 
-    def load(self, stack: StackRef) -> bytes | None:
-        """Return the uncompressed checkpoint, None if the stack does not exist."""
+    def load(self, stack: StackRef, *, fresh: bool = False) -> bytes | None:
+        """Return the uncompressed checkpoint, None if the stack does not exist.
+
+        While a thread of this process holds the stack, that is the holder's version. It is outdated if the
+        holder has lost its lease, so other threads pass `fresh`.
+        """
         self._check_meta(create=False)
-        held = self._held.get(stack)
+        held = None if fresh else self._held.get(stack)
         if held is None and (key := self._seen.key(stack)) and (data := self.backend.read(key)):
             return compression.unpack(data, f"{self.backend.url}/{key}")
         if held:

@@ -135,13 +135,13 @@ class FunctionStacks:
         del grace_seconds  # nothing runs by itself
         self._objects.close()
 
-    def _read(self, ref: StackRef) -> Checkpoint:
+    def _read(self, ref: StackRef, *, is_held: bool = False) -> Checkpoint:
         with self._storage.named(ref):
-            return Checkpoint(ref, self._config, self._storage.load(ref), self._system)
+            return Checkpoint(ref, self._config, self._storage.load(ref, fresh=not is_held), self._system)
 
     def _free(self, ref: StackRef, expect: str) -> Checkpoint:
         """Return the state that a decision was made on, if nobody else works on the stack."""
-        state = self._read(ref)
+        state = self._read(ref, is_held=True)
         if state.version != expect:
             raise StackMoved(f"stack {ref.name} was changed by another process meanwhile")
         if state.worker and state.worker["host"] != self._holder:  # `_turns` excludes our own threads
@@ -176,7 +176,7 @@ class FunctionStacks:
         """
 
         def change(ref: StackRef) -> str:
-            state = self._free(ref, self._read(ref).version)
+            state = self._free(ref, self._read(ref, is_held=True).version)
             return self._begin(ref, state, "objects of an interrupted update are deleted").discard(created)
 
         try:

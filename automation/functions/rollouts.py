@@ -440,6 +440,10 @@ def _advanced(
 def _share(state: FunctionState, rollout: Rollout, percent: int, now: datetime.datetime) -> FunctionState:
     """Return the state with this share for the newest deployment; 100 % completes the rollout."""
     ready = rollout.step_at is not None
+    if not ready and rollout.percent == 0 and state.deployment and state.deployment.configuration.public:
+        # It gets the share once it is ready, see `_may_get_public_traffic`.
+        shares = (percent, *(step for step in rollout.steps if step > percent)) if percent < WHOLE else ()
+        return replace(state, rollout=replace(rollout, steps=shares))
     if percent == WHOLE and ready:
         arrived = replace(rollout, percent=WHOLE, steps=(), step_at=now)
         watched = state.deployment is not None and not state.deployment.restored and watched_until(arrived)

@@ -50,7 +50,7 @@ def share(rollout: Mapping[str, Any] | None) -> str:
         return "has all of the traffic"
     if rollout["failure"]:
         return "does not work"
-    percent = rollout["percent"] or 100
+    percent = rollout["percent"] or next_share(rollout)
     part = "all" if percent == 100 else f"{percent} %"
     if not rollout["ready_at"]:
         return f"gets {part} of the traffic once it is ready"

@@ -266,6 +266,16 @@ def test_a_new_image_gets_no_public_traffic_before_the_probe(site):
     assert (site.describe()["phase"], len(site.functions.probed)) == ("ready", 2)
 
 
+@cases((30, {"lambda-00001": 70, "latest": 30}), (100, {"latest": 100}))
+def test_a_promotion_before_the_probe_takes_effect_after_it(percent, traffic, site):
+    site.run(TOKEN_A)
+    site.specify(image=IMAGE, configuration=TOKEN_A, canary=(10,))
+    site.do(FunctionPromote(meta=site.meta("function.promote"), function=site.function, percent=percent))
+    assert (site.is_open, site.traffic) == (True, {"lambda-00001": 100})
+    site.settle()
+    assert site.traffic == traffic
+
+
 def test_an_image_that_fails_the_probe_is_rolled_back_without_having_had_traffic(site):
     site.run(TOKEN_A)
     respond(site, 200, 200)

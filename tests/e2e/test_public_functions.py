@@ -74,15 +74,10 @@ async def test_only_an_image_with_a_wrapper_gets_public_traffic(kn, session, htt
         return json.loads((await kn(f"get {name} -o json"))[1])["revisions"][0]["image_uri"]
 
     async def publish(image, status):
-        repository, _, digest = image.partition("@")
-        spec = {
-            "source": {"type": "image", "image": {"repository": repository, "digest": digest}},
-            "env": {"TOKEN": TOKEN},
-            "http": {"public": True, "tokenFrom": "TOKEN"},
-        }
+        spec = {"env": {"TOKEN": TOKEN}, "http": {"public": True, "tokenFrom": "TOKEN"}}
         (tmp_path / "published").mkdir(exist_ok=True)
         (tmp_path / "published" / "function.yaml").write_text(json.dumps({"spec": spec}))
-        return await kn("deploy published", status)
+        return await kn(f"deploy published --image {image}", status)
 
     async def anonymous_status():
         host = f"demo-published.localhost:{urlsplit(session.addresses.gateway).port}"

@@ -29,6 +29,7 @@ class Scheduler:
         self._due = []
         self._order = itertools.count()
         self._threads = {}
+        self._is_stopped = False
         self._main = greenlet.getcurrent()
 
     def __enter__(self):
@@ -54,7 +55,7 @@ class Scheduler:
     def run(self, seconds):
         """Let time pass. An exception that ends a thread is raised here."""
         until = self.now + seconds
-        while self._due and self._due[0][0] <= until:
+        while self._due and self._due[0][0] <= until and not self._is_stopped:
             at, _, thread, ticket = heapq.heappop(self._due)
             if ticket != thread.ticket or not thread.process.is_alive:
                 continue
@@ -64,6 +65,10 @@ class Scheduler:
             else:
                 thread.switch()
         self.now = until
+
+    def stop(self):
+        """Run no thread any more, so that the trace ends here."""
+        self._is_stopped = True
 
     def start(self, process, work):
         thread = Thread(self, process, work)
@@ -96,7 +101,8 @@ class Waiters:
 
     def wait_for(self, predicate, timeout=None):
         scheduler = self._scheduler
-        deadline = None if timeout is None else scheduler.now + timeout
+        # A wait shorter than the clock's resolution would return at once, and its caller would spin.
+        deadline = None if timeout is None else scheduler.now + (max(timeout, 1e-6) if timeout > 0 else 0)
         while not (result := predicate()) and (deadline is None or scheduler.now < deadline):
             self._threads[scheduler.current] = None
             scheduler.suspend(None if deadline is None else max(deadline - scheduler.now, 1e-6))

@@ -1,0 +1,101 @@
+"""What the platform promises about a function, checked after every write and once faults have stopped."""
+
+from automation.function_stacks.objects import differences, uid_of
+from automation.functions import access
+from automation.functions.program import function_program
+from tests.simulation.knative import container_of, variables_of
+from tests.simulation.replicas import BROKEN
+
+LONGEST_BLOCK_SECONDS = 20
+
+
+class Invariants:
+    """Each method raises AssertionError for a broken promise."""
+
+    def __init__(self, platform):
+        self._platform = platform
+        self.acknowledged = []
+        """Events whose reply says that they have taken effect."""
+        self.may_be_deleted = True
+        """Whether no gate forbids a deletion, or one was approved."""
+        self.failed_values = set()
+        """Values of the variable BROKEN that were held for a replay test."""
+        self._emitted = {}
+        self._checked = None
+
+    def check_always(self):
+        platform = self._platform
+        state = platform.state
+        if state is not self._checked:
+            self._checked = state
+            self._emitted |= {event.id: event.type for event in state.outbox}
+            for event in self.acknowledged:
+                assert state.knows(event.meta), f"the acknowledged event {event.meta.id} is not in the record"
+            assert self.may_be_deleted or not state.removed, "the function was deleted without approval"
+        for template, _ in platform.knative.revisions.values():
+            value = variables_of(template).get(BROKEN)
+            assert value not in self.failed_values, "settings that failed their replay test went live"
+        self._check_address()
+
+    def _check_address(self):
+        platform = self._platform
+        knative, state, checkpoint = platform.knative, platform.state, platform.checkpoint
+        mappings = knative.all("DomainMapping")
+        # A request that arrives after its sender has lost the lease can create one. `check_settled` sees that
+        # it is deleted again.
+        recorded = set(map(uid_of, checkpoint.objects.values()))
+        if not any(one["metadata"]["uid"] in recorded for one in mappings):
+            return
+        policy = access.current_policy(state)
+        assert policy.public, "the address of a private function is open"
+        is_complete = state.rollout is None and not checkpoint.snapshot().is_ahead
+        for template in map(knative.template, knative.routed):
+            variables = variables_of(template)
+            assert "FUNCTION_PUBLIC_URL" in variables, "the address leads to a revision that is not public"
+            assert "bare" not in container_of(template)["image"], (
+                "the address leads to an image without wrapper"
+            )
+            if is_complete and policy.public.token_from:
+                assert variables["FUNCTION_TOKEN_FROM"], "the address is open without its authentication"
+
+    def check_conflict(self, began_at):
+        """Check that an event that began at this time was not rejected because of a lease that is too old."""
+        stored = self._platform.bucket.objects.get(self._platform.stack.checkpoint_key)
+        assert stored is None or began_at - stored.at < LONGEST_BLOCK_SECONDS, (
+            "a dead replica blocks the function"
+        )
+
+    def check_settled(self):
+        """Check that the objects match the record, and that nothing waits for the platform."""
+        platform = self._platform
+        state, knative = platform.state, platform.knative
+        components = function_program(state, platform.settings).components
+        wanted = {_key(one.inputs): one.inputs for part in components for one in part.resources}
+        live = {_key(one): one for one in knative.cluster.objects.values()}
+        assert not live.keys() - wanted.keys(), (
+            f"the record does not have {sorted(live.keys() - wanted.keys())}"
+        )
+        missing = {key for key in wanted.keys() - live.keys() if key[0] != "Job" or state.build.is_live}
+        assert not missing, f"the cluster does not have {sorted(missing)}"
+        for key in (key for key in wanted if key[0] != "Job"):
+            assert not list(differences(wanted[key], live[key], wanted[key])), (
+                f"{key} differs from the record"
+            )
+            assert wanted[key].get("spec") == live[key].get("spec"), f"{key} has fields of another update"
+        for deployment in (one for one in state.deployments if one.revision):
+            image = container_of(knative.template(deployment.revision))["image"]
+            assert image == deployment.image, (
+                f"revision {deployment.number} names the revision of another one"
+            )
+        assert not (state.build and state.build.is_live), "a build never ends"
+        assert not (state.trial and state.trial.is_running), "a replay test never ends"
+        assert not (state.rollout and state.rollout.is_starting), "a rollout never ends"
+
+    def check_emitted(self):
+        """Check that the Broker has every event that was ever recorded for it."""
+        lost = [kind for id, kind in self._emitted.items() if id not in self._platform.broker.received]
+        assert not lost, f"recorded events were never sent: {lost}"
+
+
+def _key(manifest):
+    return manifest["kind"], manifest["metadata"]["name"]

@@ -1,0 +1,213 @@
+"""Three replicas of the real automation over a simulated bucket, cluster, builder and Broker."""
+
+import io
+import itertools
+import json
+from collections import defaultdict
+
+from automation.app import Automation
+from automation.errors import DependencyUnavailable, PlatformError
+from automation.events.model import FunctionId, Kind
+from automation.function_stacks.checkpoint import Checkpoint
+from automation.function_stacks.objects import Objects
+from automation.function_stacks.stacks import FunctionStacks
+from automation.functions.state import FunctionState
+from automation.outbox.outbox import BROKER_POLICY, Breaker, GuardedSink, Outbox, Sinks
+from automation.outbox.sent_events import OutboxConfig
+from automation.parts import Parts
+from automation.reconciler import RECONCILER_SECONDS, Reconciler
+from automation.rollout_watcher import ROLLOUT_SECONDS, RolloutWatcher
+from automation.runs.calls import Call
+from automation.runs.record import Cause, milliseconds
+from automation.trial_watcher import TRIAL_SECONDS, TrialWatcher
+from components.manifests.trial import CALLER, NEW
+from components.settings.approval_rules import GateSettings
+from components.settings.functions import FunctionSettings
+from state_storage.stack_files import Storage, StorageOptions
+from state_storage.stack_names import StackRef
+from tests.automation import environments, fakes, memory
+from tests.automation.conftest import SETTINGS, WRAPPERS, Registry
+from tests.simulation.bucket import Bucket, BucketClient
+from tests.simulation.faults import Client, Network
+from tests.simulation.knative import ApiClient, Gateway, Knative
+from tests.simulation.scheduler import Process
+
+FUNCTION = FunctionId("tp1", "p1")
+BROKEN = "BROKEN"
+"""A variable with which every invocation fails in a replay test."""
+_UNAVAILABLE = DependencyUnavailable("it is unavailable")
+
+
+class Platform:
+    """All that outlives a replica. A killed replica is replaced after some seconds."""
+
+    def __init__(self, scheduler, gate_rules=()):
+        self.scheduler = scheduler
+        self.outside = Process(scheduler, "outside")
+        """Runs Knative, the builder and the senders, which no fault hits."""
+        self.network = Network(scheduler)
+        self.network.background = self.outside
+        gates = GateSettings(rules=json.dumps(gate_rules) if gate_rules else "")
+        functions = FunctionSettings(domain="fn.example.com")
+        self.settings = environments.settings(**SETTINGS, functions=functions, gates=gates)
+        self.bucket, self.knative = Bucket(scheduler), Knative(self.outside)
+        self.store, self.objects = Contexts(self.settings.context_bucket), memory.MemoryObjects()
+        self.replay_tests, self.broker = ReplayTests(self.outside), Broker()
+        self.turns = defaultdict(memory.MemoryScanCursor)
+        self.stack = StackRef(self.settings.project, FUNCTION.stack)
+        self._parsed = None, Checkpoint(self.stack, {}, None), FunctionState(function=FUNCTION)
+        self._pods = itertools.count(1)
+        self.replicas = [self._start_replica() for _ in range(3)]
+        self.outside.spawn(self._replace_killed_replicas)
+
+    def _start_replica(self):
+        return Replica(self, Process(self.scheduler, f"pod-{next(self._pods)}"))
+
+    def _replace_killed_replicas(self):
+        while True:
+            self.outside.sleep(5)
+            self.replicas = [one if one.process.is_alive else self._start_replica() for one in self.replicas]
+
+    @property
+    def checkpoint(self):
+        return self._stored()[1]
+
+    @property
+    def state(self):
+        """The function's record as it is stored now."""
+        return self._stored()[2]
+
+    def _stored(self):
+        data = self.bucket.get(self.stack.checkpoint_key)
+        if data is not self._parsed[0]:
+            checkpoint = Checkpoint(self.stack, {}, data)
+            self._parsed = data, checkpoint, checkpoint.snapshot().state() or FunctionState(function=FUNCTION)
+        return self._parsed
+
+
+class Replica:
+    def __init__(self, platform, process):
+        self.process = process
+        self._queue = process.lock()
+        self.automation = automation = Automation(parts := _connect(platform, process))
+        rollouts = RolloutWatcher(parts.rollouts, automation.apply, parts.clock, system=process)
+        replay_tests = TrialWatcher(parts, automation.state, automation.apply)
+        self._repeat(rollouts.round, ROLLOUT_SECONDS)
+        self._repeat(replay_tests.round, TRIAL_SECONDS)
+        self._repeat(Reconciler(parts, automation.apply).round, RECONCILER_SECONDS)
+
+    def _repeat(self, run_once, seconds):
+        def run():
+            self.process.sleep(self.process.random.uniform(0, seconds))
+            while True:
+                try:
+                    run_once()
+                except PlatformError as error:
+                    self.process.scheduler.log(f"a round failed: {error}")
+                self.process.sleep(seconds)
+
+        self.process.spawn(run)
+
+    def handle(self, event):
+        """Return the reply or the error. As in the service, one function's events wait for each other."""
+        with self._queue:
+            try:
+                return self.automation.carry_out(event)
+            except PlatformError as error:
+                return error
+
+    def read(self):
+        """Read the record, as each invocation does."""
+        try:
+            self.automation.state(FUNCTION)
+        except PlatformError:
+            return
+
+
+def _connect(platform, process):
+    settings, network = platform.settings, platform.network
+    api = ApiClient(platform.knative, network)
+    bucket = BucketClient(platform.bucket, network, caches=process.random.random() < 0.5)
+    storage = Storage(bucket, StorageOptions(keeps_versions=bucket.keeps_versions), process)
+    broker = Client(platform.broker, network, _UNAVAILABLE, send="POST event")
+    sinks = Sinks(GuardedSink(broker, Breaker(BROKER_POLICY, process.monotonic)), None)
+    events = OutboxConfig(kinds=frozenset({Kind.LIFECYCLE}), environment="local", url_of=settings.url_of)
+    parts = Parts(
+        settings=settings,
+        system=process,
+        clock=process.now,
+        wrappers=WRAPPERS,
+        stacks=FunctionStacks(storage, Objects(api, process), settings.project, {}),
+        store=platform.store.client(network),
+        objects=platform.objects,
+        images=Registry(),
+        builds=api,
+        build_logs=memory.MemoryLogs(),
+        services=api,
+        pod_logs=fakes.Pods(),
+        jobs=Client(platform.replay_tests, network, _UNAVAILABLE, create="POST test", begin="PATCH test"),
+        turns=platform.turns.__getitem__,
+        subscriptions=None,
+        functions=Client(Gateway(platform.knative), network, _UNAVAILABLE, probe="GET probe"),
+        broker=fakes.Broker(),
+        outbox=Outbox(events, sinks, process),
+    )
+    parts.kept_calls.of = lambda function: [_recorded_invocation(process)]
+    return parts
+
+
+def _recorded_invocation(process):
+    sample = {"headers": {}, "body": "{}", "mask": []}
+    return Call(
+        at=milliseconds(process.now()), ms=1, event=Cause(id="1", source="s", type="t"), sample=sample
+    )
+
+
+class Contexts(memory.MemoryStore):
+    def client(self, network):
+        client = Client(self, network, _UNAVAILABLE, keys="LIST contexts", remove_context="DELETE context")
+
+        def put_context(key, archive):
+            archive.seek(0)
+            data = archive.read()  # a late request must not need the sender's file
+            network.request("PUT context", lambda: self.put_context(key, io.BytesIO(data)), _UNAVAILABLE)
+
+        client.put_context = put_context
+        return client
+
+
+class Broker(fakes.Fake):
+    def __init__(self):
+        self.received = set()
+
+    def send(self, message):
+        self.received.add(json.loads(message.body)["id"])
+
+
+class ReplayTests(fakes.JobCluster):
+    """Jobs of replay tests. One ends as soon as it has begun."""
+
+    def __init__(self, process):
+        super().__init__()
+        self._process = process
+
+    def create(self, job):
+        created = {"creationTimestamp": self._process.now().isoformat()}
+        return super().create(job | {"metadata": job["metadata"] | created})
+
+    def pod(self, job):
+        caller = {"name": CALLER, "state": {"terminated": {"exitCode": 0, "reason": "Completed"}}}
+        return {"metadata": {"name": job}, "status": {"containerStatuses": [caller]}}
+
+    def provide(self, config_map):
+        pass
+
+    def report(self, pod):
+        if pod not in self.all:
+            return None
+        (new,) = (
+            one for one in self.all[pod]["spec"]["template"]["spec"]["containers"] if one["name"] == NEW
+        )
+        fails = any(one["name"] == BROKEN for one in new["env"])
+        call = {"kind": "fails" if fails else "same", "what": "", "stack": "", "is_doubted": False}
+        return {"calls": [call], "slower": ""}
