@@ -1,0 +1,181 @@
+"""The platform finishes interrupted work without the sender. The simulation searches for further cases."""
+
+from unittest.mock import Mock
+
+import pytest
+
+from automation.errors import DependencyUnavailable, DeployFailed, StackBusy
+from automation.events.configuration import Configuration, Public, Schedule
+from automation.events.model import FunctionId
+from automation.functions.state import RolloutObserved
+from automation.reconciler import Reconciler
+from components.settings.functions import FunctionSettings
+from kubernetes_client.rest import ApiError, Unreachable
+from tests.automation.fakes import Killed
+from tests.automation.tables import cases
+
+IMAGE, OTHER_IMAGE = "registry.test/other:1", "registry.test/other:2"
+SCHEDULED = Configuration(schedules=(Schedule(name="hourly", cron="0 * * * *"),))
+RUNNING = ["ConfigMap", "Service", "ServiceAccount", "Trigger"]
+
+
+def reconcile(world):
+    """Run the two rounds after which a stack is updated; return how many were."""
+    reconciler = Reconciler(world.parts, world.automation.apply)
+    assert reconciler.round() == 0, "a sender that retries goes first"
+    return reconciler.round()
+
+
+def kill_after(world, verb, kind, event):
+    """Kill the replica right after its first such request, and start another one."""
+    request = getattr(world.cluster, verb)
+
+    def fatal(*arguments, **query):
+        response = request(*arguments, **query)
+        if world.cluster.calls[-1][1] == kind:
+            raise Killed
+        return response
+
+    setattr(world.cluster, verb, fatal)
+    with pytest.raises(Killed):
+        world.do(event)
+    delattr(world.cluster, verb)
+    world.restart()
+    world.age_locks()
+
+
+@pytest.fixture
+def running(world):
+    world.specify(image=IMAGE)
+    world.ready()
+    return world
+
+
+def test_an_interrupted_deletion_is_finished(running):
+    kill_after(running, "delete", "Trigger", running.delete())
+    assert (running.describe()["phase"], "Service" in running.cluster.kinds()) == ("deleted", True)
+    assert (reconcile(running), running.cluster.kinds()) == (1, [])
+    assert reconcile(running) == 0
+
+
+def test_a_function_that_is_restored_after_an_interrupted_deletion_has_all_its_objects(running):
+    kill_after(running, "delete", "Service", running.delete())
+    running.do(running.rollback("1"))
+    assert running.cluster.kinds() == RUNNING
+
+
+def test_an_object_that_an_interrupted_update_has_added_is_deleted(running):
+    kill_after(running, "create", "PingSource", running.function_deploy(image=IMAGE, configuration=SCHEDULED))
+    assert (reconcile(running), running.cluster.kinds()) == (1, RUNNING)
+
+
+def test_a_change_is_undone_if_a_later_object_is_rejected(running):
+    running.cluster.refuse("create", "PingSource")
+    with pytest.raises(DeployFailed, match="cannot create PingSource"):
+        running.specify(image=OTHER_IMAGE, configuration=SCHEDULED)
+    assert running.container()["image"] == OTHER_IMAGE
+    assert (reconcile(running), running.container()["image"]) == (1, IMAGE)
+
+
+def test_the_objects_of_an_interrupted_first_deployment_are_deleted(world):
+    kill_after(world, "create", "Service", world.function_deploy(image=IMAGE))
+    assert (reconcile(world), world.cluster.kinds()) == (1, [])
+
+
+def test_a_build_whose_job_an_interrupted_update_has_deleted_runs_again(world):
+    job = world.start().fields["job_name"]
+    kill_after(world, "delete", "Job", world.build_start(force=True))
+    assert (reconcile(world), world.cluster.the("Job")["metadata"]["name"]) == (1, job)
+
+
+def test_a_replay_test_whose_job_is_gone_runs_again(running):
+    running.specify(image=OTHER_IMAGE, tries=True)
+    jobs = set(running.jobs.all)
+    running.jobs.all.clear()
+    assert (reconcile(running), set(running.jobs.all)) == (1, jobs)
+
+
+def test_the_unrecorded_revision_of_a_public_function_gets_no_traffic_during_recovery(make_world):
+    world = make_world(functions=FunctionSettings(domain="fn.example.com"))
+    public = Configuration(http=True, public=Public())
+    world.specify(image=IMAGE, configuration=public)
+    world.ready()
+    kill_after(world, "patch", "Service", world.function_deploy(image=OTHER_IMAGE, configuration=public))
+    reconcile(world)
+    traffic = world.cluster.the("Service")["spec"]["traffic"]
+    assert [(one.get("revisionName"), one["percent"]) for one in traffic] == [
+        ("lambda-00001", 100),
+        (None, 0),
+    ]
+    world.ready()
+    world.ready()
+    assert (world.recorded.rollout, "traffic" in world.cluster.the("Service")["spec"]) == (None, False)
+
+
+def test_a_canary_is_not_recorded_as_ready_if_its_service_is_gone(running):
+    running.specify(image=OTHER_IMAGE, canary=(10,))
+    running.cluster.objects = {
+        key: one for key, one in running.cluster.objects.items() if key[0] != "Service"
+    }
+    running.automation.apply(running.function, RolloutObserved(number=2, ready=True, revision="lambda-00002"))
+    assert running.recorded.deployment.ready_at is None
+
+
+def test_a_round_reads_only_stacks_that_have_changed(running):
+    reconciler = Reconciler(running.parts, running.automation.apply)
+    reconciler.round()
+    running.specify(image=IMAGE, function=FunctionId("tp1", "p2"))
+    running.engine.outputs = reads = Mock(wraps=running.engine.outputs)
+    reconciler.round()
+    reads.assert_called_once_with("fn-tp1-p2")
+
+
+@cases(
+    (Unreachable("read timed out"), 503),
+    (ApiError(500, "InternalError", "etcd has no leader"), 503),
+    (ApiError(429, "TooManyRequests", "slow down"), 503),
+    (ApiError(422, "Invalid", "no such field"), 500),
+)
+def test_a_failed_update_says_why_and_whether_a_dependency_is_at_fault(cause, status, world):
+    world.cluster.create = Mock(side_effect=cause)
+    with pytest.raises((DependencyUnavailable, DeployFailed)) as error:
+        world.specify(image=IMAGE)
+    reason = getattr(cause, "message", str(cause))
+    assert (error.value.status, reason in error.value.message, reason in error.value.public) == (
+        status,
+        True,
+        False,
+    )
+
+
+def test_a_deletion_keeps_the_context_of_a_build_that_follows_it(world):
+    world.start()
+    up = world.engine.up
+
+    def then_build_the_same_code(*arguments, **options):
+        del world.engine.up
+        snapshot = up(*arguments, **options)
+        world.start()
+        return snapshot
+
+    world.engine.up = then_build_the_same_code
+    world.do(world.delete())
+    assert world.contexts() == [world.recorded.build.context_key]
+
+
+def test_a_deployment_cannot_slip_in_before_the_record_of_a_deleted_function_is_removed(running, pauses):
+    running.do(running.delete())
+    running.clock.forward(hours=25)
+    other, backend = running.replica(), running.engine._storage.backend
+    other.engine._turns = type(running.engine._turns)()  # another process
+    delete, statuses = backend.delete, []
+
+    def deploy_first(key):
+        backend.delete = delete
+        with pytest.raises(StackBusy) as error:
+            other.specify(image=IMAGE)
+        statuses.append(error.value.status)
+        delete(key)
+
+    backend.delete = deploy_first
+    assert (running.cleanup.round(), statuses) == (1, [409])
