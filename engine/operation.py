@@ -161,7 +161,7 @@ class Operation:
     def _destroy(self, inline_program: Callable[[], object] | None) -> None:
         self._refuse_unknown(self._targets.named)
         if not self.run.stopped:
-            self._undo_creates()
+            self._adopt_created()
             self._refresh_first()
         if self.run.stopped:
             return
@@ -288,13 +288,12 @@ class Operation:
 
     def _settle(self) -> None:
         """Find out the result of provider calls that an earlier run started and did not finish."""
-        self._undo_creates()
+        self._adopt_created()
         warn_of_pending_creates(self.run)
         self._refreshing().settle(self.journal.interrupted)
 
-    def _undo_creates(self) -> None:
-        if self._storage is not None:
-            Recovery(self.run, self._steps, self._targets).undo_creates()
+    def _adopt_created(self) -> None:
+        Recovery(self.run, self._steps, self._targets).adopt_created()
 
     def _save(self, snapshot: Snapshot, *, forced: bool) -> None:
         assert self._storage is not None

@@ -16,6 +16,8 @@ from typing import Any, Final, Protocol, runtime_checkable
 Properties = dict[str, Any]
 """Property values by name: JSON values, `Secret` and `UNKNOWN` leaves."""
 
+CREATION_ID: Final = "__creationId"
+"""Key of the input that identifies one create call. Only `MarksCreated` providers get it."""
 
 _SUFFIX: Final = "-replace"
 
@@ -136,6 +138,14 @@ class OutcomeUnknown(Exception):
     """A create or update got no response, so that it may have taken effect. It is recorded as pending."""
 
 
+class OwnerUnknown(ProviderError):
+    """A resource has the name from an interrupted create, but nothing proves that this create made it."""
+
+    def __init__(self, id: str) -> None:
+        super().__init__(f"{id} exists, but nothing proves that this stack created it")
+        self.id = id
+
+
 class PartialFailure(ProviderError):
     """The resource was created or changed but did not become ready, or is incomplete.
 
@@ -226,10 +236,30 @@ class Provider(Protocol):
 
 @runtime_checkable
 class FindsCreated(Provider, Protocol):
-    """A provider that can find a created resource by its inputs, after a create without a response."""
+    """A provider that can find a created resource after a create without a response."""
 
     def find_created(self, *, urn: str, inputs: Properties) -> CreateResult | None:
-        """Return the created resource, None if it does not exist. Raises ProviderError."""
+        """Return the resource that the create with these inputs made; None if it made none.
+
+        The stack adopts the result, so an equal name or equal properties are not enough. Raises OwnerUnknown
+        if a resource exists whose origin cannot be proven, and ProviderError if the lookup fails.
+        """
+
+
+@runtime_checkable
+class MarksCreated(FindsCreated, Protocol):
+    """A provider that writes the id of a create call with the resource, as proof for `find_created`.
+
+    `create` and `find_created` get the id as the input `CREATION_ID`. Outputs must not contain it.
+    """
+
+    def can_mark(self, *, urn: str, inputs: Properties) -> bool:
+        """Return whether a create with these inputs can write an id."""
+
+
+def without_creation_id(inputs: Properties) -> Properties:
+    """Return the inputs of a create as the provider's check returned them."""
+    return {name: value for name, value in inputs.items() if name != CREATION_ID}
 
 
 @runtime_checkable

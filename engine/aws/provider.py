@@ -18,11 +18,13 @@ from engine.aws.refresh import imported_inputs, refreshed_inputs
 from engine.aws.schema import Change, Created, Json, ResourceType
 from engine.aws.types import TYPES, refusal
 from engine.provider import (
+    CREATION_ID,
     CheckFailure,
     CheckResult,
     CreateResult,
     DiffResult,
     OutcomeUnknown,
+    OwnerUnknown,
     PartialFailure,
     Properties,
     ProviderError,
@@ -39,6 +41,9 @@ _TIMEOUT_SECONDS: Final = 1200.0
 _SETTLING_SECONDS: Final = 10.0
 """Seconds for which a read after a write is repeated until it shows the new values."""
 _FIRST_ERROR: Final = 500
+CREATION_TAG: Final = "engine.notifi.network/creation-id"
+"""The tag that proves which create call made a resource. It is never recorded, so it causes no diff."""
+_MAX_TAGS: Final = 50
 
 
 class AwsProvider:
@@ -104,22 +109,33 @@ class AwsProvider:
             return CreateResult(id="", outputs=_marked(kind, planned(kind, {}, _without_defaults(inputs))))
         plain = _plain(inputs)
         aws = self._aws(plain.get("region"), timeout)
-        created = _answered(lambda: kind.create(aws, plain))
+        sent = _with_creation_tag(plain, inputs.get(CREATION_ID))
+        created = _answered(lambda: kind.create(aws, sent))
         known = {**plain, **created.outputs}
         try:
             if kind.complete:
-                kind.complete(aws, created.id, plain)
+                kind.complete(aws, created.id, sent)
             outputs = self._outputs(kind, aws, created.id, known, plain)
         except (ProviderError, OutcomeUnknown) as error:
             # The resource exists. Its present state is recorded, and the next update completes it.
             raise self._create_error(kind, aws, created.id, known, error) from error
         return CreateResult(id=created.id, outputs=outputs)
 
-    def find_created(self, *, urn: str, inputs: Properties) -> CreateResult | None:
-        """Return the resource that an interrupted create with these inputs made.
+    def can_mark(self, *, urn: str, inputs: Properties) -> bool:
+        """Return whether the resource needs the creation tag and can get it.
 
-        With a generated name it cannot be another one. With a given name the resource must equal these
-        inputs, because it will be deleted and created again. Otherwise ProviderError is raised.
+        A resource without tags gets none, because the credentials may lack the permission to tag it.
+        """
+        kind = _kind(urn)
+        tags = unwrap(inputs.get("tags"))
+        has_room = isinstance(tags, dict) and 0 < len(tags) < _MAX_TAGS
+        return has_room and kind.find is not None and not _has_generated_name(kind, inputs)
+
+    def find_created(self, *, urn: str, inputs: Properties) -> CreateResult | None:
+        """Return the resource that has the generated name or the creation id of these inputs.
+
+        Raises OwnerUnknown for a resource with a given name and no creation tag. A bucket gets its tags by a
+        second call, so even the interrupted create may have made such a resource.
         """
         kind, plain = _kind(urn), _plain(inputs)
         if kind.find is None:
@@ -130,13 +146,13 @@ class AwsProvider:
             found = kind.read(aws, id_, plain) if id_ else None
         if id_ is None or found is None:
             return None
-        outputs = self._merged(kind, aws, found, plain)
-        made_up = kind.autoname is not None and kind.autoname.property in inputs.get(DEFAULTS, ())
-        if not made_up and not _equals_inputs(kind, unwrap(outputs), plain):
-            raise ProviderError(
-                f"{id_} exists, but differs from the interrupted creation; import it, or delete it manually"
-            )
-        return CreateResult(id=id_, outputs=outputs)
+        if not _has_generated_name(kind, inputs):
+            tag = (found.get("tags") or {}).get(CREATION_TAG)
+            if tag is None:
+                raise OwnerUnknown(id_)
+            if tag != inputs.get(CREATION_ID):
+                return None
+        return CreateResult(id=id_, outputs=self._merged(kind, aws, found, plain))
 
     def update(
         self,
@@ -239,11 +255,12 @@ class AwsProvider:
         return latest[0]
 
     def _merged(self, kind: ResourceType, aws: Aws, found: Json, recorded: Json) -> Properties:
-        """Return outputs from the service and the state, without ignored tags."""
+        """Return outputs from the service and the state, without ignored tags and the creation tag."""
         local = {name: recorded[name] for name, prop in kind.props.items() if prop.local and name in recorded}
         result = {**local, **diff.settled(kind, found, recorded)}
         if "tags" in result:
             tags = {name: value for name, value in result["tags"].items() if not self._settings.ignores(name)}
+            tags.pop(CREATION_TAG, None)
             result |= {"tags": tags, "tagsAll": tags}
         if kind.regional:
             result["region"] = aws.region
@@ -320,7 +337,7 @@ def _plain(inputs: Properties) -> Json:
 
 
 def _without_defaults(inputs: Properties) -> Properties:
-    return {name: value for name, value in inputs.items() if name != DEFAULTS}
+    return {name: value for name, value in inputs.items() if name not in (DEFAULTS, CREATION_ID)}
 
 
 def _marked(kind: ResourceType, outputs: Properties) -> Properties:
@@ -353,10 +370,10 @@ def _answered(create: Callable[[], Created]) -> Created:
         raise
 
 
-def _equals_inputs(kind: ResourceType, outputs: Json, inputs: Json) -> bool:
-    """Return whether a resource equals the inputs of its creation.
+def _has_generated_name(kind: ResourceType, inputs: Properties) -> bool:
+    """Return whether the name has a random suffix, which identifies the create as well as an id does."""
+    return kind.autoname is not None and kind.autoname.property in inputs.get(DEFAULTS, ())
 
-    Its tags may be missing, because they come later.
-    """
-    wanted = inputs if outputs.get("tags") else {name: inputs[name] for name in inputs if name != "tags"}
-    return not diff.compare(kind, outputs, wanted).changes
+
+def _with_creation_tag(inputs: Json, creation_id: str | None) -> Json:
+    return {**inputs, "tags": {**inputs["tags"], CREATION_TAG: creation_id}} if creation_id else inputs

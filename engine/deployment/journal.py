@@ -242,6 +242,27 @@ class Journal:
             self._carried = tuple(op for op in self._carried if op is not operation)
             self._revision += 1
 
+    def adopt(self, operation: PendingOperation, state: ResourceState) -> None:
+        """Replace a pending creation of an earlier run by the resource that it made, as an old entry.
+
+        A live entry with the same URN becomes the old half of a replacement.
+        """
+        with self._lock:
+            replaced, entry = self.old(state.urn), Entry(state)
+            needed = state.needs()
+            position = len(self._base)
+            if replaced is not None:
+                index = self._base.index(replaced)
+                if needed.isdisjoint(later.state.urn for later in self._base[index:] if not later.gone):
+                    position = index  # before the resources that depend on the URN
+                if replaced.state.pending_replacement and position == index:
+                    replaced.gone = True
+                else:
+                    replaced.state = altered(replaced.state, delete=True)
+            self._base.insert(position, entry)
+            self._live[state.urn] = entry
+            self.settle_create(operation)
+
     def settle(self, urn: str) -> None:
         """Drop the interrupted operation of a resource, whose outcome is now known."""
         with self._lock:

@@ -1,22 +1,37 @@
-"""Pending creations: deletes resources whose creation was interrupted by a crash, or warns of them.
+"""Pending creations: adopts the resources that interrupted creates made, or warns of them.
 
 Pulumi's engine cannot know the result of an interrupted create, and leaves it to the user. Some providers can
-find the resource by its inputs. It is then deleted, so that the program can create it again: without a record
-it would block its own creation for ever.
+prove that a resource came from that call. The resource is then recorded as incomplete, and the ordinary steps
+update, replace or delete it. This module changes no resource, so previews and updates both run it.
 """
 
+from typing import Final
+
 from engine.deployment.operation_context import Run, Stopped
+from engine.deployment.refresh import without_references
+from engine.deployment.resource_diff import with_secrets
 from engine.deployment.steps import Steps
 from engine.deployment.targets import Targets
 from engine.errors import EngineError
-from engine.provider import CreateResult, FindsCreated, Provider, ProviderError
-from engine.state.snapshot import PendingOperation, ResourceState
+from engine.provider import (
+    CreateResult,
+    FindsCreated,
+    OwnerUnknown,
+    Provider,
+    ProviderError,
+    without_creation_id,
+)
+from engine.state.codec import now
+from engine.state.snapshot import PendingOperation, ResourceState, altered
+
+_INCOMPLETE: Final = "its creation was interrupted"
+"""The init error of an adopted resource. It causes an update, which completes the resource and awaits it."""
 
 
 class Recovery:
     """Settles the pending creations of the resources that a run may change.
 
-    Creations stay pending if their provider cannot find resources by inputs.
+    Creations stay pending if their provider cannot find resources.
     """
 
     def __init__(self, run: Run, steps: Steps, targets: Targets) -> None:
@@ -24,18 +39,18 @@ class Recovery:
         self._steps = steps
         self._targets = targets
 
-    def undo_creates(self) -> None:
-        """Delete the resources of interrupted creations. Errors are added to the run's diagnostics."""
+    def adopt_created(self) -> None:
+        """Record the resources of interrupted creations. Errors are added to the run's diagnostics."""
         for operation in self._run.journal.pending_creates:
             try:
-                self._undo(operation)
+                self._settle(operation)
             except Stopped:
-                return  # cancelled: an abandoned operation must not delete anything
+                return
             except (ProviderError, EngineError) as error:
-                text = f"cannot undo its interrupted creation: {error}"
+                text = f"cannot look up the result of its interrupted creation: {error}"
                 self._run.fail(text, urn=operation.resource.urn, cause=error)
 
-    def _undo(self, operation: PendingOperation) -> None:
+    def _settle(self, operation: PendingOperation) -> None:
         state = operation.resource
         if not self._targets.covers(state):
             return
@@ -43,12 +58,32 @@ class Recovery:
         if not isinstance(provider, FindsCreated):
             return
         self._run.check()
-        found = self._run.call(provider.find_created, urn=state.urn, inputs=state.inputs)
+        try:
+            found = self._run.call(provider.find_created, urn=state.urn, inputs=state.inputs)
+        except OwnerUnknown as error:
+            found = None
+            if not self._is_recorded(state.type, error.id):
+                self._warn(
+                    state,
+                    f"{error}. It is left unchanged. If it belongs to this stack, give the resource the "
+                    f"option import_={error.id!r}",
+                )
+        self._run.check()
         # A recorded resource existed before, so the interrupted call had been rejected.
-        if found is not None and not self._is_recorded(state.type, found.id):
-            self._run.check()
-            self._delete(state, provider, found)
-        self._run.journal.settle_create(operation)
+        if found is None or self._is_recorded(state.type, found.id):
+            self._run.journal.settle_create(operation)
+            return
+        replaced = self._run.journal.old(state.urn)
+        if replaced is not None and replaced.state.protect and not replaced.state.pending_replacement:
+            # Adoption would schedule the deletion of the recorded resource.
+            self._warn(
+                state,
+                f"this stack created {found.id} to replace {replaced.state.id}, which is protected. Both are "
+                "left unchanged. To finish the replacement, run `state unprotect` and update again",
+            )
+            return
+        self._warn(state, f"this stack created {found.id} and adopts it")
+        self._run.journal.adopt(operation, self._adopted(state, found))
 
     def _provider(self, state: ResourceState) -> Provider | None:
         """Return the provider of the interrupted call; None if it is not recorded any more."""
@@ -58,20 +93,24 @@ class Recovery:
         return self._steps.provider_for(state)
 
     def _is_recorded(self, type_: str, id_: str) -> bool:
+        """Return whether the state has this resource. One that awaits its replacement was deleted."""
         states = (entry.state for entry in self._run.journal.entries())
-        return any(state.type == type_ and state.id == id_ for state in states)
-
-    def _delete(self, state: ResourceState, provider: Provider, found: CreateResult) -> None:
-        text = f"its creation was interrupted; {found.id} is deleted and created again"
-        self._run.events.diagnostic(text, severity="warning", urn=state.urn)
-        self._run.call(
-            provider.delete,
-            urn=state.urn,
-            id=found.id,
-            old_inputs=state.inputs,
-            old_outputs=found.outputs,
-            timeout=state.custom_timeouts.get("delete"),
+        return any(
+            (state.type, state.id) == (type_, id_) and not state.pending_replacement for state in states
         )
+
+    def _adopted(self, state: ResourceState, found: CreateResult) -> ResourceState:
+        """Return the state to record. It keeps the options of the create, such as `protect`."""
+        moment = now()
+        state = altered(state, id=found.id, inputs=without_creation_id(state.inputs))
+        outputs = with_secrets(found.outputs, state)
+        state = altered(state, outputs=outputs, init_errors=(_INCOMPLETE,), created=moment, modified=moment)
+        # A refresh or a targeted update may have removed dependencies since.
+        gone = state.needs() - {entry.state.urn for entry in self._run.journal.entries()}
+        return without_references(state, gone, dict.fromkeys(gone, ""))
+
+    def _warn(self, state: ResourceState, text: str) -> None:
+        self._run.events.diagnostic(f"{_INCOMPLETE}; {text}", severity="warning", urn=state.urn)
 
 
 def warn_of_pending_creates(run: Run) -> None:
@@ -80,14 +119,9 @@ def warn_of_pending_creates(run: Run) -> None:
     if not pending:
         return
     names = ", ".join(operation.resource.urn for operation in pending)
-    # An update has already settled those that it can.
-    way_on = (
-        "An update finds out where it can; else check, then refresh with clear_pending_creates"
-        if run.preview
-        else "Check, then refresh with clear_pending_creates"
-    )
     text = (
         f"Attempting to deploy or update resources with {len(pending)} pending operations from "
-        f"previous deployment; these may exist without being recorded: {names}. {way_on}"
+        f"previous deployment; these may exist without being recorded: {names}. "
+        "Check, then refresh with clear_pending_creates"
     )
     run.events.diagnostic(text, severity="warning")

@@ -179,7 +179,7 @@ class Refresh:
         parents = {entry.state.urn: entry.state.parent for entry in entries if entry.gone}
         gone = parents.keys() - left
         if gone:
-            self._run.journal.change_remaining(lambda state: _without(state, gone, parents))
+            self._run.journal.change_remaining(lambda state: without_references(state, gone, parents))
 
 
 def _readable(state: ResourceState) -> bool:
@@ -194,7 +194,8 @@ def _unchanged(before: ResourceState, after: ResourceState) -> bool:
     )
 
 
-def _without(state: ResourceState, gone: set[str], parents: dict[str, str]) -> ResourceState:
+def without_references(state: ResourceState, gone: set[str], parents: dict[str, str]) -> ResourceState:
+    """Return the state without references to removed resources. `parents` has the parents of those."""
     if not gone & state.needs():
         return state
     parent = state.parent

@@ -6,6 +6,7 @@ A failed step stops the run. Steps that run at this time finish and are recorded
 
 import contextlib
 import dataclasses
+import uuid
 from collections.abc import Callable, Iterator
 from functools import partial
 from typing import Final
@@ -16,7 +17,15 @@ from engine.deployment.operation_context import Arguments, Result, Run, StepFail
 from engine.deployment.provider_instances import ProviderResources, Providers
 from engine.deployment.resource_diff import marked_like, with_secrets
 from engine.errors import BackendError, CheckpointRefused, EngineError
-from engine.provider import DiffResult, PartialFailure, Properties, Provider, ProviderError
+from engine.provider import (
+    CREATION_ID,
+    DiffResult,
+    MarksCreated,
+    PartialFailure,
+    Properties,
+    Provider,
+    ProviderError,
+)
 from engine.reporting.events import Op, Step
 from engine.reporting.masking import masked_reasons
 from engine.state.codec import now
@@ -215,13 +224,14 @@ class Steps:
         return goes_on or isinstance(error, Protected)
 
     def _create(self, new: ResourceState, provider: Provider, old: Entry | None) -> ResourceState:
-        with self._pending("creating", new) as token:
+        sent = self._with_creation_id(new, provider)
+        with self._pending("creating", sent) as token:
             try:
                 result = self._call(
                     Subject("create", new=new),
                     provider.create,
                     urn=new.urn,
-                    inputs=new.inputs,
+                    inputs=sent.inputs,
                     timeout=new.custom_timeouts.get("create"),
                     preview=self._run.preview,
                 )
@@ -234,6 +244,16 @@ class Steps:
         state = _stamped(_finished(new, result.outputs, id_=result.id))
         self._record_new(state, old, token)
         return state
+
+    def _with_creation_id(self, new: ResourceState, provider: Provider) -> ResourceState:
+        """Add a new creation id to the inputs, if the provider can write it with the resource.
+
+        Inputs are the place for it because Pulumi's CLI and earlier releases preserve them.
+        """
+        can_mark = isinstance(provider, MarksCreated) and provider.can_mark(urn=new.urn, inputs=new.inputs)
+        if self._run.preview or not can_mark:
+            return new
+        return altered(new, inputs={**new.inputs, CREATION_ID: uuid.uuid4().hex})
 
     def _update(self, new: ResourceState, provider: Provider, old: Entry) -> ResourceState:
         before = old.state

@@ -12,7 +12,7 @@ from typing import Any
 
 from engine.deployment.construct import Constructed, Register
 from engine.deployment.resource_options import Goal
-from engine.kubernetes.objects import recorded_state
+from engine.kubernetes.objects import creation_id, recorded_state
 from engine.kubernetes.objects.addressing import Addressing, Identity
 from engine.kubernetes.objects.annotations import annotations_of, is_true, propagation_policy
 from engine.kubernetes.objects.check import checked
@@ -23,13 +23,14 @@ from engine.kubernetes.objects.kinds import type_of
 from engine.kubernetes.objects.provider_config import Settings, check_settings, diff_settings, settings_of
 from engine.kubernetes.objects.timeouts import timeout_seconds
 from engine.kubernetes.objects.unsupported import refused_type
-from engine.kubernetes.operations import apply, create, patches, previews
+from engine.kubernetes.operations import create, patches, previews
 from engine.kubernetes.operations.delete import WAITED_FOR_ONLY_IF_ASKED, delete
 from engine.kubernetes.operations.reading import Reader
 from engine.kubernetes.readiness.waiting import NotReady, is_complete, problems, wait_until_ready
 from engine.kubernetes.yaml import components, functions
 from engine.kubernetes.yaml.render import Renderer
 from engine.provider import (
+    CREATION_ID,
     CheckFailure,
     CheckResult,
     CreateResult,
@@ -40,6 +41,7 @@ from engine.provider import (
     ProviderError,
     ReadResult,
     ResourceGone,
+    without_creation_id,
 )
 from engine.values.model import contains_secret, contains_unknown, unwrap
 from kubernetes_client.kubeconfig import ConfigError, Source
@@ -156,7 +158,7 @@ class KubernetesProvider:
         identity = Identity.of(type_of(urn), inputs)
         if preview:
             return CreateResult(id="", outputs=self._previewed_create(identity, inputs))
-        document = recorded_state.document_of(inputs)
+        document, inputs = _split_creation_id(inputs)
         if self._renderer:
             return CreateResult(id=recorded_id(document), outputs=self._render(document, inputs, {}))
         deadline = time.monotonic() + timeout_seconds(document, timeout)
@@ -173,15 +175,19 @@ class KubernetesProvider:
         outputs = self._awaited(target, live, inputs, manager, document["apiVersion"], deadline)
         return CreateResult(id=target.id, outputs=outputs)
 
+    def can_mark(self, *, urn: str, inputs: Properties) -> bool:
+        """Return whether a create makes an object in the cluster. Patches and rendered files do not."""
+        return not (self._renderer or Identity.of(type_of(urn), inputs).patch)
+
     def find_created(self, *, urn: str, inputs: Properties) -> CreateResult | None:
-        """Return the object of these inputs if this provider created it. Patches create no objects."""
-        document = recorded_state.document_of(inputs)
+        """Return the object that has the creation id of these inputs. Patches create no objects."""
+        document, inputs = _split_creation_id(inputs)
         identity = Identity.of(type_of(urn), document)
         if identity.patch or self._renderer:
             return None
         target = self._addressing.existing(identity, recorded_id(document))
         try:
-            live = target and apply.created(target, document)
+            live = target and create.find_created(target, document)
         except (ApiError, Unreachable) as error:
             raise explained(error, "read", recorded_id(document)) from error
         if not target or not live:
@@ -413,3 +419,9 @@ class KubernetesProvider:
         hooks = [key for key in annotations_of(news) if key.startswith(HELM_HOOK)]
         if hooks and self._settings.helm_hook_warnings:
             logger.warning("%s: Helm hooks are not run (%s)", urn, ", ".join(hooks))
+
+
+def _split_creation_id(inputs: Properties) -> tuple[Json, Properties]:
+    """Return the document of a create, which has the creation id, and the inputs to record, which do not."""
+    recorded = without_creation_id(inputs)
+    return creation_id.add(recorded_state.document_of(recorded), inputs.get(CREATION_ID)), recorded

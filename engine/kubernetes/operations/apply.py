@@ -14,7 +14,6 @@ from engine.kubernetes.objects.diff import SERVER_METADATA
 from engine.kubernetes.objects.error_messages import UID_MISMATCH
 from engine.kubernetes.operations.field_ownership import (
     CREATE_MANAGER,
-    is_created_from,
     owned_by,
     transfer_by_index,
     transfer_whole,
@@ -27,15 +26,6 @@ Json = dict[str, Any]
 
 _NULL = 'Invalid value: "null"'
 """Part of the server's rejection of an object that becomes empty by an apply (API server 1.34)."""
-
-
-def created(target: Target, document: Json) -> Json | None:
-    """Return the object if it was created from this document, as shown by its field manager and labels."""
-    try:
-        live = target.get()
-    except NotFound:
-        return None
-    return live if is_created_from(live["metadata"], document["metadata"]) else None
 
 
 def update(

@@ -3,13 +3,14 @@
 import time
 from typing import Any
 
-from engine.kubernetes.objects import recorded_state
+from engine.kubernetes.objects import creation_id, recorded_state
 from engine.kubernetes.objects.addressing import KIND_PAUSES, Identity
 from engine.kubernetes.objects.cluster import Target
 from engine.kubernetes.objects.provider_config import Settings
 from engine.kubernetes.operations import apply, patches
 from engine.kubernetes.operations.delete import wait_until_gone
 from engine.kubernetes.operations.field_ownership import CREATE_MANAGER
+from engine.provider import OwnerUnknown
 from kubernetes_client.rest import AlreadyExists, NotFound
 
 Json = dict[str, Any]
@@ -40,7 +41,10 @@ def create(
                 return target.cluster.client.patch(target.path, document, "apply", fieldManager=manager)
             return target.cluster.client.create(target.collection, document, fieldManager=CREATE_MANAGER)
         except AlreadyExists:
-            if pause is None or not _name_becomes_free(target, deadline):
+            existing = _get(target)
+            if existing is not None and _has_same_id(existing, document):
+                return existing  # made by an earlier attempt of this call, whose response was lost
+            if pause is None or not _name_becomes_free(target, existing, deadline):
                 raise
         except NotFound as error:
             # Of Kubernetes' own kinds only the namespace can be what is missing for now.
@@ -50,11 +54,37 @@ def create(
     raise AssertionError("unreachable")
 
 
-def _name_becomes_free(target: Target, deadline: float) -> bool:
-    """Wait for the end of an object that is being deleted; say whether the name is free then."""
+def find_created(target: Target, document: Json) -> Json | None:
+    """Return the object that the create of this document made; None if it made none.
+
+    Earlier releases and Pulumi's CLI record no creation id. Their creates raise OwnerUnknown if the object
+    exists, unless its name was generated.
+    """
+    live = _get(target)
+    if live is None or "deletionTimestamp" in live["metadata"]:
+        return None
+    if creation_id.read(document):
+        return live if _has_same_id(live, document) else None
+    if creation_id.has_generated_name(document):
+        return live
+    raise OwnerUnknown(target.id)
+
+
+def _get(target: Target) -> Json | None:
     try:
-        existing = target.get()
+        return target.get()
     except NotFound:
+        return None
+
+
+def _has_same_id(live: Json, document: Json) -> bool:
+    wanted = creation_id.read(document)
+    return wanted is not None and creation_id.read(live) == wanted
+
+
+def _name_becomes_free(target: Target, existing: Json | None, deadline: float) -> bool:
+    """Wait for the end of an object that is being deleted; say whether the name is free then."""
+    if existing is None:
         return True
     if "deletionTimestamp" not in existing["metadata"]:
         return False

@@ -99,18 +99,6 @@ def owned_by(metadata: Json, path: Path, manager: str) -> tuple[bool, bool]:
     return ours, others
 
 
-def is_created_from(metadata: Json, wanted: Json) -> bool:
-    """Return whether the object was created with these labels by a create of this provider and never applied.
-
-    `metadata` belongs to the live object, `wanted` to the inputs.
-    """
-    created = any(
-        entry.get("manager") == CREATE_MANAGER and entry.get("operation") == "Update"
-        for entry in metadata.get("managedFields") or []
-    )
-    return created and (wanted.get("labels") or {}).items() <= (metadata.get("labels") or {}).items()
-
-
 def _declared(fields: Json, document: Json) -> Json:
     """Return the owned fields without those inside objects that are empty in the document."""
     values = {f"f:{key}": value for key, value in document.items() if isinstance(value, dict)}

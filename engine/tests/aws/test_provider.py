@@ -8,8 +8,9 @@ import pytest
 from botocore.exceptions import ReadTimeoutError
 
 from engine import UpdateFailed
+from engine.aws.provider import CREATION_TAG
 from engine.tests.aws.catalogue import READ, TRUST
-from engine.tests.aws.cloud import STACK, Cloud, Resource, bucket, document, refuse_times
+from engine.tests.aws.cloud import STACK, Cloud, Resource, bucket, refuse_times
 from engine.tests.aws.stubs import refusal
 
 PASSWORD = "correct horse battery"
@@ -73,7 +74,7 @@ def test_an_update_that_fails_half_way_goes_on_where_it_stopped(cloud: Cloud) ->
 
 
 @pytest.mark.long
-def test_a_creation_without_an_answer_is_found_and_made_anew(cloud: Cloud) -> None:
+def test_an_interrupted_create_with_a_generated_name_is_adopted(cloud: Cloud) -> None:
     def lose_answer(parameters: dict[str, Any]) -> None:
         cloud.faults.clear()
         cloud.call("s3", "create_bucket", **parameters)
@@ -84,32 +85,59 @@ def test_a_creation_without_an_answer_is_found_and_made_anew(cloud: Cloud) -> No
         cloud.up(bucket())
     lost = cloud.call("s3", "list_buckets")["Buckets"][0]["Name"]
 
-    assert cloud.up(bucket()).changes["create"] == 1
+    assert cloud.up(bucket()).changes == {"same": 1, "update": 1}
 
     names = [item["Name"] for item in cloud.call("s3", "list_buckets")["Buckets"]]
-    assert names == [cloud.state("it")["id"]]
-    assert names != [lost]
+    assert names == [cloud.state("it")["id"]] == [lost]
 
 
-@pytest.mark.long
-def test_resources_of_others_are_never_deleted_as_leftovers_of_an_interrupted_create(cloud: Cloud) -> None:
-    def program() -> None:
-        Resource("aws:iam/role:Role", "it", {"assumeRolePolicy": TRUST, "name": "theirs"})
+def named_role(tags: dict[str, str]) -> Any:
+    return lambda: Resource(
+        "aws:iam/role:Role", "it", {"assumeRolePolicy": TRUST, "name": "it", "tags": tags}
+    )
 
-    def lose_answer(parameters: dict[str, Any]) -> None:
+
+def interrupt_create_role(cloud: Cloud, program: Any, *, takes_effect: bool) -> None:
+    def lose_response(parameters: dict[str, Any]) -> None:
+        if takes_effect:
+            cloud.call("iam", "create_role", **parameters)
         raise ReadTimeoutError(endpoint_url="http://iam")
 
-    theirs = document({"Effect": "Allow", "Principal": {"AWS": "123456789012"}, "Action": "sts:AssumeRole"})
-    cloud.call("iam", "create_role", RoleName="theirs", AssumeRolePolicyDocument=theirs)
-    cloud.faults["create_role"] = lose_answer
+    cloud.faults["create_role"] = lose_response
     with pytest.raises(UpdateFailed):
         cloud.up(program)
     cloud.faults.clear()
 
-    with pytest.raises(UpdateFailed, match="theirs exists, but differs from the interrupted creation"):
-        cloud.up(program)
 
-    assert cloud.call("iam", "get_role", RoleName="theirs")
+@pytest.mark.long
+def test_an_interrupted_create_with_a_given_name_is_adopted_by_its_tag(cloud: Cloud) -> None:
+    program = named_role({"team": "a"})
+    interrupt_create_role(cloud, program, takes_effect=True)
+
+    cloud.up(program)
+
+    assert cloud.writes == []
+    assert cloud.state("it")["outputs"]["tags"] == {"team": "a"}
+    assert set(cloud.refresh().changes) == set(cloud.preview(program).changes) == {"same"}
+
+
+@pytest.mark.long
+@pytest.mark.parametrize(
+    ("declared", "existing"),
+    [({}, {}), ({"team": "a"}, {"team": "a"}), ({"team": "a"}, {"team": "a", CREATION_TAG: "another"})],
+)
+def test_an_equal_resource_of_another_owner_survives_an_interrupted_create(
+    cloud: Cloud, declared: dict[str, str], existing: dict[str, str]
+) -> None:
+    tags = [{"Key": key, "Value": value} for key, value in existing.items()]
+    theirs = cloud.call("iam", "create_role", RoleName="it", AssumeRolePolicyDocument=TRUST, Tags=tags)
+    interrupt_create_role(cloud, named_role(declared), takes_effect=False)
+
+    with pytest.raises(UpdateFailed, match="EntityAlreadyExists"):
+        cloud.up(named_role(declared))
+    cloud.destroy()
+
+    assert cloud.call("iam", "get_role", RoleName="it")["Role"]["RoleId"] == theirs["Role"]["RoleId"]
 
 
 @pytest.mark.long

@@ -1,4 +1,4 @@
-"""A creation that nobody saw the end of is undone and made again, by providers that can find what it made."""
+"""The resource of an interrupted create is adopted, if its provider can find it."""
 
 import json
 import threading
@@ -6,6 +6,7 @@ from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
+import pulumi
 import pytest
 
 from engine import (
@@ -73,13 +74,17 @@ def one() -> None:
     Thing("a", size=1)
 
 
-def test_interrupted_creates_are_deleted_and_made_anew(
+def test_interrupted_creates_are_adopted_and_completed(
     engine: Engine, world: World, root: Path, cut: None
 ) -> None:
-    engine.up(STACK, one)
+    created = list(world.resources)
 
-    assert list(world.resources) == [states.named(root, STACK, "a")["id"]]
-    assert world.names("delete") == ["a"]
+    previewed = engine.preview(STACK, one)
+    updated = engine.up(STACK, one)
+
+    assert previewed.changes == updated.changes == {"same": 1, "update": 1}
+    assert list(world.resources) == created == [states.named(root, STACK, "a")["id"]]
+    assert world.names("delete") == []
     assert not states.latest(root, STACK).get("pending_operations")
     assert engine.up(STACK, one).changes.keys() == {"same"}
 
@@ -98,6 +103,7 @@ def test_a_creation_that_did_not_take_effect_is_forgotten(
 def test_interrupted_creates_are_deleted_when_the_program_has_dropped_them(
     engine: Engine, world: World, cut: None
 ) -> None:
+    assert engine.preview(STACK, lambda: None).changes["delete"] == 1
     engine.up(STACK, lambda: None)
     assert world.resources == {}
 
@@ -116,7 +122,9 @@ def test_updates_stop_while_interrupted_creates_cannot_be_looked_up(
     engine: Engine, world: World, root: Path, cut: None
 ) -> None:
     world.fail("find", "a", "no answer")
-    with pytest.raises(UpdateFailed, match="cannot undo its interrupted creation: no answer"):
+    with pytest.raises(
+        UpdateFailed, match="cannot look up the result of its interrupted creation: no answer"
+    ):
         engine.up(STACK, one)
     assert [op["type"] for op in states.latest(root, STACK)["pending_operations"]] == ["creating"]
 
@@ -149,8 +157,7 @@ def test_a_creation_without_an_answer_counts_as_cut_off(engine: Engine, world: W
 
     engine.up(STACK, one)
 
-    assert list(world.resources) == [states.named(root, STACK, "a")["id"]]
-    assert "a-7" not in world.resources
+    assert list(world.resources) == [states.named(root, STACK, "a")["id"]] == ["a-7"]
 
 
 def test_resources_of_other_providers_stay_noted(world: World, root: Path, cut: None) -> None:
@@ -224,5 +231,32 @@ def test_interrupted_creates_outside_the_targets_stay_pending(
 
     engine.up(STACK, two, options=Options(targets=(target,)))
 
-    assert world.names("delete") == ["a"]
-    assert engine.up(STACK, two).changes == {"same": 2, "create": 1}
+    assert world.names("update") == ["a"]
+    assert engine.up(STACK, two).changes == {"same": 2, "update": 1}
+
+
+def guarded(**options: bool) -> Callable[[], None]:
+    def program() -> None:
+        for name in ("a", "b"):
+            Thing(name, pulumi.ResourceOptions(**options))
+
+    return program
+
+
+def test_an_adopted_resource_stays_protected(engine: Engine, world: World) -> None:
+    interrupted(engine, guarded(protect=True))
+
+    with pytest.raises(UpdateFailed, match="because it is protected"):
+        engine.up(STACK, lambda: None)
+    with pytest.raises(UpdateFailed, match="because it is protected"):
+        engine.destroy(STACK)
+
+    assert sorted(world.resources) == ["a-70", "b-71"]
+
+
+def test_an_adopted_resource_is_retained_on_delete(engine: Engine, world: World) -> None:
+    interrupted(engine, guarded(retain_on_delete=True))
+
+    engine.destroy(STACK)
+
+    assert sorted(world.resources) == ["a-70", "b-71"]

@@ -386,6 +386,7 @@ def test_objects_of_an_interrupted_create_are_found_and_can_be_deleted(real, nam
     urn = "urn:pulumi:t::t::kubernetes:core/v1:ConfigMap::settings"
     metadata = {"name": "settings", "namespace": namespace, "labels": {"build-id": "b1"}}
     inputs = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata, "data": {"a": "1"}}
+    inputs["__creationId"] = "c1"
     assert real.find_created(urn=urn, inputs=inputs) is None
     made = real.create(urn=urn, inputs=inputs)
 

@@ -5,7 +5,8 @@ import queue
 import pytest
 
 from engine.kubernetes import KubernetesProviders
-from engine.provider import OutcomeUnknown, ProviderError
+from engine.kubernetes.objects.creation_id import ANNOTATION
+from engine.provider import CREATION_ID, OutcomeUnknown, OwnerUnknown, ProviderError
 from engine.tests.kubernetes.settings_map import ENTRY, PATH, URN, inputs, live, outputs, update
 from engine.values.model import UNKNOWN, Secret
 from tests.tinyserver import Answer, status
@@ -126,9 +127,33 @@ def test_a_create_that_the_server_broke_off_may_have_made_the_object(provider, s
         provider.create(urn=URN, inputs=inputs(a="1"))
 
 
-def test_objects_of_an_interrupted_create_are_found_by_their_inputs(provider, server):
-    server.answers = [Answer(200, live(inputs(a="1"), ENTRY))]
-    found = provider.find_created(urn=URN, inputs=inputs(a="1"))
+MARKED = {**inputs(a="1"), CREATION_ID: "c1"}
+
+
+def marked(creation_id):
+    return Answer(200, live(inputs(a="1"), ENTRY, annotations={ANNOTATION: creation_id}))
+
+
+def test_the_creation_id_is_sent_but_not_recorded(provider, server):
+    server.answers = [marked("c1")]
+
+    result = provider.create(urn=URN, inputs=MARKED)
+
+    assert server.requests[0].body["metadata"]["annotations"] == {ANNOTATION: "c1"}
+    assert CREATION_ID not in server.requests[0].body
+    assert result.outputs["__inputs"] == inputs(a="1")
+    assert "annotations" not in result.outputs["metadata"]
+
+
+def test_a_repeated_create_accepts_the_object_of_its_first_attempt(provider, server):
+    server.answers = [status(409, "AlreadyExists", "exists"), marked("c1")]
+
+    assert provider.create(urn=URN, inputs=MARKED).id == "default/settings"
+
+
+def test_the_object_of_an_interrupted_create_is_found_by_its_creation_id(provider, server):
+    server.answers = [marked("c1")]
+    found = provider.find_created(urn=URN, inputs=MARKED)
 
     assert [(r.method, r.path) for r in server.requests] == [("GET", f"{PATH}/settings")]
     assert found.id == "default/settings"
@@ -136,16 +161,22 @@ def test_objects_of_an_interrupted_create_are_found_by_their_inputs(provider, se
     assert found.outputs["__inputs"] == inputs(a="1")
 
 
-def test_an_object_that_no_create_of_ours_made_is_not_ours(provider, server):
-    theirs = {**ENTRY, "manager": "kubectl-create"}
-    labelled = inputs(a="1")
-    labelled["metadata"] = {**labelled["metadata"], "labels": {"build-id": "b2"}}
-    server.answers = [
-        Answer(200, live(inputs(a="1"), theirs)),
-        Answer(200, live(inputs(a="1"), ENTRY)),
-        status(404, "NotFound", 'configmaps "settings" not found'),
-    ]
+@pytest.mark.parametrize(
+    "response",
+    [marked("c2"), Answer(200, live(inputs(a="1"), ENTRY)), status(404, "NotFound", "not found")],
+    ids=["another id", "no id", "no object"],
+)
+def test_an_object_without_the_creation_id_is_not_found(provider, server, response):
+    server.answers = [response]
 
-    assert provider.find_created(urn=URN, inputs=inputs(a="1")) is None
-    assert provider.find_created(urn=URN, inputs=labelled) is None
-    assert provider.find_created(urn=URN, inputs=inputs(a="1")) is None
+    assert provider.find_created(urn=URN, inputs=MARKED) is None
+
+
+def test_a_create_without_an_id_is_identified_only_by_a_generated_name(provider, server):
+    generated = inputs(a="1")
+    generated["metadata"]["annotations"] = {"pulumi.com/autonamed": "true"}
+    server.answers = [Answer(200, live(generated, ENTRY)), Answer(200, live(inputs(a="1"), ENTRY))]
+
+    assert provider.find_created(urn=URN, inputs=generated).id == "default/settings"
+    with pytest.raises(OwnerUnknown):
+        provider.find_created(urn=URN, inputs=inputs(a="1"))
