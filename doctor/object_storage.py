@@ -1,4 +1,4 @@
-"""Checks S3-compatible storage: journals of durable functions need one that creates an object only once."""
+"""Checks the conditional writes of S3-compatible storage, which durable runs and functions' stacks need."""
 
 from base64 import b64decode
 from collections.abc import Iterator, Sequence
@@ -12,14 +12,14 @@ from components.manifests.service import NAME
 from doctor.cluster import Cluster, Manifest
 from doctor.finding import Finding, State
 from state_storage.s3_client import S3Client
-from state_storage.s3_contention import CREATED, unheeded
+from state_storage.s3_contention import CREATED, REPLACED, unheeded
 
 _SUBJECT: Final = "storage"
 _SECONDS: Final = 5
 
 
 def creations(cluster: Cluster, manifests: Sequence[Manifest]) -> Iterator[Finding]:
-    """Check as the service does whether the storage has one be first of several that create an object.
+    """Check as the service does that exactly one of several concurrent conditional writes wins.
 
     AWS does; only storage with an endpoint of its own is tried.
     """
@@ -32,15 +32,22 @@ def creations(cluster: Cluster, manifests: Sequence[Manifest]) -> Iterator[Findi
         remedy = "the service tries it when it starts, and logs what it finds"
         yield Finding(_SUBJECT, State.NOTE, f"cannot be tried from here: {error}", remedy)
         return
-    if CREATED not in found:
-        yield Finding(_SUBJECT, State.OK, f"{endpoint} creates an object only once")
-        return
-    yield Finding(
-        _SUBJECT,
-        State.MISSING,
-        f"{endpoint} lets several writers create the same object",
-        "upgrade the storage: the service refuses new durable functions, as runs would lose steps",
-    )
+    if not found:
+        yield Finding(_SUBJECT, State.OK, f"{endpoint} lets exactly one of several writers win")
+    if CREATED in found:
+        yield Finding(
+            _SUBJECT,
+            State.MISSING,
+            f"{endpoint} lets several writers create the same object, or none",
+            "upgrade the storage: the service refuses new durable functions, as runs would lose steps",
+        )
+    if REPLACED in found:
+        yield Finding(
+            _SUBJECT,
+            State.NOTE,
+            f"{endpoint} lets several writers replace the same object, or none",
+            "upgrade the storage: until then the service uses locks, and the alert StateStorageUnsafe fires",
+        )
 
 
 def _client(given: dict[str, str]) -> S3Client:

@@ -10,6 +10,7 @@ from typing import Protocol, runtime_checkable
 from state_storage.errors import BackendError
 from state_storage.folder import FileBackend
 from state_storage.pages import Part
+from state_storage.system import REAL, System
 
 
 class Backend(Protocol):
@@ -22,10 +23,10 @@ class Backend(Protocol):
     def read(self, key: str) -> bytes | None:
         """Return the content, or None if the file does not exist."""
 
-    def write(self, key: str, data: bytes, *, durable: bool = True) -> None:
+    def write(self, key: str, data: bytes, *, durable: bool = True, forced: bool = True) -> None:
         """Write a file, whatever it holds. Readers see the old or the new content, never a part.
 
-        `durable` also guarantees this after a crash of the machine.
+        `durable` also guarantees this after a crash of the machine. `forced` is then as in `replace`.
         """
 
     def replace(self, key: str, data: bytes, known: bytes | None, *, forced: bool = True) -> None:
@@ -73,7 +74,10 @@ class Backend(Protocol):
         """Return the seconds since a file was written, by the storage's clock; None if it does not exist."""
 
     def is_ordered(self) -> bool | None:
-        """Return whether just one of several writers that replace a file is first; None: not known yet."""
+        """Return whether exactly one of several concurrent `replace` calls wins; None: not known yet.
+
+        True changes to False if conditional writes stop working.
+        """
 
     def keeps_versions(self) -> bool:
         """Return whether earlier contents of files stay by themselves. Asked once."""
@@ -90,18 +94,18 @@ class RemoteBackend(Backend, Protocol):
         """Return the content that was read or written a moment ago; None: it is not known."""
 
 
-def open_backend(url: str) -> Backend:
+def open_backend(url: str, system: System = REAL) -> Backend:
     """Return the backend of an address: a path, `file://…` or `s3://bucket/prefix?…`.
 
     Reads and writes nothing yet. Raises BackendError for other schemes and malformed addresses.
     """
     scheme, separator, _ = url.partition("://")
     if not separator or scheme == "file":
-        return FileBackend(url)
+        return FileBackend(url, system)
     if scheme == "s3":
         from state_storage.s3 import S3Backend  # boto3 takes a third of a second to import
 
-        return S3Backend(url)
+        return S3Backend(url, system)
     raise BackendError(
         f"{url!r}: states in {scheme}:// are not supported; give a path, file://<folder> or "
         "s3://<bucket>/<prefix>"

@@ -5,7 +5,6 @@ import errno
 import fcntl
 import os
 import stat
-import time
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Final
@@ -13,6 +12,7 @@ from urllib.parse import unquote
 
 from state_storage.errors import BackendError, Replaced
 from state_storage.pages import FIRST_PAGE, PAGE, Part
+from state_storage.system import REAL, System
 
 BESIDE: Final = ".attrs"
 """Suffix of the attribute file that Pulumi's CLI writes beside each file on `file://` backends."""
@@ -22,7 +22,8 @@ _ALWAYS: Final = contextlib.nullcontext()
 class FileBackend:
     """States in a folder, given as path or `file://` URL. The first write creates the folder."""
 
-    def __init__(self, url_or_path: str | Path) -> None:
+    def __init__(self, url_or_path: str | Path, system: System = REAL) -> None:
+        self._system = system
         text = str(url_or_path)
         if text.startswith("file://"):
             text = unquote(text.removeprefix("file://").partition("?")[0])
@@ -45,19 +46,19 @@ class FileBackend:
         except OSError as error:
             raise BackendError(f"cannot read {self.url}/{key}: {error.strerror}") from error
 
-    def write(self, key: str, data: bytes, *, durable: bool = True) -> None:
+    def write(self, key: str, data: bytes, *, durable: bool = True, forced: bool = True) -> None:
         """Write a temporary file beside the target, then rename it."""
         path = self._path(key)
         with self._reported("write", key):
-            self._rename(path, _beside(path), data, durable)
-            if durable:
+            self._rename(path, self._beside(path), data, durable)
+            if durable and forced:
                 _sync_folder(os.path.dirname(path))
 
     def replace(self, key: str, data: bytes, known: bytes | None, *, forced: bool = True) -> None:
         """Write a temporary file as `write` does. Compare and rename while no other process does."""
         path = self._path(key)
         with self._reported("write", key):
-            self._rename(path, _beside(path), data, durable=True, only=self._unchanged(key, known))
+            self._rename(path, self._beside(path), data, durable=True, only=self._unchanged(key, known))
             if forced:
                 _sync_folder(os.path.dirname(path))
 
@@ -180,7 +181,10 @@ class FileBackend:
         return f"{self._root}/{key}"
 
     def _temporary(self, name: str) -> str:
-        return _beside(self._path(f".pulumi/{name}"))
+        return self._beside(self._path(f".pulumi/{name}"))
+
+    def _beside(self, path: str) -> str:
+        return f"{path}.{self._system.uuid().hex[:16]}.tmp"
 
     def _rename(
         self,
@@ -213,7 +217,7 @@ class FileBackend:
             os.link(source, target)
 
     def _link_over(self, source: str, target: str) -> None:
-        temporary = _beside(target)
+        temporary = self._beside(target)
         try:
             try:
                 os.link(source, temporary)
@@ -243,10 +247,6 @@ class FileBackend:
             yield
         except OSError as error:
             raise BackendError(f"cannot {verb} {self.url}/{key}: {error.strerror}") from error
-
-
-def _beside(path: str) -> str:
-    return f"{path}.{time.time_ns():x}.tmp"
 
 
 def _unlink(path: str) -> None:

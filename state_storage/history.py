@@ -3,7 +3,6 @@
 import contextlib
 import json
 import re
-import time
 from collections.abc import Mapping
 from functools import partial
 from typing import Any, Final
@@ -14,6 +13,7 @@ from state_storage.compression import EXTENSIONS, Compression
 from state_storage.errors import CheckpointRefused
 from state_storage.parallel_requests import ParallelRequests
 from state_storage.stack_names import StackRef
+from state_storage.system import REAL, System
 
 _ENTRY: Final = re.compile(r"(?P<base>.+)\.history\.json(\.gz|\.zst)?")
 
@@ -30,7 +30,10 @@ class History:
         backups: bool,
         environment: Mapping[str, str],
         requests: ParallelRequests,
+        system: System = REAL,
     ) -> None:
+        self._system = system
+        self._last_stamp = 0
         self._backend = backend
         self._requests = requests
         self._compression = compression
@@ -43,7 +46,8 @@ class History:
 
         The files are written without fsync, because only the checkpoint itself must survive a crash.
         """
-        stamp = time.time_ns()
+        # Entries are named and ordered by their time, and the clock may return the same time twice.
+        stamp = self._last_stamp = max(int(self._system.time() * 1e9), self._last_stamp + 1)
         base = f"{stack.history_folder}/{stack.name}-{stamp}"
         entry = {**entry, "environment": {**entry.get("environment", {}), **self._environment}}
         text = json.dumps(entry, separators=(",", ":"), ensure_ascii=False)

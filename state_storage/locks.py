@@ -13,10 +13,7 @@ import getpass
 import json
 import math
 import os
-import random
 import socket
-import time
-import uuid
 from collections.abc import Callable, Iterator, Mapping
 from pathlib import Path
 from typing import Any, Final
@@ -24,12 +21,13 @@ from typing import Any, Final
 from state_storage.backend import Backend
 from state_storage.errors import BackendError, ConcurrentUpdateError, WaitCanceled
 from state_storage.folder import BESIDE
-from state_storage.lock_leases import LEASE_SECONDS, Lease, LeaseRenewer
+from state_storage.lock_leases import LEASE_SECONDS, Lease
 from state_storage.stack_names import ORGANIZATION, StackRef
 from state_storage.system import REAL, System
 
-_OURS: Final = LeaseRenewer()
-"""Locks that this process holds or is about to take, in any backend, by file name."""
+_OURS: Final = set[str]()
+"""File names of the locks that this process holds or is about to take, in any backend."""
+os.register_at_fork(after_in_child=_OURS.clear)
 
 _LEASE: Final = "leaseSeconds"
 """Member of a lock file with the lease in seconds. Pulumi's CLI ignores it."""
@@ -88,19 +86,23 @@ class StackMutexes:
 
 @contextlib.contextmanager
 def held(
-    backend: Backend, stack: StackRef, timeout: float = 0.0, given_up: Callable[[], bool] = _never
+    backend: Backend,
+    stack: StackRef,
+    timeout: float = 0.0,
+    given_up: Callable[[], bool] = _never,
+    system: System = REAL,
 ) -> Iterator[Lease]:
     """Hold the stack's lock. The holder must confirm the lease before each write.
 
     Waits at most `timeout` seconds, then raises ConcurrentUpdateError with the owners. Raises WaitCanceled
     as soon as `given_up` returns True while waiting.
     """
-    name = f"{uuid.uuid4()}.json"
+    name = f"{system.uuid()}.json"
     key = f"{stack.locks_folder}/{name}"
-    lease = Lease(backend, key)
-    _OURS.add(name, lease)
+    lease = Lease(backend, key, system)
+    _OURS.add(name)
     try:
-        _wait_for(backend, stack, name, time.monotonic() + timeout, given_up)
+        _wait_for(backend, stack, name, system.monotonic() + timeout, given_up, system)
         lease.begin()
         try:
             yield lease
@@ -116,20 +118,25 @@ def held(
 
 
 def _wait_for(
-    backend: Backend, stack: StackRef, name: str, deadline: float, given_up: Callable[[], bool]
+    backend: Backend,
+    stack: StackRef,
+    name: str,
+    deadline: float,
+    given_up: Callable[[], bool],
+    system: System,
 ) -> None:
     delay, look_first = _FIRST_DELAY, False
     while True:
         try:
-            return _take(backend, stack, name, look_first=look_first)
+            return _take(backend, stack, name, system, look_first=look_first)
         except ConcurrentUpdateError as error:
             if given_up():
                 raise _canceled(stack) from error
-            remaining = deadline - time.monotonic()
+            remaining = deadline - system.monotonic()
             if remaining <= 0:
                 raise
         # Random delays, because contenders with equal delays would collide for ever.
-        time.sleep(min(remaining, delay * random.uniform(0.5, 1.0)))  # noqa: S311 - no secret
+        system.sleep(min(remaining, delay * system.random.uniform(0.5, 1.0)))
         delay, look_first = min(2 * delay, _LONGEST_DELAY), True
 
 
@@ -139,7 +146,7 @@ def _canceled(stack: StackRef) -> WaitCanceled:
     )
 
 
-def _take(backend: Backend, stack: StackRef, name: str, *, look_first: bool) -> None:
+def _take(backend: Backend, stack: StackRef, name: str, system: System, *, look_first: bool) -> None:
     """Write the lock file, and remove it again if there are others.
 
     Who waits looks first, so that it does not get in the way of others. Most locks are free: the first try
@@ -149,7 +156,7 @@ def _take(backend: Backend, stack: StackRef, name: str, *, look_first: bool) -> 
         refuse_if_locked(backend, stack, own=name)
     key = f"{stack.locks_folder}/{name}"
     try:
-        backend.create(key, _content())
+        backend.create(key, _content(system.now()))
         refuse_if_locked(backend, stack, own=name)
     except BaseException:
         backend.delete(key)
@@ -249,10 +256,8 @@ def _owner(backend: Backend, key: str) -> str:
         return f"{backend.url}/{key}: its owner is unreadable"
 
 
-def _content() -> bytes:
-    seconds, nanoseconds = divmod(time.time_ns(), 1_000_000_000)
-    moment = datetime.datetime.fromtimestamp(seconds, datetime.UTC).strftime("%Y-%m-%dT%H:%M:%S")
-    times = {"timestamp": f"{moment}.{nanoseconds:09d}Z", _LEASE: LEASE_SECONDS}
+def _content(now: datetime.datetime) -> bytes:
+    times = {"timestamp": f"{now:%Y-%m-%dT%H:%M:%S.%f}000Z", _LEASE: LEASE_SECONDS}
     return json.dumps({**_holder(os.getpid()), **times}, separators=(",", ":")).encode()
 
 

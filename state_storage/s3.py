@@ -11,10 +11,7 @@ import email.utils
 import functools
 import logging
 import os
-import secrets
-import threading
-import time
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from typing import Any, Final
 
 import boto3
@@ -32,6 +29,7 @@ from state_storage.s3_cache import ObjectCache
 from state_storage.s3_client import S3Client, is_absent, is_unsupported
 from state_storage.s3_contention import IfMatch
 from state_storage.s3_retries import ATTEMPTS, RETRIES, error_code, send
+from state_storage.system import REAL, System, Thread
 
 CONNECT_TIMEOUT: Final = 5.0
 """Seconds to wait for a connection."""
@@ -71,15 +69,18 @@ class S3Backend:
     request is sent on the first use.
     """
 
-    def __init__(self, url: str) -> None:
+    def __init__(self, url: str, system: System = REAL) -> None:
+        self._system = system
         self._address = s3_address.parse(url)
-        self._cache = ObjectCache()
+        self._cache = ObjectCache(system)
         self._is_conditional = True
         """Whether the storage heeds If-Match and If-None-Match, as far as is known."""
         # AWS heeds it; others are tried when it is needed first.
         self._if_match = None if self._address.endpoint else IfMatch(there=True, gone=True)
         self._is_ordered = None if self._address.endpoint else True
-        self._trial: threading.Thread | None = None
+        self._trial: Thread | None = None
+        self._was_trusted = False
+        """Whether `is_ordered` has returned True, so that callers may write without a lock."""
         self._keeps_versions: bool | None = None
         with _reported("open", self._address.url):
             try:
@@ -103,6 +104,7 @@ class S3Backend:
             read=READ_TIMEOUT,
             plain=_is_plain(self._address),
             written=self._encryption,
+            system=system,
         )
 
     @property
@@ -119,34 +121,49 @@ class S3Backend:
         self._cache.put(key, *found)
         return found[0]
 
-    def write(self, key: str, data: bytes, *, durable: bool = True) -> None:
+    def write(self, key: str, data: bytes, *, durable: bool = True, forced: bool = True) -> None:
         """Put the object. `durable` retries for 30 more seconds."""
         with self._reported("write", key):
-            send(lambda: self._s3.put(self._address.bucket, self._key(key), data), durable=durable)
+            self._send(lambda: self._s3.put(self._address.bucket, self._key(key), data), durable=durable)
 
     def replace(self, key: str, data: bytes, known: bytes | None, *, forced: bool = True) -> None:
         """Put the object on the condition of its ETag. Retries as a durable write.
 
-        Where the storage heeds no conditions, the object is written in any case.
+        Where conditional writes do not work, the comparison and the write are two requests.
         """
         with self._reported("write", key):
-            send(lambda: self._cache.put(key, data, self._replaced(key, data, known)), durable=True)
+            self._send(lambda: self._cache.put(key, data, self._replaced(key, data, known)), durable=True)
 
     def _replaced(self, key: str, data: bytes, known: bytes | None) -> str:
         """Put the object once, and return its ETag."""
+        if self._is_conditional:
+            etag = self._put_conditionally(key, data, known)
+            if etag is None and self._etag_format_changed():
+                etag = self._put_conditionally(key, data, known)
+            if etag is not None:
+                return etag
+            self._disable_conditions(key)
+        place = self._address.bucket, self._key(key)
+        if self._s3.get(*place) not in (known, data):
+            raise Replaced(f"{self.url}/{key}")
+        return self._s3.put(*place, data)
+
+    def _put_conditionally(self, key: str, data: bytes, known: bytes | None) -> str | None:
+        """Put the object and return its ETag; None if the storage's conditions do not work."""
         place = self._address.bucket, self._key(key)
         tag = None if known is None else self._cache.etag(key, known)
-        for delay in _CONDITIONAL_DELAYS if self._is_conditional else ():
-            time.sleep(delay)
+        for delay in _CONDITIONAL_DELAYS:
+            if delay:
+                self._system.sleep(delay)
+            if tag and not self._heeded().there:
+                return None
+            if tag and not self._heeded().gone and self._s3.tagged(*place) is None:
+                raise Replaced(f"{self.url}/{key}")
             try:
-                if tag and not self._heeded().there:
-                    break
-                if tag and not self._heeded().gone and self._s3.tagged(*place) is None:
-                    raise Replaced(f"{self.url}/{key}")
-                new = self._s3.replace(*place, data, tag)
+                new = self._s3.replace(*place, data, tag and self._heeded().format(tag))
             except ClientError as error:
                 if is_unsupported(error):
-                    break
+                    return None
                 raise
             if new is not None:
                 return new
@@ -155,28 +172,49 @@ class S3Backend:
                 return tag or ""
             if found != known:
                 raise Replaced(f"{self.url}/{key}")
+        return None
+
+    def _etag_format_changed(self) -> bool:
+        """Test If-Match again, because an upgrade of the storage may change the format that it accepts."""
+        before = self._if_match
+        if before is None or not before.there:
+            return False
+        self._if_match = None
+        after = self._heeded()
+        return after.there and after.quoted != before.quoted
+
+    def _disable_conditions(self, key: str) -> None:
+        """Fall back to locks. Raises BackendError if the current write may not be protected by one."""
         if self._is_conditional:
             self._is_conditional = False
-            _LOG.warning(
-                "%s heeds no If-Match: only locks keep two processes from overwriting each other's states",
-                self.url,
+            _LOG.warning("conditional writes do not work on %s: only locks protect its states", self.url)
+        if self._was_trusted:
+            raise BackendError(
+                f"cannot write {self.url}/{key}: conditional writes have stopped working. Nothing was "
+                "written; retry the operation, which then takes a lock"
             )
-        return self._s3.put(*place, data)
 
     def is_ordered(self) -> bool | None:
-        """See Backend. AWS lets one writer be first; others are tried, beside the first calls."""
+        """See Backend. AWS is trusted. Other storage is tested in the background, from the first call."""
+        if not self._is_conditional:
+            return False
         if self._is_ordered is None and not (self._trial and self._trial.is_alive()):
-            self._trial = threading.Thread(target=self._try_order, name="storage-trial", daemon=True)
-            self._trial.start()
-        return self._is_ordered
+            self._trial = self._system.spawn(self._try_order, "storage-trial")
+        is_ordered = self._is_ordered
+        self._was_trusted |= bool(is_ordered)
+        return is_ordered
 
     def _try_order(self) -> None:
         folder = self._key(".pulumi/tried/")
         with contextlib.suppress(ClientError, BotoCoreError):  # the next call tries again
-            replaced = (s3_contention.REPLACED,)
-            self._is_ordered = not s3_contention.unheeded(self._s3, self._address.bucket, folder, replaced)
-            if not self._is_ordered:
-                _LOG.warning("%s lets several writers be first: functions' stacks need locks", self.url)
+            failed = s3_contention.unheeded(self._s3, self._address.bucket, folder, system=self._system)
+            self._is_ordered = not failed
+            if failed:
+                _LOG.warning(
+                    "%s does not let exactly one writer win with %s: functions' stacks use locks",
+                    self.url,
+                    " and ".join(sorted(failed)),
+                )
 
     def keeps_versions(self) -> bool:
         """See Backend. Who may not ask keeps copies as if there were none."""
@@ -192,10 +230,14 @@ class S3Backend:
         return self._keeps_versions
 
     def _heeded(self) -> IfMatch:
-        if self._if_match is None:
-            key = self._key(f".pulumi/{secrets.token_hex(8)}.tried")
-            self._if_match = s3_contention.if_match(self._s3, self._address.bucket, key)
-        return self._if_match
+        found = self._if_match
+        if found is None:
+            key = self._key(f".pulumi/{self._system.uuid().hex}.tried")
+            found = self._if_match = s3_contention.if_match(self._s3, self._address.bucket, key)
+        return found
+
+    def _send(self, request: Callable[[], object], *, durable: bool) -> None:
+        send(request, durable=durable, system=self._system)
 
     def create(self, key: str, data: bytes) -> None:
         """Put the object.
@@ -275,7 +317,7 @@ class S3Backend:
         options = {**place, "CopySource": place, "MetadataDirective": "REPLACE", **self._encryption}
         with self._reported("touch", key):
             try:
-                send(lambda: self.client.copy_object(**options), durable=durable)
+                self._send(lambda: self.client.copy_object(**options), durable=durable)
             except ClientError as error:
                 if is_absent(error):
                     return False

@@ -1,10 +1,10 @@
 """What is known of the last objects: an unchanged one is not requested again, and only that one replaced."""
 
 import hashlib
-import threading
-import time
 from collections import OrderedDict
 from typing import Final
+
+from state_storage.system import REAL, System
 
 _OBJECTS: Final = 64
 _MAX_BYTES: Final = 256 * 1024
@@ -19,17 +19,18 @@ class ObjectCache:
     it lists the state's files anyway, and their ETags tell whether the content is still the same.
     """
 
-    def __init__(self) -> None:
+    def __init__(self, system: System = REAL) -> None:
+        self._system = system
         self._known: OrderedDict[str, tuple[str, int, bytes | None, float]] = OrderedDict()
         """ETag, hash, content and time. The hash tells contents apart that are too big to be kept."""
-        self._lock = threading.Lock()
+        self._lock = system.lock()
 
     def put(self, key: str, data: bytes, etag: str) -> None:
         """Remember an object's content."""
         with self._lock:
             self._known.pop(key, None)
             content = data if len(data) <= _MAX_BYTES else None
-            self._known[key] = etag, hash(data), content, time.monotonic()
+            self._known[key] = etag, hash(data), content, self._system.monotonic()
             if len(self._known) > _OBJECTS:
                 self._known.popitem(last=False)
 
@@ -41,7 +42,7 @@ class ObjectCache:
     def recent(self, key: str) -> bytes | None:
         """Return the content that an object had a moment ago; None: it is not known."""
         _, _, data, at = self._known.get(key, _NOTHING)
-        return data if time.monotonic() - at < _RECENT_SECONDS else None
+        return data if self._system.monotonic() - at < _RECENT_SECONDS else None
 
     def etag(self, key: str, data: bytes) -> str:
         """Return the ETag of an object with this content.

@@ -11,7 +11,6 @@ still needed, as obstore has these limits:
 import contextlib
 import functools
 import os
-import time
 from collections.abc import Callable, Iterator, Mapping
 from datetime import timedelta
 from pathlib import Path
@@ -25,6 +24,7 @@ from obstore.store import S3Store
 
 from state_storage.pages import PAGE
 from state_storage.s3_retries import ATTEMPTS, error_code
+from state_storage.system import REAL, System
 
 if TYPE_CHECKING:
     from obstore import GetOptions, PutMode  # exist only for type checkers
@@ -60,10 +60,12 @@ class S3Client:
         read: float,
         plain: bool = True,
         written: Mapping[str, str] | None = None,
+        system: System = REAL,
     ) -> None:
         """`written` are the client's options for what is written. Without `plain` it sends every request."""
         self.client = client
         """botocore's client, for all other requests."""
+        self._system = system
         self._session = session
         self._connect = timedelta(seconds=connect)
         self._read = timedelta(seconds=read)
@@ -257,7 +259,7 @@ class S3Client:
         otherwise: Callable[[], _Result],
     ) -> _Result:
         """Send a request by obstore, or else by the client."""
-        is_avoided = time.monotonic() < self._avoided.get(bucket, 0.0)
+        is_avoided = self._system.monotonic() < self._avoided.get(bucket, 0.0)
         # obstore takes `/a` for `a`.
         if self._plain and not (is_avoided or key.startswith("/") or os.getpid() != _home()):
             try:
@@ -265,7 +267,7 @@ class S3Client:
             except (FileNotFoundError, InvalidPathError, PreconditionError, ValueError):
                 pass  # concerns this object alone
             except (BaseError, OSError):
-                self._avoided[bucket] = time.monotonic() + AVOIDED_SECONDS
+                self._avoided[bucket] = self._system.monotonic() + AVOIDED_SECONDS
         return otherwise()
 
     def _opened(self, bucket: str) -> S3Store:

@@ -1,11 +1,12 @@
 """How often a request to S3 is sent again, and after which pauses."""
 
-import time
 from collections.abc import Callable
 from typing import Final
 
 from botocore.exceptions import ClientError, HTTPClientError
 from botocore.exceptions import ConnectionError as Unreachable
+
+from state_storage.system import REAL, System
 
 ATTEMPTS: Final = 4
 """Maximum number of attempts for a request. botocore waits up to some seconds between them."""
@@ -24,17 +25,17 @@ DURABLE_SECONDS: Final = 120.0
 """Seconds after which no further attempt starts, however long each one took."""
 
 
-def send(request: Callable[[], object], *, durable: bool) -> None:
+def send(request: Callable[[], object], *, durable: bool, system: System = REAL) -> None:
     """Send a request. `durable` retries it for 30 seconds while the server fails or is busy."""
-    last = time.monotonic() + DURABLE_SECONDS
+    last = system.monotonic() + DURABLE_SECONDS
     for delay in DURABLE_DELAYS if durable else ():
         try:
             request()
             return
         except (ClientError, HTTPClientError, Unreachable) as error:
-            if not _is_passing(error) or time.monotonic() > last:
+            if not _is_passing(error) or system.monotonic() > last:
                 raise
-        time.sleep(delay)
+        system.sleep(delay)
     request()
 
 

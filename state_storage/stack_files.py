@@ -99,6 +99,7 @@ class Storage:
             backups=options.backups,
             environment=options.environment,
             requests=self._requests,
+            system=system,
         )
         self._options = options
         self._seen = Seen(system)
@@ -115,7 +116,7 @@ class Storage:
         Raises WaitCanceled as soon as `given_up` returns True while waiting.
         """
         self._check_meta(create=True)
-        with locks.held(self.backend, stack, timeout, given_up) as lease:
+        with locks.held(self.backend, stack, timeout, given_up, self.system) as lease:
             held = self._held[stack] = _Held(lease)
             try:
                 yield

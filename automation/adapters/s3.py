@@ -7,10 +7,9 @@ import functools
 import io
 import itertools
 import logging
-import threading
 from collections import deque
 from collections.abc import Iterable, Iterator, Sequence
-from concurrent.futures import Future, ThreadPoolExecutor
+from concurrent.futures import Future
 from contextlib import contextmanager
 from typing import IO, Any, Final, NamedTuple
 
@@ -30,6 +29,7 @@ from components.naming import DURABLE_RUNS
 from state_storage import s3_contention
 from state_storage.s3_client import S3Client
 from state_storage.s3_retries import error_code
+from state_storage.system import REAL, System
 
 # Converts S3 errors to ours: either the sender can fix them, or a dependency is unavailable.
 
@@ -107,12 +107,12 @@ class Piece(NamedTuple):
 class S3Store:
     """A SourceStore: reads code from any bucket that the credentials allow, and stores contexts in one."""
 
-    def __init__(self, settings: AutomationSettings) -> None:
+    def __init__(self, settings: AutomationSettings, system: System = REAL) -> None:
         self._context_bucket = settings.context_bucket
         self._source_bucket = settings.source_bucket
         self._limits = settings.source_limits
-        self._s3 = client(settings)
-        self._threads = ThreadPoolExecutor(_READERS, thread_name_prefix="s3")
+        self._s3 = client(settings, system)
+        self._threads = system.executor(_READERS, "s3")
 
     def read(self, source: Source) -> Code:
         folder = source.key.rstrip("/") + "/"
@@ -222,7 +222,7 @@ def _listed(key: str, size: int, tag: str | None) -> Member:
     return Member(size=size, place=key, version=(tag or "").strip('"'))
 
 
-def client(settings: AutomationSettings) -> S3Client:
+def client(settings: AutomationSettings, system: System = REAL) -> S3Client:
     """Return a client for the storage in the settings."""
     session = botocore.session.get_session()
     session.register_component("data_loader", _models(session.get_config_variable("data_path")))
@@ -231,7 +231,9 @@ def client(settings: AutomationSettings) -> S3Client:
     if settings.access_key_id:
         session.set_credentials(settings.access_key_id, settings.secret_access_key)
     session.set_config_variable("region", settings.storage.region)
-    return S3Client(_client(settings, session), session, connect=_CONNECT_SECONDS, read=_READ_SECONDS)
+    return S3Client(
+        _client(settings, session), session, connect=_CONNECT_SECONDS, read=_READ_SECONDS, system=system
+    )
 
 
 @functools.cache
@@ -283,10 +285,10 @@ FIRST_KEYS: Final = 100
 class S3Objects:
     """See Objects."""
 
-    def __init__(self, settings: AutomationSettings) -> None:
+    def __init__(self, settings: AutomationSettings, system: System = REAL) -> None:
         self._brief = settings.context_bucket, ""
         self._lasting = settings.protected_place
-        self._s3 = client(settings)
+        self._s3 = client(settings, system)
 
     def put(self, key: str, body: bytes, content_type: str) -> None:
         with _translated(key):
@@ -356,9 +358,10 @@ def _translated(key: str) -> Iterator[None]:
 class StorageConditions:
     """Tries the storage once. Thread-safe."""
 
-    def __init__(self, settings: AutomationSettings) -> None:
+    def __init__(self, settings: AutomationSettings, system: System = REAL) -> None:
         self._settings = settings
-        self._lock = threading.Lock()
+        self._system = system
+        self._lock = system.lock()
         # AWS lets one writer be first.
         self._refusal = None if settings.storage.endpoint else ""
 
@@ -373,15 +376,16 @@ class StorageConditions:
 
     def _tried(self) -> str:
         bucket, folder = self._settings.protected_place
-        s3 = client(self._settings)
+        s3 = client(self._settings, self._system)
         try:
             with translated(f"s3://{bucket}/{folder}{DURABLE_RUNS}", ours=True):
-                found = s3_contention.unheeded(s3, bucket, f"{folder}{DURABLE_RUNS}conditions/")
+                prefix = f"{folder}{DURABLE_RUNS}conditions/"
+                found = s3_contention.unheeded(s3, bucket, prefix, (s3_contention.CREATED,), self._system)
         finally:
             s3.client.close()
         if s3_contention.CREATED not in found:
             return ""
         return (
-            f"the storage {self._settings.storage.endpoint} lets several writers create the same object, so "
-            "that runs would lose steps"
+            f"the storage {self._settings.storage.endpoint} lets several writers create the same object, or "
+            "none, so that runs would lose steps"
         )

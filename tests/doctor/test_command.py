@@ -91,14 +91,17 @@ def storage(endpoint):
     return "".join(f"{one.state}: {one.found}" for one in object_storage.creations(None, [secret, service]))
 
 
-def test_storage_has_to_create_an_object_only_once(tmp_path, monkeypatch):
+def test_storage_has_to_let_exactly_one_writer_win(tmp_path, monkeypatch):
     monkeypatch.setattr(s3_contention, "KEYS", 1)  # these storages do the same each time
     (tmp_path / "contexts").mkdir()
     with serving(ObjectStore(tmp_path)) as store, TinyServer() as careless:
         no_body = SimpleNamespace(get=lambda timeout: None)
         careless.handler = lambda request: Answer(headers={"ETag": '"1"'}, stream=no_body)
-        assert storage(store.url) == f"ok: {store.url} creates an object only once"
-        assert storage(careless.url) == f"missing: {careless.url} lets several writers create the same object"
+        assert storage(store.url) == f"ok: {store.url} lets exactly one of several writers win"
+        assert storage(careless.url) == (
+            f"missing: {careless.url} lets several writers create the same object, or none"
+            f"note: {careless.url} lets several writers replace the same object, or none"
+        )
 
     assert not list((tmp_path / "contexts").iterdir())
     assert storage(store.url).startswith("note: cannot be tried from here: Could not connect")

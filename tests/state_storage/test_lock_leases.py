@@ -1,5 +1,6 @@
 """Locks are touched while their holder is at work; a suspended one checks its lock before it writes again."""
 
+import os
 import threading
 from pathlib import Path
 
@@ -9,9 +10,9 @@ from state_storage import lock_leases, locks
 from state_storage.backend import open_backend
 from state_storage.errors import BackendError
 from state_storage.folder import FileBackend
-from state_storage.lock_leases import Lease, LeaseRenewer
 from state_storage.stack_files import Storage
 from state_storage.stack_names import StackRef
+from state_storage.system import REAL
 from tests.waiting import wait_for
 
 STACK = StackRef("proj", "dev")
@@ -21,7 +22,6 @@ STACK = StackRef("proj", "dev")
 def quick(monkeypatch: pytest.MonkeyPatch) -> None:
     """Have locks touched a thousand times as often."""
     monkeypatch.setattr(lock_leases, "_RENEW_SECONDS", 0.01)
-    monkeypatch.setattr(locks, "_OURS", LeaseRenewer())  # that of earlier tests sleeps for ten seconds
 
 
 class Touched(FileBackend):
@@ -43,8 +43,8 @@ class Touched(FileBackend):
 
 def stood_still(monkeypatch: pytest.MonkeyPatch, seconds: float) -> None:
     """Have this process's clock say that so much time has passed."""
-    now = lock_leases.time.monotonic()
-    monkeypatch.setattr(lock_leases.time, "monotonic", lambda: now + seconds)
+    now = REAL.monotonic()
+    monkeypatch.setattr(REAL, "monotonic", lambda: now + seconds)
 
 
 def test_a_touched_file_is_as_young_as_the_storage_says(url: str) -> None:
@@ -66,7 +66,7 @@ def test_the_age_is_counted_from_the_last_touch(tmp_path: Path) -> None:
     backend = FileBackend(tmp_path)
     backend.create(".pulumi/a.json", b"1")
     path = tmp_path / ".pulumi/a.json"
-    lock_leases.os.utime(path, (1e9, 1e9))
+    os.utime(path, (1e9, 1e9))
 
     assert (backend.age(".pulumi/a.json") or 0) > 1e8
     backend.touch(".pulumi/a.json")
@@ -155,16 +155,11 @@ def test_a_person_who_breaks_a_lock_stops_nobody_who_is_at_work(
     assert storage.load(STACK) == b"{}"
 
 
-@pytest.mark.usefixtures("quick")
-def test_the_thread_ends_when_no_lock_is_held_and_comes_back(tmp_path: Path) -> None:
-    backend, keeper = Touched(tmp_path), LeaseRenewer()
-    backend.create("a.json", b"")
+def test_the_renewing_thread_ends_with_its_lock(tmp_path: Path) -> None:
+    before = set(threading.enumerate())
 
-    for _ in range(2):
-        lease = Lease(backend, "a.json")
-        lease.begin()
-        keeper.add("a", lease)
-        seen = backend.touches
-        wait_for(lambda seen=seen: backend.touches > seen)  # type: ignore[misc]
-        keeper.discard("a")
-        wait_for(lambda: not keeper._running)
+    with locks.held(FileBackend(tmp_path), STACK):
+        (renewing,) = (one for one in set(threading.enumerate()) - before if one.name == "engine-lease")
+
+    renewing.join(5)
+    assert not renewing.is_alive()

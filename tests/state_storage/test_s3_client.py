@@ -5,7 +5,6 @@ import json
 import os
 import time
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
-from types import SimpleNamespace
 from typing import Any
 
 import pytest
@@ -15,6 +14,7 @@ from botocore.response import StreamingBody
 from automation.adapters.s3 import S3Store, client
 from components.settings.storage import StorageSettings
 from state_storage import s3_client, s3_retries
+from state_storage.system import REAL
 from tests import s3server
 from tests.automation.storage import CONTEXTS, over_s3
 from tests.certificates import Certificate
@@ -253,7 +253,7 @@ def test_a_bucket_that_failed_is_left_to_the_client_for_a_while(opened, server, 
     left = left_to_the_client(objects)
     assert objects.get(CONTEXTS, "key") == b"data"
     later = time.monotonic() + s3_client.AVOIDED_SECONDS
-    monkeypatch.setattr(s3_client, "time", SimpleNamespace(monotonic=lambda: later))
+    monkeypatch.setattr(REAL, "monotonic", lambda: later)
     assert objects.get(CONTEXTS, "key") == b"data"
     assert len(left) == 1
 

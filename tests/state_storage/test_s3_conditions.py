@@ -7,9 +7,11 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 import pytest
 
 from state_storage import s3_contention
-from state_storage.errors import Replaced
+from state_storage.errors import BackendError, Replaced
+from state_storage.s3 import S3Backend
 from tests import s3server
 from tests.servers import answering
+from tests.waiting import wait_for
 
 KEY = "stack.json"
 
@@ -50,14 +52,18 @@ class _Handler(BaseHTTPRequestHandler):
         match, none = self.headers["If-Match"], self.headers["If-None-Match"]
         kind = storage.kind if match or none else ""
         tag, _ = storage.objects.get(self.path, (match if kind == "forgets" else None, b""))
-        if kind in ("400", "501"):
+        if kind == "unquoted":  # as Ceph's gateway
+            tag = tag and tag.strip('"')
+        if kind == "rejects" or (kind == "rejects matches" and match):
+            self._say(412, b"<Error><Code>PreconditionFailed</Code></Error>")
+        elif kind in ("400", "501"):
             self._say(int(kind), b"<Error><Code>NotImplemented</Code></Error>")
         elif kind != "ignores" and (match not in (None, tag) or (none and tag)):
             self._say(412, b"<Error><Code>PreconditionFailed</Code></Error>")
         elif kind == "busy" and storage.asked.count("PUT") % 3:
             self._say(409, b"<Error><Code>ConditionalRequestConflict</Code></Error>")
         else:
-            if kind == "compares first":
+            if kind == "compares first" and body.isdigit():  # only the concurrent writers send numbers
                 storage.lock.release()
                 storage.meeting.wait(30)
                 storage.lock.acquire()
@@ -96,9 +102,12 @@ def no_pauses(s3_credentials: None, monkeypatch: pytest.MonkeyPatch) -> None:
         pytest.param("forgets", True, ["GET", "PUT"], id="heeds them for objects that are there"),
         pytest.param("busy", True, None, id="has them wait for each other"),
         pytest.param("breaks off", True, None, id="loses its answers"),
-        pytest.param("ignores", False, ["PUT"], id="ignores them"),
-        pytest.param("400", False, ["PUT"], id="does not know them: 400"),
-        pytest.param("501", False, ["PUT"], id="does not know them: 501"),
+        pytest.param("unquoted", True, ["PUT"], id="needs ETags without quotes"),
+        pytest.param("rejects", False, ["GET", "PUT"], id="rejects them all"),
+        pytest.param("rejects matches", False, ["GET", "PUT"], id="rejects every If-Match"),
+        pytest.param("ignores", False, ["GET", "PUT"], id="ignores them"),
+        pytest.param("400", False, ["GET", "PUT"], id="does not know them: 400"),
+        pytest.param("501", False, ["GET", "PUT"], id="does not know them: 501"),
     ],
 )
 def test_states_are_written_whatever_a_storage_makes_of_conditions(
@@ -117,16 +126,56 @@ def test_states_are_written_whatever_a_storage_makes_of_conditions(
 
         theirs.write(KEY, b"theirs")
         for left in (b"theirs", None):
-            if heeds:
-                with pytest.raises(Replaced):
-                    ours.replace(KEY, b"5", known)
-            else:
+            with pytest.raises(Replaced):
                 ours.replace(KEY, b"5", known)
 
-            assert theirs.read(KEY) == (left if heeds else b"5")
+            assert theirs.read(KEY) == left
             theirs.delete(KEY)
-    said = [record.getMessage() for record in caplog.records if "heeds no If-Match" in record.getMessage()]
+    said = [record.getMessage() for record in caplog.records if "do not work" in record.getMessage()]
     assert len(said) == (not heeds)
+    assert heeds or ours.is_ordered() is False
+
+
+def probed(storage: Storage) -> S3Backend:
+    """Return a backend that has finished its test of the storage."""
+    backend = s3server.opened(s3server.url(f"http://127.0.0.1:{storage.server_port}", "states"))
+    wait_for(lambda: backend.is_ordered() is not None)
+    return backend
+
+
+@pytest.mark.parametrize(
+    ("kind", "trusted"), [("unquoted", True), ("rejects matches", False), ("rejects", False)]
+)
+def test_storage_is_trusted_only_if_exactly_one_writer_wins(kind: str, trusted: bool) -> None:
+    with answering(Storage(kind)) as storage:
+        assert probed(storage).is_ordered() is trusted
+
+
+def test_a_write_without_a_lock_fails_when_conditions_stop_working() -> None:
+    with answering(Storage("heeds")) as storage:
+        backend = probed(storage)
+        backend.replace(KEY, b"1", None)
+        storage.kind = "rejects matches"
+
+        with pytest.raises(BackendError, match="conditional writes have stopped working"):
+            backend.replace(KEY, b"2", b"1")
+
+        assert (backend.read(KEY), backend.is_ordered()) == (b"1", False)
+        backend.replace(KEY, b"2", b"1")
+        assert backend.read(KEY) == b"2"
+
+
+@pytest.mark.parametrize(("before", "after"), [("heeds", "unquoted"), ("unquoted", "heeds")])
+def test_storage_stays_trusted_when_an_upgrade_changes_its_etag_format(before: str, after: str) -> None:
+    with answering(Storage(before)) as storage:
+        backend = probed(storage)
+        backend.replace(KEY, b"1", None)
+        backend.replace(KEY, b"2", b"1")
+        storage.kind = after
+
+        backend.replace(KEY, b"3", b"2")
+
+        assert (backend.read(KEY), backend.is_ordered()) == (b"3", True)
 
 
 @pytest.mark.parametrize(
@@ -134,6 +183,10 @@ def test_states_are_written_whatever_a_storage_makes_of_conditions(
     [
         ("heeds", set()),
         ("forgets", set()),
+        ("unquoted", set()),
+        ("busy", set()),
+        ("rejects matches", {"If-Match"}),
+        ("rejects", {"If-Match", "If-None-Match"}),
         ("compares first", {"If-Match", "If-None-Match"}),
         ("ignores", {"If-Match", "If-None-Match"}),
         ("501", {"If-Match", "If-None-Match"}),
