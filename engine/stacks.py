@@ -26,6 +26,7 @@ from state_storage.backend import Backend
 from state_storage.errors import WaitCanceled
 from state_storage.listing import ListedStack
 from state_storage.locks import StackMutexes
+from state_storage.older_backends import with_replace
 from state_storage.stack_files import ABSENT, PULUMI_DEFAULTS, Storage, StorageOptions, version_of
 from state_storage.stack_names import StackRef
 
@@ -48,7 +49,7 @@ class Stacks:
         salt: str | None = None,
         options: StorageOptions = PULUMI_DEFAULTS,
     ) -> None:
-        self._storage = Storage(backend, options)
+        self._storage = Storage(with_replace(backend), options)
         self._reader = StackReader(self._storage, self._secrets)
         self._passphrase = passphrase
         self._turns = StackMutexes()

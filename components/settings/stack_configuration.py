@@ -120,7 +120,7 @@ class PlatformSettings(Group):
     gates: GateSettings
     functions: FunctionSettings
     gitops: GitopsSettings
-    identity: IdentitySettings
+    identity: IdentitySettings = dataclasses.field(default_factory=IdentitySettings)  # release 0.1.0 had none
     knative: KnativeSettings
     neighbours: NeighbourSettings
     observability: ObservabilitySettings

@@ -4,6 +4,7 @@ import functools
 import os
 import threading
 
+from engine.kubernetes.objects.annotations import BACKGROUND, FOREGROUND
 from engine.kubernetes.objects.cluster import Cluster, ClusterClient
 from engine.kubernetes.provider import KubernetesProvider
 from engine.provider import Provider
@@ -18,10 +19,12 @@ class KubernetesProviders:
     Each combination of kubeconfig content, context and cluster has one connection pool for all instances and
     threads. A changed kubeconfig file gets a new pool. Keep one object for the life of the process.
     `server_previews` makes previews by dry runs of the API server; the default is PULUMI_K8S_SERVER_PREVIEWS
-    or else off.
+    or else off. With `delete_in_background` a delete does not wait for the object's dependents, unless
+    `pulumi.com/deletionPropagationPolicy` requests it.
     """
 
-    def __init__(self, *, server_previews: bool | None = None) -> None:
+    def __init__(self, *, server_previews: bool | None = None, delete_in_background: bool = False) -> None:
+        self._propagation = BACKGROUND if delete_in_background else FOREGROUND
         asked = os.environ.get("PULUMI_K8S_SERVER_PREVIEWS", "").lower() == "true"
         self._server_previews = asked if server_previews is None else server_previews
         self._lock = threading.Lock()
@@ -29,7 +32,9 @@ class KubernetesProviders:
 
     def __call__(self) -> KubernetesProvider:
         """Return an unconfigured provider."""
-        return KubernetesProvider(self._cluster_for, server_previews=self._server_previews)
+        return KubernetesProvider(
+            self._cluster_for, server_previews=self._server_previews, propagation=self._propagation
+        )
 
     def close(self) -> None:
         """Close all connections. Earlier instances cannot be used any more."""

@@ -14,7 +14,7 @@ from engine.deployment.construct import Constructed, Register
 from engine.deployment.resource_options import Goal
 from engine.kubernetes.objects import creation_id, recorded_state
 from engine.kubernetes.objects.addressing import Addressing, Identity
-from engine.kubernetes.objects.annotations import annotations_of, is_true, propagation_policy
+from engine.kubernetes.objects.annotations import FOREGROUND, annotations_of, is_true, propagation_policy
 from engine.kubernetes.objects.check import checked
 from engine.kubernetes.objects.cluster import Cluster, Target, recorded_id
 from engine.kubernetes.objects.diff import compare
@@ -60,10 +60,13 @@ class KubernetesProvider:
     """One configured provider instance. Instances share clusters, which `cluster_for` returns.
 
     With `server_previews` a preview sends dry runs to the API server, and thus finds what the server rejects.
-    Otherwise it is computed from the state.
+    Otherwise it is computed from the state. `propagation` is the default propagation policy of deletes.
     """
 
-    def __init__(self, cluster_for: ClusterFor, *, server_previews: bool = False) -> None:
+    def __init__(
+        self, cluster_for: ClusterFor, *, server_previews: bool = False, propagation: str = FOREGROUND
+    ) -> None:
+        self._propagation = propagation
         self._cluster_for = cluster_for
         self._server_previews = server_previews
         self._settings = Settings(source=Source())
@@ -275,7 +278,7 @@ class KubernetesProvider:
             delete(
                 target,
                 uid=uid,
-                policy=propagation_policy(inputs),
+                policy=propagation_policy(inputs, self._propagation),
                 wait=not (is_true(inputs, "skipAwait") and identity.kind in WAITED_FOR_ONLY_IF_ASKED),
                 timeout=timeout_seconds(inputs, timeout),
             )

@@ -1,6 +1,6 @@
 """The `pulumi.com/...` annotations, by which programs configure single resources."""
 
-from typing import Any
+from typing import Any, Final
 
 from engine.provider import ProviderError
 from engine.values.model import Secret, unwrap
@@ -35,7 +35,10 @@ Waiting for their dependents would only wait for the garbage collector, which ta
 13 objects per second on a default cluster.
 """
 
-_PROPAGATION = {"orphan": "Orphan", "background": "Background", "foreground": "Foreground"}
+FOREGROUND: Final = "Foreground"
+BACKGROUND: Final = "Background"
+"""Propagation policies: a foreground delete waits for the object's dependents."""
+_PROPAGATION = {"orphan": "Orphan", "background": BACKGROUND, "foreground": FOREGROUND}
 
 
 def annotation(document: Json, name: str) -> str | None:
@@ -61,11 +64,11 @@ def is_true(document: Json, name: str) -> bool:
     return (annotation(document, name) or "").lower() == "true"
 
 
-def propagation_policy(document: Json) -> str:
+def propagation_policy(document: Json, default: str = FOREGROUND) -> str:
     """Return the propagationPolicy of a delete, from `pulumi.com/deletionPropagationPolicy`."""
     text = annotation(document, "deletionPropagationPolicy")
     if text is None:
-        return "Background" if document.get("kind") in _WITHOUT_DEPENDENTS else "Foreground"
+        return BACKGROUND if document.get("kind") in _WITHOUT_DEPENDENTS else default
     policy = _PROPAGATION.get(text.lower())
     if policy is None:
         allowed = ", ".join(_PROPAGATION)

@@ -43,6 +43,22 @@ def test_dependents_go_first_unless_there_can_be_none(provider, server, kind, an
     assert server.requests[0].body["propagationPolicy"] == policy
 
 
+@pytest.mark.parametrize(("annotation", "policy"), [(None, "Background"), ("foreground", "Foreground")])
+def test_delete_in_background_changes_only_the_default(server, annotation, policy):
+    document = {**inputs(), "kind": "Service"}
+    if annotation:
+        document["metadata"]["annotations"] = {"pulumi.com/deletionPropagationPolicy": annotation}
+    server.answers = [Answer(200, {"kind": "Status", "status": "Success"})]
+    urn = "urn:pulumi:dev::project::kubernetes:core/v1:Service::settings"
+
+    with contextlib.closing(KubernetesProviders(delete_in_background=True)) as providers:
+        provider = providers()
+        provider.configure({"kubeconfig": server.kubeconfig()})
+        provider.delete(urn=urn, id="default/settings", old_inputs=document, old_outputs=outputs(document))
+
+    assert server.requests[0].body["propagationPolicy"] == policy
+
+
 @pytest.mark.parametrize(
     "answer",
     [
