@@ -1,26 +1,6 @@
 """The monitor's settings from environment variables.
 
-The build's Job sets them. With their defaults:
-
-- `BUILD_JOB_NAME`, `THIRD_PARTY_ID`, `PARSER_ID`, `IMAGE_URI` (required): fields of the event
-- `BUILD_ID`, `CONTENT_HASH`, `CORRELATION_ID`, `TRACEPARENT`, `TRACESTATE` (none): further fields of the
-  event
-- `PUSHED_IMAGE_URI` (`IMAGE_URI`): the image's address for the scanner, if nodes know the registry by another
-  name
-- `PUSHED_IMAGES_FILE` (none): Kaniko's list of pushed images, which tells of a success up to a second before
-  Kubernetes does
-- `BROKER_URL` (required): where the event goes
-- `BUILD_CONTAINER` (`kaniko`): container that is watched
-- `BUILD_DEADLINE_SECONDS` (1800): an end after this time counts as the deadline's
-- `SCAN_FOLDER` (none: no scan): folder that is shared with the scanner
-- `SCAN_CONTAINER` (`scanner`): container of the scanner
-- `SCAN_TIMEOUT_SECONDS` (300): longest scan; the monitor waits a minute more
-- `IMAGE_PULL_GRACE_SECONDS` (120): how long pulls may fail; then `image_pull`
-- `START_GRACE_SECONDS` (300): how long a start may take; then `never_scheduled`
-- `POD_NAME`, `POD_NAMESPACE` (required): the monitor's own pod, which is watched
-- `KUBERNETES_API_URL` (made of the next two): the API server
-- `KUBERNETES_SERVICE_HOST`, `KUBERNETES_SERVICE_PORT` (set by Kubernetes): the API server
-- `KUBE_TOKEN_FILE`, `KUBE_CA_FILE` (none): token (read for each request) and certificates
+docs/settings.md lists the variables.
 """
 
 import datetime

@@ -1,28 +1,6 @@
 """Settings of the consumer, read once from environment variables; all mistakes are reported at once.
 
-Its RabbitMQ user reads `EVENTS_QUEUE` and writes the three exchanges. Its variables, with their defaults:
-
-- `ENVIRONMENT`, `HOST`, `PORT`, `LOG_LEVEL`, `BODY_TIMEOUT_SECONDS`, `SHUTDOWN_GRACE_SECONDS`,
-  `DRAIN_DELAY_SECONDS`: as for the service
-- `RABBITMQ_URL`, `RABBITMQ_USERNAME_FILE`, `RABBITMQ_PASSWORD_FILE`, `RABBITMQ_CA_FILE`,
-  `RABBITMQ_CERT_FILE`, `RABBITMQ_KEY_FILE`, `DLQ_EXCHANGE`, `REPLAY_MAX_REPLAYS`, `MAX_BODY_BYTES`,
-  `IN_FLIGHT_BYTES`: as for the dead letter sink
-- `EVENTS_QUEUE` (required): queue of events
-- `EVENTS_EXCHANGE` (`cloud-events`): where events that are posted to the consumer are published, with their
-  type as routing key
-- `REPLY_EXCHANGE` (none: replies are dropped): the same for replies
-- `SUBSCRIBER_URL` (required): the service
-- `FOREIGN_EVENTS_URL` (`/foreign-events` of `SUBSCRIBER_URL`): the service's `BROKER_PORT`, for events that
-  functions take
-- `SUBSCRIBER_TYPES` (all): event types for the service; events for nobody are acknowledged and counted
-- `FUNCTION_URL` (none: functions get nothing): URL of a function, for its `parser.start`:
-  `http://{name}.{namespace}.svc.cluster.local`
-- `NAMESPACE` (`knative-lambda-{env}`): `{namespace}` in this URL
-- `PREFETCH` (10): events under way at one time, with those that wait for their next try
-- `DELIVERY_RETRIES` (5): deliveries after the first
-- `DELIVERY_FIRST_WAIT_SECONDS` (1): pause before the second delivery; doubled each time, up to 30 s
-- `DELIVERY_TIMEOUT_SECONDS` (30): longest wait for the service's answer
-- `FUNCTION_TIMEOUT_SECONDS` (330): longest wait for a function's answer
+docs/settings.md lists the variables.
 """
 
 from collections.abc import Mapping

@@ -1,31 +1,6 @@
 """Settings of the dead letter service, read once from environment variables. All mistakes are reported.
 
-Its variables, with their defaults:
-
-- `ENVIRONMENT`, `HOST`, `PORT`, `LOG_LEVEL`, `BODY_TIMEOUT_SECONDS`, `SHUTDOWN_GRACE_SECONDS`,
-  `DRAIN_DELAY_SECONDS`: as for the service
-- `RABBITMQ_URL` (required): amqp(s) URL with the virtual host, without credentials
-- `RABBITMQ_USERNAME_FILE`, `RABBITMQ_PASSWORD_FILE` (required): credentials; read at each connection
-- `RABBITMQ_CA_FILE` (the system's): certificate authorities for `amqps`
-- `RABBITMQ_CERT_FILE`, `RABBITMQ_KEY_FILE` (none): certificate to show to RabbitMQ, and its key
-- `DLQ_EXCHANGE`, `DLQ_NAME` (required): exchange and queue of the letters
-- `DLQ_POISON_NAME` (`DLQ_NAME` and `-poison`): queue of letters that came back after their last replay
-- `TARGET_EXCHANGE`, `TARGET_QUEUE` (`cloud-events`, required): where replayed events are published, and the
-  queue whose backlog holds replays back
-- `DLQ_FOLDER`, `TARGET_URL` (none): instead of RabbitMQ, on one machine: folder of the letters, and URL that
-  replays are posted to
-- `API_TOKENS_FILE` (none: nobody): tokens of people who may see and replay letters
-- `REPLAY_INTERVAL_SECONDS` (0: never): pause between automatic replays
-- `REPLAY_BATCH_SIZE`, `REPLAY_DELAY_MS` (10, 100): letters in one replay, and milliseconds between two of
-  them
-- `REPLAY_FIRST_WAIT_SECONDS` (300): rest of a letter before its first automatic replay; doubled each time, up
-  to 6 h
-- `REPLAY_MAX_REPLAYS` (3): an event that fails after so many replays is poison
-- `REPLAY_MAX_WAITING` (100): backlog of the target beyond which nothing is replayed
-- `DELIVERY_RETRIES` (5): `x-death-count` of letters whose deliveries were all tried
-- `PATIENCE_SECONDS` (25): how long the sink tries to keep a letter before it answers 503
-- `MAX_BODY_BYTES` (10551296): longer letters get 413 and are lost
-- `IN_FLIGHT_BYTES` (16777216): letters in memory at one time; further ones wait
+docs/settings.md lists the variables.
 """
 
 from collections.abc import Mapping

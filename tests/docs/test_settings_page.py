@@ -1,7 +1,5 @@
 """docs/settings.md names the variables that are read, and those that are required."""
 
-import re
-
 import pytest
 
 from components.manifests.function_variables import RESERVED
@@ -12,7 +10,7 @@ from service import settings as service_settings
 from service.consumer import settings as consumer_settings
 from service.dead_letters import settings as dead_letter_settings
 from service.variables import SettingsError
-from tests.docs.pages import ROOT, first_cells, named, rows, section
+from tests.docs.pages import ROOT, first_cells, rows, section
 
 SETTINGS = (ROOT / "docs" / "settings.md").read_text()
 
@@ -53,19 +51,12 @@ READERS = {
     "## A function": (function_settings, wrapper_settings.InvalidSettings),
     "## A build's monitor": (monitor_settings.settings_from, monitor_settings.InvalidSettings),
 }
-IN_DOCSTRINGS = {
-    "## The dead letter sink": dead_letter_settings,
-    "## The consumer": consumer_settings,
-    "## A build's monitor": monitor_settings,
-}
 BESIDE_THE_SERVICE = ("## The dead letter sink", "## The consumer")
 
 
 def listed(title):
-    """Return the variables that the page lists, or the module of a program that only the platform starts."""
-    if title not in IN_DOCSTRINGS:
-        return first_cells(section(SETTINGS, title))
-    return named("".join(re.findall(r"^- ((?:`\w+`,?\s*)+)", IN_DOCSTRINGS[title].__doc__, re.MULTILINE)))
+    """Return the variables that a section of the page lists."""
+    return first_cells(section(SETTINGS, title))
 
 
 def asked_for(title):
