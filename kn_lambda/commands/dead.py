@@ -102,7 +102,9 @@ def replay(given: Namespace, output: Output) -> None:
         else:
             # Scripts have always sent all of them.
             if not (given.yes or can_ask(given, output)):
-                output.say("nobody can be asked, so all are sent; from version 0.4.0 on this wants --yes")
+                output.say(
+                    "there is no terminal to ask for confirmation, so all matching dead letters are replayed"
+                )
                 given.yes = True
             agreed = _agreed(service, chosen, "send {} again", _MOST, given, output)
             told = service.post(f"{_PATH}/replay", agreed)
