@@ -70,6 +70,35 @@ def summary(
     return tuple(lines)
 
 
+def is_upgrade_only(before: FunctionState, then: FunctionState, code: CodeChange | None) -> bool:
+    """Return whether the function's code and settings stay as they are.
+
+    The steps of such a plan come from the platform: it has another wrapper, or writes objects differently.
+    `then` is the state after the event and its build.
+    """
+    old, new = before.deployment, then.deployment
+    if old is None or new is None or (before.configuration, before.jobs) != (then.configuration, then.jobs):
+        return False
+    if old.number == new.number:
+        return (old, before.rollout, before.build) == (new, then.rollout, then.build)
+    if (
+        code is None
+        or code.files
+        or code.unknown
+        or new.restored
+        or before.build is None
+        or then.build is None
+    ):
+        return False
+    # Only the latest build records its runtime, and the earliest releases recorded none.
+    same_runtime = before.build.content_hash == old.content_hash and before.build.runtime in (
+        "",
+        then.build.runtime,
+    )
+    settings = [(one.configuration, one.handler, one.architecture) for one in (old, new)]
+    return same_runtime and settings[0] == settings[1]
+
+
 def _traffic(before: FunctionState, then: FunctionState) -> Iterator[Line]:
     old, new = before.deployment, then.deployment
     if new is None:

@@ -181,7 +181,12 @@ def plan(given: Namespace, output: Output) -> int:
     told(answer, output, [name])
     suggest_check(answer, given, name, output)
     changes = bool(answer["changes"] or answer.get("configuration"))
-    return Exit.CHANGES if changes and given.expect_no_changes else Exit.DONE
+    if not (changes and given.expect_no_changes):
+        return Exit.DONE
+    if answer.get("upgrade_only"):
+        output.say("the function's code and settings are unchanged; only the platform causes these changes")
+        return Exit.DONE
+    return Exit.CHANGES
 
 
 def _with_code(

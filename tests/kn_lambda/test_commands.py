@@ -123,6 +123,7 @@ LINES = [("code", "2 lines differ", False), ("cost", "$3 more a month", True), (
 SUMMARY = [{"about": about, "text": text, "attention": attention} for about, text, attention in LINES]
 PLAN = {"plan_id": "plan-1", "message": "m", "summary": SUMMARY, "status": "planned", "changes": ["f"]}
 PLAN_TOLD = "code  2 lines differ\ncost  $3 more a month\n      of 5 pods\n"
+UPGRADE = answer(**PLAN, upgrade_only=True)
 NO_CHANGES = answer(**PLAN | {"summary": [], "changes": []})
 PARKED = answer(**PLAN | {"status": "parked", "gates": ["cost"]})
 FULL = {"functionName": "f", "error": {"code": "SYSTEM_ERROR", "message": "full"}}
@@ -148,6 +149,7 @@ def missing(name):
     ("build logs build-1", [built("failed")], Exit.FAILED, "COPY code\n", "failed: no space\n"),
     ("plan --image f:1", [answer(**PLAN)], Exit.DONE, PLAN_TOLD, "just this change: --plan-id plan-1"),
     ("plan --image f:1 --expect-no-changes", [answer(**PLAN)], Exit.CHANGES, PLAN_TOLD, "--plan-id plan-1"),
+    ("plan --image f:1 --expect-no-changes", [UPGRADE], Exit.DONE, PLAN_TOLD, "only the platform causes"),
     ("plan --image f:1 --expect-no-changes", [NO_CHANGES], Exit.DONE, "nothing would change: m\n", ""),
     ("deploy --image f:1", [PARKED], Exit.WAITS, PLAN_TOLD, "else: kn-lambda approve plan-1\n"),
     ("delete a b --yes", [*[answer(runs=[])] * 4, DONE, DONE], Exit.DONE, "it is done\n" * 2, "…"),
