@@ -85,7 +85,8 @@ class Bucket(BaseComponent):
             # Lifecycle rules for versions require a versioned bucket.
             setting(s3.BucketLifecycleConfiguration, "lifecycle", versioning, rules=rules),
         ]
-        ready = pulumi.Output.all(made.bucket, *(each.id for each in settings))
+        # A URN resolves when its resource is created, as an id does, but a preview knows it too.
+        ready = pulumi.Output.all(made.bucket, *(each.urn for each in settings))
         self._finish(bucket=ready.apply(lambda values: str(values[0])), arn=made.arn)
 
 

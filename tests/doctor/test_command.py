@@ -78,6 +78,19 @@ def test_a_stack_that_does_not_exist_yet_has_objects_and_the_cluster_of_its_file
     assert {"Broker", "Namespace"} <= {one["kind"] for one in stack.manifests()}
 
 
+def test_the_services_settings_are_known_for_buckets_in_aws(tmp_path, monkeypatch):
+    monkeypatch.setattr(os, "environ", {"HOME": str(tmp_path), "PULUMI_BACKEND_URL": f"file://{tmp_path}"})
+    file = tmp_path / "Pulumi.dev.yaml"
+    file.write_text('config:\n knative-lambda:environment: dev\n knative-lambda:awsAccountId: "123456789012"')
+    talk = terminal.connect(os.environ, color="never", non_interactive=True)
+    stack = Stack(Session(ROOT, Given(stack="dev", config_file=str(file)), os.environ, talk, {}))
+
+    settings = lost_functions.settings_of(stack.manifests())
+
+    assert settings.backend_url.startswith("s3://")
+    assert "dev" in settings.context_bucket
+
+
 def storage(endpoint):
     """Return the findings for a service with this storage, whose keys are in a Secret of the stack."""
     secret = {"kind": "Secret", "metadata": {"name": "keys"}, "data": {"ACCESS_KEY_ID": "bG9jYWw="}}
