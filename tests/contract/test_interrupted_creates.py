@@ -2,6 +2,8 @@
 
 import contextlib
 import json
+import os
+import subprocess
 import uuid
 from functools import partial
 from unittest.mock import patch
@@ -15,6 +17,7 @@ from engine.kubernetes import KubernetesProvider, KubernetesProviders
 from engine.kubernetes.objects.creation_id import ANNOTATION
 from kubernetes_client.rest import ApiError, Client
 from tests.cluster.server import Server
+from tests.contract.conftest import needs_cli
 from tests.emulator.apiserver.running import local_server
 
 OURS, THEIRS = StackRef("proj", "ours"), StackRef("proj", "theirs")
@@ -106,6 +109,19 @@ def test_the_stacks_own_object_is_adopted_as_previewed(site):
 
     assert site.objects()[""]["uid"] == uid
     assert site.preview() == {"same": 2}
+
+
+@needs_cli
+def test_pulumis_cli_reads_and_preserves_a_creation_id(site, tmp_path):
+    site.interrupt(takes_effect=True)
+    variables = {"PULUMI_BACKEND_URL": f"file://{tmp_path}", "PULUMI_HOME": str(tmp_path / "home")}
+    variables |= {"PULUMI_CONFIG_PASSPHRASE": "", "PULUMI_SKIP_UPDATE_CHECK": "true"}
+
+    # This command decodes the state and writes it again.
+    command = ["pulumi", "state", "unprotect", "--all", "--yes", "--stack", OURS.full_name]
+    subprocess.run(command, env=os.environ | variables, cwd=tmp_path, check=True)
+
+    assert site.up() == {"same": 1, "update": 1}
 
 
 def test_an_object_of_an_earlier_release_is_imported_as_the_warning_advises(site):
