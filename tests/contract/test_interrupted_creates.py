@@ -14,7 +14,6 @@ import pytest
 from components.kubernetes_objects import kubernetes_object
 from engine import Engine, FileBackend, StackRef, UpdateFailed
 from engine.kubernetes import KubernetesProvider, KubernetesProviders
-from engine.kubernetes.objects.creation_id import ANNOTATION
 from kubernetes_client.rest import ApiError, Client
 from tests.cluster.server import Server
 from tests.contract.conftest import needs_cli
@@ -161,12 +160,19 @@ def test_an_interrupted_replacement_does_not_delete_a_protected_object(site):
     assert "state unprotect" in str(site.events)
 
 
-def test_the_creation_id_is_never_recorded_and_causes_no_change(site):
+def test_the_creation_id_causes_no_change_and_no_conflict(site):
     site.up()
-    assert ANNOTATION in site.objects()[""]["annotations"]
 
     assert set(site.engine.refresh(OURS).changes) == set(site.preview()) == {"same"}
-    assert site.objects()[""]["annotations"][ANNOTATION] not in json.dumps(site.engine.export(OURS))
 
-    site.up(labels={"a": "2"})
-    assert ANNOTATION not in site.objects()[""].get("annotations", {})
+    site.up(labels={"b": "2"})
+    assert site.objects()[""]["labels"] == {"b": "2"}
+
+
+def test_a_server_preview_does_not_conflict_with_the_manager_of_the_create(site, tmp_path):
+    site.up()
+
+    with contextlib.closing(KubernetesProviders(server_previews=True)) as providers:
+        site.engine = Engine(FileBackend(tmp_path), {"kubernetes": providers})
+
+        assert site.preview(labels={"a": "2"}) == {"same": 1, "update": 1}

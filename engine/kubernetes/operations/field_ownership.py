@@ -14,7 +14,7 @@ from engine.values.paths import Path
 Json = dict[str, Any]
 
 CREATE_MANAGER = "pulumi-kubernetes"
-"""The field manager of creates for all resources."""
+"""The field manager of creates, or its prefix if the create has an id."""
 
 _UPDATE_MANAGERS = ("kubectl", "before-first-apply", CREATE_MANAGER, "pulumi-resource-kubernetes")
 _APPLY_MANAGERS = ("kubectl",)
@@ -97,6 +97,21 @@ def owned_by(metadata: Json, path: Path, manager: str) -> tuple[bool, bool]:
         if _holds(entry.get("fieldsV1") or {}, keys):
             ours, others = ours or _is_ours(entry, manager), others or not _is_ours(entry, manager)
     return ours, others
+
+
+def creation_manager(creation_id: str | None) -> str:
+    """Return the field manager of a create, by which the server stores the id with the object.
+
+    An annotation would not do: the first apply without it can also remove annotations that admission
+    webhooks added.
+    """
+    return f"{CREATE_MANAGER}-create-{creation_id}" if creation_id else CREATE_MANAGER
+
+
+def has_creation_id(metadata: Json, creation_id: str | None) -> bool:
+    """Return whether the create with this id made the object."""
+    managers = (entry.get("manager") for entry in metadata.get("managedFields") or [])
+    return bool(creation_id) and creation_manager(creation_id) in managers
 
 
 def _declared(fields: Json, document: Json) -> Json:

@@ -50,7 +50,10 @@ def comparable(entry: Json) -> Json:
     manager = outputs.pop("__fieldManager")
     outputs.pop("status", None)
     kept["managed"] = sorted(
-        (item["operation"], "its own" if item["manager"] == manager else item["manager"])
+        (
+            item["operation"],
+            "its own" if item["manager"] == manager else item["manager"].partition("-create-")[0],
+        )
         for item in outputs["metadata"].get("managedFields", [])
         if item["manager"].startswith("pulumi")
     )
