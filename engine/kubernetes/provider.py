@@ -14,7 +14,7 @@ from engine.deployment.construct import Constructed, Register
 from engine.deployment.resource_options import Goal
 from engine.kubernetes.objects import recorded_state
 from engine.kubernetes.objects.addressing import Addressing, Identity
-from engine.kubernetes.objects.annotations import annotations_of, is_true, propagation_policy
+from engine.kubernetes.objects.annotations import FOREGROUND, annotations_of, is_true, propagation_policy
 from engine.kubernetes.objects.check import checked
 from engine.kubernetes.objects.cluster import Cluster, Target, recorded_id
 from engine.kubernetes.objects.diff import compare
@@ -23,13 +23,14 @@ from engine.kubernetes.objects.kinds import type_of
 from engine.kubernetes.objects.provider_config import Settings, check_settings, diff_settings, settings_of
 from engine.kubernetes.objects.timeouts import timeout_seconds
 from engine.kubernetes.objects.unsupported import refused_type
-from engine.kubernetes.operations import apply, create, patches, previews
+from engine.kubernetes.operations import create, patches, previews
 from engine.kubernetes.operations.delete import WAITED_FOR_ONLY_IF_ASKED, delete
 from engine.kubernetes.operations.reading import Reader
 from engine.kubernetes.readiness.waiting import NotReady, is_complete, problems, wait_until_ready
 from engine.kubernetes.yaml import components, functions
 from engine.kubernetes.yaml.render import Renderer
 from engine.provider import (
+    CREATION_ID,
     CheckFailure,
     CheckResult,
     CreateResult,
@@ -40,6 +41,7 @@ from engine.provider import (
     ProviderError,
     ReadResult,
     ResourceGone,
+    without_creation_id,
 )
 from engine.values.model import contains_secret, contains_unknown, unwrap
 from kubernetes_client.kubeconfig import ConfigError, Source
@@ -58,10 +60,13 @@ class KubernetesProvider:
     """One configured provider instance. Instances share clusters, which `cluster_for` returns.
 
     With `server_previews` a preview sends dry runs to the API server, and thus finds what the server rejects.
-    Otherwise it is computed from the state.
+    Otherwise it is computed from the state. `propagation` is the default propagation policy of deletes.
     """
 
-    def __init__(self, cluster_for: ClusterFor, *, server_previews: bool = False) -> None:
+    def __init__(
+        self, cluster_for: ClusterFor, *, server_previews: bool = False, propagation: str = FOREGROUND
+    ) -> None:
+        self._propagation = propagation
         self._cluster_for = cluster_for
         self._server_previews = server_previews
         self._settings = Settings(source=Source())
@@ -156,6 +161,7 @@ class KubernetesProvider:
         identity = Identity.of(type_of(urn), inputs)
         if preview:
             return CreateResult(id="", outputs=self._previewed_create(identity, inputs))
+        creation_id, inputs = inputs.get(CREATION_ID), without_creation_id(inputs)
         document = recorded_state.document_of(inputs)
         if self._renderer:
             return CreateResult(id=recorded_id(document), outputs=self._render(document, inputs, {}))
@@ -163,7 +169,7 @@ class KubernetesProvider:
         target = self._addressing.target(identity, document, deadline)
         manager = create.manager_of(urn, identity, document, None)
         try:
-            live = create.create(target, document, identity, self._settings, manager, deadline)
+            live = create.create(target, document, identity, self._settings, manager, deadline, creation_id)
         except (ApiError, Unreachable) as error:
             if isinstance(error, Unreachable) or error.code >= 500:
                 raise OutcomeUnknown(explanation(error, "create", target)) from error
@@ -173,15 +179,20 @@ class KubernetesProvider:
         outputs = self._awaited(target, live, inputs, manager, document["apiVersion"], deadline)
         return CreateResult(id=target.id, outputs=outputs)
 
+    def can_mark(self, *, urn: str, inputs: Properties) -> bool:
+        """Return whether a create is a POST. Patches, upserts and rendered files are not."""
+        return not (self._renderer or self._settings.upsert or Identity.of(type_of(urn), inputs).patch)
+
     def find_created(self, *, urn: str, inputs: Properties) -> CreateResult | None:
-        """Return the object of these inputs if this provider created it. Patches create no objects."""
+        """Return the object that has the creation id of these inputs. Patches create no objects."""
+        creation_id, inputs = inputs.get(CREATION_ID), without_creation_id(inputs)
         document = recorded_state.document_of(inputs)
         identity = Identity.of(type_of(urn), document)
         if identity.patch or self._renderer:
             return None
         target = self._addressing.existing(identity, recorded_id(document))
         try:
-            live = target and apply.created(target, document)
+            live = target and create.find_created(target, document, creation_id)
         except (ApiError, Unreachable) as error:
             raise explained(error, "read", recorded_id(document)) from error
         if not target or not live:
@@ -269,7 +280,7 @@ class KubernetesProvider:
             delete(
                 target,
                 uid=uid,
-                policy=propagation_policy(inputs),
+                policy=propagation_policy(inputs, self._propagation),
                 wait=not (is_true(inputs, "skipAwait") and identity.kind in WAITED_FOR_ONLY_IF_ASKED),
                 timeout=timeout_seconds(inputs, timeout),
             )

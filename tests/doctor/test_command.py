@@ -78,6 +78,19 @@ def test_a_stack_that_does_not_exist_yet_has_objects_and_the_cluster_of_its_file
     assert {"Broker", "Namespace"} <= {one["kind"] for one in stack.manifests()}
 
 
+def test_the_services_settings_are_known_for_buckets_in_aws(tmp_path, monkeypatch):
+    monkeypatch.setattr(os, "environ", {"HOME": str(tmp_path), "PULUMI_BACKEND_URL": f"file://{tmp_path}"})
+    file = tmp_path / "Pulumi.dev.yaml"
+    file.write_text('config:\n knative-lambda:environment: dev\n knative-lambda:awsAccountId: "123456789012"')
+    talk = terminal.connect(os.environ, color="never", non_interactive=True)
+    stack = Stack(Session(ROOT, Given(stack="dev", config_file=str(file)), os.environ, talk, {}))
+
+    settings = lost_functions.settings_of(stack.manifests())
+
+    assert settings.backend_url.startswith("s3://")
+    assert "dev" in settings.context_bucket
+
+
 def storage(endpoint):
     """Return the findings for a service with this storage, whose keys are in a Secret of the stack."""
     secret = {"kind": "Secret", "metadata": {"name": "keys"}, "data": {"ACCESS_KEY_ID": "bG9jYWw="}}
@@ -91,14 +104,17 @@ def storage(endpoint):
     return "".join(f"{one.state}: {one.found}" for one in object_storage.creations(None, [secret, service]))
 
 
-def test_storage_has_to_create_an_object_only_once(tmp_path, monkeypatch):
+def test_storage_has_to_let_exactly_one_writer_win(tmp_path, monkeypatch):
     monkeypatch.setattr(s3_contention, "KEYS", 1)  # these storages do the same each time
     (tmp_path / "contexts").mkdir()
     with serving(ObjectStore(tmp_path)) as store, TinyServer() as careless:
         no_body = SimpleNamespace(get=lambda timeout: None)
         careless.handler = lambda request: Answer(headers={"ETag": '"1"'}, stream=no_body)
-        assert storage(store.url) == f"ok: {store.url} creates an object only once"
-        assert storage(careless.url) == f"missing: {careless.url} lets several writers create the same object"
+        assert storage(store.url) == f"ok: {store.url} lets exactly one of several writers win"
+        assert storage(careless.url) == (
+            f"missing: {careless.url} lets several writers create the same object, or none"
+            f"note: {careless.url} lets several writers replace the same object, or none"
+        )
 
     assert not list((tmp_path / "contexts").iterdir())
     assert storage(store.url).startswith("note: cannot be tried from here: Could not connect")

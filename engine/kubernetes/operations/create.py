@@ -5,11 +5,14 @@ from typing import Any
 
 from engine.kubernetes.objects import recorded_state
 from engine.kubernetes.objects.addressing import KIND_PAUSES, Identity
+from engine.kubernetes.objects.annotations import annotations_of
 from engine.kubernetes.objects.cluster import Target
+from engine.kubernetes.objects.diff import AUTONAMED
 from engine.kubernetes.objects.provider_config import Settings
 from engine.kubernetes.operations import apply, patches
 from engine.kubernetes.operations.delete import wait_until_gone
-from engine.kubernetes.operations.field_ownership import CREATE_MANAGER
+from engine.kubernetes.operations.field_ownership import creation_manager, has_creation_id
+from engine.provider import OwnerUnknown
 from kubernetes_client.rest import AlreadyExists, NotFound
 
 Json = dict[str, Any]
@@ -23,7 +26,13 @@ def manager_of(urn: str, identity: Identity, document: Json, recorded: str | Non
 
 
 def create(
-    target: Target, document: Json, identity: Identity, settings: Settings, manager: str, deadline: float
+    target: Target,
+    document: Json,
+    identity: Identity,
+    settings: Settings,
+    manager: str,
+    deadline: float,
+    creation_id: str | None = None,
 ) -> Json:
     """Create the object, or apply the patch, and return the object.
 
@@ -38,9 +47,14 @@ def create(
         try:
             if settings.upsert:
                 return target.cluster.client.patch(target.path, document, "apply", fieldManager=manager)
-            return target.cluster.client.create(target.collection, document, fieldManager=CREATE_MANAGER)
+            return target.cluster.client.create(
+                target.collection, document, fieldManager=creation_manager(creation_id)
+            )
         except AlreadyExists:
-            if pause is None or not _name_becomes_free(target, deadline):
+            existing = _get(target)
+            if existing is not None and has_creation_id(existing["metadata"], creation_id):
+                return existing  # made by an earlier attempt of this call, whose response was lost
+            if pause is None or not _name_becomes_free(target, existing, deadline):
                 raise
         except NotFound as error:
             # Of Kubernetes' own kinds only the namespace can be what is missing for now.
@@ -50,11 +64,33 @@ def create(
     raise AssertionError("unreachable")
 
 
-def _name_becomes_free(target: Target, deadline: float) -> bool:
-    """Wait for the end of an object that is being deleted; say whether the name is free then."""
+def find_created(target: Target, document: Json, creation_id: str | None) -> Json | None:
+    """Return the object that the create of this document made; None if it made none.
+
+    Raises OwnerUnknown if an object with a given name exists, and either side has no id. Earlier releases and
+    Pulumi's CLI record none, and the server stores no field manager for an object that has only a name.
+    """
+    live = _get(target)
+    if live is None or "deletionTimestamp" in live["metadata"]:
+        return None
+    # The random suffix of a generated name identifies the create as well as an id does.
+    if has_creation_id(live["metadata"], creation_id) or annotations_of(document).get(AUTONAMED) == "true":
+        return live
+    if creation_id and live["metadata"].get("managedFields"):
+        return None
+    raise OwnerUnknown(target.id)
+
+
+def _get(target: Target) -> Json | None:
     try:
-        existing = target.get()
+        return target.get()
     except NotFound:
+        return None
+
+
+def _name_becomes_free(target: Target, existing: Json | None, deadline: float) -> bool:
+    """Wait for the end of an object that is being deleted; say whether the name is free then."""
+    if existing is None:
         return True
     if "deletionTimestamp" not in existing["metadata"]:
         return False

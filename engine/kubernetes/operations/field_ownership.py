@@ -14,7 +14,7 @@ from engine.values.paths import Path
 Json = dict[str, Any]
 
 CREATE_MANAGER = "pulumi-kubernetes"
-"""The field manager of creates for all resources."""
+"""The field manager of creates, or its prefix if the create has an id."""
 
 _UPDATE_MANAGERS = ("kubectl", "before-first-apply", CREATE_MANAGER, "pulumi-resource-kubernetes")
 _APPLY_MANAGERS = ("kubectl",)
@@ -99,16 +99,19 @@ def owned_by(metadata: Json, path: Path, manager: str) -> tuple[bool, bool]:
     return ours, others
 
 
-def is_created_from(metadata: Json, wanted: Json) -> bool:
-    """Return whether the object was created with these labels by a create of this provider and never applied.
+def creation_manager(creation_id: str | None) -> str:
+    """Return the field manager of a create, by which the server stores the id with the object.
 
-    `metadata` belongs to the live object, `wanted` to the inputs.
+    An annotation would not do: the first apply without it can also remove annotations that admission
+    webhooks added.
     """
-    created = any(
-        entry.get("manager") == CREATE_MANAGER and entry.get("operation") == "Update"
-        for entry in metadata.get("managedFields") or []
-    )
-    return created and (wanted.get("labels") or {}).items() <= (metadata.get("labels") or {}).items()
+    return f"{CREATE_MANAGER}-create-{creation_id}" if creation_id else CREATE_MANAGER
+
+
+def has_creation_id(metadata: Json, creation_id: str | None) -> bool:
+    """Return whether the create with this id made the object."""
+    managers = (entry.get("manager") for entry in metadata.get("managedFields") or [])
+    return bool(creation_id) and creation_manager(creation_id) in managers
 
 
 def _declared(fields: Json, document: Json) -> Json:
