@@ -32,7 +32,7 @@ from automation.function_stacks import records
 from automation.functions import access, approvals, replies, rollouts
 from automation.functions.approvals import EXPIRED, REJECTED, Ending
 from automation.functions.description import rollout
-from automation.functions.plan_summary import Line, summary
+from automation.functions.plan_summary import Line, is_upgrade_only, summary
 from automation.functions.plans import (
     CHANGED,
     NEW,
@@ -249,6 +249,7 @@ class Planned:
             "rollout": rollout(self.then.rollout) if self.then.rollout else None,
             "reason": getattr(event, "reason", "") or None,
             "gates": list(self.gates),
+            "upgrade_only": bool(self.plan.steps) and is_upgrade_only(self.before, self.then, self.code),
             "can_be_tried": self.can_be_tried,
             "widens_access": access.describe_widening(self.before, self.then) or None,
         }

@@ -109,6 +109,7 @@ paths:
         - `demand`: `cores`, `gib` and `monthly_usd` (at AWS Fargate's prices) that all pods of the function may be guaranteed, with as many Jobs as
           may run at one time. GPUs are not counted
         - `changes`, `steps`: number of objects, and each object with its `differences`. The image that is yet to be built stands under its tag
+        - `upgrade_only`: true if the function's code and settings are unchanged, and only the platform causes the steps
         - `phase_before`, `phase_after`: the function's phase, now and right after the event
         - `widens_access`: how the event lets more callers from the internet reach the function; null if it does not
         - `gates`: those at which the event would wait

@@ -193,6 +193,9 @@ def is_written_by(live: Json, pending: Json) -> bool:
     """Whether an object is the result of a pending request."""
     if update_id := (pending.get("outputs") or {}).get(_PENDING_ID):
         return bool((live["metadata"].get("annotations") or {}).get(UPDATE_ID) == update_id)
+    if creation_id := pending["inputs"].get("__creationId"):  # recorded by `engine`
+        managers = (entry.get("manager") for entry in live["metadata"].get("managedFields") or ())
+        return f"{_MANAGER}-create-{creation_id}" in managers
     return _is_made_from(live["metadata"], pending["inputs"]["metadata"])  # recorded by an earlier release
 
 
