@@ -136,7 +136,13 @@ def _runs(then: FunctionState, plan: Plan) -> Iterator[Line]:
 
 
 def _share(rollout: Rollout | None) -> int:
-    return (rollout and rollout.percent) or 100
+    return _shares(rollout)[0]
+
+
+def _shares(rollout: Rollout | None) -> tuple[int, ...]:
+    """Return the shares that the newest revision gets once it is ready, the last of which is 100."""
+    planned = (rollout.percent, *rollout.steps) if rollout else ()
+    return (*(share for share in planned if 0 < share < 100), 100)
 
 
 def _split(origin: Rollout | None, rollout: Rollout | None) -> str:
@@ -146,9 +152,9 @@ def _split(origin: Rollout | None, rollout: Rollout | None) -> str:
         return f"all traffic{source}"
     pause = rollout.policy.pause_seconds
     when = f"{_duration(pause)} each" if pause else "as you promote it"
-    further = "".join(f", then {step} %" for step in rollout.steps)
+    further = "".join(f", then {step} %" for step in _shares(rollout)[1:-1])
     back = "; it goes back by itself if too many calls fail" if rollout.policy.failures else ""
-    return f"{rollout.percent} % of the traffic{source}{further}, then all, {when}{back}"
+    return f"{_share(rollout)} % of the traffic{source}{further}, then all, {when}{back}"
 
 
 def _duration(seconds: int) -> str:
