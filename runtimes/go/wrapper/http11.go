@@ -41,6 +41,8 @@ type request struct {
 type admission struct {
 	// sharedDomain is the domain that the response must not set cookies for; empty: none.
 	sharedDomain string
+	// addressHeader is the header in which a trusted gateway puts the client's address; empty: none.
+	addressHeader string
 	// isPreflight marks an unauthenticated CORS preflight: only the status and CORS headers of the response are sent.
 	isPreflight bool
 	// verify checks the body, and returns the rejection if it is not authentic; nil: no check is needed.
@@ -55,7 +57,7 @@ func (r *request) remote() string {
 	if r.peer == nil {
 		return "127.0.0.1:0"
 	}
-	return r.peer.address
+	return clientAddress(r.header, r.peer.address, r.admitted.addressHeader)
 }
 
 // response is an answer without its framing.
@@ -261,7 +263,11 @@ func checkHead(head *http.Request, came []byte, maxBody int64) error {
 		if singleHeaders[name] || strings.HasPrefix(name, "Ce-") {
 			return &badRequest{http.StatusBadRequest, "the header " + strings.ToLower(name) + " is given twice"}
 		}
-		head.Header[name] = []string{strings.Join(values, ", ")}
+		separator := ", "
+		if name == "Cookie" {
+			separator = "; "
+		}
+		head.Header[name] = []string{strings.Join(values, separator)}
 	}
 	switch expected := head.Header.Get("Expect"); {
 	case head.ProtoMajor != 1:

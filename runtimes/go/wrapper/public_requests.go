@@ -36,11 +36,13 @@ type guard struct {
 	// isApplication says that the handler is a web application, which answers CORS preflights itself.
 	isApplication bool
 	tokens, keys  []string
+	addressHeader string
 }
 
 // newGuard fails for tokens or keys that are missing or easy to guess.
 func newGuard(settings settings, getenv func(string) string, isApplication bool) (made *guard, err error) {
 	made = &guard{origins: newOrigins(settings, getenv), isWeb: settings.web, isApplication: isApplication}
+	made.addressHeader = getenv("FUNCTION_CLIENT_ADDRESS_HEADER")
 	if made.tokens, err = secrets(getenv, "FUNCTION_TOKEN_FROM", tokenForm, "tokens of 16 characters or more"); err != nil {
 		return nil, err
 	}
@@ -51,7 +53,7 @@ func newGuard(settings settings, getenv func(string) string, isApplication bool)
 // admit sets the conditions on which a request is served and returns nil, or returns the response that ends it.
 func (g *guard) admit(request *request) *response {
 	header, from := request.header, g.origins.classify(request.head)
-	request.admitted.sharedDomain = g.origins.sharedDomain
+	request.admitted.sharedDomain, request.admitted.addressHeader = g.origins.sharedDomain, g.addressHeader
 	isDirect := from == internalOrigin && header["X-Forwarded-For"] == nil
 	switch path := request.path; {
 	case from == unknownOrigin:

@@ -3,6 +3,7 @@
 package wrapper
 
 import (
+	"net"
 	"net/http"
 	"strings"
 )
@@ -117,4 +118,21 @@ func hostName(host string) string {
 		host = name
 	}
 	return strings.TrimSuffix(strings.ToLower(host), ".")
+}
+
+// clientAddress returns the address and port of a request's client. The port of a forwarded request is 0.
+//
+// The peer of a forwarded request is queue-proxy on 127.0.0.1, which applications may trust. The last entry of
+// X-Forwarded-For is queue-proxy's own peer. A client can forge all other entries.
+func clientAddress(header http.Header, peer, trustedHeader string) string {
+	if header["X-Forwarded-For"] == nil {
+		return peer
+	}
+	for _, name := range []string{trustedHeader, "X-Forwarded-For"} {
+		entries := strings.Join(header.Values(name), ",")
+		if address := strings.TrimSpace(entries[strings.LastIndex(entries, ",")+1:]); net.ParseIP(address) != nil {
+			return net.JoinHostPort(address, "0")
+		}
+	}
+	return "0.0.0.0:0"
 }

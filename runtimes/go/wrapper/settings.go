@@ -38,19 +38,26 @@ var levels = map[string]slog.Level{
 	"debug": slog.LevelDebug, "info": slog.LevelInfo, "warning": slog.LevelWarn, "error": slog.LevelError,
 }
 
+const (
+	minDrainSeconds = 30
+	// replySeconds is the time after a call's time limit in which its timeout response is sent.
+	replySeconds = 5
+)
+
 // settingsFrom reads the environment; the error lists every problem found.
 func settingsFrom(getenv func(string) string) (settings, error) {
 	read := reader{getenv: getenv}
+	timeout := read.seconds("TIMEOUT_SECONDS", 60, 0.01, 604800)
 	made := settings{
 		functionName:      read.required("FUNCTION_NAME", "K_SERVICE"),
 		functionNamespace: read.required("FUNCTION_NAMESPACE"),
 		thirdPartyID:      getenv("THIRD_PARTY_ID"),
 		parserID:          getenv("PARSER_ID"),
 		handler:           cmp.Or(getenv("HANDLER"), "parser.Handler"),
-		host:              cmp.Or(getenv("HOST"), "0.0.0.0"),
+		host:              getenv("HOST"), // empty: all IPv4 and IPv6 addresses
 		port:              int(read.whole("PORT", 8080, 0, 65535)),
-		timeout:           read.seconds("TIMEOUT_SECONDS", 60, 0.01, 604800),
-		drain:             read.seconds("DRAIN_SECONDS", 30, 0, 3600),
+		timeout:           timeout,
+		drain:             read.seconds("DRAIN_SECONDS", max(minDrainSeconds, timeout.Seconds()+replySeconds), 0, 3600),
 		maxConcurrency:    int(read.whole("MAX_CONCURRENCY", 100, 1, 10_000)),
 		maxBodyBytes:      int64(read.whole("MAX_BODY_BYTES", 10<<20, 1, 1<<30)),
 		level:             read.level("LOG_LEVEL", "info"),

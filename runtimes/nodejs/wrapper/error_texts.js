@@ -5,6 +5,7 @@ const { isNativeError } = require('node:util/types');
 
 // Each cause is looked for in the text so far, and an AggregateError may have one for each row of an event.
 const NAMED_CAUSES = 20;
+const MAX_STACK_CHARACTERS = 16_000;
 
 /** Say whether a value is an error, also one of another realm, as of a VM. */
 function isError(value) {
@@ -46,11 +47,13 @@ function textOf(error) {
   }
 }
 
-/** Return an error's stack, and those of its causes. */
+/** Return an error's stack, and those of its causes. The middle of a long one is left out. */
 function stackOf(error) {
   try {
     const stacks = causesOf(error).map(({ stack }) => stack);
-    return stacks.filter((stack) => typeof stack === 'string').join('\n[cause]: ');
+    const text = stacks.filter((stack) => typeof stack === 'string').join('\n[cause]: ');
+    const half = MAX_STACK_CHARACTERS / 2;
+    return text.length <= MAX_STACK_CHARACTERS ? text : `${text.slice(0, half)}\n[…]\n${text.slice(-half)}`;
   } catch {
     return '';
   }

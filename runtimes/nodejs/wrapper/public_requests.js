@@ -5,7 +5,7 @@
 // https://www.standardwebhooks.com, as for the platform's events.
 
 const { createHmac, timingSafeEqual } = require('node:crypto');
-const { ORIGINAL_HOST, Origin, Origins } = require('./request_origins');
+const { ORIGINAL_HOST, Origin, Origins, clientAddress } = require('./request_origins');
 const { HEALTH, OWN, problem } = require('./routes');
 const { hasBody } = require('./server');
 const { InvalidSettings } = require('./settings');
@@ -28,10 +28,12 @@ class Guard {
   #tokens;
   #keys;
   #admitted;
+  #addressHeader;
 
   constructor(settings, env, isApplication) {
     this.#origins = new Origins(settings, env);
     this.#isWeb = settings.web;
+    this.#addressHeader = (env.FUNCTION_CLIENT_ADDRESS_HEADER ?? '').toLowerCase();
     this.#isApplication = isApplication;
     this.#tokens = secrets(env, 'FUNCTION_TOKEN_FROM', TOKEN, 'tokens of 16 characters or more');
     const keys = secrets(env, 'FUNCTION_SIGNATURE_FROM', KEY, 'whsec_ and base64 of 18 bytes or more');
@@ -44,6 +46,7 @@ class Guard {
     const { headers } = request;
     const origin = this.#origins.classify(headers);
     if (origin === Origin.UNKNOWN) return problem(403, UNKNOWN_HOST);
+    setClientAddress(request, this.#addressHeader);
     const isDirect = origin === Origin.INTERNAL && !('x-forwarded-for' in headers);
     if (this.#isWeb && !isDirect && path.startsWith(`${OWN}/`) && path !== `${OWN}/`) {
       // Not 404, which the service would take for the gateway's own response.
@@ -123,6 +126,12 @@ function secrets(env, setting, form, allowed) {
   const found = (env[name] ?? '').trim().split(/\s+/);
   if (found.every((each) => form.test(each))) return found;
   throw new InvalidSettings(`${name} cannot guard the public address; allowed: ${allowed}, parted by spaces`);
+}
+
+/** Make the socket report this request's client, because frameworks read the address there. */
+function setClientAddress({ headers, socket }, trustedHeader) {
+  const get = () => clientAddress(headers, Reflect.get(Object.getPrototypeOf(socket), 'remoteAddress', socket), trustedHeader);
+  Object.defineProperty(socket, 'remoteAddress', { get, configurable: true });
 }
 
 module.exports = { Guard };

@@ -69,7 +69,7 @@ class Incoming extends http.IncomingMessage {
       const name = raw[index].toLowerCase();
       if (!Object.hasOwn(headers, name)) headers[name] = raw[index + 1];
       else if (SINGLE.has(name) || name.startsWith('ce-')) this.problem ||= `the header ${name} is given twice`;
-      else headers[name] += `, ${raw[index + 1]}`;
+      else headers[name] += (name === 'cookie' ? '; ' : ', ') + raw[index + 1];
     }
     if (headers.host?.includes(' ')) this.problem ||= 'the Host header names no host';
     return headers;

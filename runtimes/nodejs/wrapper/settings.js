@@ -3,6 +3,8 @@
 // limits are the Python wrapper's (runtimes/python/wrapper/settings.py).
 
 const LEVELS = ['debug', 'info', 'warning', 'error'];
+const MIN_DRAIN_SECONDS = 30;
+const REPLY_SECONDS = 5; // after a call's time limit, for its timeout response
 const WEB = /^web:/; // before the handler of a function that answers requests
 
 class InvalidSettings extends Error {}
@@ -32,6 +34,7 @@ function settingsFrom(env) {
     if (!found) problems.push(`${name} is not set; the platform sets it to the function's own`);
     return found ? env[found] : '';
   };
+  const timeoutSeconds = number('TIMEOUT_SECONDS', 60, 0.01, 604_800, false);
   const settings = {
     functionName: required('FUNCTION_NAME', 'K_SERVICE'),
     functionNamespace: required('FUNCTION_NAMESPACE'),
@@ -39,10 +42,10 @@ function settingsFrom(env) {
     parserId: env.PARSER_ID || '',
     handler: (env.HANDLER || 'parser.handler').replace(WEB, ''),
     web: WEB.test(env.HANDLER),
-    host: env.HOST || '0.0.0.0',
+    host: env.HOST || undefined, // without one, Node.js listens on IPv4, and on IPv6 if the kernel supports it
     port: number('PORT', 8080, 0, 65535),
-    timeoutSeconds: number('TIMEOUT_SECONDS', 60, 0.01, 604_800, false),
-    drainSeconds: number('DRAIN_SECONDS', 30, 0, 3600, false),
+    timeoutSeconds,
+    drainSeconds: number('DRAIN_SECONDS', Math.max(MIN_DRAIN_SECONDS, timeoutSeconds + REPLY_SECONDS), 0, 3600, false),
     maxConcurrency: number('MAX_CONCURRENCY', 100, 1, 10_000),
     maxBodyBytes: number('MAX_BODY_BYTES', 10 * 1024 * 1024, 1, 1024 ** 3),
     logLevel: level(env.LOG_LEVEL, problems),

@@ -87,7 +87,7 @@ class Asgi:
             "raw_path": request.path.encode(),
             "query_string": request.query.encode(),
             "root_path": "",
-            "headers": [(name.encode(), text.encode("latin-1")) for name, text in request.headers.items()],
+            "headers": [(name.encode(), text.encode("latin-1")) for name, text in request.split_headers()],
             "client": exchange.peer,
             "server": None,
             "state": dict(self._state),

@@ -47,6 +47,7 @@ _OF_EVENT = re.compile(
 )
 """What code may say that expects the event where it gets the data."""
 MAX_MESSAGE_CHARACTERS = 2000
+MAX_STACK_CHARACTERS = 16_000
 
 
 class Code(enum.StrEnum):
@@ -101,8 +102,17 @@ def from_exception(error: BaseException) -> Failure:
     text = _text(error)
     if kind == "network" and _LATE.search(text) and (address := unanswered()):
         text += f"; {_closed(address)}"
-    stack = "".join(traceback.format_exception(error))
-    return Failure(code, text, retryable, 500 if retryable else 422, kind, stack)
+    return Failure(code, text, retryable, 500 if retryable else 422, kind, _format_stack(error))
+
+
+def _format_stack(error: BaseException) -> str:
+    """Return a traceback of limited length. Messages are cut first, so that the last frames remain."""
+    parts = (
+        part if len(part) <= MAX_MESSAGE_CHARACTERS else f"{part[:MAX_MESSAGE_CHARACTERS]}…\n"
+        for part in traceback.format_exception(error)
+    )
+    stack, half = "".join(parts), MAX_STACK_CHARACTERS // 2
+    return stack if len(stack) <= MAX_STACK_CHARACTERS else f"{stack[:half]}\n[…]\n{stack[-half:]}"
 
 
 def timed_out(seconds: float, limit: str = "spec.timeoutSeconds") -> Failure:

@@ -7,6 +7,7 @@ from collections.abc import Iterable
 from http import HTTPStatus
 
 from .http11 import CLOSE, NAME, Request, date
+from .request_origins import client_address
 from .response_headers import filter_headers
 from .server import Connection
 
@@ -73,7 +74,7 @@ class Connected(Exchange):
 
     def __init__(self, request: Request, connection: Connection) -> None:
         super().__init__(request)
-        self.peer = connection.peer
+        self.peer = client_address(request.headers, connection.peer, connection.admission.address_header)
         self._connection = connection
         self._admission = connection.admission
         self._lock = threading.Lock()

@@ -63,7 +63,7 @@ class BadRequest(Exception):
 
 
 class Request(NamedTuple):
-    """One request. Header names are lower case; repeated headers are joined by `, `."""
+    """One request. Header names are lower case; repeated headers are joined by `, `, cookies by `; `."""
 
     method: str
     path: str
@@ -74,6 +74,15 @@ class Request(NamedTuple):
     """The peer wants to send another request over this connection."""
     query: str = ""
     """What follows the `?` of the target."""
+    raw_headers: str = ""
+    """The header lines as they were sent, if a name is repeated; else empty."""
+
+    def split_headers(self) -> list[tuple[str, str]]:
+        """Return the headers with one entry for each line that was sent."""
+        if not self.raw_headers:
+            return list(self.headers.items())
+        lines = ((name.lower(), value.strip(" \t")) for name, value in _HEADER.findall(self.raw_headers))
+        return [(name, self.headers[name] if name == "host" else value) for name, value in lines]
 
 
 class Response(NamedTuple):
@@ -167,7 +176,9 @@ class RequestReader:
         if (head := self.next_head()) is None or (body := self._body.take(self._buffer)) is None:
             return None
         self._head = None
-        return Request(head.method, head.path, head.headers, body, head.keep_alive, head.query)
+        return Request(
+            head.method, head.path, head.headers, body, head.keep_alive, head.query, head.raw_headers
+        )
 
     def take_continue(self) -> bool:
         """Say, once a request, whether the peer waits for `100 Continue` before it sends the body."""
@@ -280,7 +291,8 @@ def _parse_head(line: str, lines: str) -> _Head:
     if not modern and "transfer-encoding" in headers:
         raise BadRequest(400, "HTTP/1.0 has no Transfer-Encoding")
     path, _, query = target.partition("?")
-    request = Request(method, path, headers, b"", _keep_alive(headers, modern), query)
+    raw_headers = lines if len(headers) < lines.count("\n") else ""
+    request = Request(method, path, headers, b"", _keep_alive(headers, modern), query, raw_headers)
     return _Head(request, _expects_continue(headers, modern))
 
 
@@ -295,7 +307,7 @@ def _parse_headers(lines: str) -> dict[str, str]:
         if name in headers:
             if name in _SINGLE or name.startswith("ce-"):
                 raise BadRequest(400, f"the header {name} is given twice")
-            value = f"{headers[name]}, {value}"
+            value = headers[name] + ("; " if name == "cookie" else ", ") + value
         headers[name] = value
     return headers
 

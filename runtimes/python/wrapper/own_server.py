@@ -21,6 +21,7 @@ from .applications import Application
 from .context import current
 from .exchanges import Exchange
 from .handlers import HandlerError
+from .server import bind
 from .settings import Settings
 
 NAME = "Procfile"
@@ -38,10 +39,8 @@ def started(settings: Settings) -> Application:
     with socket.create_server(("127.0.0.1", 0)) as free:
         port = free.getsockname()[1]
     path = os.pathsep.join((os.path.dirname(sys.executable), os.environ.get("PATH", os.defpath)))
-    with socket.socket() as own:
+    with bind(settings.host, settings.port) as own:
         # Held meanwhile: a server that took the wrapper's port would be reached without any guard.
-        own.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-        own.bind((settings.host, settings.port))
         own.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 0)
         process = subprocess.Popen(
             ["/bin/sh", "-c", _SHELL + command],

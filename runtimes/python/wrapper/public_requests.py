@@ -39,7 +39,10 @@ class Guard:
         self._keys = _secrets(
             environ, "FUNCTION_SIGNATURE_FROM", _KEY, "whsec_ and base64 of 18 bytes or more"
         )
-        self._admitted = Admission(shared_domain=self._origins.shared_domain)
+        self._admitted = Admission(
+            shared_domain=self._origins.shared_domain,
+            address_header=environ.get("FUNCTION_CLIENT_ADDRESS_HEADER", "").lower(),
+        )
 
     def admit(self, head: Request) -> Admission | Response:
         """Return the conditions on which a request is served, or the response that ends it."""

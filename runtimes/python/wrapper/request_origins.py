@@ -7,6 +7,7 @@ K-Original-Host. Queue-proxy moves that back into Host, except for requests that
 
 import enum
 import re
+import socket
 from collections.abc import Mapping
 
 from .settings import Settings
@@ -14,6 +15,7 @@ from .settings import Settings
 ORIGINAL_HOST = "k-original-host"
 
 _MAX_HOST_CHARACTERS = 300
+_UNKNOWN_ADDRESS = "0.0.0.0"  # noqa: S104  not listened on
 _PORT = re.compile(r":\d*$")
 _DIRECT_HOST = re.compile(r"[^.]*|[\d.]+|\[.*\]")
 """An IP address or a name without a domain, as probes, Prometheus, Jobs and port-forwards send."""
@@ -65,6 +67,24 @@ class Origins:
             return False  # queue-proxy has not restored the host, so it proves nothing
         is_port_forward = host in _LOOPBACK and headers["x-forwarded-for"] in _LOOPBACK
         return is_port_forward or bool(self._cluster_host.fullmatch(host))
+
+
+def client_address(headers: Mapping[str, str], peer: tuple[str, int], trusted_header: str) -> tuple[str, int]:
+    """Return the address and port of a request's client. The port of a forwarded request is 0.
+
+    The peer of a forwarded request is queue-proxy on 127.0.0.1, which applications may trust. The last entry
+    of X-Forwarded-For is queue-proxy's own peer. A client can forge all other entries.
+    """
+    if "x-forwarded-for" not in headers:
+        return peer
+    for name in (trusted_header, "x-forwarded-for"):
+        address = headers.get(name, "").rpartition(",")[2].strip()
+        try:
+            socket.inet_pton(socket.AF_INET6 if ":" in address else socket.AF_INET, address)
+        except (OSError, ValueError):
+            continue
+        return address, 0
+    return _UNKNOWN_ADDRESS, 0
 
 
 def host_name(host: str) -> str:

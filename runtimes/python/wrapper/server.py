@@ -55,6 +55,8 @@ class Admission(NamedTuple):
 
     shared_domain: str = ""
     """The domain that the response must not set cookies for; empty: none."""
+    address_header: str = ""
+    """The header in which a trusted gateway puts the client's address; empty: none."""
     is_preflight: bool = False
     """It is an unauthenticated CORS preflight: only the status and CORS headers of the response are sent."""
     verify: Callable[[bytes], Response | None] | None = None
@@ -84,7 +86,7 @@ class Connection:
             host, port = self.socket.getpeername()[:2]
         except OSError:  # it has gone
             return "", 0
-        return host, port
+        return host.removeprefix("::ffff:"), port
 
     def is_gone(self) -> bool:
         """Return whether the peer has ended the connection, and waits for no answer."""
@@ -356,15 +358,24 @@ def _receive_piece(sock: socket.socket, reader: RequestReader, deadline: float, 
     return len(data)
 
 
-def _listen(host: str, port: int) -> socket.socket:
-    family = socket.AF_INET6 if ":" in host else socket.AF_INET
+def bind(host: str, port: int) -> socket.socket:
+    """Return a bound socket. Without a host it accepts IPv4, and IPv6 if the kernel supports it."""
+    is_dual_stack = not host and socket.has_dualstack_ipv6()
+    family = socket.AF_INET6 if is_dual_stack or ":" in host else socket.AF_INET
     listener = socket.socket(family, socket.SOCK_STREAM)
     listener.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+    if is_dual_stack:
+        listener.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_V6ONLY, 0)
     try:
         listener.bind((host, port))
     except OSError:
         listener.close()
         raise
+    return listener
+
+
+def _listen(host: str, port: int) -> socket.socket:
+    listener = bind(host, port)
     listener.listen(512)
     listener.setblocking(False)
     return listener

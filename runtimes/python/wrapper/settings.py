@@ -6,6 +6,9 @@ from collections.abc import Mapping
 from typing import NamedTuple
 
 LOG_LEVELS = ("debug", "info", "warning", "error")
+_MIN_DRAIN_SECONDS = 30.0
+_REPLY_SECONDS = 5.0
+"""Time after a call's time limit in which its timeout response is sent."""
 _WEB = "web:"
 _LEVEL_ALIASES = {"warn": "warning"}
 _NUMBER = re.compile(r"[+-]?(?:\d+\.?\d*|\.\d+)(?:e[+-]?\d+)?", re.ASCII | re.IGNORECASE)
@@ -28,11 +31,12 @@ class Settings(NamedTuple):
     """HANDLER: `module.function`; see handlers.py for the fallbacks."""
     web: bool = False
     """Whether HANDLER begins with `web:`: the function answers requests, see `web_routes.py`."""
-    host: str = "0.0.0.0"  # noqa: S104  a container is reached from outside
+    host: str = ""
+    """HOST: the address to listen on; empty: all IPv4 and IPv6 addresses."""
     port: int = 8080
     timeout_seconds: float = 60.0
     """TIMEOUT_SECONDS: how long one call of the handler may take; at most a week, as for a run as a Job."""
-    drain_seconds: float = 30.0
+    drain_seconds: float = 65.0
     """DRAIN_SECONDS: how long requests in flight may take to finish after SIGTERM."""
     max_concurrency: int = 100
     """MAX_CONCURRENCY: handler calls at one time; further ones wait, at most their time limit."""
@@ -57,6 +61,7 @@ def settings_from(environ: Mapping[str, str]) -> Settings:
     """Read the settings. Raises InvalidSettings with every problem found."""
     reader = _Reader(environ)
     handler = environ.get("HANDLER") or "parser.handler"
+    timeout = reader.number("TIMEOUT_SECONDS", 60.0, 0.01, 604_800)
     settings = Settings(
         function_name=reader.required("FUNCTION_NAME", "K_SERVICE"),
         function_namespace=reader.required("FUNCTION_NAMESPACE"),
@@ -64,10 +69,12 @@ def settings_from(environ: Mapping[str, str]) -> Settings:
         parser_id=environ.get("PARSER_ID", ""),
         handler=handler.removeprefix(_WEB),
         web=handler.startswith(_WEB),
-        host=environ.get("HOST") or "0.0.0.0",  # noqa: S104  a container is reached from outside
+        host=environ.get("HOST", ""),
         port=reader.integer("PORT", 8080, 0, 65535),
-        timeout_seconds=reader.number("TIMEOUT_SECONDS", 60.0, 0.01, 604_800),
-        drain_seconds=reader.number("DRAIN_SECONDS", 30.0, 0, 3600),
+        timeout_seconds=timeout,
+        drain_seconds=reader.number(
+            "DRAIN_SECONDS", max(_MIN_DRAIN_SECONDS, timeout + _REPLY_SECONDS), 0, 3600
+        ),
         max_concurrency=reader.integer("MAX_CONCURRENCY", 100, 1, 10_000),
         max_body_bytes=reader.integer("MAX_BODY_BYTES", 10 * 1024 * 1024, 1, 1024**3),
         log_level=reader.level("LOG_LEVEL", "info"),

@@ -1,0 +1,108 @@
+"""What a wrapper needs in a real pod: the client's address, IPv6, and time to drain."""
+
+import contextlib
+import json
+import socket
+import time
+from http.client import HTTPConnection
+
+import pytest
+
+from tests.runtimes.conftest import side_by_side
+from tests.runtimes.process import PATIENCE_SECONDS
+from tests.runtimes.test_invoker import holding, release
+
+WEB = {"HANDLER": "web:parser.handler"}
+GATEWAY = "X-Envoy-External-Address"
+FORWARDED = {"host": "f.svc", "x-forwarded-for": "127.0.0.1, 10.0.0.4"}
+APPLICATIONS = {
+    "wsgi": """def app(environ, start_response):
+    start_response("200 OK", [])
+    return [environ["REMOTE_ADDR"].encode()]
+""",
+    "asgi": """async def app(scope, receive, send):
+    await send({"type": "http.response.start", "status": 200})
+    values = [value for name, value in scope["headers"] if name == b"x-twice"]
+    await send({"type": "http.response.body", "body": b"|".join(values) or scope["client"][0].encode()})
+""",
+    "node": "exports.app = require('node:http').createServer((q, r) => r.end(q.socket.remoteAddress));",
+}
+
+
+def source_ip(connection, headers):
+    connection.request("GET", "/", headers=headers)
+    return json.load(connection.getresponse())["requestContext"]["http"]["sourceIp"]
+
+
+@side_by_side(["", "10.0.0.4"], [GATEWAY, "2001:db8::7"])
+def test_the_client_is_never_queue_proxy_and_a_gateways_header_needs_to_be_trusted(run, header, expected):
+    with run("url", **WEB, FUNCTION_CLIENT_ADDRESS_HEADER=header).http() as connection:
+        assert source_ip(connection, FORWARDED | {GATEWAY: "2001:db8::7"}) == expected
+        assert source_ip(connection, FORWARDED | {GATEWAY: "<script>"}) == "10.0.0.4"
+        assert source_ip(connection, FORWARDED | {"x-forwarded-for": "unknown"}) == "0.0.0.0"
+        assert source_ip(connection, {GATEWAY: "2001:db8::7"}) == "127.0.0.1", "a direct request has its peer"
+
+
+def start_application(functions, interface):
+    language, file = ("nodejs", "parser.js") if interface == "node" else ("python", "parser.py")
+    return functions.run(language, {file: APPLICATIONS[interface]}, HANDLER="web:parser.app")
+
+
+@pytest.mark.parametrize("interface", APPLICATIONS)
+def test_frameworks_get_the_same_client_address(functions, interface):
+    assert start_application(functions, interface).request("GET", "/", headers=FORWARDED).body == b"10.0.0.4"
+
+
+def send_twice(function, name, *values):
+    with function.http() as connection:
+        connection.putrequest("GET", "/")
+        for value in values:
+            connection.putheader(name, value)
+        connection.endheaders()
+        return connection.getresponse().read()
+
+
+def test_asgi_gets_repeated_headers_separately(functions):
+    assert send_twice(start_application(functions, "asgi"), "X-Twice", "a, b", "c") == b"a, b|c"
+
+
+@side_by_side()
+def test_two_cookie_headers_are_two_cookies(run):
+    assert json.loads(send_twice(run("url", **WEB), "Cookie", "a=1", "b=2"))["cookies"] == ["a=1", "b=2"]
+
+
+@pytest.mark.skipif(not socket.has_dualstack_ipv6(), reason="this machine has no IPv6")
+@side_by_side()
+def test_a_wrapper_listens_on_ipv4_and_ipv6(run):
+    port = run("url", **WEB, HOST="").port
+    for address in ("127.0.0.1", "::1"):
+        with contextlib.closing(HTTPConnection(address, port, timeout=PATIENCE_SECONDS)) as connection:
+            assert source_ip(connection, {}) == address
+
+
+@pytest.mark.parametrize(
+    ("language", "file", "code"),
+    [
+        ("python", "parser.py", "def handler(event):\n    raise KeyError('x' * 10**6)\n"),
+        ("python", "parser.py", "def handler(_):\n    raise ExceptionGroup('', [OSError('x' * 1900)] * 15)"),
+        ("nodejs", "parser.js", "exports.handler = () => { throw new Error('x'.repeat(1e6)); };"),
+    ],
+)
+def test_the_stack_of_a_failure_is_bounded_and_keeps_its_frames(functions, language, file, code):
+    function = functions.run(language, {file: code})
+    function.send({})
+    stack = function.wait_for_record(message="the event was not handled")["stack"]
+    assert (len(stack) < 16 * 1024, file in stack) == (True, True)
+
+
+@pytest.mark.long
+@side_by_side()
+def test_an_invocation_may_use_its_whole_time_limit_after_sigterm(run):
+    function = run(TIMEOUT_SECONDS="300")
+    with contextlib.closing(function.begin(holding(function))) as connection:
+        function.wait_for_line("holding")
+        function.process.terminate()
+        time.sleep(31)  # longer than the shortest drain time
+        release(function)
+        assert connection.getresponse().status == 200
+    assert function.exit_status() == 0
