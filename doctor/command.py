@@ -41,6 +41,7 @@ _CHECKS: Final[Mapping[str, Callable[[Cluster, Sequence[Manifest]], Iterator[Fin
     "room": capacity.free_room,
     "storage class": cluster.storage_class,
     "network policies": network.policies,
+    "Cilium": network.cilium,
     "gateway": network.gateway,
     "public addresses": public_addresses.lacks,
     "storage": object_storage.creations,

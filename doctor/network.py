@@ -15,6 +15,8 @@ from kubernetes_client.rest import NotFound
 _GATEWAYS: Final = r".*/(kourier-internal|knative-local-gateway)|contour-internal/envoy"
 """Services, as `namespace/name`, of the gateways inside the cluster that Knative Serving can have."""
 INTO_FUNCTIONS: Final = "knative-lambda-functions"
+_OF_SERVICE: Final = "knative-lambda-service"
+_CILIUM_CONFIG: Final = "/api/v1/namespaces/kube-system/configmaps/cilium-config"
 
 
 def policies(cluster: Cluster, manifests: Sequence[Manifest]) -> Iterator[Finding]:
@@ -31,6 +33,21 @@ def policies(cluster: Cluster, manifests: Sequence[Manifest]) -> Iterator[Findin
     else:
         found = "not known yet whether they are enforced: the service tries it some seconds after its start"
         yield Finding(subject, State.NOTE, found)
+
+
+def cilium(cluster: Cluster, manifests: Sequence[Manifest]) -> Iterator[Finding]:
+    """Warn if Cilium may block the API server, because the policies allow it only by `apiServerCidr`."""
+    policy = named(manifests, "NetworkPolicy", _OF_SERVICE)
+    if policy is None or any("to" not in rule for rule in policy["spec"]["egress"]):
+        return
+    try:
+        config = cluster.client.get(_CILIUM_CONFIG).get("data") or {}
+    except NotFound:
+        return
+    if "nodes" not in config.get("policy-cidr-match-mode", ""):
+        problem = "apiServerCidr matches no nodes in Cilium, so an API server on a node cannot be reached"
+        remedy = "set Cilium's Helm value policyCIDRMatchMode to nodes, or remove the key apiServerCidr"
+        yield Finding("Cilium", State.NOTE, problem, remedy)
 
 
 def gateway(cluster: Cluster, manifests: Sequence[Manifest]) -> Iterator[Finding]:

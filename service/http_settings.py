@@ -104,10 +104,10 @@ def read_http(
 ) -> HttpSettings:
     """Return the settings of an HTTP server; `variables` collects the problems."""
     tokens, local = variables.path("API_TOKENS_FILE"), environment == "local"
-    everywhere = "0.0.0.0"  # noqa: S104 in a pod, the network policy restricts access
     return HttpSettings(
         environment=environment,
-        host=variables.text("HOST", HOST) or ("127.0.0.1" if local else everywhere),
+        # An empty host means all IPv4 and IPv6 addresses. In a pod, the network policy restricts access.
+        host=variables.text("HOST", HOST) or ("127.0.0.1" if local else ""),
         port=variables.integer("PORT", 8080, minimum=0, maximum=65535),
         max_body_bytes=variables.integer(
             "MAX_BODY_BYTES", max_body_bytes, minimum=1024, maximum=64 * 1024 * 1024

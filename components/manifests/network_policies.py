@@ -14,8 +14,10 @@ The policies select pods by the platform's labels, and by those of operators tha
   pkg/reconciler/source/resources/labels.go);
 - RabbitMQ's pods are `app.kubernetes.io/component: rabbitmq` in the cluster's namespace (cluster-operator,
   internal/metadata/label.go);
-- cluster DNS is `k8s-app: kube-dns` in kube-system, CoreDNS included. No label selects DNS on the node or
-  outside the cluster: EKS Auto Mode, GKE with NodeLocal DNSCache or Cloud DNS.
+- no label selects DNS on the node or outside the cluster: EKS Auto Mode, NodeLocal DNSCache, Cloud DNS.
+
+In Cilium an `ipBlock` matches neither nodes nor pods, unless `policyCIDRMatchMode` is `nodes`. Only a rule
+without `to` reaches a node there, so DNS and the API server's port 6443 have such rules.
 
 The kubelet's probes need no rule: traffic between a node and its own pods is always allowed. In a mesh peers
 reach a pod by the mesh's port, too, and a policy does not see what port the connection is for.
@@ -39,7 +41,7 @@ if TYPE_CHECKING:
     from components.manifests.rabbitmq_cluster import RabbitmqArgs
 
 METADATA_ADDRESSES: Final = ("169.254.169.254/32", "fd00:ec2::254/128")
-"""Metadata addresses of cloud machines, which return the node's credentials. No pod may reach them."""
+"""Metadata addresses of cloud machines, which return the node's credentials. Their HTTP ports are closed."""
 
 POD_IDENTITY: Final = ("169.254.170.23/32", "fd00:ec2::23/128")
 """Address of EKS Pod Identity's agent, which returns the credentials of the pod's own role."""
@@ -78,7 +80,9 @@ _RABBITMQ_METRICS: Final = (15692, 15691)
 """Ports of RabbitMQ's metrics, without and with TLS."""
 _RABBITMQ_NODES: Final = (4369, 25672)
 """Ports of epmd and of Erlang's distribution (rabbitmq.com, networking)."""
-_API_SERVER: Final = (443, 6443)
+API_SERVER_ON_NODES: Final = 6443
+"""Port of an API server that runs on the cluster's own nodes, as with kubeadm, k3s, Talos and kind."""
+_API_SERVER: Final = (HTTPS, API_SERVER_ON_NODES)
 """Ports of the API server, before and after translation of the `kubernetes` Service's address."""
 _QUEUE_PROXY: Final = (8012, 8013)
 _QUEUE_METRICS: Final = 9090
@@ -195,7 +199,7 @@ def _by_mesh(rules: list[Manifest], port: int) -> list[Manifest]:
     """Return rules that let their pods connect by the mesh's port, too."""
     return [
         {**rule, "ports": [*rule["ports"], *_tcp(port)]}
-        if any("ipBlock" not in peer for peer in rule.get("from") or rule["to"])
+        if any("ipBlock" not in peer for peer in rule.get("from") or rule.get("to", ()))
         else rule
         for rule in rules
     ]
@@ -222,7 +226,7 @@ def rabbitmq_policy(args: "RabbitmqArgs") -> Manifest:
         _metrics(args, *_RABBITMQ_METRICS),
         _from([themselves], *_RABBITMQ_NODES),
     ]
-    egress = [_dns(), _to([themselves], *_RABBITMQ_NODES), _api_server(args)]
+    egress = [_dns(), _to([themselves], *_RABBITMQ_NODES), *_api_server(args)]
     return _policy("rabbitmq", args.namespace, {"matchLabels": nodes}, ingress, egress)
 
 
@@ -282,7 +286,7 @@ def _out_of_builds(args: NetworkArgs) -> list[Manifest]:
     database = f"https://{args.scan_database.partition('/')[0]}" if args.scan_database else ""
     new = _places([database, *args.package_indexes]) - _open_places(args)
     debian = _to(_blocks([INTERNET]), _PLAIN_HTTP)
-    return [*_storage_and_registries(args), *_to_places(new), debian, *_events(args), _api_server(args)]
+    return [*_storage_and_registries(args), *_to_places(new), debian, *_events(args), *_api_server(args)]
 
 
 def _into_service(args: NetworkArgs) -> list[Manifest]:
@@ -305,7 +309,7 @@ def _out_of_service(args: NetworkArgs) -> list[Manifest]:
     return [
         *_storage_and_registries(args),
         *_events(args),
-        _api_server(args),
+        *_api_server(args),
         _rabbitmq(args),
         _to([_elsewhere(args.notifi_namespace)], _NOTIFI_GRPC, _NOTIFI_HTTP),
         _to([_here(_ours("dead-letters"))], HTTP),
@@ -410,10 +414,14 @@ def _block(cidr: str, closed: tuple[str, ...] = METADATA_ADDRESSES) -> Manifest:
     return {"ipBlock": {"cidr": cidr, **({"except": inside} if inside else {})}}
 
 
-def _api_server(args: "NetworkArgs | RabbitmqArgs") -> Manifest:
-    """Return egress to the API server. It is not a pod, so no label selects it."""
+def _api_server(args: "NetworkArgs | RabbitmqArgs") -> list[Manifest]:
+    """Return egress to the API server. It is not a pod, so no label selects it.
+
+    Port 443 has no rule without `to`: that would open the nodes' metadata address and all pods to builds.
+    """
     ranges = [args.api_server_cidr] if args.api_server_cidr else EVERYWHERE
-    return _to([_block(cidr) for cidr in ranges], *_API_SERVER)
+    on_nodes = [] if args.api_server_cidr else [{"ports": _tcp(API_SERVER_ON_NODES)}]
+    return [*on_nodes, _to([_block(cidr) for cidr in ranges], *_API_SERVER)]
 
 
 def _rabbitmq(args: NetworkArgs) -> Manifest:
@@ -434,11 +442,7 @@ def _metrics(args: "NetworkArgs | RabbitmqArgs", *ports: int) -> Manifest:
 
 def _dns() -> Manifest:
     """Return egress to DNS at any address. Cloud DNS uses a metadata address, on this port only."""
-    servers = [
-        _elsewhere("kube-system", {"k8s-app": "kube-dns"}),
-        *({"ipBlock": {"cidr": c}} for c in EVERYWHERE),
-    ]
-    return {"to": servers, "ports": [{"protocol": name, "port": 53} for name in ("UDP", "TCP")]}
+    return {"ports": [{"protocol": name, "port": 53} for name in ("UDP", "TCP")]}
 
 
 def _ours(component: str) -> Manifest:

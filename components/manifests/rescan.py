@@ -12,7 +12,7 @@ from typing import Final
 from components.manifests import aws_regions, scan
 from components.manifests.containers import NO_API_ACCESS, variable, variables
 from components.manifests.kaniko import LOGIN, SERVICE_ACCOUNT, as_pods_know, registry_login
-from components.manifests.metadata import Manifest, manifest_of, platform_labels, platform_meta
+from components.manifests.metadata import UNDISTURBED, Manifest, manifest_of, platform_labels, platform_meta
 from components.manifests.scan import ScanArgs
 
 NAME: Final = "knative-lambda-scan"
@@ -72,7 +72,7 @@ def job(args: RescanArgs) -> Manifest:
         "template": {
             "metadata": {
                 "labels": platform_labels("build"),
-                "annotations": {STACKS: " ".join(args.stacks)},
+                "annotations": {**UNDISTURBED, STACKS: " ".join(args.stacks)},
             },
             "spec": _pod(args),
         },

@@ -184,7 +184,7 @@ def test_keys_of_storage_registry_builds_and_delivery_reach_the_service():
     assert at(made.pod("service"), "containers", "0", "env", "K_SINK", "value") == "http://sink.test/$$(A)"
     assert automation.build.executor_image == "ghcr.io/team/kaniko:1"
     assert automation.registry_options.insecure is True
-    assert (told.log_level, told.http.host) == ("debug", "0.0.0.0")
+    assert (told.log_level, told.http.host) == ("debug", "")
     assert told.http.signatures.paths == ("/", "/events")
     # The state's client reads the keys under the names of AWS.
     assert given(made)["AWS_ACCESS_KEY_ID"] == automation.access_key_id

@@ -10,7 +10,7 @@ from components.manifests.network_policies import NetworkArgs, network_policies
 from doctor import capacity, operators, public_addresses
 from doctor.cluster import DEFAULT_CLASS, Cluster, rights, storage_class, version
 from doctor.environment import objects
-from doctor.network import gateway, policies
+from doctor.network import cilium, gateway, policies
 from doctor.secrets_at_rest import encryption
 from kubernetes_client.rest import NotFound
 from tests.automation.tables import cases
@@ -286,3 +286,18 @@ def test_eks_encrypts_and_tells_with_which_key(status, keys, finding, monkeypatc
 
     assert found.startswith(f"ok: encrypted by EKS, with {finding}")
     assert "/eu-west-1/eks/" in eks.requests[0].headers["Authorization"]
+
+
+@cases(
+    ("10.0.0.0/28", {}, 1),
+    ("10.0.0.0/28", {"policy-cidr-match-mode": "nodes"}, 0),
+    ("10.0.0.0/28", None, 0),
+    ("", {}, 0),
+)
+def test_cilium_has_to_match_nodes_if_the_api_server_is_allowed_by_its_network(cidr, config, notes):
+    args = NetworkArgs(namespace="own", broker_name="b", rabbitmq_namespace="r", api_server_cidr=cidr)
+    path = "/api/v1/namespaces/kube-system/configmaps/cilium-config"
+    found = cilium(
+        cluster(**{} if config is None else {path: {"data": config}}), [network_policies(args)["service"]]
+    )
+    assert ["policyCIDRMatchMode" in one.remedy for one in found] == [True] * notes

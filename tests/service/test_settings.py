@@ -32,7 +32,7 @@ IDENTITY = {
 VARIABLES = [
     # The variable, its setting, the default, another value, and a text that is refused.
     ("ENVIRONMENT", "environment", "dev", "stg", "production"),
-    ("HOST", "http.host", "0.0.0.0", "::1", "a b"),
+    ("HOST", "http.host", "", "::1", "a b"),
     ("PORT", "http.port", 8080, 0, "65536"),
     ("LOG_LEVEL", "log_level", "info", "warn", "loud"),
     ("MAX_BODY_BYTES", "http.max_body_bytes", 2162688, 4096, "1e3"),
@@ -210,9 +210,9 @@ def test_wrong_and_missing_values_are_reported_together_with_the_allowed_ones_an
 
 @cases(
     ("local", "local", (5, 5), "127.0.0.1", 0),
-    ("", "dev", (5, 3), "0.0.0.0", 3),
-    ("staging", "stg", (10, 5), "0.0.0.0", 3),
-    ("PRD", "prd", (20, 10), "0.0.0.0", 3),
+    ("", "dev", (5, 3), "", 3),
+    ("staging", "stg", (10, 5), "", 3),
+    ("PRD", "prd", (20, 10), "", 3),
 )
 def test_an_environment_has_its_namespace_and_limits(said, meant, builds, host, drain_delay):
     found = read({**LEAST, "ENVIRONMENT": said})

@@ -268,7 +268,8 @@ def test_images_that_run_are_scanned_one_after_the_other_by_the_name_that_pods_k
     )
     that(rescan.job(args)["spec"]).has("""
         activeDeadlineSeconds: 1200
-        template metadata annotations: {build.notifi.network/stacks: fn-a fn-b}
+        template metadata annotations build.notifi.network/stacks: fn-a fn-b
+        template metadata annotations karpenter.sh/do-not-disrupt: "true"
         template spec containers 0 env IMAGES value: images.svc/f@sha256:1 images.svc/f@sha256:2
         template spec containers 0 env TRIVY_SEVERITY value: CRITICAL,HIGH
         template spec containers 0 env TRIVY_IGNORE_UNFIXED value: "true"

@@ -85,7 +85,7 @@ DENIED = connections("""
     function -> source 9090
     build -> metadata 80 443, metadata ipv6 443, function 8080, service 8080 8082, rabbitmq 5672
     build -> notifi 4000, api server 80, tenant 80
-    service -> metadata 443, metadata ipv6 6443, function 8080 8012, rabbitmq of prd 5672
+    service -> metadata 443, metadata ipv6 80 443, function 8080 8012, rabbitmq of prd 5672
     service -> rabbitmq 15672 5671
     schedules -> function 8012
     eventing -> broker ingress 8080
@@ -392,3 +392,14 @@ def test_a_service_that_no_policy_can_open_is_refused(spec, told):
     what = "orders-db leads to the Service postgres in the namespace data"
     with pytest.raises(NoPods, match=f"{what}.*{told}"):
         behind(DATABASE, spec)
+
+
+def test_with_cilium_only_dns_and_the_api_server_are_reached_on_nodes():
+    """Cilium matches a node only by a rule without `to`."""
+    on_nodes = {
+        name: {port["port"] for rule in rules if "to" not in rule for port in rule["ports"]}
+        for name, policy in network_policies(network_args()).items()
+        if (rules := policy["spec"].get("egress"))
+    }
+    opened = {name: ports for name, ports in on_nodes.items() if ports}
+    assert opened == {"dns": {53}, "builds": {6443}, "service": {6443}}
