@@ -1,5 +1,6 @@
 """`deploy` and `plan`: build and deploy a folder as a function, or show what that would change."""
 
+import contextlib
 import shlex
 import time
 from argparse import Namespace
@@ -25,10 +26,13 @@ _KIND: Final = "service.update"
 """This event keeps all options that are not given. `function.deploy` would reset them."""
 
 
-def deploy(given: Namespace, output: Output) -> int:
-    """Build and deploy a folder, and print the function's URL when it is ready."""
+def deploy(given: Namespace, output: Output, shared: Service | None = None) -> int:
+    """Build and deploy a folder, and print the function's URL when it is ready.
+
+    Several folders use one `shared` client: it retries refused connections once the service has responded.
+    """
     deadline, began = rollout.deadline(given.timeout), time.monotonic()
-    with service_of(given) as service:
+    with contextlib.nullcontext(shared) if shared else service_of(given) as service:
         name, data, left_out = _with_code(given, service, output)
         data |= git.commit_of(given)
         with rollout.going_on(name):

@@ -69,7 +69,7 @@ def deploy_folders(given: Namespace, output: Output) -> int:
         try:
             for one in deployments:
                 with _alone(one, output):
-                    _send(one, given, output)
+                    _send(one, service, given, output)
             for one in deployments:
                 if not one.exit and not (given.plan or given.no_wait):
                     with _alone(one, output):
@@ -146,17 +146,17 @@ def _alone(one: _Deployment, output: Output) -> Iterator[None]:
         output.error(error, str(one.folder))
 
 
-def _send(one: _Deployment, given: Namespace, output: Output) -> None:
+def _send(one: _Deployment, service: Service, given: Namespace, output: Output) -> None:
     if given.changed:
         # The service's plan knows of shared code, settings and rollbacks, which Git would not tell.
         plan = _Kept(quiet=True)
-        deploy(_of(one.folder, given, plan=True), plan)
+        deploy(_of(one.folder, given, plan=True), plan, service)
         if not any(plan.data.get(part) for part in ("summary", "changes", "configuration")):
             one.reply, one.result = plan.data["reply"], _UNCHANGED
             return
     output.say(output.paint("bold", one.name))
     kept = _Kept(quiet=output.quiet, colour=output.colour)
-    one.exit = deploy(_of(one.folder, given, no_wait=True), kept)
+    one.exit = deploy(_of(one.folder, given, no_wait=True), kept, service)
     one.reply, one.result = kept.data, kept.data["status"]
 
 

@@ -10,6 +10,7 @@ import pytest
 
 from automation.functions.description import describe
 from automation.functions.state import BuildStatus
+from kn_lambda.client import Service
 from kn_lambda.durable_functions import change_of
 from kn_lambda.errors import Exit
 from kn_lambda.git import commit_of, lacks
@@ -302,3 +303,18 @@ def test_all_folders_are_sent_before_any_is_waited_for(words, status, done, resu
 def test_functions_are_found_below_a_folder(empty, files, sent, said, steps, cli):
     written("below", empty, files)
     assert (cli("deploy below --changed --no-wait").err, steps) == (saying(said), [f"sent:{sent}"])
+
+
+def test_a_later_folder_is_retried_when_the_service_refuses_a_connection(steps, cli, monkeypatch):
+    send, refusals = Service._once, [ConnectionRefusedError()]
+
+    def refuse_once(*arguments):
+        if steps == ["sent:new"] and refusals:
+            raise refusals.pop()
+        return send(*arguments)
+
+    monkeypatch.setattr(Service, "_once", refuse_once)
+    for folder in ("new", "same"):
+        written(folder, handlers("parser.py"))
+    assert (cli("deploy new same --no-wait").status, steps) == (Exit.DONE, ["sent:new", "sent:same"])
+    assert not refusals
