@@ -15,7 +15,6 @@ import logging
 import zlib
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, replace
 from itertools import islice
 from typing import Any, Final
@@ -38,6 +37,7 @@ from components import naming
 from components.manifests import job_run
 from components.manifests.containers import plain_values
 from components.manifests.kept_calls import Keeping
+from state_storage.system import REAL, System
 
 MOST: Final = 500
 """Calls that are kept of a function with their data, and as many without."""
@@ -309,7 +309,9 @@ class KeptCalls:
         state: Callable[[FunctionId], FunctionState],
         settings: AutomationSettings,
         now: Callable[[], datetime.datetime],
+        system: System = REAL,
     ) -> None:
+        self._system = system
         self._objects = objects
         self._logs = logs
         self._runs = runs
@@ -349,7 +351,7 @@ class KeptCalls:
             run = runs.get(call.entry.run_id)
             runs[call.entry.run_id] = replace(run, data=run.data or call.data) if run else call
         searched = (run.function for run in runs.values() if wanted.text and not wanted.with_data)
-        masked = find_masked(searched, self._state, self._settings)
+        masked = find_masked(searched, self._state, self._settings, self._system)
         places = {
             record.place(run, of_one=query.is_of_one): run
             for run in runs.values()
@@ -438,7 +440,7 @@ class KeptCalls:
 
     def _calls(self, query: Query, *, with_data: bool) -> list[Run]:
         functions = self._called(query)
-        with ThreadPoolExecutor(4, thread_name_prefix="calls") as threads:
+        with self._system.executor(4, "calls") as threads:
             return [
                 one.run(function, with_data=with_data)
                 for function, found in zip(functions, threads.map(self._list_safely, functions), strict=True)

@@ -3,10 +3,8 @@
 import datetime
 import heapq
 import logging
-import time
-from collections import defaultdict
+from collections import Counter, defaultdict
 from collections.abc import Callable, Iterable, Iterator, Mapping
-from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, replace
 from itertools import islice, takewhile
 from typing import Any, Final
@@ -29,6 +27,7 @@ from automation.ports import Objects
 from automation.runs import record
 from automation.runs.record import FAILED, SUCCEEDED, Cause, Entry, Listed, Run, milliseconds, own_frames
 from automation.threads import BoundedExecutor
+from state_storage.system import REAL, System
 
 # Finds failed calls in the log of a pod: the runtimes end each with one line that has all ids.
 
@@ -214,10 +213,12 @@ class Failures:
 class RunStore:
     """Every method but `close` raises DependencyUnavailable."""
 
-    def __init__(self, objects: Objects, clock: Callable[[], datetime.datetime]) -> None:
+    def __init__(
+        self, objects: Objects, clock: Callable[[], datetime.datetime], system: System = REAL
+    ) -> None:
         self._objects = objects
         self._clock = clock
-        self._threads = ThreadPoolExecutor(_THREADS, thread_name_prefix="runs")
+        self._threads = system.executor(_THREADS, "runs")
         self.added = 0
         """Rises whenever this process has stored entries."""
 
@@ -269,18 +270,20 @@ class RunStore:
         """Return the failed calls in the last day or a shorter time, of a function or of all."""
         since = milliseconds(self._clock() - within)
         keys = self._listed(_folder(Query(**vars(function)) if function else Query()))
-        calls = defaultdict[FunctionId, dict[str, int]](dict)
+        calls = defaultdict[FunctionId, dict[str, bool]](dict)
         last: dict[FunctionId, int] = {}
+        unrecorded = Counter[FunctionId]()
         for one in takewhile(lambda one: one.at_ms >= since, map(Listed.of, keys)):
             if one.calls < 0:
                 continue
             last.setdefault(one.function, one.at_ms)
-            # Several tries of an event are one call.
+            # Only an event's first try counts. If that has no entry, it is counted in another entry's `more`.
             runs = calls[one.function]
-            runs[one.run_id] = runs.get(one.run_id, 1) + max(0, one.calls - 1)
+            runs[one.run_id] = runs.get(one.run_id, False) or not one.is_repetition
+            unrecorded[one.function] += max(0, one.calls - 1)
         return {
             each: Failures(
-                count=sum(runs.values()),
+                count=max(len(runs), sum(runs.values()) + unrecorded[each]),
                 runs=tuple(islice(runs, DEFAULT_LIMIT)),
                 has_more=len(runs) > DEFAULT_LIMIT,
                 last_at=datetime.datetime.fromtimestamp(last[each] / 1000, datetime.UTC),
@@ -332,7 +335,8 @@ def _folder(query: Query) -> str:
 class Runs:
     """Reads and adds to runs. For one event loop. Methods raise DependencyUnavailable or Saturated."""
 
-    def __init__(self, store: RunStore) -> None:
+    def __init__(self, store: RunStore, system: System = REAL) -> None:
+        self._system = system
         self._store = store
         self._readers = BoundedExecutor(what="runs are being read")
         self._failures: Mapping[FunctionId, Failures] = {}
@@ -372,7 +376,7 @@ class Runs:
         """Return the failed calls of the last day: of one function, or of all, a few seconds old at most."""
         if function:
             return await self._readers.run(lambda: self._store.failures(function))
-        (at, added), now = self._counted, (time.monotonic(), self._store.added)
+        (at, added), now = self._counted, (self._system.monotonic(), self._store.added)
         if now[0] - at > (FRESH_SECONDS if now[1] == added else _SOONEST_SECONDS):
             self._failures, self._counted = await self._readers.run(self._store.failures), now
         return self._failures
@@ -381,7 +385,7 @@ class Runs:
         """Return the latest runs of these failures; unless `fresh`, as they were KEPT_SECONDS ago at most."""
         if failures is None:
             return ()
-        now = time.monotonic()
+        now = self._system.monotonic()
         self._failed = {key: kept for key, kept in self._failed.items() if kept[0] > now}
         if fresh or failures not in self._failed:
             runs = await self._readers.run(lambda: self._store.find_all(failures.runs))

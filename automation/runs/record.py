@@ -11,7 +11,8 @@ they may wait for months.
 
 A run belongs to a function and an event, which its id is made of: all tries of an event are one run, and
 whoever writes an entry twice changes nothing. In the lists the time counts down, because buckets list keys in
-ascending order; `calls` is the number of failed calls that the key stands for.
+ascending order; `calls` is the number of failed calls that the key stands for. It has a leading zero if the
+entry is a retry, which earlier releases read as the same number.
 """
 
 import datetime
@@ -204,7 +205,8 @@ class Entry:
             return ()
         down = countdown(self.at)
         function = f"{self.function.third_party_id}/{self.function.parser_id}"
-        calls = {FAILED: 1 + self.more, ASKED: _NOT_FAILED, BEGUN: _NOT_FAILED}.get(self.kind, 0)
+        failed = f"0{1 + self.more}" if self.is_repetition else 1 + self.more
+        calls = {FAILED: failed, ASKED: _NOT_FAILED, BEGUN: _NOT_FAILED}.get(self.kind, 0)
         folders = [LATEST, *([model.correlated_folder(self.correlation_id)] if self.correlation_id else [])]
         return (
             f"{self.root}{OF_FUNCTIONS}{function}/{down}/{self.run_id}/{calls}",
@@ -245,6 +247,11 @@ class Listed(NamedTuple):
     """Number of failed calls that the entry stands for; below 0: it tells of no failure."""
     key: str
     """Its key without the root."""
+
+    @property
+    def is_repetition(self) -> bool:
+        """Whether the entry is a failed retry of an event."""
+        return self.calls > 0 and self.key.rpartition("/")[2].startswith("0")
 
     @classmethod
     def of(cls, key: str) -> Self:

@@ -1,0 +1,27 @@
+"""The number of failed invocations counts each event once, however often it is retried."""
+
+import pytest
+
+from automation.runs.list import RunStore, fewer
+from automation.runs.record import FAILED, Cause, Entry
+from tests.automation.memory import MemoryObjects
+from tests.automation.worlds import FUNCTION, at
+
+
+@pytest.mark.parametrize(("events", "tries", "count"), [(10, range(4), 10), (2, range(6), 2), (2, [3, 4], 2)])
+def test_retries_in_any_order_do_not_add_to_the_count(events, tries, count):
+    store = RunStore(MemoryObjects(), lambda: at(100))
+    for attempt in tries:
+        entries = (
+            Entry(
+                kind=FAILED,
+                function=FUNCTION,
+                event=Cause(id=f"e{(place + 3 * attempt) % events}", source="shop", type="t"),
+                at=at(10 * attempt + place / 10),
+                is_repetition=attempt > 0,
+            )
+            for place in range(events)
+        )
+        store.add(fewer(entries))
+    assert store.failures()[FUNCTION].count == store.failures(FUNCTION)[FUNCTION].count == count
+    store.close()
