@@ -19,7 +19,7 @@ from dataclasses import dataclass, field, replace
 from typing import Final
 
 from automation.errors import DependencyUnavailable, DeployFailed, OutOfTurn, PlatformError, Saturated
-from automation.events.model import Batch, BuildStart, EventMeta, FunctionEvent, FunctionId, Reply
+from automation.events.model import BuildStart, EventMeta, FunctionEvent, FunctionId, Reply
 from automation.functions import replies
 from automation.functions.transition import KNOWN_SECONDS
 from automation.ports import OFF, Tracer
@@ -56,8 +56,8 @@ class _QueuedEvent:
 
     event: FunctionEvent
     answer: asyncio.Future[Reply]
-    batches: list[Batch | None]
-    """Batches of the event and of its copies."""
+    deliveries: list[EventMeta]
+    """Attributes of the event and of its copies, which may have come in different batches."""
     queued_ns: int
     supersedes: "list[_QueuedEvent]" = field(default_factory=list)
 
@@ -68,7 +68,7 @@ class _QueuedEvent:
 
     def fail(self, error: PlatformError) -> None:
         """Set an error as the result, unless the caller has gone."""
-        _hold(self.batches, self.event.function, error)
+        _hold(self.deliveries, self.event.function, error)
         if not self.answer.done():
             self.answer.set_exception(error)
 
@@ -119,11 +119,11 @@ class EventQueues:
         if first is not None and _content(first.event) != _content(event):
             first = None
         if error := self._refusal(event.function.third_party_id, is_copy=first is not None):
-            _hold([event.meta.batch], event.function, error)
+            _hold([event.meta], event.function, error)
             raise error
         if first is None:
             return await asyncio.shield(self._queue(event).answer)
-        first.batches.append(event.meta.batch)
+        first.deliveries.append(event.meta)
         try:
             return replace(await asyncio.shield(first.answer), repeated=True)
         finally:
@@ -141,7 +141,7 @@ class EventQueues:
 
     def _queue(self, event: FunctionEvent) -> _QueuedEvent:
         loop, function = asyncio.get_running_loop(), event.function
-        item = _QueuedEvent(event, loop.create_future(), [event.meta.batch], int(self._system.time() * 1e9))
+        item = _QueuedEvent(event, loop.create_future(), [event.meta], int(self._system.time() * 1e9))
         self._open.add(item)
         self._latest[_key(event)] = item
         item.answer.add_done_callback(lambda _: self._forget(item))
@@ -189,7 +189,7 @@ class EventQueues:
     async def _work_on(self, item: _QueuedEvent, queue: deque[_QueuedEvent]) -> None:
         """Carry out one event; if it fails or decides nothing, queue those again that it was to supersede."""
         batch, function = item.event.meta.batch, item.event.function
-        if batch and batch.holds(function):
+        if batch and batch.holds(function, item.event.meta.position):
             said = f"another event of {function} in this batch was not carried out; send the batch again"
             item.fail(OutOfTurn(said))
             queue.extendleft(reversed(item.supersedes))
@@ -235,11 +235,11 @@ class EventQueues:
             raise DeployFailed("internal error; see the service's log") from error
 
 
-def _hold(batches: Iterable[Batch | None], function: FunctionId, error: PlatformError) -> None:
+def _hold(deliveries: Iterable[EventMeta], function: FunctionId, error: PlatformError) -> None:
     """Hold the function's later events in these batches if the error asks for a retry."""
-    for batch in batches:
-        if batch and error.retry_after is not None:
-            batch.hold(function)
+    for meta in deliveries:
+        if meta.batch and error.retry_after is not None:
+            meta.batch.hold(function, meta.position)
 
 
 def _key(event: FunctionEvent) -> tuple[object, ...]:

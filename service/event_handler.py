@@ -154,7 +154,10 @@ class CloudEventHandler:
         if isinstance(incoming.event, InvalidEvent):
             raise incoming.event
         event, meta = incoming.event, incoming.event.meta
-        told = {name: getattr(context, name) for name in ("traceparent", "batch", "message_id")}
+        told = {
+            name: getattr(context, name)
+            for name in ("traceparent", "batch", "position", "is_nested", "message_id")
+        }
         if any(getattr(meta, name) != value for name, value in told.items()):
             meta = replace(meta, **told)
             event = replace(event, meta=meta)
@@ -172,7 +175,7 @@ class CloudEventHandler:
         except RateLimited as error:
             self._metrics.rate_limited.labels(error.limit).inc()
             if meta.batch and event.function:
-                meta.batch.hold(event.function)
+                meta.batch.hold(event.function, meta.position)
             raise
         return event
 
@@ -213,7 +216,8 @@ class CloudEventHandler:
     ) -> Answer:
         """Process all events, those of one function in their order, and return the result of each."""
         context = replace(context, batch=Batch())
-        results = await asyncio.gather(*(self._handle_member(incoming, context) for incoming in batch))
+        members = (self._handle_member(one, replace(context, position=at)) for at, one in enumerate(batch))
+        results = await asyncio.gather(*members)
         return Answer(*_worst(results), b'{"results":[' + b",".join(one.text for one in results) + b"]}")
 
     async def _handle_member(

@@ -203,6 +203,7 @@ class Receivers:
             raise InvalidEvent("the body is not marked as JSON; send `content-type: application/json`")
         body = await self._service.read(request)
         event = await long_messages.run(len(body), _call_event, third_party, parser, body)
+        request.state.context.is_nested = True
         answer = await self._service.cloud_events.handle(AS_STRUCTURED, event, request.state.context)
         return Response(answer.body, answer.status, headers=answer.headers)
 

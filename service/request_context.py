@@ -52,6 +52,10 @@ class RequestContext:
     """Start of the request, in nanoseconds since 1970."""
     batch: Batch | None = None
     """The event's batch; None: the event was sent alone."""
+    position: int = 0
+    """Index of the event in its batch."""
+    is_nested: bool = False
+    """Whether a function sent the request to invoke another function."""
     sender: Sender | None = None
     """Holder of the request's token; None: it has none."""
     reads: bool = False

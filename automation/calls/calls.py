@@ -5,8 +5,6 @@ import datetime
 import hashlib
 import json
 import logging
-import threading
-import time
 from collections import deque
 from collections.abc import Awaitable, Callable, Iterable, Mapping
 from typing import Any, Final, Protocol
@@ -14,6 +12,7 @@ from typing import Any, Final, Protocol
 from automation import long_messages
 from automation.calls import messages
 from automation.calls.messages import MAX_ANSWER_BYTES, CallBrokenOff, FunctionResponse, ResponseWithheld
+from automation.calls.slots import InvocationSlots
 from automation.errors import (
     CallUnderWay,
     DependencyUnavailable,
@@ -33,6 +32,7 @@ from automation.outbox.outbox import EventRefused, EventSink
 from automation.periodic_tasks import Isolated
 from automation.ports import Objects
 from automation.threads import BoundedExecutor
+from state_storage.system import REAL, System
 
 # Has a signed call of functions carried out once, over all replicas: whoever saw it could send it again.
 #
@@ -50,7 +50,10 @@ _LOG: Final = logging.getLogger(__name__)
 class SignedCalls:
     """Carries out signed calls. A try takes less than `seconds`."""
 
-    def __init__(self, objects: Objects, now: Callable[[], datetime.datetime], *, seconds: float) -> None:
+    def __init__(
+        self, objects: Objects, now: Callable[[], datetime.datetime], *, seconds: float, system: System = REAL
+    ) -> None:
+        self._system = system
         self._objects = objects
         self._now = now
         self._seconds = seconds
@@ -77,17 +80,32 @@ class SignedCalls:
         """Return the key of a new try, or the reply of an earlier one."""
         names = json.dumps([meta.message_id, meta.source, meta.id, meta.type])
         folder, now = FOLDER + hashlib.sha256(names.encode()).hexdigest(), self._now().timestamp()
+        marker = json.dumps({"until": now + self._seconds, "attempt": self._system.uuid().hex}).encode()
         for number in range(MAX_TRIES):
             key = f"{folder}/{number}"
-            if self._objects.create(key, _until(now + self._seconds)):
+            stored = self._claim(key, marker)
+            if stored == marker:
                 return key
-            head, _, body = (self._objects.get(key) or _until(now + 1)).partition(b"\n")
+            head, _, body = (stored or _until(now + 1)).partition(b"\n")
             known = json.loads(head)
             if "reply" in known:
                 return _loads(known, body)
             if known["until"] > now:
                 raise CallUnderWay("this call is under way; send it again, with its ids, to get its answer")
         raise Saturated(f"this call has failed {MAX_TRIES} times; send it as a new message, with new ids")
+
+    def _claim(self, key: str, marker: bytes) -> bytes | None:
+        """Create the object unless it exists, and return its content.
+
+        A PUT whose response is lost ends in an error, or in a conflict when the client retries it. The marker
+        is unique, so the content shows whether it was written.
+        """
+        try:
+            return marker if self._objects.create(key, marker) else self._objects.get(key)
+        except DependencyUnavailable:
+            if self._objects.get(key) != marker:
+                raise
+            return marker
 
     def _end(self, key: str, outcome: bytes) -> None:
         """Record the outcome. If that fails, a repetition is a new try once this one's time is over."""
@@ -146,15 +164,16 @@ class ProcessEnds:
     `pods` reads the pods of a function, or of all, and raises DependencyUnavailable. Thread-safe.
     """
 
-    def __init__(self, pods: Callable[[FunctionId | None], Iterable[Json]]) -> None:
+    def __init__(self, pods: Callable[[FunctionId | None], Iterable[Json]], system: System = REAL) -> None:
+        self._system = system
         self._pods = pods
         self._ends: dict[str, deque[ProcessEnd]] = {}
-        self._lock = threading.Lock()
+        self._lock = system.lock()
 
     def round(self, ended: Callable[[], bool]) -> int:
         """Read all pods, and return the number of functions with an end."""
         self._note(self._pods(None))
-        oldest = datetime.datetime.now(datetime.UTC) - _REMEMBERED
+        oldest = self._system.now() - _REMEMBERED
         with self._lock:
             self._ends = {name: ends for name, ends in self._ends.items() if ends[-1].at > oldest}
             return len(self._ends)
@@ -163,7 +182,7 @@ class ProcessEnds:
         self, function: FunctionId, since: datetime.datetime, seconds: float = APPEARS_SECONDS
     ) -> ProcessEnd | None:
         """Return a function's last end since a time, once Kubernetes knows it; None if it does not."""
-        deadline = time.monotonic() + seconds
+        deadline = self._system.monotonic() + seconds
         while True:
             try:
                 pods = list(self._pods(function))
@@ -171,9 +190,9 @@ class ProcessEnds:
                 pods = []
             self._note(pods)
             found = last_end(pods, since)
-            if found or time.monotonic() + _PAUSE_SECONDS > deadline:
+            if found or self._system.monotonic() + _PAUSE_SECONDS > deadline:
                 return found
-            time.sleep(_PAUSE_SECONDS)
+            self._system.sleep(_PAUSE_SECONDS)
 
     def before(self, name: str, moment: datetime.datetime, revision: str = "") -> ProcessEnd | None:
         """Return the last known end up to a time; `name` is that of the function's Kubernetes objects.
@@ -203,7 +222,7 @@ class ProcessEnds:
 # Calls functions: through the Broker, or directly if the sender waits for the response.
 
 CALLS: Final = 32
-"""Maximum number of direct calls of one third party at one time; each holds a thread that only waits."""
+"""Maximum number of direct calls of one function at one time; each holds a thread that only waits."""
 STARTS: Final = 8
 """Maximum number of calls that are sent to the Broker at one time."""
 MAX_STARTS: Final = 256
@@ -272,7 +291,9 @@ class Caller:
         self._require_trigger = require_trigger
         self._seconds = seconds
         """Maximum wait of a sender."""
-        self._calls = BoundedExecutor(2 * CALLS, CALLS, "calls of functions are being waited for")
+        self._calls = InvocationSlots(CALLS)
+        self._nested_calls = InvocationSlots(CALLS)
+        """Slots for invocations by functions, whose own invocations hold the other slots meanwhile."""
         self._starts = BoundedExecutor(STARTS, MAX_STARTS, "calls of functions are on their way")
 
     async def take(self, call: Invocation) -> Reply:
@@ -280,8 +301,10 @@ class Caller:
 
         Raises PlatformError.
         """
-        threads = self._calls if call.waits else self._starts
-        return await threads.run(lambda: self._take(call), call.function.third_party_id)
+        if not call.waits:
+            return await self._starts.run(lambda: self._take(call), call.function.third_party_id)
+        slots = self._nested_calls if call.meta.is_nested else self._calls
+        return await slots.run(lambda: self._take(call), call.function)
 
     async def begin(self, call: Invocation) -> Reply:
         """Begin the run of a durable function for an event that names it. Raises PlatformError."""
@@ -290,6 +313,7 @@ class Caller:
     def close(self) -> None:
         """Accept no more calls."""
         self._calls.close()
+        self._nested_calls.close()
         self._starts.close()
         self._functions.close()
         self._broker.close()

@@ -3,8 +3,6 @@
 import asyncio
 import datetime
 import math
-import threading
-import time
 from collections import Counter, defaultdict, deque
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
@@ -14,6 +12,7 @@ from typing import Any, Final, Generic, NamedTuple, Protocol, TypeVar
 from automation.errors import DependencyUnavailable
 from automation.events.model import FunctionId
 from automation.threads import BoundedExecutor
+from state_storage.system import REAL, System
 
 # Call statistics for the console: of a function for each minute of the last hour, of all for a day.
 
@@ -90,7 +89,8 @@ class CallHistory(Protocol):
 class CallStatistics:
     """Caches what a source tells, so that many readers cause few queries. For one event loop."""
 
-    def __init__(self, source: CallHistory) -> None:
+    def __init__(self, source: CallHistory, system: System = REAL) -> None:
+        self._system = system
         self._source = source
         self._readers = BoundedExecutor(_READERS, _MAX_WAITING, "histories of calls are being asked for")
         self._asked: dict[FunctionId | None, _Asked[Any]] = {}
@@ -114,7 +114,7 @@ class CallStatistics:
             self._asked = {key: one for key, one in self._asked.items() if not one.is_old}
             known = asked.found if asked else None
             answer = asyncio.create_task(self._readers.run(read))
-            asked = self._asked[key] = _Asked(answer, known)
+            asked = self._asked[key] = _Asked(answer, known, self._system)
         await asyncio.wait((asked.answer,), timeout=PATIENCE_SECONDS)
         if asked.answer.done():
             return asked.answer.result()
@@ -126,7 +126,8 @@ class CallStatistics:
 class _Asked(Generic[Found]):
     """A query, with the answer to the one before."""
 
-    def __init__(self, answer: asyncio.Task[Found], before: Found | None) -> None:
+    def __init__(self, answer: asyncio.Task[Found], before: Found | None, system: System) -> None:
+        self._system = system
         self.answer = answer
         self.before = before
         self._answered_at = float("inf")
@@ -135,7 +136,7 @@ class _Asked(Generic[Found]):
     @property
     def is_old(self) -> bool:
         """Whether the answer is older than FRESH_SECONDS."""
-        return time.monotonic() - self._answered_at > FRESH_SECONDS
+        return self._system.monotonic() - self._answered_at > FRESH_SECONDS
 
     @property
     def found(self) -> Found | None:
@@ -144,7 +145,7 @@ class _Asked(Generic[Found]):
         return self.answer.result() if done else None
 
     def _done(self, answer: asyncio.Task[Found]) -> None:
-        self._answered_at = time.monotonic()
+        self._answered_at = self._system.monotonic()
         if not answer.cancelled():
             answer.exception()  # marks the error as read, in case no reader waits any more
 
@@ -192,16 +193,18 @@ class _Span:
 class CallCounter:
     """See CallHistory. One run at a time; histories may be read by any thread."""
 
-    def __init__(self, instances: Instances, clock: Callable[[], float] = time.time) -> None:
+    def __init__(
+        self, instances: Instances, clock: Callable[[], float] | None = None, system: System = REAL
+    ) -> None:
         self._instances = instances
-        self._clock = clock
-        self._lock = threading.Lock()
+        self._clock = clock or system.time
+        self._lock = system.lock()
         self._counted: dict[str, tuple[float, Durations]] = {}
         """By pod, also of pods that did not answer last time, so that no call counts twice."""
         self._spans: dict[FunctionId, deque[tuple[float, _Span]]] = {}
         self._sums = defaultdict[int, Counter[tuple[FunctionId, str]]](Counter)
         """Calls by function and status, for each SLOT_SECONDS of a day."""
-        self._began = clock()
+        self._began = self._clock()
 
     def round(self, ended: Callable[[], bool] = lambda: False) -> int:
         """Poll all instances once; return how many there are. Raises DependencyUnavailable."""

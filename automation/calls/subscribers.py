@@ -3,8 +3,6 @@
 import functools
 import json
 import logging
-import threading
-import time
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from typing import Any, Final, NamedTuple, Protocol
@@ -18,6 +16,7 @@ from automation.events.triggers import matcher, types_of
 from automation.events.types import NEWER, PING
 from components.manifests.function import START_EVENT
 from components.manifests.schedule import OURS
+from state_storage.system import REAL, System
 
 # Finds the functions that an event starts, by their `on:`. Pure but for the table, which others replace.
 #
@@ -334,15 +333,16 @@ class SubscriptionSource(Protocol):
 class SubscriptionWatcher:
     """Follows one source from `start` to `close`."""
 
-    def __init__(self, source: SubscriptionSource, subscribers: Subscribers) -> None:
+    def __init__(self, source: SubscriptionSource, subscribers: Subscribers, system: System = REAL) -> None:
+        self._system = system
         self._source = source
         self._subscribers = subscribers
-        self._known = threading.Event()
-        self._closed = threading.Event()
+        self._known = system.event()
+        self._closed = system.event()
 
     def start(self) -> None:
         """Begin to follow."""
-        threading.Thread(target=self._follow, name="subscriptions", daemon=True).start()
+        self._system.spawn(self._follow, "subscriptions")
 
     def read(self) -> str:
         """Read what all functions say, and return the version of that. Raises DependencyUnavailable."""
@@ -364,7 +364,7 @@ class SubscriptionWatcher:
     def _follow(self) -> None:
         wait = _FIRST_WAIT_SECONDS
         while not self._closed.is_set():
-            began = time.monotonic()
+            began = self._system.monotonic()
             try:
                 for function, said in self._source.changes(self.read(), _WATCH_SECONDS):
                     self._subscribers.put(function, said)
@@ -373,7 +373,7 @@ class SubscriptionWatcher:
                     _LOG.warning("functions' events cannot be followed", extra={"kl_error": error.message})
             except Exception:  # a defect must not end the thread
                 _LOG.exception("functions' events cannot be followed")
-            if time.monotonic() - began > _LONGEST_WAIT_SECONDS:
+            if self._system.monotonic() - began > _LONGEST_WAIT_SECONDS:
                 wait = _FIRST_WAIT_SECONDS  # and no pause, in which changes would be missed
             else:
                 self._closed.wait(wait)

@@ -99,20 +99,19 @@ class FunctionId:
 class Batch:
     """Events that were sent in one request.
 
-    If an event of a function must be sent again, those of its events that have not begun must be, too. That
-    keeps their order.
+    If an event of a function must be sent again, its later events must be, too. That keeps their order.
     """
 
     def __init__(self) -> None:
-        self._held: set[FunctionId] = set()
+        self._held: dict[FunctionId, int] = {}
 
-    def hold(self, function: FunctionId) -> None:
-        """Refuse the function's events in this batch that have not begun."""
-        self._held.add(function)
+    def hold(self, function: FunctionId, position: int = 0) -> None:
+        """Reject the function's events from this position on, unless they have begun."""
+        self._held[function] = min(position, self._held.get(function, position))
 
-    def holds(self, function: FunctionId) -> bool:
-        """Return whether the function's events in this batch must be sent again."""
-        return function in self._held
+    def holds(self, function: FunctionId, position: int = 0) -> bool:
+        """Return whether the function's event at this position must be sent again."""
+        return function in self._held and position >= self._held[function]
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -166,6 +165,10 @@ class EventMeta:
     """Carry out the event only if its changes match this plan; None: always."""
     batch: Batch | None = field(default=None, compare=False, repr=False)
     """Events sent in the same request; None: sent alone."""
+    position: int = field(default=0, compare=False, repr=False)
+    """Index of the event in its batch."""
+    is_nested: bool = field(default=False, compare=False, repr=False)
+    """Whether a function sent it to invoke another function."""
     sender: Sender | None = None
     """Token of the event; None: it came through the Broker, was signed, or needed no authentication."""
     message_id: str = ""

@@ -377,3 +377,23 @@ async def test_a_refused_report_is_not_sent_again_and_a_scheduler_that_is_away_i
     for scheduler.error in (AWAY, AWAY, None):
         with pytest.raises(DependencyUnavailable):
             await scheduler.report(run())
+
+
+async def test_a_function_at_its_limit_can_still_invoke_itself(world):
+    released, nested = threading.Event(), worlds.with_meta(call(), is_nested=True, id="nested")
+    world.functions.call = lambda name, message, *_: ("nested" in repr(message) or released.wait()) and ANSWER
+    waiting = [asyncio.create_task(world.take()) for _ in range(CALLS)]
+    await asyncio.sleep(0)
+    try:
+        assert (await world.caller.take(nested)).answer.status == 200
+    finally:
+        released.set()
+        await asyncio.gather(*waiting)
+
+
+@cases(the_retry_conflicts=([False],), the_client_gives_up=(AWAY,))
+async def test_a_signed_call_runs_if_the_response_to_its_first_write_is_lost(outcome):
+    replicas = Replicas(ACCEPTED)
+    create, respond = replicas.objects.create, Mock(side_effect=outcome)
+    replicas.objects.create = lambda *arguments: create(*arguments) and respond()
+    assert await replicas.send() == ACCEPTED

@@ -1,0 +1,47 @@
+"""Limits the synchronous invocations that one replica waits for, so that none of them starves another.
+
+A waiting invocation holds a thread, and its handler may invoke other functions. So neither a tenant nor one
+of its functions may take the last free threads.
+"""
+
+from collections import Counter
+from collections.abc import Callable
+from typing import Final, TypeVar
+
+from automation.errors import Saturated
+from automation.events.model import FunctionId
+from automation.threads import BoundedExecutor
+
+_T = TypeVar("_T")
+_SHARES: Final = 3
+"""A function's invocations count three times: as its own, as its tenant's, and against the free slots."""
+
+
+class InvocationSlots:
+    """Runs invocations in threads. A function alone gets `limit` slots. For one event loop."""
+
+    def __init__(self, limit: int) -> None:
+        self._slots = _SHARES * limit
+        self._threads = BoundedExecutor(self._slots, self._slots, "calls of functions are being waited for")
+        self._by_function = Counter[FunctionId]()
+        self._by_tenant = Counter[str]()
+
+    async def run(self, invoke: Callable[[], _T], function: FunctionId) -> _T:
+        """Return the result of an invocation. Raises Saturated, and any error of the invocation."""
+        tenant, own = function.third_party_id, self._by_function[function]
+        if own + self._by_tenant[tenant] >= self._slots - self._by_tenant.total():
+            raise Saturated(
+                f"{own} calls of {function} are being waited for, which is the limit; ask again later"
+            )
+        self._by_function[function] += 1
+        self._by_tenant[tenant] += 1
+        try:
+            return await self._threads.run(invoke)
+        finally:
+            # Unlike item assignment, subtraction removes the keys whose count is zero.
+            self._by_function -= Counter([function])
+            self._by_tenant -= Counter([tenant])
+
+    def close(self) -> None:
+        """Accept no more invocations."""
+        self._threads.close()
