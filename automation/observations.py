@@ -20,6 +20,7 @@ from automation.functions import approvals, public
 from automation.functions.address_status import AddressProblem
 from automation.functions.description import describe
 from automation.functions.failed_calls import was_refused
+from automation.functions.program import trial_job_name
 from automation.functions.rollouts import USUAL_START
 from automation.functions.state import BuildStatus, FunctionState, Phase
 from automation.functions.status import Observed, Status, add_address_problem, status_of
@@ -27,6 +28,8 @@ from automation.parts import Parts
 from automation.runs.list import MAX_LIMIT, Failures, Runs
 from automation.runs.record import DURABLE, JOB, RUNNING, SUCCEEDED, WAITING, Run
 from automation.threads import BoundedExecutor
+from components import naming
+from components.settings.delivery import EVENT_TYPES, RESPONSES
 
 Json = Mapping[str, Any]
 _T = TypeVar("_T")
@@ -34,6 +37,8 @@ _T = TypeVar("_T")
 LOOKED_AT: Final = 50
 """Functions of one page that get a closer look; others are judged by their records alone."""
 _TOGETHER: Final = 4
+_SURVEY_SECONDS: Final = 1.0
+"""How long a list waits for its functions' Triggers to be read. Later results show in the next list."""
 _UNDER_WAY: Final = (Phase.BUILDING, Phase.UPDATING)
 
 
@@ -86,9 +91,7 @@ class Observations:
             self._add_waits(found, state, now)
         # Knative goes on for minutes with the pods of a replaced revision that never started.
         newest: Json = {} if found["rollout"] else next(iter(found["revisions"]), {})
-        end = self._ends.before(
-            name, datetime.datetime.now(datetime.UTC), newest.get("knative_revision") or ""
-        )
+        end = self._ends.before(name, self._parts.system.now(), newest.get("knative_revision") or "")
         # A change may have mended what ended the process before.
         if end and end.at.isoformat() > (found["desired_at"] or ""):
             found["ended"] = {"at": end.at.isoformat(), "why": end.why}
@@ -111,6 +114,10 @@ class Observations:
         )
         listed = {FunctionId(one["third_party_id"], one["parser_id"]): one for one in page.functions}
         told = {name: {**one, **_counted(failures.get(name), ())} for name, one in listed.items()}
+        ready = [name for name, one in listed.items() if one["phase"] == Phase.READY]
+        with contextlib.suppress(PlatformError, TimeoutError):
+            survey = self._readers.run(partial(self._parts.triggers.survey, ready, LOOKED_AT))
+            await asyncio.wait_for(survey, _SURVEY_SECONDS)
         doubted, turn = self._parts.triggers.doubted, asyncio.Semaphore(_TOGETHER)
 
         async def look(name: FunctionId) -> None:
@@ -156,6 +163,12 @@ class Observations:
 
         return await _or(self._readers.run(count), {})
 
+    async def find_unready_triggers(self) -> list[str]:
+        """Return what is wrong with each of the platform's own Triggers that is missing or not ready."""
+        types = (*EVENT_TYPES, *(RESPONSES if self._parts.settings.delivery.scheduler_uri else ()))
+        names = [naming.FOREIGN_EVENTS_TRIGGER, *map(naming.event_trigger_name, types)]
+        return await _or(self._readers.run(partial(self._parts.triggers.find_unready, names)), [])
+
     def close(self) -> None:
         """Accept no more requests."""
         self._readers.close()
@@ -166,7 +179,7 @@ class Observations:
         """Return a function's status; with `look` its Triggers are looked at."""
         function = FunctionId(found["third_party_id"], found["parser_id"])
         seen = Observed(
-            now=datetime.datetime.now(datetime.UTC),
+            now=self._parts.system.now(),
             failed=[run.as_json() for run in failed],
             has_more=own is not None and own.has_more,
             asking=await self._durable.questions(function, asking),
@@ -195,6 +208,9 @@ class Observations:
         )
         if build and is_slow and state.has_job and (why := self._jobs.obstacle(build.job_name)):
             found["build"]["waits"] = why
+        is_slow = state.trial and state.trial.is_running and now - state.trial.began_at >= USUAL_START
+        if is_slow and (why := self._jobs.obstacle(trial_job_name(state))):
+            found["trial"]["waits"] = why
 
 
 def _counted(own: Failures | None, failed: Sequence[Run]) -> dict[str, Any]:

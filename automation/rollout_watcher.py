@@ -7,10 +7,12 @@ would be reached no better.
 
 import datetime
 import logging
-from collections.abc import Callable, Collection, Mapping, Sequence
+import math
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from contextlib import suppress
 from contextvars import Context, copy_context
 from dataclasses import dataclass, replace
+from itertools import islice
 from typing import Any, Final, Protocol
 
 from automation.errors import DependencyUnavailable, PlatformError
@@ -24,8 +26,10 @@ from state_storage.system import REAL, System
 
 # Tells whether events reach functions: the Broker loses those that come before a Trigger is ready.
 
-KNOWN_SECONDS: Final = 600.0
-"""How long a Trigger that was ready counts as ready."""
+KNOWN_SECONDS: Final = 2.0
+"""How long a Trigger that was ready counts as ready. Events are lost if it is deleted in that time."""
+SURVEYED_SECONDS: Final = 60.0
+"""The same for lists of functions, which need one request for each Trigger."""
 
 
 class FunctionTriggers:
@@ -34,8 +38,8 @@ class FunctionTriggers:
     def __init__(self, find: Callable[[str], Mapping[str, Any] | None] | None, system: System = REAL) -> None:
         self._system = system
         self._find = find
-        self._ready: dict[FunctionId, float] = {}
-        """When functions' Triggers were ready."""
+        self._ready: dict[str, float] = {}
+        """When each Trigger was last seen ready. One that was not ready since then has no entry."""
         self.doubted: set[FunctionId] = set()
         """Functions that no events reached at the last look: a list cannot ask for the Triggers of all."""
 
@@ -46,29 +50,60 @@ class FunctionTriggers:
         """
         names = [function.name]
         names += [naming.FOREIGN_EVENTS_TRIGGER] if takes_others else []
-        now = self._system.now()
-        each = (undelivered(name, self._find(name), now) for name in names if self._find)
-        found = next(filter(None, each), None)
+        found = next(filter(None, map(self._read, names)), None)
         (self.doubted.add if found else self.doubted.discard)(function)
         return found
 
     def held(self, function: FunctionId) -> Undelivered | None:
         """Return why a function's events must not be sent now; None if they may."""
-        now = self._system.monotonic()
-        if now - self._ready.get(function, -KNOWN_SECONDS) < KNOWN_SECONDS:
-            return None
-        try:
-            found = self.undelivered(function)
-        except DependencyUnavailable:  # events go on while the API server is away
-            return None
-        if not found:
-            self._ready[function] = now
+        if found := self._check(function.name):
+            self.doubted.add(function)
         return found
 
     def require(self, function: FunctionId) -> None:
         """Raise DependencyUnavailable while a function's events must not be sent."""
         if found := self.held(function):
             raise DependencyUnavailable(f"no events reach {function} yet: {found.why}")
+
+    def require_subscriptions(self) -> None:
+        """Raise DependencyUnavailable while the Broker would drop custom events."""
+        if found := self._check(naming.FOREIGN_EVENTS_TRIGGER):
+            raise DependencyUnavailable(f"custom events cannot be delivered: {found.why}")
+
+    def find_unready(self, names: Iterable[str]) -> list[str]:
+        """Return why each of these Triggers is not ready, if so. Raises DependencyUnavailable."""
+        stale = (name for name in names if not self._was_ready(name, KNOWN_SECONDS))
+        return [found.why for found in map(self._read, stale) if found]
+
+    def survey(self, functions: Iterable[FunctionId], limit: int) -> None:
+        """Update `doubted` for functions that were not checked lately. Raises DependencyUnavailable."""
+        stale = (one for one in functions if not self._was_ready(one.name, SURVEYED_SECONDS))
+        for function in islice((one for one in stale if one not in self.doubted), limit):
+            self.undelivered(function)
+
+    def _check(self, name: str) -> Undelivered | None:
+        if self._was_ready(name, KNOWN_SECONDS):
+            return None
+        try:
+            return self._read(name)
+        except DependencyUnavailable:
+            if name not in self._ready:
+                return Undelivered(f"the Trigger {name} cannot be read", is_cut_off=False)
+            # A Trigger that was ready keeps delivering while the API server is unavailable.
+            self._ready[name] = self._system.monotonic()
+            return None
+
+    def _was_ready(self, name: str, seconds: float) -> bool:
+        return self._system.monotonic() - self._ready.get(name, -math.inf) < seconds
+
+    def _read(self, name: str) -> Undelivered | None:
+        began = self._system.monotonic()
+        found = undelivered(name, self._find(name), self._system.now()) if self._find else None
+        if found:
+            self._ready.pop(name, None)
+        else:
+            self._ready[name] = began
+        return found
 
 
 # Watches pending rollouts, so that the decision core continues them or rolls them back.

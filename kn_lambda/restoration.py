@@ -13,6 +13,7 @@ from typing import Any, Final
 from kn_lambda.client import Service, function_path
 from kn_lambda.errors import CommandError
 from kn_lambda.function_names import name_of
+from kn_lambda.output import few
 from kn_lambda.responses import refusal
 
 Plan = dict[str, Any]
@@ -52,9 +53,12 @@ def plans(service: Service, say: Callable[[str], None] = lambda text: None) -> l
 
 
 def undelivered(service: Service) -> str:
-    """Return why the Broker takes no events; empty if it does, or if an older service cannot tell."""
-    why = service.find("/broker", 503).get("why")
-    return f"the Broker takes no events: {why}" if why else ""
+    """Return why the Broker rejects or drops events; empty if it does not, or if that is unknown."""
+    broker = service.find("/broker", 503)
+    if why := broker.get("why"):
+        return f"the Broker takes no events: {why}"
+    triggers = broker.get("unready_triggers")
+    return f"the Broker drops events: {few(triggers)}" if triggers else ""
 
 
 def renew(service: Service) -> Iterator[str]:

@@ -1254,6 +1254,7 @@ components:
         build_id: {anyOf: [{type: string}, {type: 'null'}]}
         by: {anyOf: [{type: string}, {type: 'null'}]}
         began_at: {type: string, format: date-time}
+        waits: {type: string, description: 'What its pod waits for, such as a node.'}
         verdict: {anyOf: [{type: object}, {type: 'null'}], description: '`text`, and the number of `calls` by kind.'}
         calls:
           type: array
@@ -1777,6 +1778,7 @@ components:
       properties:
         takes_events: {type: boolean}
         why: {anyOf: [{type: string}, {type: 'null'}], description: Why it takes none.}
+        unready_triggers: {type: array, items: {type: string}, description: What is wrong with each of the platform's own Triggers that is missing or not ready.}
       required: [takes_events, why]
       additionalProperties: false
     Ready:

@@ -174,7 +174,12 @@ class ForeignEvents:
             correlation_id=meta.correlation_id, traceparent=meta.traceparent, tracestate=meta.tracestate
         )
         said = {**event.attributes, **trace.attributes(), "data": event.payload}
-        await self._starts.run(lambda: self._send([structured(said)]))
+
+        def send() -> None:
+            self._triggers.require_subscriptions()
+            self._send([structured(said)])
+
+        await self._starts.run(send)
 
     def close(self) -> None:
         """Accept no more events."""
@@ -186,6 +191,8 @@ class ForeignEvents:
 
         One that nothing has reached for long does not hold up the others: its event becomes a dead letter.
         """
+        if HOLDS_EVENTS in event.attributes:
+            self._triggers.require_subscriptions()
         held = {one: found for one in functions if (found := self._triggers.held(one))}
         is_for_others = len(held) < len(functions) or HOLDS_EVENTS in event.attributes
         for function, found in held.items():

@@ -13,6 +13,7 @@ from shlex import quote
 from typing import Any, Final
 
 from automation.functions import failed_calls, texts
+from automation.functions.verdicts import NOT_MADE
 
 Json = Mapping[str, Any]
 
@@ -275,15 +276,17 @@ def _trial(found: Json) -> Iterator[Condition]:
     stay = _rollback(found, found["revision"], f"Stay with revision {found['revision']}")
     see = Remedy(label="See the calls", command=f"trial {name}", page=f"functions/{name}/trial")
     verdict = trial["verdict"]
+    was_not_run = verdict and verdict["text"].startswith(NOT_MADE)
+    again = [Remedy(label="Try it again", command="deploy --try")] if was_not_run else []
     yield Condition(
         reason=Reason.TRIED if verdict else Reason.TRYING,
         level=Level.ASKS if verdict else Level.WAITS,
         title="A change waits after its trial" if verdict else "A change is being tried on past calls",
-        cause=verdict["text"] if verdict else "",
+        cause=verdict["text"] if verdict else trial.get("waits", ""),
         note=f"Revision {trial['beside']} answers.",
         since=trial["began_at"],
         by=trial["by"],
-        remedies=(*([see] if verdict and any(verdict["calls"].values()) else []), go, stay)
+        remedies=(*([see] if verdict and any(verdict["calls"].values()) else []), *again, go, stay)
         if verdict
         else (),
     )
@@ -322,7 +325,8 @@ def _failures(found: Json, seen: Observed) -> Iterator[Condition]:
     if seen.undelivered:
         look = Remedy(label="Look at the environment", command="doctor", page="platform")
         title = "It runs, but no events reach it"
-        yield Condition(reason=Reason.UNDELIVERED, title=title, cause=seen.undelivered, remedies=(look,))
+        remedies = _trigger_remedies(seen.undelivered, look)
+        yield Condition(reason=Reason.UNDELIVERED, title=title, cause=seen.undelivered, remedies=remedies)
     yield from _failed_calls(found, seen)
     if build.get("status") == "failed":
         yield Condition(
@@ -574,6 +578,8 @@ class Surroundings:
     """Why parts do not answer, by their names."""
     broker: str = ""
     """Why the Broker takes no events."""
+    unready_triggers: Sequence[str] = ()
+    """What is wrong with each of the platform's own Triggers that is missing or not ready."""
     backlog: Mapping[str, int] = field(default_factory=dict)
     """Events that wait, where they are many: by function, or by Trigger if that is no function's."""
     unknown: Sequence[str] = ()
@@ -583,6 +589,16 @@ class Surroundings:
     dead_letters: int = 0
     poison: int = 0
     """Dead letters that are not sent again by themselves."""
+
+
+def is_trigger_missing(why: str) -> bool:
+    """Return whether events are not delivered because a Trigger does not exist."""
+    return why.endswith("does not exist") and "is not ready" not in why
+
+
+def _trigger_remedies(why: str, look: Remedy) -> tuple[Remedy, ...]:
+    restore = Remedy(label="Create the missing Trigger", command="env restore")
+    return (restore, look) if is_trigger_missing(why) else (look,)
 
 
 def conditions_of(seen: Surroundings) -> tuple[Condition, ...]:
@@ -601,6 +617,15 @@ def conditions_of(seen: Surroundings) -> tuple[Condition, ...]:
         title, note = "The Broker takes no events", "No function gets any, and no build is rolled out."
         found += [
             Condition(reason=Reason.DEPENDENCY, title=title, cause=seen.broker, note=note, remedies=doctor)
+        ]
+    if seen.unready_triggers:
+        found += [
+            Condition(
+                reason=Reason.UNDELIVERED,
+                title="The Broker drops events",
+                cause="\n".join(seen.unready_triggers),
+                remedies=_trigger_remedies(seen.unready_triggers[0], doctor[0]),
+            )
         ]
     if seen.unknown:
         title = f"The state has lost {texts.counted(len(seen.unknown), 'function')}"

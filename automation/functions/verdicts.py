@@ -23,7 +23,7 @@ _CHARACTERS: Final = 300
 _ANY_ERROR: Final = "an error"
 _OWN_ERRORS: Final = ("the function's process ended", "ENDED")
 """Errors that `monitor.trial.caller` reports in place of a function."""
-_NOT_MADE: Final = "the trial could not be made: "
+NOT_MADE: Final = "the trial could not be made: "
 _PLACE: Final = re.compile(r" in (?P<file>[\w./@-]{1,200}\.(?:py|go|[cm]?[jt]sx?)), line \d{1,9}\Z")
 _URL_PATH: Final = re.compile(r"(://)(?:[^/\s@]*+@)?([^/?\s]*+).*", re.DOTALL)
 _FIELD: Final = re.compile(r"(?:[A-Za-z_$][A-Za-z_$-]{0,40}+\d{0,3}+[A-Za-z_]{0,20}+|\[\])(?:\[\])*+")
@@ -128,8 +128,8 @@ def summarize(kind: str, what: str) -> str:
 
 def summarize_failure(failure: str) -> str:
     """Return why a trial failed, without the text of an exception in the program that replays the calls."""
-    name = error_class(failure.removeprefix(_NOT_MADE)) if failure.startswith(_NOT_MADE) else ""
-    return _NOT_MADE + name if name else failure
+    name = error_class(failure.removeprefix(NOT_MADE)) if failure.startswith(NOT_MADE) else ""
+    return NOT_MADE + name if name else failure
 
 
 def summarize_plan_line(line: str) -> str:

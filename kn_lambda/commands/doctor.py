@@ -144,9 +144,10 @@ def _functions(service: Service) -> Iterator[Hop]:
             yield "function", well, f"{name_of(function)}: {one['line']}", _next(one)
     for one in conditions.of_environment(service):
         if one["reason"] != "FunctionsUnknown":  # they are named one by one
-            is_in_log = one["reason"] in ("DependencyAway", "BackgroundTaskFailing")
-            yield _ENVIRONMENT, None, one["line"], _LOOK if is_in_log else _next(one)
+            yield _ENVIRONMENT, None, one["line"], _next(one)
 
 
 def _next(condition: conditions.Json) -> str:
-    return f"kn-lambda {next(iter(conditions.commands([condition])), 'ls')}"
+    """Return the remedy for a condition. The doctor never advises running itself again."""
+    command = next(iter(conditions.commands([condition])), "ls")
+    return _LOOK if command == "doctor" else f"kn-lambda {command}"

@@ -54,9 +54,10 @@ class Environment:
 
     async def _look(self) -> None:
         try:
-            states, broker, backlog, rabbitmq, (letters, poison) = await asyncio.gather(
+            states, broker, triggers, backlog, rabbitmq, (letters, poison) = await asyncio.gather(
                 _in_time(self._health.recent_states(), {}),
                 _in_time(self._automation.try_broker(), _SILENT),
+                _in_time(self._automation.observations.find_unready_triggers(), []),
                 _in_time(self._automation.observations.backlog(), {}),
                 _in_time(self._rabbitmq(), self._without_letters(_SILENT)),
                 _in_time(self._depths(), (0, 0)),
@@ -65,6 +66,7 @@ class Environment:
             self._seen = Surroundings(
                 away=away,
                 broker=broker,
+                unready_triggers=triggers,
                 backlog=backlog,
                 unknown=sorted(map(str, self._automation.troubles.unknown)),
                 failing_tasks=list(map(vars, self._automation.task_failures.current())),
@@ -105,7 +107,8 @@ def endpoints(service: Service, environment: Environment) -> list[Endpoint]:
 
     async def broker(request: Request) -> Response:
         why = await service.automation.try_broker()
-        return JSONResponse({"takes_events": not why, "why": why or None})
+        triggers = await _in_time(service.automation.observations.find_unready_triggers(), [])
+        return JSONResponse({"takes_events": not why, "why": why or None, "unready_triggers": triggers})
 
     async def whoami(request: Request) -> Response:
         holder = request.state.holder

@@ -82,7 +82,7 @@ READY, NEW, BROKEN = condition("True"), condition(None), condition("False", 11)
 
 @cases(
     (READY, READY, True, ["billing", "mail"]),
-    (Mock(side_effect=AWAY), Mock(side_effect=AWAY), True, ["billing", "mail"]),
+    (Mock(side_effect=AWAY), Mock(side_effect=AWAY), True, []),
     *[(mail, READY, True, []) for mail in (lambda: None, NEW, condition("Unknown"), condition("False"))],
     (BROKEN, READY, True, ["billing"]),
     (BROKEN, READY, False, []),

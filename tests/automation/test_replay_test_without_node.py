@@ -1,0 +1,23 @@
+"""A replay test whose pod gets no node says so while it waits, and can be tried again."""
+
+from automation.functions.state import TrialEnded
+from automation.functions.status import Reason, status_of
+from automation.functions.verdicts import NOT_MADE, Verdict
+
+WHY = "it waits for a node: 1 Insufficient cpu"
+
+
+async def test_the_status_names_what_the_pod_waits_for_and_then_offers_another_try(make_world):
+    world = make_world()
+    world.specify(image="registry.test/other:1")
+    world.ready()
+    world.specify(image="registry.test/other:2", tries=True)
+    world.automation.job_runs.obstacle = lambda job: WHY if job.startswith("trial-") else ""
+    world.clock.forward(seconds=6)
+    assert status_of(world.describe()).first(Reason.TRYING).cause == WHY
+
+    ended = TrialEnded(id=world.recorded.trial.id, verdict=Verdict(failure=NOT_MADE + WHY))
+    world.automation.apply(world.function, ended)
+    assert status_of(world.describe()).first(Reason.TRIED).remedies[0].command == "deploy --try"
+    assert world.specify(image="registry.test/other:2", tries=True).status == "held"
+    assert world.recorded.trial.is_running

@@ -1,0 +1,110 @@
+"""The Broker drops events that no ready Trigger takes. So the service rejects them, and names the Trigger."""
+
+import pytest
+
+from automation.background.drift import Action
+from automation.calls.subscribers import Said
+from automation.errors import DependencyUnavailable
+from automation.reconciler import Reconciler
+from automation.rollout_watcher import KNOWN_SECONDS, FunctionTriggers
+from components import naming
+from service.app import create_app
+from state_storage.system import System
+from tests.automation import fakes, worlds
+from tests.service.clients import settings_of_app
+from tests.service.messages import NEWER, structured
+from tests.service.rest_world import client_of
+
+READY = {"status": {"conditions": [{"type": "Ready", "status": "True"}]}}
+STARTING = {"metadata": {"creationTimestamp": "2100-01-01T00:00:00Z"}}
+BUILD_RESULTS = naming.event_trigger_name("network.notifi.lambda.build.complete")
+
+
+class Clock(System):
+    seconds = 0.0
+
+    def monotonic(self):
+        return self.seconds
+
+
+def use_triggers(world, changed):
+    """Make all Triggers ready, except those in `changed`."""
+    world.parts.triggers._find = lambda name: changed.get(name, READY)
+
+
+@pytest.mark.parametrize(("trigger", "why"), [(None, "does not exist"), (STARTING, "is not ready")])
+async def test_a_custom_event_is_rejected_until_the_platforms_trigger_is_ready(make, trigger, why):
+    world, changed = make(), {naming.FOREIGN_EVENTS_TRIGGER: trigger}
+    use_triggers(world, changed)
+    world.automation.subscribers.replace({world.function: Said('[{"type": "order.paid"}]')})
+    event = structured("order.paid", {}, thirdpartyid="tp1")
+
+    rejected = await client_of(world).tell(event)
+    assert (rejected.status_code, world.starts.sent) == (503, [])
+    assert f"the Trigger {naming.FOREIGN_EVENTS_TRIGGER} {why}" in rejected.json()["error"]
+    changed.clear()
+    assert ((await client_of(world).tell(event)).status_code, len(world.starts.sent)) == (202, 1)
+
+
+@pytest.mark.parametrize("name", [naming.FOREIGN_EVENTS_TRIGGER, BUILD_RESULTS])
+async def test_ls_and_the_doctor_name_a_missing_trigger_of_the_platform(make, terminal, name):
+    world = make()
+    use_triggers(world, {name: None})
+    run = await terminal(world)
+    for command in ("ls", "doctor"):
+        status, *printed = await run(command)
+        assert f"the Trigger {name} does not exist" in "".join(printed)
+        assert "kn-lambda env restore" in "".join(printed)
+    assert status != 0
+
+
+@pytest.fixture
+def switched(make):
+    """A function that was deployed with `eventingDelivery: amqp`, after the change to `triggers`."""
+    world = make(settings={"triggers": False})
+    world.specify(image="registry.test/other:1")
+    world.ready()
+    world.services.trigger = lambda name: READY if name != world.function.name or has_trigger(world) else None
+    world.reconfigure(triggers=True)
+    world.app = create_app(world.automation, settings_of_app(api_tokens_file=world.tokens))
+    assert not has_trigger(world)
+    return world
+
+
+def has_trigger(world):
+    return "Trigger" in world.cluster.kinds()
+
+
+async def test_after_a_change_from_amqp_invocations_are_rejected_until_the_stack_is_reconciled(switched):
+    event = structured(f"{NEWER}invoke.async", {"payload": 1}, subject=str(switched.function))
+    assert (await client_of(switched).tell(event)).status_code == 503
+
+    reconciler = Reconciler(switched.parts, switched.automation.apply)
+    assert [reconciler.round() for _ in range(3)] == [0, 1, 0]
+    assert (await client_of(switched).tell(event)).status_code == 202
+
+
+async def test_the_doctor_advises_a_restore_which_creates_the_trigger(switched, terminal):
+    _, *printed = await (await terminal(switched))("doctor")
+    assert f"the Trigger {switched.function.name} does not exist\n      kn-lambda env restore" in printed[0]
+
+    restored = await switched.automation.restore(switched.function, switched.meta("restore"))
+    assert (restored.action, has_trigger(switched)) == (Action.HEAL, True)
+
+
+def test_a_deleted_trigger_is_noticed_within_seconds():
+    clock, found = Clock(), {worlds.FUNCTION.name: READY}
+    triggers = FunctionTriggers(found.get, clock)
+    triggers.require(worlds.FUNCTION)
+    found.clear()
+    clock.seconds += KNOWN_SECONDS
+    with pytest.raises(DependencyUnavailable, match="does not exist"):
+        triggers.require(worlds.FUNCTION)
+
+
+@pytest.mark.parametrize(("last_seen", "is_held"), [(READY, False), (None, True)])
+def test_without_the_api_server_only_a_trigger_that_was_ready_gets_events(last_seen, is_held):
+    triggers = FunctionTriggers(lambda name: fakes.away() if clock.seconds else last_seen, clock := Clock())
+    triggers.held(worlds.FUNCTION)
+    clock.seconds += 3600
+    assert bool(triggers.held(worlds.FUNCTION)) == is_held
