@@ -53,7 +53,7 @@ class Observations:
         self._durable = durable
         self._jobs = jobs
         self._ends = ends
-        self._readers = BoundedExecutor()
+        self._readers = BoundedExecutor(system=parts.system)
 
     async def describe(self, function: FunctionId) -> Json | None:
         """Return a function's record as JSON, with what it waits for; None: it has none.
@@ -208,8 +208,8 @@ class Observations:
         )
         if build and is_slow and state.has_job and (why := self._jobs.obstacle(build.job_name)):
             found["build"]["waits"] = why
-        is_slow = state.trial and state.trial.is_running and now - state.trial.began_at >= USUAL_START
-        if is_slow and (why := self._jobs.obstacle(trial_job_name(state))):
+        is_waiting = state.trial and state.trial.is_running and now - state.trial.began_at >= USUAL_START
+        if is_waiting and (why := self._jobs.obstacle(trial_job_name(state))):
             found["trial"]["waits"] = why
 
 

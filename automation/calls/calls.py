@@ -281,6 +281,7 @@ class Caller:
         seconds: float,
         durable: DurableCalls | None = None,
         require_trigger: Callable[[FunctionId], None] = lambda function: None,
+        system: System = REAL,
     ) -> None:
         self._find = find
         self._broker = broker
@@ -291,10 +292,10 @@ class Caller:
         self._require_trigger = require_trigger
         self._seconds = seconds
         """Maximum wait of a sender."""
-        self._calls = InvocationSlots(CALLS)
-        self._nested_calls = InvocationSlots(CALLS)
+        self._calls = InvocationSlots(CALLS, system)
+        self._nested_calls = InvocationSlots(CALLS, system)
         """Slots for invocations by functions, whose own invocations hold the other slots meanwhile."""
-        self._starts = BoundedExecutor(STARTS, MAX_STARTS, "calls of functions are on their way")
+        self._starts = BoundedExecutor(STARTS, MAX_STARTS, "calls of functions are on their way", system)
 
     async def take(self, call: Invocation) -> Reply:
         """Return the function's response, or return once the Broker has accepted the call.

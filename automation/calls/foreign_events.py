@@ -45,6 +45,7 @@ from automation.outbox.outbox import EventRefused, EventSink
 from automation.rollout_watcher import FunctionTriggers
 from automation.threads import BoundedExecutor
 from components.manifests.function import START_EVENT, start_source
+from state_storage.system import REAL, System
 
 _UNREACHED: Final = 424
 """Status of the dead letter of a function that nothing reaches. One worth a retry would be sent again by
@@ -98,13 +99,14 @@ class ForeignEvents:
         watcher: SubscriptionWatcher,
         triggers: FunctionTriggers,
         dead_letters: DeadLetters | None = None,
+        system: System = REAL,
     ) -> None:
         self._subscribers = subscribers
         self._broker = broker
         self._watcher = watcher
         self._triggers = triggers
         self._dead_letters = dead_letters
-        self._starts = BoundedExecutor(STARTS, MAX_STARTS, "events are on their way to functions")
+        self._starts = BoundedExecutor(STARTS, MAX_STARTS, "events are on their way to functions", system)
 
     def is_wanted(self, event_type: str, *, holds_events: bool) -> bool:
         """Return whether an event is worth reading. Raises DependencyUnavailable."""

@@ -25,6 +25,7 @@ from automation.outbox.sent_events import ended_execution
 from automation.runs.record import ANSWERED, SUCCEEDED, Cause, Entry
 from automation.threads import BoundedExecutor
 from components.manifests.function import START_EVENT, start_source
+from state_storage.system import REAL, System
 
 # Answers of functions, and of gateways in their place, as events and as entries of runs.
 
@@ -288,9 +289,9 @@ PATIENCE: Final = BreakerPolicy(failures=5, open_seconds=60.0)
 class SchedulerCallbacks:
     """Reports to the scheduler. For one event loop."""
 
-    def __init__(self, scheduler: GuardedSink) -> None:
+    def __init__(self, scheduler: GuardedSink, system: System = REAL) -> None:
         self._scheduler = scheduler
-        self._readers = BoundedExecutor(what="ends of runs are being told")
+        self._readers = BoundedExecutor(what="ends of runs are being told", system=system)
 
     async def report(self, run: Execution) -> None:
         """Return once the scheduler has accepted the result. Raises PlatformError."""

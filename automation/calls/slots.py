@@ -11,6 +11,7 @@ from typing import Final, TypeVar
 from automation.errors import Saturated
 from automation.events.model import FunctionId
 from automation.threads import BoundedExecutor
+from state_storage.system import REAL, System
 
 _T = TypeVar("_T")
 _SHARES: Final = 3
@@ -20,9 +21,11 @@ _SHARES: Final = 3
 class InvocationSlots:
     """Runs invocations in threads. A function alone gets `limit` slots. For one event loop."""
 
-    def __init__(self, limit: int) -> None:
+    def __init__(self, limit: int, system: System = REAL) -> None:
         self._slots = _SHARES * limit
-        self._threads = BoundedExecutor(self._slots, self._slots, "calls of functions are being waited for")
+        self._threads = BoundedExecutor(
+            self._slots, self._slots, "calls of functions are being waited for", system
+        )
         self._by_function = Counter[FunctionId]()
         self._by_tenant = Counter[str]()
 

@@ -92,7 +92,9 @@ class CallStatistics:
     def __init__(self, source: CallHistory, system: System = REAL) -> None:
         self._system = system
         self._source = source
-        self._readers = BoundedExecutor(_READERS, _MAX_WAITING, "histories of calls are being asked for")
+        self._readers = BoundedExecutor(
+            _READERS, _MAX_WAITING, "histories of calls are being asked for", system
+        )
         self._asked: dict[FunctionId | None, _Asked[Any]] = {}
         """By function; None: the day of all."""
 

@@ -338,7 +338,7 @@ class Runs:
     def __init__(self, store: RunStore, system: System = REAL) -> None:
         self._system = system
         self._store = store
-        self._readers = BoundedExecutor(what="runs are being read")
+        self._readers = BoundedExecutor(what="runs are being read", system=system)
         self._failures: Mapping[FunctionId, Failures] = {}
         self._counted = float("-inf"), 0
         """When all were counted, and `RunStore.added` of then."""

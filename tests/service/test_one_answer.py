@@ -144,7 +144,9 @@ async def test_a_function_is_the_same_wherever_one_looks(happens, state, line, p
     for told in (rows, await places.typed("get", str(function))):
         assert worst["line"] in told
         assert worst["level"] == "waits" or commands[0] in told
-    assert worst["level"] == "waits" or f"{worst['line']} {commands[0]}" in await places.typed("doctor")
+    if worst["level"] != "waits":
+        advice = commands[0].replace("kn-lambda doctor", "in the folder of the environment's program")
+        assert f"{worst['line']} {advice}" in await places.typed("doctor")
     assert worst["line"].casefold() in await places.page()
     headline = f"{worst['title']} {worst['headline']}".strip().casefold()
     page = await places.page(f"/functions/{function}")

@@ -59,8 +59,8 @@ async def test_a_batch_is_carried_out_once_and_in_order_however_often_it_is_sent
     assert (deployment.number, dict(deployment.configuration.env)["VALUE"]) == (count + 1, str(count - 1))
 
 
-@cases(later=(1, [429, 409]), earlier=(-1, [409, 429]))
-async def test_an_event_over_the_rate_holds_up_the_others_of_its_function_in_its_batch(order, statuses, make):
+@cases(later=(1, [429, 409]), earlier=(-1, [200, 429]))
+async def test_an_event_over_the_rate_holds_up_the_later_ones_of_its_function(order, statuses, make):
     given = settings_of_app(third_party_build_rate=Rate(0.001, 1), request_timeout_seconds=60)
     client = Client(create_app(make(Replica).automation, given))
     first, second = (command(id, "function.deploy", {"source": IMAGE}) for id in "ab")
@@ -69,4 +69,5 @@ async def test_an_event_over_the_rate_holds_up_the_others_of_its_function_in_its
     answer = await client.tell(batch(*[second, event(f"{NEWER}command.service.delete", FUNCTION)][::order]))
 
     assert [one["http_status"] for one in answer.json()["results"]] == statuses
-    assert "another event of tp1/p1 in this batch was not carried out; send the batch again" in answer.text
+    is_held = "another event of tp1/p1 in this batch was not carried out; send the batch again" in answer.text
+    assert is_held == (409 in statuses)

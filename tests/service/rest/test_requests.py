@@ -92,7 +92,8 @@ async def test_what_is_not_there_is_not_found(client):
 async def test_the_broker_is_tried_with_an_event(world, client):
     for world.starts.error in (None, DependencyUnavailable("500 no exchange"), EventRefused("400")):
         why = world.starts.error and str(world.starts.error)
-        assert await client.json("/broker") == {"takes_events": why is None, "why": why}
+        found = await client.json("/broker")
+        assert found == {"takes_events": why is None, "why": why, "unready_triggers": []}
 
     assert [one["type"] for one in world.starts.sent] == ["io.knative.lambda.trial"]
 
