@@ -13,7 +13,7 @@ from shlex import quote
 from typing import Any, Final
 
 from automation.functions import failed_calls, texts
-from automation.functions.verdicts import NOT_MADE
+from automation.functions.error_texts import NOT_MADE
 
 Json = Mapping[str, Any]
 

@@ -7,7 +7,7 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 from typing import Any, Final
 
-from automation.functions.error_texts import error_class
+from automation.functions.error_texts import NOT_MADE, error_class
 from monitor.trial.comparison import DIFFERS, FAILS, MENDED, SAME, UNJUDGED
 
 _SAYS: Final = {
@@ -23,7 +23,6 @@ _CHARACTERS: Final = 300
 _ANY_ERROR: Final = "an error"
 _OWN_ERRORS: Final = ("the function's process ended", "ENDED")
 """Errors that `monitor.trial.caller` reports in place of a function."""
-NOT_MADE: Final = "the trial could not be made: "
 _PLACE: Final = re.compile(r" in (?P<file>[\w./@-]{1,200}\.(?:py|go|[cm]?[jt]sx?)), line \d{1,9}\Z")
 _URL_PATH: Final = re.compile(r"(://)(?:[^/\s@]*+@)?([^/?\s]*+).*", re.DOTALL)
 _FIELD: Final = re.compile(r"(?:[A-Za-z_$][A-Za-z_$-]{0,40}+\d{0,3}+[A-Za-z_]{0,20}+|\[\])(?:\[\])*+")

@@ -1,8 +1,9 @@
 """A replay test whose pod gets no node says so while it waits, and can be tried again."""
 
+from automation.functions.error_texts import NOT_MADE
 from automation.functions.state import TrialEnded
 from automation.functions.status import Reason, status_of
-from automation.functions.verdicts import NOT_MADE, Verdict
+from automation.functions.verdicts import Verdict
 
 WHY = "it waits for a node: 1 Insufficient cpu"
 
