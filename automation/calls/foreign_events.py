@@ -45,6 +45,7 @@ from automation.outbox.outbox import EventRefused, EventSink
 from automation.rollout_watcher import FunctionTriggers
 from automation.threads import BoundedExecutor
 from components.manifests.function import START_EVENT, start_source
+from state_storage.system import REAL, System
 
 _UNREACHED: Final = 424
 """Status of the dead letter of a function that nothing reaches. One worth a retry would be sent again by
@@ -98,13 +99,14 @@ class ForeignEvents:
         watcher: SubscriptionWatcher,
         triggers: FunctionTriggers,
         dead_letters: DeadLetters | None = None,
+        system: System = REAL,
     ) -> None:
         self._subscribers = subscribers
         self._broker = broker
         self._watcher = watcher
         self._triggers = triggers
         self._dead_letters = dead_letters
-        self._starts = BoundedExecutor(STARTS, MAX_STARTS, "events are on their way to functions")
+        self._starts = BoundedExecutor(STARTS, MAX_STARTS, "events are on their way to functions", system)
 
     def is_wanted(self, event_type: str, *, holds_events: bool) -> bool:
         """Return whether an event is worth reading. Raises DependencyUnavailable."""
@@ -174,7 +176,12 @@ class ForeignEvents:
             correlation_id=meta.correlation_id, traceparent=meta.traceparent, tracestate=meta.tracestate
         )
         said = {**event.attributes, **trace.attributes(), "data": event.payload}
-        await self._starts.run(lambda: self._send([structured(said)]))
+
+        def send() -> None:
+            self._triggers.require_subscriptions()
+            self._send([structured(said)])
+
+        await self._starts.run(send)
 
     def close(self) -> None:
         """Accept no more events."""
@@ -186,6 +193,8 @@ class ForeignEvents:
 
         One that nothing has reached for long does not hold up the others: its event becomes a dead letter.
         """
+        if HOLDS_EVENTS in event.attributes:
+            self._triggers.require_subscriptions()
         held = {one: found for one in functions if (found := self._triggers.held(one))}
         is_for_others = len(held) < len(functions) or HOLDS_EVENTS in event.attributes
         for function, found in held.items():
