@@ -105,18 +105,18 @@ class Automation:
         lines = parts.collected_logs or KeptLogs(parts.objects, system)
         self.builds = Builds(parts.archive, parts.build_logs, self.state, system=system)
         self.code = CodeArchive(parts.store, self.state, settings, system)
-        self.ends = ProcessEnds(parts.pod_logs.pods)
+        self.ends = ProcessEnds(parts.pod_logs.pods, system)
         self.event_ways = CorrelatedLogs(parts.pod_logs, lines, parts.directory, system)
         self.evidence = ProvenanceQueries(parts.objects, self.state, system)
         self.function_logs = FunctionLogs(parts.pod_logs, self.state, lines, system)
-        self.runs = Runs(parts.runs)
+        self.runs = Runs(parts.runs, system)
         self.troubles = Troubles(parts, self.ends)
-        self._calls = CallStatistics(parts.calls) if parts.calls else None
+        self._calls = CallStatistics(parts.calls, system) if parts.calls else None
 
         self.subscribers = Subscribers(settings.functions.shared_sources)
-        self.subscriptions = SubscriptionWatcher(parts.subscriptions, self.subscribers)
+        self.subscriptions = SubscriptionWatcher(parts.subscriptions, self.subscribers, system)
         events = parts.broker, self.subscriptions, parts.triggers, parts.dead_letters
-        self.foreign_events = ForeignEvents(self.subscribers, *events)
+        self.foreign_events = ForeignEvents(self.subscribers, *events, system)
         ports = parts.functions, parts.runs, parts.broker, settings, parts.objects
         self.durable_functions = durable = DurableFunctions(self.state, parts.directory.named, *ports)
         seconds = settings.call_seconds
@@ -124,8 +124,10 @@ class Automation:
         self.durable_checks = DurableChecks(durable, self.state)
         calls = self.state, parts.broker, parts.functions, self.ends, clock
         require = parts.triggers.require
-        self._caller = Caller(*calls, seconds=seconds, durable=durable, require_trigger=require)
-        self._signed_calls = SignedCalls(parts.objects, clock, seconds=2 * seconds)
+        self._caller = Caller(
+            *calls, seconds=seconds, durable=durable, require_trigger=require, system=system
+        )
+        self._signed_calls = SignedCalls(parts.objects, clock, seconds=2 * seconds, system=system)
         self.job_runs = JobRuns(parts.jobs, parts.runs, self.state, settings, clock)
         self.observations = Observations(parts, self.runs, self.durable_runs, self.job_runs, self.ends)
 

@@ -129,8 +129,10 @@ class Parts:
         self.gates = ApprovalGates(settings.gates, self.plans)
         self.kept_code = KeptCode(self.store, settings)
         self.open_runs = OpenRuns(objects)
-        self.runs = RunStore(objects, clock)
-        self.kept_calls = KeptCalls(objects, self.pod_logs, self.runs, self.state, settings, clock)
+        self.runs = RunStore(objects, clock, self.system)
+        self.kept_calls = KeptCalls(
+            objects, self.pod_logs, self.runs, self.state, settings, clock, self.system
+        )
         self.triggers = FunctionTriggers(self.services.trigger if settings.triggers else None, self.system)
         self.rollouts = RolloutObserver(self.services, self.triggers, self.functions.obstacle)
         self.addresses = PublicAddresses(self.services)

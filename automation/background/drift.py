@@ -25,7 +25,7 @@ from automation.functions.state import (
     FunctionState,
     RolloutObserved,
 )
-from automation.functions.status import Observed, Reason, status_of
+from automation.functions.status import Observed, Reason, is_trigger_missing, status_of
 from automation.parts import Parts
 from automation.periodic_tasks import Isolated, Place, ScanCursor
 from automation.rollout_watcher import FunctionTriggers, Look
@@ -379,6 +379,10 @@ class Restorer:
         if not starts and not left.drifted:  # events reach it only long after its Triggers are made
             found = self.triggers.undelivered(state.function, takes_others=bool(deployment.configuration.on))
             left = replace(left, undelivered=found.why, is_cut_off=found.is_cut_off) if found else left
+            # The stack may never have had the Trigger, as after a change from `amqp` to `triggers`.
+            if is_trigger_missing(left.undelivered) and self.triggers.undelivered(state.function):
+                missing = Drifted(kind="Trigger", name=state.function.name, change=GONE)
+                left = replace(left, drifted=(missing,))
         if not needs_code(state, left):
             return left
         return replace(left, code=self.kept_code.available(state.function))

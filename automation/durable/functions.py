@@ -199,7 +199,7 @@ class DurableFunctions:
         """Call the revision of a deployment, and wait for its answer as long as that may take."""
         seconds = min(self._timeout(deployment), within)
         name = call.function.name
-        if deployment.configuration.durable and deployment.revision:
+        if deployment.is_tagged:
             name = f"{revision_tag(deployment.number)}-{name}"
         message = messages.start(call, subject=call.meta.subject)
         try:

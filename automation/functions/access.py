@@ -112,18 +112,25 @@ def routable(state: FunctionState) -> tuple[Deployment, ...]:
     """Return the deployments to which Knative may send requests.
 
     Until the newest revision is ready, its share goes to the latest ready one. That may be any revision
-    after the stable one.
+    after the stable one. The result is empty if the record does not know all of them.
     """
     rollout, newest = state.rollout, state.deployment
     if newest is None:
         return ()
     if rollout is None or rollout.has_arrived:
         return (newest,)
+    stable = state.numbered(rollout.stable)
+    if rollout.stable_revision and (stable is None or stable.revision != rollout.stable_revision):
+        is_recovering = stable is newest  # see `rollouts.after_interruption`
+        if not is_recovering:
+            return ()
     if rollout.percent == 0:
         return tuple(one for one in state.deployments if one.number == rollout.stable)
     if newest.revision:
         return tuple(one for one in state.deployments if one.number in (rollout.stable, newest.number))
-    return tuple(one for one in state.deployments if one.number >= rollout.stable)
+    first = max(rollout.stable, 1)
+    candidates = tuple(one for one in state.deployments if one.number >= first)
+    return candidates if len(candidates) > newest.number - first else ()
 
 
 def is_verified(deployment: Deployment, state: FunctionState) -> bool:

@@ -24,7 +24,8 @@ def url(state: FunctionState, settings: AutomationSettings) -> str:
     """
     if access.current_policy(state).public is None:
         return ""
-    if not all(is_guarded(one) and access.is_verified(one, state) for one in access.routable(state)):
+    routable = access.routable(state)
+    if not routable or not all(is_guarded(one) and access.is_verified(one, state) for one in routable):
         return ""
     return settings.public_url_of(state.function.name)
 

@@ -259,17 +259,21 @@ class KeptLogs:
             held.sort(key=_place)
             complete = bisect.bisect_right(held, chunk.last - SPAN, key=lambda line: line.at)
             yield from held[:complete]
-            held = held[complete:] + [line for line in self._read(chunk) if line.at > since]
+            held = held[complete:]
+            held += self._read_new(chunk, since, held)
         yield from sorted(held, key=_place)
 
     def holding(self, function: FunctionId, text: str, since: int, until: int) -> Iterator[Sequence[PodLine]]:
         """See KeptLines. The object before one with the text has the beginnings of its calls."""
-        begun = set[str]()
+        begun, yielded = set[str](), set[PodLine]()
         chunks = takewhile(lambda chunk: chunk.last < until + SPAN, self._chunks(function, since))
         for chunk in reversed(list(chunks)):
             lines = [line for line in self._read(chunk) if since < line.at < until]
             holds = any(text in line.text for line in lines)
-            yield lines if holds or chunk.pod in begun else ()
+            yielded = {line for line in yielded if line.at <= chunk.last}
+            new = [line for line in lines if line not in yielded] if holds or chunk.pod in begun else []
+            yielded.update(new)
+            yield new
             (begun.add if holds else begun.discard)(chunk.pod)
 
     def ends(self, function: FunctionId, since: int) -> dict[str, int]:
@@ -288,12 +292,17 @@ class KeptLogs:
         for chunk in reversed(chunks):
             if len(found) >= count and chunk.last < found[-count].at:
                 break
-            found = sorted([*(line for line in self._read(chunk) if line.at > since), *found], key=_place)
+            found = sorted([*self._read_new(chunk, since, found), *found], key=_place)
         return found[-count:]
 
     def _chunks(self, function: FunctionId, since: int) -> Iterator[_Chunk]:
         folder = _folder(function)
         return map(_Chunk.of, self._objects.keys(folder, after=f"{folder}{max(0, since):020d}"))
+
+    def _read_new(self, chunk: _Chunk, since: int, known: Sequence[PodLine]) -> list[PodLine]:
+        """Return an object's lines that are not known. A slow collector may store lines twice."""
+        overlap = {line for line in known if line.pod == chunk.pod and line.at <= chunk.last}
+        return [line for line in self._read(chunk) if line.at > since and line not in overlap]
 
     def _read(self, chunk: _Chunk) -> Iterator[PodLine]:
         text = gzip.decompress(self._objects.get(chunk.key) or gzip.compress(b"")).decode()

@@ -285,6 +285,16 @@ def test_an_image_that_fails_the_probe_is_rolled_back_without_having_had_traffic
     assert (site.is_open, site.traffic) == (True, {"lambda-00001": 100})
 
 
+def test_the_address_stays_closed_while_a_revision_that_was_never_probed_holds_the_traffic(site):
+    site.specify(image=IMAGE, configuration=TOKEN_A)
+    site.complete(site.build(TOKEN_A))
+    site.record(rollout=replace(site.recorded.rollout, stable_revision="lambda-00001", failure="exit code 1"))
+    site.specify(image=f"{IMAGE}0", configuration=TOKEN_A)
+    assert not site.is_open
+    site.settle()
+    assert site.is_open
+
+
 def test_an_unprobed_image_gets_no_traffic_while_the_deployment_after_it_starts(site):
     site.run(TOKEN_A)
     site.specify(image=IMAGE, configuration=TOKEN_A)

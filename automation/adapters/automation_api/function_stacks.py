@@ -156,7 +156,8 @@ def _translated(stack: str) -> Iterator[None]:
             raise StackMoved(f"stack {stack} was changed by another process meanwhile") from error
         except UpdateFailed as error:
             said = f"the update of stack {stack} failed"
-            raise DeployFailed(said, details=error.diagnostics, public=said) from error
+            reason = ": ".join((said, *error.diagnostics[:1]))
+            raise DeployFailed(reason, details=error.diagnostics, public=said) from error
 
 
 # Converts an engine's step events to the steps of our plans.
