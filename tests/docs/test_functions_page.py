@@ -33,7 +33,7 @@ def taken(kind, data):
 
 
 def test_the_function_yaml_is_taken_as_kn_lambda_sends_it(tmp_path):
-    text, connections, _, jobs = blocks("yaml")
+    _, text, connections, _, jobs = blocks("yaml")
     (tmp_path / "function.yaml").write_text(text)
     data = manifest_of(tmp_path)
     data["metadata"]["namespace"] = "demo"
@@ -49,7 +49,7 @@ def test_the_function_yaml_is_taken_as_kn_lambda_sends_it(tmp_path):
 
 
 def test_the_events_that_start_a_function_are_taken(tmp_path):
-    _, _, text, _ = blocks("yaml")
+    *_, text, _ = blocks("yaml")
     (tmp_path / "function.yaml").write_text(text)
     spec = manifest_of(tmp_path)["spec"]
 
