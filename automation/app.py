@@ -118,10 +118,10 @@ class Automation:
         events = parts.broker, self.subscriptions, parts.triggers, parts.dead_letters
         self.foreign_events = ForeignEvents(self.subscribers, *events)
         ports = parts.functions, parts.runs, parts.broker, settings, parts.objects
-        self.durable_functions = durable = DurableFunctions(self.state, parts.directory.named, *ports)
+        self.durable_functions = durable = DurableFunctions(self.state, parts.directory.named, *ports, system)
         seconds = settings.call_seconds
-        self.durable_runs = DurableRuns(durable.executions, durable, seconds, parts.not_durable)
-        self.durable_checks = DurableChecks(durable, self.state)
+        self.durable_runs = DurableRuns(durable.executions, durable, seconds, parts.not_durable, system)
+        self.durable_checks = DurableChecks(durable, self.state, system)
         calls = self.state, parts.broker, parts.functions, self.ends, clock
         require = parts.triggers.require
         self._caller = Caller(*calls, seconds=seconds, durable=durable, require_trigger=require)

@@ -128,7 +128,7 @@ class Parts:
         self.plans = PendingPlans(objects, self.stacks, clock, system)
         self.gates = ApprovalGates(settings.gates, self.plans)
         self.kept_code = KeptCode(self.store, settings)
-        self.open_runs = OpenRuns(objects)
+        self.open_runs = OpenRuns(objects, system)
         self.runs = RunStore(objects, clock)
         self.kept_calls = KeptCalls(objects, self.pod_logs, self.runs, self.state, settings, clock)
         self.triggers = FunctionTriggers(self.services.trigger if settings.triggers else None, self.system)

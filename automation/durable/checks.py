@@ -8,15 +8,12 @@ import enum
 import hashlib
 import json
 import re
-import time
 from collections import Counter, defaultdict
 from collections.abc import Callable, Mapping, Sequence
-from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 from functools import partial
 from itertools import chain, islice
 from typing import Any, Final, NamedTuple
-from uuid import uuid4
 
 from automation.calls.calls import require_deployment
 from automation.durable.functions import DurableFunctions
@@ -40,6 +37,7 @@ from automation.events.types import NEWER
 from automation.functions.state import Deployment, FunctionState
 from automation.runs.redaction import redact_error
 from automation.threads import BoundedExecutor
+from state_storage.system import REAL, System
 
 # What other code makes of a run, by replays of it without effects.
 #
@@ -236,10 +234,13 @@ _Replay = Callable[[Sequence[_Waiting], float], Mapping[str, Verdict]]
 class DurableChecks:
     """For one event loop. Methods raise PlatformError."""
 
-    def __init__(self, functions: DurableFunctions, find: Callable[[FunctionId], FunctionState]) -> None:
+    def __init__(
+        self, functions: DurableFunctions, find: Callable[[FunctionId], FunctionState], system: System = REAL
+    ) -> None:
+        self._system = system
         self._functions = functions
         self._find = find
-        self._threads = BoundedExecutor(_CHECKS, _CHECKS, "checks of durable runs are under way")
+        self._threads = BoundedExecutor(_CHECKS, _CHECKS, "checks of durable runs are under way", system)
 
     async def check(self, function: FunctionId) -> dict[str, Any]:
         """Return what the newest revision makes of runs on earlier ones; of those alike some are replayed."""
@@ -262,10 +263,10 @@ class DurableChecks:
         self._threads.close()
 
     def _questions(self, function: FunctionId) -> list[dict[str, Any]]:
-        deadline, length = time.monotonic() + SECONDS, 0
+        deadline, length = self._system.monotonic() + SECONDS, 0
         names = [one.run for one in self._functions.open_runs.of(function)]
         found, alike = list[dict[str, Any]](), defaultdict[Any, list[Verdict]](list)
-        while names and time.monotonic() < deadline:
+        while names and self._system.monotonic() < deadline:
             waiting, names = self._read(names[:_AT_ONCE]), names[_AT_ONCE:]
             for each in _sample(waiting, alike):
                 calls = replayed_calls(each.run)
@@ -297,9 +298,9 @@ class DurableChecks:
         self, names: list[str], replay: _Replay, revision: int = 0, by: str | None = None
     ) -> dict[str, Any]:
         """Return what code makes of runs; `by` lets those that continue go on with the revision."""
-        deadline = time.monotonic() + SECONDS
+        deadline = self._system.monotonic() + SECONDS
         found, moved, alike = list[_Checked](), 0, defaultdict[Any, list[Verdict]](list)
-        while names and (left := deadline - time.monotonic()) > 1:
+        while names and (left := deadline - self._system.monotonic()) > 1:
             waiting, names = self._read(names[:_AT_ONCE]), names[_AT_ONCE:]
             verdicts = replay(waiting if by is not None else _sample(waiting, alike), left)
             for each in waiting:
@@ -326,7 +327,7 @@ class DurableChecks:
 
     def _read(self, names: Sequence[str]) -> list[_Waiting]:
         """Return those that have not ended."""
-        with ThreadPoolExecutor(_AT_ONCE, thread_name_prefix="checks") as threads:
+        with self._system.executor(_AT_ONCE, "checks") as threads:
             read = list(threads.map(self._functions.journal.read, names))
         return [_Waiting(each, form(each)) for each in read if each and each.is_running]
 
@@ -346,7 +347,8 @@ class DurableChecks:
             return {**first, **second}
         if len(payload) > MAX_BYTES:
             return {each.run.id: _TOO_LONG for each in waiting}
-        outcome = self._functions.call_revision(newest, _call(function, payload), within=seconds)
+        call = _call(function, payload, str(self._system.uuid()))
+        outcome = self._functions.call_revision(newest, call, within=seconds)
         answer = outcome.output if isinstance(outcome.output, dict) else {}
         if "replays" not in answer:
             error = "it could not be reached" if outcome.is_unreached else "its image knows no replays"
@@ -367,8 +369,7 @@ class _Checked:
         self.mixed_up = mixed_up(run)
 
 
-def _call(function: FunctionId, payload: str) -> Invocation:
-    itself = str(uuid4())
+def _call(function: FunctionId, payload: str, itself: str) -> Invocation:
     meta = EventMeta(id=itself, source=str(function), type=f"{NEWER}invoke.sync", correlation_id=itself)
     return Invocation(
         meta=meta,

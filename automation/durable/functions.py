@@ -7,7 +7,6 @@ from collections.abc import Callable, Mapping
 from dataclasses import replace
 from typing import Any, Final
 from urllib.parse import unquote
-from uuid import uuid4
 
 from automation.calls import messages
 from automation.calls.calls import MARGIN_SECONDS, FunctionClient, require_deployment
@@ -44,6 +43,7 @@ from automation.runs.record import ANSWERED, BEGUN, CANCELLED, MOVED, ROOTS, Cau
 from automation.runs.record import SUCCEEDED as ENDED_WELL
 from automation.settings import AutomationSettings
 from components.manifests.function import revision_tag
+from state_storage.system import REAL, System
 
 OUTCOMES: Final = ("begun", "succeeded", "failed", "timed_out", "stopped")
 AWS: Final = "aws"
@@ -69,7 +69,9 @@ class DurableFunctions:
         broker: EventSink,
         settings: AutomationSettings,
         journals: Objects,
+        system: System = REAL,
     ) -> None:
+        self._system = system
         self._find = find
         self._named = named
         self._functions = functions
@@ -77,11 +79,11 @@ class DurableFunctions:
         self._broker = broker
         self._settings = settings
         self._objects = journals
-        self.open_runs = OpenRuns(journals)
+        self.open_runs = OpenRuns(journals, system)
         self.outcomes = dict.fromkeys(OUTCOMES, 0)
         """Runs of this process by what became of them."""
-        self.journal = Journal(journals)
-        self.executions = Executions(self.journal, self)
+        self.journal = Journal(journals, system)
+        self.executions = Executions(self.journal, self, system)
 
     def begin(self, call: Invocation, state: FunctionState) -> Execution:
         """Begin the run of a call, once for each event."""
@@ -131,7 +133,7 @@ class DurableFunctions:
         kept = former.before(operation_of(former, step)) if step else []
         event = {
             **former.origin["event"],
-            "id": identity(run, AWS, former.origin["event"]["id"], str(uuid4())),
+            "id": identity(run, AWS, former.origin["event"]["id"], str(self._system.uuid())),
         }
         function = FunctionId(*former.origin["function"])
         name = run_id(function, event["source"], event["id"])
@@ -154,7 +156,7 @@ class DurableFunctions:
             text = json.dumps(json.loads(payload))
         except ValueError as error:
             raise Refused(f"The payload is no JSON: {error}", "InvalidRequestContentException") from error
-        now = datetime.datetime.now(datetime.UTC)
+        now = self._system.now()
         event_id = run_name or identity(str(function), AWS, now.isoformat(), payload)
         meta = EventMeta(
             id=event_id, source=AWS, type=_INVOKE, time=now, correlation_id=event_id, sender=sender
@@ -256,7 +258,7 @@ class DurableFunctions:
         """Have a run go on with another revision, unless it has more entries by now."""
         if not self.executions.move(execution.id, execution.entries, revision):
             return False
-        function, now = FunctionId(*execution.origin["function"]), datetime.datetime.now(datetime.UTC)
+        function, now = FunctionId(*execution.origin["function"]), self._system.now()
         self.open_runs.add(function, OpenRun(revision, execution.id))
         self.open_runs.remove(function, OpenRun(execution.revisions[-1], execution.id))
         self._store.add([replace(_entry(execution, MOVED, now.timestamp()), revision=revision, by=by)])

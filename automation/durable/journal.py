@@ -12,12 +12,8 @@ on when the call's time limit is over.
 """
 
 import json
-import secrets
-import threading
-import time
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Mapping
-from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager, suppress
 from itertools import islice
 from typing import Any, Final, NamedTuple
@@ -29,6 +25,7 @@ from automation.events.model import FunctionId
 from automation.ports import Objects
 from components.naming import DURABLE_RUNS
 from components.settings.approval_rules import MAX_RUNS
+from state_storage.system import REAL, System, Thread
 
 # Journals of durable runs, in the bucket of functions' stacks.
 #
@@ -82,9 +79,9 @@ class Due(NamedTuple):
 class Journal:
     """Reads and writes journals. Thread-safe. Methods raise DependencyUnavailable."""
 
-    def __init__(self, objects: Objects) -> None:
+    def __init__(self, objects: Objects, system: System = REAL) -> None:
         self._objects = objects
-        self._threads = ThreadPoolExecutor(_THREADS, thread_name_prefix="journals")
+        self._threads = system.executor(_THREADS, "journals")
 
     def append(self, run: str, number: int, entry: Entry) -> bool:
         """Add an entry; return False if there is another one with its number."""
@@ -244,7 +241,8 @@ class OpenRun(NamedTuple):
 class OpenRuns:
     """Thread-safe. Methods raise DependencyUnavailable."""
 
-    def __init__(self, objects: Objects) -> None:
+    def __init__(self, objects: Objects, system: System = REAL) -> None:
+        self._system = system
         self._objects = objects
         self._counts: dict[FunctionId, tuple[float, int]] = {}
 
@@ -296,9 +294,9 @@ class OpenRuns:
     def require_room(self, function: FunctionId) -> None:
         """Raise Saturated if a function has as many open runs as it may have."""
         at, count = self._counts.get(function, (0.0, 0))
-        if time.monotonic() - at > FRESH_SECONDS:
+        if self._system.monotonic() - at > FRESH_SECONDS:
             count = len(self.of(function))
-            self._counts[function] = time.monotonic(), count
+            self._counts[function] = self._system.monotonic(), count
         if count >= MOST:
             raise Saturated(f"{function} has {MOST} runs that have not ended, which is the limit")
 
@@ -341,28 +339,27 @@ class Replicas:
         self,
         journal: Journal,
         is_busy: Callable[[], bool],
-        now: Callable[[], float],
         callers: Callable[[], set[str]] = set,
+        system: System = REAL,
     ) -> None:
         self._journal = journal
         self._is_busy = is_busy
         self._callers = callers
-        self._now = now
-        self._process = secrets.token_hex(4)
+        self._system = system
+        self._process = system.uuid().hex[:8]
         """How all ids of this replica begin."""
         self._own = ""
         self._count = 0
         self._signed_at = -SILENT_SECONDS
-        self._signing = threading.Lock()
+        self._signing = system.lock()
         self._known: dict[str, _Known] = {}
-        self._ended = threading.Event()
-        self._thread = threading.Thread(target=self._renew, name="replicas", daemon=True)
+        self._ended = system.event()
+        self._thread: Thread | None = None
 
     def sign(self) -> str:
         """Return the id of this replica, which others know to live. Raises DependencyUnavailable."""
         with self._signing:
-            if self._thread.ident is None:  # until now there was no sign to renew
-                self._thread.start()
+            self._thread = self._thread or self._system.spawn(self._renew, "replicas")
             if self._was_silent():
                 silent, self._count = self._own, self._count + 1
                 self._own = f"{self._process}-{self._count}"
@@ -380,7 +377,7 @@ class Replicas:
         """Return whether a replica looks after its runs. Raises DependencyUnavailable."""
         if not replica or self.is_own(replica):
             return bool(replica) and replica == self._own
-        known, now = self._known.get(replica), time.monotonic()
+        known, now = self._known.get(replica), self._system.monotonic()
         if known and now - known.read_at < RENEW_SECONDS:
             return known.lives
         with self.excusing_silence():
@@ -405,7 +402,7 @@ class Replicas:
     def close(self) -> None:
         """Let others look after what this replica did. Raises DependencyUnavailable."""
         self._ended.set()
-        if self._thread.is_alive():
+        if self._thread:
             self._thread.join(RENEW_SECONDS)  # or it may say once more that this replica lives
         if self._own:
             self._journal.delete_sign(self._own)
@@ -416,14 +413,14 @@ class Replicas:
                 is_silent = self._was_silent()
                 if self._is_busy() and not is_silent:
                     self._put_sign()
-                for replica in self._callers() - (set() if is_silent else {self._own}):
-                    self._journal.put_sign(replica, self._now())
+                for replica in sorted(self._callers() - (set() if is_silent else {self._own})):
+                    self._journal.put_sign(replica, self._system.time())
 
     def _was_silent(self) -> bool:
         """Return whether others may take this replica for gone before its next sign has arrived."""
-        return time.monotonic() - self._signed_at > SILENT_SECONDS - RENEW_SECONDS
+        return self._system.monotonic() - self._signed_at > SILENT_SECONDS - RENEW_SECONDS
 
     def _put_sign(self) -> None:
-        began = time.monotonic()
-        self._journal.put_sign(self._own, self._now())
+        began = self._system.monotonic()
+        self._journal.put_sign(self._own, self._system.time())
         self._signed_at = began

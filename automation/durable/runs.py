@@ -4,7 +4,6 @@ import asyncio
 import contextlib
 import datetime
 import json
-import time
 from collections import defaultdict
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
@@ -36,6 +35,7 @@ from automation.errors import DependencyUnavailable, PlatformError
 from automation.events.model import FunctionId, Sender
 from automation.functions import texts
 from automation.threads import BoundedExecutor
+from state_storage.system import REAL, System
 
 # The answers that a durable run waits for: its open callbacks, and what their code asks.
 
@@ -333,8 +333,10 @@ class DurableRuns:
         starter: Starter,
         seconds: float,
         not_durable: Callable[[], str] = lambda: "",
+        system: System = REAL,
     ) -> None:
         """`not_durable` returns why the storage can hold no journals; empty: it can."""
+        self._system = system
         self._runs = executions
         self._starter = starter
         self._seconds = seconds
@@ -342,18 +344,20 @@ class DurableRuns:
         self._not_durable = not_durable
         self._is_storage_unsafe = False
         self._is_closed = False
-        self._handlers = BoundedExecutor(CHECKPOINTS, MAX_CHECKPOINTS, "checkpoints are being recorded")
-        self._readers = BoundedExecutor(READERS, MAX_READ, "durable runs are being read")
-        self._waiters = BoundedExecutor(2 * WAITERS, WAITERS, "ends of runs are being waited for")
+        self._handlers = BoundedExecutor(
+            CHECKPOINTS, MAX_CHECKPOINTS, "checkpoints are being recorded", system
+        )
+        self._readers = BoundedExecutor(READERS, MAX_READ, "durable runs are being read", system)
+        self._waiters = BoundedExecutor(2 * WAITERS, WAITERS, "ends of runs are being waited for", system)
 
     async def checkpoint(self, run: str, token: str, updates: Sequence[Any]) -> Mapping[str, Any]:
         """Record what a handler has done. Waits for storage that is away, or it would be done again."""
-        last = time.monotonic() + STORAGE_SECONDS
+        last = self._system.monotonic() + STORAGE_SECONDS
         while True:
             try:
                 return await self._handlers.run(lambda: self._runs.checkpoint(run, token, updates))
             except DependencyUnavailable:
-                if self._is_closed or time.monotonic() > last:
+                if self._is_closed or self._system.monotonic() > last:
                     raise
             await asyncio.sleep(STORAGE_PAUSE)
 

@@ -93,7 +93,7 @@ async def main(storage, function, silent, ahead):
     journal.SILENT_SECONDS = orchestrator.SILENT_SECONDS = silent
     orchestrator.CLOCKS_SECONDS = 2 * silent
     functions = Functions(function, LONGEST * silent)
-    executions = Executions(journal.Journal(S3Objects(over_s3(storage))), functions, time.time)
+    executions = Executions(journal.Journal(S3Objects(over_s3(storage))), functions)
     runs = DurableRuns(executions, Starter(executions), 30)
 
     async def rounds():
