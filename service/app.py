@@ -93,7 +93,8 @@ def create_app(automation: Automation, settings: AppSettings, tracer: Tracer = O
         endpoints += console_pages.endpoints(console, sessions, rate)
     ports = routing.Ports(functions=settings.durable_port, broker=settings.broker_port)
     read_runs = functools.partial(service.read, limit_bytes=durable_sdk_api.MAX_BYTES)
-    of_aws = durable_sdk_api.endpoints(automation, read_runs)
+    is_restricted = functools.partial(durable_sdk_api.is_data_restricted, automation)
+    of_aws = durable_sdk_api.endpoints(lambda: automation.durable_runs, read_runs, is_restricted)
     routes = [
         *routing.routes(SERVICE, endpoints, Guard(tokens, rate, sessions, identities).admit, ports),
         *routing.routes(SERVICE, of_aws, durable_sdk_api.admitting(tokens), ports),

@@ -15,7 +15,8 @@ from starlette.requests import Request
 from starlette.responses import Response
 
 from automation.app import Automation
-from automation.durable.operations import Refused
+from automation.durable.operations import SUCCEEDED, Json, Refused
+from automation.durable.run_state import RUNNING, Execution
 from automation.durable.runs import DurableRuns
 from automation.errors import PlatformError
 from automation.runs.redaction import WITHHELD
@@ -39,15 +40,22 @@ _SIGNED: Final = re.compile(r"AWS4-HMAC-SHA256 +Credential=(.+?)/[0-9]{8}/")
 Do = Callable[[Request, bytes], Awaitable[Response]]
 
 
-def endpoints(automation: Automation, read: ReadBody) -> list[Endpoint]:
-    """Return the endpoints."""
+async def is_data_restricted(automation: Automation, request: Request) -> bool:
+    """Return whether the sender of a request may not see the data of the run that it names."""
+    access, runs = DataAccess.of(automation, request), automation.durable_runs
+    return not access.sees_data and await access.is_restricted(await runs.function_of(_run(request)))
 
-    def runs() -> DurableRuns:
-        return automation.durable_runs
 
-    async def is_restricted(request: Request) -> bool:
-        access = DataAccess.of(automation, request)
-        return not access.sees_data and await access.is_restricted(await runs().function_of(_run(request)))
+async def _restrict_all(request: Request) -> bool:
+    return True
+
+
+def endpoints(
+    runs: Callable[[], DurableRuns],
+    read: ReadBody,
+    is_restricted: Callable[[Request], Awaitable[bool]] = _restrict_all,
+) -> list[Endpoint]:
+    """Return the endpoints. Descriptions and histories omit a run's data where `is_restricted` says so."""
 
     def endpoint(method: str, path: str, do: Do) -> Endpoint:
         async def answer(request: Request) -> Response:
@@ -105,9 +113,9 @@ def endpoints(automation: Automation, read: ReadBody) -> list[Endpoint]:
         told = {"X-Amz-Durable-Execution-Arn": run.arn, "X-Amz-Executed-Version": "$LATEST"}
         if not waits:
             return Response(status_code=202, headers=told)
-        if run.error is not None or run.status != "SUCCEEDED":
-            told["X-Amz-Function-Error"] = "Unhandled"
-            return JSONResponse(run.error, headers=told)
+        if (error := _invoke_error(run)) is not None:
+            # Not a 5xx status: AWS's clients would retry it, and so start a second run.
+            return JSONResponse(error, headers={**told, "X-Amz-Function-Error": "Unhandled"})
         return Response(run.result or "null", headers=told, media_type="application/json")
 
     def answers(outcome: str) -> Do:
@@ -142,6 +150,19 @@ def admitting(tokens: Tokens) -> Admit:
             request.state.context.set_sender(holder.sender)
 
     return admit
+
+
+def _invoke_error(run: Execution) -> Json | None:
+    """Return why a synchronous invocation has no result; None if it has one."""
+    status = run.status  # read once, because the run may end meanwhile
+    if status == RUNNING:
+        kind = "DurableExecutionStillRunning"
+        message = f"The run is still RUNNING. Get its result with GetDurableExecution: {run.arn}"
+    elif run.error is not None or status == SUCCEEDED:
+        return run.error
+    else:
+        kind, message = "DurableExecutionEnded", f"The run ended as {status}: {run.arn}"
+    return {"ErrorType": kind, "ErrorMessage": message, "Status": status, "DurableExecutionArn": run.arn}
 
 
 def _refusal(request: Request, error: PlatformError) -> Response:

@@ -14,7 +14,7 @@ on when the call's time limit is over.
 import json
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Mapping
-from contextlib import contextmanager, suppress
+from contextlib import suppress
 from itertools import islice
 from typing import Any, Final, NamedTuple
 
@@ -139,6 +139,12 @@ class Journal:
         for key in (*keys[:1], *keys[1:][-1:]):
             self._objects.delete(key)
 
+    def delete_remains(self, run: str) -> None:
+        """Delete what an interrupted `delete` has left, unless a run with this id has begun meanwhile."""
+        keys = list(self._objects.keys(f"{JOURNALS}{run}/"))
+        if _key(run, 0) not in keys:
+            list(self._threads.map(self._objects.delete, keys))
+
     def due(self, before: float, since: float = 0.0) -> Iterator[Due]:
         """Yield what is due before a moment, the oldest first.
 
@@ -194,7 +200,7 @@ class Journal:
         count = 1
         while True:
             keys = [_key(run, each) for each in range(number, number + count)]
-            for body in self._threads.map(self._objects.get, keys):
+            for body in (self._threads.map if count > 1 else map)(self._objects.get, keys):
                 if body is None:
                     return
                 yield Entry.loads(body)
@@ -351,22 +357,22 @@ class Replicas:
         self._own = ""
         self._count = 0
         self._signed_at = -SILENT_SECONDS
+        self._stable_since = 0.0
+        """Since when this replica has written its heartbeats without a gap."""
+        self._watching_until = 0.0
+        """Until when this replica writes heartbeats only to test the storage."""
         self._signing = system.lock()
         self._known: dict[str, _Known] = {}
+        self._starting = system.lock()
         self._ended = system.event()
         self._thread: Thread | None = None
 
     def sign(self) -> str:
         """Return the id of this replica, which others know to live. Raises DependencyUnavailable."""
+        self._start_heartbeats()
         with self._signing:
-            self._thread = self._thread or self._system.spawn(self._renew, "replicas")
             if self._was_silent():
-                silent, self._count = self._own, self._count + 1
-                self._own = f"{self._process}-{self._count}"
-                self._put_sign()
-                if silent and silent not in self._callers():
-                    with suppress(DependencyUnavailable):  # it only takes up room
-                        self._journal.delete_sign(silent)
+                self._rotate_id()
             return self._own
 
     def is_own(self, replica: str) -> bool:
@@ -380,24 +386,25 @@ class Replicas:
         known, now = self._known.get(replica), self._system.monotonic()
         if known and now - known.read_at < RENEW_SECONDS:
             return known.lives
-        with self.excusing_silence():
-            told = self._journal.sign(replica)
+        is_stable = self.is_storage_stable()
+        told = self._journal.sign(replica)
         # Clocks of hosts may differ, so what counts is for how long nothing new was said.
-        since = known.since if known and known.told == told else now
-        lives = bool(told) and now - since < SILENT_SECONDS
+        since = known.since if known and known.told == told else self._system.monotonic()
+        lives = bool(told) and (now - since < SILENT_SECONDS or not is_stable)
         self._known[replica] = _Known(told, since, now, lives)
         if told and not lives:
             self._journal.delete_sign(replica)
         return lives
 
-    @contextmanager
-    def excusing_silence(self) -> Iterator[None]:
-        """Count the silence of others anew if the storage is away: they could not say that they live."""
-        try:
-            yield
-        except DependencyUnavailable:
-            self._known.clear()
-            raise
+    def is_storage_stable(self) -> bool:
+        """Return whether this replica's own heartbeats were written promptly for the last SILENT_SECONDS.
+
+        Otherwise the silence of others proves nothing: the storage may have delayed their writes too.
+        """
+        now = self._system.monotonic()
+        self._watching_until = now + 2 * SILENT_SECONDS
+        self._start_heartbeats()
+        return not self._has_gap() and now - self._stable_since >= SILENT_SECONDS
 
     def close(self) -> None:
         """Let others look after what this replica did. Raises DependencyUnavailable."""
@@ -407,14 +414,33 @@ class Replicas:
         if self._own:
             self._journal.delete_sign(self._own)
 
+    def _start_heartbeats(self) -> None:
+        with self._starting:
+            self._thread = self._thread or self._system.spawn(self._renew, "replicas")
+
     def _renew(self) -> None:
         while not self._ended.wait(RENEW_SECONDS):
+            is_watching = self._system.monotonic() < self._watching_until
             with suppress(DependencyUnavailable), self._signing:
                 is_silent = self._was_silent()
-                if self._is_busy() and not is_silent:
+                if is_silent and is_watching:
+                    self._rotate_id()
+                elif not is_silent and (is_watching or self._is_busy()):
                     self._put_sign()
                 for replica in sorted(self._callers() - (set() if is_silent else {self._own})):
                     self._journal.put_sign(replica, self._system.time())
+
+    def _rotate_id(self) -> None:
+        silent, self._count = self._own, self._count + 1
+        self._own = f"{self._process}-{self._count}"
+        self._put_sign()
+        if silent and silent not in self._callers():
+            with suppress(DependencyUnavailable):  # it only takes up room
+                self._journal.delete_sign(silent)
+
+    def _has_gap(self) -> bool:
+        """Return whether a heartbeat of this replica has failed or is late."""
+        return self._system.monotonic() - self._signed_at > SILENT_SECONDS / 2
 
     def _was_silent(self) -> bool:
         """Return whether others may take this replica for gone before its next sign has arrived."""
@@ -423,4 +449,6 @@ class Replicas:
     def _put_sign(self) -> None:
         began = self._system.monotonic()
         self._journal.put_sign(self._own, self._system.time())
+        if self._has_gap():
+            self._stable_since = self._system.monotonic()
         self._signed_at = began

@@ -106,6 +106,8 @@ def _encoded(*parts: str) -> str:
 BEGUN: Final = "begun"
 CALLED: Final = "called"
 """A call of the handler begins; an earlier one that has not ended counts no more."""
+CONFIRMED: Final = "confirmed"
+"""The function is about to start a call that reached it late. This renews the call's lease."""
 CHECKPOINT: Final = "checkpoint"
 ANSWERED: Final = "answered"
 """A call has ended: with `output`, or with `error`."""
@@ -119,6 +121,8 @@ INVOKED: Final = "invoked"
 MOVED: Final = "moved"
 """The run goes on with another revision from now on."""
 STOPPED_BY: Final = "stopped"
+FENCED: Final = "fenced"
+"""Changes nothing. It takes the next number, so that a write that is still in flight is rejected."""
 TOLD: Final = "told"
 """Those who wait for the result have it."""
 
@@ -189,6 +193,8 @@ class Execution:
         self.ended_at: float | None = None
         self.is_told = False
         self.call: Call | None = None
+        self.renewed_at = begun.at
+        """When the current call began, was confirmed, or recorded its last checkpoint."""
         self.answered_by: dict[str, str] = {}
         """Who has answered callbacks, by operation: earlier versions read no further field of these."""
         self.failures = 0
@@ -223,6 +229,7 @@ class Execution:
         return {
             **kept,
             "has_news": self._has_news,
+            "renewed_at": self.renewed_at,
             "answered_by": self.answered_by,
             "call": vars(self.call) if self.call else None,
             "operations": [each.as_json() for each in self.operations.values()],
@@ -237,6 +244,7 @@ class Execution:
         found._has_news = data.get("has_news", False)
         found.answered_by = dict(data.get("answered_by", {}))
         found.call = Call(**data["call"]) if data["call"] else None
+        found.renewed_at = data.get("renewed_at", found.now)
         found.operations = {each["id"]: Operation(**each) for each in data["operations"]}
         latest = sorted(found.operations.values(), key=lambda each: each.changed)
         found._by_change = {each.id: each for each in latest}
@@ -390,6 +398,8 @@ class Execution:
             case "called":
                 if self.is_running:
                     self._begin_call(data["call"], data["by"])
+            case "confirmed":
+                self.renewed_at = self.now
             case "checkpoint":
                 return self._checkpoint(data["token"], data["updates"], data.get("targets", {}))
             case "answered":
@@ -421,6 +431,7 @@ class Execution:
                 return
         updated = [each.id for each in self._since(self._seen)]
         self.call = Call(id=call, at=self.now, by=by, updated=updated)
+        self.renewed_at = self.now
         self._seen, self._last_request, self._has_news = self._changes, _NO_REQUEST, False
 
     def _checkpoint(self, token: str, updates: Iterable[Any], targets: Json) -> list[Operation]:
@@ -435,6 +446,7 @@ class Execution:
         self._pass_time()
         self._last_request = request_digest(token, updates), before
         self.call.checkpoints += 1
+        self.renewed_at = self.now
         if updates:  # a run that gets on is not ended by those who call it, however often they fail
             self.failures = 0
         self._seen = self._changes

@@ -44,6 +44,10 @@ async def admit(request, door):
     request.state.holder = Holder()
 
 
+async def is_restricted(request):
+    return False
+
+
 async def unavailable(request, error):
     """Answer as the service does."""
     return JSONResponse({"message": str(error)}, 503)
@@ -111,7 +115,7 @@ async def main(storage, function, silent, ahead):
         watching.cancel()
         await asyncio.to_thread(runs.close, GRACES * silent)
 
-    served = routes(SERVICE, durable_sdk_api.endpoints(lambda: runs, Request.body), admit)
+    served = routes(SERVICE, durable_sdk_api.endpoints(lambda: runs, Request.body, is_restricted), admit)
     app = Starlette(routes=served, lifespan=lifespan, exception_handlers={PlatformError: unavailable})
     server = uvicorn.Server(uvicorn.Config(app, port=0, log_level="warning", timeout_graceful_shutdown=1))
     serving = asyncio.create_task(server.serve())

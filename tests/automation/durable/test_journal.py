@@ -1,19 +1,16 @@
 """What is kept of runs: entries, snapshots, when they are due, which are open, and which replicas live."""
 
 import json
-import time
-from types import SimpleNamespace
 
 import pytest
 
 from automation.durable import journal as journals
-from automation.durable.journal import JOURNALS, Due, Journal, OpenRun, OpenRuns, Replicas
+from automation.durable.journal import JOURNALS, Due, Journal, OpenRun, OpenRuns
 from automation.durable.run_state import STOPPED_BY
 from automation.errors import DependencyUnavailable, Saturated
 from automation.events.model import FunctionId
 from tests.automation.durable import entries
 from tests.automation.durable.buckets import Bucket
-from tests.automation.durable.handlers import until
 from tests.automation.tables import cases
 
 
@@ -120,52 +117,3 @@ def test_open_runs_are_limited_for_each_function(bucket, monkeypatch):
     runs.require_room(longer)
     with pytest.raises(Saturated, match="acme/order has 3 runs that have not ended"):
         runs.require_room(function)
-
-
-@pytest.fixture
-def replica(bucket, monkeypatch):
-    """Return replicas over one bucket, for which the time passes by which the test moves `replica.now`."""
-    monkeypatch.setattr(journals, "RENEW_SECONDS", 0.005)
-    monkeypatch.setattr(journals, "time", SimpleNamespace(monotonic=lambda: replica.now))
-    made = []
-
-    def replica(*calls, is_busy=False, ahead=0.0):
-        made.append(Replicas(Journal(bucket), lambda: is_busy, lambda: time.time() + ahead, *calls))
-        return made[-1]
-
-    replica.now = 100.0
-    yield replica
-    for each in made:
-        each.close()
-
-
-def test_a_replica_that_was_silent_goes_on_under_another_id(replica):
-    """Others may have deleted what it had noted."""
-    first = (one := replica()).sign()
-    replica.now += 16
-    second = one.sign()
-    assert [each.lives(id) for each in (one, replica()) for id in (first, second)] == [False, True] * 2
-    assert (one.is_own(first), one.is_own(second), replica().is_own(second)) == (True, True, False)
-
-
-def test_a_busy_replica_lives_whatever_its_clock_says_and_an_id_while_it_has_calls(replica, journal):
-    """A sign that took too long has the replica go on under another id, beside its calls."""
-    calls, watcher = set(), replica(is_busy=True)
-    calling = replica(lambda: calls)
-    calls.add(first := calling.sign())
-    replica.now += 16
-    assert calling.sign() != first
-    living = [first, *(replica(is_busy=True, ahead=ahead).sign() for ahead in (-1000, 0, 1000))]
-    silent = replica(ahead=1000).sign()
-    for is_heard in (True, True, False):
-        assert [watcher.lives(one) for one in (silent, *living)] == [is_heard, *[True] * 4]
-        replica.now += 8
-        for one in living * 2:  # the second sign has begun at the new time
-            until(lambda one=one, last=journal.sign(one): journal.sign(one) != last)  # noqa: B008
-    calls.clear()
-
-    def is_gone():
-        replica.now += 16
-        return not watcher.lives(first)
-
-    until(is_gone)

@@ -2,7 +2,6 @@
 
 import contextlib
 import json
-import random
 import threading
 import time
 from unittest.mock import Mock
@@ -11,7 +10,7 @@ import pytest
 from aws_durable_execution_sdk_python.config import CallbackConfig, Duration, InvokeConfig
 from aws_durable_execution_sdk_python.serdes import PassThroughSerDes
 
-from automation.durable import journal, orchestrator, run_state
+from automation.durable import orchestrator, run_state
 from automation.durable.journal import DUE, Due, Journal
 from automation.durable.operations import Refused, Update
 from automation.durable.orchestrator import Executions, Outcome, Wakeups
@@ -33,14 +32,6 @@ def short_seconds(monkeypatch):
     monkeypatch.setattr(orchestrator, "WATCH_SECONDS", 0.02)
     monkeypatch.setattr(orchestrator, "SPREAD_SECONDS", 0.0)  # replicas look after a run at the same moment
     monkeypatch.setattr(run_state, "LONGEST_PAUSE", 0.05)
-
-
-@pytest.fixture
-def impatient(monkeypatch):
-    """Have replicas that are silent for half a second count as gone."""
-    monkeypatch.setattr(journal, "RENEW_SECONDS", 0.1)
-    monkeypatch.setattr(journal, "SILENT_SECONDS", 0.5)
-    monkeypatch.setattr(orchestrator, "SILENT_SECONDS", 0.5)
 
 
 class Replica(Executions):
@@ -113,20 +104,6 @@ def left_behind(bucket, run, seconds_ago, by="gone", **about):
     at = time.time() - seconds_ago
     Journal(bucket).put_due(Due(int(at * 1000), run, by))
     Journal(bucket).append(run, 0, Entry(BEGUN, min(at, time.time()), {"secret": "s", **begun(**about)}))
-
-
-def patiently(do):
-    """Return what a request returns, once the storage answers it and it is true."""
-
-    def tried():
-        with contextlib.suppress(DependencyUnavailable):
-            return do()
-
-    return until(tried)
-
-
-def ended(executions, run="r1"):
-    return patiently(lambda: not (found := executions.find(run)).is_running and found)
 
 
 def waiting(event, context):
@@ -204,29 +181,6 @@ def test_replicas_that_look_after_a_run_at_once_call_it_once(replica, bucket):
     assert sorted(platform.calls) == sorted(runs)
 
 
-def test_a_call_that_stands_still_is_replaced_and_records_nothing_more(replica, goes_on, impatient):
-    """The replica that makes it is cut off from the storage; its handler goes on when the run has ended."""
-    began, late = [], []
-
-    def handler(event, context):
-        began.append(context)
-        if len(began) == 1:
-            goes_on.wait(60)
-        try:
-            return context.step(lambda _: 2 - goes_on.is_set())
-        finally:
-            late.append(context)
-
-    other, first = replica(Platform(f=handler)), replica(platform := Platform(f=handler))
-    calling(first, platform)
-    first.bucket.is_away = True
-    ended(other)
-    first.bucket.is_away = False
-    goes_on.set()
-    until(lambda: len(late) == 2)
-    assert other.find("r1").result == "2"
-
-
 def test_a_call_may_end_while_its_replica_ends(replica, held, goes_on):
     calling(first := replica(held), held)
     threading.Timer(0.1, goes_on.set).start()
@@ -263,66 +217,6 @@ def test_the_answer_of_a_long_call_is_kept_until_the_storage_is_back(replica, he
     until(lambda: "looked after again later" in caplog.text)
     executions.bucket.is_away = False
     assert (executions.wait("r1", 20).result, len(held.calls)) == ("true", 1)
-
-
-def test_a_call_of_which_its_function_has_told_outlasts_a_replica_that_says_nothing(replica, held, impatient):
-    other, first = replica(held), replica(held)
-    token, first.bucket.is_away = calling(first, held), True
-    for _ in range(2):
-        other.report("r1", token)
-    assert (other.wait("r1", 0.9).is_running, len(held.calls)) == (True, 1)
-    other.report("r1", token, {"Status": "SUCCEEDED", "Result": "1"})
-    assert other.wait("r1", 60).result == "1"
-    first.bucket.is_away = False
-
-
-def test_no_call_is_made_again_because_the_storage_was_away_for_all(replica, held, impatient):
-    """The first who is back finds no new sign of the replica that makes it."""
-    other, first = replica(held, 60), replica(held, 60)
-    calling(first, held)
-    first.bucket.is_away = True
-    other.round()
-    until(lambda: not other._awaited)  # it has read the last sign
-    other.bucket.is_away = True
-    time.sleep(journal.SILENT_SECONDS)
-    with pytest.raises(DependencyUnavailable):
-        other.round()
-    other.bucket.is_away = False
-    other.round()
-    assert (other.wait("r1", 0.2).is_running, held.calls) == (True, ["r1"])
-
-
-def test_no_call_is_made_again_because_its_replica_went_on_under_another_id(replica, held, impatient):
-    """It does so after one slow request to the storage."""
-    first = replica(held, 60)
-    calling(first, held)
-    caller, signs = first.find("r1").call.by, Journal(first.bucket)
-    first.bucket.is_away = True
-    time.sleep(journal.SILENT_SECONDS)
-    first.bucket.is_away = False
-    first.begin("r2", begun())
-    assert (first.wait("r2", 60).status, signs.sign(caller) > 0) == ("SUCCEEDED", True)
-
-
-class Moody(Bucket):
-    """Loses requests and answers, and refuses some for no reason, as S3 does with 409."""
-
-    def __init__(self, shared):
-        super().__init__(shared, lambda name, *_: name != "keys" and self.lose(0.02))
-        self.chance, create = random.Random(7).random, self.create
-        self.create = lambda key, body: self.chance() >= 0.1 and (create(key, body), self.lose(0.1))[0]
-
-    def lose(self, share):
-        if self.chance() < share:
-            raise DependencyUnavailable("it was lost")
-
-
-def test_runs_come_to_their_ends_over_a_store_that_loses_requests_and_answers(replica, bucket):
-    platform = Platform(f=lambda event, context: event + waiting(0, context) + waiting(0, context))
-    one, _ = (replica(platform, own=Moody(bucket)) for _ in range(2))
-    for number in range(12):
-        patiently(lambda number=number: one.begin(f"r{number}", begun(payload=number)))
-    assert [int(ended(one, f"r{number}").result) for number in range(12)] == list(range(4, 16))
 
 
 def test_a_checkpoint_whose_answer_is_lost_is_recorded_once(replica):
@@ -403,30 +297,6 @@ def test_runs_that_a_busy_function_refused_go_on_as_soon_as_it_answers_others(re
     until(lambda: len(platform.ended_runs) == 60, seconds=8)
 
 
-def test_a_called_function_begins_though_the_replica_ended_that_was_asked_to_begin_it(replica, impatient):
-    functions = {"f": lambda event, context: context.invoke("g", 4), "g": lambda event, context: event + 1}
-    other, first = replica(Platform(**functions)), replica(Platform(**functions))
-
-    def cut_off(run, data):
-        first.bucket.is_away = True
-        return Executions.begin(first, run, data)
-
-    first.begin = cut_off
-    Executions.begin(first, "r1", begun())
-    assert ended(other).result == "5"
-
-
-def test_a_run_goes_on_though_the_replica_ended_that_took_its_answer(replica, bucket, impatient):
-    platform = Platform(f=lambda event, context: context.create_callback().result())
-    other, ending = replica(platform), replica(platform, 60)
-    other.begin("r1", begun())
-    until(lambda: [Due.of(key).at > time.time() for key in bucket.keys(DUE)] == [True])  # it rests
-    (callback,) = ending.read("r1", waiting_callbacks)
-    ending._go_on = lambda run: ending.close()  # it ends as soon as the answer is kept
-    ending.answer(callback.callback_id, "succeed", "yes", None)
-    assert other.wait("r1", 20).result == '"yes"'
-
-
 def test_a_replica_that_knows_an_old_state_gives_further_operations(replica, held):
     one, other = replica(held, 60), replica(held, 60)
     token = calling(one, held)
@@ -441,38 +311,6 @@ def test_an_ended_run_is_deleted_after_its_time(replica, bucket):
     until(lambda: not [key for key in list(bucket.objects) if "r1" in key])
     with pytest.raises(Refused, match="does not exist"):
         executions.find("r1")
-
-
-def test_a_run_is_always_noted_by_who_looks_after_it(replica, bucket):
-    """Two replicas do so at the same moments; both have just begun, and nobody has heard of them."""
-    runs, asked, answered, forgotten = [f"r{number}" for number in range(10)], set(), set(), set()
-    chance, delete = random.Random(7), bucket.delete
-
-    def handler(event, context):
-        for _ in range(3):
-            context.wait(SECOND)
-            asked.add((callback := context.create_callback()).callback_id)
-            callback.result()
-
-    def watched(key):
-        delete(key)
-        if key.startswith(DUE):
-            forgotten.update({Due.of(key).run} - {Due.of(other).run for other in bucket.keys(DUE)})
-
-    def have_ended():
-        for callback in asked.copy() - answered:
-            answered.add(callback)
-            replicas[len(answered) % 2].answer(callback, "succeed", "1", None)
-        return set(platform.ended_runs) == set(runs)
-
-    bucket.before = lambda name, *_: name == "get" and time.sleep(chance.random() / 50)
-    bucket.delete = watched
-    platform = Platform(f=handler)
-    replicas = [replica(platform, 0.01, bucket) for _ in range(2)]
-    for number, run in enumerate(runs):
-        replicas[number % 2].begin(run, begun())
-    until(have_ended)
-    assert forgotten == set()
 
 
 def test_a_run_that_was_due_long_ago_is_found_once_the_storage_is_there(replica, bucket):

@@ -1,0 +1,191 @@
+"""Leases and fencing, one scenario at a time, in simulated time."""
+
+import json
+from contextlib import suppress
+from unittest.mock import Mock
+
+import pytest
+
+from automation.durable.journal import DUE, JOURNALS, SILENT_SECONDS, Journal, Replicas
+from automation.durable.operations import Refused
+from automation.durable.orchestrator import DURABLE_SECONDS, Executions, Outcome
+from automation.durable.run_state import FUNCTION_DELETED
+from automation.errors import DependencyUnavailable
+from tests.automation.durable.entries import step
+from tests.simulation.durable_functions import describe_run
+from tests.simulation.durable_storage import Bucket, BucketClient
+from tests.simulation.scheduler import Process, Scheduler
+
+RUN = describe_run("r1", [])
+
+
+class Node(Process):
+    """A replica whose calls stay open until `respond`. `on_request` sees each of its storage requests."""
+
+    def __init__(self, bucket, name):
+        super().__init__(bucket.scheduler, name)
+        self.tokens, self._outcomes, self._responded = [], [], self.event()
+        self.on_request = lambda moment, method, key: None
+        self.journal = Journal(
+            BucketClient(bucket, self, lambda _, *request: self.on_request(*request)), self
+        )
+        self.runs = Executions(self.journal, Mock(invoke=self._invoke, longest_call=lambda _: 600), self)
+
+    def call(self, work, *arguments):
+        """Run a request in this replica, and return its result."""
+        future = self.executor(1, "request").submit(work, *arguments)
+        while not future.done():
+            self.scheduler.run(0.5)
+        return future.result()
+
+    def respond(self, status):
+        self._outcomes.append(Outcome({"Status": status}))
+        self._responded.set()
+
+    def start_rounds(self):
+        def run_rounds():
+            while True:
+                with suppress(DependencyUnavailable):
+                    self.runs.round()
+                self.sleep(DURABLE_SECONDS)
+
+        self.spawn(run_rounds)
+
+    def _invoke(self, execution, payload, invocation):
+        self.tokens.append(json.loads(payload)["CheckpointToken"])
+        self._responded.wait()
+        self._responded.clear()
+        return self._outcomes.pop()
+
+
+@pytest.fixture
+def scheduler():
+    with Scheduler(1) as scheduler:
+        yield scheduler
+
+
+@pytest.fixture
+def bucket(scheduler):
+    return Bucket(scheduler)
+
+
+@pytest.fixture
+def first(bucket):
+    return Node(bucket, "first")
+
+
+@pytest.fixture
+def second(bucket):
+    return Node(bucket, "second")
+
+
+@pytest.fixture
+def run(first):
+    """A run whose call the first replica has open."""
+    return first.call(first.runs.begin, "r1", RUN)
+
+
+def test_a_replica_that_wakes_after_a_takeover_rejects_its_own_call(scheduler, first, second, run):
+    first.pause(60)
+    second.start_rounds()
+    scheduler.run(60)
+    assert len(second.tokens) == 1
+    with pytest.raises(Refused, match="Invalid checkpoint token"):
+        first.call(first.runs.state, run.arn, first.tokens[0], 0, 0)
+    with pytest.raises(Refused, match="Invalid checkpoint token"):
+        first.call(first.runs.checkpoint, "r1", first.tokens[0], [step()])
+    first.respond("SUCCEEDED")
+    scheduler.run(1)
+    assert second.call(second.runs.find, "r1").is_running
+
+
+def test_a_call_that_starts_late_renews_its_lease(scheduler, first, second, run):
+    first.kill()
+    second.start_rounds()
+    scheduler.run(SILENT_SECONDS - 1)
+    second.call(second.runs.state, run.arn, first.tokens[0], 0, 0)
+    scheduler.run(SILENT_SECONDS - 1)
+    assert not second.tokens
+    scheduler.run(SILENT_SECONDS)
+    assert len(second.tokens) == 1
+
+
+def test_a_call_of_a_deleted_run_is_rejected(scheduler, bucket, first, run):
+    first.pause(3600)
+    bucket.objects.clear()
+    scheduler.run(3600)
+    with pytest.raises(Refused, match="does not exist"):
+        first.call(first.runs.state, run.arn, first.tokens[0], 0, 0)
+
+
+@pytest.mark.parametrize("is_stall", [True, False])
+@pytest.mark.parametrize("affects_reads", [True, False])
+def test_a_storage_incident_expires_no_lease(scheduler, bucket, first, second, run, is_stall, affects_reads):
+    second.start_rounds()
+    scheduler.run(30)
+    first.pause(45)  # its requests resume last
+    bucket.start_incident(40, is_stall, affects_reads)
+    scheduler.run(120)
+    assert not second.tokens
+    first.kill()
+    scheduler.run(2 * SILENT_SECONDS)
+    assert len(second.tokens) == 1
+
+
+def test_a_repeated_start_sees_that_the_function_was_deleted(first, second, run):
+    second.call(second.runs.stop, "r1", FUNCTION_DELETED)
+    assert first.call(first.runs.begin, "r1", RUN).error == FUNCTION_DELETED
+
+
+def test_a_waiting_caller_sees_that_another_replica_stopped_the_run(first, second, run):
+    second.spawn(lambda: (second.sleep(2), second.runs.stop("r1")))
+    assert first.call(first.runs.wait, "r1", 20).status == "STOPPED"
+
+
+def test_a_start_that_was_paused_after_its_due_marker_is_not_lost(scheduler, bucket, first, second):
+    first.on_request = lambda *request: request[:2] == ("before", "create") and first.pause(100)
+    first.spawn(lambda: (first.runs.begin("r1", RUN), first.kill()))
+    second.start_rounds()
+    scheduler.run(99)
+    assert not [key for key in bucket.objects if key.startswith(DUE)]
+    scheduler.run(60)
+    assert len(second.tokens) == 1
+
+
+def test_the_cleanup_of_a_failed_start_spares_its_retry(scheduler, bucket, first, second):
+    first.on_request = lambda *request: request[:2] == ("before", "create") and first.kill()
+    first.spawn(lambda: first.runs.begin("r1", RUN))
+    second.on_request = lambda *request: request == ("before", "list", f"{JOURNALS}r1/") and second.pause(30)
+    second.start_rounds()
+    scheduler.run(80)
+    assert second.paused_until > scheduler.now
+    third = Node(bucket, "third")
+    third.call(third.runs.begin, "r1", RUN)
+    scheduler.run(30)
+    assert third.call(third.journal.has, "r1")
+
+
+@pytest.mark.parametrize("clock_offset", [-1000, 0, 1000])
+def test_a_busy_replica_lives_whatever_its_clock_says(scheduler, first, second, clock_offset):
+    first.time = lambda: scheduler.now + clock_offset
+    replica = first.call(Replicas(first.journal, lambda: True, system=first).sign)
+    watcher = Replicas(second.journal, lambda: False, system=second)
+
+    def watch():
+        scheduler.run(DURABLE_SECONDS)
+        return second.call(watcher.lives, replica)
+
+    assert all(watch() for _ in range(10))
+    first.kill()
+    assert [watch() for _ in range(5)][::4] == [True, False]
+
+
+def test_a_silent_replica_takes_a_new_id_and_renews_the_old_one_for_open_calls(scheduler, first):
+    callers = set()
+    replicas = Replicas(first.journal, lambda: True, lambda: callers, first)
+    callers.add(old := first.call(replicas.sign))
+    first.pause(20)
+    new = first.call(replicas.sign)
+    scheduler.run(30)
+    assert (new != old, replicas.is_own(old), replicas.lives(old)) == (True, True, False)
+    assert first.call(first.journal.sign, old) > scheduler.now - SILENT_SECONDS
