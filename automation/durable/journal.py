@@ -5,6 +5,9 @@ refuses a second one. `automation/durable/run_state.py` adds them up, without I/
 "called" calls the function; if that replica falls silent, another one adds the next. So any replica goes on
 with any run, and a run that waits is only a key that names the moment.
 
+Before its handler starts, the function asks any replica whether the call is still the current one. The answer
+comes from the journal, never from a cache. If the call is late, the entry "confirmed" renews its lease.
+
 A call of more than 5 seconds gets the entry "detached", since its function tells any replica that it goes on,
 and later how it has ended (`runtimes/*/wrapper/durable_calls`). Nobody makes it again beside itself, whatever
 becomes of its replica. A replica that ends adds the entry for functions that were built before; their runs go

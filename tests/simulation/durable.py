@@ -107,12 +107,14 @@ class World:
         self._clients, self._started, self._callbacks = Process(scheduler, "client"), 0, set()
         self._replicas, self.instances = [], []
         self._has_faults = True
+        self.reports_long_calls = self.random.random() < 0.6
+        """False for images with an older wrapper, whose calls depend on their replica's heartbeats."""
         # Each seed leaves some kinds of faults out, so that frequent faults do not hide the rare ones.
         self._rates = {
             "error": self.random.choice([0, 0.005, 0.03]),
             "pause": self.random.choice([0, 0.01, 0.03]),
             "kill": self.random.choice([0, 0.003, 0.01]),
-            "incident": self.random.choice([0, 0.003, 0.01]),
+            "incident": self.random.choice([0, 0.003, 0.02]),
         }
         self._resumed = set()
         """Threads that were paused, and that are more likely to be killed for that."""

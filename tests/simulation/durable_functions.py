@@ -88,7 +88,8 @@ class Handler:
         except DependencyUnavailable:
             self._invocation.has_ended = True
             return Outcome(is_unreached=True)
-        self._instance.spawn(self._report_long_call)
+        if self._world.reports_long_calls:
+            self._instance.spawn(self._report_long_call)
         with suppress(Refused, DependencyUnavailable, TimeoutError):
             self._output = self._replay()
         self._invocation.has_ended = True
