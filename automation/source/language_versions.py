@@ -134,7 +134,7 @@ def missing(today: datetime.date) -> Iterator[str]:
 
 def main() -> int:
     """Print the versions that end soon or are missing; return 1 if one has ended."""
-    today = datetime.datetime.now(datetime.UTC).date()
+    today = datetime.datetime.now(datetime.UTC).date()  # noqa: TID251 - a lint command, not the service
     sys.stdout.writelines(f"{line}\n" for line in (*ending(today), *missing(today)))
     return int(any(ending(today, datetime.timedelta())))
 
