@@ -128,14 +128,12 @@ class Parts:
         self.plans = PendingPlans(objects, self.stacks, clock, system)
         self.gates = ApprovalGates(settings.gates, self.plans)
         self.kept_code = KeptCode(self.store, settings)
-        self.open_runs = OpenRuns(objects)
-        self.runs = RunStore(objects, clock, self.system)
-        self.kept_calls = KeptCalls(
-            objects, self.pod_logs, self.runs, self.state, settings, clock, self.system
-        )
-        self.triggers = FunctionTriggers(self.services.trigger if settings.triggers else None, self.system)
+        self.open_runs = OpenRuns(objects, system)
+        self.runs = RunStore(objects, clock, system)
+        self.kept_calls = KeptCalls(objects, self.pod_logs, self.runs, self.state, settings, clock, system)
+        self.triggers = FunctionTriggers(self.services.trigger if settings.triggers else None, system)
         self.rollouts = RolloutObserver(self.services, self.triggers, self.functions.obstacle)
-        self.addresses = PublicAddresses(self.services)
+        self.addresses = PublicAddresses(self.services, system)
         self._turns: list[ScanCursor] = []
         self.observers: tuple[UpdateObserver, ...] = (
             BuildRecorder(self.archive, self.build_logs, clock, system),

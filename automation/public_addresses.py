@@ -2,14 +2,13 @@
 
 import datetime
 import logging
-import threading
-import time
 from collections.abc import Collection, Sequence
 from typing import Final, Protocol
 
 from automation.errors import DependencyUnavailable
 from automation.events.model import FunctionId
 from automation.functions.address_status import AddressProblem, Json, find_problem
+from state_storage.system import REAL, System
 
 CACHE_SECONDS: Final = 5.0
 """How long cert-manager's objects are reused. Clients that watch a function poll several times a second."""
@@ -30,11 +29,12 @@ class AddressReader(Protocol):
 class PublicAddresses:
     """Thread-safe. cert-manager's objects are read only while an address has no certificate."""
 
-    def __init__(self, cluster: AddressReader) -> None:
+    def __init__(self, cluster: AddressReader, system: System = REAL) -> None:
+        self._system = system
         self._cluster = cluster
         self._cache: dict[str, tuple[float, Sequence[Json]]] = {}
         """Expiry time and objects by kind."""
-        self._lock = threading.Lock()
+        self._lock = system.lock()
 
     def find_problems(
         self, functions: Collection[FunctionId], now: datetime.datetime
@@ -53,11 +53,11 @@ class PublicAddresses:
     def _list_cached(self, api_version: str, kind: str) -> Sequence[Json]:
         with self._lock:
             expires_at, objects = self._cache.get(kind, (0.0, ()))
-            if time.monotonic() >= expires_at:
+            if self._system.monotonic() >= expires_at:
                 try:
                     objects = self._cluster.list_objects(api_version, kind)
                 except DependencyUnavailable as error:  # the address is still reported, without the reason
                     _LOG.debug("cannot read cert-manager's objects", extra={"kl_error": error.message})
                     objects = ()
-                self._cache[kind] = time.monotonic() + CACHE_SECONDS, objects
+                self._cache[kind] = self._system.monotonic() + CACHE_SECONDS, objects
             return objects

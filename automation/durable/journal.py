@@ -5,6 +5,9 @@ refuses a second one. `automation/durable/run_state.py` adds them up, without I/
 "called" calls the function; if that replica falls silent, another one adds the next. So any replica goes on
 with any run, and a run that waits is only a key that names the moment.
 
+Before its handler starts, the function asks any replica whether the call is still the current one. The answer
+comes from the journal, never from a cache. If the call is late, the entry "confirmed" renews its lease.
+
 A call of more than 5 seconds gets the entry "detached", since its function tells any replica that it goes on,
 and later how it has ended (`runtimes/*/wrapper/durable_calls`). Nobody makes it again beside itself, whatever
 becomes of its replica. A replica that ends adds the entry for functions that were built before; their runs go
@@ -12,13 +15,9 @@ on when the call's time limit is over.
 """
 
 import json
-import secrets
-import threading
-import time
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Mapping
-from concurrent.futures import ThreadPoolExecutor
-from contextlib import contextmanager, suppress
+from contextlib import suppress
 from itertools import islice
 from typing import Any, Final, NamedTuple
 
@@ -29,6 +28,7 @@ from automation.events.model import FunctionId
 from automation.ports import Objects
 from components.naming import DURABLE_RUNS
 from components.settings.approval_rules import MAX_RUNS
+from state_storage.system import REAL, System, Thread
 
 # Journals of durable runs, in the bucket of functions' stacks.
 #
@@ -82,9 +82,9 @@ class Due(NamedTuple):
 class Journal:
     """Reads and writes journals. Thread-safe. Methods raise DependencyUnavailable."""
 
-    def __init__(self, objects: Objects) -> None:
+    def __init__(self, objects: Objects, system: System = REAL) -> None:
         self._objects = objects
-        self._threads = ThreadPoolExecutor(_THREADS, thread_name_prefix="journals")
+        self._threads = system.executor(_THREADS, "journals")
 
     def append(self, run: str, number: int, entry: Entry) -> bool:
         """Add an entry; return False if there is another one with its number."""
@@ -142,6 +142,12 @@ class Journal:
         for key in (*keys[:1], *keys[1:][-1:]):
             self._objects.delete(key)
 
+    def delete_remains(self, run: str) -> None:
+        """Delete what an interrupted `delete` has left, unless a run with this id has begun meanwhile."""
+        keys = list(self._objects.keys(f"{JOURNALS}{run}/"))
+        if _key(run, 0) not in keys:
+            list(self._threads.map(self._objects.delete, keys))
+
     def due(self, before: float, since: float = 0.0) -> Iterator[Due]:
         """Yield what is due before a moment, the oldest first.
 
@@ -197,7 +203,7 @@ class Journal:
         count = 1
         while True:
             keys = [_key(run, each) for each in range(number, number + count)]
-            for body in self._threads.map(self._objects.get, keys):
+            for body in (self._threads.map if count > 1 else map)(self._objects.get, keys):
                 if body is None:
                     return
                 yield Entry.loads(body)
@@ -244,7 +250,8 @@ class OpenRun(NamedTuple):
 class OpenRuns:
     """Thread-safe. Methods raise DependencyUnavailable."""
 
-    def __init__(self, objects: Objects) -> None:
+    def __init__(self, objects: Objects, system: System = REAL) -> None:
+        self._system = system
         self._objects = objects
         self._counts: dict[FunctionId, tuple[float, int]] = {}
 
@@ -296,9 +303,9 @@ class OpenRuns:
     def require_room(self, function: FunctionId) -> None:
         """Raise Saturated if a function has as many open runs as it may have."""
         at, count = self._counts.get(function, (0.0, 0))
-        if time.monotonic() - at > FRESH_SECONDS:
+        if self._system.monotonic() - at > FRESH_SECONDS:
             count = len(self.of(function))
-            self._counts[function] = time.monotonic(), count
+            self._counts[function] = self._system.monotonic(), count
         if count >= MOST:
             raise Saturated(f"{function} has {MOST} runs that have not ended, which is the limit")
 
@@ -341,35 +348,34 @@ class Replicas:
         self,
         journal: Journal,
         is_busy: Callable[[], bool],
-        now: Callable[[], float],
         callers: Callable[[], set[str]] = set,
+        system: System = REAL,
     ) -> None:
         self._journal = journal
         self._is_busy = is_busy
         self._callers = callers
-        self._now = now
-        self._process = secrets.token_hex(4)
+        self._system = system
+        self._process = system.uuid().hex[:8]
         """How all ids of this replica begin."""
         self._own = ""
         self._count = 0
         self._signed_at = -SILENT_SECONDS
-        self._signing = threading.Lock()
+        self._stable_since = 0.0
+        """Since when this replica has written its heartbeats without a gap."""
+        self._watching_until = 0.0
+        """Until when this replica writes heartbeats only to test the storage."""
+        self._signing = system.lock()
         self._known: dict[str, _Known] = {}
-        self._ended = threading.Event()
-        self._thread = threading.Thread(target=self._renew, name="replicas", daemon=True)
+        self._starting = system.lock()
+        self._ended = system.event()
+        self._thread: Thread | None = None
 
     def sign(self) -> str:
         """Return the id of this replica, which others know to live. Raises DependencyUnavailable."""
+        self._start_heartbeats()
         with self._signing:
-            if self._thread.ident is None:  # until now there was no sign to renew
-                self._thread.start()
             if self._was_silent():
-                silent, self._count = self._own, self._count + 1
-                self._own = f"{self._process}-{self._count}"
-                self._put_sign()
-                if silent and silent not in self._callers():
-                    with suppress(DependencyUnavailable):  # it only takes up room
-                        self._journal.delete_sign(silent)
+                self._rotate_id()
             return self._own
 
     def is_own(self, replica: str) -> bool:
@@ -380,50 +386,72 @@ class Replicas:
         """Return whether a replica looks after its runs. Raises DependencyUnavailable."""
         if not replica or self.is_own(replica):
             return bool(replica) and replica == self._own
-        known, now = self._known.get(replica), time.monotonic()
+        known, now = self._known.get(replica), self._system.monotonic()
         if known and now - known.read_at < RENEW_SECONDS:
             return known.lives
-        with self.excusing_silence():
-            told = self._journal.sign(replica)
+        is_stable = self.is_storage_stable()
+        told = self._journal.sign(replica)
         # Clocks of hosts may differ, so what counts is for how long nothing new was said.
-        since = known.since if known and known.told == told else now
-        lives = bool(told) and now - since < SILENT_SECONDS
+        since = known.since if known and known.told == told else self._system.monotonic()
+        lives = bool(told) and (now - since < SILENT_SECONDS or not is_stable)
         self._known[replica] = _Known(told, since, now, lives)
         if told and not lives:
             self._journal.delete_sign(replica)
         return lives
 
-    @contextmanager
-    def excusing_silence(self) -> Iterator[None]:
-        """Count the silence of others anew if the storage is away: they could not say that they live."""
-        try:
-            yield
-        except DependencyUnavailable:
-            self._known.clear()
-            raise
+    def is_storage_stable(self) -> bool:
+        """Return whether this replica's own heartbeats were written promptly for the last SILENT_SECONDS.
+
+        Otherwise the silence of others proves nothing: the storage may have delayed their writes too.
+        """
+        now = self._system.monotonic()
+        self._watching_until = now + 2 * SILENT_SECONDS
+        self._start_heartbeats()
+        return not self._has_gap() and now - self._stable_since >= SILENT_SECONDS
 
     def close(self) -> None:
         """Let others look after what this replica did. Raises DependencyUnavailable."""
         self._ended.set()
-        if self._thread.is_alive():
+        if self._thread:
             self._thread.join(RENEW_SECONDS)  # or it may say once more that this replica lives
         if self._own:
             self._journal.delete_sign(self._own)
 
+    def _start_heartbeats(self) -> None:
+        with self._starting:
+            self._thread = self._thread or self._system.spawn(self._renew, "replicas")
+
     def _renew(self) -> None:
         while not self._ended.wait(RENEW_SECONDS):
+            is_watching = self._system.monotonic() < self._watching_until
             with suppress(DependencyUnavailable), self._signing:
                 is_silent = self._was_silent()
-                if self._is_busy() and not is_silent:
+                if is_silent and is_watching:
+                    self._rotate_id()
+                elif not is_silent and (is_watching or self._is_busy()):
                     self._put_sign()
-                for replica in self._callers() - (set() if is_silent else {self._own}):
-                    self._journal.put_sign(replica, self._now())
+                for replica in sorted(self._callers() - (set() if is_silent else {self._own})):
+                    self._journal.put_sign(replica, self._system.time())
+
+    def _rotate_id(self) -> None:
+        silent, self._count = self._own, self._count + 1
+        self._own = f"{self._process}-{self._count}"
+        self._put_sign()
+        if silent and silent not in self._callers():
+            with suppress(DependencyUnavailable):  # it only takes up room
+                self._journal.delete_sign(silent)
+
+    def _has_gap(self) -> bool:
+        """Return whether a heartbeat of this replica has failed or is late."""
+        return self._system.monotonic() - self._signed_at > SILENT_SECONDS / 2
 
     def _was_silent(self) -> bool:
         """Return whether others may take this replica for gone before its next sign has arrived."""
-        return time.monotonic() - self._signed_at > SILENT_SECONDS - RENEW_SECONDS
+        return self._system.monotonic() - self._signed_at > SILENT_SECONDS - RENEW_SECONDS
 
     def _put_sign(self) -> None:
-        began = time.monotonic()
-        self._journal.put_sign(self._own, self._now())
+        began = self._system.monotonic()
+        self._journal.put_sign(self._own, self._system.time())
+        if self._has_gap():
+            self._stable_since = self._system.monotonic()
         self._signed_at = began
