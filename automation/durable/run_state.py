@@ -399,6 +399,8 @@ class Execution:
                 if self.is_running:
                     self._begin_call(data["call"], data["by"])
             case "confirmed":
+                if self.call and not self.call.by:  # detached before it started: its time limit begins now
+                    self._retry_at += self.now - self.renewed_at
                 self.renewed_at = self.now
             case "checkpoint":
                 return self._checkpoint(data["token"], data["updates"], data.get("targets", {}))

@@ -10,9 +10,10 @@ from tests.simulation.durable import simulate
 
 REGRESSIONS = {
     10: "a replica confirms a replaced call from its cache",
-    24: "a call that starts late does not renew its lease",
     53: "a storage incident counts as the silence of a replica",
+    73: "a due marker counts as present after its deletion failed",
     77: "a storage incident counts as the silence of a replica",
+    107: "a call that starts late does not renew its lease",
     111: "a storage incident counts as the silence of a replica",
     146: "a due marker is deleted while a write is in flight",
 }

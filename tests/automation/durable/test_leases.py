@@ -110,6 +110,17 @@ def test_a_call_that_starts_late_renews_its_lease(scheduler, first, second, run)
     assert len(second.tokens) == 1
 
 
+def test_a_call_that_was_detached_before_it_started_gets_its_whole_time_limit(scheduler, first, second, run):
+    first.call(first.runs.close)
+    second.start_rounds()
+    scheduler.run(500)
+    second.call(second.runs.state, run.arn, first.tokens[0], 0, 0)
+    scheduler.run(600)
+    assert not second.tokens
+    scheduler.run(60)
+    assert len(second.tokens) == 1
+
+
 def test_a_call_of_a_deleted_run_is_rejected(scheduler, bucket, first, run):
     first.pause(3600)
     bucket.objects.clear()
