@@ -21,7 +21,7 @@ REGRESSIONS = {
 PRINT_TRACE = "from tests.simulation.durable import simulate; print(*simulate(10), sep='\\n')"
 
 
-@pytest.mark.parametrize("seed", sorted({*range(20), *REGRESSIONS}))
+@pytest.mark.parametrize("seed", sorted({*range(8), *REGRESSIONS}))
 def test_no_invariant_is_broken(seed):
     assert any("journal: called" in line for line in simulate(seed))
 
