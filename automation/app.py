@@ -315,7 +315,7 @@ class Automation:
     async def try_broker(self) -> str:
         """Send the Broker an event that nobody takes; return why it does not take it, empty if it does."""
         try:
-            await self._readers.run(lambda: self.parts.broker.send(cloudevents.trial()))
+            await self._readers.run(lambda: self.parts.broker.send(cloudevents.trial(self.parts.system)))
         except (DependencyUnavailable, EventRefused) as error:
             return str(error)
         return ""

@@ -157,7 +157,7 @@ def _periodic_tasks(automation: Automation, parts: Parts) -> list[PeriodicTask]:
     if parts.topology:
         tasks.append(PeriodicTask(TOPOLOGY, TopologyRetries(parts.topology).round, TOPOLOGY_SECONDS))
     if settings.closed_url:
-        check = PolicyCheck(settings.closed_url, parts.turn(POLICIES), clock)
+        check = PolicyCheck(settings.closed_url, parts.turn(POLICIES), clock, parts.system)
         tasks.append(PeriodicTask(POLICIES, check.round, POLICY_SECONDS, check.pace))
     if settings.gates.rules:
         tasks.append(PeriodicTask("expiries", cleanup.expire, EXPIRY_SECONDS))

@@ -29,7 +29,7 @@ from automation.runs.list import MAX_LIMIT, Failures, Runs
 from automation.runs.record import DURABLE, JOB, RUNNING, SUCCEEDED, WAITING, Run
 from automation.threads import BoundedExecutor
 from components import naming
-from components.settings.delivery import EVENT_TYPES, RESPONSES
+from components.settings.delivery import EVENT_TYPES
 
 Json = Mapping[str, Any]
 _T = TypeVar("_T")
@@ -165,8 +165,8 @@ class Observations:
 
     async def find_unready_triggers(self) -> list[str]:
         """Return what is wrong with each of the platform's own Triggers that is missing or not ready."""
-        types = (*EVENT_TYPES, *(RESPONSES if self._parts.settings.delivery.scheduler_uri else ()))
-        names = [naming.FOREIGN_EVENTS_TRIGGER, *map(naming.event_trigger_name, types)]
+        # Triggers for responses are optional: the service can have a scheduler that its stack does not name.
+        names = [naming.FOREIGN_EVENTS_TRIGGER, *map(naming.event_trigger_name, EVENT_TYPES)]
         return await _or(self._readers.run(partial(self._parts.triggers.find_unready, names)), [])
 
     def close(self) -> None:

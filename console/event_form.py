@@ -18,8 +18,8 @@ _Schema = Mapping[str, Any]
 _ANY: Final = frozenset({"string", "integer", "number", "boolean", "array", "object", "null"})
 _NEEDED: Final = frozenset(
     {
-        *(".spec.source", ".spec.source.inline", ".spec.source.inline.dependencies", ".spec.runtime"),
-        *(".spec.runtime.language", ".spec.runtime.version", ".spec.runtime.handler"),
+        *(".spec", ".spec.source", ".spec.source.inline", ".spec.source.inline.dependencies"),
+        *(".spec.runtime", ".spec.runtime.language", ".spec.runtime.version", ".spec.runtime.handler"),
         *(".revision", ".percent", ".payload", ".force", ".reason", ".third_party_id"),
     }
 )

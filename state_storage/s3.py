@@ -187,7 +187,7 @@ class S3Backend:
         """Fall back to locks. Raises BackendError if the current write may not be protected by one."""
         if self._is_conditional:
             self._is_conditional = False
-            _LOG.warning("conditional writes do not work on %s: only locks protect its states", self.url)
+            _LOG.warning("conditional writes do not work on %s: functions' stacks use locks", self.url)
         if self._was_trusted:
             raise BackendError(
                 f"cannot write {self.url}/{key}: conditional writes have stopped working. Nothing was "

@@ -1,7 +1,6 @@
 """The platform's events as they are sent: as CloudEvents, as CDEvents, and what data they have."""
 
 import datetime
-import uuid
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from typing import Any, Final
@@ -12,6 +11,7 @@ from automation.events.model import PREFIX, FunctionId, Kind, OutboxEvent, encod
 from automation.events.types import NEWER
 from automation.functions.state import Build, BuildStatus, Deployment, FunctionState
 from monitor.failures import Reason
+from state_storage.system import REAL, System
 
 # Data of lifecycle events: fields of the platform contract, section 1.4.
 #
@@ -261,9 +261,9 @@ def message(outbox_event: OutboxEvent, function: FunctionId) -> Message:
     return Message(body=text_of(cloud_event(outbox_event, function)), content_type=STRUCTURED)
 
 
-def trial() -> Message:
+def trial(system: System = REAL) -> Message:
     """Return an event that nobody takes: it shows whether the Broker takes events."""
-    said = {"id": str(uuid.uuid4()), "type": f"{NEWER}trial", "source": "io.knative.lambda/builder"}
+    said = {"id": str(system.uuid()), "type": f"{NEWER}trial", "source": "io.knative.lambda/builder"}
     return structured(said)
 
 

@@ -179,7 +179,7 @@ def alerts(scope: Scope) -> Iterator[Alert]:
         when=f"max({scope.service('knative_lambda_state_storage_unsafe')}) > 0",
         lasts="0m",
         summary="Only locks keep replicas from overwriting each other's records of functions.",
-        command=scope.log("stacks need locks"),
+        command=scope.log("stacks use locks"),
     )
     # For metrics of others without which alerts would be silent for ever.
     cluster = {
