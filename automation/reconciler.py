@@ -33,6 +33,8 @@ class Reconciler:
         """Stacks that needed nothing, with their marks at that time."""
         self._behind: dict[str, str] = {}
         """Stacks that needed an update in the last round, with their versions."""
+        self._failed: set[str] = set()
+        """Stacks whose update has failed. They do not wait a round, so a lasting failure raises the alert."""
 
     def round(self, ended: Callable[[], bool] = lambda: False) -> int:
         """Return how many stacks were attended to. Raises DependencyUnavailable if they cannot be listed."""
@@ -61,11 +63,21 @@ class Reconciler:
             parts.outbox.found(stack.name, state, parts.clock())
         needs_update = snapshot.is_unfinished or self._differs(state, snapshot)
         is_testing = state is not None and state.trial is not None and state.trial.is_running
+        has_waited = self._behind.get(stack.name) == snapshot.version or stack.name in self._failed
+        self._failed.discard(stack.name)
         if not (needs_update or is_testing):
             return ""
-        if self._behind.get(stack.name) != snapshot.version:
-            return snapshot.version
-        if state and is_testing:
+        if has_waited:
+            self._failed.add(stack.name)
+            self._repair(stack, snapshot, state, needs_update=needs_update)
+            self._failed.discard(stack.name)
+        return snapshot.version
+
+    def _repair(
+        self, stack: Listed, snapshot: Snapshot, state: FunctionState | None, *, needs_update: bool
+    ) -> None:
+        parts = self._parts
+        if state and state.trial and state.trial.is_running:
             # The Job is created before it is recorded, and is deleted if the record takes minutes to follow.
             parts.jobs.create(trial_job(state, parts.settings))
         if state and needs_update:
@@ -73,7 +85,6 @@ class Reconciler:
         elif needs_update:
             message = "the objects of a first update that did not finish are deleted"
             parts.stacks.up(stack.name, Program(), expect=snapshot.version, message=message)
-        return snapshot.version
 
     def _differs(self, state: FunctionState | None, snapshot: Snapshot) -> bool:
         """Whether the stack lacks an object that the function needs, or has one too many."""

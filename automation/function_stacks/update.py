@@ -136,7 +136,7 @@ class Update:
             elif kind == UPDATING:
                 # A patch removes only the fields that the record has.
                 state.objects[name] = {**old, "inputs": with_fields_of(old["inputs"], sent["inputs"])}
-            elif name in declared:
+            elif kind in (CREATING, DELETING) and name in declared:  # Pulumi also has "reading" and others
                 self._complete_deletion(declared[name])
 
     def _complete_deletion(self, resource: Resource) -> None:
@@ -149,10 +149,8 @@ class Update:
         del state.pending[resource.name]
 
     def _watch(self, resources: Sequence[Json]) -> None:
-        until, known = (
-            self._system.time() + _LATE_SECONDS,
-            [one["resource"] for one in self._state.unconfirmed],
-        )
+        until = self._system.time() + _LATE_SECONDS
+        known = [one["resource"] for one in self._state.unconfirmed]
         added = [{"resource": one, "until": until} for one in resources if one not in known]
         self._state.unconfirmed = [*self._state.unconfirmed, *added]
 
@@ -195,10 +193,10 @@ class Update:
             try:
                 self._write_object(one)
             except ObjectRefused as error:
-                may_have_effect = error.is_unanswered or (
-                    one.step.op == "replace" and state.has_unrecorded_changes
-                )
-                for step, _ in steps[number + may_have_effect :]:
+                # A replacement that was rejected may have deleted the old object first.
+                may_be_half_done = one.step.op == "replace" and state.has_unrecorded_changes
+                first_without_effect = number + 1 if error.is_unanswered or may_be_half_done else number
+                for step, _ in steps[first_without_effect:]:
                     del state.pending[step.name]
                     state.pending |= {step.name: earlier[step.name]} if step.name in earlier else {}
                 raise

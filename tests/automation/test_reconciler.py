@@ -121,6 +121,20 @@ def test_a_canary_is_not_recorded_as_ready_if_its_service_is_gone(running):
     assert running.recorded.deployment.ready_at is None
 
 
+def test_a_recovery_that_fails_is_retried_and_logged_in_every_round(running, caplog):
+    running.cluster.refuse("delete", "Trigger")
+    with pytest.raises(DeployFailed):
+        running.do(running.delete())
+    reconciler = Reconciler(running.parts, running.automation.apply)
+    for _ in range(4):
+        reconciler.round()
+    reasons = [one.kl_error for one in caplog.records if one.message == "a function could not be reconciled"]
+    assert ["cannot delete Trigger" in reason for reason in reasons] == [True] * 3
+    running.cluster.refusals.clear()
+    reconciler.round()
+    assert running.cluster.kinds() == []
+
+
 def test_a_round_reads_only_stacks_that_have_changed(running):
     reconciler = Reconciler(running.parts, running.automation.apply)
     reconciler.round()
