@@ -18,7 +18,8 @@ from tests.simulation.invariants import Invariants
 from tests.simulation.replicas import BROKEN, FUNCTION, Platform
 from tests.simulation.scheduler import Scheduler
 
-BUSY_SECONDS = 150
+BUSY_SECONDS = (40, 80, 150)
+"""Durations of the part with events and faults."""
 SETTLE_SECONDS = 300
 """Time after the last fault in which the objects must match the record."""
 
@@ -74,8 +75,10 @@ class Run:
         platform, network = self.platform, self.platform.network
         network.kinds = self.random.sample(faults.KINDS, self.random.randint(1, 3))
         network.rate = self.random.choice((0.01, 0.03, 0.08))
-        platform.outside.spawn(self._send_events)
-        self._wait(BUSY_SECONDS)
+        busy_seconds = self.random.choice(BUSY_SECONDS)
+        platform.outside.spawn(lambda: self._send_events(busy_seconds))
+        self._wait(busy_seconds)
+        self._interrupt_last_event()
         network.kinds = ()
         while self._is_disturbed():
             self._wait(5)
@@ -86,6 +89,14 @@ class Run:
             return self.invariants.check_emitted()
         self._wait(ABANDONED_AFTER.total_seconds() + 60)
         return self.invariants.check_emitted()
+
+    def _interrupt_last_event(self):
+        """Later events finish what earlier ones left undone. So the last one is certain to meet a fault."""
+        network, outside = self.platform.network, self.platform.outside
+        network.kinds = (faults.KILL, faults.KILL, faults.FREEZE, faults.ERROR)
+        network.rate, network.countdown = 0.0, self.random.randrange(1, 8)
+        self._senders.append(outside.spawn(lambda: self._deliver(self._any_event(), patience=0)))
+        self._wait(5)
 
     def _is_disturbed(self):
         is_paused = any(one.process.paused_until > self.scheduler.now for one in self.platform.replicas)
@@ -129,9 +140,9 @@ class Run:
             is_first = False
             platform.outside.sleep(30)
 
-    def _send_events(self):
+    def _send_events(self, seconds):
         outside, random = self.platform.outside, self.random
-        until = self.scheduler.now + BUSY_SECONDS
+        until = self.scheduler.now + seconds
         while self.scheduler.now < until:
             for _ in range(random.choice((1, 1, 2, 3))):
                 self._senders.append(outside.spawn(self._send_one))

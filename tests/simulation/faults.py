@@ -1,7 +1,5 @@
 """Requests between simulated processes and their dependencies, and the faults that can hit them."""
 
-from collections import Counter
-
 KILL, PAUSE, FREEZE, ERROR, STALL = KINDS = ("kill", "pause", "freeze", "error", "stall")
 """A pause is about as long as a lease and a freeze much longer. A stall delays one request only."""
 
@@ -14,7 +12,8 @@ class Network:
     def __init__(self, scheduler):
         self.scheduler = scheduler
         self.kinds, self.rate = (), 0.0
-        self.injected = Counter()
+        self.countdown = None
+        """Number of chances for a fault at a write that pass before one is certain to hit."""
         self.after_write = lambda: None
         """Called after each request that may have changed something, to check invariants."""
         self.background = None
@@ -49,10 +48,12 @@ class Network:
 
     def _inject(self, process, name, is_write, error, unsent):
         random = self.scheduler.random
-        if not self.kinds or random.random() >= (self.rate if is_write else self.rate / 20):
+        is_certain = is_write and self.countdown == 0
+        if is_write and self.countdown is not None:
+            self.countdown = self.countdown - 1 if self.countdown else None
+        if not self.kinds or not (is_certain or random.random() < self.rate / (1 if is_write else 20)):
             return
         kind = random.choice(self.kinds)
-        self.injected[kind] += 1
         self.scheduler.log(f"fault at {name}: {kind}")
         if kind in (KILL, ERROR) and unsent and random.random() < 0.3 and not name.startswith("PUT"):
             self._deliver_late(name, unsent, random.choice((0.3, 30)) * random.random())
