@@ -162,6 +162,8 @@ def _apply(function: FunctionId, stimulus: InternalStimulus, parts: Parts, versi
     if record.is_behind and not commands and isinstance(stimulus, RolloutObserved):
         # The Service may have a revision that the record does not know, and no observation of that counts.
         state, commands = state_machine.decide(before, Reconcile(), now)
+    elif commands and isinstance(stimulus, RolloutObserved) and parts.rollouts.is_stale(function, stimulus):
+        return False
     state = approvals.after(before, approvals.with_approval(state, ""), now)
     state = _with_events(before, state, None, now, parts)
     _carried_out(commands, _Change(record, state, None, now, None), parts)
@@ -406,10 +408,7 @@ def _with_events(
 
 def _carried_out(commands: Sequence[Command], change: _Change, parts: Parts) -> Reply | None:
     """Carry out commands in order; return the reply if there is one."""
-    function, reply = change.state.function, None
-    # Listed before the deletion is recorded: after that, another replica may store the context of a new
-    # build.
-    contexts = _stored_contexts(function, parts) if RemoveContexts() in commands else []
+    reply = None
     for command in commands:
         if isinstance(command, SendReply):
             reply = with_url(command.reply, change.state, parts.settings)
@@ -426,26 +425,24 @@ def _carried_out(commands: Sequence[Command], change: _Change, parts: Parts) -> 
             elif command.key:
                 parts.store.remove_context(command.key)
             else:
-                _remove_contexts(contexts, function, parts)
+                _remove_contexts(change.record.state, parts)
     return reply
 
 
-def _stored_contexts(function: FunctionId, parts: Parts) -> list[str] | DependencyUnavailable:
-    """Return the keys of a function's build contexts, or the error: it must not hold up the deletion."""
-    folder = naming.context_folder(function.third_party_id, function.parser_id)
-    try:
-        return parts.store.keys(Source(bucket=parts.settings.context_bucket, key=folder))
-    except DependencyUnavailable as error:
-        return error
+def _remove_contexts(deleted: FunctionState, parts: Parts) -> None:
+    """Remove the build contexts that a function had when it was deleted.
 
-
-def _remove_contexts(keys: list[str] | DependencyUnavailable, function: FunctionId, parts: Parts) -> None:
-    """Remove a deleted function's build contexts, except one that a new build of the same code uses."""
-    if isinstance(keys, DependencyUnavailable):
-        raise keys
-    for key in keys:
+    Another replica may already have stored the context of the next build, so the others in the folder stay.
+    """
+    function = deleted.function
+    ids = function.third_party_id, function.parser_id
+    hashes = deleted.content_hashes | {str(one.fields.get("content_hash")) for one in deleted.handled}
+    known = {naming.context_key(*ids, one) for one in hashes}
+    known |= {deleted.build.context_key} if deleted.build else set()
+    folder = Source(bucket=parts.settings.context_bucket, key=naming.context_folder(*ids))
+    for key in sorted(known.intersection(parts.store.keys(folder))):
         build = parts.state(function).build
-        if build is None or build.context_key != key:
+        if build is None or build.context_key != key:  # else the same code is being built again
             parts.store.remove_context(key)
 
 

@@ -214,6 +214,14 @@ class RolloutObserver:
         service = self.services.service(function)
         return None if service is None else self.seen(service)
 
+    def is_stale(self, function: FunctionId, seen: RolloutObserved) -> bool:
+        """Whether the Service has changed since an observation. Raises DependencyUnavailable.
+
+        The number of the deployment cannot tell: an update that was never recorded may have had the same.
+        """
+        service = self.services.service(function) if seen.spec_version else None
+        return service is not None and _spec_version(service) != seen.spec_version
+
     def seen(self, service: Json) -> RolloutObserved | None:
         """Return the status by `observed`, corrected by the pods of a revision that is not ready."""
         seen = observed(service)
@@ -384,7 +392,12 @@ def observed(service: Json) -> RolloutObserved | None:
         failed_since=datetime.datetime.fromisoformat(since) if since else None,
         message=(made if failed else whole).get("message", ""),
         blocked=_find_blocked_route(service, conditions),
+        spec_version=_spec_version(service),
     )
+
+
+def _spec_version(service: Json) -> str:
+    return f"{service['metadata'].get('uid')}/{service['metadata'].get('generation')}"
 
 
 def _find_blocked_route(service: Json, conditions: Mapping[str, Json]) -> BlockedRoute | None:

@@ -728,6 +728,8 @@ class RolloutObserved:
     """Message from Knative about a revision that is not ready."""
     at: datetime.datetime | None = None
     """Time of the observation, which a busy replica may process minutes later; None: now."""
+    spec_version: str = field(default="", compare=False)
+    """The Service's uid and generation; empty: not known."""
     calls: int = 0
     """Counted calls of the revision."""
     failed_calls: int = 0
@@ -809,7 +811,7 @@ class RemoveContexts:
     """Remove all build contexts of the function, or one of them."""
 
     key: str = ""
-    """Key of the one context to remove; empty: all."""
+    """Key of the one context to remove; empty: all that the function's record knows."""
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -121,6 +121,20 @@ def test_a_canary_is_not_recorded_as_ready_if_its_service_is_gone(running):
     assert running.recorded.deployment.ready_at is None
 
 
+def test_the_status_of_an_unrecorded_revision_is_not_taken_for_a_later_one_with_its_number(running):
+    running.specify(image=OTHER_IMAGE)
+    running.services.service = lambda function: {"metadata": {"uid": "1", "generation": 3}}
+    for generation, is_recorded in ((2, False), (3, True)):
+        seen = RolloutObserved(number=2, ready=True, revision="lambda-00003", spec_version=f"1/{generation}")
+        assert running.automation.apply(running.function, seen) is is_recorded
+
+
+def test_a_deletion_keeps_a_context_that_another_replica_is_about_to_record(running):
+    running.store.objects[running.settings.context_bucket, key := "build-context/p1/tp1/next.tar.gz"] = b""
+    running.do(running.delete())
+    assert running.contexts() == [key]
+
+
 def test_a_recovery_that_fails_is_retried_and_logged_in_every_round(running, caplog):
     running.cluster.refuse("delete", "Trigger")
     with pytest.raises(DeployFailed):
