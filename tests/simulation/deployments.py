@@ -186,7 +186,8 @@ class Run:
 
         def handle():
             responses.append(response := replica.handle(event))
-            if type(response) is StackBusy:
+            # With a cause, the replica is waiting for one of its own threads, and others can take the event.
+            if type(response) is StackBusy and response.__cause__ is None:
                 self.invariants.check_conflict(began_at)
             elif (
                 isinstance(response, Exception)
