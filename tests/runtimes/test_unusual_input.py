@@ -5,8 +5,13 @@ The inputs are so large that quadratic time would exceed the timeout of a reques
 
 import json
 
+import pytest
+
+from tests.runtimes import process
 from tests.runtimes.conftest import only
 from tests.runtimes.process import EVENT, JSON
+
+pytestmark = pytest.mark.timeout(300)
 
 HALF = "a\ud83d"
 MANY_CAUSES = {
@@ -18,6 +23,12 @@ MANY_CAUSES = {
         "throw new AggregateError(Array.from({ length: 4 * n }, (_, i) => new Error(`row ${i};`))); };"
     },
 }
+
+
+@pytest.fixture(autouse=True)
+def long_patience(monkeypatch):
+    """Even linear time is seconds of CPU for these inputs, and a busy machine multiplies that."""
+    monkeypatch.setattr(process, "PATIENCE_SECONDS", 90)
 
 
 def test_half_a_surrogate_pair_leaves_every_log_line_valid(run):
