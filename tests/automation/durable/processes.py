@@ -104,9 +104,10 @@ class Processes:
         self.gate.ports["store"] = urllib3.util.parse_url(storage).port
         self.storage = self.gate.url
         """URL of the object store."""
-        # Whatever is sent may be sent again.
+        # Every request is idempotent. uvicorn responds with 500 to a request that its shutdown cancels, and
+        # AWS's clients retry that status too.
         retries = urllib3.Retry(
-            60, backoff_factor=0.1, backoff_max=2, status_forcelist=[503], allowed_methods=None
+            60, backoff_factor=0.1, backoff_max=2, status_forcelist=[500, 503], allowed_methods=None
         )
         self._http = urllib3.PoolManager(retries=retries, timeout=10)
         self.start_function()
