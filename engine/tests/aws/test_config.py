@@ -9,6 +9,7 @@ import pytest
 
 from engine.aws import AwsProviders
 from engine.aws.config import settings_of
+from engine.aws.provider import CREATION_TAG
 from engine.tests.aws.cloud import REGION, Cloud, Resource
 from engine.values.model import Secret
 
@@ -118,4 +119,5 @@ def test_default_tags_are_on_every_resource_and_a_change_of_them_is_an_update(cl
     assert changed.changes["update"] == 1
     assert cloud.state("it")["outputs"]["tagsAll"] == {"own": "1", "stage": "prd"}
     tags = cloud.call("iam", "list_user_tags", UserName="it")["Tags"]
-    assert {tag["Key"]: tag["Value"] for tag in tags} == {"own": "1", "stage": "prd"}
+    declared = {tag["Key"]: tag["Value"] for tag in tags if tag["Key"] != CREATION_TAG}
+    assert declared == {"own": "1", "stage": "prd"}
