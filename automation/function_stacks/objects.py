@@ -157,6 +157,8 @@ _CHANGE_ATTEMPTS: Final = 8
 """Attempts to change an object whose controller keeps writing its status."""
 UPDATE_ID: Final = "build.notifi.network/update-id"
 """Annotation with the id of the update that has created or last changed an object."""
+_ENGINE_ID: Final = "engine.notifi.network/creation-id"
+"""Annotation with the id of a creation by `engine`."""
 _PENDING_ID: Final = "__updateId"
 """Output of a pending resource with the same id."""
 
@@ -194,8 +196,7 @@ def is_written_by(live: Json, pending: Json) -> bool:
     if update_id := (pending.get("outputs") or {}).get(_PENDING_ID):
         return bool((live["metadata"].get("annotations") or {}).get(UPDATE_ID) == update_id)
     if creation_id := pending["inputs"].get("__creationId"):  # recorded by `engine`
-        managers = (entry.get("manager") for entry in live["metadata"].get("managedFields") or ())
-        return f"{_MANAGER}-create-{creation_id}" in managers
+        return bool((live["metadata"].get("annotations") or {}).get(_ENGINE_ID) == creation_id)
     return _is_made_from(live["metadata"], pending["inputs"]["metadata"])  # recorded by an earlier release
 
 

@@ -12,7 +12,7 @@ from typing import Any
 
 from engine.deployment.construct import Constructed, Register
 from engine.deployment.resource_options import Goal
-from engine.kubernetes.objects import recorded_state
+from engine.kubernetes.objects import creation_id, recorded_state
 from engine.kubernetes.objects.addressing import Addressing, Identity
 from engine.kubernetes.objects.annotations import FOREGROUND, annotations_of, is_true, propagation_policy
 from engine.kubernetes.objects.check import checked
@@ -161,15 +161,14 @@ class KubernetesProvider:
         identity = Identity.of(type_of(urn), inputs)
         if preview:
             return CreateResult(id="", outputs=self._previewed_create(identity, inputs))
-        creation_id, inputs = inputs.get(CREATION_ID), without_creation_id(inputs)
-        document = recorded_state.document_of(inputs)
+        document, inputs = _split_creation_id(inputs)
         if self._renderer:
             return CreateResult(id=recorded_id(document), outputs=self._render(document, inputs, {}))
         deadline = time.monotonic() + timeout_seconds(document, timeout)
         target = self._addressing.target(identity, document, deadline)
         manager = create.manager_of(urn, identity, document, None)
         try:
-            live = create.create(target, document, identity, self._settings, manager, deadline, creation_id)
+            live = create.create(target, document, identity, self._settings, manager, deadline)
         except (ApiError, Unreachable) as error:
             if isinstance(error, Unreachable) or error.code >= 500:
                 raise OutcomeUnknown(explanation(error, "create", target)) from error
@@ -180,19 +179,18 @@ class KubernetesProvider:
         return CreateResult(id=target.id, outputs=outputs)
 
     def can_mark(self, *, urn: str, inputs: Properties) -> bool:
-        """Return whether a create is a POST. Patches, upserts and rendered files are not."""
-        return not (self._renderer or self._settings.upsert or Identity.of(type_of(urn), inputs).patch)
+        """Return whether a create makes an object in the cluster. Patches and rendered files do not."""
+        return not (self._renderer or Identity.of(type_of(urn), inputs).patch)
 
     def find_created(self, *, urn: str, inputs: Properties) -> CreateResult | None:
         """Return the object that has the creation id of these inputs. Patches create no objects."""
-        creation_id, inputs = inputs.get(CREATION_ID), without_creation_id(inputs)
-        document = recorded_state.document_of(inputs)
+        document, inputs = _split_creation_id(inputs)
         identity = Identity.of(type_of(urn), document)
         if identity.patch or self._renderer:
             return None
         target = self._addressing.existing(identity, recorded_id(document))
         try:
-            live = target and create.find_created(target, document, creation_id)
+            live = target and create.find_created(target, document)
         except (ApiError, Unreachable) as error:
             raise explained(error, "read", recorded_id(document)) from error
         if not target or not live:
@@ -424,3 +422,9 @@ class KubernetesProvider:
         hooks = [key for key in annotations_of(news) if key.startswith(HELM_HOOK)]
         if hooks and self._settings.helm_hook_warnings:
             logger.warning("%s: Helm hooks are not run (%s)", urn, ", ".join(hooks))
+
+
+def _split_creation_id(inputs: Properties) -> tuple[Json, Properties]:
+    """Return the document of a create, which has the creation id, and the inputs to record, which do not."""
+    recorded = without_creation_id(inputs)
+    return creation_id.add(recorded_state.document_of(recorded), inputs.get(CREATION_ID)), recorded

@@ -14,6 +14,7 @@ import pytest
 from components.kubernetes_objects import kubernetes_object
 from engine import Engine, FileBackend, StackRef, UpdateFailed
 from engine.kubernetes import KubernetesProvider, KubernetesProviders
+from engine.kubernetes.objects.creation_id import ANNOTATION
 from kubernetes_client.rest import ApiError, Client
 from tests.cluster.server import Server
 from tests.contract.conftest import needs_cli
@@ -160,19 +161,26 @@ def test_an_interrupted_replacement_does_not_delete_a_protected_object(site):
     assert "state unprotect" in str(site.events)
 
 
-def test_the_creation_id_causes_no_change_and_no_conflict(site):
+def test_the_creation_id_is_never_recorded_and_causes_no_change(site):
     site.up()
+    assert ANNOTATION in site.objects()[""]["annotations"]
 
     assert set(site.engine.refresh(OURS).changes) == set(site.preview()) == {"same"}
+    assert site.objects()[""]["annotations"][ANNOTATION] not in json.dumps(site.engine.export(OURS))
 
-    site.up(labels={"b": "2"})
-    assert site.objects()[""]["labels"] == {"b": "2"}
+    site.up(labels={"a": "2"})
+    assert site.objects()[""]["annotations"][ANNOTATION] not in json.dumps(site.engine.export(OURS))
+    assert set(site.engine.refresh(OURS).changes) == set(site.preview(labels={"a": "2"})) == {"same"}
 
 
-def test_a_server_preview_does_not_conflict_with_the_manager_of_the_create(site, tmp_path):
+def test_the_creation_id_does_not_make_an_update_remove_annotations_without_an_owner(site):
     site.up()
+    path = f"{PATH}/{site.name}"
+    # Like an annotation that an admission webhook adds, this one has no field manager.
+    entries = site.objects()[""]["managedFields"]
+    site.server.merge(path, {"metadata": {"annotations": {"webhook": "added"}}})
+    site.server.merge(path, {"metadata": {"managedFields": entries}})
 
-    with contextlib.closing(KubernetesProviders(server_previews=True)) as providers:
-        site.engine = Engine(FileBackend(tmp_path), {"kubernetes": providers})
+    site.up(labels={"a": "2"})
 
-        assert site.preview(labels={"a": "2"}) == {"same": 1, "update": 1}
+    assert site.objects()[""]["annotations"]["webhook"] == "added"

@@ -4,6 +4,7 @@ import secrets
 from collections.abc import Callable
 from typing import Any
 
+from engine.kubernetes.objects import creation_id
 from engine.kubernetes.objects.check import marked
 from engine.kubernetes.objects.diff import SERVER_METADATA, prune
 from engine.kubernetes.objects.normalization import integral, schema_dashed, schema_underscored
@@ -40,7 +41,7 @@ def document_of(inputs: Properties) -> Json:
 
 def outputs_of(live: Json, inputs: Properties, *, manager: str, initial_api_version: str) -> Properties:
     """Return the outputs to record for a live object and its inputs, with secrets marked."""
-    outputs: Properties = marked(live, inputs)
+    outputs: Properties = marked(creation_id.remove(live), inputs)
     kept = inputs
     if live.get("kind") == "Secret" and live.get("apiVersion") == "v1":
         outputs = {key: _secret(value) if key in _SECRET_KEYS else value for key, value in outputs.items()}
@@ -62,6 +63,7 @@ def read(
 
     `inputs` and `outputs` are the recorded ones, empty for an import.
     """
+    live = creation_id.remove(live)
     if outputs.get(INPUTS):
         found = refreshed_inputs(live, inputs or outputs[INPUTS])
     else:

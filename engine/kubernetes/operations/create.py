@@ -3,15 +3,13 @@
 import time
 from typing import Any
 
-from engine.kubernetes.objects import recorded_state
+from engine.kubernetes.objects import creation_id, recorded_state
 from engine.kubernetes.objects.addressing import KIND_PAUSES, Identity
-from engine.kubernetes.objects.annotations import annotations_of
 from engine.kubernetes.objects.cluster import Target
-from engine.kubernetes.objects.diff import AUTONAMED
 from engine.kubernetes.objects.provider_config import Settings
 from engine.kubernetes.operations import apply, patches
 from engine.kubernetes.operations.delete import wait_until_gone
-from engine.kubernetes.operations.field_ownership import creation_manager, has_creation_id
+from engine.kubernetes.operations.field_ownership import CREATE_MANAGER
 from engine.provider import OwnerUnknown
 from kubernetes_client.rest import AlreadyExists, NotFound
 
@@ -26,13 +24,7 @@ def manager_of(urn: str, identity: Identity, document: Json, recorded: str | Non
 
 
 def create(
-    target: Target,
-    document: Json,
-    identity: Identity,
-    settings: Settings,
-    manager: str,
-    deadline: float,
-    creation_id: str | None = None,
+    target: Target, document: Json, identity: Identity, settings: Settings, manager: str, deadline: float
 ) -> Json:
     """Create the object, or apply the patch, and return the object.
 
@@ -47,12 +39,10 @@ def create(
         try:
             if settings.upsert:
                 return target.cluster.client.patch(target.path, document, "apply", fieldManager=manager)
-            return target.cluster.client.create(
-                target.collection, document, fieldManager=creation_manager(creation_id)
-            )
+            return target.cluster.client.create(target.collection, document, fieldManager=CREATE_MANAGER)
         except AlreadyExists:
             existing = _get(target)
-            if existing is not None and has_creation_id(existing["metadata"], creation_id):
+            if existing is not None and _has_same_id(existing, document):
                 return existing  # made by an earlier attempt of this call, whose response was lost
             if pause is None or not _name_becomes_free(target, existing, deadline):
                 raise
@@ -64,20 +54,19 @@ def create(
     raise AssertionError("unreachable")
 
 
-def find_created(target: Target, document: Json, creation_id: str | None) -> Json | None:
+def find_created(target: Target, document: Json) -> Json | None:
     """Return the object that the create of this document made; None if it made none.
 
-    Raises OwnerUnknown if an object with a given name exists, and either side has no id. Earlier releases and
-    Pulumi's CLI record none, and the server stores no field manager for an object that has only a name.
+    Earlier releases and Pulumi's CLI record no creation id. Their creates raise OwnerUnknown if the object
+    exists, unless its name was generated.
     """
     live = _get(target)
     if live is None or "deletionTimestamp" in live["metadata"]:
         return None
-    # The random suffix of a generated name identifies the create as well as an id does.
-    if has_creation_id(live["metadata"], creation_id) or annotations_of(document).get(AUTONAMED) == "true":
+    if creation_id.read(document):
+        return live if _has_same_id(live, document) else None
+    if creation_id.has_generated_name(document):
         return live
-    if creation_id and live["metadata"].get("managedFields"):
-        return None
     raise OwnerUnknown(target.id)
 
 
@@ -86,6 +75,11 @@ def _get(target: Target) -> Json | None:
         return target.get()
     except NotFound:
         return None
+
+
+def _has_same_id(live: Json, document: Json) -> bool:
+    wanted = creation_id.read(document)
+    return wanted is not None and creation_id.read(live) == wanted
 
 
 def _name_becomes_free(target: Target, existing: Json | None, deadline: float) -> bool:

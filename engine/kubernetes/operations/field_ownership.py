@@ -9,12 +9,13 @@ unchanged.
 import itertools
 from typing import Any
 
+from engine.kubernetes.objects import creation_id
 from engine.values.paths import Path
 
 Json = dict[str, Any]
 
 CREATE_MANAGER = "pulumi-kubernetes"
-"""The field manager of creates, or its prefix if the create has an id."""
+"""The field manager of creates for all resources."""
 
 _UPDATE_MANAGERS = ("kubectl", "before-first-apply", CREATE_MANAGER, "pulumi-resource-kubernetes")
 _APPLY_MANAGERS = ("kubectl",)
@@ -35,13 +36,20 @@ def transfer_by_index(metadata: Json, manager: str, previous: str | None = None)
         return []
     index, entry = moving[0], entries[moving[0]]
     place = f"/metadata/managedFields/{index}"
-    return [
+    patch = [
         {"op": "test", "path": "/metadata/uid", "value": metadata.get("uid")},
         {"op": "test", "path": f"{place}/manager", "value": entry["manager"]},
         {"op": "test", "path": f"{place}/operation", "value": entry["operation"]},
         {"op": "replace", "path": f"{place}/manager", "value": manager},
         {"op": "replace", "path": f"{place}/operation", "value": "Apply"},
     ]
+    fields = entry.get("fieldsV1") or {}
+    if (kept := _release_creation_id(fields)) != fields:
+        patch += [
+            {"op": "test", "path": f"{place}/fieldsV1", "value": fields},
+            {"op": "replace", "path": f"{place}/fieldsV1", "value": kept},
+        ]
+    return patch
 
 
 def transfer_whole(metadata: Json, manager: str, previous: str | None = None) -> list[Json] | None:
@@ -56,7 +64,7 @@ def transfer_whole(metadata: Json, manager: str, previous: str | None = None) ->
     ours = [entry for entry in entries if _is_ours(entry, manager)]
     fields: Json = {}
     for entry in ours + moving:
-        fields = _union(fields, entry.get("fieldsV1") or {})
+        fields = _union(fields, _release_creation_id(entry.get("fieldsV1") or {}))
     joined = {**(ours or moving)[0], "manager": manager, "operation": "Apply", "fieldsV1": fields}
     rest = [entry for entry in entries if entry not in moving and entry not in ours]
     return [
@@ -99,19 +107,24 @@ def owned_by(metadata: Json, path: Path, manager: str) -> tuple[bool, bool]:
     return ours, others
 
 
-def creation_manager(creation_id: str | None) -> str:
-    """Return the field manager of a create, by which the server stores the id with the object.
+def _release_creation_id(fields: Json) -> Json:
+    """Return the owned fields as they would be if the create had not written a creation id.
 
-    An annotation would not do: the first apply without it can also remove annotations that admission
-    webhooks added.
+    Otherwise the manager of an object that declares no annotations would own the whole map. Its first apply
+    would then remove the annotations that admission webhooks have added.
     """
-    return f"{CREATE_MANAGER}-create-{creation_id}" if creation_id else CREATE_MANAGER
+    key = f"f:{creation_id.ANNOTATION}"
+    annotations = fields.get("f:metadata", {}).get("f:annotations", {})
+    if key not in annotations:
+        return fields
+    metadata = _without(fields["f:metadata"], "f:annotations")
+    if annotations.keys() - {key, "."}:
+        metadata["f:annotations"] = _without(annotations, key)
+    return {**fields, "f:metadata": metadata} if metadata else _without(fields, "f:metadata")
 
 
-def has_creation_id(metadata: Json, creation_id: str | None) -> bool:
-    """Return whether the create with this id made the object."""
-    managers = (entry.get("manager") for entry in metadata.get("managedFields") or [])
-    return bool(creation_id) and creation_manager(creation_id) in managers
+def _without(fields: Json, key: str) -> Json:
+    return {name: below for name, below in fields.items() if name != key}
 
 
 def _declared(fields: Json, document: Json) -> Json:

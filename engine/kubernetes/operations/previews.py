@@ -71,8 +71,7 @@ def update(
 def _is_fresh(live: Json) -> bool:
     """Return whether the manager of creates still owns fields."""
     entries = (live.get("metadata") or {}).get("managedFields") or []
-    updaters = (str(entry.get("manager")) for entry in entries if entry.get("operation") == "Update")
-    return any(name.startswith(CREATE_MANAGER) for name in updaters)
+    return any(entry.get("manager") == CREATE_MANAGER for entry in entries)
 
 
 def _takes_no_dry_run(error: ApiError | Unreachable) -> bool:

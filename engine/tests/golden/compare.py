@@ -50,10 +50,7 @@ def comparable(entry: Json) -> Json:
     manager = outputs.pop("__fieldManager")
     outputs.pop("status", None)
     kept["managed"] = sorted(
-        (
-            item["operation"],
-            "its own" if item["manager"] == manager else item["manager"].partition("-create-")[0],
-        )
+        (item["operation"], "its own" if item["manager"] == manager else item["manager"])
         for item in outputs["metadata"].get("managedFields", [])
         if item["manager"].startswith("pulumi")
     )

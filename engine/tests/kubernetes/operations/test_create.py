@@ -5,6 +5,7 @@ import queue
 import pytest
 
 from engine.kubernetes import KubernetesProviders
+from engine.kubernetes.objects.creation_id import ANNOTATION
 from engine.provider import CREATION_ID, OutcomeUnknown, OwnerUnknown, ProviderError
 from engine.tests.kubernetes.settings_map import ENTRY, PATH, URN, inputs, live, outputs, update
 from engine.values.model import UNKNOWN, Secret
@@ -130,23 +131,18 @@ MARKED = {**inputs(a="1"), CREATION_ID: "c1"}
 
 
 def marked(creation_id):
-    return Answer(200, live(inputs(a="1"), {**ENTRY, "manager": f"pulumi-kubernetes-create-{creation_id}"}))
+    return Answer(200, live(inputs(a="1"), ENTRY, annotations={ANNOTATION: creation_id}))
 
 
-def test_the_creation_id_is_sent_only_as_the_field_manager(provider, server):
+def test_the_creation_id_is_sent_but_not_recorded(provider, server):
     server.answers = [marked("c1")]
 
     result = provider.create(urn=URN, inputs=MARKED)
 
-    assert server.requests[0].query == {"fieldManager": "pulumi-kubernetes-create-c1"}
-    assert server.requests[0].body == result.outputs["__inputs"] == inputs(a="1")
-
-
-def test_the_owner_of_an_object_without_field_managers_is_unknown(provider, server):
-    server.answers = [Answer(200, live(inputs()))]
-
-    with pytest.raises(OwnerUnknown):
-        provider.find_created(urn=URN, inputs={**inputs(), CREATION_ID: "c1"})
+    assert server.requests[0].body["metadata"]["annotations"] == {ANNOTATION: "c1"}
+    assert CREATION_ID not in server.requests[0].body
+    assert result.outputs["__inputs"] == inputs(a="1")
+    assert "annotations" not in result.outputs["metadata"]
 
 
 def test_a_repeated_create_accepts_the_object_of_its_first_attempt(provider, server):
