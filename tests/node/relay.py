@@ -80,13 +80,17 @@ def ready_triggers(server: Server, namespace: str) -> Iterator[None]:
     path, ended = f"/apis/eventing.knative.dev/v1/namespaces/{namespace}/triggers", threading.Event()
     status = {"conditions": [{"type": "Ready", "status": "True"}]}
 
+    def mark_ready() -> None:
+        for each in server.call(path)["items"]:
+            if not each.get("status"):
+                server.merge(f"{path}/{each['metadata']['name']}/status", {"status": status})
+
     def play() -> None:
         while not ended.wait(1):
             with suppress(Refused, OSError):  # what was deleted meanwhile
-                for each in server.call(path)["items"]:
-                    if not each.get("status"):
-                        server.merge(f"{path}/{each['metadata']['name']}/status", {"status": status})
+                mark_ready()
 
+    mark_ready()  # the service rejects events while the platform's own Triggers are not ready
     thread = threading.Thread(target=play)
     thread.start()
     try:
