@@ -113,7 +113,7 @@ class Observations:
             _or(self._runs.failures(), {}), _or(self._durable.asking(), {})
         )
         listed = {FunctionId(one["third_party_id"], one["parser_id"]): one for one in page.functions}
-        told = {name: {**one, **_counted(failures.get(name), ())} for name, one in listed.items()}
+        rows = {name: {**one, **_counted(failures.get(name), ())} for name, one in listed.items()}
         ready = [name for name, one in listed.items() if one["phase"] == Phase.READY]
         with contextlib.suppress(PlatformError, TimeoutError):
             survey = self._readers.run(partial(self._parts.triggers.survey, ready, LOOKED_AT))
@@ -126,15 +126,15 @@ class Observations:
                     own = failures.get(name)
                     failed = await _or(self._runs.failed(own), ())
                     status = await self._judged(found, failed, own, asking.get(name, ()), name in doubted)
-                    told[name] |= {"status": status.as_json(), **_counted(own, failed)}
+                    rows[name] |= {"status": status.as_json(), **_counted(own, failed)}
 
         odd = [name for name in listed if name in failures or name in asking or name in doubted]
         odd += [name for name, one in listed.items() if one["phase"] in _UNDER_WAY]
         await asyncio.gather(*map(look, islice(dict.fromkeys(odd), LOOKED_AT)))
         for name, problem in (await self._find_address_problems(listed)).items():
             if problem:
-                told[name]["status"] = add_address_problem(told[name]["status"], str(name), problem.as_json())
-        return replace(page, functions=tuple(told.values()))
+                rows[name]["status"] = add_address_problem(rows[name]["status"], str(name), problem.as_json())
+        return replace(page, functions=tuple(rows.values()))
 
     async def _find_address_problems(
         self, summaries: Mapping[FunctionId, Json]

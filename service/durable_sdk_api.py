@@ -110,13 +110,13 @@ def endpoints(
         payload = raw.decode("utf-8", "replace") or "{}"
         function, sender = request.path_params["function"], request.state.holder.sender
         run = await runs().invoke(function, payload, name, sender=sender, waits=waits)
-        told = {"X-Amz-Durable-Execution-Arn": run.arn, "X-Amz-Executed-Version": "$LATEST"}
+        run_headers = {"X-Amz-Durable-Execution-Arn": run.arn, "X-Amz-Executed-Version": "$LATEST"}
         if not waits:
-            return Response(status_code=202, headers=told)
+            return Response(status_code=202, headers=run_headers)
         if (error := _invoke_error(run)) is not None:
             # Not a 5xx status: AWS's clients would retry it, and so start a second run.
-            return JSONResponse(error, headers={**told, "X-Amz-Function-Error": "Unhandled"})
-        return Response(run.result or "null", headers=told, media_type="application/json")
+            return JSONResponse(error, headers={**run_headers, "X-Amz-Function-Error": "Unhandled"})
+        return Response(run.result or "null", headers=run_headers, media_type="application/json")
 
     def answers(outcome: str) -> Do:
         async def answer(request: Request, raw: bytes) -> Response:

@@ -154,12 +154,12 @@ class CloudEventHandler:
         if isinstance(incoming.event, InvalidEvent):
             raise incoming.event
         event, meta = incoming.event, incoming.event.meta
-        told = {
+        overrides = {
             name: getattr(context, name)
             for name in ("traceparent", "batch", "position", "is_nested", "message_id")
         }
-        if any(getattr(meta, name) != value for name, value in told.items()):
-            meta = replace(meta, **told)
+        if any(getattr(meta, name) != value for name, value in overrides.items()):
+            meta = replace(meta, **overrides)
             event = replace(event, meta=meta)
         event = admitted(event, context.sender, again=again)
         context.describe(event)

@@ -407,12 +407,12 @@ def end_of(job: Json, pod: Json | None, answer: Json | None) -> End:
     at = datetime.datetime.fromisoformat(found["lastTransitionTime"])
     if answer:
         body = untrusted_json.loads_or_text(answer["body"])
-        told = body if isinstance(body, dict) else {}
+        fields = body if isinstance(body, dict) else {}
         if answer["status"] < FAILS:
-            result = told.get("result", body)
+            result = fields.get("result", body)
             is_wrapped = isinstance(result, dict) and "body" in result
             return End(at, "", result=json.dumps(result["body"] if is_wrapped else result))
-        error = told["error"] if isinstance(told.get("error"), dict) else {}
+        error = fields["error"] if isinstance(fields.get("error"), dict) else {}
         message = str(error.get("message") or f"the function answered {answer['status']}")
         # The runtime does not know that it runs in a Job, whose limit is another.
         message = message.replace("(spec.timeoutSeconds)", "(spec.jobs.timeoutSeconds)")

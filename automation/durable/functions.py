@@ -372,12 +372,12 @@ def _outcome(answered: FunctionResponse, *, durable: bool) -> Outcome:
     if (answered.status in _LATER and "ce-type" not in answered.headers) or answered.status in (429, 503):
         return Outcome(is_unreached=True)
     try:
-        told = json.loads(answered.body)
+        response = json.loads(answered.body)
     except (ValueError, RecursionError):
-        told = {}
-    if not isinstance(told, dict):
-        told = {"result": told}
-    error = told.get("error")
+        response = {}
+    if not isinstance(response, dict):
+        response = {"result": response}
+    error = response.get("error")
     if answered.status >= 300 or error:
         error = error if isinstance(error, dict) else {"message": error}
         problem = {
@@ -385,7 +385,7 @@ def _outcome(answered: FunctionResponse, *, durable: bool) -> Outcome:
             "ErrorMessage": str(error.get("message") or f"the function answered {answered.status}"),
         }
         return Outcome(error=problem) if durable else Outcome({"Status": FAILED, "Error": problem})
-    result = told.get("result", told)
+    result = response.get("result", response)
     output = result["body"] if isinstance(result, dict) and "body" in result else result
     return Outcome(output if durable else {"Status": SUCCEEDED, "Result": json.dumps(output)})
 

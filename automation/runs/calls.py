@@ -157,8 +157,8 @@ class PodCalls:
             with contextlib.suppress(ValueError, KeyError, TypeError, zlib.error):
                 text = zlib.decompressobj().decompress(base64.b64decode(packed), max(1, left))
                 left -= len(text)
-                told = untrusted_json.loads(text)
-                found += (call for one in told["calls"] for call in _of_sample(one, told, self._revision))
+                batch = untrusted_json.loads(text)
+                found += (call for one in batch["calls"] for call in _of_sample(one, batch, self._revision))
         return found
 
     def clear(self) -> None:
@@ -210,17 +210,17 @@ def loads(packed: bytes | None) -> list[Call]:
 
 
 def _of_line(line: PodLine) -> Iterator[Call]:
-    if told := last_of_call(line):
-        request = request_of(told)
-        subject = request and f"{request} {told['http'].get('status')}"
+    if record := last_of_call(line):
+        request = request_of(record)
+        subject = request and f"{request} {record['http'].get('status')}"
         yield Call(
-            at=milliseconds(moment_of(line, told)),
-            ms=float((told.get("invocation") or {}).get("duration_ms") or 0),
-            event=Cause.of({"subject": subject, **told["cloudevent"]}),
+            at=milliseconds(moment_of(line, record)),
+            ms=float((record.get("invocation") or {}).get("duration_ms") or 0),
+            event=Cause.of({"subject": subject, **record["cloudevent"]}),
             revision=line.revision,
-            code=_text(told.get("error_code", "")),
-            message=_text(told.get("error", "")),
-            correlation_id=_text(told.get("correlation_id", "")),
+            code=_text(record.get("error_code", "")),
+            message=_text(record.get("error", "")),
+            correlation_id=_text(record.get("correlation_id", "")),
         )
 
 

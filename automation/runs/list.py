@@ -98,12 +98,12 @@ class FailedCalls:
         if not (failed or self._events):
             return None
         with Isolated("a log line cannot be parsed", kl_function=str(self._function)):
-            if told := last_of_call(line):
-                event = Cause.of({"subject": request_of(told), **told["cloudevent"]})
+            if record := last_of_call(line):
+                event = Cause.of({"subject": request_of(record), **record["cloudevent"]})
                 if failed:
-                    return replace(self._failed(line, told, event), is_repetition=self._events.add(event))
+                    return replace(self._failed(line, record, event), is_repetition=self._events.add(event))
                 if self._events.close(event):
-                    return self._entry(line, told, event, SUCCEEDED)
+                    return self._entry(line, record, event, SUCCEEDED)
         return None
 
     def _entry(self, line: PodLine, told: Mapping[str, Any], event: Cause, kind: str) -> Entry:
@@ -120,12 +120,12 @@ class FailedCalls:
             trace_id=str(told.get("trace_id", "")),
         )
 
-    def _failed(self, line: PodLine, told: Mapping[str, Any], event: Cause) -> Entry:
+    def _failed(self, line: PodLine, record: Mapping[str, Any], event: Cause) -> Entry:
         return replace(
-            self._entry(line, told, event, FAILED),
-            code=str(told.get("error_code", "")),
-            message=str(told.get("error", "")),
-            stack=truncate(str(told.get("stack", "")), MAX_STACK_CHARACTERS),
+            self._entry(line, record, event, FAILED),
+            code=str(record.get("error_code", "")),
+            message=str(record.get("error", "")),
+            stack=truncate(str(record.get("stack", "")), MAX_STACK_CHARACTERS),
         )
 
 
