@@ -430,9 +430,9 @@ def _carried_out(commands: Sequence[Command], change: _Change, parts: Parts) -> 
 
 
 def _remove_contexts(deleted: FunctionState, parts: Parts) -> None:
-    """Remove the build contexts that a function had when it was deleted.
+    """Remove the uploaded code and the build contexts that a function had when it was deleted.
 
-    Another replica may already have stored the context of the next build, so the others in the folder stay.
+    Another replica may already have stored the context of the next build, so other contexts stay.
     """
     function = deleted.function
     ids = function.third_party_id, function.parser_id
@@ -440,7 +440,9 @@ def _remove_contexts(deleted: FunctionState, parts: Parts) -> None:
     known = {naming.context_key(*ids, one) for one in hashes}
     known |= {deleted.build.context_key} if deleted.build else set()
     folder = Source(bucket=parts.settings.context_bucket, key=naming.context_folder(*ids))
-    for key in sorted(known.intersection(parts.store.keys(folder))):
+    for key in sorted(parts.store.keys(folder)):
+        if naming.is_context_key(key) and key not in known:
+            continue
         build = parts.state(function).build
         if build is None or build.context_key != key:  # else the same code is being built again
             parts.store.remove_context(key)

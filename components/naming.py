@@ -41,6 +41,7 @@ _IMAGE: Final = re.compile(
     r"(?::[A-Za-z0-9_][A-Za-z0-9_.-]{0,127})?(?:@sha256:[0-9a-f]{64})?"
 )
 _MAX_IMAGE: Final = 512
+_CONTEXT_FILE: Final = "context.tar.gz"
 _HASH_DIGITS: Final = 8
 _THIRD_PARTY_PART: Final = 16
 _PARSER_PART: Final = 15
@@ -197,7 +198,12 @@ def is_own_image(name: str, third_party_id: str, parser_id: str) -> bool:
 
 def context_key(third_party_id: str, parser_id: str, content_hash: str) -> str:
     """Return the key of a build context. It depends on the content only."""
-    return f"{context_folder(third_party_id, parser_id)}{content_hash}/context.tar.gz"
+    return f"{context_folder(third_party_id, parser_id)}{content_hash}/{_CONTEXT_FILE}"
+
+
+def is_context_key(key: str) -> bool:
+    """Return whether a key in a function's folder of contexts is a build context, and not uploaded code."""
+    return key.endswith(f"/{_CONTEXT_FILE}")
 
 
 def context_folder(third_party_id: str, parser_id: str) -> str:

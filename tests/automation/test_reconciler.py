@@ -130,7 +130,8 @@ def test_the_status_of_an_unrecorded_revision_is_not_taken_for_a_later_one_with_
 
 
 def test_a_deletion_keeps_a_context_that_another_replica_is_about_to_record(running):
-    running.store.objects[running.settings.context_bucket, key := "build-context/p1/tp1/next.tar.gz"] = b""
+    key = "build-context/p1/tp1/next/context.tar.gz"
+    running.store.objects[running.settings.context_bucket, key] = b""
     running.do(running.delete())
     assert running.contexts() == [key]
 
