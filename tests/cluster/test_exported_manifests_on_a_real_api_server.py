@@ -20,6 +20,7 @@ from components.settings import EVENT_TYPES
 from components.settings.environment_defaults import CAPACITIES
 from engine import Engine, FileBackend, Options, StackRef
 from engine.kubernetes import KubernetesProviders
+from engine.kubernetes.objects import creation_id
 from engine.kubernetes.yaml.export import KUSTOMIZATION, export
 from tests.cluster.pods import REGISTRIES
 from tests.cluster.server import Manifest, Server, path_of
@@ -63,8 +64,8 @@ def namespace_of(name: str) -> Manifest:
 
 
 def said(live: Manifest) -> Manifest:
-    """What an object says, without who wrote it when, and without what controllers found."""
-    kept = copy.deepcopy({key: value for key, value in live.items() if key != "status"})
+    """Return the declared content of an object, without its status and the metadata of its creation."""
+    kept = copy.deepcopy({key: value for key, value in creation_id.remove(live).items() if key != "status"})
     for key in ("uid", "resourceVersion", "creationTimestamp", "managedFields", "generation"):
         kept["metadata"].pop(key, None)
     return kept
