@@ -46,13 +46,15 @@ _MODULE: Final = "module example.com/hello"
 TEMPLATES: Final[Mapping[str, Template]] = {
     one.name: one
     for one in (
-        Template("call", "A call", "Answers who asks"),
-        Template("event", "An event", "Runs when one comes"),
-        Template("request", "A request", "Answers at its address"),
-        Template("clock", "The clock", "Runs each hour or night"),
-        Template("steps", "Steps that wait", "Goes on after days", lacks=("go",)),
+        Template("call", "Invocation", "Returns a response"),
+        Template("event", "Event", "Subscribes to events"),
+        Template("http", "HTTP", "Serves web requests"),
+        Template("cron", "Cron", "Runs on a schedule"),
+        Template("workflow", "Workflow", "Runs durable steps", lacks=("go",)),
     )
 }
+TEMPLATE_ALIASES: Final[Mapping[str, str]] = {"request": "http", "clock": "cron", "steps": "workflow"}
+"""Former template names, which are still accepted."""
 LANGUAGES: Final[Mapping[str, Language]] = {
     one.name: one
     for one in (
@@ -90,14 +92,20 @@ class Starter:
         return dict(yaml.load(text, yaml.BaseLoader)["spec"])  # noqa: S506 - reads texts only, so `on` is no boolean
 
 
+def resolve_template_name(name: str) -> str:
+    """Return the documented name for a template alias. Any other name is returned unchanged."""
+    return TEMPLATE_ALIASES.get(name, name)
+
+
 def starter(template: str, language: str) -> Starter:
-    """Return a template in a language. Raises LookupError with those that there are."""
+    """Return a template in a language. Raises LookupError, which lists the allowed values."""
+    template = resolve_template_name(template)
     if template not in TEMPLATES:
-        raise LookupError(f"there is no template {template!r}; allowed: {', '.join(TEMPLATES)}")
+        raise LookupError(f"unknown template {template!r}; allowed: {', '.join(TEMPLATES)}")
     allowed = [name for name in LANGUAGES if name not in TEMPLATES[template].lacks]
     if language not in allowed:
         raise LookupError(
-            f"the template {template} is not there in {language}; allowed: {', '.join(allowed)}"
+            f"template {template} is not available in {language}; allowed: {', '.join(allowed)}"
         )
     written = LANGUAGES[language]
     paths = (_FOLDER / template / name for name in (written.file, written.packages, *_SHARED))

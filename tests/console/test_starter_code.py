@@ -22,7 +22,12 @@ def test_a_build_finds_the_handler_or_the_application(template, language):
 
     found = detect(held({name: text.encode() for name, text in chosen.files.items()}))
 
-    assert (found.entry, bool(found.application)) == (chosen.language.file, template == "request")
+    assert (found.entry, bool(found.application)) == (chosen.language.file, template == "http")
+
+
+@pytest.mark.parametrize(("alias", "name"), [("request", "http"), ("clock", "cron"), ("steps", "workflow")])
+def test_former_template_names_are_aliases(alias, name):
+    assert starter(alias, "python") == starter(name, "python")
 
 
 def test_init_offers_all_of_them():

@@ -2,7 +2,7 @@ package parser
 
 import "fmt"
 
-// Handler greets whoever the event names.
+// Handler returns a greeting for the name in the event.
 func Handler(event map[string]any) (map[string]any, error) {
 	name, named := event["name"].(string)
 	if !named {

@@ -1,4 +1,4 @@
-// Greets whoever the event names.
+// Returns a greeting for the name in the event.
 exports.handler = async (event) => {
   const { name = "world" } = event;
   console.log("greeting", name);

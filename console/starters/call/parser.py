@@ -1,5 +1,5 @@
 def handler(event):
-    """Greets whoever the event names."""
+    """Returns a greeting for the name in the event."""
     name = event.get("name", "world")
     print("greeting", name)
     return {"greeting": f"Hello, {name}!"}

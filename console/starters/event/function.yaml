@@ -1,2 +1,2 @@
 spec:
-  on: [order.created]  # to send one: kn-lambda send order.created @event.json
+  on: [order.created]  # to send a test event: kn-lambda send order.created @event.json

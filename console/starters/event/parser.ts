@@ -3,10 +3,10 @@ interface Order {
   name: string;
 }
 
-// Thanks for each order. An event may come twice.
+// Confirms an order. An event can be delivered twice.
 export async function handler(event: Order) {
-  // A request of the web, as from a browser.
-  if ("rawPath" in event) return { text: "I thank for orders, which come as events." };
+  // An HTTP request, for example from a browser.
+  if ("rawPath" in event) return { text: "This function handles order.created events." };
   const text = `Thank you, ${event.name}! We have your order ${event.order}.`;
   console.log(text);
   return { text };

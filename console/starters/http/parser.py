@@ -5,11 +5,11 @@ app = Flask(__name__)
 
 @app.get("/")
 def greet():
-    """Answers a browser: /?name=Ada."""
+    """Handles GET requests, such as /?name=Ada."""
     return {"greeting": f"Hello, {request.args.get('name', 'world')}!"}
 
 
 @app.post("/")
-def take():
-    """Takes JSON. Events and `kn-lambda invoke` arrive here, too."""
+def greet_from_json():
+    """Handles POST requests with a JSON body, including events and `kn-lambda invoke`."""
     return {"greeting": f"Hello, {request.json.get('name', 'world')}!"}

@@ -1,6 +1,6 @@
-// Runs whenever its schedule says so.
+// Runs on the schedule in function.yaml.
 exports.handler = async () => {
   const now = new Date();
-  console.log("it is", now);
+  console.log("current time:", now);
   return { ran: now };
 };

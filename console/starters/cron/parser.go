@@ -5,9 +5,9 @@ import (
 	"time"
 )
 
-// Handler runs whenever its schedule says so.
+// Handler runs on the schedule in function.yaml.
 func Handler(event map[string]any) (map[string]any, error) {
 	now := time.Now().UTC()
-	fmt.Println("it is", now)
+	fmt.Println("current time:", now)
 	return map[string]any{"ran": now}, nil
 }

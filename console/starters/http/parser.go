@@ -9,11 +9,11 @@ import (
 // Handler returns the application.
 func Handler() http.Handler {
 	mux := http.NewServeMux()
-	// Answers a browser: /?name=Ada.
+	// Handles GET requests, such as /?name=Ada.
 	mux.HandleFunc("GET /", func(w http.ResponseWriter, r *http.Request) {
 		greet(w, r.URL.Query().Get("name"))
 	})
-	// Takes JSON. Events and `kn-lambda invoke` arrive here, too.
+	// Handles POST requests with a JSON body, including events and `kn-lambda invoke`.
 	mux.HandleFunc("POST /", func(w http.ResponseWriter, r *http.Request) {
 		var sent struct{ Name string }
 		if err := json.NewDecoder(r.Body).Decode(&sent); err != nil {

@@ -2,7 +2,7 @@ from datetime import UTC, datetime
 
 
 def handler(event):
-    """Runs whenever its schedule says so."""
+    """Runs on the schedule in function.yaml."""
     now = datetime.now(UTC)
-    print("it is", now)
+    print("current time:", now)
     return {"ran": now}
