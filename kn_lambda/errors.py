@@ -2,7 +2,7 @@
 
 from enum import IntEnum
 
-from kn_lambda.command_list import COMMANDS
+from kn_lambda.command_list import COMMANDS, FORMER_COMMANDS
 
 
 class Exit(IntEnum):
@@ -42,7 +42,8 @@ class CommandError(Exception):
     def remedy(self) -> str:
         """The hint as it is said."""
         first = self.hint.partition(" ")[0]
-        return f"see: kn-lambda {self.hint}" if first in (*COMMANDS, "--help") else self.hint
+        is_command = first in (*COMMANDS, *FORMER_COMMANDS, "--help")
+        return f"see: kn-lambda {self.hint}" if is_command else self.hint
 
 
 class NotReached(CommandError):

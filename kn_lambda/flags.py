@@ -40,134 +40,173 @@ def _count(text: str) -> int | str:
     return text if text == "auto" else int(text)
 
 
-_OF_A_FUNCTION = "THIRD_PARTY/NAME, or NAME alone"
-_HERE = _place("name", f"{_OF_A_FUNCTION} (default: this folder's)", default=None)
-_FOLLOW = _switch("-f --follow", "wait for new ones")
-_YES = _switch("-y --yes", "do not ask")
-_REASON = _flag("--reason", "the reason, which is recorded", "TEXT")
-_ID = _flag("--id", "the event's id; repeated events with one id take effect once")
-_DATA = _place("data", "JSON; @FILE or - (standard input) with JSON, a text or bytes", default="")
-_LETTER = _place("letter", "its id")
-_SOME_LETTER = _place("letter", "one of them (default: all)", default="")
-_CAUSE = _flag("--cause", "only those of this cause, such as timeout", "CAUSE")
-_POISON = _switch("--poison", "in the separate queue of those that failed after every replay")
-_LETTERS_PLAN = _switch("--plan", "list the letters that it would take, and change nothing")
-_RUN = _place("run", "its id, or the beginning of it")
-_OF_EVENTS = _flag("--correlation", "only those of events with this correlation id", "ID")
-_BUILD = _place("build", "its id, or a function's name for the latest (default: this folder's)", default=None)
-_CONTEXT = _place("context_name", "the context's name", "NAME")
-_FOLDER = _place("folder", "the project's folder", default=".")
+def _dry_run(text: str) -> Flag:
+    return _switch("--dry-run --plan", text, dest="plan")
+
+
+def _tenant(text: str) -> Flag:
+    return _flag("--tenant --third-party", text, "TENANT", dest="third_party")
+
+
+def _template(name: str) -> str:
+    """Return the documented name of a template, so that argparse also accepts its former name."""
+    from console.starter_code import resolve_template_name
+
+    return resolve_template_name(name)
+
+
+_OF_A_FUNCTION = "as NAME or TENANT/NAME"
+_THIS_FUNCTION = "the function in the current folder"
+_HERE = _place("name", f"the function, {_OF_A_FUNCTION} (default: {_THIS_FUNCTION})", default=None)
+_FOLLOW = _switch("-f --follow", "stream new entries as they arrive")
+_YES = _switch("-y --yes", "skip the confirmation prompt")
+_REASON = _flag("--reason", "a reason to record with the change", "TEXT")
+_ID = _flag("--id", "the event ID; events with the same ID take effect only once")
+_DATA = _place(
+    "data", "inline JSON; or @FILE or - (standard input) to read JSON, text or binary data", default=""
+)
+_LETTER = _place("letter", "the dead letter's ID, or a unique prefix of it", "ID")
+_SOME_LETTER = _place(
+    "letter", "a dead letter's ID, or a unique prefix of it (default: all dead letters)", "ID", default=""
+)
+_CAUSE = _flag("--cause", "select only dead letters with this cause, such as timeout", "CAUSE")
+_POISON = _switch("--poison", "use the poison queue, which holds dead letters that failed every replay")
+_LETTERS_PLAN = _dry_run("list the selected dead letters without changing anything")
+_RUN_ID = "the run ID, or a unique prefix of it"
+_PLAN_ID = "the plan ID, or a unique prefix of it"
+_RUN = _place("run", _RUN_ID)
+_OF_EVENTS = _flag("--correlation", "list only entries for events with this correlation ID", "ID")
+_BUILD = _place(
+    "build", f"a build ID, or a function name for its latest build (default: {_THIS_FUNCTION})", default=None
+)
+_CONTEXT = _place("context_name", "the context name", "NAME")
+_FOLDER = _place("folder", "the function's folder (default: the current folder)", default=".")
 _SEVERAL = (
-    _place("more", "further ones", "FOLDER...", nargs="*", default=[]),
-    _switch("--changed", "of all functions in and below the folders, those that differ from what runs"),
+    _place("more", "more function folders to deploy", "FOLDER...", nargs="*", default=[]),
+    _switch("--changed", "search the folders recursively and deploy only the functions that have changed"),
 )
-_KEY = _place("key", "the variable's name")
+_KEY = _place("key", "the name of the environment variable")
 _CLUSTER = (
-    _flag("--kube-context", "the cluster, by its context in kubeconfig", "NAME"),
-    _flag("--namespace", "the functions' namespace in it (default: the service tells it)", "NAME"),
+    _flag("--kube-context", "the kubeconfig context of the cluster", "NAME"),
+    _flag("--namespace", "the functions' namespace (default: as reported by the control plane)", "NAME"),
 )
-_HANDLER = _flag("--handler", "the handler, such as app.main; auto: as found in the code")
+_HANDLER = _flag("--handler", "the handler, such as app.main; auto detects it from the code")
 _CHANGES = (
-    _switch("--plan", "show the changes with permissions and cost, and change nothing"),
-    _flag("--plan-id", "apply exactly this plan, or nothing", "ID"),
+    _dry_run("show the plan, including permissions and cost, without changing anything"),
+    _flag("--plan-id", "apply the change only if it still matches this plan", "ID"),
     _ID,
     _REASON,
 )
 _WAITS = (
-    _switch("--no-wait", "do not wait until it is ready"),
-    _flag("--timeout", "how long to wait, such as 90s or 5m", "TIME", default="10m"),
+    _switch("--no-wait", "do not wait for the function to become ready"),
+    _flag("--timeout", "how long to wait, such as 90s or 5m (default: 10m)", "TIME", default="10m"),
 )
 _JOB = (
-    _switch("--job", "run it as a Job, for hours if need be; the function has to allow `jobs`"),
-    _flag("--timeout", "how long the Job may take, such as 6h (default: as the function says)"),
+    _switch("--job", "run as a Kubernetes Job, which can last hours; the function must enable `jobs`"),
+    _flag("--timeout", "the Job's time limit, such as 6h (default: the function's setting)", "TIME"),
     _flag("--memory", "the Job's memory, such as 16Gi"),
-    _flag("--cpu", "the Job's cores, such as 4"),
-    _number("--gpu", "the Job's GPUs"),
+    _flag("--cpu", "the Job's CPU cores, such as 4"),
+    _number("--gpu", "the Job's number of GPUs"),
 )
 _SPEC = (
-    _flag("--name", "the function's name (default: function.yaml's, or the folder's)"),
-    _flag("--env", "a variable; others are unchanged", "KEY=VALUE", action="append", default=[]),
+    _flag("--name", "the function name (default: the name in function.yaml, or the folder name)"),
+    _flag(
+        "--env",
+        "set an environment variable; other variables are unchanged",
+        "KEY=VALUE",
+        action="append",
+        default=[],
+    ),
     _flag(
         "--secret",
-        "a variable from `secret set KEY`, or from another Secret",
+        "set an environment variable from `secret set KEY`, or from another Secret",
         "KEY[=SECRET/ENTRY]",
         action="append",
         default=[],
     ),
-    _flag("--unset", "a variable to remove", "KEY", action="append", default=[]),
-    _flag("--min", "fewest instances; auto takes it back", "N", type=_count, default=None),
-    _flag("--max", "most instances; auto takes it back", "N", type=_count, default=None),
-    _flag("--canary", "traffic percentages for this deployment, such as 10,50", "PERCENTS"),
+    _flag("--unset", "remove an environment variable", "KEY", action="append", default=[]),
+    _flag("--min", "minimum number of instances; auto restores the default", "N", type=_count, default=None),
+    _flag("--max", "maximum number of instances; auto restores the default", "N", type=_count, default=None),
+    _flag("--canary", "roll out as a canary with these traffic percentages, such as 10,50", "PERCENTS"),
     _HANDLER,
-    _flag("--runtime", "such as python3.14 (default: detected from the files)"),
-    _flag("--image", "deploy this image instead of code"),
+    _flag("--runtime", "the runtime, such as python3.14 (default: detected from the files)"),
+    _flag("--image", "deploy this container image instead of building the code"),
     _switch("--force", "build even if the code is unchanged"),
     _switch(
-        "--try", "try it on the last calls first; it waits unless all are answered the same", dest="tries"
+        "--try",
+        "replay recent invocations against the new code first, and roll out only if all responses match",
+        dest="tries",
     ),
 )
 
 _STATES = ("failed", "sent-again", "succeeded", "waiting", "running", "cancelled")
 
 FLAGS: dict[str, tuple[Flag, ...]] = {
-    "run": (_switch("--fresh", "delete the functions of earlier runs first"),),
+    "run": (_switch("--fresh", "delete the functions of earlier sessions before starting"),),
     "init": (
-        _place("folder", "the new folder", default="hello"),
+        _place("folder", "the folder to create (default: hello)", default="hello"),
         _flag(
             "--template",
-            "what starts it: a call (default), an event, a request, the clock; or steps that wait",
-            choices=("call", "event", "request", "clock", "steps"),
+            "the kind of function: call (direct invocation, the default), event (event subscriber), "
+            "http (HTTP endpoint), cron (scheduled) or workflow (durable)",
+            "TEMPLATE",
+            type=_template,
+            choices=("call", "event", "http", "cron", "workflow"),
             default="call",
         ),
         _flag(
-            "--language", "its language", choices=("python", "nodejs", "typescript", "go"), default="python"
+            "--language",
+            "the language: python (the default), nodejs, typescript or go",
+            "LANGUAGE",
+            choices=("python", "nodejs", "typescript", "go"),
+            default="python",
         ),
     ),
     "dev": (
         _FOLDER,
-        _number("--port", "where it listens", default=8080),
-        _flag("--event", "data for a call after each start", "DATA"),
+        _number("--port", "the port to listen on (default: 8080)", default=8080),
+        _flag("--event", "invoke the function with this data after each start", "DATA"),
         _HANDLER,
     ),
     "deploy": (_FOLDER, *_SPEC, *_CHANGES, *_WAITS, _YES, *_SEVERAL),
-    "plan": (_FOLDER, *_SPEC, _switch("--expect-no-changes", "exit with 7 if there are changes")),
+    "plan": (_FOLDER, *_SPEC, _switch("--expect-no-changes", "exit with code 7 if there are changes")),
     "trial": (_HERE,),
-    "approve": (_place("plan", "its id, or the beginning of it", default=""),),
-    "reject": (_place("plan", "its id, or the beginning of it"), _REASON),
+    "approve": (_place("plan", f"{_PLAN_ID} (default: list the pending plans)", default=""),),
+    "reject": (_place("plan", _PLAN_ID), _REASON),
     "invoke": (
         _HERE,
         _DATA,
-        _switch("--text", "the data is a text, whatever it looks like"),
-        _switch("--bytes", "the data is bytes, whatever it looks like"),
+        _switch("--text", "send the data as a string, even if it is valid JSON"),
+        _switch("--bytes", "send the data as binary, even if it is valid JSON or text"),
         _switch("--async", "do not wait for the response"),
         *_JOB,
         _ID,
     ),
     "send": (
-        _place("type", "the event's type, such as order.paid"),
+        _place("type", "the event type, such as order.paid"),
         _DATA,
-        _flag("--subject", "what it is about; for types of the platform THIRD_PARTY/NAME"),
-        _flag("--source", "where it comes from (default: kn-lambda)"),
+        _flag("--subject", "the event subject; for platform event types, the function as TENANT/NAME"),
+        _flag("--source", "the event source (default: kn-lambda)"),
         _ID,
         _switch("--show-curl", "print the curl command instead of sending the event"),
     ),
     "logs": (
         _HERE,
         _FOLLOW,
-        _number("--tail", "number of latest lines"),
-        _flag("--since", "maximum age, such as 10m", "TIME"),
-        _flag("--revision", "only this revision", "N"),
-        _flag("--grep", "only lines with this text", "TEXT"),
+        _number("--tail", "print only the last N lines"),
+        _flag("--since", "print only lines newer than this duration, such as 10m", "TIME"),
+        _flag("--revision", "print only lines from this revision", "N"),
+        _flag("--grep", "print only lines that contain this text", "TEXT"),
         _flag(
             "--correlation",
-            "of all functions, the lines about events with this correlation id (default: of the last hour)",
+            "print the lines of all functions for this correlation ID; --since defaults to 1h",
             "ID",
         ),
     ),
     "build ls": (
-        _place("name", f"of one function: {_OF_A_FUNCTION}", default=""),
+        _place("name", f"the function, {_OF_A_FUNCTION} (default: all functions)", default=""),
         _OF_EVENTS,
-        _number("--limit", "how many", default=20),
+        _number("--limit", "maximum number of builds to list (default: 20)", default=20),
     ),
     "build logs": (_BUILD,),
     "build cancel": (_BUILD,),
@@ -175,18 +214,19 @@ FLAGS: dict[str, tuple[Flag, ...]] = {
     "ls": (
         _flag(
             "--phase",
-            "absent, building, ready, updating, failed, or deleted, which are not listed without it",
+            "list only functions in this phase: absent, building, ready, updating, failed or deleted; "
+            "deleted functions are hidden by default",
         ),
-        _flag("--third-party", "only this third party"),
-        _number("--limit", "maximum number", default=1000),
+        _tenant("list only the functions of this tenant"),
+        _number("--limit", "maximum number of functions to list (default: 1000)", default=1000),
     ),
-    "get": (_HERE, _switch("-w --watch", "print it again after each change")),
+    "describe": (_HERE, _switch("-w --watch", "print the status again after each change")),
     "history": (_HERE,),
     "events": (_HERE, _FOLLOW),
     "rollback": (
         _HERE,
-        _place("revision", "its number (default: what ran before)", default=""),
-        _flag("--event", "the revision of this event", "ID"),
+        _place("revision", "the revision number (default: the previous healthy revision)", default=""),
+        _flag("--event", "roll back to the revision that this event created", "ID"),
         *_CHANGES,
         *_WAITS,
         _YES,
@@ -194,99 +234,119 @@ FLAGS: dict[str, tuple[Flag, ...]] = {
     "restart": (_HERE, *_CHANGES, *_WAITS),
     "promote": (
         _HERE,
-        _place("percent", "its share (default: the next step)", type=int, default=None),
-        _switch("--all", "all of the traffic, without further steps"),
-        _flag("--trial", "roll out what waits after this trial instead", "ID"),
+        _place("percent", "the canary's traffic percentage (default: the next step)", type=int, default=None),
+        _switch("--all", "send all traffic to the canary and skip the remaining steps"),
+        _flag("--trial", "roll out the build that this replay test is blocking", "ID"),
         *_CHANGES,
     ),
     "diff": (
         _HERE,
-        _place("revisions", "one or two numbers (default: the last two)", "REVISION", nargs="*", type=int),
-        _switch("--drift", "changes by others to the function's objects"),
+        _place(
+            "revisions",
+            "one or two revision numbers (default: the last two revisions)",
+            "REVISION",
+            nargs="*",
+            type=int,
+        ),
+        _switch("--drift", "show changes made to the function's objects outside the platform"),
     ),
     "why": (
         _place(
             "name",
-            "a function, or one of its revisions (default: this folder's)",
+            f"the function, optionally with a revision number (default: {_THIS_FUNCTION})",
             "NAME[@REVISION]",
             default=None,
         ),
     ),
     "runs ls": (
-        _place("name", f"{_OF_A_FUNCTION} (default: this folder's, or all)", default=""),
-        _switch("--all", "also the last calls that went well"),
-        _switch("--slow", "of all those, the slowest first"),
-        _flag("--grep", "of all those, the ones with this in event, answer or error", "TEXT"),
-        _switch("-A --all-functions", "also in a function's folder", dest="everywhere"),
-        _flag("--state", "only those in this state", choices=_STATES),
+        _place(
+            "name",
+            f"the function, {_OF_A_FUNCTION} (default: {_THIS_FUNCTION}, or else all functions)",
+            default="",
+        ),
+        _switch("--all", "include recent successful invocations"),
+        _switch("--slow", "like --all, but list the slowest first"),
+        _flag("--grep", "like --all, but only runs whose event, response or error contains TEXT", "TEXT"),
+        _switch(
+            "-A --all-functions",
+            "list the runs of all functions, even in a function's folder",
+            dest="everywhere",
+        ),
+        _flag("--state", f"list only runs in this state: {', '.join(_STATES)}", "STATE", choices=_STATES),
         _OF_EVENTS,
-        _number("--limit", "how many", default=20),
+        _number("--limit", "maximum number of runs to list (default: 20)", default=20),
     ),
     "runs show": (_RUN,),
     "runs logs": (_RUN, _FOLLOW),
     "runs cancel": (_RUN,),
     "runs retry": (
-        _place("run", "its id, or the beginning of it", default=""),
+        _place("run", _RUN_ID, default=""),
         _flag(
             "--all",
-            "all failed calls of a function (default: this folder's); no Jobs and no durable runs",
+            f"retry all failed invocations of a function (default: {_THIS_FUNCTION}); "
+            "Jobs and durable runs are skipped",
             "NAME",
             nargs="?",
             const=None,
         ),
-        _switch("--plan", "list the calls that it would take, and send nothing"),
+        _dry_run("list the selected runs without retrying them"),
         _YES,
-        _flag("--from", "a durable function: keep what was done before this step", "STEP", dest="step"),
+        _flag(
+            "--from",
+            "retry a durable run from this step, keeping the results of earlier steps",
+            "STEP",
+            dest="step",
+        ),
     ),
     "runs callback": (
         _RUN,
-        _place("step", "its name, if the run waits for several answers", default=""),
+        _place("step", "the step name; required if the run waits for several callbacks", default=""),
         _DATA,
-        _flag("--fail", "answer with an error", "TEXT"),
+        _flag("--fail", "fail the callback with this error message", "TEXT"),
     ),
     "runs check": (
         _HERE,
-        _flag("--code", "with the code in this folder, before it is deployed", "FOLDER"),
+        _flag("--code", "check against the code in this folder, before you deploy it", "FOLDER"),
     ),
-    "runs move": (_HERE, _switch("--plan", "say what becomes of them, and change nothing")),
+    "runs move": (_HERE, _dry_run("show what would happen to each run without moving any")),
     "secret set": (
         _HERE,
         _KEY,
-        _switch("--no-restart", "do not restart the functions that use it"),
+        _switch("--no-restart", "do not restart the functions that use the secret"),
         *_WAITS,
         *_CLUSTER,
     ),
     "secret ls": (_HERE, *_CLUSTER),
     "secret rm": (_HERE, _KEY, *_CLUSTER),
-    "dead ls": (_CAUSE, _POISON),
-    "dead show": (_LETTER, _POISON),
-    "dead replay": (_SOME_LETTER, _CAUSE, _POISON, _LETTERS_PLAN, _YES),
-    "dead purge": (_SOME_LETTER, _CAUSE, _POISON, _LETTERS_PLAN, _YES),
-    "delete": (_place("names", _OF_A_FUNCTION, "NAME", nargs="+"), _YES, *_CHANGES),
-    "console": (_place("name", f"a function: {_OF_A_FUNCTION}", default=""),),
+    "dlq ls": (_CAUSE, _POISON),
+    "dlq show": (_LETTER, _POISON),
+    "dlq replay": (_SOME_LETTER, _CAUSE, _POISON, _LETTERS_PLAN, _YES),
+    "dlq purge": (_SOME_LETTER, _CAUSE, _POISON, _LETTERS_PLAN, _YES),
+    "delete": (_place("names", f"the functions, each {_OF_A_FUNCTION}", "NAME", nargs="+"), _YES, *_CHANGES),
+    "console": (_place("name", f"open the page of this function, {_OF_A_FUNCTION}", default=""),),
     "env restore": (
-        _switch("--plan", "say what comes back, how, and what cannot; change nothing"),
+        _dry_run("show which functions can be restored, and how, without changing anything"),
         _YES,
         *_CLUSTER,
     ),
     "context use": (_CONTEXT,),
     "context set": (
         _CONTEXT,
-        _flag("--third-party", "third party of functions named without one"),
-        _flag("--kube-context", "connect through this context of kubeconfig"),
-        _flag("--namespace", "the service's namespace in that cluster"),
+        _tenant("the default tenant, for function names that do not include one"),
+        _flag("--kube-context", "connect through this kubeconfig context", "NAME"),
+        _flag("--namespace", "the control plane's namespace in that cluster", "NAME"),
         _switch("--token-stdin", "read the token from standard input"),
     ),
     "context rm": (_CONTEXT,),
-    "completion": (_place("shell", "bash, zsh or fish", choices=("bash", "zsh", "fish")),),
+    "completion": (_place("shell", "the shell: bash, zsh or fish", choices=("bash", "zsh", "fish")),),
 }
 EXAMPLES = {
-    "init": ("init hello", "init shop --template request --language typescript"),
+    "init": ("init hello", "init shop --template http --language typescript"),
     "dev": ("dev hello --event @hello/event.json",),
     "deploy": (
         "deploy hello",
         "deploy hello --env MODE=fast --canary 10,50",
-        "deploy hello --plan",
+        "deploy hello --dry-run",
         "deploy shop charge mail",
         "deploy functions --changed",
     ),
@@ -314,19 +374,19 @@ EXAMPLES = {
 COMMON = (
     _flag(
         "-o --output",
-        "the result as table, json, yaml or name",
+        "output format: table (the default), json, yaml or name",
         "FORMAT",
         choices=("table", "json", "yaml", "name"),
         default="table",
     ),
-    _flag("-c --context", "the context to use, see `context ls`", "NAME", default=None),
-    _flag("--server", "address of the automation service", "URL", default=None),
+    _flag("-c --context", "the context to use (default: the current context)", "NAME", default=None),
+    _flag("--server", "the URL of the control plane", "URL", default=None),
     _switch("-q --quiet", "print only the result and errors"),
-    _switch("-v --verbose", "print details of errors"),
-    _switch("--no-input", "ask nothing"),
+    _switch("-v --verbose", "print error details"),
+    _switch("--no-input", "never prompt for input"),
     _flag(
         "--color",
-        "colours: auto, always or never",
+        "when to use color: auto (the default), always or never",
         "WHEN",
         choices=("auto", "always", "never"),
         default="auto",
@@ -354,7 +414,7 @@ def seconds(text: str) -> float:
     """Parse a duration such as 90s, 5m or 2h to seconds. Raises CommandError."""
     number, unit = (text[:-1], text[-1]) if text[-1:] in _UNITS else (text, "s")
     if not number.isdecimal():
-        raise CommandError(f"{text!r} is not a duration; give 90s, 5m or 2h", Exit.MISUSED)
+        raise CommandError(f"invalid duration {text!r}: use a value such as 90s, 5m or 2h", Exit.MISUSED)
     return float(number) * _UNITS[unit]
 
 
@@ -370,14 +430,14 @@ def parser(command: str) -> Parser:
     found = Parser(
         prog=f"kn-lambda {command}",
         usage=" ".join([f"kn-lambda {command}", *places, "[flags]"]),
-        description=f"{text[0].upper()}{text[1:]}." + (f"\n\nsuch as:{examples}" if examples else ""),
+        description=f"{text[0].upper()}{text[1:]}." + (f"\n\nexamples:{examples}" if examples else ""),
         formatter_class=lambda prog: argparse.RawDescriptionHelpFormatter(prog, max_help_position=28),
         allow_abbrev=False,
     )
     own = found.add_argument_group("flags") if command in FLAGS else found
     for words, settings in FLAGS.get(command, ()):
         (own if words[0].startswith("-") else found).add_argument(*words, **settings)
-    shared = found.add_argument_group("flags of all commands")
+    shared = found.add_argument_group("global flags")
     for words, settings in COMMON:
         shared.add_argument(*words, **settings)
     return found

@@ -8,10 +8,10 @@ import sys
 from collections.abc import Iterator, Sequence
 from typing import Final
 
-from kn_lambda.command_list import COMMANDS
+from kn_lambda.command_list import COMMANDS, FORMER_COMMANDS
 
 NAME: Final = "kn-lambda"
-_WORDS: Final = "|".join(sorted([*COMMANDS, "--help"], key=len, reverse=True))
+_WORDS: Final = "|".join(sorted([*COMMANDS, *FORMER_COMMANDS, "--help"], key=len, reverse=True))
 _HINT: Final = re.compile(rf"(?<![\w/.-]){NAME} ({_WORDS})(?![\w-])(?=(.*))")
 _WITHOUT_SERVICE: Final = ("init", "dev", "run", "demo", "env", "context", "completion", "--help")
 _PLATFORM_FLAGS: Final = ("--context", "--server")

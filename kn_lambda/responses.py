@@ -19,7 +19,7 @@ _LISTS: Final = {
     "builds": "build ls",
     "plans": "approve",
     "runs": "runs ls",
-    "api": "dead ls",
+    "api": "dlq ls",
 }
 """Commands that list the objects of a path."""
 _REQUESTS: Final = re.compile(r"; GET /\S+ (?:lists|finds) [^;.]+")

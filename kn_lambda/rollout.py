@@ -44,7 +44,7 @@ def wait(
         left = deadline - time.monotonic()
         if left <= 0:
             raise CommandError(
-                f"{name} is not ready yet; the deployment continues", Exit.LATE, f"get {name} --watch"
+                f"{name} is not ready yet; the deployment continues", Exit.LATE, f"describe {name} --watch"
             )
         answer = service.changed(path, seen, min(30, int(left) + 1)) if seen else service.ask("GET", path)
         if answer.status == 304:
@@ -92,7 +92,7 @@ def going_on(name: str, build: str = "") -> Iterator[None]:
     except KeyboardInterrupt:
         stopping = f"\n  to stop it: kn-lambda build cancel {build}" if build else ""
         raise KeyboardInterrupt(
-            f"the deployment of {name} goes on\n  to follow it: kn-lambda get {name} --watch{stopping}"
+            f"the deployment of {name} goes on\n  to follow it: kn-lambda describe {name} --watch{stopping}"
         ) from None
 
 

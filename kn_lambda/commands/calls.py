@@ -40,7 +40,7 @@ def invoke(given: Namespace, output: Output) -> int:
     if answer.status >= 400 and "functionName" not in told:
         message = refusal(answer, "/functions").message
         output.result({"error": {"code": told.get("error_type", ""), "message": message}}, "")
-        hint = f"get {name}" if answer.status == 409 else "ls"
+        hint = f"describe {name}" if answer.status == 409 else "ls"
         status = Exit.UNKNOWN if answer.status == 404 else Exit.FAILED
         raise CommandError(message, status, hint)
     if error := told.get("error"):

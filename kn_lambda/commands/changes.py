@@ -103,7 +103,7 @@ def _roll_out(service: Service, name: str, given: Namespace, output: Output) -> 
     answer = change(service, "function.promote", {"trial": given.trial}, given, name)
     status = told(answer, output, [name], service)
     if answer["status"] == "service_created":
-        output.say(f"  next: kn-lambda get {name} --watch")
+        output.say(f"  next: kn-lambda describe {name} --watch")
     return status
 
 

@@ -14,7 +14,7 @@ from itertools import islice
 from pathlib import Path
 from typing import Any, Final
 
-from kn_lambda.command_list import ALIASES, COMMANDS
+from kn_lambda.command_list import ALIASES, COMMANDS, FORMER_COMMANDS
 from kn_lambda.errors import CommandError
 from kn_lambda.flags import COMMON, FLAGS
 from kn_lambda.output import Output, shown
@@ -22,7 +22,7 @@ from kn_lambda.output import Output, shown
 _BASH: Final = r"""
 _kn_lambda() {
   local current="${COMP_WORDS[COMP_CWORD]}" offers at="" IFS=$'\n'
-  # bash parts @ from the word, and wants it back.
+  # bash splits @ from the word, so add it back to each suggestion.
   case "${COMP_WORDS[COMP_CWORD - 1]}$current" in @*) at=@ current="${current#@}" ;; esac
   offers="$("${COMP_WORDS[0]}" __complete "${COMP_WORDS[@]:1:COMP_CWORD}" 2> /dev/null | cut -f 1)"
   case "$offers" in
@@ -128,7 +128,7 @@ def _after(typed: list[str], current: str) -> Iterator[Offer]:
 
 def _commands(inside: str) -> Iterator[Offer]:
     for name, meant in (*((name, name) for name in COMMANDS), *ALIASES.items()):
-        if name.startswith(inside) and " " not in name[len(inside) :]:
+        if name.startswith(inside) and " " not in name[len(inside) :] and name not in FORMER_COMMANDS:
             yield name[len(inside) :], COMMANDS[meant][0]
 
 
@@ -145,7 +145,9 @@ def _arguments(command: str, typed: list[str], current: str) -> Iterator[Offer]:
     if typed and _takes_value(by_word.get(typed[-1])):
         yield from _values(by_word[typed[-1]]["name"], by_word[typed[-1]], current, typed)
     elif current.startswith("-"):
-        yield from ((word, by_word[word]["help"]) for word in by_word if word.startswith("--"))
+        for words, settings in flags:
+            # Further long names of a flag are aliases, which are accepted but not offered.
+            yield from islice(((word, settings["help"]) for word in words if word.startswith("--")), 1)
     else:
         given = [
             word
@@ -177,7 +179,7 @@ def _contexts() -> Iterator[Offer]:
     from kn_lambda.local_platforms import LOCAL
     from kn_lambda.settings import config_file, read_config
 
-    yield LOCAL, "the platform on this machine"
+    yield LOCAL, "the local platform"
     yield from ((name, "") for name in read_config(config_file(os.environ)).get("contexts", {}))
 
 

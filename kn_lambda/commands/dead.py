@@ -85,7 +85,7 @@ def show(given: Namespace, output: Output) -> None:
         output.say("  its data and its error text need the `data` permission")
     if has_run:
         output.say(f"  next: kn-lambda runs show {run}")
-    output.say(f"  to send it again: kn-lambda dead replay {found['id'][:12]}{poison}")
+    output.say(f"  to send it again: kn-lambda dlq replay {found['id'][:12]}{poison}")
 
 
 def replay(given: Namespace, output: Output) -> None:
@@ -163,7 +163,7 @@ def _chosen(given: Namespace, letter: str = "") -> dict[str, str]:
 
 def _require_one_choice(given: Namespace) -> None:
     if given.letter and given.cause:
-        raise CommandError("give a dead letter or --cause, not both", Exit.MISUSED, "dead ls")
+        raise CommandError("give a dead letter or --cause, not both", Exit.MISUSED, "dlq ls")
 
 
 def _whole(service: Service, given: Namespace) -> str:
@@ -176,6 +176,6 @@ def _whole(service: Service, given: Namespace) -> str:
     letters = service.get(f"{_PATH}/letters", count=_MOST, **query)["letters"]
     found = sorted({str(one["id"]) for one in letters if one["id"].startswith(beginning)})
     if len(found) > 1:
-        hint = "dead ls --poison" if given.poison else "dead ls"
+        hint = "dlq ls --poison" if given.poison else "dlq ls"
         raise CommandError(f"{len(found)} dead letters begin with {beginning}", Exit.MISUSED, hint)
     return found[0] if found else beginning

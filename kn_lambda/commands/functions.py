@@ -201,7 +201,7 @@ def why(given: Namespace, output: Output) -> None:
         function = service.get(function_path(name))
         number = revision or function["revision"]
         if not number:
-            raise CommandError(f"{name} has no revision yet", Exit.UNKNOWN, f"get {name}")
+            raise CommandError(f"{name} has no revision yet", Exit.UNKNOWN, f"describe {name}")
         found = service.get(function_path(name, "revisions", number, "provenance"))
     own: dict[str, Any] = next(
         (one for one in function["revisions"] if str(one["revision"]) == str(number)), {}

@@ -64,7 +64,7 @@ def list_runs(given: Namespace, output: Output) -> None:
         output.say(f"no call has failed{whose} in the last days, and no Job or durable function ran")
         output.say(f"  calls that went well: kn-lambda runs ls {given.name and f'{given.name} '}--all")
     if not found or any(one["state"] == "failed" and not one.get("has_data") for one in found):
-        output.say("  events that were given up, also before any call: kn-lambda dead ls")
+        output.say("  events that were given up, also before any call: kn-lambda dlq ls")
 
 
 def _print_calls(found: Sequence[Mapping[str, Any]], output: Output) -> None:

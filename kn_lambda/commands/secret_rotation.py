@@ -84,7 +84,7 @@ def _wait(service: Service, restart: Restart, key: str, deadline: float, output:
     except CommandError as error:
         restart.result = "not_ready" if error.status in (Exit.LATE, Exit.WAITS) else "failed"
         restart.message = error.message
-        _warn(restart, key, error.remedy or f"see: kn-lambda get {restart.name}", output)
+        _warn(restart, key, error.remedy or f"see: kn-lambda describe {restart.name}", output)
         return
     restart.result = "ready"
     output.say(f"revision {found['revision']} of {restart.name} is ready, with the new value")
