@@ -265,7 +265,7 @@ def call_data(typed: str, loads: Callable[[str], Any]) -> str:
     try:
         return json.dumps({"payload": loads(typed)})
     except ValueError as error:
-        raise InvalidEvent(f'payload: {error}; texts need their quotes, as in "Ada"') from None
+        raise InvalidEvent(f'payload: {error}; strings must be quoted, as in "Ada"') from None
 
 
 def _type(value: Any) -> str:

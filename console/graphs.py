@@ -68,11 +68,12 @@ class Calls:
     def words(self) -> str:
         """The chart's text alternative."""
         pins = "".join(
-            f" {pin.text[0].upper()}{pin.text[1:]} was deployed in this time." for pin in self.pins
+            f" {pin.text[0].upper()}{pin.text[1:]} was deployed in this period." for pin in self.pins
         )
         total, failed = (count(sum(_known(each))) for each in (self.calls, self.errors))
         return (
-            f"Calls {self._rate} in the last {'day' if self.is_day else 'hour'}, up to {count(self.top)}: "
+            f"Invocations {self._rate} in the last {'day' if self.is_day else 'hour'}, "
+            f"peaking at {count(self.top)}: "
             f"{total}, of which {failed} failed.{pins}"
         )
 
@@ -94,7 +95,7 @@ class Calls:
 
     @property
     def _rate(self) -> str:
-        return "an hour" if self.is_day else "a minute"
+        return "per hour" if self.is_day else "per minute"
 
     def _bars(self, look: str, values: Sequence[float]) -> Iterable[Markup]:
         step = 100 / max(1, len(values))
@@ -131,7 +132,7 @@ def hours(calls: tuple[float, ...], errors: tuple[float, ...]) -> Markup:
         path = "".join(f"M{4 * at + 2} {_LOW}V{_LOW - height}" for at, height in enumerate(heights) if height)
         return Markup('<path class="{}" d="{}"/>').format(look, path) if path else Markup("")
 
-    said = f"{count(sum(calls))} calls, {count(sum(errors))} failed"
+    said = f"{count(sum(calls))} invocations, {count(sum(errors))} failed"
     head = Markup(
         '<svg class="hours" viewBox="0 0 {} {}" preserveAspectRatio="none" role="img" aria-label="{}">'
     ).format(4 * len(calls), _LOW, said)

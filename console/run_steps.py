@@ -64,7 +64,7 @@ def took(step: Json) -> str:
     """Return how long a step took; if that is too short to be known, when it was."""
     began = _at(step["began_at"])
     length = (_at(step["ended_at"]) - began).total_seconds() if step["ended_at"] else 0.0
-    tries = f", {step['attempts']} tries" if step["attempts"] > 1 else ""
+    tries = f", {step['attempts']} attempts" if step["attempts"] > 1 else ""
     return (span(length) if length >= 1 else f"{began:%H:%M:%S}") + tries
 
 
@@ -87,11 +87,7 @@ class Times:
         waits = self.run["waits_for"]
         until = max((one["until"] for one in waits if one["until"]), default="")
         told = (
-            f", then it waits until {_at(until):%-d %B, %H:%M}"
-            if until
-            else ", then it waits"
-            if waits
-            else ""
+            f", then waiting until {_at(until):%-d %B, %H:%M}" if until else ", then waiting" if waits else ""
         )
         return f"{len(steps)} step{'' if len(steps) == 1 else 's'} in {span(self._last - self._first)}{told}"
 

@@ -34,7 +34,7 @@ class BuildLog extends HTMLElement {
     this.#source.addEventListener("waits", ({ data }) => this.#say(JSON.parse(data).why));
     this.#source.addEventListener("end", ({ data }) => {
       this.#close();
-      this.#say(`Ended: ${JSON.parse(data).status}`);
+      this.#say(`Finished: ${JSON.parse(data).status}`);
       document.querySelector("live-view")?.refresh();
     });
     this.#source.addEventListener("error", ({ data }) => {
@@ -43,9 +43,9 @@ class BuildLog extends HTMLElement {
         this.#say(JSON.parse(data).error);
       } else if (this.#source.readyState === EventSource.CLOSED) {
         this.#close();
-        this.#say("The log cannot be read on now; load the page again");
+        this.#say("The log stream is unavailable. Reload the page.");
       } else {
-        this.#say("The connection is lost; trying again");
+        this.#say("Connection lost. Reconnecting…");
       }
     });
   }

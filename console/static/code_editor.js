@@ -27,14 +27,14 @@ class KeptDraft extends HTMLElement {
     const button = document.createElement("button");
     button.type = "button";
     button.className = "quiet";
-    button.textContent = "Begin anew";
+    button.textContent = "Discard draft";
     button.addEventListener("click", () => {
       forget();
       this.replaceChildren();
     });
     this.className = "notice";
     this.setAttribute("role", "status");
-    this.replaceChildren("This is what you typed before. ", button);
+    this.replaceChildren("Your unsaved draft was restored. ", button);
   }
 }
 

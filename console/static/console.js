@@ -70,7 +70,7 @@ class LiveView extends HTMLElement {
   #look = () => (document.hidden ? clearTimeout(this.#timer) : this.refresh());
 
   connectedCallback() {
-    this.#say(`Last seen ${this.#last}`);
+    this.#say(`Updated ${this.#last}`);
     if (!this.#every) return;
     document.addEventListener("visibilitychange", this.#look);
     this.#wait();
@@ -96,11 +96,11 @@ class LiveView extends HTMLElement {
       this.#failures = 0;
       this.#last = time();
       this.classList.remove("old");
-      this.#say(`Last seen ${this.#last}`);
+      this.#say(`Updated ${this.#last}`);
     } catch {
       this.#failures += 1;
       this.classList.add("old");
-      this.#say(`The service does not answer. Last seen ${this.#last}`, true);
+      this.#say(`The control plane is not responding. Updated ${this.#last}`, true);
     } finally {
       this.#asking = false;
     }
@@ -120,7 +120,7 @@ class LiveView extends HTMLElement {
   #end() {
     this.#over = true;
     this.classList.add("old");
-    this.#say(`The session is over. Last seen ${this.#last}. `, true);
+    this.#say(`Your session has expired. Updated ${this.#last}. `, true);
     const link = document.createElement("a");
     link.href = location.href;
     link.textContent = "Sign in";
@@ -188,7 +188,7 @@ function tellToSignIn(form) {
   const notice = form.querySelector(".signed-out") ?? document.createElement("p");
   notice.className = "problem signed-out";
   notice.setAttribute("role", "alert");
-  notice.replaceChildren("The session is over, and nothing was sent. ", link, " in another tab, then send this again.");
+  notice.replaceChildren("Your session has expired, so the form was not submitted. ", link, " in another tab, then submit it again.");
   form.prepend(notice);
 }
 

@@ -5,7 +5,7 @@ class SentPayloads extends HTMLElement {
     form.addEventListener("submit", () => this.#keep(form.elements.payload.value));
     const sent = this.#sent.filter((text) => text !== form.elements.payload.value);
     if (!sent.length) return;
-    this.append("Sent before: ");
+    this.append("Recent payloads: ");
     for (const text of sent) {
       const button = document.createElement("button");
       button.type = "button";

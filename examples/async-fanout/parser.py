@@ -1,10 +1,10 @@
-"""Asks several sources at once, within the time that is left; shows context, logging and chosen errors."""
+"""Queries several sources concurrently within the timeout. Shows the context, logging and retryable errors."""
 
 import asyncio
 
 
 class SourceBusy(Exception):
-    """A source has no answer yet: `retryable` makes the platform deliver the event again."""
+    """A source is temporarily unavailable. `retryable` makes the platform redeliver the event."""
 
     retryable = True
 
@@ -12,7 +12,7 @@ class SourceBusy(Exception):
 async def handler(event, context):
     sources = event["sources"]
     if not sources:
-        raise ValueError("sources is empty; name at least one")
+        raise ValueError("sources is empty; specify at least one")
     context.logger.info("asking %d sources", len(sources), extra={"sources": sources})
     async with asyncio.timeout(context.remaining_seconds() / 2):
         answers = await asyncio.gather(*(ask(source) for source in sources))
@@ -24,7 +24,7 @@ async def handler(event, context):
 
 
 async def ask(source):
-    """Stand in for a request over the network."""
+    """Simulate a network request."""
     await asyncio.sleep(0.01)
     if source == "busy":
         raise SourceBusy(f"{source} is busy; try again later")

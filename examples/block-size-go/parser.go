@@ -1,4 +1,4 @@
-// Package parser says in words how large a block is: typed data, the context, and one dependency.
+// Package parser returns the size of a block as readable text. It shows typed event data, the context and a dependency.
 package parser
 
 import (
@@ -17,14 +17,14 @@ type Block struct {
 	} `json:"parameters"`
 }
 
-// Size is the answer's body.
+// Size is the response body.
 type Size struct {
 	Block    string `json:"block"`
 	Size     string `json:"size"`
 	Function any    `json:"function"`
 }
 
-// Handler describes one block. Data that does not fit Block is a validation error before it is called.
+// Handler describes one block. Data that does not match Block fails validation before Handler is called.
 func Handler(ctx context.Context, block Block) (Size, error) {
 	if block.Parameters.BlockID == "" {
 		return Size{}, errors.New("parameters.blockId is missing")

@@ -1,4 +1,4 @@
-"""Says in words what a block event asks for: the platform's own parser.start payload, and one dependency."""
+"""Summarizes a block event. Shows the payload of a parser.start event and a dependency."""
 
 import humanize
 

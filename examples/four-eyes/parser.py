@@ -1,4 +1,4 @@
-"""Tells a price. On `make run` each change of it waits until a second person approves."""
+"""Returns a price. On the local platform, every change to this function requires a second user's approval."""
 
 PRICES = {"tea": 4, "cake": 6}
 

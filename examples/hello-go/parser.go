@@ -1,7 +1,7 @@
-// Package parser is the smallest parser in Go: what the event brings comes back in a greeting.
+// Package parser is a minimal Go function. It returns a greeting and the event data.
 package parser
 
-// Handler gets the event's data and returns what becomes the answer's body.
+// Handler receives the event data and returns the response body.
 func Handler(event map[string]any) (map[string]any, error) {
 	name, named := event["name"].(string)
 	if !named {

@@ -1,5 +1,5 @@
 'use strict';
-// The smallest parser in JavaScript: what the event brings comes back in a greeting.
+// A minimal JavaScript function. It returns a greeting and the event data.
 
 exports.handler = async (event) => {
   const { name = 'world' } = event;

@@ -1,4 +1,4 @@
-"""The smallest parser: what the event brings comes back in a greeting."""
+"""A minimal Python function. It returns a greeting and the event data."""
 
 
 def handler(event):

@@ -1,4 +1,4 @@
-"""Refunds an order: a small sum at once, a large one after somebody's answer and a pause. Durable."""
+"""A durable function that refunds small amounts immediately, and large ones after an approval and a wait."""
 
 import json
 
@@ -15,18 +15,18 @@ def handler(event: dict, context: DurableContext) -> dict:
     price = context.step(lambda _: PRICES[order], name="price")
     if price > SMALL:
         a_week = WaitForCallbackConfig(timeout=Duration.from_days(7))
-        answer = context.wait_for_callback(ask, name="approval", config=a_week)
-        if not json.loads(answer):
+        approval = context.wait_for_callback(ask, name="approval", config=a_week)
+        if not json.loads(approval):
             return {"order": order, "refunded": 0}
         context.wait(Duration.from_seconds(10), name="last objections")
     return {"order": order, "refunded": context.step(lambda _: pay(price), name="pay")}
 
 
 def ask(callback_id, context):
-    """Stand in for a message to somebody, who answers with this id."""
-    context.logger.info("a refund waits for an answer to %s", callback_id)
+    """Simulate notifying an approver, who responds to this callback ID."""
+    context.logger.info("refund is pending approval, callback ID %s", callback_id)
 
 
 def pay(price):
-    """Stand in for a payment."""
+    """Simulate a payment."""
     return price

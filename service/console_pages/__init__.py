@@ -73,13 +73,13 @@ async def _undecided(console: Console) -> int:
 async def _not_found(request: Request) -> Response:
     if not request.path_params["rest"]:
         return RedirectResponse(functions.PATH)
-    raise NotFound("the console has no such page")
+    raise NotFound("page not found")
 
 
 async def _static_file(request: Request) -> Response:
     found = ASSETS.get(request.path_params["name"])
     if found is None:
-        raise NotFound("the console has no such file")
+        raise NotFound("file not found")
     # A URL with `v` holds the content's digest and may be cached for good.
     kept = "public, max-age=31536000, immutable" if "v" in request.query_params else "no-store"
     return Response(found.content, media_type=found.media_type, headers={"cache-control": kept})

@@ -75,7 +75,7 @@ async def planned(
     `edited` says that the event's code comes from the editor, and not from a form.
     """
     if event["type"] not in TYPES:
-        raise InvalidEvent(f"type: {shown(event['type'])} is not known")
+        raise InvalidEvent(f"type: unknown event type {shown(event['type'])}")
     plan = await answer_to(console, request, {**event, "dryrun": True})
     return console.page(request, "change", event=event, plan=plan, edited=edited, outdated=outdated)
 

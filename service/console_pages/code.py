@@ -130,7 +130,7 @@ def endpoints(console: Console) -> list[Endpoint]:
         found = await described(function, automation.describe)
         asked = request.query_params.get("revision") or str(_newest(found)["revision"])
         if not asked.isdecimal():
-            raise InvalidEvent("revision: allowed is the number of a revision")
+            raise InvalidEvent("revision: must be a revision number")
         shown = await texts_of(function, int(asked))
         running = shown if int(asked) == found["revision"] else await texts_of(function, found["revision"])
         return editor(
@@ -184,7 +184,7 @@ def endpoints(console: Console) -> list[Endpoint]:
             found = await automation.describe(function)
             if found and found["phase"] != "deleted":
                 raise InvalidEvent(
-                    f"{function} exists already: choose another name, or change its code on its page"
+                    f"{function} already exists; choose another name, or edit the code on the function's page"
                 )
             event = event_of({"type": f"{NEWER}command.function.deploy", "subject": str(function)})
             event["data"] = _data(function, given)
@@ -238,7 +238,9 @@ async def _third_party(console: Console) -> str:
 def _function(name: str) -> FunctionId:
     third_party, slash, parser = name.strip().partition("/")
     if not slash or not (NAME.accepts(third_party) and NAME.accepts(parser)):
-        raise InvalidEvent(f"name: write TEAM/NAME, such as shop/prices; each part is {NAME.allowed}")
+        raise InvalidEvent(
+            f"name: must be TENANT/NAME, such as shop/prices; each part must be {NAME.allowed}"
+        )
     return FunctionId(third_party, parser)
 
 
@@ -262,7 +264,7 @@ async def _stored(console: Console, function: FunctionId, given: Mapping[str, st
     """Store the form's files, and return them as `spec.source`."""
     language = _chosen(given).language
     if not given.get("code", "").strip():
-        raise InvalidEvent(f"{language.file} is empty; write the handler there")
+        raise InvalidEvent(f"{language.file} is empty; it must contain the handler")
     texts = {language.file: given["code"], language.packages: given.get("packages", "")}
     files = {name: text.encode() for name, text in sorted(texts.items()) if text.strip()}
     made = await asyncio.to_thread(packed, [(name, len(data), (data,)) for name, data in files.items()])
@@ -292,7 +294,7 @@ def _variables(text: str) -> dict[str, str]:
     for line in filter(str.strip, text.splitlines()):
         name, equals, value = line.partition("=")
         if not equals:
-            raise InvalidEvent(f"variables: {line.strip()!r} has no '='; write NAME=value, one a line")
+            raise InvalidEvent(f"variables: {line.strip()!r} has no '='; use one NAME=value per line")
         found[name.strip()] = value.strip()
     return found
 

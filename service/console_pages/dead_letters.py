@@ -193,7 +193,7 @@ def _filter_of(fields: Mapping[str, Any]) -> tuple[str, str]:
         return "cause", cause
     if _LETTER.fullmatch(letter):
         return "letter", letter
-    raise NotFound("there are no such dead letters")
+    raise NotFound("no matching dead letters found")
 
 
 def _place(fields: Mapping[str, str]) -> DeadLetterQueue:
@@ -209,7 +209,7 @@ async def _ask(console: Console, request: Request, method: str, path: str, **fie
     """Return what the dead letter service answers the user of a request. Raises PlatformError."""
     if request.state.handed_on == SCHEME:
         raise AccessDenied(
-            "the dead letter service requires a token, and no token in API_TOKENS_FILE has this right"
+            "the dead-letter service requires a token, but no token in API_TOKENS_FILE has this permission"
         )
     if method == "GET":
         answer = await console.letters.ask(request, method, f"{_API}{path}?{urllib.parse.urlencode(fields)}")
@@ -221,5 +221,5 @@ async def _ask(console: Console, request: Request, method: str, path: str, **fie
         said = {}
     if answer.status == 200 and said:
         return said
-    message = said.get("error") or f"it answered {answer.status}"
-    raise _REFUSALS.get(answer.status, DependencyUnavailable)(f"the dead letter service: {message}")
+    message = said.get("error") or f"returned status {answer.status}"
+    raise _REFUSALS.get(answer.status, DependencyUnavailable)(f"dead-letter service: {message}")

@@ -58,10 +58,10 @@ _LATER: Final = [name for name in SERVED if name not in {*_FUNCTIONS, *_CALLS, *
 
 _GROUPS: Final[Mapping[str, Sequence[str]]] = {
     "Functions": _FUNCTIONS,
-    "Calls": _CALLS,
+    "Invocations": _CALLS,
     "Builds": _BUILDS,
-    "Sent by programs": [name for name in _LATER if not name.startswith(LEGACY)],
-    "Older names": [name for name in _LATER if name.startswith(LEGACY)],
+    "Sent by platform components": [name for name in _LATER if not name.startswith(LEGACY)],
+    "Legacy event types": [name for name in _LATER if name.startswith(LEGACY)],
 }
 """All accepted event types."""
 
@@ -119,7 +119,7 @@ async def _send_own(console: Console, request: Request, given: Mapping[str, str]
     """Send an event that functions take by their `on`, and say which of them do."""
     try:
         if not is_foreign(own := given.get("own", "").strip()):
-            raise InvalidEvent("this is a type of the platform: those have forms of their own, below")
+            raise InvalidEvent('this is a platform event type; use its form under "Platform events" below')
         event = event_of({**given, "type": own}) | {OWNER: given.get("team", "").strip()}
         answer = await answer_to(console, request, event)
     except PlatformError as error:
@@ -152,7 +152,7 @@ def _form_of(given: Mapping[str, str]) -> Form:
     """Return the form for a type's data. Raises NotFound."""
     event_type = given.get("type", "")
     if event_type not in SERVED:
-        raise NotFound("there is no such event type, or it cannot be sent by users")
+        raise NotFound("the event type does not exist or cannot be sent by users")
     # The console's events have no dataschema, which means the first version.
     return Form(fields_of(schemas.document(event_type, TYPES[event_type].versions[0])), strict_json.loads)
 
@@ -213,7 +213,7 @@ def _written(form: Form, text: str) -> tuple[dict[str, str] | None, list[str]]:
     except strict_json.InvalidJson as error:
         return None, [f"data: {error}"]
     texts = form.written(data)
-    return texts, [] if texts is not None else ["data: it holds what no field of the form can say"]
+    return texts, [] if texts is not None else ["data: contains values that the form cannot show"]
 
 
 def _run_of(event: Mapping[str, Any]) -> str:

@@ -167,19 +167,23 @@ async def drawn(automation: Automation, function: FunctionId, found: Mapping[str
     try:
         history = await automation.calls.of(function)
     except PlatformError as error:
-        return Drawn(instead=f"Not known: {error.message}")
+        return Drawn(instead=f"Unavailable: {error.message}")
     if not any((*history.calls, *history.instances)):
         day, hour_ago = await day_of(automation), datetime.datetime.now(datetime.UTC) - _HOUR
         began = day.since if day and day.since and day.since > hour_ago else None
-        told = f"None since {began:%H:%M} UTC, when counting began." if began else "None in the last hour."
+        told = (
+            f"No invocations since metrics collection started at {began:%H:%M} UTC."
+            if began
+            else "No invocations in the last hour."
+        )
         return Drawn(instead=told, quiet=True)
     slow = [value for value in history.slow if math.isfinite(value)]
     errors = int(_sum(history.errors))
     figures = {
-        "Calls": count(_sum(history.calls)),
+        "Invocations": count(_sum(history.calls)),
         "Failed": count(errors),
-        **({"95 % answered within": "about " + texts.seconds(max(slow))} if slow else {}),
-        "Instances now": count(history.instances[-1]) if history.instances else "0",
+        **({"p95 latency": "about " + texts.seconds(max(slow))} if slow else {}),
+        "Replicas": count(history.instances[-1]) if history.instances else "0",
     }
     chart = Calls.of(history.calls, history.errors, _pins(found, _HOUR))
     return Drawn(chart=chart, figures=figures, errors=errors)
@@ -190,13 +194,13 @@ async def drawn_day(automation: Automation, function: FunctionId, found: Mapping
     try:
         own = (await automation.calls.day()).functions.get(function.name)
     except PlatformError as error:
-        return Drawn(instead=f"Not known: {error.message}")
+        return Drawn(instead=f"Unavailable: {error.message}")
     if not (own and any(own.calls)):
-        return Drawn(instead="None were counted in the last day.", quiet=True)
+        return Drawn(instead="No invocations recorded in the last 24 hours.", quiet=True)
     chart = Calls(calls=own.calls, errors=own.errors, pins=_pins(found, HOURS * _HOUR), is_day=True)
     errors = int(_sum(own.errors))
     return Drawn(
-        chart=chart, figures={"Calls": count(_sum(own.calls)), "Failed": count(errors)}, errors=errors
+        chart=chart, figures={"Invocations": count(_sum(own.calls)), "Failed": count(errors)}, errors=errors
     )
 
 

@@ -65,14 +65,14 @@ class RecentLines:
             every, unread = await self._reading.get(function)
             found = await access.lines(function, every)
         except PlatformError as error:
-            return Shown(instead=f"Not known: {error.message}")
+            return Shown(instead=f"Unavailable: {error.message}")
         lines = [(line_of(function, one), one.text) for one in reversed(found)]
         fitting = [line for line, raw in lines if text.casefold() in f"{line.text}\n{raw}".casefold()]
         if fitting:
             return Shown(lines=fitting[:SHOWN], unread=unread)
         if lines:
-            return Shown(instead=f"None of its last {len(lines)} lines has this text.", unread=unread)
-        return Shown(instead="" if unread else "It is empty.", unread=unread)
+            return Shown(instead=f"No matches in the last {len(lines)} log lines.", unread=unread)
+        return Shown(instead="" if unread else "The log is empty.", unread=unread)
 
     async def _read(self, function: FunctionId) -> tuple[list[PodLine], str]:
         """Return the last lines in their order, and which are missing.
@@ -91,7 +91,7 @@ class RecentLines:
         finally:
             log.close()
         if not complete and not (known or new):
-            raise DependencyUnavailable("the log takes long to read; look again in a few seconds")
+            raise DependencyUnavailable("the log is still loading; try again in a few seconds")
         found = sorted({*known, *new}, key=lambda line: (line.at, line.pod))[-SEARCHED:]
         if complete and not unread:
             self._known[function] = found

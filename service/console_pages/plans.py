@@ -41,7 +41,7 @@ def endpoints(console: Console) -> list[Endpoint]:
         if not found:
             raise NotFound(
                 await automation.end_of_plan(plan_id)
-                or "no plan with this id waits for approval: it was approved, or its time is over"
+                or "no plan with this ID is pending approval; it was already approved or has expired"
             )
         plan, problem = await changed(request, plan_id)
         sender, parked = request.state.holder.sender, found[0]

@@ -19,7 +19,7 @@ from service.parts import Service
 from service.responses import HTMLResponse
 
 _LOCAL: Final = ("localhost", "127.0.0.1", "::1")
-_TITLES: Final = {403: "Not allowed", 404: "Not found", 429: "Too many requests"}
+_TITLES: Final = {403: "Access denied", 404: "Not found", 429: "Too many requests"}
 
 CONSOLE_HEADERS: Final[Mapping[str, str]] = {
     "content-security-policy": "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; "
@@ -46,7 +46,7 @@ def refusal(console: "Console", request: Request, error: PlatformError) -> Respo
         if not isinstance(error, NotIdentified):
             return form(request, address, status=error.status)
         return form(request, address, problem=error.message, status=error.status, again=console.sign_out)
-    title = _TITLES.get(error.status, "This did not work")
+    title = _TITLES.get(error.status, "Request failed")
     correlation_id = "" if error.status == 404 else request.state.context.correlation_id
     answer = page("error", error.status, title=title, message=error.message, correlation_id=correlation_id)
     answer.headers.update(error_headers(error))

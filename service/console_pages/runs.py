@@ -152,7 +152,7 @@ def endpoints(console: Console) -> list[Endpoint]:
         try:
             told = await send_again(console, request, found)
         except PlatformError as error:
-            return await page(request, found, error, "It was not sent again")
+            return await page(request, found, error, "Could not retry the run")
         return redirect_to(f"/console/runs/{told['run_id']}")
 
     async def cancel(request: Request) -> Response:
@@ -160,7 +160,7 @@ def endpoints(console: Console) -> list[Endpoint]:
         try:
             await stop(automation, found, request.state.holder.name)
         except PlatformError as error:
-            return await page(request, found, error, "It was not cancelled")
+            return await page(request, found, error, "Could not cancel the run")
         return redirect_to(f"/console/runs/{found.id}")
 
     async def answer(request: Request) -> Response:
@@ -170,13 +170,13 @@ def endpoints(console: Console) -> list[Endpoint]:
         try:
             await answer_step(automation, found, step, _value(text), error, request.state.holder.name)
         except PlatformError as problem:
-            return await page(request, found, problem, "It was not answered")
+            return await page(request, found, problem, "Could not send the response")
         return redirect_to(f"/console/runs/{found.id}")
 
     async def way(request: Request) -> Response:
         found = await the_run(automation, request)
         if not found.entry.correlation_id:
-            raise NotFound("no correlation id is known of this run")
+            raise NotFound("this run has no correlation ID")
         times = (found.began_at - _BEFORE, found.ended_at + _AFTER)
         since, until = (int(time.timestamp()) * SECOND for time in times)
         access = DataAccess.of(automation, request)
@@ -250,7 +250,7 @@ async def runs_of(
     try:
         page = await automation.runs.list(query)
     except PlatformError as error:
-        return [], f"Not known: {error.message}"
+        return [], f"Unavailable: {error.message}"
     return await DataAccess.of(automation, request).describe_runs(page.runs, SHOWN), ""
 
 

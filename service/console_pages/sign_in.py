@@ -36,7 +36,7 @@ def endpoints(console: Console, sessions: Sessions, rate: ReadRate) -> list[Endp
         """Redirect to the wanted page; a browser that arrives without the new cookie has not kept it."""
         address = _address(request.query_params.get("next", HOME))
         if not is_signed_in(request):
-            problem = "This browser has not kept the session. Open the page over HTTPS, and allow cookies."
+            problem = "Your browser did not store the session cookie. Use HTTPS and allow cookies."
             return form(request, address, problem=problem if "next" in request.query_params else "")
         return redirect_to(address)
 
