@@ -136,8 +136,11 @@ def free_room(cluster: Cluster, manifests: Sequence[Manifest]) -> Iterator[Findi
         yield Finding("room", State.OK, f"{found}; this cluster adds nodes on demand")
     elif nowhere:
         yield Finding(
-            "room", State.MISSING, f"{found}; {nowhere} pods fit on no node", "add a node, or use larger ones"
+            "room",
+            State.MISSING,
+            f"{found}; {nowhere} pods do not fit on any node",
+            "add a node, or use larger nodes",
         )
     else:
-        lack = f"{found}; a build, which requests {build}, does not fit beside them"
-        yield Finding("room", State.MISSING, lack, "add a node, or use larger ones")
+        lack = f"{found}; there is no capacity left for a build, which requests {build}"
+        yield Finding("room", State.MISSING, lack, "add a node, or use larger nodes")

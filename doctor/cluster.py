@@ -89,13 +89,18 @@ def storage_class(cluster: Cluster, manifests: Sequence[Manifest]) -> Iterator[F
             continue
         named = manifest["spec"].get("persistence", {}).get("storageClassName", "")
         if named in classes or (not named and default):
-            yield Finding("storage class", State.OK, named or f"{default[0]}, the default")
+            yield Finding("storage class", State.OK, named or f"{default[0]} (default)")
         else:
-            others = f"; there are: {', '.join(sorted(classes))}" if classes else "; there is none at all"
+            others = (
+                f"; available: {', '.join(sorted(classes))}"
+                if classes
+                else "; the cluster has no StorageClasses"
+            )
             yield Finding(
                 "storage class",
                 State.MISSING,
-                (f"there is no {named}" if named else "none is the default") + others,
+                (f"StorageClass {named} not found" if named else "the `continue` token of the previous page")
+                + others,
                 "python -m engine config set rabbitmqStorageClass NAME",
             )
 
@@ -103,7 +108,7 @@ def storage_class(cluster: Cluster, manifests: Sequence[Manifest]) -> Iterator[F
 def rights(cluster: Cluster, manifests: Sequence[Manifest]) -> Iterator[Finding]:
     """Check whether the user may create, change and delete the stack's objects."""
     if cluster.may(verb="*", group="*", resource="*"):
-        yield Finding("rights", State.OK, "the account may do everything")
+        yield Finding("rights", State.OK, "the account has all permissions")
         return
     places = {(one["apiVersion"], one["kind"], one["metadata"].get("namespace", "")) for one in manifests}
     refused = []
@@ -121,6 +126,6 @@ def rights(cluster: Cluster, manifests: Sequence[Manifest]) -> Iterator[Finding]
             refused.append(f"{'/'.join(verbs)} {name}" + (f" in {namespace}" if namespace else ""))
     if refused:
         remedy = "use an account with these permissions, for example with the ClusterRole cluster-admin"
-        yield Finding("rights", State.MISSING, f"the account may not {', '.join(refused)}", remedy)
+        yield Finding("rights", State.MISSING, f"the account cannot {', '.join(refused)}", remedy)
     else:
-        yield Finding("rights", State.OK, "the account may create, change and delete this stack's objects")
+        yield Finding("rights", State.OK, "the account can create, update and delete this stack's objects")

@@ -34,6 +34,9 @@ from kubernetes_client.rest import ApiError, Client, Unreachable
 
 _STYLES: Final[Mapping[State, str]] = {State.OK: "green", State.NOTE: "yellow", State.MISSING: "bold red"}
 
+_LABELS: Final = {"rights": "permissions", "room": "capacity"}
+"""Table labels of the checks whose name in JSON output is different."""
+
 _CHECKS: Final[Mapping[str, Callable[[Cluster, Sequence[Manifest]], Iterator[Finding]]]] = {
     "Kubernetes": cluster.version,
     "rights": cluster.rights,
@@ -90,19 +93,23 @@ def look(cluster: Cluster, manifests: Callable[[], Sequence[Manifest]]) -> Itera
             yield from check(cluster, declared)
         except ApiError as error:
             yield Finding(
-                name, State.MISSING, f"cannot be checked: {error}", "use an account that may read it"
+                name,
+                State.MISSING,
+                f"cannot check: {error}",
+                "use an account with read access to these resources",
             )
 
 
 def _lines(findings: Sequence[Finding]) -> Iterator[Text]:
-    width = max(len(one.name) for one in findings) + 2
-    for one in findings:
-        yield Text.assemble((f"{one.state:<9}", _STYLES[one.state]), f"{one.name:<{width}}{one.found}")
+    labels = [_LABELS.get(one.name, one.name) for one in findings]
+    width = max(map(len, labels)) + 2
+    for label, one in zip(labels, findings, strict=True):
+        yield Text.assemble((f"{one.state:<9}", _STYLES[one.state]), f"{label:<{width}}{one.found}")
         if one.remedy:
             yield Text(f"{'':9}{one.remedy}")
     missing = sum(one.state == State.MISSING for one in findings)
     if missing:
-        yield Text(f"\n{missing} missing: run the commands below them from the top, then check again")
+        yield Text(f"\n{missing} missing: apply the suggested fixes in order, then check again")
 
 
 def _session(given: argparse.Namespace, talk: terminal.Terminal) -> Session:
@@ -111,10 +118,10 @@ def _session(given: argparse.Namespace, talk: terminal.Terminal) -> Session:
 
 
 def _parser(prog: str) -> argparse.ArgumentParser:
-    text = "Check whether a cluster meets a stack's requirements. Changes nothing."
+    text = "Check whether a cluster meets a stack's requirements. This command changes nothing."
     parser = argparse.ArgumentParser(prog=prog, description=text, allow_abbrev=False)
     parser.add_argument(
-        "-s", "--stack", default="", help="the stack; else PULUMI_STACK, else the selected one"
+        "-s", "--stack", default="", help="the stack name (default: PULUMI_STACK, or else the selected stack)"
     )
     parser.add_argument("-C", "--cwd", default=".", help="run as if started in this folder")
     parser.add_argument("--config-file", default="", help="use this file instead of Pulumi.<stack>.yaml")

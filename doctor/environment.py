@@ -24,7 +24,7 @@ def objects(cluster: Cluster, manifests: Sequence[Manifest]) -> Iterator[Finding
         found, metadata = live.find(one), one["metadata"]
         name = f"{one['kind']} {metadata['name']}"
         if found is None and (one["kind"], metadata["name"]) == ("Deployment", SERVICE):
-            yield Finding(_SUBJECT, State.OK, "not there yet: python -m engine up makes it")
+            yield Finding(_SUBJECT, State.OK, "not deployed yet; python -m engine up creates it")
             return
         if found is None:
             gone.append(f"{name} is missing")
@@ -32,10 +32,10 @@ def objects(cluster: Cluster, manifests: Sequence[Manifest]) -> Iterator[Finding
             gone.append(f"{name} is being deleted")
         elif why := _problem(found):
             look = f"kubectl -n {metadata.get('namespace', 'default')} describe {name}"
-            broken.append((f"{name} does not work: {why}", look))
+            broken.append((f"{name} is not ready: {why}", look))
     wrong = [*gone, *(text for text, _ in broken)]
     if not wrong:
-        yield Finding(_SUBJECT, State.OK, f"all {len(manifests)} objects are there, and work")
+        yield Finding(_SUBJECT, State.OK, f"all {len(manifests)} objects exist and are ready")
         return
     more = f"; and {len(wrong) - _SHOWN} more" if len(wrong) > _SHOWN else ""
     remedy = "python -m engine up --refresh" if gone else broken[0][1]

@@ -28,10 +28,10 @@ def policies(cluster: Cluster, manifests: Sequence[Manifest]) -> Iterator[Findin
     if seen == ENFORCED:
         yield Finding(subject, State.OK, "enforced")
     elif seen == IGNORED:
-        remedy = "install a network plugin that enforces them, such as Calico or Cilium"
-        yield Finding(subject, State.NOTE, "not enforced: every pod can connect to every other", remedy)
+        remedy = "install a network plugin that enforces NetworkPolicies, such as Calico or Cilium"
+        yield Finding(subject, State.NOTE, "not enforced: any pod can connect to any other pod", remedy)
     else:
-        found = "not known yet whether they are enforced: the service tries it some seconds after its start"
+        found = "enforcement is not known yet; the control plane tests it a few seconds after it starts"
         yield Finding(subject, State.NOTE, found)
 
 
@@ -45,7 +45,10 @@ def cilium(cluster: Cluster, manifests: Sequence[Manifest]) -> Iterator[Finding]
     except NotFound:
         return
     if "nodes" not in config.get("policy-cidr-match-mode", ""):
-        problem = "apiServerCidr matches no nodes in Cilium, so an API server on a node cannot be reached"
+        problem = (
+            "Cilium does not match nodes against apiServerCidr, so an API server that runs on a node "
+            "is unreachable"
+        )
         remedy = "set Cilium's Helm value policyCIDRMatchMode to nodes, or remove the key apiServerCidr"
         yield Finding("Cilium", State.NOTE, problem, remedy)
 
@@ -65,12 +68,18 @@ def gateway(cluster: Cluster, manifests: Sequence[Manifest]) -> Iterator[Finding
     if any(labels.items() <= each.items() for each in pods):
         yield Finding("gateway", State.OK, f"in {', '.join(found)}")
         return
-    problem = f"it is in {found[0]}, and policies let only that of {namespace} reach functions"
+    problem = (
+        f"the gateway is in {found[0]}, but the NetworkPolicies allow only a gateway in {namespace} "
+        "to reach functions"
+    )
     remedy = f"ingressNamespace {found[0]}"
     if pods:
         kinds = (name for name, own in GATEWAY_LABELS.items() if own.items() <= pods[0].items())
         wanted = ", ".join(f"{name}={value}" for name, value in labels.items())
-        problem = f"policies let only pods with {wanted} reach functions, and its pods have other labels"
+        problem = (
+            f"the NetworkPolicies allow only pods with {wanted} to reach functions, but the gateway's "
+            "pods have other labels"
+        )
         remedy = f"knativeIngress {next(kinds, '|'.join(GATEWAY_LABELS))}"
     state = State.MISSING if _seen(cluster, policy) == ENFORCED else State.NOTE
     yield Finding("gateway", state, problem, f"python -m engine config set {remedy}")

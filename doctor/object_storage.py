@@ -29,24 +29,30 @@ def creations(cluster: Cluster, manifests: Sequence[Manifest]) -> Iterator[Findi
     try:
         found = unheeded(_client(given), given["S3_TMP_BUCKET"], "durable/doctor-")
     except (ClientError, BotoCoreError) as error:
-        remedy = "the service tries it when it starts, and logs what it finds"
-        yield Finding(_SUBJECT, State.NOTE, f"cannot be tried from here: {error}", remedy)
+        remedy = "the control plane tests conditional writes when it starts, and logs the result"
+        yield Finding(_SUBJECT, State.NOTE, f"cannot test the storage from here: {error}", remedy)
         return
     if not found:
-        yield Finding(_SUBJECT, State.OK, f"{endpoint} lets exactly one of several writers win")
+        yield Finding(
+            _SUBJECT,
+            State.OK,
+            f"{endpoint} enforces conditional writes: exactly one concurrent writer succeeds",
+        )
     if CREATED in found:
         yield Finding(
             _SUBJECT,
             State.MISSING,
-            f"{endpoint} lets several writers create the same object, or none",
-            "upgrade the storage: the service refuses new durable functions, as runs would lose steps",
+            f"{endpoint} does not enforce conditional creates: several concurrent writers succeed, or none",
+            "upgrade the storage; the control plane rejects new durable functions because their runs "
+            "would lose steps",
         )
     if REPLACED in found:
         yield Finding(
             _SUBJECT,
             State.NOTE,
-            f"{endpoint} lets several writers replace the same object, or none",
-            "upgrade the storage: until then the service uses locks, and the alert StateStorageUnsafe fires",
+            f"{endpoint} does not enforce conditional updates: several concurrent writers succeed, or none",
+            "upgrade the storage; until then the control plane uses locks, and the StateStorageUnsafe "
+            "alert fires",
         )
 
 

@@ -150,7 +150,7 @@ OPERATORS: Final[Sequence[Operator]] = (
         deployment=r"messaging-topology-operator",
         release="v1.20.1",
         oldest=(1, 20),  # rabbitmq/messaging-topology-operator, commit 06e23c0
-        otherwise="it leaves a RabbitMQ that was made anew without exchanges, queues and users",
+        otherwise="this version does not restore exchanges, queues and users after RabbitMQ is recreated",
         tried=True,
         install=_apply(
             "rabbitmq/messaging-topology-operator",
@@ -248,7 +248,7 @@ def look(cluster: Cluster, kinds: Needed) -> Iterator[Finding]:
         elif one.kinds or one.deployment or awaited:
             finding = one.finding(cluster)
             if there and one.operator.unless and finding.state == State.MISSING:
-                other = f"with {one.operator.unless} the stack uses your {there[0]}"
+                other = f"set {one.operator.unless} to use your existing {there[0]}"
                 finding = replace(finding, found=f"{finding.found}; {other}")
             yield finding
 
@@ -283,10 +283,10 @@ class _Seen:
 
         It is an error if other operators need it first.
         """
-        found = f"not there yet: this stack's {self.operator.made_by} has it installed"
+        found = f"not installed yet; this stack's {self.operator.made_by} installs it"
         if awaited:
             return Finding(
-                self.operator.name, State.NOTE, f"{found}, and what follows needs it", KNATIVE_FIRST
+                self.operator.name, State.NOTE, f"{found}, but the operators below require it", KNATIVE_FIRST
             )
         return Finding(self.operator.name, State.OK, found)
 
@@ -295,7 +295,7 @@ class _Seen:
         name, minor = self.operator.name, cluster.minor
         if self.deployment is None or self.unserved:
             return Finding(name, State.MISSING, self._lack(), self._remedy(minor))
-        versions = ", ".join(dict.fromkeys(self.kinds)) or "this stack does not need it"
+        versions = ", ".join(dict.fromkeys(self.kinds)) or "not required by this stack"
         found = f"{_version(self.deployment)} ({versions})"
         # During a rollout an old pod keeps the Deployment available while the new one crashes.
         if self.kinds and (crash := next(_find_crashes(cluster, self.deployment), None)):
@@ -303,7 +303,7 @@ class _Seen:
             return Finding(name, State.MISSING, f"{found}, but {problem}", logs)
         if self.kinds and not self.deployment.get("status", {}).get("availableReplicas"):
             look = f"kubectl -n {self.deployment['metadata']['namespace']} get pods"
-            return Finding(name, State.MISSING, f"{found}, and none of its pods is ready", look)
+            return Finding(name, State.MISSING, f"{found}, but none of its pods is ready", look)
         release = tuple(map(int, re.findall(r"\d+", _version(self.deployment))))
         if self.kinds and release and release < self.operator.oldest:
             return Finding(name, State.NOTE, f"{found}: {self.operator.otherwise}", self._remedy(minor))
@@ -313,13 +313,15 @@ class _Seen:
         if self.deployment is not None:
             return f"{_version(self.deployment)} does not serve {', '.join(self.unserved)}"
         if self.kinds and not self.unserved:
-            return "its definitions are there, but no Deployment of it"
-        return "not there" if self.kinds else "not there, and what follows needs it"
+            return "its CRDs are installed, but its Deployment is missing"
+        return "not installed" if self.kinds else "not installed; the operators below require it"
 
     def _remedy(self, minor: int) -> str:
         oldest = self.operator.kubernetes
         if minor < oldest:
-            return f"an older release than {self.operator.release}, which needs Kubernetes 1.{oldest}"
+            return (
+                f"install a release older than {self.operator.release}, which requires Kubernetes 1.{oldest}"
+            )
         return self.operator.install
 
 
@@ -341,7 +343,7 @@ def _find_crashes(cluster: Cluster, deployment: Manifest) -> Iterator[tuple[str,
             exit_code = last_termination(container).get("exitCode")
             if exit_code and container["restartCount"] and not container["ready"]:
                 logs = f"kubectl -n {namespace} logs {metadata['name']} -c {container['name']} --previous"
-                yield f"its pod {metadata['name']} crashes with exit code {exit_code}", logs
+                yield f"its pod {metadata['name']} is crashing with exit code {exit_code}", logs
 
 
 def _described(deployment: Manifest) -> str:
@@ -359,4 +361,4 @@ def _version(deployment: Manifest) -> str:
     labels = deployment["metadata"].get("labels", {})
     told = (text for key, text in labels.items() if key.endswith(("/version", "/release")))
     tag = _image(deployment).partition("@")[0].rpartition("/")[2].partition(":")[2]
-    return next(told, "") or tag or "of an unknown version"
+    return next(told, "") or tag or "unknown version"

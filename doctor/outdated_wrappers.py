@@ -37,14 +37,14 @@ def check(cluster: Cluster, manifests: Sequence[Manifest]) -> Iterator[Finding]:
         service = cluster.client.get(f"/apis/apps/v1/namespaces/{namespace}/deployments/{SERVICE}")
         outdated = find_outdated(settings_of([*secrets, service]), stacks)
     except (NotFound, PlatformError, SettingsError, ValueError) as error:
-        found = f"their runtime wrappers cannot be checked without access to the state bucket: {error}"
+        found = f"cannot check runtime wrappers without access to the state bucket: {error}"
         yield Finding(_SUBJECT, State.NOTE, found, "kn-lambda doctor")
         return
     for function in outdated:
         remedy = f"kn-lambda deploy FOLDER --name {function} --force"
         yield Finding(_SUBJECT, State.MISSING, f"{function} has an outdated runtime wrapper", remedy)
     if not outdated:
-        yield Finding(_SUBJECT, State.OK, "none has an outdated runtime wrapper")
+        yield Finding(_SUBJECT, State.OK, "no outdated runtime wrappers")
 
 
 def find_outdated(settings: AutomationSettings, stacks: Sequence[str]) -> list[FunctionId]:

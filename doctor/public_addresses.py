@@ -63,22 +63,29 @@ def _settings(config: Manifest, namespace: str) -> Iterator[Finding]:
     if off:
         restart = f"kubectl -n {namespace} rollout restart deployment/controller"
         remedy = f"{_patch(namespace, 'network', off)} && {restart}"
-        yield Finding(_SUBJECT, State.MISSING, f"Knative's config-network lacks {', '.join(off)}", remedy)
+        yield Finding(
+            _SUBJECT, State.MISSING, f"Knative's config-network does not enable {', '.join(off)}", remedy
+        )
 
 
 def _issuer(cluster: Cluster, config: Manifest, namespace: str) -> Iterator[Finding]:
     reference = config.get("certmanager", {}).get("issuerRef", "")
     if not (name := re.search(r"\bname:\s*['\"]?([\w.-]+)", reference)):
         remedy = _patch(namespace, "certmanager", {"issuerRef": "{kind: ClusterIssuer, name: NAME}"})
-        yield Finding(_SUBJECT, State.MISSING, "Knative has no issuer that browsers trust", remedy)
+        yield Finding(
+            _SUBJECT, State.MISSING, "Knative has no certificate issuer that browsers trust", remedy
+        )
         return
     if "ClusterIssuer" not in reference:  # an Issuer is in each function's namespace
         return
     try:
         issuer = cluster.client.get(f"{_ISSUERS}/{name[1]}")
     except NotFound:
-        remedy = "install cert-manager, and make it: https://cert-manager.io/docs/configuration/acme/"
-        yield Finding(_SUBJECT, State.MISSING, f"there is no ClusterIssuer {name[1]}", remedy)
+        remedy = (
+            "install cert-manager and create the ClusterIssuer: "
+            "https://cert-manager.io/docs/configuration/acme/"
+        )
+        yield Finding(_SUBJECT, State.MISSING, f"ClusterIssuer {name[1]} not found", remedy)
         return
     if (ready := condition(issuer, "Ready")).get("status") != "True":
         found = f"ClusterIssuer {name[1]} is not ready: {ready.get('message', 'it has no status')}"
@@ -133,11 +140,13 @@ def _gateway(cluster: Cluster, domain: str, *, is_coming: bool) -> Iterator[Find
         for place in one.get("status", {}).get("loadBalancer", {}).get("ingress", ())
     ]
     if places:
-        yield Finding(_SUBJECT, State.OK, f"the gateway is at {places[0]}, where *.{domain} has to lead")
+        yield Finding(
+            _SUBJECT, State.OK, f"the gateway is at {places[0]}; *.{domain} must resolve to this address"
+        )
         return
-    then = "python -m engine up" if is_coming else "give the gateway's Service the type LoadBalancer"
-    remedy = f"{then}; then have your DNS lead *.{domain} to its address"
-    yield Finding(_SUBJECT, State.NOTE, "Knative's gateway has no address outside of the cluster", remedy)
+    then = "python -m engine up" if is_coming else "set the type of the gateway's Service to LoadBalancer"
+    remedy = f"{then}; then point the DNS record *.{domain} to the gateway's address"
+    yield Finding(_SUBJECT, State.NOTE, "Knative's gateway has no external address", remedy)
 
 
 def _mappings(cluster: Cluster, namespace: str) -> Iterator[Finding]:
@@ -147,7 +156,7 @@ def _mappings(cluster: Cluster, namespace: str) -> Iterator[Finding]:
     checked = (find_problem(one, list_objects, now) for one in list_domain_mappings(cluster, namespace))
     problems = sorted(filter(None, checked), key=lambda one: (not one.overdue, one.since))
     for problem in problems[:_SHOWN]:
-        found = "waits for its certificate" if problem.waits_for_certificate else "is not ready"
+        found = "is waiting for its certificate" if problem.waits_for_certificate else "is not ready"
         remedy = f"kubectl -n {namespace} describe domainmapping {problem.host}"
         if problem.waits_for_certificate and len(problem.host) <= MAX_CERTIFICATE_HOST:
             remedy = f"kubectl -n {namespace} describe certificates.cert-manager.io {problem.host}"

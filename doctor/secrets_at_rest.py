@@ -22,7 +22,7 @@ _HOW_TO_LOOK: Final = {
     "+k3s": "k3s secrets-encrypt status, on a server of the cluster",
 }
 """Commands by a part of the version or the address that tells whose cluster it is."""
-_ELSEWHERE: Final = f"look for {_FLAG} among the API server's arguments, or ask who runs it"
+_ELSEWHERE: Final = f"look for {_FLAG} in the API server's arguments, or ask the cluster administrator"
 
 
 def encryption(cluster: Cluster, manifests: Sequence[Manifest]) -> Iterator[Finding]:
@@ -40,7 +40,9 @@ def encryption(cluster: Cluster, manifests: Sequence[Manifest]) -> Iterator[Find
     if not commands:
         whose = f"{cluster.version['gitVersion']} {url}"
         remedy = next((look for mark, look in _HOW_TO_LOOK.items() if mark in whose), _ELSEWHERE)
-        yield Finding(_SUBJECT, State.NOTE, "whether they are encrypted cannot be seen from here", remedy)
+        yield Finding(
+            _SUBJECT, State.NOTE, "cannot determine from here whether Secrets are encrypted", remedy
+        )
     elif all(_FLAG in command for command in commands):
         yield Finding(_SUBJECT, State.OK, f"the API server has {_FLAG}")
     else:
@@ -61,7 +63,7 @@ def _key(eks: Any, url: str) -> str:
                 found = eks.describe_cluster(name=name)["cluster"]
                 if found.get("endpoint", "").lower() == url.lower().rstrip("/"):
                     own = [one["provider"]["keyArn"] for one in found.get("encryptionConfig", ())]
-                    return f"with {own[0]}" if own else "with a key of AWS's own"
+                    return f"with {own[0]}" if own else "with an AWS owned key"
     except (ClientError, BotoCoreError) as error:
-        return f"with which key cannot be asked from here: {error}"
-    return "with which key is not known: this account has no such cluster"
+        return f"but the key cannot be determined from here: {error}"
+    return "but the key is unknown because the cluster is not in this AWS account"

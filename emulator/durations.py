@@ -9,5 +9,5 @@ _PART = r"([0-9]*\.?[0-9]+)(ms|s|m|h)"
 def go_duration(text: str) -> float:
     """Return the seconds of a duration such as `1m30s`. Raises ValueError."""
     if not re.fullmatch(f"({_PART})+", text):
-        raise ValueError(f"{text!r} is no duration; expected numbers with ms, s, m or h, such as 1m30s")
+        raise ValueError(f"invalid duration {text!r}; expected numbers with ms, s, m or h, such as 1m30s")
     return sum(float(number) * _SECONDS[unit] for number, unit in re.findall(_PART, text))

@@ -98,12 +98,14 @@ class Reference(NamedTuple):
         """Parse `repo`, `repo:tag`, `repo@sha256:…` or `repo:tag@sha256:…`; raises InvalidReference."""
         name, at, digest = text.partition("@")
         if at and not DIGEST.fullmatch(digest):
-            raise InvalidReference(f"{text!r} has no digest of the form sha256:<64 hex digits> after its '@'")
+            raise InvalidReference(
+                f"{text!r} has an invalid digest; expected sha256:<64 hex digits> after '@'"
+            )
         repository, tag = _split_tag(name, default=None if at else "latest")
         if len(name) > _MAX_REFERENCE or not _REPOSITORY.fullmatch(repository):
-            raise InvalidReference(f"{text!r} is no image reference: {_ALLOWED}")
+            raise InvalidReference(f"invalid image reference {text!r}: {_ALLOWED}")
         if tag is not None and not _TAG.fullmatch(tag):
-            raise InvalidReference(f"{text!r} has no valid tag: {_ALLOWED}")
+            raise InvalidReference(f"invalid tag in {text!r}: {_ALLOWED}")
         return cls(repository, tag, digest or None)
 
     @property
@@ -118,7 +120,7 @@ def _split_tag(name: str, default: str | None) -> tuple[str, str | None]:
     return (repository, tag) if colon and "/" not in tag else (name, default)
 
 
-_ALLOWED = "expected [host[:port]/]path[:tag][@sha256:…], the path in lower case, 200 characters at most"
+_ALLOWED = "expected [host[:port]/]path[:tag][@sha256:…] with a lowercase path, at most 200 characters"
 
 
 class ImageStore:
@@ -168,7 +170,9 @@ class ImageStore:
         """Point `repo[:tag]` to a stored image. Raises ImageNotFound, InvalidReference."""
         parsed = Reference.parse(reference)
         if parsed.tag is None or parsed.digest is not None:
-            raise InvalidReference(f"{reference!r} cannot be a tag: it names a digest; expected repo:tag")
+            raise InvalidReference(
+                f"cannot use {reference!r} as a tag because it contains a digest; expected repo:tag"
+            )
         self._read(digest)
         handle, name = tempfile.mkstemp(prefix="tag-", dir=self._tmp)
         with os.fdopen(handle, "w") as file:
@@ -246,11 +250,11 @@ class ImageStore:
         repository = wanted.tagged.rpartition(":")[0]
         tagged = sorted(unquote(path.name) for path in self._tags.iterdir())
         there = [name for name in tagged if name.rpartition(":")[0] == repository]
-        return f", though {', '.join(there[:5])}" if there else ""
+        return f" (available: {', '.join(there[:5])})" if there else ""
 
     def _read(self, digest: str, *, wanted: str = "") -> Image:
         if not DIGEST.fullmatch(digest):
-            raise InvalidReference(f"{digest!r} is no digest: expected sha256:<64 hex digits>")
+            raise InvalidReference(f"invalid digest {digest!r}: expected sha256:<64 hex digits>")
         folder = self._images / digest.removeprefix("sha256:")
         try:
             document = json.loads((folder / "config.json").read_bytes())
@@ -292,7 +296,7 @@ def _config(document: dict[str, Any]) -> ImageConfig:
 def _manifest(rootfs: Path, config: ImageConfig) -> bytes:
     """Return the canonical JSON of configuration and files. Equal content and modes give equal bytes."""
     if not rootfs.is_dir():
-        raise InvalidRootfs(f"{rootfs} is no folder")
+        raise InvalidRootfs(f"{rootfs} is not a folder")
     entries = sorted(_entries(rootfs), key=lambda entry: str(entry["path"]))
     return json.dumps({"config": config._asdict(), "files": entries}, sort_keys=True, indent=0).encode()
 
@@ -317,7 +321,9 @@ def _entry(entry: os.DirEntry[str], path: str) -> dict[str, str | int]:
     if stat.S_ISDIR(status.st_mode):
         return described
     if not stat.S_ISREG(status.st_mode):
-        raise InvalidRootfs(f"{path!r} is a device, socket or pipe; an image holds files, folders and links")
+        raise InvalidRootfs(
+            f"{path!r} is a device, socket or pipe; an image can contain only files, folders and links"
+        )
     return described | {"sha256": _sha256(entry.path)}
 
 

@@ -81,7 +81,7 @@ def _look(language: str) -> Toolchain | str:
         asked = [str(paths[0]), wanted.question]
         text = subprocess.run(asked, capture_output=True, text=True, timeout=_SECONDS, check=True).stdout
     except (OSError, subprocess.SubprocessError) as error:
-        return f"{wanted.programs[0]} does not tell its version: {error}"
+        return f"cannot determine the version of {wanted.programs[0]}: {error}"
     match = _VERSION.search(text)
     version = (int(match[1]), int(match[2])) if match else (0, 0)
     if version < wanted.oldest:

@@ -103,18 +103,28 @@ def register_images(images: ImageStore, cache: Path) -> None:
 def parse(arguments: Sequence[str] | None = None) -> argparse.Namespace:
     """Parse the command line."""
     parser = argparse.ArgumentParser(prog="python -m emulator.platform", description=__doc__)
-    parser.add_argument("--data", type=Path, required=True, help="folder for everything of this run")
+    parser.add_argument("--data", type=Path, required=True, help="folder for the platform's state and logs")
     parser.add_argument(
-        "--cache", type=Path, required=True, help="folder for build layers, kept between runs"
+        "--cache",
+        type=Path,
+        required=True,
+        help="folder for the build layer cache, which persists across restarts",
     )
     for name in ("api", "storage", "eventing", "gateway"):
-        parser.add_argument(f"--{name}-port", type=int, default=0, help="0 or a taken port: any free one")
-    parser.add_argument("--max-builds", type=int, default=MAX_BUILDS, help="build pods that run at once")
+        parser.add_argument(
+            f"--{name}-port",
+            type=int,
+            default=0,
+            help="the port; if it is 0 or in use, a free port is chosen",
+        )
+    parser.add_argument(
+        "--max-builds", type=int, default=MAX_BUILDS, help="maximum number of concurrent build pods"
+    )
     parser.add_argument(
         "--scale-to-zero-seconds",
         type=float,
         default=30.0,
-        help="idle time before the last pod of a function ends",
+        help="idle time before a function scales to zero",
     )
     parser.add_argument(
         "--log-requests", action="store_true", help="log each request to the API server and the storage"

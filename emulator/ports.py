@@ -48,7 +48,7 @@ def free_port(wanted: int) -> int:
     try:
         return next(port for port in candidates if _is_free(port) and _is_ours(port))
     except StopIteration:
-        raise OSError(f"no free TCP port on 127.0.0.1 among 200 of {_FREE_RANGE}") from None
+        raise OSError(f"no free TCP port on 127.0.0.1 after trying 200 ports in {_FREE_RANGE}") from None
 
 
 def _is_free(port: int) -> bool:

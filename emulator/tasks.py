@@ -45,7 +45,7 @@ async def _follow(watch: Watch, handle: Callable[[Event], None]) -> None:
             # The object was changed or deleted meanwhile. The event about that comes next.
             _log.info("overtaken: %s", error)
         except Exception:
-            _log.exception("an event of %s %s was not handled", event.object["kind"], key(event.object))
+            _log.exception("failed to handle an event for %s %s", event.object["kind"], key(event.object))
 
 
 async def pause(seconds: float, unless: asyncio.Event) -> None:

@@ -79,7 +79,7 @@ class Engine(Stacks):
         """
         if options.preview_only:
             raise EngineError(
-                "preview_only is for refresh and destroy; to see what up would do, call preview"
+                "preview_only applies only to refresh and destroy; call preview to see what up would do"
             )
         request = _request(config, secret_config, message, on_event, options)
         started = time.monotonic()

@@ -54,7 +54,7 @@ class StackMoved(EngineError):
     def __init__(self, *, expected: str, present: str) -> None:
         super().__init__(
             f"the stack's state is at version {present or '(none)'}, not at the expected "
-            f"{expected or '(none)'}; read it again and decide anew"
+            f"{expected or '(none)'}; read it again and retry"
         )
         self.expected = expected
         self.present = present

@@ -273,7 +273,7 @@ class Operation:
             if not self.run.failed:
                 self.run.fail(_program_error(error), cause=error)
         if not monitor.completed and not self.run.failed:
-            self.run.fail("the program ended before everything was carried out")
+            self.run.fail("the program exited before all resource operations completed")
 
     def _store_outputs(self, outputs: Properties | None) -> None:
         urn = self._stack_urn
@@ -311,6 +311,6 @@ def _program_error(error: Exception) -> str:
     if _UNSUPPORTED_BY_CLI not in text:
         return text
     return (
-        f"{text} (Here the embedded engine is meant: it does not support this. Leave it out, or run the "
-        "stack with Pulumi's own engine)"
+        f"{text} (This refers to the embedded engine, which does not support the feature. Remove it, or "
+        "run the stack with Pulumi's own engine)"
     )

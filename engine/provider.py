@@ -142,7 +142,7 @@ class OwnerUnknown(ProviderError):
     """A resource has the name from an interrupted create, but nothing proves that this create made it."""
 
     def __init__(self, id: str) -> None:
-        super().__init__(f"{id} exists, but nothing proves that this stack created it")
+        super().__init__(f"{id} exists, but there is no evidence that this stack created it")
         self.id = id
 
 

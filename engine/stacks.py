@@ -109,8 +109,8 @@ class Stacks:
             left = [raw["urn"] for raw in resources]
             if left and not force and [raw.get("type") for raw in resources] != [urns.STACK_TYPE]:
                 raise EngineError(
-                    f"{stack} still has {len(left)} resource(s), such as {left[-1]}; destroy it first, "
-                    "or remove it by force"
+                    f"{stack} still has {len(left)} resource(s), such as {left[-1]}; destroy it first, or "
+                    "force the removal"
                 )
             self._storage.remove(stack, backups=remove_backups)
 
@@ -202,13 +202,13 @@ class Stacks:
         """
         document = checkpoint.parse_document(deployment)
         if document.latest is None:
-            raise CheckpointRefused("the file has no deployment; give a file written by `stack export`")
+            raise CheckpointRefused("the file has no deployment; use a file written by `stack export`")
         codec = Codec(self._secrets(document.salt))
         snapshot = codec.decode(document, verify=False)
         dangers = _dangers(stack, snapshot)
         if dangers and not force:
             raise CheckpointRefused(
-                f"{'; '.join(dangers)}. Importing this could be dangerous; import by force to proceed anyway"
+                f"{'; '.join(dangers)}. Importing this could be dangerous; force the import to proceed anyway"
             )
         with self._locked(stack):
             imported = Snapshot(resources=snapshot.resources, extra=snapshot.extra)
@@ -402,7 +402,8 @@ def _dangers(stack: StackRef, snapshot: Snapshot) -> list[str]:
             continue
         if (urn.stack, urn.project) != (stack.name, stack.project):
             found.append(
-                f"the deployment belongs to {urn.project}/{urn.stack}, not to {stack}: it holds {state.urn}"
+                f"the deployment belongs to {urn.project}/{urn.stack}, not to {stack}: it contains "
+                f"{state.urn}"
             )
     broken = integrity.problem(snapshot.resources)
-    return [*found, f"the state breaks an invariant: {broken}"] if broken else found
+    return [*found, f"the state failed the integrity check: {broken}"] if broken else found

@@ -52,7 +52,7 @@ def started(
     All that it prints is in `stdout`.
     """
     if not shutil.which(command[0]):
-        raise CommandError(f"{command[0]} is not installed, or not on the PATH", Exit.MISUSED)
+        raise CommandError(f"{command[0]} is not installed or not on the PATH", Exit.MISUSED)
     process = subprocess.Popen(
         tied(command, signal.SIGKILL),
         env=env,
@@ -75,7 +75,7 @@ def run(command: Sequence[str], cwd: Path, env: Mapping[str, str] | None = None)
         with process.stdout:
             said = process.stdout.read().decode(errors="replace").strip()
         if process.wait():
-            raise CommandError(said or f"{command[0]} ended with status {process.returncode}")
+            raise CommandError(said or f"{command[0]} exited with code {process.returncode}")
     return said
 
 

@@ -58,9 +58,10 @@ class Service:
         self._has_answered = False
         if not (settings.server or settings.kube):
             raise CommandError(
-                "no automation service is configured",
+                "no control plane is configured",
                 Exit.MISUSED,
-                "start a local platform with `run`, or add a service with `context set`",
+                "start the local platform with `kn-lambda run`, or add a context with `kn-lambda context "
+                "set`",
             )
         if not settings.server:
             from kn_lambda.port_forwarding import Tunnel
@@ -143,7 +144,7 @@ class Service:
             try:
                 answer = self._once(method, target, body, headers or {})
             except (OSError, http.client.HTTPException) as error:
-                if may_repeat and self._may_pass(error) and patience.pause(f"{self._way} does not respond"):
+                if may_repeat and self._may_pass(error) and patience.pause(f"{self._way} is not responding"):
                     continue
                 raise self._unreached(error) from error
             if "ce-type" in answer.headers or answer.status in accept:
@@ -177,7 +178,7 @@ class Service:
         """
         last, patience = "", None
         while True:
-            began, why, seconds = time.monotonic(), f"{self._way} does not respond", None
+            began, why, seconds = time.monotonic(), f"{self._way} is not responding", None
             try:
                 for name, data, id_ in self._stream(path, query, last):
                     if name == "error":
@@ -221,7 +222,7 @@ class Service:
             if is_temporary(answer):
                 raise _Later(answer)
             if answer.status == 200 and not answer.is_page:
-                raise answer.unexpected("a stream of events")
+                raise answer.unexpected("an event stream")
             raise not_ours(answer, self.url) if answer.status < 400 else self._refusal(answer, path)
 
     def _once(
@@ -281,7 +282,7 @@ class Service:
     def _reason(self, answer: Answer, path: str) -> str:
         """Return why an answer is not one yet, in one line."""
         if is_away(answer):
-            return f"{self._way} does not respond"
+            return f"{self._way} is not responding"
         return refusal(answer, path).message.partition("\n")[0]
 
     def _target(self, path: str, query: Mapping[str, object]) -> str:
@@ -294,7 +295,7 @@ class Service:
 
     def _unreached(self, error: Exception) -> CommandError:
         why = error or type(error).__name__
-        return NotReached(f"{self._way} does not respond: {why}")
+        return NotReached(f"{self._way} is not responding: {why}")
 
 
 class _Later(Exception):

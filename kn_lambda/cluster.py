@@ -33,7 +33,7 @@ class Cluster:
     def __str__(self) -> str:
         """How a person names it."""
         if "api" in self._place:
-            return "on this machine"
+            return "on the local platform"
         return f"in the cluster {self._place.get('context') or 'of the current kubeconfig context'}"
 
     def ask(
@@ -52,13 +52,13 @@ class Cluster:
         if reason in ("Conflict", "AlreadyExists"):
             raise Conflict
         if reason:
-            raise CommandError(f"the cluster refuses this: {said}", Exit.UNREACHED)
+            raise CommandError(f"the cluster rejected the request: {said}", Exit.UNREACHED)
         return json.loads(said)
 
     def _by_kubectl(self, verb: Verb, path: str, body: bytes, timeout: int | None) -> tuple[str, str]:
         """Return the reason of a refusal, empty if there is none, and what was said."""
         if not shutil.which("kubectl"):
-            raise CommandError("kubectl is not installed; it is needed to change Secrets", Exit.UNREACHED)
+            raise CommandError("kubectl is not installed; it is required to manage Secrets", Exit.UNREACHED)
         where = [f"--context={self._place['context']}"] if self._place.get("context") else []
         # The body goes by the standard input: others can read the arguments of programs.
         command = ["kubectl", *where, verb, "--raw", path, *(["-f", "-"] if body else [])]
@@ -82,7 +82,7 @@ class Cluster:
             said = response.read().decode()
             connection.close()
         except (OSError, ValueError, http.client.HTTPException) as error:
-            raise CommandError(f"the cluster does not respond: {error}", Exit.UNREACHED) from error
+            raise CommandError(f"the cluster is not responding: {error}", Exit.UNREACHED) from error
         if response.status < 400:
             return "", said
         refused = json.loads(said)

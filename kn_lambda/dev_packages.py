@@ -46,7 +46,7 @@ def refuse_uninstalled(folder: Path, around: Beside, way: str) -> None:
     if around.installed:
         names = few([os.path.relpath(each, folder) for each in around.installed])
         raise CommandError(
-            f"{folder.name} needs {names}; install its packages there first, by {way}", Exit.MISUSED
+            f"{folder.name} depends on {names}; first install its packages with {way}", Exit.MISUSED
         )
 
 

@@ -175,8 +175,8 @@ def _program(
         language = detected.language.name
         if detected.language is languages.DOCKERFILE:
             raise CommandError(
-                f"{folder.name} has a Dockerfile of its own, which is not built here; a container engine "
-                f"does that: docker build {shlex.quote(str(folder))}",
+                f"{folder.name} has its own Dockerfile, which this command cannot build; use a container "
+                f"engine: docker build {shlex.quote(str(folder))}",
                 Exit.MISUSED,
             )
         makers: dict[str, Callable[..., tuple[str, Mapping[str, bytes]]]]
@@ -215,7 +215,7 @@ def _program(
         return _nodejs_command(folder, place, files, build, report, home), handler, new
     environment = own_python(homes)
     if environment is None:
-        refuse_uninstalled(folder, around, "uv sync, or pip in an environment .venv")
+        refuse_uninstalled(folder, around, "uv sync, or with pip into a virtual environment named .venv")
     python3 = shutil.which("python3") or sys.executable
     app = None if environment else installed(folder, files, build, wrapper, python3, report)
     interpreter = str(environment or (app / "venv" / "bin" / "python" if app else python3))

@@ -49,11 +49,13 @@ def change_of(spec: Mapping[str, Any], file: str, now: Mapping[str, Any]) -> tup
     if spec.get("durable") is not None or not (file or "durable" in now):
         return {}, ""
     if "durable" not in now:
-        return {"durable": {}}, f"{file} imports AWS's durable execution SDK: the function is durable"
+        return {
+            "durable": {}
+        }, f"{file} imports the AWS durable execution SDK; deploying the function as durable"
     # It is said again, as what a deployment added last time would else count as taken out of function.yaml.
     if file:
         return {"durable": now["durable"]}, ""
     return {"durable": now["durable"]}, (
-        "the function stays durable, though its handler imports none of AWS's SDKs; `durable: false` below "
-        "spec in function.yaml ends that"
+        "the function remains durable although its handler does not import an AWS durable execution SDK; "
+        "to change that, set `durable: false` under spec in function.yaml"
     )

@@ -27,7 +27,7 @@ def data_of(text: str, *, is_text: bool = False, is_bytes: bool = False) -> Any:
     if not text:
         return None
     if is_text and is_bytes:
-        raise CommandError("the data cannot be both --text and --bytes; leave one out", Exit.MISUSED)
+        raise CommandError("specify either --text or --bytes, not both", Exit.MISUSED)
     place, content = _content(text)
     if is_bytes:
         return content
@@ -52,9 +52,9 @@ def data_of(text: str, *, is_text: bool = False, is_bytes: bool = False) -> Any:
         elif not is_argument and text.strip() and not place.endswith(".json"):
             return text.removesuffix("\n")
         raise CommandError(
-            f"{place} is no JSON: {error}",
+            f"{place} is not valid JSON: {error}",
             Exit.MISUSED,
-            """texts need their quotes, too: '"Ada"'; `invoke --text` takes them without""",
+            "a JSON string needs double quotes, as in '\"Ada\"'; use `invoke --text` to send plain text",
         ) from error
 
 
@@ -64,13 +64,13 @@ _ARGUMENT: Final = "the data"
 def _content(text: str) -> tuple[str, bytes]:
     """Return where data is, and the data. Raises CommandError."""
     if text == "-":
-        return "the standard input", sys.stdin.buffer.read()
+        return "standard input", sys.stdin.buffer.read()
     if not text.startswith("@"):
         return _ARGUMENT, os.fsencode(text)
     try:
         return text[1:], Path(text[1:]).read_bytes()
     except OSError as error:
-        raise CommandError(f"{text[1:]} cannot be read: {error.strerror}", Exit.MISUSED) from error
+        raise CommandError(f"cannot read {text[1:]}: {error.strerror}", Exit.MISUSED) from error
 
 
 def payload_of(data: Any) -> dict[str, Any]:

@@ -39,8 +39,8 @@ def refuse(folder: Path, code: Code, handler: str) -> None:
     functions = _functions(code, 1 if found else _DEPTH)
     if len(functions) > bool(found) and not _is_function(code, entry, functions.values()):
         raise CommandError(
-            f"{folder} is a folder of functions: {', '.join(functions)}; name one of them, give --changed "
-            "for all that differ from what runs, or --handler if all are one function",
+            f"{folder} contains several functions: {', '.join(functions)}; specify one of them, use "
+            "--changed to deploy all that have changed, or use --handler if they form a single function",
             Exit.MISUSED,
             f"deploy {shlex.quote(str(folder / next(iter(functions))))}",
         )

@@ -25,7 +25,7 @@ def problem_of(name: str) -> str:
     """Return why a text cannot be the name of a function or a third party; empty if it can."""
     from automation.events.field_readers import NAME
 
-    return "" if NAME.accepts(name) else f"{name!r} is no function's name; allowed are {NAME.allowed}"
+    return "" if NAME.accepts(name) else f"invalid name {name!r}; allowed: {NAME.allowed}"
 
 
 def named(name: str, settings: "Settings") -> str:
@@ -33,10 +33,10 @@ def named(name: str, settings: "Settings") -> str:
     third_party, _, parser = name.rpartition("/")
     third_party = third_party or settings.third_party
     if not parser or "/" in third_party:
-        raise CommandError(f"{name!r} is no function's name; give THIRD_PARTY/NAME or NAME", Exit.MISUSED)
+        raise CommandError(f"invalid function name {name!r}: use NAME or TENANT/NAME", Exit.MISUSED)
     if not third_party:
         raise CommandError(
-            f"{name!r} has no third party: give THIRD_PARTY/NAME, or set KN_LAMBDA_THIRD_PARTY",
+            f"no tenant specified for {name!r}: use TENANT/NAME, or set KN_LAMBDA_THIRD_PARTY",
             Exit.MISUSED,
         )
     if problem := problem_of(third_party) or problem_of(parser):
@@ -69,9 +69,7 @@ def of_folder(folder: Path) -> str:
     letters = "".join(each for each in plain if not unicodedata.combining(each))
     made = re.sub(r"[\W_]+", "-", letters).strip("-")
     if problem_of(made):
-        raise CommandError(
-            problem_of(said), Exit.MISUSED, "give the folder another name, or deploy it with --name NAME"
-        )
+        raise CommandError(problem_of(said), Exit.MISUSED, "rename the folder, or deploy it with --name NAME")
     return made
 
 
@@ -126,7 +124,7 @@ def _name_in(folder: Path) -> str:
     """Return the name that a deployment of the folder has."""
     if not is_function(folder):
         raise CommandError(
-            f"the following arguments are required: NAME ({folder} is no function's folder)",
+            f"the following arguments are required: NAME ({folder} is not a function folder)",
             Exit.MISUSED,
             "ls",
         )

@@ -58,9 +58,9 @@ def manifest_of(folder: Path) -> dict[str, Any]:
     except (OSError, textfiles.UnreadableText) as error:
         raise CommandError(str(error), Exit.MISUSED) from error
     except yaml.YAMLError as error:
-        raise CommandError(f"{path} is no YAML: {_mistake(text, error)}", Exit.MISUSED) from error
+        raise CommandError(f"{path} is not valid YAML: {_mistake(text, error)}", Exit.MISUSED) from error
     except RecursionError as error:
-        raise CommandError(f"{path} is nested too deeply, or holds itself", Exit.MISUSED) from error
+        raise CommandError(f"{path} is nested too deeply or refers to itself", Exit.MISUSED) from error
     if not isinstance(found, dict):
         raise CommandError(f"{path} must contain metadata and spec", Exit.MISUSED)
     if problems := [*reader.problems, *_misplaced(found)]:
@@ -69,11 +69,11 @@ def manifest_of(folder: Path) -> dict[str, Any]:
     if isinstance(parts["spec"], dict):
         parts |= {f"spec.{name}": parts["spec"].get(name) or {} for name in _MERGED}
         if not _are_variables(parts["spec"].get("env") or {}):
-            raise CommandError(f"{path}: spec.env must contain names with values", Exit.MISUSED)
+            raise CommandError(f"{path}: spec.env must map names to values", Exit.MISUSED)
         if twice := _twice(parts["spec"].get("env")):
-            raise CommandError(f"{path}: spec.env: {twice} is there twice; keep one", Exit.MISUSED)
+            raise CommandError(f"{path}: spec.env: {twice} is defined twice; remove one", Exit.MISUSED)
     if wrong := [name for name, part in parts.items() if not isinstance(part, dict)]:
-        raise CommandError(f"{path}: {wrong[0]} must contain names with values", Exit.MISUSED)
+        raise CommandError(f"{path}: {wrong[0]} must be a mapping", Exit.MISUSED)
     if parts["spec"].get("http", False) is None:  # the word alone says it
         parts["spec"]["http"] = {}
     return found
@@ -109,23 +109,23 @@ def _misplaced(found: dict[str, Any]) -> list[str]:
         if name in (*_TOP, "apiVersion", "kind"):
             continue
         if near := get_close_matches(name.lower(), _TOP, 1):
-            problems.append(f"{name} is not known; write {near[0]}")
+            problems.append(f"unknown key {name}; did you mean {near[0]}?")
         elif name in (*_SETTINGS, *_TEXTS, *_OF_METADATA, "schedules", "answers", "canary"):
             place = "metadata" if name in _OF_METADATA else "spec"
-            problems.append(f"{name} does not count here; write it below {place}")
+            problems.append(f"{name} is not allowed at the top level; move it under {place}")
     return problems
 
 
 def _mistake(text: str, error: Any) -> str:
-    """Return where a text is no YAML and why, with the remedy for characters that have a meaning there."""
+    """Return where a text is not valid YAML and why, with the remedy for characters that have a meaning there."""
     if not getattr(error, "problem_mark", None):
         return str(error)
     lines = text.split("\n")
     marks = [mark for mark in (error.context_mark, error.problem_mark) if mark and mark.line < len(lines)]
     characters = {lines[mark.line][mark.column : mark.column + 1] for mark in marks}
     special = next((each for each in "*&@%`" if each in characters), "")
-    remedy = f"; write a text that begins with {special} in quotes" if special else ""
-    remedy = "; indent with spaces, not with tabs" if "\t" in characters else remedy
+    remedy = f"; quote strings that start with {special}" if special else ""
+    remedy = "; indent with spaces, not tabs" if "\t" in characters else remedy
     return f"{error.problem.removeprefix('but ')} in line {error.problem_mark.line + 1}{remedy}"
 
 
@@ -181,7 +181,7 @@ class _Values:
             return [self._value(each, (*place, number)) for number, each in enumerate(node.value)]
         if isinstance(node.value, str) and tag in ("null", "str", "bool", "int", "float"):
             return self._scalar(tag, node.value, place, is_plain=not node.style)
-        self._note(place, f"the tag {tag} is not known; write the value without it")
+        self._note(place, f"unsupported tag {tag}; remove the tag")
         return None
 
     def _object(self, node: Any, place: _Place) -> dict[str, Any]:
@@ -194,10 +194,10 @@ class _Values:
                     merged = {**inner, **merged} if isinstance(inner, dict) else merged
             elif isinstance(key.value, str):
                 if key.value in found:
-                    self._note((*place, key.value), "is there twice; keep one")
+                    self._note((*place, key.value), "duplicate key; remove one")
                 found[key.value] = self._value(value, (*place, key.value))
             else:
-                self._note(place, "has a list or an object as a name; write a text")
+                self._note(place, "a key is a list or a mapping; keys must be strings")
         return {**merged, **found}
 
     def _scalar(self, tag: str, text: str, place: _Place, *, is_plain: bool) -> Any:
@@ -225,7 +225,7 @@ class _Values:
 
     def _changed(self, text: str, value: Any, place: _Place) -> None:
         said = repr(value).lower()
-        self._note(place, f'{text} would arrive as {said}; write it in quotes, "{text}", or write {said}')
+        self._note(place, f'{text} would be read as {said}; quote it as "{text}", or write {said}')
 
     def _note(self, place: _Place, problem: str) -> None:
         path = "".join(f"[{each}]" if isinstance(each, int) else f".{each}" for each in place)

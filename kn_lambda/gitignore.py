@@ -268,7 +268,10 @@ def remedy_for_missing(reason: str, left_out: Iterable[str]) -> str:
     wanted = [match[1] or match[2] for match in _MISSING_NAME.finditer(reason)]
     for name in left_out:
         if any(_is_wanted(name, each) for each in wanted):
-            return f"; {name} was left out: a line !{name} in {OWN_FILE} sends it, --secret gives a Secret"
+            return (
+                f"; {name} was excluded from the upload: add the line !{name} to {OWN_FILE} to "
+                "include it, or pass secret values with --secret"
+            )
     return ""
 
 

@@ -53,9 +53,9 @@ def nearest(folder: Path, state: Path) -> tuple[Path, Addresses] | None:
     if platform and platform[1] not in _own(state):
         data, found = platform
         raise CommandError(
-            f"{data / _ADDRESSES} names a platform that is not known as yours: {found.service}"
-            f"{found.api and f', with the Kubernetes API {found.api}'}\n"
-            "  nothing was sent there; delete the file, or name another platform by --server or --context",
+            f"{data / _ADDRESSES} points to an untrusted platform: "
+            f"{found.service}{found.api and f', with the Kubernetes API {found.api}'}\n  no request was "
+            "sent; delete the file, or select another platform with --server or --context",
             Exit.MISUSED,
             f"if you trust it: kn-lambda context set {LOCAL} --server {shown(shlex.quote(found.service))}",
         )
@@ -73,11 +73,13 @@ def choose(service: str, folder: Path, state: Path) -> None:
                 return note(data, found, state)
             except OSError as error:
                 raise CommandError(
-                    f"{state} cannot be written to: {error.strerror}",
+                    f"cannot write to {state}: {error.strerror}",
                     Exit.MISUSED,
-                    "set XDG_STATE_HOME to a folder that you can write to",
+                    "set XDG_STATE_HOME to a writable folder",
                 ) from error
-    raise CommandError(f"no platform of {folder} or a folder above has the address {service!r}", Exit.MISUSED)
+    raise CommandError(
+        f"no local platform in {folder} or its parents has the address {service!r}", Exit.MISUSED
+    )
 
 
 def note(data: Path, addresses: Addresses, state: Path) -> None:

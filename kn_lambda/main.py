@@ -79,11 +79,11 @@ def _command(words: list[str]) -> tuple[str, list[str]]:
     from kn_lambda.errors import CommandError, Exit
 
     if said.startswith("-"):
-        raise CommandError(f"{said} comes after the command", Exit.MISUSED, f"{within}--help")
+        raise CommandError(f"{said} must come after the command", Exit.MISUSED, f"{within}--help")
     known = [one[len(within) :] for one in (*COMMANDS, *ALIASES) if one.startswith(within)]
     near = get_close_matches(said, known, 1)
     meant = f"; did you mean {near[0]}?" if near else ""
-    raise CommandError(f"there is no command {within}{said}{meant}", Exit.MISUSED, f"{within}--help")
+    raise CommandError(f'unknown command "{within}{said}"{meant}', Exit.MISUSED, f"{within}--help")
 
 
 def _run(does: str, given: Namespace) -> int:

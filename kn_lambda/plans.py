@@ -37,17 +37,17 @@ def told(answer: Mapping[str, Any], output: Output, names: list[str], service: S
     if answer["status"] == "planned":
         show_plan(answer, output)
         if gates := answer.get("gates"):
-            output.say(f"this change needs approval ({', '.join(gates)})")
+            output.say(f"this change requires approval ({', '.join(gates)})")
         if answer["changes"] or answer.get("configuration"):
-            output.say("  nothing was changed yet; each object and line of code: -o json")
-            output.say(f"  to make just this change: --plan-id {answer['plan_id']}")
+            output.say("  nothing was changed; to see every object and changed line of code: -o json")
+            output.say(f"  to apply exactly this plan: --plan-id {answer['plan_id']}")
         if answer.get("can_be_tried") and all(line["about"] != "calls" for line in answer["summary"]):
-            output.say("  to see first how it answers the last calls: --try")
+            output.say("  to run a replay test on recent invocations first: --try")
         return Exit.DONE
     if answer["status"] == "parked":
         show_plan(answer, output)
-        output.say(f"waiting for approval ({', '.join(answer['gates'])})")
-        output.say(f"  next, by somebody else: kn-lambda approve {answer['plan_id']}{as_another(service)}")
+        output.say(f"pending approval ({', '.join(answer['gates'])})")
+        output.say(f"  next, as a different user: kn-lambda approve {answer['plan_id']}{as_another(service)}")
         return Exit.WAITS
     output.result(answer, shown(answer["message"]), names)
     return Exit.DONE

@@ -32,7 +32,7 @@ class Tunnel:
         """Start it, and wait until it takes connections. Raises CommandError if it never does."""
         if not shutil.which("kubectl"):
             raise CommandError(
-                "kubectl is not installed; it is needed to connect to the cluster", Exit.UNREACHED
+                "kubectl is not installed; it is required to connect to the cluster", Exit.UNREACHED
             )
         where = [f"--{name}={kube[name]}" for name in ("context", "namespace") if kube.get(name)]
         self._command = ["kubectl", *where, "port-forward", _SERVICE]
@@ -75,15 +75,15 @@ class Tunnel:
                 return
             if not (address or found) and _STARTING in said and time.monotonic() < latest:
                 if not told:
-                    self._say(f"the service is starting; trying again for {_START_SECONDS} s")
+                    self._say(f"the control plane is starting; retrying for {_START_SECONDS} s")
                 told, pause = said, 0.5
                 continue
             if not (address or found):
-                self._begun.put(NotReached(f"the port forwarding to the cluster failed: {said}"))
+                self._begun.put(NotReached(f"port forwarding to the cluster failed: {said}"))
                 return
             address = address or found
             if said != told or time.monotonic() - began > _BRIEF_SECONDS:
-                self._say(f"the port forwarding to the cluster ended, and is started again: {said}")
+                self._say(f"port forwarding to the cluster was interrupted and is restarting: {said}")
             # Ctrl-C also ends kubectl: without a pause another one would be started then.
             told, pause = said, 0.5 if found else min(_LONGEST_PAUSE, 2 * pause)
 
@@ -109,4 +109,4 @@ class Tunnel:
                     address = address or line.split()[2]
                 elif not line.startswith("Handling connection") and not _FOR_DEVELOPERS.match(line):
                     said.append(line.strip())
-        return address, " ".join(said) or "kubectl ended"
+        return address, " ".join(said) or "kubectl exited"

@@ -60,15 +60,15 @@ class Contents:
     def told(self) -> str:
         """What was left out or is old, in one line for each reason; empty if nothing is."""
         reasons = {
-            f"a line !NAME in {OWN_FILE} sends one": self.left_out,
-            "links are followed within the same Git repository; copy what is needed": self.foreign,
+            f"to include a file, add the line !NAME to {OWN_FILE}": self.left_out,
+            "links are followed only within the same Git repository; copy the files instead": self.foreign,
         }
-        told = [f"left out: {few(names)} ({why})" for why, names in reasons.items() if names]
+        told = [f"excluded: {few(names)} ({why})" for why, names in reasons.items() if names]
         if self.sent_before:
             names, first = ", ".join(self.sent_before), self.sent_before[0]
             told.append(
-                f"sent, as the function has them: {names} "
-                f"(in {OWN_FILE} a line {first} leaves it out, and !{first} sends it)"
+                f"included because the deployed function has them: {names} (in {OWN_FILE}, add the line "
+                f"{first} to exclude it or !{first} to include it)"
             )
         return "\n".join(filter(None, [*told, outdated(self.files)]))
 
@@ -117,9 +117,13 @@ def contents_of(
         raise CommandError("; ".join([error.message, *error.details]), Exit.MISUSED) from error
     left_out = _summary(stay, code)
     if not code.members:
-        rest = f" but {', '.join(left_out[:_SHOWN])}, which Git or {OWN_FILE} ignores" if stay else ""
-        rest += f" but {few(foreign)}, links to what is elsewhere: copy what is needed" if foreign else ""
-        raise CommandError(f"{folder} holds no files{rest}", Exit.MISUSED, "init hello")
+        rest = f"; ignored by Git or {OWN_FILE}: {', '.join(left_out[:_SHOWN])}" if stay else ""
+        rest += (
+            f"; symbolic links to external files, which you must copy instead: {few(foreign)}"
+            if foreign
+            else ""
+        )
+        raise CommandError(f"{folder} contains no files to deploy{rest}", Exit.MISUSED, "init hello")
     files = {name: Path(member.place) for name, member in code.members.items()}
     for path in files.values():
         _refuse_broken(path)
@@ -180,7 +184,7 @@ def _content(path: Path) -> bytes:
 
 def _refuse_broken(path: Path) -> None:
     if path.is_symlink() and not path.exists():
-        raise CommandError(f"{path} is a broken link; delete it", Exit.MISUSED)
+        raise CommandError(f"{path} is a broken symbolic link; delete it", Exit.MISUSED)
 
 
 def _staying(
@@ -250,6 +254,7 @@ def outdated(files: Mapping[str, Path]) -> str:
         and path.stat().st_mtime > newest + _SLACK_SECONDS
     ]
     remedy = (
-        f"run `npm run {name_of(package)}`, or name {folder} in {OWN_FILE} to have it built with the function"
+        f"run `npm run {name_of(package)}`, or add {folder} to {OWN_FILE} so that it is generated during "
+        "the build"
     )
     return f"{folder} is older than {newer[0]}: {remedy}" if newer else ""

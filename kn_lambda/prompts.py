@@ -15,14 +15,14 @@ def hidden(what: str, *, may_ask: bool = True) -> bytes:
     """
     if sys.stdin.isatty():
         if not may_ask:
-            raise CommandError(f"{what} has to be typed, or come on the standard input", Exit.MISUSED)
+            raise CommandError(f"cannot prompt for the {what}; pass it on standard input", Exit.MISUSED)
         import getpass
 
-        found = getpass.getpass(f"{what} (not shown): ", sys.stderr).encode()
+        found = getpass.getpass(f"{what} (input is hidden): ", sys.stderr).encode()
     else:
         found = sys.stdin.buffer.read().removesuffix(b"\n").removesuffix(b"\r")
     if not found.strip():
-        raise CommandError(f"no {what} was given", Exit.MISUSED)
+        raise CommandError(f"no {what} was provided", Exit.MISUSED)
     return found
 
 
@@ -37,7 +37,9 @@ def confirmed(question: str, given: Namespace, output: Output) -> None:
     if given.yes:
         return
     if not can_ask(given, output):
-        raise CommandError(f"{question}: there is no terminal for the confirmation; give --yes", Exit.MISUSED)
+        raise CommandError(
+            f"{question}: cannot ask for confirmation without a terminal; use --yes", Exit.MISUSED
+        )
     output.err.write(f"{question}? [y/N] ")
     output.err.flush()
     if sys.stdin.readline().strip().lower() not in ("y", "yes"):

@@ -32,9 +32,10 @@ class Way:
         proxy = urlsplit(text if "://" in text else f"http://{text}")
         if proxy.scheme != "http" or not proxy.hostname:
             raise CommandError(
-                f"the proxy {proxy.scheme}://{proxy.hostname} for {url} is not supported, only http://HOST:PORT",
+                f"unsupported proxy {proxy.scheme}://{proxy.hostname} for {url}: only http://HOST:PORT is "
+                "supported",
                 Exit.MISUSED,
-                f"set {server.scheme.upper()}_PROXY to such a one, or add {server.hostname} to NO_PROXY",
+                f"set {server.scheme.upper()}_PROXY to an HTTP proxy, or add {server.hostname} to NO_PROXY",
             )
         login = f"{unquote(proxy.username or '')}:{unquote(proxy.password or '')}".encode()
         known = {"Proxy-Authorization": f"Basic {base64.b64encode(login).decode()}"} if proxy.username else {}

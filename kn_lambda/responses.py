@@ -28,9 +28,9 @@ _SHOWN: Final = 300
 _NO_PATH: Final = "at this path"
 """Tells a path that is not served from an object that does not exist, in every release."""
 _MEANINGS: Final = {
-    401: "the service does not know this token",
-    403: "the service does not allow this",
-    413: "the request is too long for the service, or for a proxy before it",
+    401: "authentication failed: the control plane does not recognize this token",
+    403: "permission denied by the control plane",
+    413: "the request is too large for the control plane or for a proxy in front of it",
 }
 """For responses without a text of the service's own."""
 _STATUSES: Final = {
@@ -81,10 +81,10 @@ class Answer:
         text = " ".join(self.body[: 2 * _SHOWN].decode(errors="replace").split())
         came = text[:_SHOWN] + "…" * (len(text) > _SHOWN) or "an empty body"
         return _Unexpected(
-            f"{self.request} answers {self.status} without {wanted}: {came}\n"
-            "  another server may be at this address, or a release that kn-lambda does not know",
+            f"{self.request} returned {self.status} without {wanted}: {came}\n  this address may belong "
+            "to another server, or to a release that kn-lambda does not support",
             Exit.UNREACHED,
-            "give the automation service's own address by --server, KN_LAMBDA_SERVER or `context set`",
+            "set the control plane's address with --server, KN_LAMBDA_SERVER or `context set`",
         )
 
     def field(self, name: str) -> Any:
@@ -132,15 +132,17 @@ def refusal(answer: Answer, path: str) -> CommandError:
     message = "\n  ".join([message, *map(str, details)])
     # No log tells more of what is not there.
     if answer.status != 404 and (correlation := answer.field("correlation_id")):
-        message += f"\n  (correlation id {correlation})"
+        message += f"\n  (correlation ID {correlation})"
     hints = {
         401: "login",
-        403: "ask somebody else, whose token has the right approve"
+        403: "ask another user whose token has the `approve` permission"
         if path.startswith("/plans")
         else "doctor",
         404: _list_for(path),
         412: "plan",
-        413: "leave files out by a .funcignore, or raise the limit of the proxy" if "/code/" in path else "",
+        413: "exclude files with .funcignore, or raise the proxy's request size limit"
+        if "/code/" in path
+        else "",
     }
     other = Exit.UNREACHED if answer.status == 429 or answer.status >= 500 else Exit.FAILED
     return CommandError(message, _STATUSES.get(answer.status, other), hints.get(answer.status, ""))
@@ -149,11 +151,11 @@ def refusal(answer: Answer, path: str) -> CommandError:
 def not_ours(answer: Answer, url: str) -> CommandError:
     """Return the error for a redirect or a page: something else has answered in the service's place."""
     place = answer.headers.get("location", "")
-    what = f"redirects to {place}" if place else "answers with a page for browsers"
+    what = f"redirects to {place}" if place else "returned an HTML page"
     return CommandError(
         f"{url} {what}",
         Exit.UNREACHED,
-        "give the service's own address by --server or `context set`, where no proxy asks people to sign in",
+        "use --server or `context set` to set a control plane address that is not behind a sign-in proxy",
     )
 
 
@@ -169,7 +171,7 @@ def _meaning(answer: Answer) -> str:
     phrase = http.client.responses.get(answer.status, "")
     said = answer.body.decode(errors="replace")
     shown = f": {said[:_SHOWN]}" if said.strip() and not (answer.is_page or said.startswith("{")) else ""
-    return f"the service returned {answer.status} {phrase}".rstrip() + shown
+    return f"the control plane returned {answer.status} {phrase}".rstrip() + shown
 
 
 def is_away(answer: Answer) -> bool:
@@ -208,7 +210,7 @@ class Patience:
             return False
         if not self._told and passed > SILENCE_SECONDS:
             self._told = True
-            self._say(f"{why}; trying again for {PATIENCE_SECONDS:.0f} s")
+            self._say(f"{why}; retrying for {PATIENCE_SECONDS:.0f} s")
         time.sleep(wait)
         return True
 
@@ -218,5 +220,6 @@ def other_version(service: str) -> str:
     if not service or service.split(".")[:2] == VERSION.split(".")[:2]:
         return ""
     return (
-        f"the service has version {service}, kn-lambda {VERSION}: the older one may lack what the other has"
+        f"the control plane is version {service} and kn-lambda is version {VERSION}; the older one may "
+        "lack features"
     )

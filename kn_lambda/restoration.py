@@ -48,7 +48,7 @@ def plans(service: Service, say: Callable[[str], None] = lambda text: None) -> l
         for one in pool.map(service.get, (_path(name_of(one)) for one in all_functions(service))):
             found.append(one)
             if not len(found) % _PAGE:
-                say(f"{len(found)} functions looked at …")
+                say(f"checked {len(found)} functions …")
     return sorted(found, key=place_of)
 
 
@@ -56,9 +56,9 @@ def undelivered(service: Service) -> str:
     """Return why the Broker rejects or drops events; empty if it does not, or if that is unknown."""
     broker = service.find("/broker", 503)
     if why := broker.get("why"):
-        return f"the Broker takes no events: {why}"
+        return f"the Broker is not accepting events: {why}"
     triggers = broker.get("unready_triggers")
-    return f"the Broker drops events: {few(triggers)}" if triggers else ""
+    return f"the Broker is dropping events: {few(triggers)}" if triggers else ""
 
 
 def renew(service: Service) -> Iterator[str]:

@@ -90,9 +90,9 @@ def going_on(name: str, build: str = "") -> Iterator[None]:
     try:
         yield
     except KeyboardInterrupt:
-        stopping = f"\n  to stop it: kn-lambda build cancel {build}" if build else ""
+        stopping = f"\n  to cancel it: kn-lambda build cancel {build}" if build else ""
         raise KeyboardInterrupt(
-            f"the deployment of {name} goes on\n  to follow it: kn-lambda describe {name} --watch{stopping}"
+            f"the deployment of {name} continues\n  to follow it: kn-lambda describe {name} --watch{stopping}"
         ) from None
 
 
@@ -112,13 +112,13 @@ def report(name: str, found: dict[str, Any], output: Output, seconds: float, sam
     asks = (one for one in current if one["reason"] == "PromotionNeeded")
     commands, url = conditions.commands(asks)[:1], found.get("public_url") or found.get("url")
     if not commands and url and is_web(newest := found["revisions"][0]):
-        where = ", inside of the cluster" if ".svc" in url else ""
+        where = ", from inside the cluster" if ".svc" in url else ""
         output.say(f"  it is {kind_of(newest)}")
         public, token = newest["configuration"].get("public"), ""
         if public is not None and "public_url" in found:
             # The field is missing if the service is older, or could not read the DomainMapping.
             is_unchecked = url.startswith("https:") and "address_problem" not in found
-            soon = "; a new address may still wait for its certificate" if is_unchecked else ""
+            soon = "; a new address may still be waiting for its certificate" if is_unchecked else ""
             output.say(f"  it is public, {callers(public)}{soon}")
             token = f' -H "Authorization: Bearer ${held}"' if (held := public["token_from"]) else ""
         if pending := [one for one in current if one["reason"] in ADDRESS_REASONS]:

@@ -37,7 +37,7 @@ def why(run: Json) -> str:
         return f"{texts.awaited(waits[0])}{more}"
     told = str(run.get("obstacle") or first_line(run["error"]["message"]))
     moment = run.get("next_try_at")
-    return f"next try {texts.ahead(moment, datetime.now(UTC))}: {told}" if moment else told
+    return f"next attempt {texts.ahead(moment, datetime.now(UTC))}: {told}" if moment else told
 
 
 def about(run: Json) -> str:
@@ -75,8 +75,8 @@ def lines_of(run: Json, output: Output) -> Iterator[str]:
         yield f"  {shown(frame['file'])}, line {frame['line']}{where}"
     yield _story(run, output)
     for one in run.get("waits_for") or ():
-        until = f", and ends {_at(one['until'], output)}" if one["until"] else ""
-        yield f"waits for {shown(texts.awaited(one))}; that began {_at(one['began_at'], output)}{until}"
+        until = f", ends {_at(one['until'], output)}" if one["until"] else ""
+        yield f"waiting for {shown(texts.awaited(one))}; started {_at(one['began_at'], output)}{until}"
         if one["question"]:
             yield f"  question: {shown(one['question'])}"
     if run.get("obstacle"):
@@ -89,10 +89,10 @@ def lines_of(run: Json, output: Output) -> Iterator[str]:
         if run.get(name) is not None:
             yield f"{name} {shown(json.dumps(run[name], ensure_ascii=False))}"
     if run.get("data_withheld"):
-        yield "its data and its result are shown to those with the right `data`"
+        yield "viewing the data and the result requires the `data` permission"
     if run.get("steps"):
         yield ""
-        yield table(("STEP", "STATE", "BEGAN", "ENDED", "TRIES", "RESULT"), _rows(run["steps"]))
+        yield table(("STEP", "STATE", "STARTED", "ENDED", "ATTEMPTS", "RESULT"), _rows(run["steps"]))
     if run["lines"]:
         yield ""
         for line in run["lines"]:
@@ -127,17 +127,17 @@ def _story(run: Json, output: Output) -> str:
     tries = "once" if run["attempts"] == 1 else f"{run['attempts']} times"
     what = f"{name_of(run)}{revision}"
     if run["kind"] == "job":
-        cost = f", for ${run['cost_usd']:.4f}" if run.get("cost_usd") else ""
-        begun = f"begun {tries}" if run["attempts"] else "not begun yet"
-        return f"{what}: {run['state']}, {begun}{cost}, last change {_at(run['ended_at'], output)}"
+        cost = f", cost ${run['cost_usd']:.4f}" if run.get("cost_usd") else ""
+        begun = f"started {tries}" if run["attempts"] else "not started yet"
+        return f"{what}: {run['state']}, {begun}{cost}, last updated {_at(run['ended_at'], output)}"
     if run["kind"] == "durable":
         ended = "" if run["state"] in OPEN else f", ended {_at(run['ended_at'], output)}"
-        return f"{what}: {run['state']}, begun {_at(run['began_at'], output)}{ended}"
+        return f"{what}: {run['state']}, started {_at(run['began_at'], output)}{ended}"
     if [one["what"] for one in run["history"]] == ["succeeded"]:
-        return f"{what} succeeded {_at(run['ended_at'], output)}, after {took(run)}"
-    more = f" and {run['more']} more calls like it" if run["more"] else ""
-    following = f"; the next try is {_at(run['next_try_at'], output)}" if run.get("next_try_at") else ""
-    return f"{what} failed {tries}{more}, last {_at(run['ended_at'], output)}{following}"
+        return f"{what} succeeded {_at(run['ended_at'], output)} and took {took(run)}"
+    more = f" (and {run['more']} more with the same error)" if run["more"] else ""
+    following = f"; the next attempt is {_at(run['next_try_at'], output)}" if run.get("next_try_at") else ""
+    return f"{what} failed {tries}{more}, most recently {_at(run['ended_at'], output)}{following}"
 
 
 def _at(moment: str, output: Output) -> str:
@@ -169,5 +169,5 @@ def how(call: Json) -> str:
 
 def event_of(call: Json) -> str:
     """Return what tells a call from others."""
-    text: str = call["subject"] or call["data"] or "a call"
+    text: str = call["subject"] or call["data"] or "invocation"
     return text if len(text) <= _EVENT_CHARACTERS else f"{text[:_EVENT_CHARACTERS]}…"

@@ -85,9 +85,9 @@ def read_config(path: Path) -> dict[str, Any]:
     try:
         found = yaml.safe_load(textfiles.read(path)) or {}
     except (yaml.YAMLError, textfiles.UnreadableText, OSError) as error:
-        raise CommandError(f"{path} cannot be read: {error}", Exit.MISUSED) from error
+        raise CommandError(f"cannot read {path}: {error}", Exit.MISUSED) from error
     if not isinstance(found, dict) or not isinstance(found.get("contexts", {}), dict):
-        raise CommandError(f"{path} must contain `contexts`, each with a name", Exit.MISUSED)
+        raise CommandError(f"{path}: `contexts` must map names to contexts", Exit.MISUSED)
     return found
 
 
@@ -107,9 +107,9 @@ def write_config(path: Path, content: Mapping[str, Any]) -> None:
         beside.replace(path)
     except OSError as error:
         raise CommandError(
-            f"{path} cannot be written: {error.strerror}",
+            f"cannot write {path}: {error.strerror}",
             Exit.MISUSED,
-            "set XDG_CONFIG_HOME to a folder that you can write to",
+            "set XDG_CONFIG_HOME to a writable folder",
         ) from error
 
 
@@ -120,7 +120,9 @@ def context_of(given: Mapping[str, str | None], env: Mapping[str, str]) -> tuple
     contexts = {LOCAL: {}, **config.get("contexts", {})}
     if name not in (*contexts, REVIEWER):
         raise CommandError(
-            f"there is no context {name!r}; known: {', '.join(contexts)}", Exit.MISUSED, "context ls"
+            f"context {name!r} not found; available contexts: {', '.join(contexts)}",
+            Exit.MISUSED,
+            "context ls",
         )
     return name, contexts.get(name) or {}
 
@@ -159,9 +161,13 @@ def _local(folder: Path, env: Mapping[str, str], context: str) -> Iterator[tuple
     if found := local_platforms.nearest(folder, state_folder(env)):
         data, addresses = found
         if not (data / TOKENS[context]).exists():
-            raise CommandError(f"the platform in {data} has no {context} yet; start it again", Exit.MISUSED)
+            raise CommandError(
+                f"the local platform in {data} has no token for the context {context} yet; restart "
+                "the platform",
+                Exit.MISUSED,
+            )
         yield (
-            f"the platform in {data}",
+            f"the local platform in {data}",
             {
                 "server": addresses.service,
                 "token": (data / TOKENS[context]).read_text().strip(),
@@ -179,7 +185,7 @@ def address(text: str) -> str:
             return text.rstrip("/")
     except ValueError:
         pass
-    raise CommandError(f"{text!r} is not an address; give http://HOST or https://HOST", Exit.MISUSED)
+    raise CommandError(f"invalid URL {text!r}: use http://HOST or https://HOST", Exit.MISUSED)
 
 
 def warn_of_readers(path: Path) -> str:
@@ -189,4 +195,4 @@ def warn_of_readers(path: Path) -> str:
     except OSError:
         return ""
     remedy = f"chmod 600 {shlex.quote(str(path))}"
-    return f"{path} contains tokens, and other users can read it: {remedy}" if open_to_others else ""
+    return f"{path} contains tokens and is readable by other users; run: {remedy}" if open_to_others else ""

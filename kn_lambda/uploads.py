@@ -60,9 +60,9 @@ def _stored(
             raise answer.unexpected("the header knative-lambda-key")
         return {key: answer.headers[f"knative-lambda-{key}"] for key in ("bucket", "key")}
     stored = service.ask("PUT", path, archive, headers={"Content-Type": "application/gzip"}).json()
-    linked = f", with {few(contents.linked)}" if contents.linked else ""
+    linked = f", including {few(contents.linked)}" if contents.linked else ""
     count = "1 file" if len(files) == 1 else f"{len(files)} files"
-    output.say(f"{count} sent, {archive.stat().st_size / 1024:.0f} KiB{linked}")
+    output.say(f"uploaded {count}, {archive.stat().st_size / 1024:.0f} KiB{linked}")
     return {key: stored[key] for key in ("bucket", "key")}
 
 
@@ -88,9 +88,9 @@ def _mind_others(found: Mapping[str, Any], given: Namespace, name: str, output: 
     )
     changes = "yes" in given and not given.plan  # `plan` has no such flag
     if changes and not given.yes and can_ask(given, output):
-        confirmed(f"{told}\ndeploy over it", given, output)
+        confirmed(f"{told}\noverwrite it", given, output)
     else:
-        output.say(f"{told}\n  to go back to it: kn-lambda rollback {name} {running['revision']}")
+        output.say(f"{told}\n  to roll back to it: kn-lambda rollback {name} {running['revision']}")
 
 
 def _refuse_secrets(files: Mapping[str, Path]) -> None:
@@ -99,4 +99,6 @@ def _refuse_secrets(files: Mapping[str, Path]) -> None:
     try:
         refuse_secrets({name: path.read_bytes() for name, path in files.items() if name.endswith(settings)})
     except InvalidManifest as error:
-        raise CommandError(str(error), Exit.MISUSED, f"name it in {OWN_FILE} if no build needs it") from error
+        raise CommandError(
+            str(error), Exit.MISUSED, f"add the file to {OWN_FILE} if the build does not need it"
+        ) from error

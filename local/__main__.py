@@ -14,17 +14,23 @@ from kn_lambda.settings import state_folder
 
 def main() -> int:
     """Parse the arguments, run the command and return the exit status."""
-    parser = argparse.ArgumentParser(prog="python -m local", description=__doc__)
+    parser = argparse.ArgumentParser(
+        prog="python -m local", description="Run Knative Lambda on this machine, without a cluster."
+    )
     commands = parser.add_subparsers(dest="command", required=True)
-    run = commands.add_parser("run", help="start everything, deploy examples/, stay until Ctrl-C")
-    demo = commands.add_parser("demo", help="deploy examples/ once, print a table of phases, stop")
+    run = commands.add_parser("run", help="start the local platform, deploy examples/, and run until Ctrl-C")
+    demo = commands.add_parser(
+        "demo", help="deploy examples/ once, print the duration of each phase, and stop"
+    )
     for each in (run, demo):
         each.add_argument(
             "--traces", metavar="URL", default="", help="OTLP/HTTP endpoint for spans (default: none)"
         )
-    run.add_argument("--fresh", action="store_true", help="delete the functions of earlier runs first")
-    one = commands.add_parser("deploy", help="deploy a folder to the running platform and call it")
-    one.add_argument("folder", type=Path, help="a folder with a parser.py, such as examples/hello")
+    run.add_argument(
+        "--fresh", action="store_true", help="delete the functions of earlier sessions before starting"
+    )
+    one = commands.add_parser("deploy", help="deploy a folder to the running platform and invoke it")
+    one.add_argument("folder", type=Path, help="a function folder, such as examples/hello")
     parser.add_argument("--work", type=Path, help="folder for data and build cache (default: .local)")
     arguments = parser.parse_args()
 

@@ -60,7 +60,7 @@ class Client:
             body = await response.read()
         if response.status >= 300:
             raise ClientError(
-                f"{method} {url} answered {response.status}: {body[:500].decode(errors='replace')}"
+                f"{method} {url} returned {response.status}: {body[:500].decode(errors='replace')}"
             )
         return body
 
@@ -120,7 +120,7 @@ class Client:
         async with self._http.get(url, headers={"Authorization": f"Bearer {token}"}) as response:
             answer: dict[str, Any] = await response.json()
         if response.status not in (200, 404):
-            raise ClientError(f"GET {url} answered {response.status}: {answer}")
+            raise ClientError(f"GET {url} returned {response.status}: {answer}")
         return answer if response.status == 200 else {}
 
     async def is_building(self) -> bool:
@@ -143,7 +143,7 @@ class Client:
             while line := await response.content.readline():
                 event = json.loads(line)
                 yield event["type"], event["object"]
-        raise ClientError(f"the watch of {path} ended: is the platform still running?")
+        raise ClientError(f"the watch of {path} ended; check that the platform is still running")
 
     async def dead_letters(self, parser_id: str, event_id: str = "") -> list[str]:
         """Return the reasons for a parser's dead letters, latest last."""

@@ -35,7 +35,7 @@ from local.settings import people_environment, tracing_environment
 WORK = ROOT / ".local"
 CACHE = WORK / "cache"
 EXAMPLES = ROOT / "examples"
-NOT_RUNNING = "no platform is running: start one with `make run` in another terminal"
+NOT_RUNNING = "the local platform is not running; start it with `make run` in another terminal"
 _FIRST = "hello"
 """The example that the next steps call."""
 _LOOK_SECONDS = 1.0
@@ -47,7 +47,7 @@ def examples(console: Console) -> list[Example]:
     languages = {folder: detect([path.name for path in folder.iterdir()]).language.name for folder in folders}
     for language, why in installed_languages.missing().items():
         names = ", ".join(folder.name for folder in folders if languages[folder] == language)
-        console.print(visible(f"  left out: {names} ({language}), for {why}"))
+        console.print(visible(f"  skipped {names} ({language}): {why}"))
     return [
         Example.load(folder) for folder in folders if languages[folder] not in installed_languages.missing()
     ]
@@ -60,7 +60,7 @@ async def demo(console: Console, work: Path = WORK, traces: str = "") -> int:
     session = Session(data=work / "demo", cache=work / "cache", service_environment=settings)
     failed: list[str] | None = None
     try:
-        console.print("Knative Lambda demo: deploys the examples as functions, calls them and deletes them.")
+        console.print("Knative Lambda demo: deploys the example functions, invokes them and deletes them.")
         addresses = await _start(session, console, fresh=True)
         async with Client(addresses, session.token) as client, EventRecorder(client) as recorder:
             deployments = await _deploy_all(client, recorder, examples(console), console, once=True)
@@ -71,7 +71,7 @@ async def demo(console: Console, work: Path = WORK, traces: str = "") -> int:
             failure(console, "failed", f"{len(failed)} of {len(deployments)}; logs: {session.data}")
         else:
             took = duration(time.monotonic() - began)
-            console.print(f"[green]ok[/green]: every result is correct; {took} in all")
+            console.print(f"[green]ok[/green]: all results are correct; total time {took}")
         return 1 if failed else 0
     except StartFailed as error:
         failure(console, "failed", error)
@@ -114,7 +114,10 @@ async def run(console: Console, work: Path = WORK, traces: str = "", *, fresh: b
             console.print("\nstopping all processes …")
         await session.stop()
         if ran:
-            console.print(f"stopped; the next start has the same functions, `{start_message.FRESH}` has none")
+            console.print(
+                f"stopped; your functions are preserved for the next start (`{start_message.FRESH}` "
+                "deletes them)"
+            )
 
 
 def _note(addresses: Addresses) -> None:
@@ -147,7 +150,7 @@ async def _run(session: Session, console: Console, *, fresh: bool) -> int:
                     group.create_task(keep(session, part, report, Backoff()))
                 group.create_task(_welcome(session, addresses, console))
         except* PlatformEnded:
-            report(f"everything restarts in {backoff.seconds:g} s")
+            report(f"restarting the local platform in {backoff.seconds:g} s")
         await session.stop()
         await backoff.wait()
 
@@ -168,7 +171,7 @@ async def _welcome(session: Session, addresses: Addresses, console: Console) -> 
                 if example.parser_id != _FIRST:
                     await _offer(example, known, client, console)
     except (aiohttp.ClientError, ClientError) as error:
-        failure(console, "the examples are not deployed", error)
+        failure(console, "failed to deploy the examples", error)
 
 
 async def _offer(example: Example, known: Examples, client: Client, console: Console) -> None:
@@ -180,7 +183,9 @@ async def _offer(example: Example, known: Examples, client: Client, console: Con
         await asyncio.sleep(_LOOK_SECONDS)
     name, step = example.parser_id, (await known.steps([example.folder]))[example.folder]
     if step is Step.TELL:
-        console.print(visible(f"  {name} differs from its example and stays as it is; to get the example:"))
+        console.print(
+            visible(f"  {name} differs from its example and was left unchanged; to restore the example:")
+        )
         again = f"{start_message.command()} deploy {shlex.quote(str(example.folder))}"
         console.print(visible(f"    {again}"), soft_wrap=True)
     elif step is Step.DEPLOY:
@@ -189,7 +194,7 @@ async def _offer(example: Example, known: Examples, client: Client, console: Con
             try:
                 await deployment.deploy()
             except DeployFailed as error:
-                failure(console, "an example is not deployed", error)
+                failure(console, "failed to deploy an example", error)
                 return
         await known.deployed(name)
         console.print(visible(f"  the example {name} is ready", "dim"))
@@ -269,14 +274,19 @@ def _report(deployments: Sequence[Deployment], console: Console) -> None:
             failure(console, f"{deployment.example.parser_id} failed", deployment.timeline.failure)
         else:
             answer = json.dumps(deployment.answer)
-            console.print(visible(f"{deployment.example.parser_id} answered {answer}"), soft_wrap=True)
+            console.print(visible(f"{deployment.example.parser_id} returned {answer}"), soft_wrap=True)
 
 
 def _print_addresses(addresses: Addresses, console: Console) -> None:
-    console.print("\n[bold]It runs.[/bold] Addresses, all on this machine only:", highlight=False)
+    console.print(
+        "\n[bold]The local platform is running.[/bold] Its addresses are reachable only from this machine:",
+        highlight=False,
+    )
     for name, value in start_message.addresses_of(addresses).items():
         console.print(visible(f"  {name:<20} {value}"), soft_wrap=True)
-    console.print(f"\nCtrl-C stops everything. Functions stay; `{start_message.FRESH}` begins without them.")
+    console.print(
+        f"\nPress Ctrl-C to stop. Functions are preserved; `{start_message.FRESH}` starts without them."
+    )
 
 
 def _print_next_steps(addresses: Addresses, console: Console) -> None:

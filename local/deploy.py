@@ -69,9 +69,7 @@ class Example:
 
         folder = folder.resolve()
         if not folder.is_dir():
-            raise DeployFailed(
-                f"{folder} is not a folder: name one that holds a parser.py, such as examples/hello"
-            )
+            raise DeployFailed(f"{folder} is not a folder; specify a function folder, such as examples/hello")
         try:
             spec = manifest_of(folder).get("spec") or {}
         except CommandError as error:
@@ -187,14 +185,14 @@ class Deployment:
             self.answer = seen.data["result"]["body"]
             wrong = missing(self.example.expected, seen.data)
             if wrong:
-                self._fail("the result is not as in expected.json: " + "; ".join(wrong))
+                self._fail("the result does not match expected.json: " + "; ".join(wrong))
             if metrics := seen.data.get("metrics"):  # the run of a durable function has none
                 notes.append(f"{metrics['durationMs']} ms in the handler")
 
     async def delete(self) -> None:
         """Send service.delete and wait until all objects of the function are deleted. Raises DeployFailed."""
         async with self._phase(Phase.DELETE) as notes:
-            reply = await self._ask("service.delete", {"reason": "the demo is over"})
+            reply = await self._ask("service.delete", {"reason": "the demo has finished"})
             for path in (SERVICES, TRIGGERS, JOBS, *_CORE_OBJECTS):
                 await self._client.gone(path, self._labels)
             notes.append(reply["status"])

@@ -99,7 +99,7 @@ class Session:
         self.addresses.save()
         await prepared
         await self._update_environment(lost=known is None)
-        report("automation service")
+        report("control plane")
         await self._start_service(port)
         if known != self.addresses and any(self.data.glob("state/.pulumi/stacks/*/fn-*")):
             report("functions")
@@ -143,7 +143,8 @@ class Session:
                     await asyncio.sleep(0.05)
         except TimeoutError:
             raise StartFailed(
-                f"another platform uses {self.data}: stop it first, or give another folder with --work"
+                f"another local platform is using {self.data}; stop it first, or choose another folder "
+                "with --work"
             ) from None
 
     async def _start_platform(self) -> Addresses:
@@ -172,8 +173,8 @@ class Session:
             await asyncio.to_thread(stack.up, self.addresses, lost=lost)
         except EngineError as error:
             raise StartFailed(
-                f"{error}\nwithout {self.data / OBJECTS} the next start makes all objects of the environment "
-                "and of functions anew, but none that kubectl made"
+                f"{error}\nif you delete {self.data / OBJECTS}, the next start recreates all objects of "
+                "the environment and its functions, but not objects created with kubectl"
             ) from error
 
     def _restore_functions(self) -> None:
@@ -185,7 +186,7 @@ class Session:
         token = tokens_file(self.addresses).read_text().strip()
         with Service(Settings(server=self.addresses.service, token=token)) as service:
             for why in restoration.renew(service):
-                _LOG.warning("a function does not run: %s", why)
+                _LOG.warning("failed to restore a function: %s", why)
 
     async def _start_service(
         self, port: int, name: str = SERVICE, settings: Mapping[str, str] | None = None
@@ -255,7 +256,7 @@ class Session:
             async with asyncio.timeout(_START_SECONDS):
                 while not await ready():
                     if self._children[name].returncode is not None:
-                        raise StartFailed(f"the {name} ended during its start:\n{self.log_tail(name)}")
+                        raise StartFailed(f"the {name} exited during startup:\n{self.log_tail(name)}")
                     await asyncio.sleep(0.025)
         except TimeoutError:
             text = f"the {name} was not ready within {_START_SECONDS} s:\n{self.log_tail(name)}"

@@ -23,18 +23,18 @@ class Phase(enum.StrEnum):
     START = "start"
     BUILD = "build"
     ROLLOUT = "rollout"
-    ANSWER = "answer"
-    WARM = "warm answer"
+    ANSWER = "first call"
+    WARM = "warm call"
     DELETE = "delete"
 
 
 _MEANINGS: Final = {
-    Phase.UPLOAD: "code into the bucket",
+    Phase.UPLOAD: "upload of the code to the bucket",
     Phase.START: "build.start to Job",
     Phase.BUILD: "Job to image",
     Phase.ROLLOUT: "build.complete to ready",
     Phase.ANSWER: "parser.start to first response",
-    Phase.WARM: "parser.start to answer",
+    Phase.WARM: "parser.start to response, on a running instance",
     Phase.DELETE: "service.delete until all objects are deleted",
 }
 
@@ -127,7 +127,7 @@ def _live_table(timelines: Collection[Timeline], spinner: Spinner) -> Table:
 def phase_table(timelines: Collection[Timeline]) -> Group:
     """Return a table of durations by function and phase, with a description of each phase below it."""
     phases = [phase for phase in Phase if any(phase in timeline.seconds for timeline in timelines)]
-    table = _table(phases, "how long each phase took")
+    table = _table(phases, "duration of each phase")
     for timeline in timelines:
         cells = [duration(timeline.seconds[phase]) if phase in timeline.seconds else "-" for phase in phases]
         table.add_row(visible(timeline.name), *cells)

@@ -46,15 +46,15 @@ async def keep(session: Session, name: str, report: Callable[[str], None], backo
     """
     while True:
         status = await session.ended(name)
-        what = f"the {name} has ended ({_shown(status)}); its log, {session.log(name)}, ends with:\n"
+        what = f"the {name} exited ({_shown(status)}); the last lines of {session.log(name)}:\n"
         report(what + session.log_tail(name, LOG_LINES))
         if name == PLATFORM:
             raise PlatformEnded
-        report(f"the {name} restarts in {backoff.seconds:g} s")
+        report(f"restarting the {name} in {backoff.seconds:g} s")
         await backoff.wait()
         try:
             await session.start_again(name)
-            report(f"the {name} runs again")
+            report(f"the {name} is running again")
         except StartFailed as error:
             report(str(error))
 

@@ -25,11 +25,11 @@ _NEW: Final = "mine"
 def addresses_of(addresses: Addresses) -> dict[str, str]:
     """Return the addresses with their labels."""
     return {
-        "events in (broker)": addresses.broker,
-        "automation service": addresses.service,
+        "Broker (events)": addresses.broker,
+        "control plane": addresses.service,
         "console (browser)": f"{addresses.service}/console",
         "functions (gateway)": addresses.gateway,
-        **({"dead letters": addresses.dead_letter_api} if addresses.dead_letter_api else {}),
+        **({"dead-letter queue": addresses.dead_letter_api} if addresses.dead_letter_api else {}),
         "object storage (S3)": addresses.storage,
         "Kubernetes API": addresses.api,
         "logs and state": addresses.data,
@@ -51,17 +51,17 @@ def next_steps(addresses: Addresses) -> Iterator[tuple[str, str]]:
     """Return pairs of a task and its link or command, in the order of a first visit."""
     typed, token = command(), tokens_file(addresses).read_text()
     yield (
-        f"open the console; this link signs in once, within {sign_in_links.MINUTES} minutes",
+        f"open the console (single-use sign-in link, valid for {sign_in_links.MINUTES} minutes)",
         sign_in_links.link(f"{addresses.service}/console", token, time.time()),
     )
-    yield "get another such link", f"{typed} console"
-    yield "call a function", f"""{typed} invoke hello '{{"name": "you"}}'"""
+    yield "get a new sign-in link", f"{typed} console"
+    yield "invoke a function", f"""{typed} invoke hello '{{"name": "you"}}'"""
     if Path(_NEW).exists():
-        yield f"deploy what you changed in {_NEW}", f"{typed} deploy {shlex.quote(str(Path(_NEW).resolve()))}"
+        yield f"deploy your changes in {_NEW}", f"{typed} deploy {shlex.quote(str(Path(_NEW).resolve()))}"
     else:
-        yield "create a function, change it, and deploy it", f"{typed} init {_NEW} && {typed} deploy {_NEW}"
+        yield "create and deploy a function", f"{typed} init {_NEW} && {typed} deploy {_NEW}"
     gated = shlex.quote(str(ROOT / "examples" / GATED))
-    yield "try a change that a second person has to approve", f"{typed} deploy {gated}"
-    yield "print the token, for curl and scripts", f"cat {shlex.quote(str(tokens_file(addresses)))}"
+    yield "deploy a change that requires a second person's approval", f"{typed} deploy {gated}"
+    yield "print the API token, for curl and scripts", f"cat {shlex.quote(str(tokens_file(addresses)))}"
     yield "list all functions", f"{typed} ls"
     yield "list all commands", f"{typed} --help"

@@ -25,5 +25,5 @@ def decode(data: bytes, name: str) -> str:
     except UnicodeDecodeError as error:
         raise UnreadableText(f"{name} is not UTF-8 (byte {error.start + 1}); save it as UTF-8") from None
     if "\0" in text:
-        raise UnreadableText(f"{name} is no text, or in an encoding that it does not name; save it as UTF-8")
+        raise UnreadableText(f"{name} is binary or uses an unknown encoding; save it as UTF-8")
     return text.replace("\r\n", "\n").replace("\r", "\n")

@@ -20,13 +20,15 @@ def patched(kind: Kind, live: Json, patch: Any, patch_type: PatchType) -> Any:
     if not isinstance(patch, list if patch_type == "json" else dict):
         raise bad_request(f"a {patch_type} patch cannot be a {type(patch).__name__}")
     if patch_type == "strategic" and kind.custom:
-        raise ApiError(415, "UnsupportedMediaType", "custom resources take no strategic merge patch")
+        raise ApiError(
+            415, "UnsupportedMediaType", "strategic merge patch is not supported for custom resources"
+        )
     try:
         if patch_type == "json":
             return _json_patch(live, patch)
         return _merge(live, patch) if patch_type == "merge" else _strategic(schemas.root(kind), live, patch)
     except (LookupError, ValueError, TypeError, AttributeError) as error:
-        raise ApiError(422, "Invalid", f"the patch does not apply: {error!r}") from None
+        raise ApiError(422, "Invalid", f"cannot apply the patch: {error!r}") from None
 
 
 def _merge(target: Any, patch: Any) -> Any:

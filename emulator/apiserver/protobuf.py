@@ -22,7 +22,7 @@ Message = Mapping[int, tuple[str, Reader]]
 def decode_object(body: bytes) -> dict[str, Any]:
     """Return the object in a body as JSON values, with apiVersion and kind. Raises ApiError 400, 415."""
     if not body.startswith(MAGIC):
-        raise bad_request("the body does not begin with the prefix of Kubernetes protobuf objects")
+        raise bad_request("the body does not start with the Kubernetes protobuf prefix")
     try:
         envelope = dict(_fields(body.removeprefix(MAGIC)))
         head = _read({1: ("apiVersion", _text), 2: ("kind", _text)}, envelope[1])
@@ -34,9 +34,11 @@ def decode_object(body: bytes) -> dict[str, Any]:
 
 
 def _unsupported(what: str) -> ApiError:
-    advice = "send JSON, as by `kubectl create … --dry-run=client -o yaml | kubectl apply -f -`"
+    advice = (
+        "send JSON instead, for example with `kubectl create … --dry-run=client -o yaml | kubectl apply -f -`"
+    )
     return ApiError(
-        415, "UnsupportedMediaType", f"the local platform does not read {what} in protobuf; {advice}"
+        415, "UnsupportedMediaType", f"the local platform cannot decode {what} from protobuf; {advice}"
     )
 
 
@@ -46,7 +48,7 @@ def _read(message: Message, data: bytes) -> dict[str, Any]:
         # Go sends a plain field even if it was never set. One that was set must not be lost without a word.
         if number not in message:
             if value:
-                raise _unsupported("each field of this object")
+                raise _unsupported("all fields of this object")
             continue
         name, read = message[number]
         if name.endswith("[]"):
@@ -71,7 +73,7 @@ def _fields(data: bytes) -> Iterator[tuple[int, Any]]:
             yield tag >> 3, data[position : position + value]
             position += value
         else:
-            raise IndexError(f"field {tag >> 3} is cut off or of wire type {tag & 7}")
+            raise IndexError(f"field {tag >> 3} is truncated or has the unsupported wire type {tag & 7}")
 
 
 def _varint(data: bytes, position: int) -> tuple[int, int]:

@@ -20,12 +20,28 @@ Form = tuple[str, int, str]
 """The pattern of a text, its greatest length, and what it consists of in words."""
 
 _PART, _WORD = "[a-z0-9]([-a-z0-9]*[a-z0-9])?", "[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?"
-_LABEL: Form = (_PART, 63, "a-z, 0-9 and, inside, '-'")
-_SUBDOMAIN: Form = (rf"{_PART}(\.{_PART})*", 253, "a-z, 0-9 and, inside, '-' and '.'")
-_HOST: Form = (f"(?=[a-z]){_PART}", 63, "a letter, then a-z, 0-9 and, inside, '-'")
-_SEGMENT: Form = (r"(?!\.\.?$)[^/%]+", 253, "anything but '/' and '%'")
-_LABEL_VALUE: Form = (f"({_WORD})?", 63, "letters, digits and, inside, '-', '_' and '.'")
-_LABEL_KEY: Form = (f"({_SUBDOMAIN[0]}/)?{_WORD}", 317, f"an optional 'domain/', and 63 of {_LABEL_VALUE[2]}")
+_LABEL: Form = (_PART, 63, "a-z, 0-9 or '-', starting and ending with an alphanumeric character")
+_SUBDOMAIN: Form = (
+    rf"{_PART}(\.{_PART})*",
+    253,
+    "a-z, 0-9, '-' or '.', starting and ending with an alphanumeric character",
+)
+_HOST: Form = (
+    f"(?=[a-z]){_PART}",
+    63,
+    "a-z, 0-9 or '-', starting with a letter and ending with an alphanumeric character",
+)
+_SEGMENT: Form = (r"(?!\.\.?$)[^/%]+", 253, "any character except '/' and '%'")
+_LABEL_VALUE: Form = (
+    f"({_WORD})?",
+    63,
+    "letters, digits, '-', '_' or '.', starting and ending with an alphanumeric character",
+)
+_LABEL_KEY: Form = (
+    f"({_SUBDOMAIN[0]}/)?{_WORD}",
+    317,
+    f"an optional 'domain/' prefix, then at most 63 {_LABEL_VALUE[2]}",
+)
 _DATA_KEY: Form = (r"(?!\.\.?$)[-._a-zA-Z0-9]+", 253, "letters, digits, '-', '_' and '.'")
 _NAMES = {
     kinds.NAMESPACE: _LABEL,
@@ -169,7 +185,7 @@ def _denied(kind: Kind, why: str) -> ApiError:
 def _matched(field: str, value: str, form: Form) -> Causes:
     pattern, longest, words = form
     if len(value) > longest or not re.fullmatch(pattern, value):
-        yield _bad(field, value, f"must be no more than {longest} characters: {words}")
+        yield _bad(field, value, f"must be no more than {longest} characters and consist of {words}")
 
 
 def _required(field: str, detail: str = "") -> Cause:

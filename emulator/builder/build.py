@@ -93,7 +93,9 @@ def _read_dockerfile(context: Path, path: str) -> str:
     file = context / path
     try:
         if file.stat().st_size > dockerfiles.MAX_BYTES:
-            raise BuildError(f"error building image: the Dockerfile has over {dockerfiles.MAX_BYTES} bytes")
+            raise BuildError(
+                f"error building image: the Dockerfile is larger than {dockerfiles.MAX_BYTES} bytes"
+            )
         return file.read_text(encoding="utf-8-sig")  # BuildKit, and so Kaniko, skips the byte order mark, too
     except (OSError, UnicodeDecodeError) as error:
         raise BuildError(
@@ -111,8 +113,9 @@ def _base_image(store: ImageStore, reference: str) -> Image:
         names = {name for summary in store.list() for name in summary.references[:1]}
         bases = ", ".join(sorted(name for name in names if "/" not in name)) or "none"
         raise BuildError(
-            f"error building image: unable to retrieve image {reference}: MANIFEST_UNKNOWN: {error}. The"
-            f" local platform builds on what this machine has, which is {bases}: choose by --runtime"
+            f"error building image: unable to retrieve image {reference}: MANIFEST_UNKNOWN: {error}. The "
+            f"local platform can build only on the runtimes installed on this machine ({bases}); select "
+            "one with --runtime"
         ) from error
 
 

@@ -173,7 +173,9 @@ def _expose(state: _State, instruction: Instruction, _context: Path, _args: Mapp
     for port in ports:
         number, _, protocol = port.partition("/")
         if not (number.isascii() and number.isdigit() and protocol in ("", "tcp", "udp")):
-            raise DockerfileError(instruction.line, f"EXPOSE {port}: expected such as 8080 or 8080/tcp")
+            raise DockerfileError(
+                instruction.line, f"EXPOSE {port}: expected a port such as 8080 or 8080/tcp"
+            )
     new = tuple(port if "/" in port else f"{port}/tcp" for port in ports)
     merged = tuple(dict.fromkeys((*state.config.exposed_ports, *new)))
     return state._replace(config=state.config._replace(exposed_ports=merged)), None
@@ -209,7 +211,8 @@ def _stage_of(instruction: Instruction, state: _State) -> int:
     if name not in state.earlier:
         raise DockerfileError(
             instruction.line,
-            f"COPY --from={name}: no stage before this one has that name; only stages are known here",
+            f"COPY --from={name}: no earlier stage has this name; the local builder can copy only from "
+            "stages",
         )
     return state.earlier[name][0]
 
@@ -238,7 +241,7 @@ def _source(context: Path, source: str) -> Path:
     path = context / relative
     real = path.resolve()
     if not real.is_relative_to(context.resolve()):
-        raise StageError(f"{_NO_SOURCE}: {source!r} leads out of the build context")
+        raise StageError(f"{_NO_SOURCE}: {source!r} is outside the build context")
     if not real.exists():
         raise StageError(
             f"{_NO_SOURCE}: failed to get fileinfo for {source}: lstat"

@@ -31,14 +31,16 @@ def open_context(location: str, work: Path, environ: Mapping[str, str]) -> Path:
     if scheme in ("s3", "tar"):
         return _unpack(_download(rest, work, environ) if scheme == "s3" else Path(rest), work)
     if not Path(location).is_dir():
-        raise _failure(f"{location} is no folder, s3://bucket/key or tar://path")
+        raise _failure(f"{location} is not a folder, s3://bucket/key or tar://path")
     return Path(location).resolve()
 
 
 def _download(location: str, work: Path, environ: Mapping[str, str]) -> Path:
     bucket, _, key = location.partition("/")
     if not bucket or not key:
-        raise _failure(f"s3://{location} has no bucket and key; expected s3://bucket/path/context.tar.gz")
+        raise _failure(
+            f"s3://{location} is missing the bucket or the key; expected s3://bucket/path/context.tar.gz"
+        )
     archive = work / "context.tar.gz"
     try:
         with archive.open("wb") as file:
@@ -76,7 +78,7 @@ def _unpack(file: Path, work: Path) -> Path:
                 size += member.size
                 if count > _MAX_MEMBERS or size > _MAX_UNPACKED_BYTES:
                     raise _failure(
-                        f"the archive has over {_MAX_MEMBERS} members or {_MAX_UNPACKED_BYTES} bytes"
+                        f"the archive exceeds {_MAX_MEMBERS} members or {_MAX_UNPACKED_BYTES} bytes"
                     )
                 archive.extract(member, folder, filter="data")
     except (tarfile.TarError, EOFError, zlib.error, OSError) as error:

@@ -71,10 +71,10 @@ def parse(text: str) -> Dockerfile:
     instructions = [_instruction(line, content) for line, content in _logical_lines(text)]
     begins = [index for index, found in enumerate(instructions) if found.name == "FROM"]
     if not begins:
-        raise DockerfileError(1, "no FROM: the file has no base image")
+        raise DockerfileError(1, "no FROM instruction: the file has no base image")
     for early in instructions[: begins[0]]:
         if early.name != "ARG":
-            raise DockerfileError(early.line, f"{early.name} before FROM; only ARG may stand there")
+            raise DockerfileError(early.line, f"{early.name} before FROM; only ARG may precede FROM")
     stages = [
         Stage(instructions[begin], tuple(instructions[begin + 1 : end]))
         for begin, end in zip(begins, [*begins[1:], None], strict=True)
@@ -107,7 +107,8 @@ def _check_directive(number: int, comment: str) -> None:
     match = _DIRECTIVE.fullmatch(comment)
     if match and number == 1 and match[1].lower() == "escape" and match[2] != "\\":
         raise DockerfileError(
-            number, f"escape character {match[2]!r}; the local builder knows the backslash only"
+            number,
+            f"unsupported escape character {match[2]!r}; the local builder supports only the backslash",
         )
 
 
@@ -204,7 +205,7 @@ def _run(line: int, name: str, text: str) -> Instruction:
         raise DockerfileError(line, f"{name} {flag} is not supported by the local builder")
     words = _json_words(text)
     if name == "RUN" and words == ():
-        raise DockerfileError(line, "RUN []: there is nothing to run")
+        raise DockerfileError(line, "RUN []: the command is empty")
     return Instruction(line, name, text, exec=words)
 
 

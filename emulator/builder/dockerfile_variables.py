@@ -34,7 +34,7 @@ def split_words(text: str) -> list[str]:
             quote = _quote_after(quote, character)
         position += 1
     if quote:
-        raise ValueError(f"a {quote} is not closed")
+        raise ValueError(f"unterminated {quote}")
     return words + ([word] if word else [])
 
 
@@ -61,7 +61,7 @@ def expand(word: str, variables: Mapping[str, str]) -> str:
         quote = after
         position += 1
     if quote:
-        raise ValueError(f"a {quote} is not closed")
+        raise ValueError(f"unterminated {quote}")
     return "".join(result)
 
 
@@ -88,14 +88,14 @@ def _closing_brace(word: str, position: int) -> int:
         depth += {"{": 1, "}": -1}.get(word[index], 0)
         if depth == 0:
             return index
-    raise ValueError("a ${ is not closed")
+    raise ValueError("unterminated ${")
 
 
 def _braced(text: str, variables: Mapping[str, str]) -> str:
     match = _BRACED.fullmatch(text)
     if match is None:
         raise ValueError(
-            f"${{{text}}} is no supported modifier; supported are ${{V}}, ${{V:-word}} and ${{V:+word}}"
+            f"unsupported modifier in ${{{text}}}; supported forms: ${{V}}, ${{V:-word}} and ${{V:+word}}"
         )
     value, modifier = variables.get(match[1], ""), match[2]
     if modifier == "-":

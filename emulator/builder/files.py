@@ -28,7 +28,7 @@ def inside(root: Path, path: str) -> Path:
     target = root / posixpath.normpath(path).lstrip("/")
     resolved = target.parent.resolve() / target.name
     if resolved != root.resolve() and not resolved.is_relative_to(root.resolve()):
-        raise ValueError(f"{path} leads out of the image")
+        raise ValueError(f"{path} is outside the image")
     return target
 
 

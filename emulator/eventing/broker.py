@@ -75,7 +75,7 @@ class TriggerQueue:
         self._running.pop(task)
         if not task.cancelled() and (error := task.exception()):
             # A bug or a full disk: the message stays in the journal and is delivered after a restart.
-            _log.error("delivery broke off", exc_info=error)
+            _log.error("delivery failed unexpectedly", exc_info=error)
         self._dispatch()
 
 
@@ -83,7 +83,9 @@ def parallelism_of(trigger: Json) -> int:
     """Return how many messages of a Trigger are delivered at the same time. Raises PolicyError."""
     text = str((trigger["metadata"].get("annotations") or {}).get(_PARALLELISM, DEFAULT_PARALLELISM))
     if not (text.isascii() and text.isdigit() and len(text) < 6 and 1 <= int(text) <= _MAX_PARALLELISM):
-        raise PolicyError(f"the annotation {_PARALLELISM} is {text!r}; allowed are 1 to {_MAX_PARALLELISM}")
+        raise PolicyError(
+            f"the annotation {_PARALLELISM} is {text!r}; it must be between 1 and {_MAX_PARALLELISM}"
+        )
     return int(text)
 
 

@@ -54,27 +54,32 @@ class Ingress:
             return web.Response(headers={"Allow": "POST, OPTIONS", **webhook})
         if request.method != "POST":
             return _refusal(
-                request, 405, f"{request.method} is not allowed; POST an event", Allow="POST, OPTIONS"
+                request,
+                405,
+                f"method {request.method} is not allowed; use POST to send an event",
+                Allow="POST, OPTIONS",
             )
         await ask_for_body(request)
         if (body := await read_at_most(request.content, self._max_body_bytes)) is None:
             return _refusal(
-                request, 413, f"the body has over {self._max_body_bytes} bytes, the limit of this broker"
+                request, 413, f"the body exceeds this broker's limit of {self._max_body_bytes} bytes"
             )
         namespace, _, name = path.removeprefix("/").partition("/")
         broker = self._brokers.get((namespace, name))
         if broker is None and not is_letter:
-            text = f"there is no broker {name!r} in namespace {namespace!r}; the path is /namespace/broker"
+            text = f"broker {name!r} not found in namespace {namespace!r}; the path must be /namespace/broker"
             return _refusal(request, 404, text)
         messages = decode({name.lower(): value for name, value in request.headers.items()}, body)
         # All or none: if one event has no hops left, the whole batch is refused.
         if broker and (spent := [one.attributes["id"] for one in messages if one.hops <= 0]):
-            raise InvalidEventError(f"event {spent[0]!r} went round the broker too often: no hops are left")
+            raise InvalidEventError(
+                f"event {spent[0]!r} passed through the broker too many times: its TTL has expired"
+            )
         for message in messages:
             (broker.publish if broker else self._dead_letters.add)(message)
         return web.Response(status=202)
 
 
 def _refusal(request: web.BaseRequest, status: int, text: str, **headers: str) -> web.Response:
-    _log.info("event refused: %s %s", request.path, text)
+    _log.info("event rejected: %s %s", request.path, text)
     return web.Response(status=status, text=f"{text}\n", headers=headers)

@@ -93,15 +93,15 @@ def decode(headers: Mapping[str, str], body: bytes) -> list[Message]:
     mode = media_type(headers.get("content-type", ""))
     if mode != BATCH and not is_event(headers):
         raise InvalidEventError(
-            "no CloudEvent: the header ce-specversion is missing; send binary mode (ce-specversion: 1.0,"
-            f" ce-id, ce-source, ce-type) or structured mode (content-type: {STRUCTURED})"
+            "not a CloudEvent: the ce-specversion header is missing; use binary mode (ce-specversion: "
+            f"1.0, ce-id, ce-source, ce-type) or structured mode (content-type: {STRUCTURED})"
         )
     try:
         if mode not in (STRUCTURED, BATCH):
             return [_received(_binary(headers), body or None, headers)]
         documents = json.loads(body) if mode == BATCH else [json.loads(body)]
         if not isinstance(documents, list) or len(documents) > _MAX_BATCH:
-            raise ValueError(f"a batch is an array of at most {_MAX_BATCH} events")
+            raise ValueError(f"a batch must be an array of at most {_MAX_BATCH} events")
         return [_received(*_structured(document), headers) for document in documents]
     except CloudEventValidationError as error:
         problems = "; ".join(str(reasons[0]) for reasons in error.errors.values())
@@ -125,13 +125,13 @@ def _binary(headers: Mapping[str, str]) -> dict[str, str]:
 def _structured(document: Any) -> tuple[dict[str, str], bytes | None]:
     """Return the attributes and the data of a JSON document."""
     if not isinstance(document, dict):
-        raise ValueError("a structured event is a JSON object")
+        raise ValueError("a structured event must be a JSON object")
     data, encoded = document.pop("data", None), document.pop("data_base64", None)
     attributes = {name: _text(name, value) for name, value in document.items() if value is not None}
     if data is None:
         return attributes, None if encoded is None else base64.b64decode(encoded, validate=True)
     if encoded is not None:
-        raise ValueError("an event has data or data_base64, not both")
+        raise ValueError("an event cannot have both data and data_base64")
     if isinstance(data, str) and not _is_json(attributes):
         return attributes, data.encode(errors="surrogatepass")
     return attributes, json.dumps(data, separators=(",", ":")).encode()
@@ -163,7 +163,7 @@ def _text(name: str, value: Any) -> str:
         return value
     if isinstance(value, int):
         return json.dumps(value)
-    raise ValueError(f"{name} is no integer, boolean, or text in UTF-8 without control characters")
+    raise ValueError(f"{name} must be an integer, a boolean, or a UTF-8 string without control characters")
 
 
 def _is_json(attributes: Mapping[str, str]) -> bool:

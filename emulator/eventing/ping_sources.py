@@ -120,4 +120,4 @@ class Schedules:
             if answer.is_success:
                 return
             await asyncio.sleep(_FIRST_WAIT_SECONDS * 2**attempt)
-        _log.error("the event of PingSource %s/%s is lost: %d from %s", *at, answer.status, ping.url)
+        _log.error("dropped the event of PingSource %s/%s: status %d from %s", *at, answer.status, ping.url)

@@ -85,10 +85,10 @@ def compile_policy(trigger: Mapping[str, Any] | None, broker: Mapping[str, Any] 
     spec = trigger or broker or _DEFAULT
     retry = spec.get("retry", 0)
     if not isinstance(retry, int) or retry < 0:
-        raise PolicyError(f"delivery.retry is {retry!r}; expected a number from 0")
+        raise PolicyError(f"delivery.retry is {retry!r}; expected a non-negative integer")
     policy = spec.get("backoffPolicy", "exponential")
     if policy not in ("linear", "exponential"):
-        raise PolicyError(f"delivery.backoffPolicy is {policy!r}; allowed are linear and exponential")
+        raise PolicyError(f"delivery.backoffPolicy is {policy!r}; expected linear or exponential")
     limit = spec.get("retryAfterMax")
     return Policy(
         retry=retry,
@@ -104,7 +104,7 @@ def parse_duration(text: str) -> float:
     """Return the seconds of an ISO 8601 duration such as PT1S or PT1M30.5S; raises ValueError."""
     match = _DURATION.fullmatch(text)
     if match is None or not any(match.groups()) or text.endswith("T"):
-        raise ValueError(f"{text!r} is no duration; expected ISO 8601 such as PT1S, PT0.5S or PT2M")
+        raise ValueError(f"invalid duration {text!r}; expected ISO 8601, such as PT1S, PT0.5S or PT2M")
     return sum(
         float(number.replace(",", ".")) * unit
         for number, unit in zip(match.groups(), _SECONDS, strict=True)

@@ -47,7 +47,7 @@ class Sender:
                     url, {**message.headers, **sent.headers, "Prefer": "reply"}, sent.body
                 )
         except TimeoutError:
-            return Answer(-1, {}, f"no answer within {timeout_seconds:g} s".encode())
+            return Answer(-1, {}, f"no response within {timeout_seconds:g} s".encode())
         except (aiohttp.ClientError, OSError, ValueError) as error:
             return Answer(-1, {}, f"dispatch error: {error or type(error).__name__}".encode())
 
@@ -62,7 +62,9 @@ class Sender:
             content = await read_at_most(response.content, self._max_reply_bytes)
             answered = {name.lower(): value for name, value in response.headers.items()}
             if content is None:
-                return Answer(502, answered, f"the reply has over {self._max_reply_bytes} bytes".encode())
+                return Answer(
+                    502, answered, f"the reply is larger than {self._max_reply_bytes} bytes".encode()
+                )
             return Answer(response.status, answered, content)
 
 

@@ -150,8 +150,8 @@ def resolve(find: Lookup, destination: Mapping[str, Any], namespace: str) -> str
         return _absolute(uri)
     if (kind := kind_of(reference)) is None or kind not in (KSERVICE, SERVICE, BROKER):
         raise UnresolvedError(
-            f"{reference.get('apiVersion')} {reference.get('kind')} is not addressable here; allowed are"
-            " a Knative Service, a core Service and a Broker"
+            f"{reference.get('apiVersion')} {reference.get('kind')} is not addressable on the local "
+            "platform; use a Knative Service, a core Service or a Broker"
         )
     address = _address(find, kind, reference.get("namespace") or namespace, reference.get("name", ""))
     return urljoin(address, uri) if uri else address

@@ -46,8 +46,8 @@ async def warn(pid: int, env: Mapping[str, str], log: Path) -> None:
         for address, port in await asyncio.to_thread(_outgoing, pid):
             if port not in known:
                 text = (
-                    f"a cluster would close the connection to {address}:{port}: "
-                    "functions reach port 443 and their `connections`"
+                    f"a cluster would block the connection to {address}:{port}: functions can reach only "
+                    "port 443 and their `connections`"
                 )
                 line = {"timestamp": timestamp(), "level": "warning", "message": text, "logger": "local"}
                 with log.open("a") as file:

@@ -154,7 +154,7 @@ class Container:
                 guard.cancel()
             for result in await asyncio.gather(*guards, return_exceptions=True):
                 if isinstance(result, Exception):
-                    _log.error("a guard of container %s failed", self.name, exc_info=result)
+                    _log.error("a watchdog of container %s failed", self.name, exc_info=result)
 
     # Ending
 
@@ -178,7 +178,7 @@ class Container:
 
     def _kill_for_memory(self) -> None:
         self._out_of_memory = True
-        self._event("OOMKilling", f"Container {self.name} was over its memory limit", warning=True)
+        self._event("OOMKilling", f"Container {self.name} exceeded its memory limit", warning=True)
         if self._process is not None:
             self._process.kill()
 

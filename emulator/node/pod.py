@@ -91,7 +91,7 @@ class PodWorker:
                 if not self._stopping.is_set() and self._bind():
                     await self._live()
         except Exception:
-            _log.exception("pod %s/%s cannot be run", self.namespace, self.name)
+            _log.exception("cannot run pod %s/%s", self.namespace, self.name)
             self._fail("NodeError", "the node could not run the pod; see the platform's log")
             for container in self._containers:
                 container.kill()

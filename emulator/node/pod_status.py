@@ -103,7 +103,7 @@ def unschedulable(pod: Json) -> Json:
         "type": "PodScheduled",
         "status": "False",
         "reason": "Unschedulable",
-        "message": "0/1 nodes are available: 1 Too many pods of jobs, waiting for one to end.",
+        "message": "0/1 nodes are available: 1 Too many Job pods, waiting for one to finish.",
     }
     return {"phase": "Pending", "conditions": with_transitions([entry], pod)}
 

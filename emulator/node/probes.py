@@ -187,6 +187,6 @@ async def _http(action: Json, target: Target) -> str | None:
         with contextlib.suppress(OSError):
             await writer.wait_closed()
     if len(status) < 2 or not status[1].isdigit():
-        return "the reply is no HTTP"
+        return "malformed HTTP response"
     code = int(status[1])
     return None if 200 <= code < 400 else f"HTTP probe failed with statuscode: {code}"

@@ -23,7 +23,10 @@ def make_volume(volume: Json, pod: Json, folder: Path, lookup: Lookup, mint: Min
     """Make one volume at `folder`, anew if it is there. Raises VolumeError and leaves nothing behind."""
     source = next((name for name in volume if name != "name"), "emptyDir")
     if source != "emptyDir" and source != "projected" and source not in (*_KINDS, "downwardAPI"):
-        raise VolumeError(f"volume {volume['name']!r}: {source} is not supported here; allowed: {_SUPPORTED}")
+        raise VolumeError(
+            f"volume {volume['name']!r}: {source} is not supported by the local platform; supported: "
+            f"{_SUPPORTED}"
+        )
     sources = (
         volume[source].get("sources", []) if source == "projected" else [{source: volume.get(source) or {}}]
     )
@@ -51,7 +54,7 @@ def _files(part: Json, pod: Json, lookup: Lookup, mint: MintToken) -> Iterator[t
     elif kind in _KINDS:
         yield from _object_files(_KINDS[kind], source, lookup)
     elif kind != "emptyDir":
-        raise ConfigError(f"a projected volume of {kind!r} is not supported here")
+        raise ConfigError(f"the projected volume source {kind!r} is not supported by the local platform")
 
 
 def _object_files(kind: Kind, source: Json, lookup: Lookup) -> Iterable[tuple[str, bytes]]:
@@ -69,7 +72,7 @@ def _object_files(kind: Kind, source: Json, lookup: Lookup) -> Iterable[tuple[st
 def _write(folder: Path, path: str, data: bytes, mode: int) -> None:
     target = folder / path
     if not target.resolve().is_relative_to(folder.resolve()):
-        raise ConfigError(f"path {path!r} leaves the volume")
+        raise ConfigError(f"path {path!r} is outside the volume")
     target.parent.mkdir(parents=True, exist_ok=True)
     target.write_bytes(data)
     target.chmod(mode)

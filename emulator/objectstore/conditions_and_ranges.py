@@ -26,7 +26,7 @@ def check_write(headers: Mapping[str, str], found: StoredObject | None) -> None:
     """Raise PreconditionFailed unless If-Match / If-None-Match allow overwriting `found`."""
     none_match, match = headers.get("if-none-match"), headers.get("if-match")
     if none_match is not None and found is not None and _matches(none_match, found.meta.etag):
-        raise S3Error("PreconditionFailed", f"there is an object {found.key!r} already")
+        raise S3Error("PreconditionFailed", f"the object {found.key!r} already exists")
     if match is not None and (found is None or not _matches(match, found.meta.etag)):
         raise S3Error("PreconditionFailed", f"the object's ETag is not {match!r}: it was changed or deleted")
 

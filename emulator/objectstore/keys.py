@@ -29,7 +29,10 @@ def check_bucket(name: str) -> str:
     Raises InvalidBucketName unless it is 3 to 63 of `a-z0-9.-`, no leading dot or dash.
     """
     if not _BUCKET.fullmatch(name):
-        raise S3Error("InvalidBucketName", f"{name!r} is no bucket name: 3 to 63 of a-z, 0-9, '.' and '-'")
+        raise S3Error(
+            "InvalidBucketName",
+            f"invalid bucket name {name!r}: use 3 to 63 characters from a-z, 0-9, '.' and '-'",
+        )
     return name
 
 
@@ -43,7 +46,9 @@ def to_path(key: str) -> str:
     except UnicodeEncodeError:
         raise S3Error("InvalidObjectName", f"the key {key!r} is not valid UTF-8") from None
     if not 0 < size <= MAX_KEY_BYTES:
-        raise S3Error("KeyTooLongError", f"the key has {size} bytes; allowed are 1 to {MAX_KEY_BYTES}")
+        raise S3Error(
+            "KeyTooLongError", f"the key is {size} bytes long; it must be 1 to {MAX_KEY_BYTES} bytes"
+        )
     return "/".join(_encode(segment) for segment in key.split("/"))
 
 
@@ -62,8 +67,7 @@ def _encode(segment: str) -> str:
     if len(name.encode()) > _MAX_SEGMENT_BYTES:
         raise S3Error(
             "KeyTooLongError",
-            f"a part of the key between two slashes has more than {_MAX_SEGMENT_BYTES} bytes, which a"
-            " folder cannot"
-            f" hold (it begins {segment[:32]!r}); shorten it",
+            f"the key segment that starts with {segment[:32]!r} is longer than {_MAX_SEGMENT_BYTES} "
+            "bytes, the limit of the local file system; shorten it",
         )
     return name

@@ -63,7 +63,7 @@ def decode_token(token: str) -> str:
         return base64.b64decode(token, altchars=b"-_", validate=True).decode(errors="surrogateescape")
     except (binascii.Error, ValueError):
         raise S3Error(
-            "InvalidArgument", f"the continuation token {token[:64]!r} is not one of this server"
+            "InvalidArgument", f"the continuation token {token[:64]!r} was not issued by this server"
         ) from None
 
 

@@ -40,7 +40,8 @@ class Uploads:
         """Take one part. Parts cannot be copied from other objects."""
         if "x-amz-copy-source" in request.headers:
             raise S3Error(
-                "NotImplemented", "UploadPartCopy is not in the local object store; upload the bytes"
+                "NotImplemented",
+                "the local object store does not support UploadPartCopy; upload the data instead",
             )
         number = _part_number(request.query.get("partNumber", ""))
         with self._storage.staging() as staged:
@@ -83,7 +84,7 @@ class Uploads:
         about = json.loads(file.read_bytes()) if _ID.fullmatch(upload_id) and file.exists() else {}
         if (about.get("bucket"), about.get("key")) != (request.bucket, request.key):
             raise S3Error(
-                "NoSuchUpload", f"there is no upload {upload_id[:64]!r} of {request.key!r}; begin a new one"
+                "NoSuchUpload", f"upload {upload_id[:64]!r} of {request.key!r} not found; start a new upload"
             )
         return file.parent, about["headers"]
 
@@ -91,7 +92,9 @@ class Uploads:
 def _part_number(text: str) -> int:
     """Return the number of a part, 1 to 10,000; raises InvalidArgument."""
     if not (text.isascii() and text.isdigit() and len(text) < 6 and 1 <= int(text) <= _MAX_PARTS):
-        raise S3Error("InvalidArgument", f"the part number is {text[:32]!r}; allowed are 1 to {_MAX_PARTS}")
+        raise S3Error(
+            "InvalidArgument", f"the part number is {text[:32]!r}; it must be between 1 and {_MAX_PARTS}"
+        )
     return int(text)
 
 
@@ -106,7 +109,7 @@ def _parts(body: bytes) -> list[tuple[int, str]]:
         for item in root.findall("Part")
     ]
     if not parts:
-        raise S3Error("MalformedXML", "no parts are named; a multipart upload needs one at least")
+        raise S3Error("MalformedXML", "no parts are listed; a multipart upload needs at least one")
     if any(first[0] >= second[0] for first, second in itertools.pairwise(parts)):
-        raise S3Error("InvalidPartOrder", "the parts are not named in ascending order of their numbers")
+        raise S3Error("InvalidPartOrder", "the parts are not listed in ascending order")
     return parts

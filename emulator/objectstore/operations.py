@@ -54,9 +54,10 @@ class Operations:
             return await handler(request)
         if subresource:
             raise S3Error(
-                "NotImplemented", f"{method} ?{subresource} of a {scope} is not in the local object store"
+                "NotImplemented",
+                f"the local object store does not support {method} ?{subresource} for this {scope}",
             )
-        raise S3Error("MethodNotAllowed", f"{method} is not an operation of a {scope}")
+        raise S3Error("MethodNotAllowed", f"{method} is not a valid {scope} operation")
 
     async def _list_buckets(self, request: Request) -> web.Response:
         buckets = [

@@ -87,18 +87,16 @@ class Request:
         md5, sha256 = hashlib.md5(usedforsecurity=False), hashlib.sha256()
         async for data in self._chunks() if is_chunked else self.http.content.iter_any():
             if file.tell() + len(data) > max_bytes:
-                raise S3Error("EntityTooLarge", f"the body has more than {max_bytes} bytes")
+                raise S3Error("EntityTooLarge", f"the body is larger than {max_bytes} bytes")
             for take in (file.write, md5.update, sha256.update):
                 take(data)
         length = self.headers.get("x-amz-decoded-content-length" if is_chunked else "content-length")
         if length not in (None, str(file.tell())):
-            raise S3Error("IncompleteBody", f"{length} bytes were announced, {file.tell()} arrived")
+            raise S3Error("IncompleteBody", f"expected {length} bytes, but received {file.tell()}")
         if re.fullmatch("[0-9a-f]{64}", payload) and payload != sha256.hexdigest():
-            raise S3Error(
-                "XAmzContentSHA256Mismatch", "the body is not the one that x-amz-content-sha256 names"
-            )
+            raise S3Error("XAmzContentSHA256Mismatch", "the body does not match x-amz-content-sha256")
         if self.headers.get("content-md5") not in (None, base64.b64encode(md5.digest()).decode()):
-            raise S3Error("BadDigest", "the body is not the one that Content-MD5 names")
+            raise S3Error("BadDigest", "the body does not match Content-MD5")
         return md5.hexdigest()
 
     async def _chunks(self) -> AsyncIterator[bytes]:

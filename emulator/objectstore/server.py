@@ -47,8 +47,8 @@ class ObjectStore(HttpServer):
         except S3Error as error:
             refusal = error
         except (asyncio.IncompleteReadError, ConnectionError):
-            refusal = S3Error("IncompleteBody", "the body ended too early")
+            refusal = S3Error("IncompleteBody", "the body is incomplete")
         except OSError as error:
             _log.exception("object store request failed: %s", http.raw_path)
-            refusal = S3Error("InternalError", f"the folder failed: {error.strerror}")
+            refusal = S3Error("InternalError", f"file system error: {error.strerror}")
         return error_response(refusal, http.raw_path.partition("?")[0])

@@ -43,7 +43,7 @@ def verify(request: Request, secrets: Mapping[str, str]) -> None:
         return
     access_key, _, scope = credential.partition("/")
     if access_key not in secrets:
-        raise S3Error("InvalidAccessKeyId", f"the access key {access_key[:64]!r} does not exist here")
+        raise S3Error("InvalidAccessKeyId", f"the access key {access_key[:64]!r} does not exist")
     _check_time(date, expires)
     key = _bytes(f"AWS4{secrets[access_key]}")
     for part in scope.split("/"):
@@ -63,7 +63,10 @@ def _check(key: bytes, signature: str, *lines: str) -> None:
     computed = hmac.digest(key, _bytes("\n".join(lines)), "sha256").hex()
     if not hmac.compare_digest(_bytes(computed), _bytes(signature)):
         advice = "check the secret key, and that no proxy changes signed headers or the path"
-        raise S3Error("SignatureDoesNotMatch", f"the request's signature is not the computed one; {advice}")
+        raise S3Error(
+            "SignatureDoesNotMatch",
+            f"the request's signature does not match the computed signature; {advice}",
+        )
 
 
 def _canonical(request: Request, signed: str, payload: str) -> str:
@@ -87,14 +90,17 @@ def _check_time(date: str, expires: str | None) -> None:
         age = datetime.now(UTC) - datetime.fromisoformat(date)
         if expires is not None and int(expires) > _MAX_EXPIRY_SECONDS:
             raise S3Error(
-                "AccessDenied", f"X-Amz-Expires is {expires}; allowed are {_MAX_EXPIRY_SECONDS} seconds"
+                "AccessDenied", f"X-Amz-Expires is {expires}; the maximum is {_MAX_EXPIRY_SECONDS} seconds"
             )
         if expires is not None and age.total_seconds() > int(expires):
             raise S3Error("AccessDenied", "the presigned request has expired")
     except (ValueError, TypeError) as error:
-        raise S3Error("AccessDenied", f"the request's date or expiry cannot be read: {error}") from None
+        raise S3Error("AccessDenied", f"cannot parse the request's date or expiry: {error}") from None
     if expires is None and abs(age) > _MAX_SKEW:
-        raise S3Error("RequestTimeTooSkewed", f"the request is dated {date}, more than 15 minutes off")
+        raise S3Error(
+            "RequestTimeTooSkewed",
+            f"the request time {date} differs from the server's time by more than 15 minutes",
+        )
 
 
 def _sha256(data: bytes) -> str:

@@ -80,13 +80,15 @@ class Storage:
         try:
             (self._root / check_bucket(name)).mkdir()
         except FileExistsError:
-            raise S3Error("BucketAlreadyOwnedByYou", f"the bucket {name!r} exists already") from None
+            raise S3Error("BucketAlreadyOwnedByYou", f"the bucket {name!r} already exists") from None
 
     def delete_bucket(self, name: str) -> None:
         """Delete an empty bucket. Raises NoSuchBucket, BucketNotEmpty."""
         folder = self.bucket(name)
         if any(files for _, _, files in os.walk(folder)):
-            raise S3Error("BucketNotEmpty", f"the bucket {name!r} holds objects or files; delete them first")
+            raise S3Error(
+                "BucketNotEmpty", f"the bucket {name!r} is not empty; delete its objects and files first"
+            )
         shutil.rmtree(folder)
         shutil.rmtree(self._meta / name, ignore_errors=True)
 
@@ -138,9 +140,8 @@ class Storage:
         except (FileExistsError, NotADirectoryError, IsADirectoryError):
             raise S3Error(
                 "KeyConflict",
-                f"the key {key!r} cannot be stored: on this folder a key cannot be both an object and the"
-                " folder of"
-                " others (as in 'a' and 'a/b'); delete or rename the other one",
+                f"cannot store the key {key!r}: in the local object store, a key cannot be both an object "
+                "and a prefix of other keys (such as 'a' and 'a/b'); delete or rename the conflicting key",
             ) from None
 
     def delete(self, bucket: str, key: str) -> None:
@@ -204,7 +205,7 @@ def _md5(path: str) -> str:
 
 
 def _no_such_key(key: str) -> S3Error:
-    return S3Error("NoSuchKey", f"there is no object {key!r}")
+    return S3Error("NoSuchKey", f"the object {key!r} does not exist")
 
 
 def _order(key: str) -> bytes:

@@ -61,7 +61,9 @@ def parse_deletes(body: bytes) -> tuple[list[str], bool]:
     root = parse(body, "Delete")
     keys = [child_text(item, "Key") for item in root.findall("Object")]
     if not 0 < len(keys) <= _MAX_DELETES:
-        raise S3Error("MalformedXML", f"{len(keys)} keys to delete; allowed are 1 to {_MAX_DELETES}")
+        raise S3Error(
+            "MalformedXML", f"cannot delete {len(keys)} keys; a request must list 1 to {_MAX_DELETES}"
+        )
     return keys, (root.findtext("Quiet") or "").lower() == "true"
 
 
@@ -120,7 +122,7 @@ def parse(body: bytes, root: str) -> Element:
     try:
         element = ElementTree.fromstring(body)  # noqa: S314
     except ElementTree.ParseError as error:
-        raise S3Error("MalformedXML", f"the body is no XML: {error}") from None
+        raise S3Error("MalformedXML", f"the body is not valid XML: {error}") from None
     for item in element.iter():
         item.tag = item.tag.rpartition("}")[2]
     if element.tag != root:

@@ -53,12 +53,12 @@ class Gateway(HttpServer):
     async def _handle(self, request: web.BaseRequest) -> web.StreamResponse:
         self.requests += 1
         if not request.rel_url.raw_path.startswith("/"):
-            return _error(400, f"the target {request.raw_path!r} is no path; expected one that begins with /")
+            return _error(400, f"the request target {request.raw_path!r} is not a path; it must start with /")
         mapped = self.mapped.get(host_name(request.host))
         address = mapped or parse_host(request.host)
         revision = self._find(address) if address is not None else None
         if revision is None:
-            return _error(404, f"no Service with traffic has the host {request.host!r}")
+            return _error(404, f"no routable Service has the host {request.host!r}")
         try:
             async with asyncio.timeout(revision.timeout_seconds):
                 return await self._serve(request, headers_for_pod(request, mapped), revision)
@@ -67,7 +67,9 @@ class Gateway(HttpServer):
         except Unavailable as error:
             return _error(503, str(error))
         except BadResponse as error:
-            return self._broken(request, 502, f"the pod broke off the response: {error}")
+            return self._broken(
+                request, 502, f"the pod closed the connection before completing the response: {error}"
+            )
 
     async def _serve(
         self, request: web.BaseRequest, headers: CIMultiDict[str], revision: RevisionRuntime

@@ -61,7 +61,9 @@ class Throttler:
             self._take(backend)
             return backend
         if len(self._waiting) >= self._max_queued:
-            raise Unavailable(f"{len(self._waiting)} requests wait for this revision; try again later")
+            raise Unavailable(
+                f"{len(self._waiting)} requests are already queued for this revision; try again later"
+            )
         place: asyncio.Future[Backend] = asyncio.get_running_loop().create_future()
         self._integrate()
         self._waiting.append(place)

@@ -69,7 +69,7 @@ class Serving:
                     if revision.active:
                         revision.tick()
                 except Exception:
-                    _log.exception("serving: the scale of revision %s was not decided", revision.name)
+                    _log.exception("serving: autoscaling failed for revision %s", revision.name)
 
     def _on_service(self, event: Event) -> None:
         namespace, name = key(event.object)

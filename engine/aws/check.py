@@ -86,7 +86,7 @@ def _failures(kind: ResourceType, inputs: Json) -> Iterator[CheckFailure]:
     for group in kind.exclusive:
         found = [name for name in group if name in inputs]
         if len(found) > 1:
-            yield CheckFailure(found[1], f"{' and '.join(found)} exclude each other; give one of them")
+            yield CheckFailure(found[1], f"{' and '.join(found)} are mutually exclusive; set only one")
 
 
 def _object(props: Mapping[str, Prop], value: Json, path: str) -> Iterator[CheckFailure]:
@@ -107,7 +107,7 @@ def _unknown(props: Mapping[str, Prop], name: str, path: str) -> str:
         return f"{path + name} is set by AWS and cannot be an input"
     known = [known for known, prop in props.items() if not prop.output]
     near = difflib.get_close_matches(name, known, 1)
-    hint = f"did you mean {near[0]}?" if near else f"allowed are {', '.join(sorted(known))}"
+    hint = f"did you mean {near[0]}?" if near else f"allowed properties: {', '.join(sorted(known))}"
     return f"{path + name} is not a known property; {hint}"
 
 
@@ -118,7 +118,7 @@ def _value(prop: Prop, value: Any, path: str) -> Iterator[CheckFailure]:
     if not _fits(prop, value):
         yield CheckFailure(path, f"{path} must be {prop.kind.value}, not {_shown(value)}")
     elif prop.choices and value not in prop.choices:
-        yield CheckFailure(path, f"{path} is {value!r}; allowed are {', '.join(prop.choices)}")
+        yield CheckFailure(path, f"{path} is {value!r}; allowed values: {', '.join(prop.choices)}")
     elif prop.kind in (Kind.LIST, Kind.SET):
         item = Prop(kind=Kind.OBJECT, fields=prop.fields) if prop.fields else Prop()
         for index, entry in enumerate(value):
@@ -145,7 +145,7 @@ def _is_document(value: str) -> bool:
 
 def _shown(value: Any) -> str:
     """Describe a rejected value without showing it, because it may be a misplaced secret."""
-    return f"a value of the type {type(value).__name__}" if not isinstance(value, str) else "this text"
+    return f"a value of type {type(value).__name__}" if not isinstance(value, str) else "this string"
 
 
 def _defaults(kind: ResourceType, inputs: Json, olds: Json, urn: str, seed: bytes) -> Json:
@@ -177,4 +177,4 @@ def _too_long(kind: ResourceType, inputs: Json) -> Iterator[CheckFailure]:
         value = unwrap(inputs.get(name))
         if isinstance(value, str) and len(value) > limit:
             reason = f"{name} is {value!r}, {len(value)} characters; at most {limit} are allowed"
-            yield CheckFailure(name, f"{reason}; give a shorter {name}")
+            yield CheckFailure(name, f"{reason}; use a shorter {name}")

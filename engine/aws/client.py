@@ -211,7 +211,7 @@ def _translated(service: str, operation: str) -> Iterator[None]:
         raise _service_error(service, operation, error) from error
     except (HTTPClientError, ResponseParserError) as error:
         # The request may have taken effect.
-        raise OutcomeUnknown(f"{service}:{operation} got no readable response: {error}") from error
+        raise OutcomeUnknown(f"{service}:{operation} returned no valid response: {error}") from error
     except BotoCoreError as error:
         raise ProviderError(
             f"{service}:{operation} was not sent: {error}{_credentials_remedy(error)}"
@@ -228,9 +228,11 @@ def _service_error(service: str, operation: str, error: Any) -> ServiceError:
 
 def _remedy(code: str) -> str:
     if code in _DENIED:
-        return "; allow this action to the identity that the provider uses (aws:profile, aws:accessKey, ...)"
+        return "; grant this action to the identity that the provider uses (aws:profile, aws:accessKey, ...)"
     if code in _IDENTITY:
-        return "; the credentials are wrong or have expired: renew them, or set aws:profile or aws:accessKey"
+        return (
+            "; the credentials are invalid or have expired: renew them, or set aws:profile or aws:accessKey"
+        )
     return ""
 
 

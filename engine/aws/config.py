@@ -194,7 +194,7 @@ def _refusal(name: str) -> CheckFailure:
     if name in _UNSUPPORTED:
         return CheckFailure(name, f"aws:{name} is not supported by the embedded engine; remove it")
     near = difflib.get_close_matches(name, _KNOWN, 1)
-    hint = f"did you mean {near[0]}?" if near else f"known are {', '.join(sorted(_KNOWN))}"
+    hint = f"did you mean {near[0]}?" if near else f"supported settings: {', '.join(sorted(_KNOWN))}"
     return CheckFailure(name, f"aws:{name} is not a setting of the AWS provider; {hint}")
 
 
@@ -206,14 +206,14 @@ def _problems(name: str, value: Any) -> list[str]:
     if name in _FLAGS or name in _WITHOUT_EFFECT[:-1]:
         return [] if isinstance(parsed, bool) else [f"aws:{name} is {value!r}; it must be true or false"]
     if name in _LISTS:
-        return [] if isinstance(parsed, list) else [f"aws:{name} must be a list, as JSON"]
+        return [] if isinstance(parsed, list) else [f"aws:{name} must be a JSON list"]
     return _object_problems(name, parsed)
 
 
 def _object_problems(name: str, parsed: Any) -> list[str]:
     if name == "maxRetries":
         whole = isinstance(parsed, int) and not isinstance(parsed, bool) and parsed >= 0
-        return [] if whole else ["aws:maxRetries must be a whole number of at least 0"]
+        return [] if whole else ["aws:maxRetries must be a non-negative integer"]
     if name == "endpoints":
         return _endpoint_problems(parsed)
     if name == "assumeRoles":
@@ -221,16 +221,16 @@ def _object_problems(name: str, parsed: Any) -> list[str]:
     if name == "assumeRoleWithWebIdentity":
         return _role_problems(name, [parsed])
     if name in ("defaultTags", "ignoreTags") and not isinstance(parsed, dict):
-        return [f"aws:{name} must be an object, as JSON"]
+        return [f"aws:{name} must be a JSON object"]
     return []
 
 
 def _endpoint_problems(parsed: Any) -> list[str]:
     if not isinstance(parsed, list) or not all(isinstance(item, dict) for item in parsed):
-        return ['aws:endpoints must be a list of objects, as JSON: [{"s3": "https://..."}]']
+        return ['aws:endpoints must be a JSON list of objects, such as [{"s3": "https://..."}]']
     unknown = sorted({name for item in parsed for name in item if name not in SERVICES})
     known = ", ".join(SERVICES)
-    return [f"aws:endpoints has {', '.join(unknown)}; supported services are {known}"] if unknown else []
+    return [f"aws:endpoints contains {', '.join(unknown)}; supported services: {known}"] if unknown else []
 
 
 def _role_problems(name: str, roles: list[Any]) -> list[str]:
@@ -247,10 +247,12 @@ def _role_problems(name: str, roles: list[Any]) -> list[str]:
     problems = []
     for role in roles:
         if not isinstance(role, dict) or not role.get("roleArn"):
-            problems.append(f'aws:{name} must have a role, as JSON: {{"roleArn": "arn:aws:iam::..."}}')
+            problems.append(
+                f'aws:{name} must specify a role in JSON, such as {{"roleArn": "arn:aws:iam::..."}}'
+            )
         elif unknown := sorted(role.keys() - allowed):
             problems.append(
-                f"aws:{name} has {', '.join(unknown)}; supported are {', '.join(sorted(allowed))}"
+                f"aws:{name} contains {', '.join(unknown)}; supported keys: {', '.join(sorted(allowed))}"
             )
     return problems
 

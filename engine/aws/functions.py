@@ -23,7 +23,7 @@ def call(aws: Aws, token: str, args: Json) -> Json:
     if function is None:
         known = ", ".join(sorted(FUNCTIONS))
         raise ProviderError(
-            f"the function {token} is not supported by the embedded engine; supported are {known}"
+            f"the function {token} is not supported by the embedded engine; supported functions: {known}"
         )
     return function(aws, args)
 

@@ -214,7 +214,7 @@ def _tag_policy(aws: Aws, id_: str, recorded: Json, added: Mapping[str, str], re
 def _delete_policy(aws: Aws, id_: str, recorded: Json) -> None:
     if aws.find("iam", "get_policy", GONE, PolicyArn=id_) is None:
         return
-    with deleting(f"the policy {id_}", "detach it there"):
+    with deleting(f"the policy {id_}", "detach the policy"):
         for version in _other_versions(aws, id_):
             aws.find("iam", "delete_policy_version", GONE, PolicyArn=id_, VersionId=version)
         aws.find("iam", "delete_policy", GONE, PolicyArn=id_)
@@ -253,7 +253,7 @@ def _attached(id_: str, recorded: Json) -> tuple[str, str]:
         return recorded["role"], recorded["policyArn"]
     role, _, arn = id_.partition("/")
     if not arn:
-        raise ProviderError(f"{id_!r} is not the id of an attachment: expected <role name>/<policy ARN>")
+        raise ProviderError(f"{id_!r} is not a valid attachment ID: expected <role name>/<policy ARN>")
     return role, arn
 
 

@@ -191,8 +191,8 @@ KEY = ResourceType(
         )
     ),
     refused={
-        "customKeyStoreId": "remove it: only keys in KMS itself are supported",
-        "xksKeyId": "remove it: only keys in KMS itself are supported",
+        "customKeyStoreId": "remove it: only keys stored in KMS itself are supported",
+        "xksKeyId": "remove it: only keys stored in KMS itself are supported",
     },
     create=_create_key,
     complete=_complete_key,

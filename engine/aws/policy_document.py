@@ -106,7 +106,7 @@ def _merged(before: list[Json], added: list[Json], *, replace: bool) -> list[Jso
         sid = statement.get("Sid")
         places = [index for index, known in enumerate(result) if sid and known.get("Sid") == sid]
         if places and not replace:
-            raise ProviderError(f"two statements have the Sid {sid!r}; use unique ones")
+            raise ProviderError(f"two statements have the Sid {sid!r}; each Sid must be unique")
         if places:
             result[places[0]] = statement
         else:

@@ -249,9 +249,7 @@ class AwsProvider:
 
         aws.wait(settled, _SETTLING_SECONDS)
         if not latest:
-            raise ProviderError(
-                f"{id_} was written, but the service does not return it yet; refresh the stack later"
-            )
+            raise ProviderError(f"{id_} was written, but AWS does not return it yet; refresh the stack later")
         return latest[0]
 
     def _merged(self, kind: ResourceType, aws: Aws, found: Json, recorded: Json) -> Properties:

@@ -25,7 +25,7 @@ def create(aws: Aws, inputs: Json) -> Created:
     if aws.region == _FIRST_REGION and find(aws, inputs):
         # Only in this region a second CreateBucket of the owner succeeds.
         raise ProviderError(
-            f"the bucket {name} exists already and is yours; import it, or choose another name"
+            f"the bucket {name} already exists in your account; import it, or choose another name"
         )
     location = {"CreateBucketConfiguration": {"LocationConstraint": aws.region}}
     lock = {"ObjectLockEnabledForBucket": True} if inputs.get("objectLockEnabled") else {}
@@ -101,7 +101,7 @@ def delete_versions(aws: Aws, bucket: str, key: str | None = None, *, locked: bo
         if refused := answer.get("Errors"):
             first = refused[0]
             raise ProviderError(
-                f"{len(refused)} objects of the bucket {bucket} cannot be deleted, the first is "
+                f"cannot delete {len(refused)} objects in the bucket {bucket}; the first is "
                 f"{first.get('Key')}: {first.get('Code')} {first.get('Message')}"
             )
         count += len(batch)
@@ -146,11 +146,11 @@ def _is_locked(aws: Aws, bucket: str, recorded: Json) -> bool:
 
 _SETTINGS = {
     "accelerationStatus": "remove it: it is not supported",
-    "acl": "remove it: new buckets reject ACLs; grant access by aws:s3/bucketPolicy:BucketPolicy",
+    "acl": "remove it: new buckets reject ACLs; grant access with aws:s3/bucketPolicy:BucketPolicy",
     "bucketNamespace": "remove it: buckets are in the global namespace",
     "bucketPrefix": "use bucket, or remove both to get a unique name",
     "corsRules": "remove it: it is not supported",
-    "grants": "grant access by aws:s3/bucketPolicy:BucketPolicy",
+    "grants": "grant access with aws:s3/bucketPolicy:BucketPolicy",
     "lifecycleRules": "use aws:s3/bucketLifecycleConfiguration:BucketLifecycleConfiguration",
     "logging": "remove it: it is not supported",
     "objectLockConfiguration": "remove it: it is not supported",

@@ -351,7 +351,8 @@ NOTIFICATION = _setting(
     _get_notification,
     _remove_notification,
     refused=dict.fromkeys(
-        ("lambdaFunctions", "queues", "topics"), "use eventbridge, and rules there that forward the events"
+        ("lambdaFunctions", "queues", "topics"),
+        "use eventbridge, with EventBridge rules that forward the events",
     ),
 )
 

@@ -115,7 +115,7 @@ def _body(inputs: Json) -> bytes:
         return str(inputs.get("content", "")).encode()
     if source.uri is not None:
         raise ProviderError(
-            f"the asset at {source.uri} is remote, which is not supported; use a file or a text"
+            f"the asset at {source.uri} is remote, which is not supported; use a file or string asset"
         )
     return Path(source.path).read_bytes() if source.path else (source.text or "").encode()
 
@@ -135,7 +135,7 @@ def _split(id_: str, recorded: Json) -> tuple[str, str]:
         return recorded["bucket"], recorded["key"]
     bucket, slash, key = id_.removeprefix("s3://").partition("/")
     if not slash:
-        raise ProviderError(f"{id_!r} is not the id of an object: expected bucket/key or s3://bucket/key")
+        raise ProviderError(f"{id_!r} is not a valid object ID: expected bucket/key or s3://bucket/key")
     return bucket, key
 
 
@@ -173,7 +173,7 @@ OBJECT = ResourceType(
     refused={
         "acl": "remove it: new buckets reject ACLs",
         "checksumAlgorithm": "remove it: botocore sends a CRC32",
-        "etag": "remove it: changes of the content are detected without it",
+        "etag": "remove it: content changes are detected without it",
         "objectLockLegalHoldStatus": "remove it",
         "objectLockMode": "remove it",
         "objectLockRetainUntilDate": "remove it",

@@ -21,10 +21,10 @@ class Kind(enum.Enum):
 
     STRING = "a string"
     BOOL = "true or false"
-    INT = "a whole number"
-    DOCUMENT = "a JSON document, as text or as an object"
+    INT = "an integer"
+    DOCUMENT = "a JSON document, as a string or an object"
     LIST = "a list"
-    SET = "a list (its order does not matter)"
+    SET = "an unordered list"
     MAP = "a map of strings"
     OBJECT = "an object"
     ASSET = "a file or string asset"

@@ -54,7 +54,7 @@ def _create(aws: Aws, inputs: Json) -> Created:
     request = {"QueueName": inputs["name"], "Attributes": attributes, "tags": inputs.get("tags") or {}}
     if _find(aws, inputs):
         # The creation of an equal queue would succeed.
-        raise ProviderError(f"the queue {inputs['name']} exists already; import it, or choose another name")
+        raise ProviderError(f"the queue {inputs['name']} already exists; import it, or choose another name")
     answer = aws.retry(lambda: aws.call("sqs", "create_queue", **request), _is_just_deleted, _REUSE_SECONDS)
     return Created(id=answer["QueueUrl"])
 

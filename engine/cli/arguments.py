@@ -73,7 +73,7 @@ class _Command:
 _OPERATIONS: Final = (
     _Command(
         "up",
-        "create or update the resources of a stack",
+        "create or update the resources in a stack",
         (*flags.OPERATION, *flags.CONFIRMED, *flags.CHANGING, *flags.UPDATING),
         ("update",),
     ),
@@ -85,22 +85,22 @@ _OPERATIONS: Final = (
     ),
     _Command(
         "refresh",
-        "update the state from the real resources",
+        "refresh the state from the live resources",
         (*flags.OPERATION, *flags.CONFIRMED, *flags.REFRESH),
     ),
     _Command(
         "destroy",
-        "delete the resources of a stack",
+        "delete all resources in a stack",
         (*flags.OPERATION, *flags.CONFIRMED, *flags.CHANGING, *flags.DESTROY),
         ("down", "dn"),
     ),
 )
 
 _SHARED: Final = (
-    ("export", _Command("export", "print the state", flags.EXPORT)),
-    ("import", _Command("import", "replace the state by an exported one", flags.IMPORT)),
+    ("export", _Command("export", "export the stack's state", flags.EXPORT)),
+    ("import", _Command("import", "replace the stack's state with an exported state", flags.IMPORT)),
     ("outputs", _Command("output", "print the stack's outputs", flags.OUTPUT)),
-    ("history", _Command("history", "print the stack's finished operations", flags.HISTORY, ("hist",))),
+    ("history", _Command("history", "print the stack's update history", flags.HISTORY, ("hist",))),
 )
 """Commands of `stack` that also exist without it, by that name."""
 
@@ -109,23 +109,29 @@ _STACK: Final = (
     _Command(
         "init",
         "create an empty stack and select it",
-        (flags.STACK_NAME, flags.SECRETS_PROVIDER, flags.switch("--no-select", "do not select it")),
-        ("new", "create"),
-    ),
-    _Command("rm", "remove a stack, its history and its file", flags.RM, ("remove",)),
-    _Command(
-        "rename", "rename a stack", (Flag(("new_name",), "its new name", {"metavar": "new-stack-name"}),)
-    ),
-    _Command(
-        "select",
-        "make a stack the current one",
         (
             flags.STACK_NAME,
             flags.SECRETS_PROVIDER,
-            flags.switch("-c --create", "create it if there is none"),
+            flags.switch("--no-select", "do not select the new stack"),
+        ),
+        ("new", "create"),
+    ),
+    _Command("rm", "remove a stack, its history and its configuration file", flags.RM, ("remove",)),
+    _Command(
+        "rename",
+        "rename a stack",
+        (Flag(("new_name",), "the new stack name", {"metavar": "new-stack-name"}),),
+    ),
+    _Command(
+        "select",
+        "select the current stack",
+        (
+            flags.STACK_NAME,
+            flags.SECRETS_PROVIDER,
+            flags.switch("-c --create", "create the stack if it does not exist"),
         ),
     ),
-    _Command("unselect", "select no stack"),
+    _Command("unselect", "clear the current stack selection"),
     *(command for _, command in _SHARED),
 )
 
@@ -141,30 +147,34 @@ _STATE: Final = (
 )
 
 _CONFIG: Final = (
-    _Command("ls", "list the values", (flags.JSON, flags.SHOW_SECRETS), ("list",)),
-    _Command("set", "set a value", flags.CONFIG_SET, exclusive=("--secret", "--plaintext")),
-    _Command("set-all", "set several values", flags.CONFIG_SET_ALL),
-    _Command("get", "print a value, decrypted", (flags.KEY, flags.PATH, flags.JSON)),
-    _Command("rm", "remove a value", (flags.KEY, flags.PATH), ("remove",)),
+    _Command("ls", "list configuration values", (flags.JSON, flags.SHOW_SECRETS), ("list",)),
+    _Command("set", "set a configuration value", flags.CONFIG_SET, exclusive=("--secret", "--plaintext")),
+    _Command("set-all", "set several configuration values", flags.CONFIG_SET_ALL),
+    _Command("get", "print a configuration value, decrypted", (flags.KEY, flags.PATH, flags.JSON)),
+    _Command("rm", "remove a configuration value", (flags.KEY, flags.PATH), ("remove",)),
 )
 
 _GROUPS: Final = (  # the last member says whether a subcommand is required
     (
         _Command(
             "stack",
-            "manage stacks; alone: show a stack's resources and outputs",
+            "manage stacks; without a subcommand, show a stack's resources and outputs",
             (
                 flags.SHOW_SECRETS,
                 flags.switch("-u --show-urns", "show URNs instead of names"),
-                flags.switch("--show-name", "print the stack's name only"),
+                flags.switch("--show-name", "print only the stack name"),
             ),
         ),
         _STACK,
         False,
     ),
-    (_Command("state", "edit recorded resources"), _STATE, True),
+    (_Command("state", "edit the resources in the stack's state"), _STATE, True),
     (
-        _Command("config", "manage configuration; alone: list it", (flags.JSON, flags.SHOW_SECRETS)),
+        _Command(
+            "config",
+            "manage configuration; without a subcommand, list the values",
+            (flags.JSON, flags.SHOW_SECRETS),
+        ),
         _CONFIG,
         False,
     ),
@@ -177,13 +187,15 @@ def parser(prog: str) -> Parser:
 
     Cached, because creating it takes longer than most commands.
     """
-    text = "Deploy Pulumi programs in this process, with Pulumi's own state."
+    text = "Deploy Pulumi programs in process, using Pulumi's state format."
     root = Parser(prog=prog, description=text, parents=[_common()])
     commands = root.add_subparsers(metavar="command", required=True)
     for command in _OPERATIONS:
         _add(commands, command).set_defaults(**_unless_given(command))
-    _add(commands, _Command("cancel", "delete the lock of a stack", (flags.STACK_NAME, flags.YES)))
-    _add(commands, _Command("manifests", "write the stack's objects as manifests", flags.MANIFESTS))
+    _add(commands, _Command("cancel", "release a stack's lock", (flags.STACK_NAME, flags.YES)))
+    _add(
+        commands, _Command("manifests", "export the stack's Kubernetes objects as manifests", flags.MANIFESTS)
+    )
     for command, members, required in _GROUPS:
         group = _add(commands, command)
         if required:

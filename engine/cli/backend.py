@@ -28,7 +28,7 @@ def backend_url(given: str, env: Mapping[str, str], project: Project | None) -> 
     url = named_backend(given, env, project)
     if not url:
         raise misused(
-            "no backend: set it with --backend, PULUMI_BACKEND_URL or `backend.url` in "
+            "no backend is configured: set one with --backend, PULUMI_BACKEND_URL or `backend.url` in "
             "Pulumi.yaml; file://<folder> and s3://<bucket>/<prefix> are supported"
         )
     if url.startswith(("https://", "http://")):

@@ -87,7 +87,7 @@ def _check(stack: str, key: str, declaration: Mapping[str, Any], value: Any) -> 
     if kind is None or values.contains_secure(value):
         return
     if kind not in _TYPES:
-        raise misused(f"Pulumi.yaml: '{key}' has the type {kind!r}; allowed are {', '.join(_TYPES)}")
+        raise misused(f"Pulumi.yaml: '{key}' has the type {kind!r}; allowed types: {', '.join(_TYPES)}")
     meant = values.coerced(value) if isinstance(value, str) and kind != "string" else value
     if not isinstance(meant, _TYPES[kind]) or (isinstance(meant, bool) and kind != "boolean"):
         raise misused(f"Stack '{stack}' with configuration key '{key}' must be of type '{kind}'")

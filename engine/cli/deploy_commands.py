@@ -186,8 +186,8 @@ class Deployment:
                 act(Call(self._options(cancellation, preview=preview), sink))
         except StackMoved as error:
             raise CliError(
-                f"stack '{stack.name}' was changed by another operation since this command read it; nothing "
-                "was done. Run the command again"
+                f"stack '{stack.name}' was changed by another operation after this command read it; no "
+                "changes were made. Run the command again"
             ) from error
         except UpdateCanceled as error:
             code = Exit.CANCELLED if error.terminated else Exit.FAILURE

@@ -120,7 +120,7 @@ _TAKES_STACK: Final = frozenset({"cancel", "stack init", "stack rm", "stack sele
 def _folder(given: str) -> Path:
     folder = Path(given).expanduser().absolute() if given else Path.cwd()
     if not folder.is_dir():
-        raise misused(f"--cwd {given}: there is no such folder")
+        raise misused(f"--cwd {given}: no such folder")
     return folder
 
 

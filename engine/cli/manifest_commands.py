@@ -36,7 +36,7 @@ def _write_all(session: Session, args: argparse.Namespace, project: str, folder:
     exports = {name: _exported(session, args, StackRef(project, name)) for name in names}
     full = sorted(name for name, export in exports.items() if export.files)
     if not full:
-        raise CliError(f"no stack of the project {project!r} has Kubernetes objects to write")
+        raise CliError(f"no stack in the project {project!r} has Kubernetes objects to write")
     for gone in (folder / name for name in _earlier(folder) - set(full)):
         if gone.is_dir():
             _replace(gone, {}, private=False)
@@ -66,7 +66,7 @@ def _exported(session: Session, args: argparse.Namespace, stack: StackRef) -> "E
         store = SecretStore.parse(args.secret_store) if args.secret_store else None
     except ValueError as error:
         raise misused(
-            f"--secret-store is {args.secret_store!r}: give the name of a ClusterSecretStore, or "
+            f"invalid --secret-store {args.secret_store!r}: expected the name of a ClusterSecretStore, or "
             "SecretStore/<name>"
         ) from error
     stacks = session.opened_stacks if args.show_secrets else session.stacks
@@ -100,7 +100,7 @@ def _earlier(folder: Path) -> set[str]:
         return set()
     entries = written_before(textfiles.read(path))
     if entries is None:
-        raise CliError(f"{path} was not written by this command: give another folder")
+        raise CliError(f"{path} was not written by this command; choose another folder")
     return {*entries, KUSTOMIZATION}
 
 
@@ -108,13 +108,13 @@ def _tell(session: Session, count: int, folder: Path, exports: Mapping[str, "Exp
     session.terminal.say(f"{count} manifests in {folder}")
     for name, export in exports.items():
         for line in export.left_out:
-            session.terminal.warn(f"left out of {name}: {line}")
+            session.terminal.warn(f"omitted from {name}: {line}")
     if any("secret" in line for export in exports.values() for line in export.left_out):
         session.terminal.warn(
-            "Secrets are left out. --secret-store replaces them by ExternalSecrets; "
-            "--show-secrets writes them in plain text"
+            "Secrets are omitted. Use --secret-store to replace them with ExternalSecrets, or "
+            "--show-secrets to write them in plain text"
         )
 
 
 def _nothing(export: "Export") -> str:
-    return "; ".join(export.left_out) or "the state has none; is the stack deployed?"
+    return "; ".join(export.left_out) or "its state has none; check that the stack is deployed"

@@ -41,7 +41,7 @@ def _passphrase_of(path: Path, terminal: Terminal) -> str:
         raise misused(f"PULUMI_CONFIG_PASSPHRASE_FILE: {path} is not UTF-8; save it as UTF-8") from None
     if text.startswith("\ufeff"):
         terminal.warn(
-            f"warning: {path} begins with a byte order mark, which Pulumi and this program take for a part "
+            f"warning: {path} starts with a byte order mark, which Pulumi and this program treat as part "
             "of the passphrase"
         )
     return text

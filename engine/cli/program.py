@@ -32,7 +32,7 @@ class ProjectProgram:
         self._folder = self._path if self._path.is_dir() else self._path.parent
         script = self._path / "__main__.py" if self._path.is_dir() else self._path
         if not script.is_file():
-            raise misused(f"there is no program at {script}; create it, or set `main` in Pulumi.yaml")
+            raise misused(f"no program found at {script}; create it, or set `main` in Pulumi.yaml")
 
     def __call__(self) -> None:
         """Run the program's code. Its registrations may still be in progress afterwards.
@@ -47,7 +47,7 @@ class ProjectProgram:
             runpy.run_path(str(self._path), run_name="__main__")
         except SystemExit as error:
             if error.code not in (None, 0):
-                raise RunError(f"the program ended itself by sys.exit({error.code!r})") from error
+                raise RunError(f"the program exited with sys.exit({error.code!r})") from error
 
     @contextlib.contextmanager
     def surroundings(self) -> Iterator[None]:

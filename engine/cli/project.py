@@ -47,8 +47,8 @@ def find(folder: Path) -> Project:
             if (candidate / name).is_file():
                 return read(candidate / name)
     raise misused(
-        f"no Pulumi.yaml project file found (searching upwards from {folder}). Change into a project's "
-        "folder, or name it with --cwd"
+        f"no Pulumi.yaml project file found (searching upwards from {folder}). Change to a project "
+        "folder, or specify one with --cwd"
     )
 
 

@@ -40,7 +40,7 @@ class LazyFactory:
             factory: Callable[[], Provider] = getattr(importlib.import_module(module), name)()
         except ModuleNotFoundError as error:
             raise Unsupported(
-                f"the provider for package {self._package!r} is not installed: there is no module "
+                f"the provider for package {self._package!r} is not installed: no module named "
                 f"{error.name!r}; run the stack with Pulumi's own engine, or remove the package"
             ) from error
         return factory

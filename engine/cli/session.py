@@ -75,7 +75,7 @@ class Session:
         name = self._given.stack or self.env.get("PULUMI_STACK") or self.selection.get()
         if not name:
             raise CliError(
-                "no stack selected; use `stack select` or `stack init` to choose one, or give it with "
+                "no stack selected; use `stack select` or `stack init` to choose one, or specify it with "
                 "--stack",
                 Exit.STACK_NOT_FOUND,
             )

@@ -88,7 +88,7 @@ def rename(session: Session, args: argparse.Namespace) -> int:
     stack, new = session.stack, session.named(args.new_name)
     file, target = session.project.stack_file(stack.name), session.project.stack_file(new.name)
     if target.exists():
-        raise CliError(f"{target} exists already and would be overwritten; remove it first")
+        raise CliError(f"{target} already exists and would be overwritten; remove it first")
     session.stacks.rename(stack, new)
     if file.exists():
         file.rename(target)
@@ -132,7 +132,7 @@ def import_deployment(session: Session, args: argparse.Namespace) -> int:
     except ValueError as error:
         raise misused(f"the deployment is not valid JSON: {error}") from error
     if not isinstance(deployment, dict):
-        raise misused("the deployment is not a JSON object; give a file written by `stack export`")
+        raise misused("the deployment is not a JSON object; use a file written by `stack export`")
     # Importing secrets needs the passphrase, to check that they can be decrypted.
     engine = session.engine if '"plaintext"' in text or '"salt"' in text else session.stacks
     for warning in engine.import_deployment(session.stack, deployment, force=args.force):

@@ -21,7 +21,9 @@ class StackFile:
         self._text = textfiles.read(path) if path.exists() else ""
         document = yaml_file.load(self._text, str(path)) or {}
         if not isinstance(document, dict) or not isinstance(document.get("config") or {}, dict):
-            raise misused(f"{path} is not a stack's file: expected a map, with a map under `config`")
+            raise misused(
+                f"{path} is not a stack configuration file: expected a map, with a map under `config`"
+            )
         self._document: dict[str, Any] = document
         self.config: dict[str, Any] = dict(document.get("config") or {})
         """The values by full key, as written: scalars, lists, maps, `{secure: ...}`."""

@@ -57,7 +57,9 @@ def _protect(session: Session, args: argparse.Namespace, *, wanted: bool, warnin
 def _check(session: Session, args: argparse.Namespace, done: str, warning: str) -> None:
     """Check that resources were given, and ask for a confirmation on a terminal."""
     if not (args.urns or args.all):
-        raise misused(f"no resource to be {done} was given: use --all, or URNs from `stack --show-urns`")
+        raise misused(
+            f"no resources to be {done} were specified: use --all, or URNs from `stack --show-urns`"
+        )
     confirmation.ask_for_confirmation(session.terminal, warning, yes=args.yes)
 
 

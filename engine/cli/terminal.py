@@ -59,14 +59,14 @@ class Terminal:
     @staticmethod
     def piped() -> str:
         """Return the text of the standard input."""
-        return textfiles.decode(sys.stdin.buffer.read(), "the standard input")
+        return textfiles.decode(sys.stdin.buffer.read(), "standard input")
 
     @staticmethod
     def _answer(read: Callable[[str], str], question: str) -> str:
         try:
             return read(question)
         except (EOFError, KeyboardInterrupt) as error:
-            raise CliError("confirmation cancelled: there was no answer") from error
+            raise CliError("confirmation cancelled: no input") from error
 
 
 def connect(env: Mapping[str, str], *, color: str, non_interactive: bool) -> Terminal:

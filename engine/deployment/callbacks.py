@@ -60,7 +60,7 @@ class Callbacks:
         """Call a callback and wait for its response. Raises CallbackFailed if it raises."""
         register, threads = self._register, self._threads
         if register is None or threads is None or token not in register.functions:
-            raise EngineError(f"the program registered no function by the token {token!r}")
+            raise EngineError(f"the program has not registered a callback with the token {token!r}")
         try:
             # The callback may send requests itself, such as an invoke.
             with threads.blocking():

@@ -73,7 +73,7 @@ def refuse_unserved(config: Mapping[str, str]) -> None:
     for key in sorted(config):
         if key.startswith(f"{BUILTIN}:") and key not in _OWN_KEYS:
             remedy = (
-                "give resources their names in the program" if key == "pulumi:autonaming" else "remove it"
+                "set resource names explicitly in the program" if key == "pulumi:autonaming" else "remove it"
             )
             raise Unsupported(f"the configuration key {key} is not supported by this engine: {remedy}")
 

@@ -173,7 +173,7 @@ class Deletions:
         if state.urn in self._kept:
             self._keep(state)  # a kept resource needs it
             if self._targets.limited:
-                text = "it was not deleted, because a resource that is not a target needs it"
+                text = "not deleted, because an untargeted resource depends on it"
                 self._run.fail(text, urn=state.urn, stop=False)
             return
         try:

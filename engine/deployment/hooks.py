@@ -189,15 +189,18 @@ class Hooks:
     def _add(self, name: str, hook: _Hook) -> None:
         with self._lock:
             if not name or name in self._hooks:
-                raise EngineError(f"resource hook already registered for name {name!r}; each needs its own")
+                raise EngineError(
+                    f"resource hook already registered for name {name!r}; hook names must be unique"
+                )
             self._hooks[name] = hook
 
     def _find(self, name: str) -> _Hook:
         hook = self._hooks.get(name)
         if hook is None:
             raise EngineError(
-                f"hook {name!r} was not registered. Hooks exist only while the program that "
-                "defines them runs. Run it with this operation, or remove the hook from the resource first"
+                f"hook {name!r} was not registered. Hooks exist only while the program that defines them "
+                "is running. Run the program with this operation, or remove the hook from the resource "
+                "first"
             )
         return hook
 

@@ -400,6 +400,4 @@ def _save_checked(snapshot: Snapshot, save: Save, *, forced: bool) -> None:
         return
     # Losing the record of real resources would be worse than a state that needs repair.
     save(dataclasses.replace(snapshot, integrity_error=broken), forced=True)
-    raise CheckpointRefused(
-        f"the run led to a state that breaks an invariant: {broken}; it was stored as it is"
-    )
+    raise CheckpointRefused(f"the resulting state failed the integrity check: {broken}; it was saved anyway")

@@ -65,8 +65,8 @@ class Recovery:
             if not self._is_recorded(state.type, error.id):
                 self._warn(
                     state,
-                    f"{error}. It is left unchanged. If it belongs to this stack, give the resource the "
-                    f"option import_={error.id!r}",
+                    f"{error}. It is left unchanged. If it belongs to this stack, set the resource option "
+                    f"import_={error.id!r}",
                 )
         self._run.check()
         # A recorded resource existed before, so the interrupted call had been rejected.
@@ -82,7 +82,7 @@ class Recovery:
                 "left unchanged. To finish the replacement, run `state unprotect` and update again",
             )
             return
-        self._warn(state, f"this stack created {found.id} and adopts it")
+        self._warn(state, f"adopting {found.id}, which this stack created")
         self._run.journal.adopt(operation, self._adopted(state, found))
 
     def _provider(self, state: ResourceState) -> Provider | None:

@@ -100,7 +100,7 @@ class Providers:
             if reference not in self._configured:
                 state = self._recorded(*urns.parse_reference(reference))
                 if state is None:
-                    raise ProviderError(f"the provider {reference} is neither registered nor recorded")
+                    raise ProviderError(f"the provider {reference} is neither registered nor in the state")
                 self.configure(reference, state.inputs)
             return self._configured[reference]
 

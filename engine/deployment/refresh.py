@@ -74,7 +74,7 @@ class Refresh:
         try:
             after = self._found(entry.state)
         except (ProviderError, EngineError) as error:
-            text = f"cannot read it after an interrupted operation: {error}"
+            text = f"cannot read the resource after an interrupted operation: {error}"
             self._run.fail(text, urn=entry.state.urn, cause=error)
             return
         self._run.journal.settle(entry.state.urn)

@@ -144,8 +144,8 @@ class Registrar:
             return chosen
         if default_providers.denied(name, self._config):
             raise EngineError(
-                f"Default provider for {name!r} disabled. {goal.type!r} must use an explicit provider: the "
-                "stack's configuration says so in pulumi:disable-default-providers"
+                f"Default provider for {name!r} disabled. {goal.type!r} must use an explicit provider, "
+                "because the stack's configuration sets pulumi:disable-default-providers"
             )
         return self.default_reference(self._package(goal))
 
@@ -263,8 +263,8 @@ class Registrar:
                 raise EngineError(f"duplicate resource URN {urn!r}; give the resource a unique name")
             if urn in self._taken:
                 raise EngineError(
-                    f"duplicate resource URN {urn!r}: {self._taken[urn]!r} takes over what is recorded "
-                    "there, by an alias; remove the alias or give the resource another name"
+                    f"duplicate resource URN {urn!r}: {self._taken[urn]!r} already claims it through an "
+                    "alias; remove the alias or rename the resource"
                 )
             self._goals[urn] = goal
             self._claimed.add(urn)

@@ -176,7 +176,8 @@ def _expect_stash(urn: str) -> None:
     type_ = urns.parse(urn).type
     if type_ != _STASH:
         raise ProviderError(
-            f"package 'pulumi' cannot manage {type_!r}: it has {_STASH}, and {_STACK_REFERENCE} for reading"
+            f"package 'pulumi' cannot manage {type_!r}: it supports only {_STASH}, and {_STACK_REFERENCE} "
+            "for reading"
         )
 
 
@@ -188,7 +189,8 @@ def referenced(name: str, project: str) -> StackRef:
     organization, *path = name.split("/") if "/" in name else (ORGANIZATION, name)
     if organization != ORGANIZATION or len(path) > 2:
         raise EngineError(
-            f"{name!r} is not the name of a stack: expected 'stack' (of the same project) or "
-            f"'{ORGANIZATION}/project/stack'; in this kind of backend the organization is '{ORGANIZATION}'"
+            f"{name!r} is not a valid stack name: expected 'stack' (in the same project) or "
+            f"'{ORGANIZATION}/project/stack'; with this backend the organization is always "
+            f"'{ORGANIZATION}'"
         )
     return StackRef(path[0] if len(path) == 2 else project, path[-1])

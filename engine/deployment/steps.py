@@ -303,7 +303,7 @@ class Steps:
         provider = self._provider(new)
         result = self._run.call(provider.read, urn=new.urn, id=new.id, inputs=new.inputs, outputs=new.inputs)
         if result.id is None:
-            raise ProviderError(f"there is no {new.type} with the id {new.id!r}")
+            raise ProviderError(f"no {new.type} with the id {new.id!r} exists")
         reasons = masked_reasons(result.reasons, new.inputs)
         state = _finished(new, result.outputs, id_=result.id, reasons=reasons)
         if before is None:
@@ -325,7 +325,7 @@ class Steps:
             raise ProviderError(f"resource {new.import_id!r} does not exist")
         if new.inputs and not (found.inputs or self._run.preview):
             raise ProviderError(
-                f"the provider of {new.type} does not support importing: it returned no inputs of "
+                f"the provider of {new.type} does not support importing: it returned no inputs for "
                 f"{new.import_id!r}; remove the `import_` option"
             )
         reasons = masked_reasons(found.reasons, new.inputs)

@@ -63,7 +63,7 @@ class UpdateReporter:
         try:
             self._record(self._entry())
         except BackendError as error:
-            self._run.fail(f"the update was stored, but not its history: {error}", cause=error)
+            self._run.fail(f"the update was saved, but its history entry was not: {error}", cause=error)
 
     def _entry(self) -> dict[str, Any]:
         return {

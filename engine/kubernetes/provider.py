@@ -414,8 +414,8 @@ class KubernetesProvider:
         if not self._settings.reject_unknown or self._addressing.known(identity.api_version, identity.kind):
             return None
         return (
-            f"the cluster does not know the kind {identity.kind} of {identity.api_version}, and the "
-            "provider's configuration has rejectUnknownResources"
+            f"the cluster does not serve the kind {identity.kind} of {identity.api_version}, and the "
+            "provider's configuration sets rejectUnknownResources"
         )
 
     def _warn(self, urn: str, news: Properties) -> None:

@@ -303,8 +303,8 @@ class Monitor:
     def _refuse(self, what: str) -> NoReturn:
         with self._answering():
             raise Unsupported(
-                f"the program uses {what}, which the embedded engine does not support; "
-                "leave it out, or run the stack with Pulumi's own engine"
+                f"the program uses {what}, which the embedded engine does not support; remove it, or run "
+                "the stack with Pulumi's own engine"
             )
         raise AssertionError
 

@@ -146,7 +146,8 @@ def _cancel_tasks(loop: asyncio.AbstractEventLoop) -> None:
 def _log_unobserved(_: asyncio.AbstractEventLoop, context: dict[str, Any]) -> None:
     # An output that is never awaited keeps its exception, which was already reported through the program.
     logger.debug(
-        "unobserved in the program's event loop: %s", context.get("exception") or context.get("message")
+        "unhandled exception in the program's event loop: %s",
+        context.get("exception") or context.get("message"),
     )
 
 

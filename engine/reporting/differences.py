@@ -12,11 +12,11 @@ from engine.values.paths import ABSENT, member
 from engine.values.signatures import SIGNATURE
 
 _REASONS: Final[Mapping[str, str]] = {
-    "replaceWith": "a resource that its replaceWith names is replaced",
-    "deletedWith": "the resource that its deletedWith names is replaced",
+    "replaceWith": "a resource in its replaceWith option is being replaced",
+    "deletedWith": "the resource in its deletedWith option is being replaced",
     "replacementTrigger": "its replacementTrigger changed",
-    "provider": "its provider is replaced",
-    "id": "it was asked for, by --replace or a taint",
+    "provider": "its provider is being replaced",
+    "id": "--replace or a taint requested it",
     "#initerror": "it did not finish initialising",
 }
 """Reasons for a replacement that are not property names."""

@@ -104,8 +104,8 @@ def parse_document(document: Any, *, special: bool = True) -> Document:
     features = frozenset(map(str, document.get("features") or ()))
     if unknown := sorted(features - FEATURES):
         raise CheckpointRefused(
-            f"the state uses {', '.join(unknown)}; of the features of version 4 this engine knows "
-            f"{', '.join(sorted(FEATURES))} only"
+            f"the state uses {', '.join(unknown)}; this engine supports only these version 4 features: "
+            f"{', '.join(sorted(FEATURES))}"
         )
     holder = document.get("checkpoint")
     latest = holder.get("latest") if isinstance(holder, dict) else document.get("deployment")

@@ -96,7 +96,7 @@ class Codec:
         except (KeyError, TypeError, ValueError, AttributeError) as error:
             raise CheckpointRefused(f"the state has an unreadable value: {error!r}") from error
         if verify and (broken := integrity.problem(resources)):
-            raise CheckpointRefused(f"the state breaks an invariant: {broken}")
+            raise CheckpointRefused(f"the state failed the integrity check: {broken}")
         extra = {key: item for key, item in latest.items() if key not in _OWN_MEMBERS}
         return Snapshot(resources=resources, pending=pending, extra=extra)
 
@@ -121,7 +121,7 @@ class Codec:
         if kind != SECRET:
             return specials.decode(kind, fields)
         if ("ciphertext" in fields) == ("plaintext" in fields):
-            raise CheckpointRefused("a secret of the state must have either a ciphertext or a plaintext")
+            raise CheckpointRefused("a secret in the state must have either a ciphertext or a plaintext")
         if "plaintext" in fields:
             return secret(_Plain().value(json.loads(fields["plaintext"], parse_float=number)))
         ciphertext = fields["ciphertext"]

@@ -59,13 +59,13 @@ def decrypt(cipher: AESGCM, token: str) -> str:
     """
     parts = token.split(":")
     if len(parts) != 3 or parts[0] != "v1":
-        raise CheckpointRefused("a secret of the state is malformed (expected v1:nonce:data)")
+        raise CheckpointRefused("a secret in the state is malformed (expected v1:nonce:data)")
     try:
         return cipher.decrypt(_decode(parts[1]), _decode(parts[2]), None).decode()
     except InvalidTag as error:
         raise IncorrectPassphrase(_WRONG) from error
     except (binascii.Error, ValueError) as error:
-        raise CheckpointRefused(f"a secret of the state is damaged: {error}") from error
+        raise CheckpointRefused(f"a secret in the state is corrupt: {error}") from error
 
 
 def new_salt() -> bytes:
@@ -89,7 +89,7 @@ def open_state(passphrase: str, state: str) -> AESGCM:
     try:
         salt = _decode(parts[1])
     except ValueError as error:
-        raise CheckpointRefused(f"the salt of the state's secrets provider is damaged: {error}") from error
+        raise CheckpointRefused(f"the salt of the state's secrets provider is corrupt: {error}") from error
     cipher = cipher_for(passphrase, salt)
     if decrypt(cipher, parts[2]) != _VERIFIER:
         raise IncorrectPassphrase(_WRONG)

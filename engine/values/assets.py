@@ -117,7 +117,7 @@ def _path(value: Asset | Archive) -> Path | None:
         if parts.scheme != "file" or parts.netloc not in ("", "localhost"):
             kind = type(value).__name__.lower()
             raise Unsupported(
-                f"the {kind} at {value.uri!r}: remote assets are not supported; use a file or text"
+                f"the {kind} at {value.uri!r}: remote assets are not supported; use a file or string asset"
             )
         return Path(unquote(parts.path))
     return Path(value.path) if value.path else None

@@ -27,12 +27,14 @@ def list_builds(given: Namespace, output: Output) -> None:
         )
         for one in found
     ]
-    text = table(("BUILD", "FUNCTION", "STATUS", "TOOK", "ASKED", "WHY"), rows)
+    text = table(("BUILD", "FUNCTION", "STATUS", "DURATION", "REQUESTED", "MESSAGE"), rows)
     output.result(found, text, [one["build_id"] for one in found])
     if not rows:
         begin = f"deploy {folder_of(name)}" if name else "init hello && kn-lambda deploy hello"
-        first = f"no builds; the first one: kn-lambda {begin}"
-        output.say(f"no build is of {shown(given.correlation)}" if given.correlation else first)
+        first = f"no builds found; to start one: kn-lambda {begin}"
+        output.say(
+            f"no builds found with correlation ID {shown(given.correlation)}" if given.correlation else first
+        )
 
 
 def logs(given: Namespace, output: Output) -> int:

@@ -23,7 +23,7 @@ def invoke(given: Namespace, output: Output) -> int:
     """Call a function. Standard output gets only its response, or with `-o json` its `error`."""
     data = data_of(given.data, is_text=given.text, is_bytes=given.bytes)
     if isinstance(data, bytes) and not given.bytes:
-        output.say(f"the data is no text: {len(data)} bytes are sent")
+        output.say(f"the data is not text; sending {len(data)} bytes as binary")
     if given.job:
         return _start_job(given, data, output)
     with service_of(given) as service:
@@ -57,7 +57,11 @@ def invoke(given: Namespace, output: Output) -> int:
 def _start_job(given: Namespace, data: Any, output: Output) -> int:
     """Start a run as a Job, and tell how to follow it."""
     if isinstance(data, bytes):
-        raise CommandError("a Job takes JSON or a text", Exit.MISUSED, "`invoke` without --job takes bytes")
+        raise CommandError(
+            "the data of a Job must be JSON or text",
+            Exit.MISUSED,
+            "to send binary data, use `invoke` without --job",
+        )
     resources = {name: value for name in ("cpu", "memory") if (value := vars(given)[name])}
     job = {
         **({"timeoutSeconds": int(seconds(given.timeout))} if given.timeout else {}),
@@ -93,7 +97,9 @@ def send(given: Namespace, output: Output) -> int:
     """Send an event of any type."""
     data = data_of(given.data)
     if isinstance(data, bytes):
-        raise CommandError("the data of an event is JSON or a text", Exit.MISUSED, "`invoke` takes bytes")
+        raise CommandError(
+            "the data of an event must be JSON or text", Exit.MISUSED, "to send binary data, use `invoke`"
+        )
     with service_of(given) as service:
         is_foreign, subject = not given.type.startswith(_PLATFORMS), given.subject
         if subject and not is_foreign:
@@ -116,7 +122,7 @@ def send(given: Namespace, output: Output) -> int:
         return Exit.FAILED
     if told.get("status") == "acknowledged":
         known = subject if subject and not is_foreign else "NAME"
-        output.say(f"  to call a function: kn-lambda invoke {known}")
+        output.say(f"  to invoke a function: kn-lambda invoke {known}")
     elif told.get("takers") and (correlation := answer.headers.get("x-correlation-id")):
         output.say(f"  next: kn-lambda logs --correlation {shown(correlation)}")
     return Exit.WAITS if told.get("status") == "parked" else Exit.DONE

@@ -18,7 +18,7 @@ from kn_lambda.prompts import can_ask, confirmed
 from kn_lambda.responses import refusal
 from kn_lambda.run_texts import RUN_CHARACTERS, event_of, how
 
-_FATES: Final = {"waiting": "cancelled", "running": "left to end"}
+_FATES: Final = {"waiting": "will be cancelled", "running": "will be left to finish"}
 """What becomes of a deleted function's Jobs, by their state."""
 
 
@@ -45,10 +45,10 @@ def approve(given: Namespace, output: Output) -> int:
         )
         for one in found
     ]
-    text = table(("PLAN", "FUNCTION", "GATES", "BY", "WAITS SINCE", "CHANGES"), rows)
+    text = table(("PLAN", "FUNCTION", "GATES", "BY", "REQUESTED", "CHANGES"), rows)
     output.result(found, text, [one["plan_id"] for one in found])
     if not rows:
-        output.say("no plan waits")
+        output.say("no plans are pending approval")
     return Exit.DONE
 
 
@@ -67,10 +67,10 @@ def trial(given: Namespace, output: Output) -> None:
         status = conditions.status_of(service.get(function_path(name)))
     others = [one for one in found["calls"] if one["kind"] != "same"]
     rows = [(one["id"][:RUN_CHARACTERS], event_of(one), one["kind"], how(one)) for one in others]
-    verdict = found["verdict"]["text"] if found["verdict"] else "it has no verdict"
+    verdict = found["verdict"]["text"] if found["verdict"] else "no verdict"
     stands = found["status"].replace("_", " ")
-    head = f"trial {found['id']} beside revision {found['beside']}, {stands}: {shown(verdict)}"
-    text = f"{head}\n\n" + table(("CALL", "EVENT", "RESULT", "HOW"), rows)
+    head = f"replay test {found['id']} against revision {found['beside']} ({stands}): {shown(verdict)}"
+    text = f"{head}\n\n" + table(("INVOCATION", "EVENT", "RESULT", "DETAILS"), rows)
     output.result(found, text, [one["id"] for one in others])
     waiting = conditions.commands(one for one in status["conditions"] if one["reason"] == "TrialNotPassed")
     calls = [f"runs show {one['id'][:RUN_CHARACTERS]}" for one in others[:1]]
@@ -80,9 +80,11 @@ def trial(given: Namespace, output: Output) -> None:
 def promote(given: Namespace, output: Output) -> int:
     """Set the newest revision's share of the traffic: by default its canary's next step."""
     if given.all and given.percent is not None:
-        raise CommandError("give a share or --all, not both", Exit.MISUSED)
+        raise CommandError("specify either a percentage or --all, not both", Exit.MISUSED)
     if given.trial and (given.all or given.percent is not None):
-        raise CommandError("--trial rolls out as `deploy` does: give no share with it", Exit.MISUSED)
+        raise CommandError(
+            "--trial cannot be combined with a percentage or --all; it rolls out like `deploy`", Exit.MISUSED
+        )
     with service_of(given) as service:
         name = service.named(given.name)
         if given.trial:
@@ -94,7 +96,9 @@ def promote(given: Namespace, output: Output) -> int:
         answer = change(service, "function.promote", {"percent": percent}, given, name)
         status = told(answer, output, [name], service)
         if percent < 100:
-            output.say(f"  next: kn-lambda promote {name}, or at once: kn-lambda promote {name} --all")
+            output.say(
+                f"  next: kn-lambda promote {name}, or to send all traffic: kn-lambda promote {name} --all"
+            )
         return status
 
 
@@ -110,7 +114,7 @@ def _roll_out(service: Service, name: str, given: Namespace, output: Output) -> 
 def rollback(given: Namespace, output: Output) -> int:
     """Restore an earlier revision, and wait until it is ready."""
     if given.revision and given.event:
-        raise CommandError("give a revision or --event, not both", Exit.MISUSED)
+        raise CommandError("specify either a revision or --event, not both", Exit.MISUSED)
     target, began = str(given.revision or given.event), time.monotonic()
     with service_of(given) as service:
         name, data = service.named(given.name), {"revision": target} if target else {}
@@ -121,7 +125,7 @@ def rollback(given: Namespace, output: Output) -> int:
             answer["notes"] = [note for note in answer["notes"] if note != warning]
         status = told(answer, output, [name], service)
         if answer["status"] in ("started", "queued"):
-            output.say("  its image is gone: the code that ran then is built again")
+            output.say("  the revision's image no longer exists; rebuilding it from the stored code")
         if answer["status"] in ("rolled_back", "started", "queued") and not given.no_wait:
             deadline = rollout.deadline(given.timeout)
             with rollout.going_on(name):
@@ -170,7 +174,7 @@ def delete(given: Namespace, output: Output) -> int:
 def _runs(service: Service, name: str) -> str:
     """Return what becomes of a function's latest runs; empty if all of them have ended."""
     fates = Counter(
-        "stopped" if one["kind"] == "durable" else _FATES[one["state"]]
+        "will be stopped" if one["kind"] == "durable" else _FATES[one["state"]]
         for one in service.latest_runs(name)
         if one["state"] in _FATES
     )

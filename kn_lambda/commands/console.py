@@ -18,7 +18,9 @@ def console(given: Namespace, output: Output) -> None:
         # Without a session the console returns its sign-in page, which is enough to know that it is enabled.
         found = service.ask("GET", "/console", accept=(HTTPStatus.UNAUTHORIZED, HTTPStatus.NOT_FOUND))
         if found.status == HTTPStatus.NOT_FOUND:
-            raise CommandError("this service has no console: its setting CONSOLE is off", Exit.UNKNOWN)
+            raise CommandError(
+                "the console is disabled on this control plane (setting CONSOLE)", Exit.UNKNOWN
+            )
         address = f"{service.url}/console{page}"
         output.result({"url": address}, address, [address])
         # A script's log is no place for a link that signs in, unless it leads to this machine.
@@ -27,12 +29,12 @@ def console(given: Namespace, output: Output) -> None:
         if output.out.isatty():
             webbrowser.open(address)
         if service.settings.kube:
-            output.say("the port forwarding to the cluster is open until Ctrl-C")
+            output.say("port forwarding to the cluster is active; press Ctrl-C to stop it")
             service.hold()
 
 
 def _signing_in(address: str, token: str, output: Output) -> str:
     """Say and return a link to the address that signs in by itself."""
     found = link(address, token, time.time())
-    output.say(f"  to sign in, once and within {MINUTES} minutes: {found}")
+    output.say(f"  single-use sign-in link, valid for {MINUTES} minutes: {found}")
     return found

@@ -17,7 +17,7 @@ from kn_lambda.settings import address, config_file, context_of, read_config, st
 def list_contexts(given: Namespace, output: Output) -> None:
     """List all contexts, and mark the current one."""
     config = _configured()
-    contexts: dict[str, Any] = {LOCAL: {"server": "the platform on this machine"}, **config["contexts"]}
+    contexts: dict[str, Any] = {LOCAL: {"server": "the local platform"}, **config["contexts"]}
     current, _ = context_of({"context": given.context}, os.environ)
     rows = [
         ("*" if name == current else " ", name, one.get("server") or _place(one), one.get("third_party"))
@@ -27,16 +27,16 @@ def list_contexts(given: Namespace, output: Output) -> None:
         {"name": name, "current": name == current, **{key: one[key] for key in one if key != "token"}}
         for name, one in contexts.items()
     ]
-    output.result(told, table(("", "NAME", "SERVICE", "THIRD PARTY"), rows), list(contexts))
+    output.result(told, table(("", "NAME", "SERVER", "TENANT"), rows), list(contexts))
 
 
 def use(given: Namespace, output: Output) -> None:
     """Select a context."""
     config = _configured()
     if given.context_name not in (LOCAL, *config["contexts"]):
-        raise CommandError(f"there is no context {given.context_name!r}", Exit.UNKNOWN, "context ls")
+        raise CommandError(f"context {given.context_name!r} not found", Exit.UNKNOWN, "context ls")
     write_config(config_file(os.environ), {**config, "current": given.context_name})
-    output.say(f"{given.context_name} is the current context")
+    output.say(f"switched to context {given.context_name}")
 
 
 def set_context(given: Namespace, output: Output) -> None:
@@ -56,15 +56,16 @@ def set_context(given: Namespace, output: Output) -> None:
     context = {**known, **{key: value for key, value in said.items() if value}}
     if not context.get("server") and not context.get("kube"):
         raise CommandError(
-            "give the service's address: --server URL, or --kube-context and --namespace", Exit.MISUSED
+            "the control plane's address is required: use --server URL, or --kube-context and --namespace",
+            Exit.MISUSED,
         )
     contexts = {**config["contexts"], given.context_name: context}
     current = config.get("current") or given.context_name
     write_config(config_file(os.environ), {**config, "contexts": contexts, "current": current})
-    output.say(f"{given.context_name} is saved in {config_file(os.environ)}")
+    output.say(f"saved context {given.context_name} in {config_file(os.environ)}")
     if current == given.context_name != config.get("current"):
         output.say(
-            "it is the current context now; for the platform on this machine: kn-lambda context use local"
+            "it is now the current context; to switch to the local platform: kn-lambda context use local"
         )
     elif current != given.context_name:
         output.say(f"the current context is still {shown(str(current))}")
@@ -75,20 +76,22 @@ def _choose_local(given: Namespace, output: Output) -> None:
     """Have a platform on this machine that somebody else started count as the user's own."""
     others = (given.kube_context, given.namespace, given.third_party, given.token_stdin)
     if not given.server or any(others):
-        raise CommandError(f"{LOCAL} is the platform on this machine; give another name", Exit.MISUSED)
+        raise CommandError(
+            f"the context name {LOCAL} is reserved for the local platform; choose another name", Exit.MISUSED
+        )
     local_platforms.choose(given.server, Path.cwd(), state_folder(os.environ))
-    output.say(f"{given.server} counts as yours now")
+    output.say(f"the local platform at {given.server} is now trusted")
 
 
 def remove(given: Namespace, output: Output) -> None:
     """Delete a context."""
     config = _configured()
     if config["contexts"].pop(given.context_name, None) is None:
-        raise CommandError(f"there is no context {given.context_name!r}", Exit.UNKNOWN, "context ls")
+        raise CommandError(f"context {given.context_name!r} not found", Exit.UNKNOWN, "context ls")
     if config.get("current") == given.context_name:
         del config["current"]
     write_config(config_file(os.environ), config)
-    output.say(f"{given.context_name} is forgotten")
+    output.say(f"deleted context {given.context_name}")
 
 
 def _configured() -> dict[str, Any]:
@@ -99,7 +102,7 @@ def _configured() -> dict[str, Any]:
 def _read_token() -> str:
     """Read the token from standard input, without echo on a terminal."""
     try:
-        return textfiles.decode(prompts.hidden("token"), "the standard input").partition("\n")[0].strip()
+        return textfiles.decode(prompts.hidden("token"), "standard input").partition("\n")[0].strip()
     except textfiles.UnreadableText as error:
         raise CommandError(str(error), Exit.MISUSED) from error
 
@@ -114,7 +117,7 @@ def login(given: Namespace, output: Output) -> None:
     config = _configured()
     name, _ = context_of({"context": given.context}, os.environ)
     if name not in config["contexts"]:
-        raise CommandError("the platform on this machine needs no token", Exit.MISUSED, "context ls")
+        raise CommandError("the local platform does not require a login", Exit.MISUSED, "context ls")
     config["contexts"][name]["token"] = _read_token()
     write_config(config_file(os.environ), config)
-    output.say(f"the token is saved for {name}")
+    output.say(f"saved the token for context {name}")

@@ -24,12 +24,14 @@ def list_letters(given: Namespace, output: Output) -> None:
         found = service.get(f"{_PATH}/letters", count=_MOST, **_chosen(given))
         runs = _print(service, found["letters"], output)
     if not found["letters"]:
-        output.say("no dead letters found" if given.cause or given.poison else "every event was taken")
+        output.say("no dead letters found")
     elif found["total"] > len(found["letters"]):
-        output.say(f"{found['total']} in all")
+        output.say(f"showing {len(found['letters'])} of {found['total']} dead letters")
     if runs:
         output.say(f"  next: kn-lambda runs show {runs[-1]}")
-    output.say("  all failed calls, also those whose sender has waited: kn-lambda runs ls --state failed")
+    output.say(
+        "  to list all failed invocations, including synchronous ones: kn-lambda runs ls --state failed"
+    )
 
 
 def _print(service: Service, letters: list[dict[str, Any]], output: Output) -> list[str]:
@@ -51,7 +53,7 @@ def _print(service: Service, letters: list[dict[str, Any]], output: Output) -> l
         )
         for one, run in zip(letters, runs, strict=True)
     ]
-    text = table(("LETTER", "FUNCTION", "CALL", "RUN", "AGE", "REPLAYS", "CAUSE", "WHY"), rows)
+    text = table(("ID", "FUNCTION", "EVENT", "RUN", "AGE", "REPLAYS", "CAUSE", "MESSAGE"), rows)
     output.result(list(map(_released, letters)), text, [one["id"] for one in letters])
     return [run["id"][:RUN_CHARACTERS] for run in runs if run]
 
@@ -72,20 +74,20 @@ def show(given: Namespace, output: Output) -> None:
     data, poison = views.data_of(found), " --poison" if given.poison else ""
     told = {
         "function": views.function_of(found),
-        "call": ", ".join(dict.fromkeys((views.kind_of(found), views.title_of(found)))),
-        "given up": output.when(found["kept_at"]),
+        "event": ", ".join(dict.fromkeys((views.kind_of(found), views.title_of(found)))),
+        "dead-lettered": output.when(found["kept_at"]),
         "replays": found["replays"] or None,
-        "why": f"{views.WORDS.get(found['cause'], '').lower()} ({found['cause']})",
-        "answer": views.error_of(found) or found["error_data"],
+        "cause": f"{views.WORDS.get(found['cause'], '').lower()} ({found['cause']})",
+        "response": views.error_of(found) or found["error_data"],
         "data": None if data is None else json.dumps(data, ensure_ascii=False),
         "run": run if has_run else None,
     }
     output.result(_released(found), pairs(told), [found["id"]])
     if found.get("data_withheld"):
-        output.say("  its data and its error text need the `data` permission")
+        output.say("  viewing the data and the error text requires the `data` permission")
     if has_run:
         output.say(f"  next: kn-lambda runs show {run}")
-    output.say(f"  to send it again: kn-lambda dlq replay {found['id'][:12]}{poison}")
+    output.say(f"  to replay it: kn-lambda dlq replay {found['id'][:12]}{poison}")
 
 
 def replay(given: Namespace, output: Output) -> None:
@@ -95,7 +97,7 @@ def replay(given: Namespace, output: Output) -> None:
         letter = _whole(service, given) if given.letter else ""
         chosen = _chosen(given, letter)
         if given.plan:
-            _plan(service, chosen, "sent again", _MOST, output)
+            _plan(service, chosen, "replayed", _MOST, output)
             return
         if letter:
             told = service.post(path_of("api", "dlq", "letters", letter, "replay"), _place(given))
@@ -106,12 +108,12 @@ def replay(given: Namespace, output: Output) -> None:
                     "there is no terminal to ask for confirmation, so all matching dead letters are replayed"
                 )
                 given.yes = True
-            agreed = _agreed(service, chosen, "send {} again", _MOST, given, output)
+            agreed = _agreed(service, chosen, "replay {}", _MOST, given, output)
             told = service.post(f"{_PATH}/replay", agreed)
     failed = [f"{one['id'][:12]}: {one['error']}" for one in told["failures"]]
-    output.result(told, "\n".join([f"{told['replayed']} sent again", *map(shown, failed)]))
+    output.result(told, "\n".join([f"{told['replayed']} replayed", *map(shown, failed)]))
     if told["stopped"]:
-        output.say(f"it stopped there: {told['stopped']}")
+        output.say(f"the replay stopped early: {told['stopped']}")
 
 
 def purge(given: Namespace, output: Output) -> None:
@@ -127,14 +129,14 @@ def purge(given: Namespace, output: Output) -> None:
             return
         agreed = _agreed(service, chosen, "delete {}", _MOST_PURGED, given, output)
         told = service.post(f"{_PATH}/purge", {"confirm": True, **agreed})
-    output.result(told, f"{told['purged']} thrown away")
+    output.result(told, f"{told['purged']} deleted")
 
 
 def _plan(service: Service, chosen: Mapping[str, str], what: str, most: int, output: Output) -> None:
     """List the letters that a command would take."""
     found = service.get(f"{_PATH}/letters", count=most, **chosen)
     _print(service, found["letters"], output)
-    output.say(f"{len(found['letters'])} of {found['total']} would be {what}")
+    output.say(f"{len(found['letters'])} of {found['total']} dead letters would be {what}")
 
 
 def _agreed(
@@ -146,7 +148,7 @@ def _agreed(
     count = min(total, most)
     if count:
         letters = "1 dead letter" if count == 1 else f"{count} dead letters"
-        of_cause = f" of cause {given.cause}" if given.cause else ""
+        of_cause = f" with cause {given.cause}" if given.cause else ""
         confirmed(question.format(letters + of_cause), given, output)
     # Letters that came after the question are not meant.
     return {**chosen, "count": max(count, 1), "minAge": f"{int(time.monotonic() - looked)}s"}
@@ -163,7 +165,7 @@ def _chosen(given: Namespace, letter: str = "") -> dict[str, str]:
 
 def _require_one_choice(given: Namespace) -> None:
     if given.letter and given.cause:
-        raise CommandError("give a dead letter or --cause, not both", Exit.MISUSED, "dlq ls")
+        raise CommandError("specify either a dead letter ID or --cause, not both", Exit.MISUSED, "dlq ls")
 
 
 def _whole(service: Service, given: Namespace) -> str:
@@ -177,5 +179,7 @@ def _whole(service: Service, given: Namespace) -> str:
     found = sorted({str(one["id"]) for one in letters if one["id"].startswith(beginning)})
     if len(found) > 1:
         hint = "dlq ls --poison" if given.poison else "dlq ls"
-        raise CommandError(f"{len(found)} dead letters begin with {beginning}", Exit.MISUSED, hint)
+        raise CommandError(
+            f"ambiguous ID: {len(found)} dead letters start with {beginning}", Exit.MISUSED, hint
+        )
     return found[0] if found else beginning

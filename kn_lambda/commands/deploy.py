@@ -61,7 +61,7 @@ def deploy(given: Namespace, output: Output, shared: Service | None = None) -> i
                 raise
         if given.tries and is_new and (found.get("trial") or {}).get("revision") != found["revision"]:
             output.say(
-                "it was not tried: nothing ran before it, or nothing is new that could change an answer"
+                "replay test skipped: there is no earlier revision, or no change that could affect a response"
             )
         url = found.get("url") or answer.get("url") or ""
         tell_ready(service, name, found, Path(given.folder), began, output)
@@ -84,7 +84,9 @@ def specification(given: Namespace, service: Service, output: Output) -> tuple[s
     """Return the function's name and the event's data without its code, from function.yaml and flags."""
     folder = Path(given.folder)
     if not given.image and not folder.exists():
-        raise CommandError(f"{folder} does not exist; give a folder with code", Exit.MISUSED, "init hello")
+        raise CommandError(
+            f"{folder} does not exist; specify a folder that contains code", Exit.MISUSED, "init hello"
+        )
     has_folder = not (given.image and given.folder == ".")
     written = manifest_of(folder if folder.is_dir() else folder.parent) if has_folder else {}
     metadata, spec = dict(written.get("metadata") or {}), dict(written.get("spec") or {})
@@ -92,7 +94,7 @@ def specification(given: Namespace, service: Service, output: Output) -> tuple[s
     if not said:
         said = function_names.of_folder(folder)
         if said not in (folder.resolve().name, folder.resolve().stem):
-            output.say(f"the function is called {said}; --name NAME gives it another name")
+            output.say(f"using the function name {said}; to choose another, use --name NAME")
     name = service.named(said)
     own_secret = secret_of(name)
     # The service keeps apart what function.yaml says and what flags set; earlier ones take the whole `spec`.
@@ -164,7 +166,7 @@ def _pairs(given: Iterable[str], flag: str, form: str) -> dict[str, str]:
     for text in given:
         name, equals, value = text.partition("=")
         if not name or not equals:
-            raise CommandError(f"{flag} {text!r}: give {form}", Exit.MISUSED)
+            raise CommandError(f"invalid {flag} {text!r}: expected {form}", Exit.MISUSED)
         found[name] = value
     return found
 
@@ -173,7 +175,9 @@ def _percents(text: str) -> list[int]:
     try:
         return [int(part) for part in text.split(",")]
     except ValueError:
-        raise CommandError(f"--canary {text!r}: give percents such as 10,50", Exit.MISUSED) from None
+        raise CommandError(
+            f"invalid --canary {text!r}: expected percentages such as 10,50", Exit.MISUSED
+        ) from None
 
 
 def plan(given: Namespace, output: Output) -> int:
@@ -188,7 +192,7 @@ def plan(given: Namespace, output: Output) -> int:
     if not (changes and given.expect_no_changes):
         return Exit.DONE
     if answer.get("upgrade_only"):
-        output.say("the function's code and settings are unchanged; only the platform causes these changes")
+        output.say("the function's code and settings are unchanged; these changes come from the platform")
         return Exit.DONE
     return Exit.CHANGES
 

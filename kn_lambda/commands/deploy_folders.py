@@ -61,7 +61,9 @@ def deploy_folders(given: Namespace, output: Output) -> int:
     if not given.more and not given.changed:
         return deploy(given, output)
     for flag in (name for name in _OF_ONE if vars(given)[name]):
-        raise CommandError(f"--{flag.replace('_', '-')} is for one folder, without --changed", Exit.MISUSED)
+        raise CommandError(
+            f"--{flag.replace('_', '-')} cannot be used with several folders or with --changed", Exit.MISUSED
+        )
     rollout.deadline(given.timeout)  # refuses a wrong one before anything is sent
     began = time.monotonic()
     with service_of(given) as service:
@@ -75,7 +77,9 @@ def deploy_folders(given: Namespace, output: Output) -> int:
                     with _alone(one, output):
                         _wait(one, service, given, output, began)
         except KeyboardInterrupt:
-            raise KeyboardInterrupt("what was sent goes on\n  to follow it: kn-lambda ls") from None
+            raise KeyboardInterrupt(
+                "the deployments that were already submitted continue\n  to follow them: kn-lambda ls"
+            ) from None
     _report(deployments, output)
     return next((one.exit for one in deployments if one.exit), Exit.DONE)
 
@@ -90,7 +94,7 @@ def _folders(given: Namespace, output: Output) -> list[Path]:
         below = _functions_in(folder, unclear) if given.changed and folder.is_dir() else []
         found |= {each.resolve(): each for each in below or [folder]}
     if names := [shown(each) for each in unclear if each.resolve() not in found]:
-        output.say(f"no function was found in {few(names)}; a function.yaml there marks one")
+        output.say(f"no function found in {few(names)}; add a function.yaml to mark a folder as a function")
     return list(found.values())
 
 
@@ -122,9 +126,9 @@ def _named(folders: Iterable[Path], given: Namespace, service: Service) -> list[
         name, _ = specification(_of(folder, given), service, Output(quiet=True))
         if name in found:
             raise CommandError(
-                f"{found[name].folder} and {folder} are both the function {name}; nothing was deployed",
+                f"{found[name].folder} and {folder} both define the function {name}; nothing was deployed",
                 Exit.MISUSED,
-                "give one of them another `metadata.name` in its function.yaml",
+                "set a different `metadata.name` in the function.yaml of one of them",
             )
         found[name] = _Deployment(folder, name)
     return list(found.values())

@@ -39,15 +39,15 @@ def dev(given: Namespace, output: Output) -> int:
             except CommandError as error:
                 output.error(error)
                 watched.wait()
-            output.say("a file has changed: restarting")
+            output.say("a file changed; restarting")
 
 
 def _greet(name: str, served: Served, given: Namespace, event: Any, output: Output) -> None:
     """Say where the function answers, and call it if an event is given."""
     url, is_web = f"http://{LOCAL}:{given.port}", served.handler.startswith(WEB)
-    output.say(f"{name} is available at {url}; Ctrl-C ends it")
+    output.say(f"{name} is available at {url}; press Ctrl-C to stop")
     if is_web:
-        output.say(f"  it answers requests of the web; in another terminal: curl -i {url}/")
+        output.say(f"  it serves HTTP requests; in another terminal, run: curl -i {url}/")
     if given.event:
         answer = call(given.port, event, as_event=is_web)
         told = answer.get("error") or answer["result"].get("body")
@@ -59,8 +59,8 @@ def _refuse_durable(folder: Path, given: Namespace) -> None:
     spec = spec_of(folder)
     if is_durable(spec, contents_of(folder, handler_of(spec, given.handler)).durable):
         raise CommandError(
-            f"{folder.name} is durable, and its runs are kept by a platform: start one by `kn-lambda run` in "
-            f"another terminal, then deploy {folder.name} there after each change",
+            f"{folder.name} is a durable function and needs a platform to store its runs; start one with "
+            f"`kn-lambda run` in another terminal, then deploy {folder.name} after each change",
             Exit.MISUSED,
             f"deploy {shlex.quote(given.folder)}",
         )
@@ -72,5 +72,5 @@ def _refuse_taken(port: int) -> None:
         socket.create_server((LOCAL, port)).close()
     except (OSError, OverflowError) as error:
         raise CommandError(
-            f"port {port} is not available: {error}", Exit.MISUSED, "give another one with --port"
+            f"port {port} is not available: {error}", Exit.MISUSED, "choose another port with --port"
         ) from error

@@ -40,7 +40,7 @@ def diff(given: Namespace, output: Output) -> None:
         {"before": old, "after": new, "diff": lines}, "\n".join(_painted(line, output) for line in lines)
     )
     if not lines:
-        output.say(f"{titles[0]} and {titles[1]} are the same")
+        output.say(f"{titles[0]} and {titles[1]} are identical")
 
 
 def _painted(line: str, output: Output) -> str:
@@ -81,7 +81,7 @@ def _drift(service: Service, name: str, output: Output) -> None:
     found = service.post(function_path(name, "drift"))["drift"]
     if not found:
         output.result({"resources": []}, "")
-        output.say("its objects are unchanged")
+        output.say("no drift detected")
         return
     lines = []
     for one in found["resources"]:

@@ -25,9 +25,11 @@ Hop = tuple[str, bool | None, str, str]
 """A check: subject, success, details and remedy. Without a success it is a note, which fails nothing."""
 
 _SIGNS: Final = {True: ("green", "ok  "), False: ("red", "fail"), None: ("yellow", "note")}
+_LABELS: Final = {"service": "control plane", "rights": "permissions"}
+"""Table labels of the checks whose name in JSON output is different."""
 _NEED_REBUILD: Final = ("RebuildNeeded", "WrapperOutdated")
 _ENVIRONMENT: Final = "platform"
-_LOOK: Final = "in the folder of the environment's program: kn-lambda env doctor"
+_LOOK: Final = "in the environment's project folder, run: kn-lambda env doctor"
 _OBJECTS: Final = "ksvc,domainmappings,triggers,pingsources,configmaps,serviceaccounts"
 """Kinds of a function's objects."""
 
@@ -44,7 +46,8 @@ def doctor(given: Namespace, output: Output) -> int:
         if output.format == "table":
             output.line(
                 None,
-                f"{sign}  {name:<10}{shown_lines(found)}" + ("" if well else f"\n      {copyable(remedy)}"),
+                f"{sign}  {_LABELS.get(name, name):<14} {shown_lines(found)}"
+                + ("" if well else f"\n      {copyable(remedy)}"),
             )
     failed = [name for name, well, _, _ in hops if well is False]
     if output.format != "table":
@@ -58,15 +61,20 @@ def doctor(given: Namespace, output: Output) -> int:
 
 def _hops(given: Namespace) -> Iterator[Hop]:
     settings = settings_of(given)
-    origin = settings.origins.get("server") or settings.origins.get("kube") or "nowhere"
+    origin = settings.origins.get("server") or settings.origins.get("kube") or "not set"
     cluster = " ".join(f"{name} {value}" for name, value in settings.kube.items())
-    where = settings.server or cluster or "no automation service is configured"
+    where = settings.server or cluster or "no control plane is configured"
     mend = "kn-lambda run, or: kn-lambda context set NAME --server URL --token-stdin"
     yield "context", bool(settings.server or settings.kube), f"{settings.context}: {where} ({origin})", mend
     if not (settings.server or settings.kube):
         return
     if warning := warn_of_readers(config_file(os.environ)):
-        yield "file", False, warning, "tokens are passwords"
+        yield (
+            "file",
+            False,
+            warning,
+            "restrict the file's permissions; tokens must be protected like passwords",
+        )
     try:
         service = service_of(given)
     except CommandError as error:
@@ -87,19 +95,24 @@ def _service(service: Service) -> Iterator[Hop]:
     try:
         socket.create_connection((host, port), timeout=5).close()
     except OSError as error:
-        yield "network", False, f"{place}: {error}", "is the platform running, and the address right?"
+        yield (
+            "network",
+            False,
+            f"{place}: {error}",
+            "check that the platform is running and that the address is correct",
+        )
         return
-    yield "network", True, f"{place} takes connections", ""
+    yield "network", True, f"{place} accepts connections", ""
     try:
         ready = service.ask("GET", "/ready", accept=(503,)).json()
         version = str(ready["version"] or "")
     except CommandError as error:
-        remedy = "the server is not an automation service, or its certificate is not trusted"
+        remedy = "the server is not a Knative Lambda control plane, or its certificate is not trusted"
         yield "service", False, error.message, remedy
         return
     yield "service", True, other_version(version) or f"version {version}", ""
     for name, state in ready.get("dependencies", {}).items():
-        yield name, state == "ok", state, "see the service's log"
+        yield name, state == "ok", state, "check the control plane's logs"
     yield from _token(service)
 
 
@@ -108,19 +121,24 @@ def _token(service: Service) -> Iterator[Hop]:
         who = service.get("/whoami")
     except CommandError as error:
         is_set = service.settings.origins.get("token") == "environment"  # which wins over a stored one
-        yield "token", False, error.message, "set another KN_LAMBDA_TOKEN" if is_set else "kn-lambda login"
+        yield (
+            "token",
+            False,
+            error.message,
+            "set KN_LAMBDA_TOKEN to a valid token" if is_set else "kn-lambda login",
+        )
         return
     rights = ", ".join(who["rights"])
-    yield "token", True, f"{who['name'] or 'without a name'}: permissions: {rights}", ""
+    yield "token", True, f"{who['name'] or 'unnamed token'}: permissions: {rights}", ""
     if "read" in who["rights"]:
         why = undelivered(service)
         mend = f"{_LOOK}, then kn-lambda env restore"
-        yield "events", not why, why or "the Broker takes them", mend
+        yield "events", not why, why or "the Broker accepts events", mend
         yield from _unknown(service, who.get("namespace", ""))
         yield from _functions(service)
     if missing := sorted({"read", "deploy"} - set(who["rights"])):
-        remedy = "ask for a token with these permissions, see API_TOKENS_FILE"
-        yield "rights", False, f"the token lacks {', '.join(missing)}", remedy
+        remedy = "ask an administrator for a token with these permissions (see API_TOKENS_FILE)"
+        yield "rights", False, f"the token is missing permissions: {', '.join(missing)}", remedy
 
 
 def _unknown(service: Service, namespace: str) -> Iterator[Hop]:
@@ -130,9 +148,9 @@ def _unknown(service: Service, namespace: str) -> Iterator[Hop]:
         yield (
             "function",
             False,
-            f"{name_of(one)} runs, and the state has lost it",
-            "bring back the state's bucket; without a copy of it, remove the function and deploy it again: "
-            f"kubectl -n {namespace} delete {_OBJECTS} -l {labels}",
+            f"{name_of(one)} is running but is missing from the state",
+            "restore the state bucket; if there is no backup, delete the function's objects and deploy "
+            f"it again: kubectl -n {namespace} delete {_OBJECTS} -l {labels}",
         )
 
 

@@ -39,7 +39,10 @@ def env(words: list[str]) -> int:
     elsewhere = any(word.startswith(("-C", "--cwd")) or word in ("-h", "--help") for word in words)
     if words and not elsewhere and not has_program():
         raise CommandError(
-            f"{Path.cwd()} has no {_PROGRAM}, the program of an environment", Exit.MISUSED, "env new"
+            f"no {_PROGRAM} found in {Path.cwd()} or its parents; run this in an environment's project "
+            "folder",
+            Exit.MISUSED,
+            "env new",
         )
     command = words if words[:1] == ["doctor"] else ["engine", *words]
     return _become(command, **_ENGINE)
@@ -73,7 +76,7 @@ def _new(words: list[str]) -> int:
         raise CommandError("usage: kn-lambda env new [FOLDER]", Exit.MISUSED)
     folder = Path(*words or ["platform"])
     if folder.exists() and (not folder.is_dir() or any(folder.iterdir())):
-        raise CommandError(f"{folder} exists and is not empty", Exit.MISUSED, "give another name")
+        raise CommandError(f"{folder} exists and is not empty", Exit.MISUSED, "choose another folder name")
     left_out = shutil.ignore_patterns("Pulumi.local.yaml")
     shutil.copytree(platform_code.ROOT / "stacks", folder / "stacks", ignore=left_out, dirs_exist_ok=True)
     for name in (_PROGRAM, "__main__.py"):
@@ -102,9 +105,9 @@ def _refuse_without(package: str) -> None:
     """Raise CommandError if the extra `platform` is not installed, by one of its packages."""
     if find_spec(package) is None:
         raise CommandError(
-            "the platform is not installed, only the client commands",
+            "this command requires the `platform` extra, but only the client is installed",
             Exit.MISUSED,
-            f"install it: {platform_command()}",
+            f"to install it: {platform_command()}",
         )
 
 

@@ -17,11 +17,11 @@ from kn_lambda.output import Output, shown, table
 from kn_lambda.restoration import Plan
 
 _WORDS: Final = {
-    "heal": "put back at once",
-    "wait": "starting, being built, or about to get events",
-    "build": "built again from the kept code",
-    "impossible": "cannot come back by themselves",
-    "none": "run, and stay as they are",
+    "heal": "can be restored immediately",
+    "wait": "starting, building, or waiting for event delivery",
+    "build": "to be rebuilt from the stored code",
+    "impossible": "cannot be restored automatically",
+    "none": "already running",
 }
 _MINUTE: Final = 60
 _START_SECONDS: Final = 600.0
@@ -40,23 +40,26 @@ def restore(given: Namespace, output: Output) -> int:
     except NotReached as error:
         if _is_local(given):
             raise CommandError(
-                f"{error.message}\nthe platform on this machine has ended; its next start has the functions",
+                f"{error.message}\nthe local platform has stopped; it restores its functions when you "
+                "start it again",
                 error.status,
                 "run",
             ) from error
         if not env.has_program():
             raise CommandError(
-                f"{error.message}\nfunctions come back by the automation service: if its environment is lost "
-                "as well, run this in the folder of its program",
+                f"{error.message}\nrestoring functions requires the control plane; if the environment is "
+                "also lost, run this command in the environment's project folder",
                 error.status,
                 error.hint,
             ) from error
-        output.say(f"{error.message}\nthe environment comes first:")
+        output.say(f"{error.message}\nthe environment must be restored first:")
     if given.plan:
         return env.engine("preview", "--refresh") or _plan_without_service(output)
     status = env.engine("up", "--refresh", *(["--yes"] if given.yes else []))
     if status:
-        output.say("functions come back when the automation service runs; see: kn-lambda env doctor")
+        output.say(
+            "functions cannot be restored until the control plane is running; see: kn-lambda env doctor"
+        )
     return status or _when_it_runs(given, output)
 
 
@@ -69,7 +72,9 @@ def _plan_without_service(output: Output) -> int:
     """Say what is known of the functions where nobody can ask the cluster, or the service."""
     planned = env.lost_functions()
     if planned is None:
-        output.say("the functions' states cannot be read from here: the automation service will look at them")
+        output.say(
+            "cannot read the functions' state from here; the control plane will check it during the restore"
+        )
         return Exit.UNREACHED
     for one in planned:
         one["missing_secrets"] = one["secrets"]
@@ -100,7 +105,7 @@ def _functions(given: Namespace, output: Output) -> int:
         if why := restoration.undelivered(service):
             if env.has_program() and not given.plan and not _is_local(given):
                 raise NotReached(why)
-            output.say(f"{why}\n  see: kn-lambda env doctor, in the folder of the environment's program")
+            output.say(f"{why}\n  see: kn-lambda env doctor, in the environment's project folder")
         planned = restoration.plans(service, output.say)
         _add_secrets(given, service, planned, output)
         if given.plan:
@@ -110,9 +115,9 @@ def _functions(given: Namespace, output: Output) -> int:
         left = [one for one in planned if one["action"] == "impossible"]
         left += _carry_out(service, planned, output)
     rows = [(name_of(one), one["why"]) for one in left]
-    output.result(left, table(("NOT BACK", "WHY"), rows), [name_of(one) for one in left])
+    output.result(left, table(("NOT RESTORED", "REASON"), rows), [name_of(one) for one in left])
     if not left:
-        output.say(f"all functions run ({time.monotonic() - began:.1f} s)")
+        output.say(f"all functions are running ({time.monotonic() - began:.1f} s)")
     return Exit.FAILED if left else Exit.DONE
 
 
@@ -124,11 +129,11 @@ def _carry_out(service: Service, planned: list[Plan], output: Output) -> list[Pl
         for number, one in enumerate(restoration.carry_out(service, todo), 1):
             runs = one["action"] == "none"
             left += [] if runs else [one]
-            told = f"{'runs' if runs else 'is not back'} ({time.monotonic() - began:.1f} s)"
+            told = f"{'is running' if runs else 'was not restored'} ({time.monotonic() - began:.1f} s)"
             output.say(f"  {number} of {len(todo)}  {shown(name_of(one))} {told}")
     except KeyboardInterrupt:
         raise KeyboardInterrupt(
-            "what has begun goes on by itself\n  for the rest: kn-lambda env restore"
+            "the restores that have already started continue\n  to restore the rest: kn-lambda env restore"
         ) from None
     return left
 
@@ -143,7 +148,7 @@ def _add_secrets(given: Namespace, service: Service, planned: list[Plan], output
         missing = find_missing(given, service, needed)
     except CommandError as error:
         names = ", ".join(sorted({name for name, _ in needed}))
-        output.say(f"nobody has looked whether these Secrets are there: {names}\n  {error.message}")
+        output.say(f"could not verify that these Secrets exist: {names}\n  {error.message}")
         return
     for one in waiting:
         one["missing_secrets"] = [each for each in one["secrets"] if (each["secret"], each["key"]) in missing]
@@ -152,7 +157,7 @@ def _add_secrets(given: Namespace, service: Service, planned: list[Plan], output
 def _summary(planned: list[Plan]) -> str:
     """Return the plan in people's words."""
     if not planned:
-        return "there are no functions"
+        return "no functions found"
     counts = Counter(one["action"] for one in planned)
     lines = [f"{len(planned)} function{'s' if len(planned) > 1 else ''}"]
     for action in ("none", *restoration.ORDER[:-1]):
@@ -173,11 +178,13 @@ def _more(planned: list[Plan], action: str) -> str:
     seconds = sum(one["build_seconds"] or 0 for one in concerned)
     unknown = sum(one["has_image"] is None for one in concerned) if action == "heal" else 0
     if unknown:
-        return f"; the registry does not tell of {unknown} images, which are built again if they are gone"
+        return f"; could not check {unknown} images in the registry, so any that are missing will be rebuilt"
     if not seconds:
         return ""
     return (
-        f", which took {seconds:.0f} s" if seconds < _MINUTE else f", which took {seconds / _MINUTE:.0f} min"
+        f" (last build time: {seconds:.0f} s)"
+        if seconds < _MINUTE
+        else f" (last build time: {seconds / _MINUTE:.0f} min)"
     )
 
 
@@ -189,4 +196,4 @@ def _details(one: dict[str, Any]) -> Iterable[str]:
         name, key = each["secret"], each["key"]
         command = secret_set_command(name_of(one), name, key)
         remedy = f": kn-lambda {command}" if command else ""
-        yield f"{name_of(one)} waits for {key} in the Secret {name}{remedy}"
+        yield f"{name_of(one)} needs the key {key} in the Secret {name}{remedy}"

@@ -31,7 +31,7 @@ def list_functions(given: Namespace, output: Output) -> None:
         wanted = (one for one in every if given.phase or one["phase"] != "deleted")
         found = list(islice(wanted, limit))
         if next(wanted, None):
-            output.say(f"the first {limit} are listed; --limit N lists more")
+            output.say(f"showing the first {limit} functions; use --limit N to list more")
         around = conditions.of_environment(service) if output.format == TABLE else []
     if output.format == TABLE:  # those that need a person first
         found.sort(
@@ -49,7 +49,7 @@ def list_functions(given: Namespace, output: Output) -> None:
         )
         for one in found
     ]
-    text = table(("NAME", "PHASE", "REVISION", "BUILD", "CHANGED", "FAILED", "WHY"), rows)
+    text = table(("NAME", "PHASE", "REVISION", "BUILD", "CHANGED", "FAILED", "MESSAGE"), rows)
     output.result(found, text, [name_of(one) for one in found])
     for one in around:
         output.say(
@@ -59,9 +59,9 @@ def list_functions(given: Namespace, output: Output) -> None:
     likely = (command for one in worst for command in conditions.commands([one])[:1])
     conditions.advise(list(dict.fromkeys(likely))[:_ADVISED], output)
     if not rows and (given.phase or given.third_party):
-        output.say("no function matches")
+        output.say("no matching functions found")
     elif not rows:
-        output.say("no functions; the first one: kn-lambda init hello && kn-lambda deploy hello")
+        output.say("no functions found; to create one: kn-lambda init hello && kn-lambda deploy hello")
 
 
 def _conditions(one: Mapping[str, Any]) -> list[Mapping[str, Any]]:
@@ -107,7 +107,7 @@ def _summary(name: str, found: Mapping[str, Any], status: Mapping[str, Any], out
         {
             "function": name,
             "phase": found["phase"] + (", but failing" if status["state"] != found["phase"] else ""),
-            "why": "\n".join(_told(one, output) for one in status["conditions"]),
+            "conditions": "\n".join(_told(one, output) for one in status["conditions"]),
             "ended": ended and f"{output.when(ended['at'])}: {ended['why']}",
             "kind": newest and kind_of(newest),
             "url": found.get("url"),
@@ -125,8 +125,8 @@ def _summary(name: str, found: Mapping[str, Any], status: Mapping[str, Any], out
 
 def _told(one: Mapping[str, Any], output: Output) -> str:
     """Return a condition with all lines of its cause, and since when it holds."""
-    began = f"it began {output.when(one['since'])}" if one["since"] else ""
-    by = f", with a change by {one['by']}" if began and one["by"] and one["by"] not in one["title"] else ""
+    began = f"started {output.when(one['since'])}" if one["since"] else ""
+    by = f", after a change by {one['by']}" if began and one["by"] and one["by"] not in one["title"] else ""
     more = ". ".join(filter(None, [began + by, one["note"]]))
     return "\n  ".join(filter(None, [*conditions.lines(one), more]))
 
@@ -149,7 +149,7 @@ def history(given: Namespace, output: Output) -> None:
             one["revision"],
             output.age(one["deployed_at"]),
             one.get("by"),
-            f"as {one['restored']}" if one["restored"] else one["build_id"],
+            f"same as {one['restored']}" if one["restored"] else one["build_id"],
             ", ".join(filter(None, [texts.change(one), texts.commit(one)])),
             texts.standing(found, one) + (f": {one['failure']}" if one["failure"] else ""),
         )
@@ -201,7 +201,7 @@ def why(given: Namespace, output: Output) -> None:
         function = service.get(function_path(name))
         number = revision or function["revision"]
         if not number:
-            raise CommandError(f"{name} has no revision yet", Exit.UNKNOWN, f"describe {name}")
+            raise CommandError(f"{name} has no revisions yet", Exit.UNKNOWN, f"describe {name}")
         found = service.get(function_path(name, "revisions", number, "provenance"))
     own: dict[str, Any] = next(
         (one for one in function["revisions"] if str(one["revision"]) == str(number)), {}

@@ -14,7 +14,7 @@ def init(given: Namespace, output: Output) -> None:
     """Write a function to start from into a new folder."""
     folder = Path(given.folder)
     if folder.exists() and (not folder.is_dir() or any(folder.iterdir())):
-        raise CommandError(f"{folder} exists and is not empty", Exit.MISUSED, "give another name")
+        raise CommandError(f"{folder} exists and is not empty", Exit.MISUSED, "choose another folder name")
     function_names.of_folder(folder)
     try:
         chosen = starter(given.template, given.language)
@@ -22,7 +22,7 @@ def init(given: Namespace, output: Output) -> None:
     except LookupError as error:
         raise CommandError(str(error), Exit.MISUSED) from None
     except OSError as error:
-        raise CommandError(f"{folder} cannot be made: {error.strerror}", Exit.MISUSED) from None
+        raise CommandError(f"cannot create {folder}: {error.strerror}", Exit.MISUSED) from None
     # An empty requirements.txt shows where packages go.
     files = {"requirements.txt": ""} if given.language == "python" else {}
     for name, text in {**files, **chosen.files}.items():
@@ -31,4 +31,4 @@ def init(given: Namespace, output: Output) -> None:
     place, event = shlex.quote(str(folder)), shlex.quote(f"@{folder}/event.json")
     output.say(f"  next: kn-lambda deploy {place}")
     if "durable" not in chosen.spec:  # its runs are kept by a platform
-        output.say(f"  or without a platform: kn-lambda dev {place} --event {event}")
+        output.say(f"  or run it without a platform: kn-lambda dev {place} --event {event}")

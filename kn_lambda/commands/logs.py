@@ -33,14 +33,18 @@ def logs(given: Namespace, output: Output) -> None:
                 output.say(shown(json.loads(data)["message"]))
                 printed |= kind == "unread"
     if not printed and not given.follow:
-        with_text = f" with {shown(given.grep)}" if given.grep else ""
-        output.say(f"{name} has no log lines{with_text}; they are kept for some days")
+        with_text = f" containing {shown(given.grep)}" if given.grep else ""
+        output.say(f"{name} has no log lines{with_text}; logs are retained for a few days")
 
 
 def _print_way(service: Service, given: Namespace, since: int | None, output: Output) -> None:
     """Print the lines of all functions that an event with a correlation id came to, or of one of them."""
     if given.follow or given.tail or given.revision:
-        raise CommandError("--correlation goes with --since and --grep only", Exit.MISUSED, "logs --help")
+        raise CommandError(
+            "--correlation cannot be combined with --follow, --tail or --revision; use --since or --grep",
+            Exit.MISUSED,
+            "logs --help",
+        )
     only = service.named(given.name) if given.name else None
     found = service.get("/logs", correlation_id=given.correlation, since=since)
     lines = [
@@ -52,10 +56,12 @@ def _print_way(service: Service, given: Namespace, since: int | None, output: Ou
     for name, line in lines:
         _print_line(line, name.ljust(width), output)
     if not lines:
-        output.say(f"no function has told of {shown(given.correlation)} in the last {given.since or 'hour'}")
-        output.say("  to look further back: --since 12h")
+        output.say(
+            f"no logs with correlation ID {shown(given.correlation)} in the last {given.since or 'hour'}"
+        )
+        output.say("  to search further back, use --since 12h")
     if not found["complete"]:
-        output.say("not all lines could be searched; a shorter time by --since may help")
+        output.say("the search was incomplete; try a shorter period with --since")
 
 
 def _has(line: Mapping[str, Any], text: str) -> bool:

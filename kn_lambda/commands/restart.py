@@ -41,7 +41,8 @@ def request_restart(service: Service, name: str, given: Namespace) -> dict[str, 
         if _WITHOUT_RESTART not in error.message:
             raise
         raise CommandError(
-            "the automation service is too old to restart functions; upgrade it, or change a variable",
+            "the control plane is too old to restart functions; upgrade it, or change an environment "
+            "variable",
             Exit.UNREACHED,
             f"deploy {folder_of(name)} --name {name} --env restarted_at={int(time.time())}",
         ) from error

@@ -47,24 +47,27 @@ def list_runs(given: Namespace, output: Output) -> None:
         found = list(islice((one for one in runs if given.state in ("", one["state"])), max(given.limit, 0)))
     (_print_calls if wanted else _print)(found, output)
     if here:
-        output.say(f"  this is of {function}; of all functions: kn-lambda runs ls -A")
+        output.say(f"  showing runs of {function}; for all functions: kn-lambda runs ls -A")
     if found:
         output.say(f"  next: kn-lambda runs show {found[0]['id'][:RUN_CHARACTERS]}")
     elif given.state:
-        output.say(f"no run is {given.state}")
+        output.say(f"no runs found in state {given.state}")
     elif given.grep:
-        output.say("no call that is kept has this text")
+        output.say("no recorded invocation contains this text")
         output.say(
-            "  of a busy function only some have their data kept, and searching that needs the right `data`"
+            "  busy functions record data for only some invocations, and searching it requires the "
+            "`data` permission"
         )
     elif wanted:
-        output.say("no call of the last days is kept")
+        output.say("no invocations were recorded in the last few days")
     else:
-        whose = f" for {shown(given.correlation)}" if given.correlation else ""
-        output.say(f"no call has failed{whose} in the last days, and no Job or durable function ran")
-        output.say(f"  calls that went well: kn-lambda runs ls {given.name and f'{given.name} '}--all")
+        whose = f" with correlation ID {shown(given.correlation)}" if given.correlation else ""
+        output.say(f"no failed invocations, Jobs or durable runs{whose} in the last few days")
+        output.say(
+            f"  to include successful invocations: kn-lambda runs ls {given.name and f'{given.name} '}--all"
+        )
     if not found or any(one["state"] == "failed" and not one.get("has_data") for one in found):
-        output.say("  events that were given up, also before any call: kn-lambda dlq ls")
+        output.say("  to list dead letters, including events that never reached a function: kn-lambda dlq ls")
 
 
 def _print_calls(found: Sequence[Mapping[str, Any]], output: Output) -> None:
@@ -80,7 +83,7 @@ def _print_calls(found: Sequence[Mapping[str, Any]], output: Output) -> None:
         )
         for one in found
     ]
-    titles = ("RUN", "FUNCTION", "REVISION", "LAST", "TOOK", "STATE", "EVENT")
+    titles = ("RUN", "FUNCTION", "REVISION", "UPDATED", "DURATION", "STATE", "EVENT")
     output.result(found, table(titles, rows), [one["id"] for one in found])
 
 
@@ -99,7 +102,7 @@ def _print(found: Sequence[Mapping[str, Any]], output: Output) -> None:
         )
         for one in found
     ]
-    titles = ("RUN", "FUNCTION", "KIND", "REVISION", "LAST", "CALLS", "STATE", "PLACE", "WHY")
+    titles = ("RUN", "FUNCTION", "KIND", "REVISION", "UPDATED", "ATTEMPTS", "STATE", "LOCATION", "MESSAGE")
     output.result(found, table(titles, rows), [one["id"] for one in found])
 
 
@@ -124,7 +127,9 @@ def logs(given: Namespace, output: Output) -> None:
                 if given.follow and _may_be_over(kind, data):
                     found = service.get(path_of("runs", given.run))
                     if found["state"] not in OPEN:
-                        output.say(f"it has {found['state']}; next: kn-lambda runs show {given.run}")
+                        output.say(
+                            f"the run has ended ({found['state']}); next: kn-lambda runs show {given.run}"
+                        )
                         return
             if not given.follow:
                 return
@@ -140,9 +145,9 @@ def cancel(given: Namespace, output: Output) -> None:
 def retry(given: Namespace, output: Output) -> int:
     """Send the event of a failed call again, or those of all, to the revision that runs now."""
     if bool(given.all) == bool(given.run):
-        raise CommandError("give either a run, or --all with a function's name", Exit.MISUSED, "runs ls")
+        raise CommandError("specify either a run ID, or --all with a function name", Exit.MISUSED, "runs ls")
     if given.all and given.step:
-        raise CommandError("--from is for a single run", Exit.MISUSED, "runs retry --help")
+        raise CommandError("--from cannot be combined with --all", Exit.MISUSED, "runs retry --help")
     with service_of(given) as service:
         if given.all:
             return _retry_all(service, given, output)
@@ -154,7 +159,7 @@ def retry(given: Namespace, output: Output) -> int:
     output.result(answer, shown(answer["message"]), [run])
     if answer["status"] == "failed":
         raise CommandError(
-            f"it failed again: {_error(answer)}", Exit.FAILED, f"runs show {run[:RUN_CHARACTERS]}"
+            f"the retry failed: {_error(answer)}", Exit.FAILED, f"runs show {run[:RUN_CHARACTERS]}"
         )
     return Exit.DONE
 
@@ -166,13 +171,13 @@ def _retry_all(service: Service, given: Namespace, output: Output) -> int:
         one for one in _runs(service, name, _SEARCHED) if (one["kind"], one["state"]) == ("call", "failed")
     )
     found = list(islice(runs, _MOST))[::-1]
-    calls = f"{len(found)} failed {'call' if len(found) == 1 else 'calls'} of {name}"
+    calls = f"{len(found)} failed {'invocation' if len(found) == 1 else 'invocations'} of {name}"
     if given.plan:
         _print(found, output)
-        output.say(f"{calls} would be sent again")
+        output.say(f"{calls} would be retried")
         return Exit.DONE
     if found:
-        confirmed(f"send {calls} again", given, output)
+        confirmed(f"retry {calls}", given, output)
     failed = 0
     for one in found:
         try:
@@ -182,13 +187,17 @@ def _retry_all(service: Service, given: Namespace, output: Output) -> int:
             if refused.status == Exit.UNREACHED:
                 raise
             answer = {"run_id": one["id"], "status": "refused", "message": refused.message}
-            told = f"not sent: {refused.message}"
+            told = f"not retried: {refused.message}"
         failed += answer["status"] in ("failed", "refused")
-        title = one["event"]["subject"] or f"call at {one['ended_at'][11:19]}"
+        title = one["event"]["subject"] or f"invocation at {one['ended_at'][11:19]}"
         output.line(
             answer, f"{one['id'][:RUN_CHARACTERS]}  {shown(first_line(title))}: {shown(first_line(told))}"
         )
-    output.say(f"{len(found) - failed} of {calls} done" if found else f"no call of {name} has failed")
+    output.say(
+        f"{len(found) - failed} of {calls} retried successfully"
+        if found
+        else f"{name} has no failed invocations"
+    )
     return Exit.FAILED if failed else Exit.DONE
 
 
@@ -207,10 +216,14 @@ def callback(given: Namespace, output: Output) -> None:
     """Answer what a run of a durable function waits for, with data or with an error."""
     step, data = (given.step, given.data) if given.data or given.fail else ("", given.step)
     if bool(data) is bool(given.fail):
-        raise CommandError("either DATA or --fail TEXT is needed", Exit.MISUSED, "runs callback --help")
+        raise CommandError("specify either DATA or --fail TEXT", Exit.MISUSED, "runs callback --help")
     if meant := _ANSWERS.get(data.casefold()):
         words = filter(None, ("runs callback", given.run, step and quote(step), meant))
-        raise CommandError(f"an answer is JSON: {data} is written {meant}", Exit.MISUSED, " ".join(words))
+        raise CommandError(
+            f"the callback result must be JSON: write {meant} instead of {data}",
+            Exit.MISUSED,
+            " ".join(words),
+        )
     said = {"error": given.fail} if given.fail else {"result": data_of(data)}
     with service_of(given) as service:
         told = service.post(path_of("runs", given.run, "answer"), {"step": step, **said})

@@ -20,7 +20,7 @@ _CHECKS: Final = "DurableExecutionChecks"
 _VARIABLES: Final = {"DURABLE": "replays", "AWS_REGION": "local", "AWS_DEFAULT_REGION": "local"}
 """Without a region AWS's client does not start."""
 _CONTINUES: Final = "continues"
-_NONE: Final = "no run of {} waits on an earlier revision"
+_NONE: Final = "{} has no runs waiting on an earlier revision"
 
 
 def check(given: Namespace, output: Output) -> None:
@@ -53,7 +53,7 @@ def _check_code(given: Namespace, output: Output) -> None:
         questions = service.get(_path(name, "questions"))["questions"]
         if not questions:
             output.result({"count": 0, "verdicts": []}, "")
-            output.say(f"no run of {name} waits")
+            output.say(f"{name} has no waiting runs")
             return
         made = iter(_replays(folder, [call for one in questions for call in one["calls"]], output))
         answers = [
@@ -62,10 +62,10 @@ def _check_code(given: Namespace, output: Output) -> None:
         ]
         found = service.post(_path(name, "answers"), {"answers": answers})
     output.result(found, _listed(found))
-    runs = "1 run waits" if found["count"] == 1 else f"{found['count']} runs wait"
+    runs = "1 run is waiting" if found["count"] == 1 else f"{found['count']} runs are waiting"
     output.say(f"{runs}; replayed with the code in {given.code}: {found['replayed']}")
     _warn_of_mixed_up(found, output)
-    output.say("a deployment breaks none of them: they end on the revision where they began")
+    output.say("deploying does not affect these runs: they finish on the revision on which they started")
 
 
 def _replays(folder: Path, calls: Sequence[Any], output: Output) -> list[Any]:
@@ -79,7 +79,7 @@ def _replays(folder: Path, calls: Sequence[Any], output: Output) -> list[Any]:
         serving(folder, Path(place).resolve(), port, "", output, _VARIABLES) as served,
     ):
         if not is_ready(served, port):
-            raise CommandError(f"the function in {folder.name} does not start")
+            raise CommandError(f"the function in {folder.name} failed to start")
         answer = call(port, {_CHECKS: calls})
     found = answer["result"]["body"] if "result" in answer else {"unfit": answer["error"]["message"]}
     if "replays" not in found:
@@ -90,7 +90,8 @@ def _replays(folder: Path, calls: Sequence[Any], output: Output) -> list[Any]:
 def _warn_of_mixed_up(found: Mapping[str, Any], output: Output) -> None:
     if any(one["mixed_up"] for one in found["verdicts"] if one["verdict"] == _CONTINUES):
         output.say(
-            "steps in a row have no names: should they have changed places, they get each other's results"
+            "some consecutive steps are unnamed; if their order has changed, they will get each other's "
+            "results"
         )
 
 
@@ -109,14 +110,14 @@ def move(given: Namespace, output: Output) -> None:
         return
     output.say(f"moved to revision {found['revision']}: {found['moved']} of {found['count']} runs")
     if late := found["count"] - sum(one["count"] for one in left) - found["moved"]:
-        output.say(f"  {late} did something meanwhile; next: kn-lambda runs move {name}")
+        output.say(f"  {late} advanced in the meantime; next: kn-lambda runs move {name}")
 
 
 def suggest_check(plan: Mapping[str, Any], given: Namespace, name: str, output: Output) -> None:
     """Say how to find out what durable runs that wait would make of new code, if the plan names some."""
     if not given.image and any(line["about"] == "runs" for line in plan.get("summary") or ()):
         command = f"kn-lambda runs check {name} --code {shlex.quote(given.folder)}"
-        output.say(f"  to see which could go on with this code: {command}")
+        output.say(f"  to check which waiting runs are compatible with this code: {command}")
 
 
 def tell_waiting(service: Service, name: str, revision: int, output: Output) -> None:
@@ -124,7 +125,7 @@ def tell_waiting(service: Service, name: str, revision: int, output: Output) -> 
     revisions = service.find(_path(name), 503).get("revisions", {})
     if count := sum(runs for number, runs in revisions.items() if int(number) < revision):
         output.say(_waiting(count))
-        output.say(f"  to see which could go on with this one: kn-lambda runs check {name}")
+        output.say(f"  to check which are compatible with this revision: kn-lambda runs check {name}")
 
 
 def _path(name: str, *what: str) -> str:
@@ -133,8 +134,8 @@ def _path(name: str, *what: str) -> str:
 
 def _waiting(count: int) -> str:
     if count == 1:
-        return "1 run waits on an earlier revision, and ends there"
-    return f"{count} runs wait on earlier revisions, and end there"
+        return "1 run is waiting on an earlier revision and will finish there"
+    return f"{count} runs are waiting on earlier revisions and will finish there"
 
 
 def _listed(found: Mapping[str, Any]) -> str:
@@ -148,4 +149,4 @@ def _listed(found: Mapping[str, Any]) -> str:
         )
         for one in found["verdicts"]
     ]
-    return table(("VERDICT", "RUNS", "REVISION", "ONE OF THEM", "WHY"), rows)
+    return table(("VERDICT", "RUNS", "REVISION", "EXAMPLE", "DETAILS"), rows)

@@ -33,13 +33,16 @@ def secrets_of(given: Namespace, service: Service) -> tuple[Cluster, str, str]:
     where = {"context": given.kube_context} if given.kube_context else dict(service.settings.cluster)
     if not where:  # kubectl's default cluster may be any other one
         raise CommandError(
-            f"the cluster of {service.url} is not known: give --kube-context NAME, here or to `context set`",
+            f"cannot determine the cluster of {service.url}: pass --kube-context NAME to this command or "
+            "to `context set`",
             Exit.MISUSED,
-            "to list the names: kubectl config get-contexts",
+            "to list kubeconfig contexts: kubectl config get-contexts",
         )
     namespace = given.namespace or where.get("namespace") or service.get("/whoami").get("namespace") or ""
     if not namespace:
-        raise CommandError("the service does not tell its namespace; give --namespace", Exit.MISUSED)
+        raise CommandError(
+            "the control plane does not report its namespace; specify --namespace", Exit.MISUSED
+        )
     return Cluster(where), namespace, path_of("api", "v1", "namespaces", namespace, "secrets")
 
 
@@ -52,7 +55,7 @@ class _Secret:
         self._cluster, self._namespace, self._path = secrets_of(given, service)
 
     def __str__(self) -> str:
-        return f"the Secret {self.name} of {self._namespace} {self._cluster}"
+        return f"the Secret {self._namespace}/{self.name} {self._cluster}"
 
     def read(self) -> dict[str, str]:
         """Return the values by their keys, in base64."""
@@ -78,7 +81,7 @@ class _Secret:
                 return
             except Conflict:
                 continue
-        raise CommandError(f"others keep changing {self}; try it again", Exit.FAILED)
+        raise CommandError(f"cannot update {self} because of concurrent changes; try again", Exit.FAILED)
 
 
 def set_value(given: Namespace, output: Output) -> None:
@@ -88,22 +91,25 @@ def set_value(given: Namespace, output: Output) -> None:
     """
     if "=" in given.key:
         raise CommandError(
-            "give the key alone: others can read arguments, and the shell keeps them",
+            "pass only the key, not the value: arguments are visible to other users and are saved in the "
+            "shell history",
             Exit.MISUSED,
             f"secret set {given.name} {given.key.partition('=')[0]}{_cluster_flags(given)}",
         )
     if not VARIABLE_NAME.fullmatch(given.key):
         raise CommandError(
-            f"{given.key!r} cannot be a variable; allowed are letters, digits and _", Exit.MISUSED
+            f"invalid environment variable name {given.key!r}: use only letters, digits and _", Exit.MISUSED
         )
     rollout.deadline(given.timeout)  # rejects an invalid one before the value is stored
     with service_of(given) as service:
         secret = _Secret(given, service)
-        value = prompts.hidden(f"value of {given.key}", may_ask=not given.no_input)
+        value = prompts.hidden(f"value for {given.key}", may_ask=not given.no_input)
         if b"\0" in value:
-            raise CommandError("variables cannot hold bytes of zero; store the value in base64", Exit.MISUSED)
+            raise CommandError(
+                "environment variables cannot contain NUL bytes; encode the value in base64", Exit.MISUSED
+            )
         secret.change(lambda data: {**data, given.key: base64.b64encode(value).decode()})
-        output.say(f"{given.key} is in {secret}")
+        output.say(f"stored {given.key} in {secret}")
         restarts = _apply_value(service, secret, given, output)
     result = {"secret": secret.name, "key": given.key, "restarts": [one.as_json() for one in restarts]}
     output.result(result, "", [f"{secret.name}/{given.key}"])
@@ -142,19 +148,19 @@ def remove(given: Namespace, output: Output) -> None:
         secret = _Secret(given, service)
         if given.key not in secret.read():
             raise CommandError(
-                f"there is no {given.key} in {secret}",
+                f"key {given.key} not found in {secret}",
                 Exit.UNKNOWN,
                 f"secret ls {given.name}{_cluster_flags(given)}",
             )
         if given.key in _uses(service, secret):
             raise CommandError(
-                f"{secret.function} uses {given.key}, and could not start without it",
+                f"cannot delete {given.key}: {secret.function} uses it and could not start without it",
                 Exit.MISUSED,
                 f"deploy {folder_of(given.name)} --unset {given.key}",
             )
         secret.change(lambda data: {key: value for key, value in data.items() if key != given.key})
     output.result({"secret": secret.name, "key": given.key}, "", [f"{secret.name}/{given.key}"])
-    output.say(f"{given.key} is deleted")
+    output.say(f"deleted {given.key}")
 
 
 def _uses(service: Service, secret: _Secret) -> set[str]:

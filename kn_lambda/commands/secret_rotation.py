@@ -71,9 +71,9 @@ def _start(service: Service, restart: Restart, key: str, output: Output) -> None
         return
     if restart.reply["status"] == "parked":
         restart.result = "pending_approval"
-        restart.message = f"the restart needs approval ({', '.join(restart.reply['gates'])})"
+        restart.message = f"the restart requires approval ({', '.join(restart.reply['gates'])})"
         approve = f"kn-lambda approve {restart.reply['plan_id']}{as_another(service)}"
-        _warn(restart, key, f"next, by somebody else: {approve}", output)
+        _warn(restart, key, f"next, as a different user: {approve}", output)
     else:
         output.say(f"restarting {restart.name}")
 
@@ -87,7 +87,7 @@ def _wait(service: Service, restart: Restart, key: str, deadline: float, output:
         _warn(restart, key, error.remedy or f"see: kn-lambda describe {restart.name}", output)
         return
     restart.result = "ready"
-    output.say(f"revision {found['revision']} of {restart.name} is ready, with the new value")
+    output.say(f"revision {found['revision']} of {restart.name} is ready and uses the new value")
 
 
 def _warn(restart: Restart, key: str, remedy: str, output: Output) -> None:

@@ -27,4 +27,4 @@ def _of_service() -> str:
             version = service.version()
     except CommandError:
         return ""
-    return shown(f"service {version} at {settings.server}") if version else ""
+    return shown(f"control plane {version} at {settings.server}") if version else ""

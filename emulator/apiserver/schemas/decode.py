@@ -76,7 +76,7 @@ class _Decoder:
                 for key, one in value.items()
             }
         if wanted == "quantity" and not self._verbatim:
-            return quantities.canonical(value) or self._refuse(path, f"{value!r:.40} is no quantity")
+            return quantities.canonical(value) or self._refuse(path, f"{value!r:.40} is not a valid quantity")
         return self._bytes(value, path) if schema.get("format") == "byte" else value
 
     def _struct(self, schema: Schema, value: Json, path: str) -> Json:

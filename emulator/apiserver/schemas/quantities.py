@@ -30,7 +30,7 @@ def number(text: object) -> float:
     value = parse(str(text))
     if value is None:
         raise ValueError(
-            f"{text!r} is no quantity; expected a number with a unit such as m, k, M, G, Ki, Mi or Gi"
+            f"invalid quantity {text!r}; expected a number with a unit such as m, k, M, G, Ki, Mi or Gi"
         )
     return float(value)
 

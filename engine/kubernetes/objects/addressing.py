@@ -165,9 +165,10 @@ class Addressing:
 
 
 def _unknown_kind(identity: Identity) -> str:
-    what = f"the cluster does not know the kind {identity.kind} of {identity.api_version}"
+    what = f"the cluster does not serve the kind {identity.kind} of {identity.api_version}"
     if is_builtin(identity.api_version):
         return f"{what}; it may have been removed from this version of Kubernetes: use a newer apiVersion"
     return (
-        f"{what}; install its CustomResourceDefinition first, and let this resource depend on it (depends_on)"
+        f"{what}; install its CustomResourceDefinition first, and make this resource depend on it "
+        "(depends_on)"
     )

@@ -27,18 +27,18 @@ def explanation(error: ApiError | Unreachable, doing: str, target: Target | str)
     if isinstance(error, AlreadyExists):
         import_id = target.id if isinstance(target, Target) else ""
         return (
-            f"{head}: it already exists and was not created by this stack. To import it, give the "
-            f"resource the option import_={import_id!r}; otherwise choose another name or delete the object"
+            f"{head}: it already exists and was not created by this stack. To import it, set the resource "
+            f"option import_={import_id!r}; otherwise choose another name or delete the object"
         )
     if isinstance(error, Conflict) and error.causes:
         return f"{head}: {_conflicts(error)}"
     if doing == "update" and is_missing(error):
         return (
-            f"{head}: it does not exist any more, or was replaced by another object. Refresh the stack; the "
-            "next update then creates it"
+            f"{head}: it no longer exists, or was replaced by another object. Refresh the stack; the next "
+            "update then creates it"
         )
     if isinstance(error, Forbidden) and _OF_RIGHTS.search(error.message):
-        return f"{head}: the account lacks the permission. {error.message}"
+        return f"{head}: permission denied. {error.message}"
     return f"{head}: {error.message if isinstance(error, ApiError) else error}"
 
 
@@ -56,7 +56,7 @@ def _conflicts(error: Conflict) -> str:
     owned = [f"{cause.get('field', '?')} ({cause.get('message', 'conflict')})" for cause in error.causes]
     fields = [str(cause.get("field", "")).lstrip(".") for cause in error.causes]
     return (
-        f"other field managers own the fields: {'; '.join(owned)}. To take these fields over, set "
-        'the annotation pulumi.com/patchForce: "true"; to leave them to their owner, give the resource the '
-        f"option ignore_changes={fields}"
+        f"other field managers own these fields: {'; '.join(owned)}. To take ownership, set the annotation "
+        'pulumi.com/patchForce: "true"; to leave them to their owner, set the resource option '
+        f"ignore_changes={fields}"
     )

@@ -100,7 +100,7 @@ def _strict_failures(urn: str, plain: dict[str, Any]) -> list[CheckFailure]:
     if not _flag(plain, "strictMode"):
         return []
     failures = [
-        CheckFailure(key, f"strict mode needs the provider's {key} to be set")
+        CheckFailure(key, f"strict mode requires the provider's {key} to be set")
         for key in ("kubeconfig", "context")
         if not plain.get(key)
     ]
@@ -111,7 +111,7 @@ def _strict_failures(urn: str, plain: dict[str, Any]) -> list[CheckFailure]:
 
 def _render_failures(plain: dict[str, Any]) -> list[CheckFailure]:
     if not plain.get(_RENDER):
-        needs = CheckFailure("alwaysRender", f"it needs {_RENDER} to be set")
+        needs = CheckFailure("alwaysRender", f"it requires {_RENDER} to be set")
         return [needs] if _flag(plain, "alwaysRender") else []
     surroundings = os.environ.get("KUBECONFIG") or None  # set by the SDK
     return [

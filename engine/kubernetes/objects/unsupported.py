@@ -7,7 +7,7 @@ from engine.kubernetes.objects.kinds import builtin_kind, parse_token
 Json = dict[str, Any]
 
 _LIST = "List"
-_RENDERED = "render it with `helm template` and declare the result by kubernetes.yaml.v2.ConfigGroup"
+_RENDERED = "render it with `helm template` and declare the result with kubernetes.yaml.v2.ConfigGroup"
 _REFUSED = {
     "kubernetes:helm.sh/v3:Release": "install it with Helm itself",
     "kubernetes:helm.sh/v3:Chart": _RENDERED,
@@ -41,7 +41,7 @@ def refused_type(token: str, inputs: Json) -> str | None:
     of_kubernetes = (api_version, name) == ("v1", _LIST) or builtin_kind(api_version, item) is not None
     if name.endswith(_LIST) and (of_kubernetes or "items" in inputs):
         return (
-            f"{token}: lists are not objects; declare each item as a resource, or the "
-            "list by kubernetes.yaml.v2.ConfigGroup"
+            f"{token}: lists are not objects; declare each item as a resource, or declare the list with "
+            "kubernetes.yaml.v2.ConfigGroup"
         )
     return None

@@ -136,7 +136,9 @@ def _own(target: Target, uid: str) -> Json:
     live = target.get()
     found = live["metadata"]["uid"]
     if found != uid:
-        raise NotFound(404, "NotFound", f"{target} is another object now: its uid is {found}, not {uid}")
+        raise NotFound(
+            404, "NotFound", f"{target} was replaced by another object: its uid is {found}, not {uid}"
+        )
     return live
 
 

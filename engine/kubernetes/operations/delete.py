@@ -80,7 +80,7 @@ def _watch_until_gone(target: Target, lingering: Json, deadline: float, timeout:
         if remaining <= 0:
             raise ProviderError(_overdue(target, seen, timeout))
         if target.canceled.is_set():
-            raise ProviderError(f"the wait for the deletion of {target} was canceled; the deletion continues")
+            raise ProviderError(f"waiting for the deletion of {target} was canceled; the deletion continues")
         if _saw_deletion(target, seen, min(remaining, WATCH_SECONDS)):
             return
         seen = _present(target, uid)
@@ -136,7 +136,7 @@ def _report_finalizers(target: Target, lingering: Json) -> None:
     """Report the finalizers that delay a deletion, before the timeout."""
     if blocking := _finalizers(lingering):
         progress.report(f"waiting for finalizers: {', '.join(blocking)}")
-        logger.warning("deletion of %s waits for finalizers: %s", target, ", ".join(blocking))
+        logger.warning("deletion of %s is waiting for finalizers: %s", target, ", ".join(blocking))
 
 
 def _finalizers(document: Json) -> list[str]:
@@ -153,4 +153,4 @@ def _overdue(target: Target, lingering: Json, timeout: float) -> str:
         if finalizers
         else "objects that depend on it are still being deleted"
     )
-    return f"{target} was not gone after {timeout:.0f} s: {cause}"
+    return f"{target} still exists after {timeout:.0f} s: {cause}"

@@ -57,9 +57,8 @@ def release(target: Target, uid: str | None, manager: str) -> Json | None:
             return None
         if required := _required(error.causes):
             raise ProviderError(
-                f"cannot remove the patch of {target}: it sets required fields "
-                f"({', '.join(required)}); set the option retain_on_delete, or set them by another manager "
-                "first"
+                f"cannot remove the patch of {target}: it sets required fields ({', '.join(required)}); "
+                "set the option retain_on_delete, or set the fields with another field manager first"
             ) from error
         raise
 

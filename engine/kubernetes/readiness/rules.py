@@ -205,7 +205,11 @@ def _ingress(document: Json, lookup: Lookup) -> Verdict:
     }
     names.discard("")
     missing = sorted(name for name in names if lookup.get("v1", "Service", name) is None)
-    return unready(f"Services of its paths do not exist: {', '.join(missing)}") if missing else READY
+    return (
+        unready(f"the Services that its paths reference do not exist: {', '.join(missing)}")
+        if missing
+        else READY
+    )
 
 
 def _volume(document: Json, _: Lookup) -> Verdict:
@@ -240,7 +244,7 @@ def _quota(document: Json, _: Lookup) -> Verdict:
 
 def _secret(document: Json, _: Lookup) -> Verdict:
     waiting = document.get("type") == "kubernetes.io/service-account-token" and not document.get("data")
-    return unready("no token was filled in") if waiting else READY
+    return unready("the token has not been populated") if waiting else READY
 
 
 def _definition(document: Json, _: Lookup) -> Verdict:

@@ -26,7 +26,7 @@ from engine.values.signatures import SECRET, SIGNATURE, UNKNOWN_TEXTS
 Json = dict[str, Any]
 
 KUSTOMIZATION: Final = "kustomization.yaml"
-HEADER: Final = "# Exported from the stack {stack}: changes belong into its program.\n"
+HEADER: Final = "# Exported from the stack {stack}. To change this folder, edit the stack's program.\n"
 """First line of exported kustomizations, by which `written_before` recognizes them."""
 
 _OWN_ANNOTATIONS: Final = "pulumi.com/"
@@ -82,8 +82,8 @@ def export(deployment: Json, *, stack: str, store: SecretStore | None = None, pl
             left_out.append(f"{_shown(document)}: {reason}")
         elif objects.setdefault(key := Key.of(document), document) is not document:
             raise ExportRefused(
-                f"the stack {stack} has {key} twice, maybe for two clusters. A folder can contain it only "
-                "once; use one stack per cluster"
+                f"the stack {stack} contains {key} twice, possibly for two clusters. A folder can contain "
+                "it only once; use one stack per cluster"
             )
     files = {file_name(document): dump(document) for document in objects.values()}
     ordered, left_out = dict(sorted(files.items())), sorted(left_out)
@@ -112,7 +112,7 @@ def file_name(document: Json) -> str:
 
 def kustomization(entries: Sequence[str], stack: str, left_out: Sequence[str] = ()) -> str:
     """Return a kustomization of files or folders. Comments at its top list the omitted resources."""
-    notes = "".join(f"# Not here: {line}\n" for line in left_out)
+    notes = "".join(f"# Omitted: {line}\n" for line in left_out)
     body = {
         "apiVersion": "kustomize.config.k8s.io/v1beta1",
         "kind": "Kustomization",

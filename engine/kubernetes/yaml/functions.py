@@ -27,7 +27,7 @@ def call(token: str, args: Properties, addressing: Addressing) -> Properties:
 def _text(args: Json, name: str, token: str) -> str:
     value = args.get(name)
     if not isinstance(value, str):
-        raise ProviderError(f"{token} needs the argument {name!r}, a string; it is {value!r}")
+        raise ProviderError(f"{token} requires the string argument {name!r}, but got {value!r}")
     return value
 
 

@@ -34,6 +34,6 @@ def _program() -> list[str]:
     if found := shutil.which("kubectl"):
         return [found, "kustomize"]
     raise ProviderError(
-        "Kustomize folders need the program kustomize or kubectl on the PATH; install one of them, or build "
-        "the folder elsewhere and declare the result by kubernetes.yaml.v2.ConfigGroup"
+        "Kustomize folders require kustomize or kubectl on the PATH; install one of them, or build the "
+        "folder elsewhere and declare the result with kubernetes.yaml.v2.ConfigGroup"
     )

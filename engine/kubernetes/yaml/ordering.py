@@ -64,7 +64,7 @@ def dependencies(documents: Sequence[Json]) -> dict[Key, frozenset[Key]]:
         order = list(graphlib.TopologicalSorter(waits).static_order())
     except graphlib.CycleError as error:
         cycle = " -> ".join(map(str, error.args[1]))
-        raise ProviderError(f"the objects of the manifest depend on each other: {cycle}") from error
+        raise ProviderError(f"the objects in the manifest have a dependency cycle: {cycle}") from error
     return {key: waits[key] for key in order}
 
 
